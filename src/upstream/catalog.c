@@ -98,7 +98,7 @@ bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *e
 
 static bool has_user_state(const struct upstream *up)
 {
-	return up->config->per_user || up->config->needs_login;
+	return up->config->scope == UPSTREAM_SCOPE_USER || up->config->needs_login;
 }
 
 bool upstream_set_has_user_state(const struct upstream_set *set, const char *endpoint)
@@ -165,7 +165,7 @@ void upstream_overrides_stored(struct provider *provider, const struct affinity_
 	    is_lister ? upstream_find_lister(up, key) : upstream_find_instance(up, key);
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 
-	if (inst == NULL || !(inst->assigned || is_lister))
+	if (inst == NULL || !(inst->role == INSTANCE_ASSIGNED || is_lister))
 		return;
 	instance_overrides_stored(inst, retry, now_ms);
 	instance_flush_held_results(inst, now_ms);

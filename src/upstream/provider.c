@@ -56,9 +56,9 @@ static void upstream_detach(struct provider *provider, const struct affinity_key
 
 	credential_relocate(up, key);
 	inst = upstream_find_instance(up, key);
-	if (up->config->cluster_wide)
+	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER)
 		detach_cluster_wide(up);
-	if (inst == NULL || !inst->assigned)
+	if (inst == NULL || inst->role != INSTANCE_ASSIGNED)
 		return;
 	instance_detach(inst);
 	if (instance_is_idle(inst))
@@ -71,11 +71,12 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
                             bool state_lost)
 {
 	struct upstream *up = (struct upstream *)provider;
-	struct instance *inst = up->config->cluster_wide ? NULL : upstream_assign_instance(up, key);
+	struct instance *inst =
+	    up->config->scope == UPSTREAM_SCOPE_CLUSTER ? NULL : upstream_assign_instance(up, key);
 
 	if (inst != NULL)
 		inst->home_lost = state_lost && up->config->sandbox != NULL;
-	if (up->config->cluster_wide) {
+	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER) {
 		up->placed_here = true;
 		up->placed_at_ms = upstream_set_now_ms(up->set);
 	}
@@ -143,15 +144,15 @@ static bool is_warm(struct provider *provider, const struct affinity_key *key)
 {
 	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
-	return inst != NULL && inst->assigned && instance_is_ready(inst);
+	return inst != NULL && inst->role == INSTANCE_ASSIGNED && instance_is_ready(inst);
 }
 
 static bool is_pristine(struct provider *provider, const struct affinity_key *key)
 {
 	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
-	return inst != NULL && inst->assigned && !inst->has_state && !inst->state_lost &&
-	       queue_empty(&inst->calls);
+	return inst != NULL && inst->role == INSTANCE_ASSIGNED && !inst->has_state &&
+	       !inst->state_lost && queue_empty(&inst->calls);
 }
 
 static bool is_active(struct provider *provider, const struct affinity_key *key)
@@ -159,8 +160,9 @@ static bool is_active(struct provider *provider, const struct affinity_key *key)
 	struct upstream *up = (struct upstream *)provider;
 	const struct instance *inst = upstream_find_instance(up, key);
 
-	return inst != NULL && (!queue_empty(&inst->calls) || credential_is_awaited(up, key) ||
-	                        (up->config->cluster_wide && instance_is_running(inst)));
+	return inst != NULL &&
+	       (!queue_empty(&inst->calls) || credential_is_awaited(up, key) ||
+	        (up->config->scope == UPSTREAM_SCOPE_CLUSTER && instance_is_running(inst)));
 }
 
 bool provider_is_upstream(const struct provider *provider)
@@ -183,20 +185,21 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	queue_init(&up->credential_waits);
 	up->set = set;
 	up->config = config;
-	up->affinity = (struct provider_affinity){.name = config->name,
-	                                          .cluster_wide = config->cluster_wide,
-	                                          .attach = upstream_attach,
-	                                          .detach = upstream_detach,
-	                                          .is_warm = is_warm,
-	                                          .per_user = config->per_user,
-	                                          .is_pristine = is_pristine,
-	                                          .is_exiting = is_exiting,
-	                                          .is_active = is_active};
+	up->affinity =
+	    (struct provider_affinity){.name = config->name,
+	                               .cluster_wide = config->scope == UPSTREAM_SCOPE_CLUSTER,
+	                               .attach = upstream_attach,
+	                               .detach = upstream_detach,
+	                               .is_warm = is_warm,
+	                               .per_user = config->scope == UPSTREAM_SCOPE_USER,
+	                               .is_pristine = is_pristine,
+	                               .is_exiting = is_exiting,
+	                               .is_active = is_active};
 	up->provider = (struct provider){
 	    .start = upstream_start_call,
 	    .cancel = upstream_cancel_call,
 	    .timeout_ms = upstream_timeout_ms,
-	    .affinity = config->shared && !config->cluster_wide ? NULL : &up->affinity};
+	    .affinity = config->scope == UPSTREAM_SCOPE_NODE ? NULL : &up->affinity};
 	up->catalog = upstream_catalog_new(config->name);
 	up->account = pool_account_new();
 	up->health = health_tracker_new();

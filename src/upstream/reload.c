@@ -255,9 +255,7 @@ static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
 {
 	QUEUE_EACH (struct upstream, up, upstreams, link) {
 		if (strcmp(up->config->name, key->config->name) == 0 &&
-		    up->config->shared == key->config->shared &&
-		    up->config->cluster_wide == key->config->cluster_wide &&
-		    up->config->per_user == key->config->per_user)
+		    up->config->scope == key->config->scope)
 			return up;
 	}
 	return NULL;

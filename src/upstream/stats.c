@@ -28,7 +28,7 @@ static enum upstream_state derive_state(const struct upstream *up,
 
 	if (stats->processes > 0 && (any_ready || up->backoff.failures == 0))
 		return listed ? UPSTREAM_UP : UPSTREAM_STARTING;
-	if (up->config->cluster_wide && !up->placed_here)
+	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER && !up->placed_here)
 		return UPSTREAM_REMOTE;
 	if (up->backoff.failures > 0)
 		return UPSTREAM_FAILED;
@@ -42,7 +42,7 @@ static bool count_instances(const struct upstream *up, struct upstream_stats *st
 	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
 		any_ready = any_ready || instance_is_ready(inst);
 		stats->processes += instance_is_running(inst);
-		stats->clients += inst->assigned && instance_is_running(inst);
+		stats->clients += inst->role == INSTANCE_ASSIGNED && instance_is_running(inst);
 		stats->calls += (unsigned)queue_length(&inst->calls);
 	}
 	return any_ready;
@@ -103,7 +103,7 @@ enum upstream_check upstream_check_installation(struct upstream *up, struct upst
 static enum upstream_check derive_check(struct upstream *up, struct upstream_stats *stats)
 {
 	/* A second process of a cluster-wide upstream must never start. */
-	if (up->config->cluster_wide && !up->placed_here)
+	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER && !up->placed_here)
 		return upstream_check_installation(up, stats);
 	if (up->backoff.failures > 0)
 		return fail_check(stats, up->backoff.reason);

@@ -263,7 +263,7 @@ void upstream_subscribe(struct provider *provider, const struct affinity_key *ke
 	if (up->removed || !upstream_allows(up->config, CATALOG_RESOURCE, uri))
 		return;
 	/* Like their calls; see upstream_start_instance(). */
-	if (up->config->per_user && !up->set->options.local &&
+	if (up->config->scope == UPSTREAM_SCOPE_USER && !up->set->options.local &&
 	    !principal_is_user(principal, strlen(principal)))
 		return;
 	inst = upstream_assign_instance(up, key);
@@ -279,7 +279,8 @@ void upstream_subscribe(struct provider *provider, const struct affinity_key *ke
 	if (inst == NULL && !(key->is_principal && upstream_requires_session(up)))
 		inst = upstream_assign_instance(up, key);
 	/* Never unsubscribe a shared instance, since other clients may still be subscribed. */
-	if (inst == NULL || (!subscribe && (up->config->shared || key->is_principal)))
+	if (inst == NULL ||
+	    (!subscribe && (upstream_config_is_shared(up->config) || key->is_principal)))
 		return;
 	instance_set_subscription(inst, principal, uri, subscribe);
 	if (instance_is_ready(inst))
@@ -298,7 +299,7 @@ void upstream_roots_changed(struct provider *provider, const struct affinity_key
 {
 	const struct instance *inst = upstream_find_instance((struct upstream *)provider, key);
 
-	if (inst != NULL && inst->assigned && instance_is_running(inst))
+	if (inst != NULL && inst->role == INSTANCE_ASSIGNED && instance_is_running(inst))
 		mcp_client_roots_changed(inst->client);
 }
 
@@ -343,7 +344,7 @@ void upstream_recheck(struct provider *provider)
 	    (up->rechecked_ms != 0 && now_ms - up->rechecked_ms < RECHECK_INTERVAL_MS))
 		return;
 	up->rechecked_ms = now_ms;
-	if (!up->config->shared)
+	if (!upstream_config_is_shared(up->config))
 		up->needs_probe = true;
 	else if (up->config->url != NULL)
 		up->refreshed_ms = now_ms - UPSTREAM_REFRESH_MS;
@@ -356,7 +357,7 @@ static bool is_failing_to_start(const struct upstream *up)
 {
 	if (up->backoff.failures == 0)
 		return false;
-	return !up->config->cluster_wide ||
+	return up->config->scope != UPSTREAM_SCOPE_CLUSTER ||
 	       upstream_set_now_ms(up->set) < up->backoff.retry_at_ms ||
 	       (up->placed_here && up->backoff.failed_at_ms >= up->placed_at_ms);
 }
@@ -371,8 +372,9 @@ enum upstream_capacity upstream_get_capacity(const struct provider *provider)
 	if (up->removed)
 		return UPSTREAM_START_FAILING;
 	if (is_failing_to_start(up))
-		return up->has_started || up->config->cluster_wide ? UPSTREAM_START_FAILING
-		                                                   : UPSTREAM_NEVER_STARTED;
+		return up->has_started || up->config->scope == UPSTREAM_SCOPE_CLUSTER
+		           ? UPSTREAM_START_FAILING
+		           : UPSTREAM_NEVER_STARTED;
 	if (upstream_first_start_is_overdue(up) && !up->config->needs_login)
 		return UPSTREAM_NEVER_STARTED;
 	if (provider->affinity == NULL)

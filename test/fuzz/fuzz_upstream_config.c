@@ -216,7 +216,7 @@ static void fuzz_entry(json_t *entry, const char *user)
 	if (config != NULL) {
 		json_t *values = compute_values(config, user);
 
-		assert(values == NULL || (user != NULL && !config->shared));
+		assert(values == NULL || (user != NULL && !upstream_config_is_shared(config)));
 		if (config->url != NULL) {
 			check_headers(values);
 			check_headers(config->discovery_values);

@@ -543,7 +543,7 @@ static bool lacks_sessionless_list(const struct upstream *up, bool awaited)
 
 bool upstream_allows_companion(const struct upstream *up)
 {
-	return up->config->shared && !up->config->cluster_wide && up->config->url == NULL;
+	return up->config->scope == UPSTREAM_SCOPE_NODE && up->config->url == NULL;
 }
 
 /* Return whether requests should wait for the lists of a companion that may yet start. */

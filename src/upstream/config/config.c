@@ -79,9 +79,14 @@ bool upstream_config_runs_alike(const struct upstream_config *one,
 	return json_equal(first, second) == 1 && strcmp(one->prefix, other->prefix) == 0;
 }
 
+bool upstream_config_is_shared(const struct upstream_config *config)
+{
+	return config->scope == UPSTREAM_SCOPE_NODE || config->scope == UPSTREAM_SCOPE_CLUSTER;
+}
+
 bool upstream_config_runs_once(const struct upstream_config *config)
 {
-	return config->cluster_wide || config->processes_max == 1;
+	return config->scope == UPSTREAM_SCOPE_CLUSTER || config->processes_max == 1;
 }
 
 void upstream_sanitize_prefix(char *text)

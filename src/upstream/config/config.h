@@ -23,6 +23,14 @@ enum {
 	UPSTREAM_LOG_WINDOW_MS = 10000, /* window of the log rate limit */
 };
 
+/* Which clients share an instance: the entry's "state" (doc/concepts/isolation.md). */
+enum upstream_scope {
+	UPSTREAM_SCOPE_SESSION, /* "session": one instance per client session */
+	UPSTREAM_SCOPE_USER,    /* "user": one per principal */
+	UPSTREAM_SCOPE_NODE,    /* "shared": one for all clients of a node */
+	UPSTREAM_SCOPE_CLUSTER, /* "cluster": one in the whole cluster */
+};
+
 /* The settings of one upstream. It owns everything that it points to, except file. */
 struct upstream_config {
 	struct queue link; /* in upstream_file.configs, until an upstream takes it */
@@ -34,9 +42,7 @@ struct upstream_config {
 	int64_t timeout_ms;      /* limit for each call and for startup */
 	int64_t idle_timeout_ms; /* an unshared instance stops when idle this long; 0 for never */
 	bool forward_roots;      /* the upstream may request its client's roots */
-	bool per_user;           /* one instance per principal */
-	bool shared;             /* all clients of a node share one instance */
-	bool cluster_wide;       /* one instance in the whole cluster; implies shared */
+	enum upstream_scope scope;
 	/* See config/user_values.h. Both are NULL if the upstream has no per-user values. */
 	json_t *user_templates;
 	json_t *discovery_values;
@@ -78,6 +84,8 @@ void upstream_config_update(struct upstream_config *config, struct upstream_conf
 /* Return whether two settings differ at most in the texts for the account page. */
 bool upstream_config_runs_alike(const struct upstream_config *one,
                                 const struct upstream_config *other);
+/* Return whether all clients of a node, or of the cluster, use the same instance. */
+bool upstream_config_is_shared(const struct upstream_config *config);
 /* Return whether a second instance must not run beside the first. */
 bool upstream_config_runs_once(const struct upstream_config *config);
 

@@ -244,9 +244,14 @@ static enum status read_state(struct upstream_config *config, char *reason)
 	if (text == NULL || !upstream_is_valid_scope(text))
 		return upstream_config_error(
 		    reason, "state must be \"session\", \"user\", \"shared\" or \"cluster\"", "");
-	config->per_user = strcmp(text, "user") == 0;
-	config->cluster_wide = strcmp(text, "cluster") == 0;
-	config->shared = config->cluster_wide || strcmp(text, "shared") == 0;
+	if (strcmp(text, "user") == 0)
+		config->scope = UPSTREAM_SCOPE_USER;
+	else if (strcmp(text, "shared") == 0)
+		config->scope = UPSTREAM_SCOPE_NODE;
+	else if (strcmp(text, "cluster") == 0)
+		config->scope = UPSTREAM_SCOPE_CLUSTER;
+	else
+		config->scope = UPSTREAM_SCOPE_SESSION;
 	return ST_OK;
 }
 
@@ -256,7 +261,8 @@ static enum status apply_login(struct upstream_config *config)
 {
 	const bool has_state = json_object_get(config->entry, "state") != NULL;
 
-	config->allows_login = config->allows_login && !(has_state && config->shared);
+	config->allows_login =
+	    config->allows_login && !(has_state && upstream_config_is_shared(config));
 	if (config->login != NULL && !config->allows_login)
 		upstream_log(config, UPSTREAM_LOG_WARNING,
 		             "ignoring \"oauth\": each user's login cannot be combined with other "
@@ -266,10 +272,8 @@ static enum status apply_login(struct upstream_config *config)
 	    json_is_string(json_object_get(config->file->set->logins, config->name));
 	if (!config->needs_login)
 		return ST_OK;
-	if (!has_state) {
-		config->per_user = true;
-		config->shared = config->cluster_wide = false;
-	}
+	if (!has_state)
+		config->scope = UPSTREAM_SCOPE_USER;
 	config->user_templates = json_object();
 	return config->user_templates != NULL ? ST_OK : ST_NOMEM;
 }
@@ -280,7 +284,7 @@ static enum status read_forward_roots(struct upstream_config *config, char *reas
 {
 	const json_t *forward = json_object_get(config->entry, "forwardRoots");
 
-	if (config->shared && json_is_true(forward))
+	if (upstream_config_is_shared(config) && json_is_true(forward))
 		return upstream_config_error(
 		    reason,
 		    "\"forwardRoots\" cannot be used when all clients share the "

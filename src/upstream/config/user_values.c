@@ -228,7 +228,7 @@ enum status user_values_finish_config(struct upstream_config *config, char *reas
 
 	if (config->user_templates == NULL && discovery == NULL)
 		return ST_OK;
-	if (config->user_templates != NULL && config->shared)
+	if (config->user_templates != NULL && upstream_config_is_shared(config))
 		return upstream_config_error(
 		    reason,
 		    "${user:...} cannot be used when all clients share the upstream; set \"state\" "

@@ -243,6 +243,6 @@ void process_output_fail(struct process_output *output, struct upstream *up,
 	process_log_add(output->log, OUTPUT_EXIT, now_ms, report);
 	output->log = NULL;
 	/* Once a shared process has served calls, its stderr may hold another client's data. */
-	if (!was_ready || !up->config->shared || up->set->options.local)
+	if (!was_ready || !upstream_config_is_shared(up->config) || up->set->options.local)
 		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", report);
 }

@@ -78,12 +78,14 @@ struct instance *upstream_find_instance(struct upstream *up, const struct affini
 	struct instance *spare = NULL;
 
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (inst->disposal == INSTANCE_DISCARD || inst->is_companion || inst->is_lister)
+		if (inst->disposal == INSTANCE_DISCARD || inst->role == INSTANCE_COMPANION ||
+		    instance_is_lister(inst))
 			continue;
-		if (up->config->shared ||
-		    (inst->assigned && memcmp(&inst->owner, key, sizeof *key) == 0))
+		if (upstream_config_is_shared(up->config) ||
+		    (inst->role == INSTANCE_ASSIGNED &&
+		     memcmp(&inst->owner, key, sizeof *key) == 0))
 			return inst;
-		if (!inst->assigned)
+		if (inst->role != INSTANCE_ASSIGNED)
 			spare = inst;
 	}
 	return spare;
@@ -130,7 +132,7 @@ static bool ensure_instance_slot(struct upstream *up)
  * a client can respond. */
 static void assign_instance(struct instance *inst, const struct affinity_key *key)
 {
-	inst->assigned = true;
+	inst->role = INSTANCE_ASSIGNED;
 	inst->owner = *key;
 	remote_session_load(inst);
 	inst->lists.unsaved = true; /* an earlier instance may have stored overrides */
@@ -168,7 +170,8 @@ struct instance *upstream_assign_instance(struct upstream *up, const struct affi
 {
 	struct instance *inst = upstream_find_instance(up, key);
 
-	if (inst != NULL && !inst->assigned && !up->config->shared && !claim_spare(inst, key))
+	if (inst != NULL && inst->role != INSTANCE_ASSIGNED &&
+	    !upstream_config_is_shared(up->config) && !claim_spare(inst, key))
 		inst = NULL;
 	if (inst == NULL && ensure_instance_slot(up))
 		inst = instance_new(up);
@@ -176,14 +179,14 @@ struct instance *upstream_assign_instance(struct upstream *up, const struct affi
 		return NULL;
 	queue_remove(&inst->link);
 	queue_push(&up->instances, &inst->link);
-	if (!inst->assigned && !up->config->shared)
+	if (inst->role != INSTANCE_ASSIGNED && !upstream_config_is_shared(up->config))
 		assign_instance(inst, key);
 	return inst;
 }
 
 void instance_set_principal(struct instance *inst, const char *principal)
 {
-	if (!inst->assigned || inst->principal != NULL || principal == NULL)
+	if (inst->role != INSTANCE_ASSIGNED || inst->principal != NULL || principal == NULL)
 		return;
 	inst->principal = strdup(principal);
 	process_output_identify(&inst->output, instance_get_owner(inst));
@@ -230,7 +233,7 @@ static struct instance *replace_instance(struct instance *old)
 		return NULL;
 	}
 	instance_set_principal(inst, old->principal);
-	inst->state_lost = inst->assigned && (old->state_lost || old->has_state);
+	inst->state_lost = inst->role == INSTANCE_ASSIGNED && (old->state_lost || old->has_state);
 	inst->home_lost = old->home_lost;
 	swap(&inst->subscriptions, &old->subscriptions);
 	swap(&inst->subscribers, &old->subscribers);
@@ -306,8 +309,8 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 	const char *user = context->caller.identity.user;
 	struct instance *inst;
 
-	if (up->config->per_user && !up->set->options.local && context->caller.principal != NULL &&
-	    user == NULL) {
+	if (up->config->scope == UPSTREAM_SCOPE_USER && !up->set->options.local &&
+	    context->caller.principal != NULL && user == NULL) {
 		(void)snprintf(
 		    ret_reason, UPSTREAM_REASON_MAX,
 		    "access denied: this upstream has one instance per user, and anonymous "
@@ -347,7 +350,7 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 	struct instance *inst = NULL;
 
 	QUEUE_EACH (struct instance, instance, &up->instances, link) {
-		if (instance->is_companion)
+		if (instance->role == INSTANCE_COMPANION)
 			inst = instance;
 	}
 	if (needs_successor(inst))
@@ -358,14 +361,14 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 		return NULL;
 	}
-	inst->is_companion = true;
+	inst->role = INSTANCE_COMPANION;
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
 
 struct instance *upstream_find_lister(const struct upstream *up, const struct affinity_key *key)
 {
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (inst->is_lister && inst->disposal != INSTANCE_DISCARD &&
+		if (instance_is_lister(inst) && inst->disposal != INSTANCE_DISCARD &&
 		    memcmp(&inst->owner, key, sizeof *key) == 0)
 			return inst;
 	}
@@ -381,7 +384,8 @@ static void on_lister_token(struct user_credential_request *request, enum status
 	json_decref(inst->renewal.strings);
 	inst->renewal.strings = NULL;
 	if (st == ST_OK && instance_set_token(inst, NULL, token) && instance_start(inst, ignored))
-		inst->shares_lists = login_claim_catalog(inst->upstream);
+		inst->role =
+		    login_claim_catalog(inst->upstream) ? INSTANCE_CATALOG_LISTER : INSTANCE_LISTER;
 }
 
 void upstream_start_lister(struct upstream *up, const struct affinity_key *key, const char *user)
@@ -392,7 +396,7 @@ void upstream_start_lister(struct upstream *up, const struct affinity_key *key, 
 
 	if (inst == NULL)
 		return;
-	inst->is_lister = true;
+	inst->role = INSTANCE_LISTER;
 	inst->owner = *key;
 	inst->renewal.user = strdup(user);
 	if (inst->renewal.user != NULL)
@@ -430,14 +434,14 @@ static void discover(struct upstream *up, int64_t now_ms)
 	if (up->set->served == NULL)
 		up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
 	if (up->set->held || !package_is_ready(up->package) ||
-	    (up->config->cluster_wide && !up->placed_here) ||
-	    (up->lists_fetched && !up->config->cluster_wide && !lists_stale && !must_start) ||
+	    (up->config->scope == UPSTREAM_SCOPE_CLUSTER && !up->placed_here) ||
+	    (up->lists_fetched && up->config->scope != UPSTREAM_SCOPE_CLUSTER && !lists_stale &&
+	     !must_start) ||
 	    now_ms < up->backoff.retry_at_ms)
 		return;
 	QUEUE_EACH (struct instance, instance, &up->instances, link) {
 		inst = instance;
-		if (inst->assigned || inst->is_companion || inst->is_lister ||
-		    inst->state == INSTANCE_STOPPED)
+		if (inst->role != INSTANCE_UNASSIGNED || inst->state == INSTANCE_STOPPED)
 			continue;
 		if (probing && instance_is_idle(inst) && instance_has_all_lists(inst)) {
 			instance_stop(inst);
@@ -461,13 +465,13 @@ static void discover(struct upstream *up, int64_t now_ms)
 /* Fetch the lists of a new version with a new spare. Instances that have clients keep running. */
 static void rediscover(struct upstream *up)
 {
-	if (up->config->shared)
+	if (upstream_config_is_shared(up->config))
 		return;
 	up->lists_fetched = false;
 	for (struct queue *pos = up->instances.next; pos != &up->instances; pos = pos->next) {
 		struct instance *inst = CONTAINER_OF(pos, struct instance, link);
 
-		if (!inst->assigned)
+		if (inst->role != INSTANCE_ASSIGNED)
 			instance_retire(inst);
 	}
 }
@@ -477,7 +481,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	char ignored[UPSTREAM_REASON_MAX];
 
 	/* A cluster-wide upstream starts only on its owner. */
-	if (up->first_tick_ms == 0 && !up->config->cluster_wide && !up->set->held)
+	if (up->first_tick_ms == 0 && up->config->scope != UPSTREAM_SCOPE_CLUSTER && !up->set->held)
 		up->first_tick_ms = now_ms;
 	if (package_take_change(up->package))
 		rediscover(up);
@@ -488,7 +492,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		instance_tick(inst, now_ms);
-		if (inst->is_lister && lister_has_finished(inst))
+		if (instance_is_lister(inst) && lister_has_finished(inst))
 			inst->disposal = INSTANCE_DISCARD;
 		if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))
 			instance_free(inst);

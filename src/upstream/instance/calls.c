@@ -198,7 +198,7 @@ void upstream_call_abort(struct upstream_call *pending, const char *reason)
 	struct call *call = pending->call;
 	json_t *challenge = inst->challenge;
 
-	if ((challenge != NULL || inst->renewal.needs_login) && inst->assigned &&
+	if ((challenge != NULL || inst->renewal.needs_login) && inst->role == INSTANCE_ASSIGNED &&
 	    inst->upstream->config->needs_login && pending->not_executed) {
 		inst->challenge = NULL;
 		upstream_call_free(pending);

@@ -38,12 +38,12 @@ void companion_on_ready(struct instance *inst, const json_t *result)
 	struct upstream *up = inst->upstream;
 	json_auto_t *discovery = NULL;
 
-	if (!inst->is_companion && may_be_dual(inst, result)) {
+	if (inst->role != INSTANCE_COMPANION && may_be_dual(inst, result)) {
 		if (up->companion == COMPANION_UNDECIDED)
 			up->companion = COMPANION_POSSIBLE;
 		return;
 	}
-	record(up, inst->is_companion ? COMPANION_FOUND : COMPANION_NONE);
+	record(up, inst->role == INSTANCE_COMPANION ? COMPANION_FOUND : COMPANION_NONE);
 	discovery = secrets_redact_definitions(inst->secrets, mcp_client_discovery(inst->client));
 	upstream_record_discovery(up, discovery, instance_is_private(inst));
 }

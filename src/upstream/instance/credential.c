@@ -66,7 +66,7 @@ static void on_done(struct user_credential_request *request, enum status st, con
 	struct instance *inst = upstream_find_instance(up, &call->affinity_key);
 
 	/* An instance must not keep a credential that its user has deleted. */
-	if (st == ST_NOT_FOUND && inst != NULL && inst->assigned)
+	if (st == ST_NOT_FOUND && inst != NULL && inst->role == INSTANCE_ASSIGNED)
 		instance_drop_user_values(inst);
 	wait_free(wait);
 	if (st == ST_OK && current)

@@ -112,7 +112,8 @@ void instance_stop(struct instance *inst)
 	inst->lists.received = inst->lists.sessionless_received = 0;
 	instance_expect_tools(inst);
 	if (inst->has_state && !keeps_state) {
-		inst->state_lost = inst->state_lost || !inst->upstream->config->shared;
+		inst->state_lost =
+		    inst->state_lost || !upstream_config_is_shared(inst->upstream->config);
 		inst->has_state = false;
 	}
 	if (inst->disposal == INSTANCE_RESTART)
@@ -148,13 +149,14 @@ static bool is_displaced(const struct instance *inst)
 {
 	const struct upstream *up = inst->upstream;
 
-	return instance_is_released(inst) || (up->config->cluster_wide && has_stalled(up));
+	return instance_is_released(inst) ||
+	       (up->config->scope == UPSTREAM_SCOPE_CLUSTER && has_stalled(up));
 }
 
 /* Such an instance can start even if one with the credentials in "discovery" cannot. */
 static bool has_user_credentials(const struct instance *inst)
 {
-	return inst->assigned && inst->upstream->config->user_templates != NULL;
+	return inst->role == INSTANCE_ASSIGNED && inst->upstream->config->user_templates != NULL;
 }
 
 static void end_probe(struct upstream *up)
@@ -170,10 +172,11 @@ static void record_failed_start(struct instance *inst, const char *reason)
 {
 	struct upstream *up = inst->upstream;
 
-	upstream_backoff_record_failure(inst->assigned || inst->is_companion ? &inst->backoff
-	                                                                     : &up->backoff,
-	                                upstream_set_now_ms(up->set), reason);
-	if (inst->assigned)
+	upstream_backoff_record_failure(
+	    inst->role == INSTANCE_ASSIGNED || inst->role == INSTANCE_COMPANION ? &inst->backoff
+	                                                                        : &up->backoff,
+	    upstream_set_now_ms(up->set), reason);
+	if (inst->role == INSTANCE_ASSIGNED)
 		up->needs_probe = true;
 	else
 		end_probe(up);
@@ -185,8 +188,9 @@ static bool should_await_probe(const struct instance *inst)
 	struct upstream *up = inst->upstream;
 	const struct upstream_set_ops *ops = &up->set->ops;
 
-	return inst->assigned && !is_displaced(inst) && up->backoff.failures == 0 &&
-	       ops->has_other_node != NULL && ops->has_other_node(ops->arg, &up->provider) &&
+	return inst->role == INSTANCE_ASSIGNED && !is_displaced(inst) &&
+	       up->backoff.failures == 0 && ops->has_other_node != NULL &&
+	       ops->has_other_node(ops->arg, &up->provider) &&
 	       (ops->has_better_node == NULL || !ops->has_better_node(ops->arg, &up->provider));
 }
 
@@ -267,7 +271,7 @@ static void restart_without_discover(struct instance *inst, const char *cause)
 	inst->upstream->discover_is_fatal = true;
 	upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO,
 	             "the upstream exited or hung after server/discover; restarting it without");
-	if (!inst->assigned)
+	if (inst->role != INSTANCE_ASSIGNED)
 		upstream_record_discovery(inst->upstream, json_false(), false);
 	QUEUE_EACH (struct upstream_call, call, &inst->calls, link)
 		call->retried = false;
@@ -284,7 +288,7 @@ static void handle_failure(struct instance *inst, const char *cause)
 	char reason[UPSTREAM_REASON_MAX];
 
 	(void)snprintf(reason, sizeof reason, "%s", cause);
-	if (inst->is_companion && !was_ready && up->companion != COMPANION_FOUND) {
+	if (inst->role == INSTANCE_COMPANION && !was_ready && up->companion != COMPANION_FOUND) {
 		companion_on_failed_start(up);
 		stop_with_calls(inst, false, reason);
 		return;
@@ -485,9 +489,11 @@ static bool is_shared(void *arg)
 	const struct instance *inst = arg;
 	const struct upstream_config *config = inst->upstream->config;
 
-	return config->shared || (inst->assigned && inst->owner.is_principal && !config->per_user &&
-	                          (inst->principal == NULL ||
-	                           !principal_is_user(inst->principal, strlen(inst->principal))));
+	return upstream_config_is_shared(config) ||
+	       (inst->role == INSTANCE_ASSIGNED && inst->owner.is_principal &&
+	        config->scope != UPSTREAM_SCOPE_USER &&
+	        (inst->principal == NULL ||
+	         !principal_is_user(inst->principal, strlen(inst->principal))));
 }
 
 static void on_token_rejected(void *arg)
@@ -574,9 +580,9 @@ static struct mcp_client_config client_config(struct upstream *up, const struct 
 	const struct upstream_set_ops *ops = &up->set->ops;
 
 	return (struct mcp_client_config){
-	    .accepts_input_requests = !up->config->shared,
+	    .accepts_input_requests = !upstream_config_is_shared(up->config),
 	    .roots = up->config->forward_roots,
-	    .has_several_clients = up->config->per_user,
+	    .has_several_clients = up->config->scope == UPSTREAM_SCOPE_USER,
 	    .timeout_ms = up->config->timeout_ms,
 	    .capabilities = owner == NULL || owner->is_principal
 	                        ? NULL
@@ -610,7 +616,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	enum status st;
 
 	client.skips_initialize = inst->sessionless_only =
-	    inst->is_companion || instance_must_skip_initialize(inst);
+	    inst->role == INSTANCE_COMPANION || instance_must_skip_initialize(inst);
 	client.redact = redact;
 	client.redact_arg = inst;
 	client.resume_after_id = remote_session_start(inst);
@@ -690,7 +696,7 @@ static struct process_activity get_activity(const void *arg)
 
 	return (struct process_activity){
 	    .ready = instance_is_ready(inst),
-	    .has_client = inst->assigned,
+	    .has_client = inst->role == INSTANCE_ASSIGNED,
 	    .has_calls = !queue_empty(&inst->calls),
 	    .has_state = inst->has_state,
 	    .pinned = inst->processing,
@@ -729,8 +735,8 @@ static bool idle_timeout_expired(const struct instance *inst, int64_t now_ms)
 {
 	const struct upstream *up = inst->upstream;
 
-	return !up->config->shared && up->config->idle_timeout_ms > 0 && instance_is_ready(inst) &&
-	       (inst->assigned || up->lists_fetched) &&
+	return !upstream_config_is_shared(up->config) && up->config->idle_timeout_ms > 0 &&
+	       instance_is_ready(inst) && (inst->role == INSTANCE_ASSIGNED || up->lists_fetched) &&
 	       now_ms - inst->last_used_ms >= up->config->idle_timeout_ms;
 }
 
@@ -874,7 +880,7 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 		upstream_record_version(inst->upstream, version);
 		upstream_record_handshake(inst->upstream, init_result, instance_is_private(inst));
 	}
-	if (!has_user_credentials(inst) && !inst->is_companion)
+	if (!has_user_credentials(inst) && inst->role != INSTANCE_COMPANION)
 		inst->upstream->backoff.failures = 0;
 	if (!instance_is_private(inst)) {
 		end_probe(inst->upstream);
@@ -916,12 +922,13 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 
 static void handle_lists(struct instance *inst, const struct mcp_client_event *event)
 {
-	json_auto_t *lists = inst->assigned ? json_incref(event->value)
-	                                    : login_filter_lists(inst, event->value, event->reason);
+	json_auto_t *lists = inst->role == INSTANCE_ASSIGNED
+	                         ? json_incref(event->value)
+	                         : login_filter_lists(inst, event->value, event->reason);
 
 	if (lists == NULL)
 		return;
-	if (event->reason[0] != '\0' && !inst->assigned && lists == event->value)
+	if (event->reason[0] != '\0' && inst->role != INSTANCE_ASSIGNED && lists == event->value)
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
 	if (!instance_is_private(inst))
 		upstream_record_lists(inst->upstream, lists, event->sessionless, event->reason);

@@ -12,7 +12,7 @@
 
 static bool has_session_state(const struct upstream *up)
 {
-	return !up->config->shared && !up->config->per_user;
+	return up->config->scope == UPSTREAM_SCOPE_SESSION;
 }
 
 bool upstream_requires_session(const struct upstream *up)
@@ -26,8 +26,8 @@ bool instance_must_skip_initialize(const struct instance *inst)
 {
 	const struct upstream *up = inst->upstream;
 
-	return has_session_state(up) && inst->assigned && inst->owner.is_principal &&
-	       up->config->url != NULL && !up->stateless_http &&
+	return has_session_state(up) && inst->role == INSTANCE_ASSIGNED &&
+	       inst->owner.is_principal && up->config->url != NULL && !up->stateless_http &&
 	       upstream_sessionless_lists(up) != NULL;
 }
 
@@ -37,9 +37,9 @@ enum mcp_probe instance_choose_probe(const struct instance *inst)
 	const struct upstream *up = inst->upstream;
 	const struct mcp_http *http = transport_http_state(inst->transport);
 
-	if (has_session_state(up) && (inst->assigned || http == NULL))
+	if (has_session_state(up) && (inst->role == INSTANCE_ASSIGNED || http == NULL))
 		return MCP_PROBE_NEVER;
-	if (inst->assigned && upstream_sessionless_lists(up) == NULL &&
+	if (inst->role == INSTANCE_ASSIGNED && upstream_sessionless_lists(up) == NULL &&
 	    upstream_handshake(&up->provider) != NULL)
 		return MCP_PROBE_NEVER;
 	if (http == NULL)
@@ -50,13 +50,14 @@ enum mcp_probe instance_choose_probe(const struct instance *inst)
 
 bool instance_would_share_session(const struct instance *inst, const struct affinity_key *owner)
 {
-	return has_session_state(inst->upstream) && owner->is_principal && !inst->is_lister &&
-	       instance_is_running(inst) && transport_has_state(inst->transport);
+	return has_session_state(inst->upstream) && owner->is_principal &&
+	       !instance_is_lister(inst) && instance_is_running(inst) &&
+	       transport_has_state(inst->transport);
 }
 
 uint64_t instance_identify_client(struct instance *inst, const struct call *call)
 {
-	if (!inst->upstream->config->shared && !call->affinity_key.is_principal)
+	if (!upstream_config_is_shared(inst->upstream->config) && !call->affinity_key.is_principal)
 		return CLIENT_OWNER;
 	/* Nothing links two sessionless calls, so each counts as a separate client. */
 	return call->session != 0 ? call->session : CLIENT_OWNER + ++inst->sessionless_calls;
@@ -116,7 +117,7 @@ static uint64_t find_only_active_client(const struct instance *inst, enum messag
 
 uint64_t instance_find_recipient(struct instance *inst, uint64_t origin)
 {
-	if (!inst->assigned) /* a spare instance, or state "shared" or "cluster" */
+	if (inst->role != INSTANCE_ASSIGNED) /* a spare instance, or state "shared" or "cluster" */
 		return CLIENT_UNKNOWN;
 	if (!inst->owner.is_principal)
 		return CLIENT_OWNER;
@@ -127,19 +128,22 @@ uint64_t instance_find_recipient(struct instance *inst, uint64_t origin)
 	}
 	/* The message could also come from background work of a finished call. That is acceptable
 	 * among the clients of one user, but not among unrelated sessionless clients. */
-	return inst->upstream->config->per_user ? find_only_active_client(inst, MESSAGE_LOG)
-	                                        : CLIENT_UNKNOWN;
+	return inst->upstream->config->scope == UPSTREAM_SCOPE_USER
+	           ? find_only_active_client(inst, MESSAGE_LOG)
+	           : CLIENT_UNKNOWN;
 }
 
 uint64_t instance_find_respondent(struct instance *inst, uint64_t origin, bool is_roots)
 {
 	const struct upstream_call *pending =
-	    inst->upstream->config->shared && origin != 0 ? instance_find_call(inst, origin) : NULL;
+	    upstream_config_is_shared(inst->upstream->config) && origin != 0
+	        ? instance_find_call(inst, origin)
+	        : NULL;
 	const uint64_t client =
 	    pending != NULL ? pending->client : instance_find_recipient(inst, origin);
 
-	if (client != CLIENT_UNKNOWN || origin != 0 || !inst->assigned ||
-	    !inst->upstream->config->per_user)
+	if (client != CLIENT_UNKNOWN || origin != 0 || inst->role != INSTANCE_ASSIGNED ||
+	    inst->upstream->config->scope != UPSTREAM_SCOPE_USER)
 		return client;
 	return find_only_active_client(inst, is_roots ? MESSAGE_ROOTS : MESSAGE_PROMPT);
 }
@@ -166,7 +170,7 @@ bool instance_find_notified_session(struct instance *inst, const json_t *notific
 	json_int_t session = 0;
 	json_auto_t *id = NULL;
 
-	if (inst->assigned && !inst->owner.is_principal) {
+	if (inst->role == INSTANCE_ASSIGNED && !inst->owner.is_principal) {
 		*ret = inst->owner;
 		return true;
 	}

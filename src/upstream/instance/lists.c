@@ -115,7 +115,7 @@ void instance_store_overrides(struct instance *inst, int64_t now_ms)
 		return;
 	state->unsaved = false;
 	state->storing = ops->store_overrides(ops->arg, &inst->upstream->provider, &inst->owner,
-	                                      inst->is_lister, state->overrides);
+	                                      instance_is_lister(inst), state->overrides);
 }
 
 void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms)
@@ -184,15 +184,17 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));
 
-		if ((inst->assigned || inst->is_lister) && json_is_array(list) && !stateless)
+		if ((inst->role == INSTANCE_ASSIGNED || instance_is_lister(inst)) &&
+		    json_is_array(list) && !stateless)
 			update_overrides(inst, kind, list, sessionless);
-		else if (inst->assigned && json_is_array(list) && (*received & 1U << kind) != 0)
+		else if (inst->role == INSTANCE_ASSIGNED && json_is_array(list) &&
+		         (*received & 1U << kind) != 0)
 			check_catalog(up, kind, list, sessionless);
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
 	if (!instance_is_private(inst)) {
 		up->has_listed = up->has_listed || json_is_array(tools);
-		if (instance_has_all_lists(inst) && !inst->is_companion)
+		if (instance_has_all_lists(inst) && inst->role != INSTANCE_COMPANION)
 			up->lists_fetched = true;
 	}
 	instance_store_overrides(inst, now_ms);
@@ -209,7 +211,7 @@ bool instance_lists_are_changing(struct instance *inst)
 void upstream_recompute_overrides(struct upstream *up)
 {
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (inst->assigned && instance_is_ready(inst) &&
+		if (inst->role == INSTANCE_ASSIGNED && instance_is_ready(inst) &&
 		    (up->config->user_templates != NULL || transport_has_state(inst->transport)))
 			mcp_client_refresh_lists(inst->client);
 	}

@@ -100,7 +100,7 @@ bool login_claim_catalog(struct upstream *up)
 
 void login_on_challenge(struct instance *inst, unsigned http_status, const char *challenge)
 {
-	const bool is_relevant = inst->assigned
+	const bool is_relevant = inst->role == INSTANCE_ASSIGNED
 	                             ? http_status == 403 && strstr(challenge, "insufficient_scope")
 	                             : http_status == 401 && strcasestr(challenge, "Bearer");
 
@@ -115,13 +115,13 @@ bool login_explains_failure(struct instance *inst, const char *reason)
 {
 	struct upstream *up = inst->upstream;
 
-	if (inst->is_lister) {
+	if (instance_is_lister(inst)) {
 		upstream_log(up->config, UPSTREAM_LOG_INFO,
 		             "cannot list the tools with a user's login: %s", reason);
 		inst->disposal = INSTANCE_DISCARD;
 		return true;
 	}
-	if (inst->assigned || inst->challenge == NULL)
+	if (inst->role == INSTANCE_ASSIGNED || inst->challenge == NULL)
 		return false;
 	(void)json_object_set_new(up->set->logins, up->config->name, inst->challenge);
 	inst->challenge = NULL;
@@ -177,26 +177,26 @@ json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *rea
 		return NULL;
 	if (inst->disposal == INSTANCE_DISCARD && up->config->allows_login)
 		return NULL;
-	if (!inst->is_lister && json_is_array(tools) && up->config->needs_login &&
+	if (!instance_is_lister(inst) && json_is_array(tools) && up->config->needs_login &&
 	    up->config->login == NULL) {
 		(void)json_object_set_new(up->set->logins, up->config->name, json_false());
 		publish(up, json_pack("{s:b}", "login", false));
 	}
 	/* Users who have tools still need "connect". */
 	if (json_is_array(tools) && json_array_size(tools) == 0 &&
-	    (inst->is_lister || (up->config->needs_login && up->config->login != NULL))) {
+	    (instance_is_lister(inst) || (up->config->needs_login && up->config->login != NULL))) {
 		shared = json_copy(lists); /* any other lists of this event are empty as well */
 		(void)json_object_del(shared, "tools");
 		return shared;
 	}
-	if (!inst->is_lister && (inst->challenge == NULL || !up->config->needs_login))
+	if (!instance_is_lister(inst) && (inst->challenge == NULL || !up->config->needs_login))
 		return json_incref(lists);
 	shared = json_copy(lists);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		if (kind != CATALOG_TOOL && json_object_get(lists, catalog_kind_name(kind)) != NULL)
 			(void)json_object_set_new(shared, catalog_kind_name(kind), json_array());
 	}
-	if (inst->is_lister && up->config->hides_descriptions && json_is_array(tools))
+	if (instance_is_lister(inst) && up->config->hides_descriptions && json_is_array(tools))
 		(void)json_object_set_new(shared, "tools", outline_tools(tools));
 	return shared;
 }

@@ -35,7 +35,8 @@ enum {
 static bool is_placed(const struct instance *inst)
 {
 	return inst->upstream->set->ops.load_record != NULL &&
-	       (inst->assigned || inst->upstream->config->cluster_wide);
+	       (inst->role == INSTANCE_ASSIGNED ||
+	        inst->upstream->config->scope == UPSTREAM_SCOPE_CLUSTER);
 }
 
 static struct mcp_http *http_of(const struct instance *inst)
@@ -188,7 +189,7 @@ void remote_session_load(struct instance *inst)
 		remote->last_id = (uint64_t)json_get_int(remote->record, "lastId");
 		inst->has_state = true;
 	}
-	inst->state_lost = !up->config->shared &&
+	inst->state_lost = !upstream_config_is_shared(up->config) &&
 	                   (session != remote->session || json_get_bool(remote->record, "lost"));
 }
 
@@ -276,7 +277,7 @@ uint64_t remote_session_start(struct instance *inst)
 	struct remote_session *remote = &inst->remote;
 	uint64_t used_id;
 
-	if (inst->upstream->config->cluster_wide)
+	if (inst->upstream->config->scope == UPSTREAM_SCOPE_CLUSTER)
 		remote_session_load(inst);
 	compute_identity(inst, remote->identity);
 	remote->serving_ms = upstream_set_now_ms(inst->upstream->set);
@@ -287,7 +288,7 @@ uint64_t remote_session_start(struct instance *inst)
 		return 0;
 	if (!has_identity(remote->session, remote->identity)) {
 		replace(&remote->session, NULL);
-		inst->state_lost = !inst->upstream->config->shared;
+		inst->state_lost = !upstream_config_is_shared(inst->upstream->config);
 		inst->has_state = false;
 		return 0;
 	}
@@ -380,7 +381,8 @@ bool remote_session_stop(struct instance *inst)
 	} else if (remote->session != NULL && !lives_on) {
 		abandon_session(inst);
 		inst->state_lost =
-		    inst->state_lost || (inst->has_state && !inst->upstream->config->shared);
+		    inst->state_lost ||
+		    (inst->has_state && !upstream_config_is_shared(inst->upstream->config));
 		update_record(inst);
 	}
 	if (!lives_on)
@@ -400,7 +402,7 @@ void remote_session_end(struct instance *inst)
 
 void remote_session_end_recorded(struct upstream *up, const json_t *record)
 {
-	struct instance stopped = {.upstream = up, .assigned = true};
+	struct instance stopped = {.upstream = up, .role = INSTANCE_ASSIGNED};
 
 	if (!has_valid_session(record))
 		return;

@@ -8,22 +8,24 @@
 bool instance_is_released(const struct instance *inst)
 {
 	return inst->disposal == INSTANCE_DISCARD ||
-	       (inst->upstream->config->cluster_wide && !inst->upstream->placed_here);
+	       (inst->upstream->config->scope == UPSTREAM_SCOPE_CLUSTER &&
+	        !inst->upstream->placed_here);
 }
 
 struct instance_owner instance_get_owner(const struct instance *inst)
 {
 	const struct upstream_config *config = inst->upstream->config;
-	struct instance_owner owner = {.key = inst->assigned ? &inst->owner : NULL,
+	struct instance_owner owner = {.key = inst->role == INSTANCE_ASSIGNED ? &inst->owner : NULL,
 	                               .principal = inst->principal,
 	                               .token = inst->token};
 
 	if (config->user_templates != NULL)
-		owner.user_values = inst->assigned ? inst->user_values : config->discovery_values;
+		owner.user_values =
+		    inst->role == INSTANCE_ASSIGNED ? inst->user_values : config->discovery_values;
 	/* No client can make an instance without calls echo anything. */
-	if (inst->assigned || inst->token != NULL)
+	if (inst->role == INSTANCE_ASSIGNED || inst->token != NULL)
 		owner.secrets = inst->secrets;
-	else if (!config->shared)
+	else if (!upstream_config_is_shared(config))
 		owner.secrets = config->personal_secrets;
 	return owner;
 }

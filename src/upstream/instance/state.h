@@ -44,6 +44,16 @@ enum instance_state {
 	INSTANCE_STATES
 };
 
+/* What an instance is for. The upstream's scope (config/config.h) decides whether instances are
+ * assigned to clients. */
+enum instance_role {
+	INSTANCE_UNASSIGNED,     /* a spare, or the instance of a shared upstream */
+	INSTANCE_ASSIGNED,       /* serves one session or principal */
+	INSTANCE_COMPANION,      /* see companion.h */
+	INSTANCE_LISTER,         /* fetches the lists of one user; see login.h */
+	INSTANCE_CATALOG_LISTER, /* a lister that also updates the catalog */
+};
+
 /* What happens to an instance when it has no more calls. */
 enum instance_disposal {
 	INSTANCE_KEEP,
@@ -72,8 +82,8 @@ struct instance {
 	struct upstream *upstream;
 	enum instance_state state;
 	enum instance_disposal disposal;
-	struct affinity_key owner;
-	bool assigned;       /* owner is set; false for a spare or shared instance */
+	enum instance_role role;
+	struct affinity_key owner; /* set if it is assigned or a lister */
 	char *principal;     /* of the client it is assigned to; owned; NULL until its first use */
 	json_t *user_values; /* from user_values_compute(); owned; may be NULL */
 	json_t *secrets;     /* of its user, including former ones; owned; may be NULL */
@@ -85,9 +95,6 @@ struct instance {
 	struct mcp_client *client;
 	struct remote_session remote;
 	struct token_renewal renewal;
-	bool is_companion;     /* see companion.h */
-	bool is_lister;        /* see login.h; owner is set */
-	bool shares_lists;     /* a lister that also updates the catalog */
 	json_t *challenge;     /* from login_on_challenge(); owned; may be NULL */
 	bool sessionless_only; /* it was opened with server/discover, and has no session */
 	bool processing;       /* reentrancy guard for instance_process_events() */
@@ -193,10 +200,16 @@ static inline bool instance_is_idle(const struct instance *inst)
 	return queue_empty(&inst->calls) && !inst->processing;
 }
 
+/* Return whether the instance only fetches lists with a user's token, and serves no calls. */
+static inline bool instance_is_lister(const struct instance *inst)
+{
+	return inst->role == INSTANCE_LISTER || inst->role == INSTANCE_CATALOG_LISTER;
+}
+
 /* Return whether the instance's handshake and lists are for its own client only. */
 static inline bool instance_is_private(const struct instance *inst)
 {
-	return inst->assigned || (inst->is_lister && !inst->shares_lists);
+	return inst->role == INSTANCE_ASSIGNED || inst->role == INSTANCE_LISTER;
 }
 
 /* Return whether the instance no longer belongs on this node. */

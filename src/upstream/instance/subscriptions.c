@@ -97,8 +97,9 @@ static bool is_subscribed(const struct instance *inst, const char *uri)
 
 	if (json_object_get(inst->subscriptions, uri) != NULL)
 		return true;
-	return inst->remote.continued && (!inst->assigned || inst->owner.is_principal) &&
-	       uri != NULL && strlen(uri) <= CATALOG_NAME_MAX &&
+	return inst->remote.continued &&
+	       (inst->role != INSTANCE_ASSIGNED || inst->owner.is_principal) && uri != NULL &&
+	       strlen(uri) <= CATALOG_NAME_MAX &&
 	       json_object_size(inst->updated_uris) < INHERITED_PER_TICK_MAX &&
 	       upstream_allows(inst->upstream->config, CATALOG_RESOURCE, uri);
 }
@@ -119,7 +120,7 @@ void instance_flush_resource_updates(struct instance *inst)
 
 	json_object_foreach (inst->updated_uris, uri, value)
 		ops->on_notification(ops->arg, &inst->upstream->provider,
-		                     inst->assigned ? &inst->owner : NULL,
+		                     inst->role == INSTANCE_ASSIGNED ? &inst->owner : NULL,
 		                     json_pack("{s:s}", "uri", uri));
 	json_object_clear(inst->updated_uris);
 }

@@ -139,7 +139,8 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 		return;
 	}
 	if (owner.key == NULL) {
-		add_home_id(policy, up, up->config->shared ? "shared" : "discovery", nobody);
+		add_home_id(policy, up,
+		            upstream_config_is_shared(up->config) ? "shared" : "discovery", nobody);
 		return;
 	}
 	if (owner.principal != NULL)

@@ -300,7 +300,7 @@ enum victim_class {
 
 static bool is_established(const struct pool_process *process)
 {
-	return process->upstream->config->shared ||
+	return upstream_config_is_shared(process->upstream->config) ||
 	       activity_of(process).used_for_ms >= POOL_ESTABLISHED_MS;
 }
 
@@ -371,7 +371,7 @@ static enum victim_class classify(const struct pool_process *process, const stru
 
 	if (senior)
 		process->principal->senior_room -= weight_of(process, limit);
-	if (process->upstream->config->shared || activity.pinned)
+	if (upstream_config_is_shared(process->upstream->config) || activity.pinned)
 		return VICTIM_NONE;
 	if (!activity.ready)
 		return activity.has_client && now_ms - process->since_ms >= POOL_SLOW_START_MS &&
@@ -1113,7 +1113,8 @@ void process_pool_get_stats(const struct upstream *up, struct upstream_stats *st
 	stats->stdio = up->config->url == NULL;
 	stats->queued = add_queued(pool, up, &(struct usage){0});
 	stats->memory = running_memory(pool, up);
-	stats->processes_max = up->config->shared ? 1 : up->config->processes_max;
+	stats->processes_max =
+	    upstream_config_is_shared(up->config) ? 1 : up->config->processes_max;
 	stats->evictions = up->account->evictions;
 	stats->memory_kills = up->account->memory_kills;
 	stats->rejections = up->account->rejections;

@@ -124,7 +124,7 @@ static bool is_within_user_share(struct stdio_transport *stdio, const struct mcp
 	const struct budget *buffers = stdio->upstream->set->ops.buffers;
 	uint8_t group;
 
-	if (stdio->upstream->config->shared)
+	if (upstream_config_is_shared(stdio->upstream->config))
 		return admit_to_shared_queue(stdio, message);
 	group = stdio->ops.request_group(stdio->ops.arg, 0);
 	subprocess_set_buffer_group(stdio->child, group);
@@ -215,7 +215,8 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	                                   .line_mode = true,
 	                                   .lossy_stderr = true,
 	                                   .watchdog = up->set->guard,
-	                                   .kill_on_stall = up->config->cluster_wide};
+	                                   .kill_on_stall =
+	                                       up->config->scope == UPSTREAM_SCOPE_CLUSTER};
 	struct stdio_transport *stdio = calloc(1, sizeof *stdio);
 	const struct subprocess_ops child = {.arg = stdio,
 	                                     .on_stderr = on_stderr,

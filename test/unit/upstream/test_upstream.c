@@ -496,10 +496,10 @@ TEST(starting_instance_is_active_but_not_warm)
 		assert_int_not_equal(uv_run(&w.loop, UV_RUN_ONCE), 0);
 	assert_false(provider->affinity->is_active(provider, &key));
 	assert_true(provider->affinity->is_warm(provider, &key));
-	((struct upstream *)provider)->config->cluster_wide =
-	    true; /* its process alone makes it active */
+	((struct upstream *)provider)->config->scope =
+	    UPSTREAM_SCOPE_CLUSTER; /* its process alone makes it active */
 	assert_true(provider->affinity->is_active(provider, &key));
-	((struct upstream *)provider)->config->cluster_wide = false;
+	((struct upstream *)provider)->config->scope = UPSTREAM_SCOPE_SESSION;
 	teardown(&w);
 }
 
@@ -581,7 +581,7 @@ TEST(expired_failure_of_cluster_upstream_is_still_advertised)
 
 	setup(&w);
 	up = CONTAINER_OF(w.config.upstreams->upstreams.next, struct upstream, link);
-	up->config->cluster_wide = true;
+	up->config->scope = UPSTREAM_SCOPE_CLUSTER;
 	assert_int_equal(upstream_get_capacity(&up->provider), UPSTREAM_HAS_ROOM);
 	upstream_backoff_record_failure(&up->backoff, w.now_ms, "why");
 	assert_int_equal(upstream_get_capacity(&up->provider), UPSTREAM_FAILED_EARLIER);

@@ -57,7 +57,7 @@ static void setup(struct fixture *f, const char *patch)
 	    .arg = f, .load_record = load_record, .store_record = store_record, .now_us = now_us};
 	f->config = (struct upstream_config){.url = f->url, .entry = json_object()};
 	f->up = (struct upstream){.set = &f->set, .config = &f->config};
-	f->inst = (struct instance){.upstream = &f->up, .assigned = true};
+	f->inst = (struct instance){.upstream = &f->up, .role = INSTANCE_ASSIGNED};
 	queue_init(&f->up.instances);
 	queue_init(&f->inst.calls);
 	queue_push(&f->up.instances, &f->inst.link);
