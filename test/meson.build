@@ -63,7 +63,8 @@ lab_env = {'LAB_BUILD': meson.project_build_root(), 'PYTHONDONTWRITEBYTECODE': '
 # Directory, suite, scheduling, and each NAME of test_NAME.py.
 #
 # `make test` runs 'area-core'.
-# It and 'area-gateway' use the sanitizer build, so tests that measure memory or latency belong in
+#
+# 'area-core' and 'area-gateway' use the sanitizer build, so tests that measure memory or latency belong in
 # 'load'. The Makefile says which areas install Chromium. A file may run in parallel with others if
 # it mostly waits and depends on no interval shorter than a few seconds.
 parallel = true

@@ -56,7 +56,8 @@ bool upstream_report_catalog(struct upstream *up, int64_t now_ms);
  * borrowed, and NULL until any is known. */
 json_t *upstream_lists(const struct upstream *up);
 /* Return what a dual upstream (mcp/client/client.h) lists in 2026-07-28, in the same form, or NULL
- * for any other upstream. The object is borrowed. It is the member "modern" of upstream_lists(). */
+ * for any other upstream. The object is borrowed. It is the member "modern" of upstream_lists(),
+ * a stored name that earlier releases also read. */
 json_t *upstream_sessionless_lists(const struct upstream *up);
 /* Return whether the upstream's settings allow a companion (upstream/instance/companion.h). */
 bool upstream_allows_companion(const struct upstream *up);

@@ -126,7 +126,7 @@ void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms
 	instance_store_overrides(inst, now_ms);
 }
 
-/* A sessionless upstream has the same lists for all clients, so a difference means that the catalog
+/* A stateless upstream has the same lists for all clients, so a difference means that the catalog
  * is out of date. */
 static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *list,
                           bool sessionless)
@@ -167,7 +167,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	unsigned *received =
 	    sessionless ? &inst->lists.sessionless_received : &inst->lists.received;
 	struct upstream *up = inst->upstream;
-	/* With per-user credentials, even a sessionless upstream has different lists for each user.
+	/* With per-user credentials, even a stateless upstream has different lists for each user.
 	 */
 	const bool stateless = inst->transport != NULL && !transport_has_state(inst->transport) &&
 	                       up->config->user_templates == NULL;
