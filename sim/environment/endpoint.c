@@ -29,29 +29,29 @@ struct endpoint {
 	struct frontend *frontend;
 };
 
-static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
-                                struct buf *ret)
+static void on_node_request(void *arg, struct node_request *request)
 {
 	struct node *node = arg;
-	struct drain_status status;
 
-	if (page == FRONTEND_PAGE_DRAIN) {
-		assert(len == sizeof status);
-		memcpy(&status, bytes, len);
+	if (request->type == TO_NODE_DRAIN_STATUS) {
+		const struct drain_status status = *(const struct drain_status *)request->payload;
+
 		node->drain.finished = status.phase == DRAIN_CLOSED;
 		world_trace(
 		    node->world, node, "stop", "%llu requests, %llu calls, %llu instances%s",
 		    (unsigned long long)status.requests, (unsigned long long)status.calls,
 		    (unsigned long long)status.instances, node->drain.finished ? ": drained" : "");
 	}
-	if (page == FRONTEND_PAGE_LOG && len > 0) /* the first byte is the level */
-		world_trace(node->world, node, "note", "%.*s", (int)len - 1,
-		            (const char *)bytes + 1);
-	buf_printf(ret, "%s is %s\n", node->name, cluster_state_name(core_state(node->core)));
-	return 200;
+	if (request->type == TO_NODE_LOG)
+		world_trace(node->world, node, "note", "%s",
+		            ((const struct frontend_log_line *)request->payload)->text);
+	buf_printf(request->reply, "%s is %s\n", node->name,
+	           cluster_state_name(core_state(node->core)));
+	request->code = 200;
 }
 
-static uint64_t on_status_query_stalled(void *arg, uint32_t page, int64_t stall_us, struct buf *ret)
+static uint64_t on_status_query_stalled(void *arg, enum node_request_type page, int64_t stall_us,
+                                        struct buf *ret)
 {
 	const struct node *node = arg;
 
@@ -74,17 +74,22 @@ static struct sealing_keys sealing_keys(void)
 	return (struct sealing_keys){.required = true, .usable = true, .keyring = &keyring};
 }
 
+static const struct frontend_handler handlers[FRONTEND_REQUEST_TYPES] = {
+    [TO_FRONTEND_DRAIN] = {drain_on_request, sizeof(struct drain_request)},
+};
+
 void endpoint_open(struct node *node)
 {
 	static const struct route routes[] = {MCP_ROUTES, PROBE_ROUTES, {.path = NULL}};
 	const struct core_ops core = system_core_ops(node);
 	const struct frontend_ops ops = {.arg = node,
-	                                 .render_page = on_status_query,
+	                                 .on_request = on_node_request,
 	                                 .render_fallback_page = on_status_query_stalled,
 	                                 .now_us = core.now_us,
 	                                 .wall_ms = core.wall_ms,
 	                                 .random = core.random};
 	struct frontend_config config = {.tables = &node->tables,
+	                                 .handlers = handlers,
 	                                 .owner = core_origin(node->core),
 	                                 .secret = prng_next(&node->random)};
 	const bool authenticates = plan_has_credentials(&node->world->plan);

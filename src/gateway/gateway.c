@@ -58,7 +58,6 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	budget_init(&gw->upstream_buffers, config->upstream_buffer_bytes_max > 0
 	                                       ? config->upstream_buffer_bytes_max
 	                                       : SIZE_MAX);
-	mailbox_init(&gw->access_queries);
 	queue_init(&gw->append_retry_queue);
 	queue_init(&gw->notice_outboxes);
 	queue_init(&gw->catalog_syncs);
@@ -83,7 +82,6 @@ void gateway_free(struct gateway *gw)
 {
 	if (gw == NULL)
 		return;
-	access_query_discard_all(gw);
 	revision_files_free(gw->revision_files);
 	access_free(gw->access);
 	revision_store_free(gw->revisions);
@@ -132,13 +130,22 @@ static void record_loaded_rules(struct gateway *gw)
 	record_file_change(gw, "load_rules", text);
 }
 
+enum log_level gateway_upstream_log_level(enum upstream_log_level level)
+{
+	static const enum log_level levels[] = {[UPSTREAM_LOG_INFO] = LOG_INFO,
+	                                        [UPSTREAM_LOG_NOTICE] = LOG_NOTICE,
+	                                        [UPSTREAM_LOG_WARNING] = LOG_WARNING};
+
+	return levels[level];
+}
+
 static void on_upstream_log(void *arg, enum upstream_log_level level, const char *text)
 {
 	const struct gateway *gw = arg;
 	char line[FRONTEND_LOG_MAX];
 
 	(void)snprintf(line, sizeof line, "MCP server %s", text);
-	frontend_log(gw->frontend, (char)('0' + level), line);
+	frontend_log(gw->frontend, gateway_upstream_log_level(level), line);
 }
 
 /* Notify only local clients: each node applies a change of the catalog itself. */
@@ -240,7 +247,7 @@ static void report_upstream_stats(struct gateway *gw)
 		    revision_files_changes_upstream(gw, stats[i].name))
 			stats[i].check = UPSTREAM_CHECK_SKIPPED;
 	}
-	frontend_notify_node(gw->frontend, FRONTEND_PAGE_UPSTREAMS, stats, n * sizeof *stats);
+	frontend_notify_node(gw->frontend, TO_NODE_UPSTREAM_STATS, stats, n * sizeof *stats);
 	free(stats);
 }
 
@@ -249,6 +256,36 @@ static int64_t gateway_now_us(void *arg)
 	const struct gateway *gw = arg;
 
 	return frontend_now_us(gw->frontend);
+}
+
+/* --- Requests from the node ------------------------------------------------------------------- */
+
+static void answer_access_query(void *arg, enum status st, uint64_t revision)
+{
+	struct frontend_request *request = arg;
+	const struct gateway *gw = gateway_of(request->frontend);
+	AUTO_BUF explanation = buf_with_limit(SIZE_MAX);
+
+	(void)revision;
+	if (st != ST_OK || gw->closing)
+		st = ST_FENCED;
+	else if (!access_query_answer(gw, request->payload, &explanation))
+		st = ST_REFUSED;
+	frontend_reply(request, st, &explanation);
+}
+
+void gateway_on_access_query(struct frontend_request *request)
+{
+	revision_confirm(gateway_of(request->frontend), answer_access_query, request);
+}
+
+void gateway_on_update_request(struct frontend_request *request)
+{
+	const struct upstream_update_request *update = request->payload;
+
+	upstream_set_request_update(gateway_of(request->frontend)->config.upstreams, update->name,
+	                            update->ticket);
+	frontend_reply(request, ST_OK, NULL);
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -337,7 +374,6 @@ static void gateway_tick(void *arg)
 		record_loaded_rules(gw);
 		catalog_change_notify_all_lists(gw, NULL);
 	}
-	access_query_tick(gw, revision_confirm);
 	erlang_registry_tick(gw);
 	resource_server_tick(gw->config.oauth);
 	telemetry_tick(gw);

@@ -15,6 +15,7 @@
 #include <jansson.h>
 
 #include "gateway/frontend/frontend.h"
+#include "upstream/core/ops.h"
 
 struct gateway;
 struct gateway_config;
@@ -27,5 +28,22 @@ void gateway_free(struct gateway *gw);
 
 /* Hosts the gateway on the HTTP thread. The service argument is a struct gateway. */
 extern const struct frontend_service_ops gateway_service;
+
+/* Return the log level for a message about an upstream. */
+enum log_level gateway_upstream_log_level(enum upstream_log_level level);
+
+/* Handle TO_FRONTEND_ACCESS_QUERY, whose payload is the text for access_query_answer(). After a
+ * confirmed read, replies with ST_OK (allowed) or ST_REFUSED (denied) and the explanation. If that
+ * read fails, replies with ST_FENCED. */
+void gateway_on_access_query(struct frontend_request *request);
+
+/* The payload of TO_FRONTEND_UPDATE_UPSTREAM: the arguments of upstream_set_request_update(). */
+struct upstream_update_request {
+	uint64_t ticket;
+	char name[256];
+};
+
+/* Handle the notification TO_FRONTEND_UPDATE_UPSTREAM. The gateway must have an upstream set. */
+void gateway_on_update_request(struct frontend_request *request);
 
 #endif

@@ -1,6 +1,7 @@
 /* Implements struct api_host, through which the functions in api/ access the node. */
 #include <stdio.h>
 
+#include "gateway/gateway.h"
 #include "lib/base/json_text.h"
 #include "node/changes.h"
 #include "node/node_internal.h"
@@ -60,9 +61,15 @@ static void on_upstream_logs(void *arg, const json_t *filter, struct buf *b)
 
 static uint64_t on_update_upstream(void *arg, const char *name)
 {
-	const struct node *n = arg;
+	struct node *n = arg;
+	struct upstream_update_request update = {.ticket = ++n->last_update_ticket};
 
-	return n->upstream_set == NULL ? 0 : upstream_set_request_update(n->upstream_set, name);
+	if (n->upstream_set == NULL || n->frontend == NULL)
+		return 0;
+	(void)snprintf(update.name, sizeof update.name, "%s", name);
+	frontend_send_notification(n->frontend, TO_FRONTEND_UPDATE_UPSTREAM, &update,
+	                           sizeof update);
+	return update.ticket;
 }
 
 static int64_t agreed_wall_ms(void *arg)

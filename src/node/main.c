@@ -21,6 +21,7 @@
 #include "lib/os/host_limits.h"
 #include "lib/os/lockfile.h"
 #include "node/changes.h"
+#include "node/feature/revisions/feature.h"
 #include "node/http_endpoint.h"
 #include "node/identity_file.h"
 #include "node/loading.h"
@@ -427,6 +428,7 @@ static void on_loop_iteration(void *arg)
 	frontend_set_disk_hung(n->frontend, n->data_watch.disk_stalled);
 	frontend_set_agreed_clock(n->frontend, core_agreed_wall_offset_us(n->core));
 	frontend_replica_tick(n->frontend, n->metrics.due_us);
+	revisions_cancel_abandoned(start_us);
 }
 
 static int64_t next_deadline_us(void *arg)

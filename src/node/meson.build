@@ -2,7 +2,7 @@
 node_src = files(
   'changes.c', 'clock.c', 'config_check.c', 'endpoints.c', 'events.c', 'features.c', 'functions.c',
   'http_endpoint.c', 'identity_file.c', 'jobs.c', 'loading.c', 'main.c', 'memory_budgets.c',
-  'node_links.c', 'offline_recovery.c', 'sandbox_cluster.c', 'sandbox_options.c', 'stop.c',
+  'node_links.c', 'offline_recovery.c', 'sandbox_cluster.c', 'sandbox_options.c', 'stop.c', 'thread_requests.c',
   'health/health.c', 'health/health_inputs.c', 'health/rollout.c',
   'metrics/host_stats.c', 'metrics/metrics_gather.c', 'metrics/node_metrics.c',
   'recorder/peer_states.c', 'recorder/recent_lines.c', 'recorder/recorder.c',

@@ -105,7 +105,7 @@ struct node {
 	struct rollout_watch rollout;
 	struct settings_watch settings;
 	struct tls_watch tls;
-	char files_status[ALARM_TEXT_MAX];             /* from FRONTEND_PAGE_FILES */
+	char files_status[ALARM_TEXT_MAX];             /* from TO_NODE_FILES_STATUS */
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
 	json_t *tool_sets;                             /* likewise; owned; may be NULL */
 	struct {
@@ -114,10 +114,11 @@ struct node {
 	} sample; /* latest sample for metrics and health checks; too large for the stack */
 	struct upstream_stats *upstream_stats; /* per-upstream statistics; owned */
 	size_t n_upstreams;
-	uint32_t upstream_down;    /* identifies the subject of ALARM_UPSTREAM, or is 0 */
-	uint32_t upstream_failing; /* likewise for ALARM_UPSTREAM_FAILING */
-	int64_t sync_checked_us;   /* last check of member catch-up after a partition */
-	int64_t render_us;         /* how long the last scrape took */
+	uint64_t last_update_ticket; /* of `erlmcp-admin upstreams update` */
+	uint32_t upstream_down;      /* identifies the subject of ALARM_UPSTREAM, or is 0 */
+	uint32_t upstream_failing;   /* likewise for ALARM_UPSTREAM_FAILING */
+	int64_t sync_checked_us;     /* last check of member catch-up after a partition */
+	int64_t render_us;           /* how long the last scrape took */
 	struct active_alarm alarms[ALARMS_MAX];
 	size_t n_alarms;
 	int64_t cpu_us;     /* node_cpu_us() at the last member report */

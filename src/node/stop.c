@@ -57,6 +57,7 @@ static void close_all(struct node *n)
 	n->notifier = NULL;
 	if (n->storage != NULL)
 		storage_defer_writes(n->storage, false); /* no later iteration will submit writes */
+	frontend_close_queries(n->frontend);
 	if (n->core != NULL)
 		core_close(n->core, on_closed_noop, n);
 	(void)eval_jobs_close(&n->jobs);

@@ -204,9 +204,9 @@ void upstream_set_find_output(const struct upstream_set *set, const json_t *filt
 	output_log_find(set->output, filter, node, b);
 }
 
-uint64_t upstream_set_request_update(struct upstream_set *set, const char *name)
+void upstream_set_request_update(struct upstream_set *set, const char *name, uint64_t ticket)
 {
-	return package_set_request_update(set->packages, name);
+	package_set_request_update(set, name, ticket);
 }
 
 size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats ret[UPSTREAMS_MAX])

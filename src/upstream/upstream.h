@@ -124,9 +124,8 @@ size_t upstream_set_get_stats(struct upstream_set *set, struct upstream_stats re
  * May be called from any thread. */
 void upstream_set_find_output(const struct upstream_set *set, const json_t *filter,
                               const char *node, struct buf *b);
-/* Have an upstream install its package again; see package_set_request_update(). May be called from
- * any thread. */
-uint64_t upstream_set_request_update(struct upstream_set *set, const char *name);
+/* Have an upstream install its package again; see package_set_request_update(). */
+void upstream_set_request_update(struct upstream_set *set, const char *name, uint64_t ticket);
 /* Replace the secrets of every upstream in the NUL-terminated text with "[redacted]". The result is
  * cut off at cap bytes, including the NUL. */
 void upstream_set_redact(const struct upstream_set *set, char *text, size_t cap);

@@ -75,7 +75,7 @@ static void report_changes(struct gateway *gw)
 	}
 	if (a->rules_changed && a->loaded) {
 		(void)snprintf(text, sizeof text, "Loaded the access rules from %s", a->source);
-		frontend_log(gw->frontend, (char)('0' + UPSTREAM_LOG_NOTICE), text);
+		frontend_log(gw->frontend, LOG_NOTICE, text);
 	}
 	a->error_changed = a->rules_changed = false;
 }

@@ -7,30 +7,8 @@
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
-#include "gateway/frontend/frontend.h"
 #include "lib/base/json_text.h"
 #include "upstream/catalog.h"
-
-struct query {
-	struct mailbox_message link; /* must be the first member */
-	struct gateway *gw;
-	uint64_t id;
-	char text[];
-};
-
-enum status access_query_submit(struct gateway *gw, uint64_t id, const char *text)
-{
-	const size_t size = strlen(text) + 1;
-	struct query *q = malloc(sizeof *q + size);
-
-	if (q == NULL)
-		return ST_NOMEM;
-	q->gw = gw;
-	q->id = id;
-	memcpy(q->text, text, size);
-	(void)mailbox_push(&gw->access_queries, &q->link);
-	return ST_OK;
-}
 
 static bool explain_route(const struct gateway *gw, const struct caller *caller,
                           enum catalog_kind kind, const struct catalog_route *route, struct buf *b)
@@ -107,49 +85,10 @@ static bool list_groups(const struct gateway *gw, const char *user, struct buf *
 	return listed;
 }
 
-static void answer_query(struct gateway *gw, const struct query *q, bool is_confirmed)
+bool access_query_answer(const struct gateway *gw, const char *text, struct buf *b)
 {
-	json_auto_t *query = json_loads(q->text, 0, NULL);
+	json_auto_t *query = json_loads(text, 0, NULL);
 	const char *user = json_opt_str(query, "groups_of");
-	struct access_answer answer;
-	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
-	memset(&answer, 0, sizeof answer);
-	buf_bytes(&b, &answer, sizeof answer);
-	answer.id = q->id;
-	if (is_confirmed)
-		answer.allowed = user != NULL ? list_groups(gw, user, &b) : explain(gw, query, &b);
-	buf_u8(&b, '\0');
-	if (buf_status(&b) == ST_OK) {
-		memcpy(b.base, &answer, sizeof answer);
-		frontend_notify_node(gw->frontend, FRONTEND_PAGE_ACCESS, b.base, b.len);
-	}
-}
-
-static void on_confirmed(void *arg, enum status st, uint64_t revision)
-{
-	struct query *q = arg;
-
-	(void)revision;
-	if (!q->gw->closing)
-		answer_query(q->gw, q, st == ST_OK);
-	free(q);
-}
-
-void access_query_tick(struct gateway *gw, access_confirm_fn confirm)
-{
-	struct mailbox_message *next;
-
-	for (struct mailbox_message *m = mailbox_drain(&gw->access_queries); m != NULL; m = next) {
-		next = m->next;
-		if (confirm != NULL)
-			confirm(gw, on_confirmed, m);
-		else
-			free(m);
-	}
-}
-
-void access_query_discard_all(struct gateway *gw)
-{
-	access_query_tick(gw, NULL);
+	return user != NULL ? list_groups(gw, user, b) : explain(gw, query, b);
 }

@@ -145,12 +145,10 @@ void auth_resume_all(struct queue *queue)
 /* The reply needs no rows, because any change of a mirrored table precedes it. */
 static void start_table_read(struct gateway *gw)
 {
-	const struct session_id nonexistent = {{0}};
-
 	if (gw->auth->read.id != 0 || queue_empty(&gw->auth->next_read))
 		return;
 	queue_move_all(&gw->auth->next_read, &gw->auth->confirming);
-	frontend_read_session(gw->frontend, &gw->auth->read, &nonexistent, MCP_KEY_PREFIX, 0);
+	frontend_confirm(gw->frontend, &gw->auth->read);
 }
 
 static void on_table_read(struct replica_request *read, const struct ipc_reply *reply)

@@ -258,7 +258,7 @@ void resource_server_tick(struct resource_server *server)
 	               "Cannot save the OAuth signing keys to %.1024s: %s. After a restart, this "
 	               "node needs the identity provider to verify tokens",
 	               server->keys_path, strerror(error));
-	frontend_log(server->frontend, (char)('0' + UPSTREAM_LOG_WARNING), text);
+	frontend_log(server->frontend, LOG_WARNING, text);
 }
 
 void resource_server_close(struct resource_server *server)

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "gateway/core/state.h"
-#include "gateway/frontend/probes.h"
+#include "gateway/frontend/frontend.h"
 #include "lib/base/printable.h"
 #include "mcp/catalog.h"
 #include "upstream/provider/provider.h"
@@ -33,13 +33,13 @@ struct admin_tools {
 static const struct admin_tool {
 	const char *name;
 	const char *description;
-	uint32_t report;
+	enum node_request_type report;
 } tools[ADMIN_TOOL_COUNT] = {
     {"erlmcp_status", "State of this cluster, its members and alarms, as this node sees them.",
-     PROBE_STATUS},
+     TO_NODE_STATUS},
     {"erlmcp_explain",
      "Explain this node's state: the values that determine its availability, and what to do.",
-     PROBE_EXPLAIN},
+     TO_NODE_EXPLAIN},
 };
 
 struct report_waiter {
@@ -59,8 +59,8 @@ static void start_query(struct report_query *p)
 	if (p->request.id != 0 || queue_empty(&p->next))
 		return;
 	queue_move_all(&p->next, &p->current);
-	frontend_query_status(p->admin->gateway->frontend, &p->request,
-	                      tools[p - p->admin->queries].report);
+	frontend_query_node(p->admin->gateway->frontend, &p->request,
+	                    tools[p - p->admin->queries].report, NULL, 0);
 }
 
 static void on_report(struct replica_request *a, const struct ipc_reply *reply)

@@ -14,7 +14,7 @@
 #include "gateway/catalog/changes.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
-#include "gateway/frontend/probes.h"
+#include "gateway/frontend/frontend.h"
 #include "lib/base/json_text.h"
 #include "mcp/catalog.h"
 #include "replication/replica/changes.h"
@@ -235,7 +235,7 @@ static void reload_registrations(struct erlang_registry *reg)
 		return;
 	reg->queried_us = frontend_now_us(reg->gateway->frontend);
 	reg->query.on_reply = on_registrations;
-	frontend_query_status(reg->gateway->frontend, &reg->query, PROBE_ERLANG_REGISTRY);
+	frontend_query_node(reg->gateway->frontend, &reg->query, TO_NODE_ERLANG_REGISTRY, NULL, 0);
 }
 
 void erlang_registry_reload(struct gateway *gw)

@@ -96,8 +96,7 @@ static void update_report(struct gateway *gw)
 	error_changed =
 	    report.unloaded != previous->unloaded || strcmp(report.error, previous->error) != 0;
 	if (error_changed || strcmp(report.digest, previous->digest) != 0)
-		frontend_notify_node(gw->frontend, FRONTEND_PAGE_UPSTREAM_CONFIG, &report,
-		                     sizeof report);
+		frontend_notify_node(gw->frontend, TO_NODE_UPSTREAM_CONFIG, &report, sizeof report);
 	if (error_changed)
 		update_invalid_alarm(gw, &report);
 	*previous = report;
@@ -116,7 +115,7 @@ static void report_tool_sets(struct gateway *gw)
 	gw->upstream_config->tool_sets = json_incref(status);
 	rpc_put_value(&text, status);
 	if (buf_status(&text) == ST_OK)
-		frontend_notify_node(gw->frontend, FRONTEND_PAGE_TOOL_SETS, text.base, text.len);
+		frontend_notify_node(gw->frontend, TO_NODE_TOOL_SETS, text.base, text.len);
 }
 
 void upstream_config_tick(struct gateway *gw)

@@ -11,11 +11,6 @@
 struct gateway;
 struct upstream_config_watch;
 
-enum {
-	FRONTEND_PAGE_UPSTREAM_CONFIG = 0x180, /* notification with an upstream_config_report */
-	FRONTEND_PAGE_TOOL_SETS, /* notification with the JSON of upstream_set_tool_set_status() */
-};
-
 /* Error message for the MCP clients of a node that has not been able to load its upstreams. */
 #define UPSTREAMS_UNLOADED_MESSAGE                                                       \
 	"this node cannot serve MCP because its upstream configuration is invalid: use " \

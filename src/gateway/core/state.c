@@ -18,7 +18,7 @@ void gateway_log_warning(const struct gateway *gw, const struct provider *upstre
 
 	(void)snprintf(text, sizeof text, "MCP server %.64s: %s: %s", upstream_name(upstream),
 	               problem, cause);
-	frontend_log(gw->frontend, (char)('0' + UPSTREAM_LOG_WARNING), text);
+	frontend_log(gw->frontend, LOG_WARNING, text);
 }
 
 bool gateway_catalog_ready(const void *arg)

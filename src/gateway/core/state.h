@@ -9,7 +9,6 @@
 #include "gateway/core/config.h"
 #include "gateway/frontend/frontend.h"
 #include "lib/base/budget.h"
-#include "lib/base/mailbox.h"
 #include "mcp/resume_token.h"
 
 struct access;
@@ -74,7 +73,6 @@ struct gateway {
 	struct auth_state *auth;
 	struct digest_key_loader *digest_key_loader;
 	struct access *access;
-	struct mailbox access_queries;
 	struct telemetry *telemetry; /* NULL if disabled or closed */
 	struct audit_log *audit;
 	struct placement_table *placements;

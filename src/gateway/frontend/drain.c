@@ -1,9 +1,6 @@
 #include "gateway/frontend/drain.h"
 
-#include <stdlib.h>
-
 #include "gateway/frontend/internal.h"
-#include "lib/os/loop_thread.h"
 
 enum {
 	/* A connection that was opened or used this recently may have a request in flight. */
@@ -22,20 +19,9 @@ struct request_count {
 
 void frontend_drain(struct frontend *f, enum drain_phase phase, int64_t deadline_us)
 {
-	struct ipc_reply *wakeup;
+	const struct drain_request request = {phase, deadline_us};
 
-	if (f == NULL || f->stopped)
-		return;
-	atomic_store(&f->drain.requested_deadline_us, deadline_us);
-	atomic_store(&f->drain.requested_phase, phase);
-	atomic_store(&f->drain.requested, true);
-	/* The HTTP thread ignores a reply to no request. Without one, it notices on its next tick.
-	 */
-	wakeup = calloc(1, sizeof *wakeup + 1);
-	if (wakeup == NULL)
-		return;
-	atomic_fetch_add(&f->queued_reply_bytes, sizeof *wakeup);
-	loop_thread_send(f->thread, &wakeup->message);
+	frontend_send_notification(f, TO_FRONTEND_DRAIN, &request, sizeof request);
 }
 
 const struct drain_status *frontend_drain_status(const struct frontend *f)
@@ -154,25 +140,23 @@ void drain_tick(struct frontend *f)
 	if (status_equals(&d->status, &d->reported))
 		return;
 	d->reported = d->status;
-	frontend_notify_node(f, FRONTEND_PAGE_DRAIN, &d->status, sizeof d->status);
+	frontend_notify_node(f, TO_NODE_DRAIN_STATUS, &d->status, sizeof d->status);
 }
 
-void drain_apply_request(struct frontend *f)
+void drain_on_request(struct frontend_request *request)
 {
+	const struct drain_request wanted = *(const struct drain_request *)request->payload;
+	struct frontend *f = request->frontend;
 	struct frontend_drain *d = &f->drain;
-	enum drain_phase phase;
-	int64_t deadline_us;
 
-	if (!atomic_load(&d->requested) || d->status.phase == DRAIN_CLOSED)
+	frontend_reply(request, ST_OK, NULL);
+	if (d->status.phase == DRAIN_CLOSED)
 		return;
-	atomic_store(&d->requested, false);
-	phase = atomic_load(&d->requested_phase);
-	deadline_us = atomic_load(&d->requested_deadline_us);
-	if (deadline_us != d->status.deadline_us)
+	if (wanted.deadline_us != d->status.deadline_us)
 		d->since_us = d->busy_us = frontend_now_us(f);
-	if (phase != d->status.phase || deadline_us != d->status.deadline_us) {
-		d->status.deadline_us = deadline_us;
-		set_phase(f, phase);
+	if (wanted.phase != d->status.phase || wanted.deadline_us != d->status.deadline_us) {
+		d->status.deadline_us = wanted.deadline_us;
+		set_phase(f, wanted.phase);
 	}
 	drain_tick(f);
 }

@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 struct frontend;
+struct frontend_request;
 
 /* A load balancer that checks /readyz stops sending requests within this time. */
 enum { DRAIN_NOTICE_US = 2000000 };
@@ -24,8 +25,8 @@ enum drain_phase {
 	DRAIN_CLOSED,   /* starts no more work; the process can exit without failing a call */
 };
 
-/* The work that remains on a draining node. It is the payload of FRONTEND_PAGE_DRAIN, which is sent
- * whenever it changes. */
+/* The work that remains on a draining node. It is the payload of TO_NODE_DRAIN_STATUS, which is
+ * sent whenever it changes. */
 struct drain_status {
 	enum drain_phase phase;
 	int64_t deadline_us; /* from frontend_drain(); identifies the drain that is reported on */
@@ -38,6 +39,15 @@ struct drain_status {
  * which the node will stop waiting. Repeating a request makes the HTTP thread check its work before
  * the next tick. Has no effect after DRAIN_CLOSED. Call it on the replica's loop. f may be NULL. */
 void frontend_drain(struct frontend *f, enum drain_phase phase, int64_t deadline_us);
+
+/* The payload of TO_FRONTEND_DRAIN: the arguments of frontend_drain(). */
+struct drain_request {
+	enum drain_phase phase;
+	int64_t deadline_us;
+};
+
+/* Handle TO_FRONTEND_DRAIN: enter the requested phase and check the remaining work. */
+void drain_on_request(struct frontend_request *request);
 
 /* Return the current phase and deadline, and the work that remained at the last check. The result
  * points into f. HTTP thread only. */

@@ -227,10 +227,8 @@ static void on_tick(void *arg)
 	    f->stalled_ticks > CATCH_UP_TICKS)
 		http_server_close_long_running(f->http, is_standalone, f);
 	atomic_fetch_add_explicit(&f->ticks, 1, memory_order_relaxed);
-	http_server_get_stats(f->http, &f->stats.http);
-	f->stats.services_ready = !frontend_is_loading(f) && frontend_services_ready(f);
-	if (!frontend_is_loading(f) && memcmp(&f->stats, &f->reported_stats, sizeof f->stats) != 0)
-		replica_client_send_stats(f, 0, FRONTEND_PAGE_STATS);
+	if (!frontend_is_loading(f))
+		replica_client_send_stats(f);
 	replica_client_expire_queries(f);
 	replica_client_retry_reads(f);
 	frontend_peers_resume(f);
@@ -238,14 +236,7 @@ static void on_tick(void *arg)
 		if (f->config.services[i].ops->tick != NULL)
 			f->config.services[i].ops->tick(f->config.services[i].arg);
 	}
-	drain_apply_request(f);
 	drain_tick(f);
-}
-
-static struct mailbox_message *on_replica_messages(void *arg, struct mailbox_message *oldest)
-{
-	drain_apply_request(arg);
-	return replica_client_dispatch_replies(arg, oldest);
 }
 
 static void on_http_closed(void *arg)
@@ -283,6 +274,8 @@ static struct mailbox_message *on_ipc_requests(void *arg, struct mailbox_message
 		oldest = oldest->next;
 		if (r->type == IPC_TABLE)
 			frontend_tables_execute(f, r);
+		else if (r->type == IPC_FRONTEND_REPLY)
+			frontend_queries_on_reply(f, r);
 		else
 			ipc_handle_request(f->ipc, r);
 		if (frontend_now_us(f) >= until_us)
@@ -309,12 +302,15 @@ static bool has_reply_capacity(void *arg)
 	       QUEUED_REPLY_BYTES_MAX;
 }
 
-static uint64_t on_page_request(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
+static uint64_t on_node_request(void *arg, uint32_t type, const uint8_t *bytes, size_t len,
                                 struct buf *ret)
 {
 	const struct frontend *f = arg;
+	struct node_request request = {
+	    .type = (enum node_request_type)type, .payload = bytes, .len = len, .reply = ret};
 
-	return f->ops.render_page(f->ops.arg, page, bytes, len, ret);
+	f->ops.on_request(f->ops.arg, &request);
+	return request.code;
 }
 
 enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *config,
@@ -324,12 +320,13 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	struct frontend *f = calloc(1, sizeof *f);
 	const struct ipc_ops ipc = {.arg = f,
 	                            .reply = on_ipc_reply,
-	                            .query = on_page_request,
+	                            .query = on_node_request,
 	                            .has_capacity = has_reply_capacity,
 	                            .on_peer_dequeued = frontend_peers_on_dequeued};
 	const struct loop_thread_ops thread = {.arg = f,
 	                                       .open = on_thread_open,
-	                                       .on_thread_messages = on_replica_messages,
+	                                       .on_thread_messages =
+	                                           replica_client_dispatch_replies,
 	                                       .on_tick = on_tick,
 	                                       .close = on_thread_close,
 	                                       .on_parent_messages = on_ipc_requests};
@@ -346,6 +343,8 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	}
 	queue_init(&f->status_queries);
 	queue_init(&f->retry_queue);
+	queue_init(&f->queries.pending);
+	queue_init(&f->open_requests);
 	st = ipc_server_new(state, &ipc, &f->ipc);
 	if (st == ST_OK)
 		st = state_new_remote(config->owner, config->secret, replica_client_write, f,
@@ -369,6 +368,7 @@ void frontend_replica_tick(struct frontend *f, int64_t due_us)
 	frontend_tables_send_mirrors(f);
 	ipc_server_poll(f->ipc, f->ops.now_us(f->ops.arg));
 	frontend_peers_report_blocked(f);
+	frontend_queries_expire(f);
 }
 
 void frontend_set_disk_hung(struct frontend *f, bool hung)
@@ -405,6 +405,7 @@ void frontend_free(struct frontend *f)
 {
 	if (f == NULL)
 		return;
+	frontend_requests_free(f);
 	http_server_free(f->http);
 	state_free(f->state);
 	ipc_server_free(f->ipc);

@@ -52,11 +52,15 @@ struct frontend_mirrors {
 	_Atomic(bool) is_lost; /* set by the HTTP thread, to be sent all rows again */
 };
 
-/* Draining state. The replica's loop writes the atomic fields; the rest is the HTTP thread's. */
+/* The queries that the replica's loop has sent to the HTTP thread. */
+struct frontend_queries {
+	struct queue pending; /* struct frontend_query */
+	uint64_t last_id;
+	bool closed; /* see frontend_close_queries() */
+};
+
+/* The HTTP thread's draining state. */
 struct frontend_drain {
-	_Atomic(bool) requested; /* frontend_drain() was called */
-	_Atomic(enum drain_phase) requested_phase;
-	_Atomic(int64_t) requested_deadline_us;
 	struct drain_status status;
 	struct drain_status reported; /* the status last sent to the node */
 	int64_t since_us;             /* start of the current drain */
@@ -77,11 +81,13 @@ struct frontend {
 	_Atomic(int64_t) agreed_offset_us; /* see frontend_set_agreed_clock() */
 	_Atomic(uint64_t) ticks;           /* see frontend_ticks() */
 	struct frontend_peers peers;
-	struct frontend_drain drain;
 	struct frontend_mirrors mirrors;
 	struct frontend_watchdog watchdog; /* used on the replica's loop */
+	struct frontend_queries queries;   /* likewise */
 	/* this and the following fields are for the HTTP thread only */
 	struct http_server *http;
+	struct frontend_drain drain;
+	struct queue open_requests;              /* from the node, awaiting frontend_reply() */
 	struct state *state;                     /* forwards writes to the replica */
 	struct queue requests[FRONTEND_BUCKETS]; /* pending requests, hashed by ID */
 	struct queue retry_queue;                /* stream reads to resend after backpressure */
@@ -117,8 +123,6 @@ struct frontend_client *frontend_find_client(struct frontend *f, uint64_t connec
 
 /* drain.c */
 
-/* If frontend_drain() was called, enter the phase that it requested and call drain_tick(). */
-void drain_apply_request(struct frontend *f);
 /* While draining, count the remaining work, report it to the node if it has changed, and enter
  * DRAIN_CLOSED when that is due. Called on every tick. */
 void drain_tick(struct frontend *f);
@@ -131,6 +135,20 @@ void frontend_tables_execute(struct frontend *f, struct ipc_request *message);
 void frontend_tables_send_mirrors(struct frontend *f);
 /* Apply a reply with the outcome IPC_MIRROR. HTTP thread only. */
 void frontend_tables_update_mirror(struct frontend *f, const struct ipc_reply *reply);
+
+/* requests.c */
+
+/* Pass an IPC_FRONTEND_REPLY to its query, if that is still pending, and free the message. Runs on
+ * the replica's loop. */
+void frontend_queries_on_reply(struct frontend *f, struct ipc_request *message);
+/* Fail the queries whose timeout has passed. Runs on the replica's loop. */
+void frontend_queries_expire(struct frontend *f);
+/* Pass a copy of an IPC_FRONTEND_REQUEST to its handler. HTTP thread only. */
+void frontend_requests_dispatch(struct frontend *f, const struct ipc_reply *message);
+/* Report a cancellation to the handler of a query, unless it has replied. HTTP thread only. */
+void frontend_requests_cancel(struct frontend *f, uint64_t id);
+/* Free the requests that got no reply, after the HTTP thread has ended. */
+void frontend_requests_free(struct frontend *f);
 
 /* replica_client.c */
 
@@ -146,9 +164,8 @@ void replica_client_write(void *arg, struct state_write *call, const uint8_t *by
  * MESSAGE_SLICE_US. Returns the unprocessed rest of the list, or NULL. Runs on the HTTP thread; arg
  * is the frontend. */
 struct mailbox_message *replica_client_dispatch_replies(void *arg, struct mailbox_message *oldest);
-/* Send the current HTTP statistics to the replica's event loop, as the payload of a request for a
- * status page (enum probe_page). A request_id of 0 means that no reply is expected. */
-void replica_client_send_stats(struct frontend *f, uint64_t request_id, uint32_t page);
+/* Send the HTTP statistics to the replica's event loop if they have changed. */
+void replica_client_send_stats(struct frontend *f);
 /* Fail all pending status queries with ST_TIMEOUT if the replica's loop is stalled. Called on every
  * tick. */
 void replica_client_expire_queries(struct frontend *f);

@@ -11,29 +11,30 @@ static const char plain_type[] = "text/plain; charset=utf-8";
 struct probe {
 	struct frontend_client client;
 	struct replica_request request;
-	enum probe_page page;
+	enum node_request_type page;
 };
 
-static const char *page_content_type(enum probe_page page)
+static const char *page_content_type(enum node_request_type page)
 {
 	switch (page) {
-	case PROBE_METRICS:
+	case TO_NODE_METRICS:
 		return "text/plain; version=0.0.4; charset=utf-8";
-	case PROBE_OPENMETRICS:
+	case TO_NODE_OPENMETRICS:
 		return "application/openmetrics-text; version=1.0.0; charset=utf-8";
-	case PROBE_HEALTH:
+	case TO_NODE_HEALTH:
 		return "application/json";
 	default:
 		return plain_type;
 	}
 }
 
-static void send_probe_response(struct frontend *f, uint64_t connection, enum probe_page page,
-                                uint64_t code, const struct bytes_view *text)
+static void send_probe_response(struct frontend *f, uint64_t connection,
+                                enum node_request_type page, uint64_t code,
+                                const struct bytes_view *text)
 {
 	static const struct http_field retry_after[] = {{"Retry-After", "1"}, {NULL, NULL}};
 	static const struct http_field vary[] = {{"Vary", "Accept"}, {NULL, NULL}};
-	const bool metrics = page == PROBE_METRICS || page == PROBE_OPENMETRICS;
+	const bool metrics = page == TO_NODE_METRICS || page == TO_NODE_OPENMETRICS;
 	struct http_response response = {
 	    .code = (unsigned)code,
 	    .content_type = code == 200 || !metrics ? page_content_type(page) : plain_type,
@@ -47,7 +48,8 @@ static void send_probe_response(struct frontend *f, uint64_t connection, enum pr
 }
 
 /* Respond to a probe without querying the replica's loop, because it is loading or stalled. */
-static void send_fallback_response(struct frontend *f, uint64_t connection, enum probe_page page)
+static void send_fallback_response(struct frontend *f, uint64_t connection,
+                                   enum node_request_type page)
 {
 	struct bytes_view view;
 	AUTO_BUF text = buf_with_limit(PAGE_BYTES_MAX);
@@ -83,7 +85,7 @@ static void on_status_reply(struct replica_request *req, const struct ipc_reply 
 	free(p);
 }
 
-static void start_probe(struct frontend *f, uint64_t connection, enum probe_page page)
+static void start_probe(struct frontend *f, uint64_t connection, enum node_request_type page)
 {
 	struct probe *p = NULL;
 
@@ -97,19 +99,19 @@ static void start_probe(struct frontend *f, uint64_t connection, enum probe_page
 	p->client.on_disconnect = on_disconnect;
 	p->request.on_reply = on_status_reply;
 	frontend_attach(f, &p->client, connection);
-	frontend_query_status(f, &p->request, page);
+	frontend_query_node(f, &p->request, page, NULL, 0);
 }
 
 void probe_readyz(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
 	(void)q;
-	start_probe(f, connection, PROBE_READYZ);
+	start_probe(f, connection, TO_NODE_READYZ);
 }
 
 void probe_health(struct frontend *f, uint64_t connection, const struct http_request *q)
 {
 	(void)q;
-	start_probe(f, connection, PROBE_HEALTH);
+	start_probe(f, connection, TO_NODE_HEALTH);
 }
 
 /* Use OpenMetrics only if the Accept header names it; the default is the Prometheus text format. */
@@ -120,7 +122,7 @@ void probe_metrics(struct frontend *f, uint64_t connection, const struct http_re
 	const bool openmetrics =
 	    accept != NULL && memmem(accept->at, accept->len, type, sizeof type - 1) != NULL;
 
-	start_probe(f, connection, openmetrics ? PROBE_OPENMETRICS : PROBE_METRICS);
+	start_probe(f, connection, openmetrics ? TO_NODE_OPENMETRICS : TO_NODE_METRICS);
 }
 
 /* Supervisors restart the process when this probe fails, so it reports only problems that a restart
@@ -142,5 +144,6 @@ void probe_livez(struct frontend *f, uint64_t connection, const struct http_requ
 		           hung ? "hung" : "alive", (double)stall_us / 1e6,
 		           (double)frontend_liveness_timeout_us(f) / 1e6);
 	view = (struct bytes_view){text.base, text.len};
-	send_probe_response(f, connection, PROBE_STATS, hung ? 503 : 200, &view);
+	/* The response has the same headers as that of /readyz. */
+	send_probe_response(f, connection, TO_NODE_READYZ, hung ? 503 : 200, &view);
 }

@@ -5,25 +5,6 @@
 
 #include "gateway/frontend/frontend.h"
 
-/* Status pages that the HTTP thread can request from the node. The reply carries the page and,
- * except for dashboard pages, its HTTP status code. */
-enum probe_page {
-	PROBE_STATS = FRONTEND_PAGE_STATS,
-	PROBE_METRICS,     /* Prometheus text format */
-	PROBE_OPENMETRICS, /* OpenMetrics format */
-	PROBE_READYZ,
-	PROBE_HEALTH,
-	PROBE_STATUS,          /* same as erlmcp-admin cluster status --json */
-	PROBE_EXPLAIN,         /* same as the explain command with --json */
-	PROBE_ERLANG_REGISTRY, /* catalog entries registered by Erlang nodes; see
-	                          node/api/erlang_registry.h */
-	/* all dashboard data; the request payload is the number of the first flight recorder line
-	 * to include */
-	PROBE_DASHBOARD,
-	PROBE_DASHBOARD_UPDATE, /* like PROBE_DASHBOARD, but empty if that line does not exist yet
-	                         */
-};
-
 /* Handle /livez. Responds with 200, or with 503 if the replica's event loop has been stalled for
  * liveness_stall_timeout. */
 void probe_livez(struct frontend *f, uint64_t connection, const struct http_request *q);

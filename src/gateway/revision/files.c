@@ -547,8 +547,7 @@ static bool gather_inputs(struct revision_files *files)
 	    !frontend_is_serving(gw->frontend))
 		return false;
 	if (files->members_query.id == 0 && (!has_revision || files->members.cluster_id == 0))
-		frontend_query_status_from(gw->frontend, &files->members_query,
-		                           FRONTEND_PAGE_MEMBERS, 0);
+		frontend_query_node(gw->frontend, &files->members_query, TO_NODE_MEMBERS, NULL, 0);
 	digest_key_load(gw);
 	if (!gw->digest_key_known || files->members.cluster_id == 0 ||
 	    (revision_is_supported(gw) && !revision_is_confirmed(gw)))
@@ -612,7 +611,7 @@ void revision_files_tick(struct gateway *gw)
 	else if (revision_current(gw).number != 0 && !gw->config.files_seed_only)
 		apply_edits(files, &status, &alarm);
 	if (replace_text(files->status, &status))
-		frontend_notify_node(f, FRONTEND_PAGE_FILES, files->status, sizeof files->status);
+		frontend_notify_node(f, TO_NODE_FILES_STATUS, files->status, sizeof files->status);
 	if (replace_text(files->alarm, &alarm))
 		frontend_set_alarm(f, ALARM_EDIT_NOT_APPLIED, NULL); /* to replace its text */
 	frontend_set_alarm(f, ALARM_EDIT_NOT_APPLIED,

@@ -16,11 +16,6 @@
 struct revision_files;
 struct uv_loop_s;
 
-enum {
-	FRONTEND_PAGE_MEMBERS = 0x188, /* query for a struct member_names */
-	FRONTEND_PAGE_FILES,           /* notification with a text for `status`, which may be "" */
-};
-
 /* Set gw->revision_files, and put the node's own rules in force. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop);
 /* Check the files, act on them and update the alarms. Call on every gateway tick. */

@@ -418,11 +418,8 @@ static void on_confirmed(struct replica_request *request, const struct ipc_reply
 
 static void start_attempt(struct operation *op)
 {
-	const struct session_id nonexistent = {{0}};
-
 	op->request.on_reply = on_confirmed;
-	frontend_read_session(op->store->gateway->frontend, &op->request, &nonexistent,
-	                      MCP_KEY_PREFIX, 0);
+	frontend_confirm(op->store->gateway->frontend, &op->request);
 }
 
 /* Returns NULL after calling done. Otherwise, the caller may set the plan. */
@@ -649,7 +646,7 @@ static void on_resealed(void *arg, enum status st, uint64_t number)
 	(void)number;
 	gw->revisions->resealing = false;
 	if (st == ST_OK && sealing_is_available(gw) && !has_outdated_part(gw))
-		frontend_log(gw->frontend, '0' + UPSTREAM_LOG_NOTICE,
+		frontend_log(gw->frontend, LOG_NOTICE,
 		             "secrets_key_file: all revisions use the new key");
 }
 

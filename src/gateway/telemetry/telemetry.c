@@ -32,8 +32,10 @@ static int64_t now_us(void *arg)
 static void log_warning(void *arg, const char *text)
 {
 	const struct gateway *gw = arg;
+	char line[FRONTEND_LOG_MAX];
 
-	frontend_notify_node(gw->frontend, FRONTEND_PAGE_TRACE_WARNING, text, strlen(text) + 1);
+	(void)snprintf(line, sizeof line, "Tracing: %s", text);
+	frontend_log(gw->frontend, LOG_WARNING, line);
 }
 
 static enum status open_tracer(struct gateway *gw, struct uv_loop_s *loop, struct tracer **ret)
@@ -96,7 +98,7 @@ void telemetry_tick(struct gateway *gw)
 		return;
 	t->changed = false;
 	t->reported_us = now_us(gw);
-	frontend_notify_node(gw->frontend, FRONTEND_PAGE_CALL_STATS, &t->stats,
+	frontend_notify_node(gw->frontend, TO_NODE_CALL_STATS, &t->stats,
 	                     call_stats_size(&t->stats));
 }
 

@@ -495,8 +495,7 @@ static bool authorize(struct mcp_request *request)
 }
 
 /* Every call needs a read, so that a node without a quorum executes nothing. For a stateful
- * provider, read the session that holds the placement of the client's instance; otherwise read a
- * nonexistent session. */
+ * provider, read the session that holds the placement of the client's instance. */
 static bool start_read(struct mcp_request *request)
 {
 	struct session_id id = {{0}};
@@ -510,8 +509,11 @@ static bool start_read(struct mcp_request *request)
 		    gateway_principal_digest(request->gateway, request->caller->principal));
 
 		memcpy(id.bytes, owner.id, sizeof id.bytes);
+		frontend_read_session(request->gateway->frontend, &request->lookup, &id,
+		                      MCP_KEY_PREFIX, 0);
+	} else {
+		frontend_confirm(request->gateway->frontend, &request->lookup);
 	}
-	frontend_read_session(request->gateway->frontend, &request->lookup, &id, MCP_KEY_PREFIX, 0);
 	return true;
 }
 

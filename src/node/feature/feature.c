@@ -110,14 +110,38 @@ void features_configure_frontend(struct frontend_config *config)
 	config->routes = routes;
 }
 
-bool features_notify(uint32_t page, struct bytes_view bytes)
+/* A control request that waits for the HTTP thread. */
+struct forwarded_control {
+	struct frontend_query query;
+	struct control_server *control;
+	uint64_t id;
+	feature_respond_fn respond;
+};
+
+static void on_forwarded_control_reply(struct frontend_query *query,
+                                       const struct frontend_reply *reply)
 {
-	for (size_t i = 0; i < n_open; i++) {
-		if (features[i]->on_notification != NULL &&
-		    features[i]->on_notification(&contexts[i], page, bytes))
-			return true;
+	struct forwarded_control *forwarded = CONTAINER_OF(query, struct forwarded_control, query);
+
+	forwarded->respond(forwarded->control, forwarded->id, reply);
+	free(forwarded);
+}
+
+void feature_forward_control(const struct feature_context *self, uint64_t id,
+                             enum frontend_request_type type, const char *text,
+                             feature_respond_fn respond)
+{
+	struct forwarded_control *forwarded = malloc(sizeof *forwarded);
+
+	if (forwarded == NULL) {
+		respond(self->host->control, id, &(struct frontend_reply){.st = ST_NOMEM});
+		return;
 	}
-	return false;
+	*forwarded = (struct forwarded_control){.query.on_reply = on_forwarded_control_reply,
+	                                        .control = self->host->control,
+	                                        .id = id,
+	                                        .respond = respond};
+	frontend_send_query(self->host->frontend, &forwarded->query, type, text, strlen(text));
 }
 
 bool features_run_control(const char *name, uint64_t id, const char *const *args, size_t n_args)

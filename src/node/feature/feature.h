@@ -73,16 +73,22 @@ struct feature {
 	/* Release what the state owns, after the HTTP thread has ended. It is called even if start
 	 * has failed or has not run. */
 	void (*stop)(struct feature_context *self);
-	/* Handle a message from frontend_notify_node(). Returns false if page is not this
-	 * feature's. */
-	bool (*on_notification)(struct feature_context *self, uint32_t page,
-	                        struct bytes_view bytes);
 };
 
 /* Return the context of a registered feature, between features_open() and features_close(). Any
  * thread may call it and read the settings. Access to the state is for the feature to synchronize.
  */
 struct feature_context *feature_context(const struct feature *feature);
+
+/* Responds to the control request id, given the HTTP thread's reply. */
+typedef void (*feature_respond_fn)(struct control_server *control, uint64_t id,
+                                   const struct frontend_reply *reply);
+
+/* Pass the control request id on to the HTTP thread, with a copy of text as the payload. respond is
+ * called exactly once, possibly before this returns. */
+void feature_forward_control(const struct feature_context *self, uint64_t id,
+                             enum frontend_request_type type, const char *text,
+                             feature_respond_fn respond);
 
 /* --- Interface for the programs and the node ------------------------------------------------- */
 
@@ -101,8 +107,6 @@ CHECKED enum status features_open(struct feature_host *host);
 CHECKED enum status features_start(void);
 /* Store the services and routes of all features in config, followed by the probes' routes. */
 void features_configure_frontend(struct frontend_config *config);
-/* Pass a notification to the feature that handles it. Returns false if there is none. */
-bool features_notify(uint32_t page, struct bytes_view bytes);
 /* Pass a control request to the feature that handles it. Returns false if there is none. */
 bool features_run_control(const char *name, uint64_t id, const char *const *args, size_t n_args);
 /* Run the stop hooks and free the contexts, if there are any. */

@@ -5,7 +5,6 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
-#include "node/feature/sign_in/monitor.h"
 #include "node/node_internal.h"
 #include "node/status/service_view.h"
 
@@ -144,7 +143,7 @@ static void probe_for_held_peers(struct node *n, int64_t now_us)
 	for (size_t i = collect_peers(n, NULL, false, peers); i-- > 0;) {
 		if (peers[i].reachable && peers[i].held && (peers[i].met & sign_in) == 0 &&
 		    (peers[i].met & 1U << PREREQUISITE_CHECKED) != 0)
-			idp_monitor_demand_probe();
+			frontend_send_notification(n->frontend, TO_FRONTEND_PROBE_SIGN_IN, NULL, 0);
 	}
 }
 

@@ -1,7 +1,6 @@
 #include "upstream/package/package.h"
 
 #include <limits.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -64,10 +63,6 @@ struct package_set {
 	struct queue versions;     /* current or in use, or unused until the next prune */
 	struct subprocess *pruner; /* never runs together with a step */
 	int64_t next_prune_ms;     /* -1 before the first tick */
-
-	pthread_mutex_t lock; /* for the rest */
-	json_t *requests;     /* tickets by upstream name; owned */
-	uint64_t last_ticket;
 };
 
 static struct package *package_at(struct queue *link)
@@ -570,39 +565,16 @@ struct package_set *package_set_new(void)
 		return NULL;
 	queue_init(&packages->all);
 	queue_init(&packages->versions);
-	packages->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
 	packages->next_prune_ms = -1;
 	return packages;
 }
 
-uint64_t package_set_request_update(struct package_set *packages, const char *name)
+void package_set_request_update(struct upstream_set *set, const char *name, uint64_t ticket)
 {
-	uint64_t ticket;
-
-	(void)pthread_mutex_lock(&packages->lock);
-	ticket = ++packages->last_ticket;
-	if (packages->requests == NULL)
-		packages->requests = json_object();
-	if (json_object_size(packages->requests) >= UPSTREAMS_MAX ||
-	    json_object_set_new(packages->requests, name, json_integer((json_int_t)ticket)) != 0)
-		ticket = 0;
-	(void)pthread_mutex_unlock(&packages->lock);
-	return ticket;
-}
-
-static void take_requests(struct upstream_set *set)
-{
-	json_auto_t *requests = NULL;
-
-	(void)pthread_mutex_lock(&set->packages->lock);
-	requests = set->packages->requests;
-	set->packages->requests = NULL;
-	(void)pthread_mutex_unlock(&set->packages->lock);
 	QUEUE_EACH (struct package, package, &set->packages->all, link) {
-		const json_t *ticket = json_object_get(requests, package->upstream->config->name);
-
-		if (ticket != NULL && package->enabled && package->upstream->set == set)
-			package->requested = (uint64_t)json_integer_value(ticket);
+		if (package->enabled && package->upstream->set == set &&
+		    strcmp(package->upstream->config->name, name) == 0)
+			package->requested = ticket;
 	}
 }
 
@@ -611,7 +583,6 @@ void package_set_tick(struct upstream_set *set, int64_t now_ms)
 	struct package_set *packages = set->packages;
 	bool idle = true;
 
-	take_requests(set);
 	if (packages->pruner != NULL)
 		return;
 	if (packages->next_prune_ms < 0)
@@ -642,6 +613,5 @@ void package_set_free(struct package_set *packages)
 		return;
 	QUEUE_EACH (struct package_version, version, &packages->versions, link)
 		free(version);
-	json_decref(packages->requests);
 	free(packages);
 }

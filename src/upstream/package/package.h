@@ -5,7 +5,7 @@
  *
  * FINDING and COMMITTING run the helper of store.h, and INSTALLING runs the package manager in the
  * sandbox. After a failure, the sequence is repeated with backoff. An update takes the same steps
- * while the current version stays in use. Unless noted otherwise, HTTP thread only. */
+ * while the current version stays in use. HTTP thread only. */
 #ifndef UPSTREAM_PACKAGE_PACKAGE_H
 #define UPSTREAM_PACKAGE_PACKAGE_H
 
@@ -29,10 +29,10 @@ void package_set_close(struct upstream_set *set);
 /* Free the state, after the upstreams. Accepts NULL. */
 void package_set_free(struct package_set *packages);
 
-/* Have the upstream with this name install its package again. Returns a positive ticket, which
- * upstream_package_stats.updated reaches when the attempt has ended, or 0 if too many requests are
- * pending. May be called from any thread. */
-uint64_t package_set_request_update(struct package_set *packages, const char *name);
+/* Have the upstream with this name install its package again. ticket must be positive and
+ * larger than all earlier ones; upstream_package_stats.updated reaches it when the attempt has
+ * ended. Does nothing if there is no such upstream, or if it has no package. */
+void package_set_request_update(struct upstream_set *set, const char *name, uint64_t ticket);
 
 /* Create the state for up->package. Returns NULL if out of memory. */
 struct package *package_new(struct upstream *up);

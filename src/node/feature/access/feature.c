@@ -2,7 +2,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gateway/access/query.h"
 #include "gateway/access/rules.h"
 #include "lib/base/text.h"
 #include "lib/control/server.h"
@@ -92,34 +91,33 @@ static enum status start_access(struct feature_context *self)
 	return ST_OK;
 }
 
-/* Handle `can-i QUERY`. The HTTP thread answers it with a notification. */
+static void respond_to_can_i(struct control_server *control, uint64_t id,
+                             const struct frontend_reply *reply)
+{
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
+	const char *error = NULL;
+
+	if (reply->st == ST_CLOSED)
+		error = "this node does not serve MCP: its HTTP port is not open\n";
+	else if (reply->st == ST_FENCED)
+		error = "this node has no quorum to confirm its rules: use another one\n";
+	else if (reply->st == ST_NOMEM)
+		error = "the node is out of memory\n";
+	buf_bytes(&out, reply->body.at, reply->body.len);
+	control_reply_text(control, id, reply->st == ST_OK ? CLI_OK : CLI_FAILED, buf_text(&out),
+	                   error);
+}
+
+/* Handle `can-i QUERY`. */
 static void on_can_i(struct feature_context *self, uint64_t id, const char *const *args,
                      size_t n_args)
 {
-	const struct feature_host *host = self->host;
-
-	if (host->frontend == NULL)
-		control_reply_text(host->control, id, CLI_FAILED, "",
-		                   "this node does not serve MCP: its HTTP port is not open\n");
-	else if (n_args != 1 || access_query_submit(host->gateway, id, args[0]) != ST_OK)
-		control_reply_text(host->control, id, CLI_FAILED, "",
-		                   "the query is malformed, or the node is out of memory\n");
-}
-
-static bool on_access_notification(struct feature_context *self, uint32_t page,
-                                   struct bytes_view bytes)
-{
-	struct access_answer answer;
-
-	if (page != FRONTEND_PAGE_ACCESS)
-		return false;
-	memcpy(&answer, bytes.at, sizeof answer);
-	control_reply_text(self->host->control, answer.id, answer.allowed ? CLI_OK : CLI_FAILED,
-	                   (const char *)bytes.at + sizeof answer,
-	                   bytes.at[sizeof answer] != '\0'
-	                       ? NULL
-	                       : "this node has no quorum to confirm its rules: use another one\n");
-	return true;
+	if (n_args == 1)
+		feature_forward_control(self, id, TO_FRONTEND_ACCESS_QUERY, args[0],
+		                        respond_to_can_i);
+	else
+		control_reply_text(self->host->control, id, CLI_FAILED, "",
+		                   "the query is malformed\n");
 }
 
 static const struct feature_control controls[] = {{"can-i", on_can_i}, {0}};
@@ -130,5 +128,4 @@ const struct feature access_feature = {
     .controls = controls,
     .validate = validate_access,
     .start = start_access,
-    .on_notification = on_access_notification,
 };

@@ -375,7 +375,7 @@ static void broadcast_health_only(struct dashboard *d)
 	AUTO_BUF text = buf_with_limit(RESPONSE_MAX);
 
 	buf_printf(&text, "{\"health\":");
-	(void)frontend_render_fallback_page(d->frontend, PROBE_HEALTH, &text);
+	(void)frontend_render_fallback_page(d->frontend, TO_NODE_HEALTH, &text);
 	if (buf_status(&text) == ST_OK && text.len > 0)
 		text.base[text.len - 1] = '}'; /* overwrite the trailing newline */
 	buf_u8(&text, '\n');
@@ -422,9 +422,10 @@ static void poll_status(struct dashboard *d)
 	if (due)
 		d->last_refresh_us = now_us;
 	if (node_responsive)
-		frontend_query_status_from(
-		    f, &d->query, due || v->cursor == 0 ? PROBE_DASHBOARD : PROBE_DASHBOARD_UPDATE,
-		    v->cursor);
+		frontend_query_node(f, &d->query,
+		                    due || v->cursor == 0 ? TO_NODE_DASHBOARD
+		                                          : TO_NODE_DASHBOARD_UPDATE,
+		                    &v->cursor, sizeof v->cursor);
 	else if (due)
 		broadcast_health_only(d);
 }

@@ -75,7 +75,7 @@ static void tick_service(void *arg)
 	if (memcmp(&all, reported, sizeof all) == 0)
 		return;
 	*reported = all;
-	frontend_notify_node(gw->frontend, FRONTEND_PAGE_PREREQUISITES, &all, sizeof all);
+	frontend_notify_node(gw->frontend, TO_NODE_PREREQUISITES, &all, sizeof all);
 	gw->stats_reports = 0; /* the node now waits for new statistics of the upstreams */
 	for (unsigned i = PREREQUISITE_REVISION; denial == NULL && i <= PREREQUISITE_ALLOW_LIST;
 	     i++)

@@ -21,9 +21,6 @@ enum prerequisite {
 	PREREQUISITES
 };
 
-/* The notification that carries a struct prerequisites whenever it has changed. */
-enum { FRONTEND_PAGE_PREREQUISITES = 0x190 };
-
 /* A prerequisite of a feature that is off is in neither set. Both are empty before the first check.
  */
 struct prerequisites {

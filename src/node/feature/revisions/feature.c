@@ -20,19 +20,18 @@ enum {
 	FORGOTTEN_US = 60000000, /* likewise, after which its result may be discarded */
 };
 
-/* A job belongs to the node's loop while it is free or done, and otherwise to the HTTP thread. */
-enum job_state { JOB_FREE, JOB_QUEUED, JOB_RUNNING, JOB_DONE };
+enum job_state { JOB_FREE, JOB_RUNNING, JOB_CANCELING, JOB_DONE };
 
+/* A command's request, from its arrival until the command has fetched the response. */
 struct job {
-	_Atomic enum job_state state;
-	atomic_bool is_canceled;
-	_Atomic int64_t polled_us;
-	int64_t id;
-	struct api_caller caller;
-	struct buf text; /* the request, and then the response */
+	enum job_state state;
+	struct frontend_query query;
+	int64_t id; /* chosen by the command */
+	int64_t polled_us;
+	json_t *response; /* owned; set in JOB_DONE */
 };
 
-static struct job jobs[JOBS_MAX];
+static struct job jobs[JOBS_MAX]; /* used on the node's loop */
 static _Atomic uint64_t in_force;
 
 uint64_t revisions_in_force(void)
@@ -53,35 +52,43 @@ static json_t *unavailable(const char *cause)
 }
 
 /* Takes ownership of response. */
-static void finish_job(struct job *job, json_t *response)
+static void send_response(struct frontend_request *message, json_t *response)
 {
+	AUTO_BUF text = buf_with_limit(API_MEMORY_MAX);
+
 	in_force = revision_current(get_gateway()).number;
-	job->text.len = 0;
-	json_write(&job->text, response);
-	job->state = JOB_DONE;
+	json_write(&text, response);
+	frontend_reply(message, ST_OK, &text);
 }
 
 static void on_change_done(void *arg, const struct revision_change_result *result)
 {
-	finish_job(arg, json_pack("{s:i, s:I, s:o, s:o, s:o?}", "outcome", (int)result->outcome,
-	                          "number", (json_int_t)result->number, "error",
-	                          json_text(result->error), "report", json_text(result->report),
-	                          "checked", json_deep_copy(result->checked)));
+	send_response(arg, json_pack("{s:i, s:I, s:o, s:o, s:o?}", "outcome", (int)result->outcome,
+	                             "number", (json_int_t)result->number, "error",
+	                             json_text(result->error), "report", json_text(result->report),
+	                             "checked", json_deep_copy(result->checked)));
 }
 
 static void on_history_confirmed(void *arg, enum status st, uint64_t number)
 {
 	(void)number;
-	finish_job(arg, st != ST_OK ? unavailable("the node has no quorum: use another one")
-	                            : json_pack("{s:i, s:o}", "outcome", CHANGE_IDENTICAL,
-	                                        "history", revision_history(get_gateway())));
+	send_response(arg, st != ST_OK ? unavailable("the node has no quorum: use another one")
+	                               : json_pack("{s:i, s:o}", "outcome", CHANGE_IDENTICAL,
+	                                           "history", revision_history(get_gateway())));
 }
 
-static void start_job(struct gateway *gw, struct job *job)
+static void cancel_change(struct frontend_request *message)
 {
-	const struct api_caller *caller = &job->caller;
+	revision_change_cancel(get_gateway(), message);
+}
+
+void revisions_on_request(struct frontend_request *message)
+{
+	struct gateway *gw = get_gateway();
+	const struct api_caller *caller = message->payload;
 	const char *peer = caller->node[0] != '\0' ? caller->node : caller->origin;
-	json_auto_t *request = json_parse(buf_view(&job->text));
+	json_auto_t *request = json_parse(
+	    (struct bytes_view){(const uint8_t *)(caller + 1), message->len - sizeof *caller});
 	const char *action = json_get_str(request, "action");
 	char via[NODE_NAME_MAX + 16] = "control socket";
 	struct revision_change change = {
@@ -98,34 +105,16 @@ static void start_job(struct gateway *gw, struct job *job)
 		(void)snprintf(via, sizeof via, "Erlang node %s", peer);
 	if (!change.rollback && strcmp(action, "apply") != 0)
 		change.invalid = "the request is malformed";
-	job->state = JOB_RUNNING;
+	message->on_cancel = cancel_change;
 	if (strcmp(action, "history") == 0)
-		revision_confirm(gw, on_history_confirmed, job);
-	else if (revision_change_start(gw, &change, on_change_done, job) != ST_OK)
-		finish_job(job, unavailable("the node is out of memory"));
+		revision_confirm(gw, on_history_confirmed, message);
+	else if (revision_change_start(gw, &change, on_change_done, message) != ST_OK)
+		send_response(message, unavailable("the node is out of memory"));
 }
 
-static void run_jobs(void *arg)
+static void publish_revision(void *gateway)
 {
-	struct gateway *gw = arg;
-
-	in_force = revision_current(gw).number;
-	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
-		if (job->state == JOB_QUEUED)
-			start_job(gw, job);
-		if (job->state == JOB_RUNNING &&
-		    (job->is_canceled ||
-		     frontend_now_us(gw->frontend) - job->polled_us > ABANDONED_US))
-			revision_change_cancel(gw, job);
-	}
-}
-
-static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
-{
-	(void)arg;
-	(void)f;
-	(void)loop;
-	return ST_OK;
+	in_force = revision_current(gateway).number;
 }
 
 /* --- The node's loop ------------------------------------------------------------------------- */
@@ -152,14 +141,39 @@ static json_t *list_unchecked(const struct api_host *api, const json_t *checked)
 
 static json_t *take_response(const struct api_host *api, struct job *job)
 {
-	json_t *response = json_parse(buf_view(&job->text));
+	json_t *response = job->response;
 	const json_t *checked = json_object_get(response, "checked");
 
 	if (json_object_size(checked) > 0)
 		(void)json_object_set_new(response, "unchecked", list_unchecked(api, checked));
-	buf_close(&job->text);
-	job->state = JOB_FREE;
+	*job = (struct job){.state = JOB_FREE};
 	return response;
+}
+
+/* Without a response, the change may or may not be committed. The command reports that when it
+ * finds that its ID is unknown. */
+static void on_job_reply(struct frontend_query *query, const struct frontend_reply *reply)
+{
+	struct job *job = CONTAINER_OF(query, struct job, query);
+
+	job->response = reply->st == ST_OK ? json_parse(reply->body) : NULL;
+	job->state = job->response != NULL ? JOB_DONE : JOB_FREE;
+}
+
+static void cancel_job(struct job *job)
+{
+	if (job->state != JOB_RUNNING)
+		return;
+	job->state = JOB_CANCELING;
+	frontend_cancel_query(feature_context(&revisions_feature)->host->frontend, &job->query);
+}
+
+void revisions_cancel_abandoned(int64_t now_us)
+{
+	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
+		if (now_us - job->polled_us > ABANDONED_US)
+			cancel_job(job);
+	}
 }
 
 static json_t *handle_request(int64_t id, struct bytes_view request,
@@ -170,13 +184,15 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 	const bool cancels = request.len == strlen(REVISION_REQUEST_CANCEL) &&
 	                     memcmp(request.at, REVISION_REQUEST_CANCEL, request.len) == 0;
 	struct job *unused = NULL;
+	AUTO_BUF payload = buf_with_limit(API_MEMORY_MAX);
 
 	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
 		const enum job_state state = job->state;
 
 		if (state != JOB_FREE && job->id == id) {
 			job->polled_us = now_us;
-			job->is_canceled = job->is_canceled || cancels;
+			if (cancels)
+				cancel_job(job);
 			return state == JOB_DONE ? take_response(host->api, job)
 			                         : json_pack("{s:b}", "pending", true);
 		}
@@ -190,14 +206,15 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 		return unavailable("the node's HTTP port is not open: use another node");
 	if (unused == NULL)
 		return unavailable("the node has too many requests in progress: try again");
-	buf_close(&unused->text);
-	buf_init(&unused->text, API_MEMORY_MAX);
-	buf_bytes(&unused->text, request.at, request.len);
-	unused->id = id;
-	unused->is_canceled = false;
-	unused->caller = *caller;
-	unused->polled_us = now_us;
-	unused->state = JOB_QUEUED;
+	buf_bytes(&payload, caller, sizeof *caller);
+	buf_bytes(&payload, request.at, request.len);
+	if (buf_status(&payload) != ST_OK)
+		return unavailable("the node is out of memory");
+	json_decref(unused->response);
+	*unused = (struct job){
+	    .state = JOB_RUNNING, .query.on_reply = on_job_reply, .id = id, .polled_us = now_us};
+	frontend_send_query(host->frontend, &unused->query, TO_FRONTEND_REVISION, payload.base,
+	                    payload.len);
 	return json_pack("{s:b}", "pending", true);
 }
 
@@ -235,8 +252,8 @@ static void api_request(struct api_host *host, struct api_call *call)
 
 static enum status start_revisions(struct feature_context *self)
 {
-	static const struct frontend_service_ops ops = {
-	    .name = "revisions", .open = open_service, .tick = run_jobs};
+	static const struct frontend_service_ops ops = {.name = "revisions",
+	                                                .tick = publish_revision};
 
 	self->service = (struct frontend_service){&ops, self->host->gateway};
 	return ST_OK;
@@ -246,8 +263,8 @@ static void stop_revisions(struct feature_context *self)
 {
 	(void)self;
 	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
-		buf_close(&job->text);
-		job->state = JOB_FREE;
+		json_decref(job->response);
+		*job = (struct job){.state = JOB_FREE};
 	}
 }
 

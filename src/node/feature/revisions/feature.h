@@ -13,6 +13,16 @@
 
 #include <stdint.h>
 
+struct frontend_request;
+
+/* Handle TO_FRONTEND_REVISION. The payload is a struct api_caller followed by the command's
+ * request, and the reply is the response without "unchecked". HTTP thread only. */
+void revisions_on_request(struct frontend_request *message);
+
+/* Cancel the changes whose commands have stopped polling. Call it on each iteration of the node's
+ * loop, with the monotonic time. */
+void revisions_cancel_abandoned(int64_t now_us);
+
 /* Return the revision that this node serves, or 0 if there is none. Thread-safe. */
 uint64_t revisions_in_force(void);
 

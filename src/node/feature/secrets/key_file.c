@@ -159,7 +159,7 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 	(void)snprintf(text, sizeof text,
 	               "secrets_key_file: the cluster now encrypts with key %.*s",
 	               (int)row.value.len, (const char *)row.value.at);
-	frontend_log(keys.frontend, '0' + UPSTREAM_LOG_NOTICE, text);
+	frontend_log(keys.frontend, LOG_NOTICE, text);
 }
 
 /* Report this node's newest key, and have it seal once every node has reported it. */

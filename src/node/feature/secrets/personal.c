@@ -458,7 +458,7 @@ static void scan_rows(const struct keyring *keyring)
 		secrets.has_old_rows = secrets.has_old_rows || is_old;
 	}
 	if (had_old_rows && !secrets.has_old_rows && secrets.unknown_id[0] == '\0')
-		frontend_log(secrets.frontend, '0' + UPSTREAM_LOG_NOTICE,
+		frontend_log(secrets.frontend, LOG_NOTICE,
 		             "secrets_key_file: all personal secrets use the new key");
 }
 

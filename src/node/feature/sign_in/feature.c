@@ -11,13 +11,9 @@
 #include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/sign_in.h"
 
-enum { DOCTORS_MAX = 16 };
-
 struct sign_in {
-	json_t *options;               /* from oidc_options_parse() */
-	json_t *allow;                 /* oidc_allow */
-	uint64_t doctors[DOCTORS_MAX]; /* control requests that wait for a probe */
-	size_t n_doctors;
+	json_t *options; /* from oidc_options_parse() */
+	json_t *allow;   /* oidc_allow */
 };
 
 #define FIELD(name) offsetof(struct sign_in_settings, name)
@@ -183,29 +179,21 @@ static void stop_sign_in(struct feature_context *self)
 
 /* The reply has the exit code 0 and the problem, if any, or the exit code 1 if nothing was probed.
  */
+static void respond_with_probe(struct control_server *control, uint64_t id,
+                               const struct frontend_reply *reply)
+{
+	AUTO_BUF problem = buf_with_limit(SIZE_MAX);
+
+	buf_bytes(&problem, reply->body.at, reply->body.len);
+	control_reply(control, id, reply->st == ST_OK ? 0 : 1, &problem, NULL);
+}
+
 static void on_probe_request(struct feature_context *self, uint64_t id, const char *const *args,
                              size_t n_args)
 {
-	struct sign_in *state = self->state;
-
 	(void)args;
 	(void)n_args;
-	if (!sign_in_has_provider() || state->n_doctors == DOCTORS_MAX) {
-		control_reply_text(self->host->control, id, 1, NULL, NULL);
-		return;
-	}
-	state->doctors[state->n_doctors++] = id;
-	idp_monitor_demand_probe();
-}
-
-static bool on_probe_result(struct feature_context *self, uint32_t page, struct bytes_view bytes)
-{
-	struct sign_in *state = self->state;
-
-	while (page == FRONTEND_PAGE_SIGN_IN && state->n_doctors > 0)
-		control_reply_text(self->host->control, state->doctors[--state->n_doctors], 0,
-		                   (const char *)bytes.at, NULL);
-	return page == FRONTEND_PAGE_SIGN_IN;
+	feature_forward_control(self, id, TO_FRONTEND_PROBE_SIGN_IN, "", respond_with_probe);
 }
 
 static const struct feature_control controls[] = {{"probe-sign-in", on_probe_request}, {0}};
@@ -216,7 +204,6 @@ const struct feature sign_in_feature = {
     .metrics = sign_in_metrics,
     .controls = controls,
     .state_size = sizeof(struct sign_in),
-    .on_notification = on_probe_result,
     .validate = validate_sign_in,
     .start = start_sign_in,
     .stop = stop_sign_in,

@@ -6,7 +6,6 @@
 #include "node/feature/sign_in/config.h"
 #include "telemetry/audit/allowance.h"
 #include "telemetry/metrics/exposition.h"
-#include "upstream/core/ops.h"
 
 enum {
 	PROBE_TIMEOUT_MS = 15000,
@@ -27,7 +26,7 @@ static struct {
 	struct idp_call probe;
 	int64_t probe_due_us; /* INT64_MAX while one is running */
 	int64_t probed_us;
-	atomic_bool probe_demanded;
+	struct queue probe_requests; /* struct frontend_request, waiting for a probe */
 	unsigned failed_probes;
 	unsigned failed_rechecks;
 	int64_t recheck_failed_us;
@@ -51,8 +50,7 @@ static void log_failure(const char *what, unsigned kind, const char *problem)
 
 	if (allowance_take(&monitor.log_lines, allowance_key(what, kind), 1,
 	                   frontend_now_us(monitor.frontend)))
-		frontend_log(monitor.frontend, (char)('0' + UPSTREAM_LOG_WARNING),
-		             idp_describe(what, problem, text));
+		frontend_log(monitor.frontend, LOG_WARNING, idp_describe(what, problem, text));
 }
 
 void idp_monitor_log_callback(const struct oauth_error *error)
@@ -100,6 +98,7 @@ static void on_probed(struct idp_call *call, enum sign_in_step outcome)
 	    outcome == OIDC_VERIFIED
 	        ? ""
 	        : idp_describe(call->exchange.reason, call->exchange.error.detail, monitor.alarm);
+	AUTO_BUF reply = buf_with_limit(SIZE_MAX);
 
 	if (outcome == OIDC_VERIFIED && monitor.failed_probes > 0) /* the outage is over */
 		monitor.failed_rechecks = 0;
@@ -109,7 +108,9 @@ static void on_probed(struct idp_call *call, enum sign_in_step outcome)
 	    monitor.probed_us + (monitor.failed_probes == 0             ? PROBE_INTERVAL_US
 	                         : monitor.failed_probes < ALARM_PROBES ? PROBE_RETRY_US
 	                                                                : PROBE_ALARM_US);
-	frontend_notify_node(monitor.frontend, FRONTEND_PAGE_SIGN_IN, problem, strlen(problem) + 1);
+	buf_printf(&reply, "%s", problem);
+	QUEUE_EACH (struct frontend_request, request, &monitor.probe_requests, handler_link)
+		frontend_reply(request, ST_OK, &reply);
 }
 
 const char *idp_monitor_problem(void)
@@ -117,9 +118,12 @@ const char *idp_monitor_problem(void)
 	return monitor.probed_us == 0 ? "" : monitor.failed_probes > 0 ? monitor.alarm : NULL;
 }
 
-void idp_monitor_demand_probe(void)
+void idp_monitor_on_probe_request(struct frontend_request *request)
 {
-	monitor.probe_demanded = true;
+	if (monitor.frontend == NULL || !sign_in_has_provider())
+		frontend_reply(request, ST_UNSUPPORTED, NULL);
+	else
+		queue_push(&monitor.probe_requests, &request->handler_link);
 }
 
 void idp_monitor_tick(void)
@@ -127,7 +131,7 @@ void idp_monitor_tick(void)
 	const int64_t now_us = frontend_now_us(monitor.frontend);
 
 	if (sign_in_has_provider() && monitor.probe_due_us != INT64_MAX &&
-	    (atomic_exchange(&monitor.probe_demanded, false) || now_us >= monitor.probe_due_us)) {
+	    (!queue_empty(&monitor.probe_requests) || now_us >= monitor.probe_due_us)) {
 		idp_call_close(&monitor.probe);
 		sign_in_exchange_init_probe(&monitor.probe.exchange, idp_provider());
 		if (idp_call_start(&monitor.probe, IDP_PROBE, PROBE_TIMEOUT_MS, on_probed))
@@ -145,6 +149,7 @@ void idp_monitor_tick(void)
 void idp_monitor_open(struct frontend *f)
 {
 	monitor.frontend = f;
+	queue_init(&monitor.probe_requests);
 	monitor.log_lines.capacity = LOG_BURST;
 	monitor.log_lines.refill_us = LOG_WINDOW_US;
 }

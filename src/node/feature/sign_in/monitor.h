@@ -21,9 +21,9 @@ void idp_monitor_close(void);
 /* Return why the latest probe failed, "" until the first has ended, or NULL if it succeeded. */
 const char *idp_monitor_problem(void);
 
-/* Ask for a probe now, from any thread. Each probe ends with the notification
- * FRONTEND_PAGE_SIGN_IN, whose NUL-terminated text is the problem, or empty. */
-void idp_monitor_demand_probe(void);
+/* Handle TO_FRONTEND_PROBE_SIGN_IN, which has no payload. Starts a probe unless one is running. The
+ * reply is the problem that it found, if any, or ST_UNSUPPORTED without an identity provider. */
+void idp_monitor_on_probe_request(struct frontend_request *request);
 
 /* Count the outcome of a call, and log a failure. */
 void idp_monitor_record(const struct idp_call *call, enum sign_in_step outcome);

@@ -182,7 +182,7 @@ static void log_discovery(const struct key_refresh *discovery)
 	                   ? "Cannot fetch the OpenID Connect provider's metadata and keys: "
 	                   : "The OpenID Connect provider is reachable again",
 	               idp.failing ? discovery->error : "");
-	frontend_log(idp.frontend, (char)('0' + UPSTREAM_LOG_WARNING), text);
+	frontend_log(idp.frontend, LOG_WARNING, text);
 }
 
 static void on_discovery_response(struct http_fetch *fetch)

@@ -1,5 +1,7 @@
 /* Call metrics and tracing. gateway/telemetry collects both on the HTTP thread. Tracing is
  * configured with the standard OTEL_* variables instead of settings. */
+#include "node/feature/telemetry/feature.h"
+
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -50,20 +52,12 @@ static void stop_telemetry(struct feature_context *self)
 	trace_config_close(&state->tracing);
 }
 
-static bool on_telemetry_notification(struct feature_context *self, uint32_t page,
-                                      struct bytes_view bytes)
+void telemetry_store_call_stats(const void *stats, size_t len)
 {
-	struct telemetry_state *state = self->state;
+	struct telemetry_state *state = feature_context(&telemetry_feature)->state;
 
-	if (page == FRONTEND_PAGE_TRACE_WARNING) {
-		log_warning(self->host->log, (const char *)bytes.at);
-		return true;
-	}
-	if (page != FRONTEND_PAGE_CALL_STATS)
-		return false;
-	assert(bytes.len <= sizeof state->stats);
-	memcpy(&state->stats, bytes.at, bytes.len);
-	return true;
+	assert(len <= sizeof state->stats);
+	memcpy(&state->stats, stats, len);
 }
 
 /* --- Metrics --------------------------------------------------------------------------------- */
@@ -150,5 +144,4 @@ const struct feature telemetry_feature = {
     .state_size = sizeof(struct telemetry_state),
     .start = start_telemetry,
     .stop = stop_telemetry,
-    .on_notification = on_telemetry_notification,
 };

@@ -242,7 +242,7 @@ static void report_outcome(const struct refresher *refresher, const struct oauth
 	    outcome == OAUTH_REFUSED    ? "the provider refuses it, so the user must connect again"
 	    : outcome == OAUTH_REJECTED ? "it is kept, but the user is asked to connect again"
 	                                : "it is kept, and the next call tries again");
-	frontend_log(state()->frontend, '0' + UPSTREAM_LOG_WARNING, line);
+	frontend_log(state()->frontend, LOG_WARNING, line);
 }
 
 static void on_response(struct http_fetch *fetch)
@@ -719,7 +719,7 @@ static void advance_rotation(struct grants *grants, const struct keyring *keyrin
 		}
 	}
 	if (had_old_rows && !grants->has_old_rows)
-		frontend_log(grants->frontend, '0' + UPSTREAM_LOG_NOTICE,
+		frontend_log(grants->frontend, LOG_NOTICE,
 		             "secrets_key_file: all connected accounts use the new key");
 }
 

@@ -57,7 +57,7 @@ static void conclude(struct revocation *revocation, const char *failure, bool re
 		               "cannot revoke a deleted connection to %s: %s; %s",
 		               revocation->grant_key + GRANT_DIGEST_SIZE, failure,
 		               retry ? "it will be retried" : "revoke it at the provider");
-		frontend_log(revoker.frontend, '0' + UPSTREAM_LOG_WARNING, line);
+		frontend_log(revoker.frontend, LOG_WARNING, line);
 	}
 	revocation->write.on_reply = on_deleted;
 	if (retry)

@@ -57,18 +57,36 @@ static int64_t fake_clock(void *arg)
 	return atomic_load(&time_us);
 }
 
-static uint64_t on_status_query(void *arg, uint32_t page, const uint8_t *bytes, size_t len,
-                                struct buf *ret)
+static void on_node_request(void *arg, struct node_request *request)
 {
 	(void)arg;
-	(void)page;
-	(void)bytes;
-	(void)len;
-	buf_printf(ret, "fine\n");
-	return 200;
+	buf_printf(request->reply, "fine\n");
+	request->code = 200;
 }
 
-static uint64_t on_status_stalled(void *arg, uint32_t page, int64_t stall_us, struct buf *ret)
+static void echo_payload(struct frontend_request *request)
+{
+	AUTO_BUF body = buf_with_limit(8);
+
+	buf_bytes(&body, request->payload, request->len);
+	frontend_reply(request, ST_OK, &body);
+}
+
+static void echo_when_canceled(struct frontend_request *request)
+{
+	request->on_cancel = echo_payload;
+}
+
+#define ECHO_NOW           TO_FRONTEND_ACCESS_QUERY
+#define ECHO_WHEN_CANCELED TO_FRONTEND_REVISION
+
+static const struct frontend_handler handlers[FRONTEND_REQUEST_TYPES] = {
+    [ECHO_NOW] = {echo_payload, 0},
+    [ECHO_WHEN_CANCELED] = {echo_when_canceled, 0},
+};
+
+static uint64_t on_status_stalled(void *arg, enum node_request_type page, int64_t stall_us,
+                                  struct buf *ret)
 {
 	(void)arg;
 	(void)page;
@@ -100,12 +118,13 @@ struct fixture {
 
 static void fixture_open(struct fixture *s)
 {
-	const struct frontend_ops ops = {.render_page = on_status_query,
+	const struct frontend_ops ops = {.on_request = on_node_request,
 	                                 .render_fallback_page = on_status_stalled,
 	                                 .now_us = fake_clock,
 	                                 .wall_ms = fake_clock};
 	const struct frontend_config config = {
 	    .routes = routes,
+	    .handlers = handlers,
 	    .http = {.interface = "127.0.0.1", .port = free_port(), .max_connections = 8}};
 
 	(void)core_fixture_open(&s->replica);
@@ -183,11 +202,86 @@ TEST(probe_waits_for_slow_replica_that_is_not_stalled)
 	fixture_close(&s);
 }
 
+struct test_query {
+	struct frontend_query query;
+	unsigned replies;
+	enum status st;
+	char body[16];
+};
+
+static void record_reply(struct frontend_query *query, const struct frontend_reply *reply)
+{
+	struct test_query *q = CONTAINER_OF(query, struct test_query, query);
+
+	q->replies++;
+	q->st = reply->st;
+	if (reply->body.len > 0)
+		memcpy(q->body, reply->body.at, reply->body.len);
+}
+
+static void send_query(struct fixture *s, struct test_query *q, enum frontend_request_type type,
+                       const char *text)
+{
+	q->query.on_reply = record_reply;
+	frontend_send_query(s->frontend, &q->query, type, text, strlen(text));
+}
+
+static void expect_reply(struct fixture *s, struct test_query *q, enum status st, const char *body)
+{
+	while (q->replies == 0)
+		(void)uv_run(&s->loop, UV_RUN_ONCE);
+	assert_int_equal(q->replies, 1);
+	assert_int_equal(q->st, st);
+	assert_string_equal(q->body, body);
+}
+
+TEST(each_query_gets_its_own_reply_even_at_shutdown)
+{
+	struct test_query q[5] = {0};
+	struct fixture s;
+
+	fixture_open(&s);
+	send_query(&s, &q[0], ECHO_WHEN_CANCELED, "zero");
+	send_query(&s, &q[1], ECHO_WHEN_CANCELED, "one");
+	frontend_send_notification(s.frontend, ECHO_NOW, "unread", 6);
+	send_query(&s, &q[2], ECHO_NOW, "two");
+	send_query(&s, &q[3], ECHO_NOW, "too long for the reply");
+	frontend_cancel_query(s.frontend, &q[1].query);
+	expect_reply(&s, &q[1], ST_OK, "one");
+	expect_reply(&s, &q[2], ST_OK, "two");
+	expect_reply(&s, &q[3], ST_NOMEM, "");
+	frontend_close_queries(s.frontend);
+	send_query(&s, &q[4], ECHO_NOW, "four");
+	expect_reply(&s, &q[0], ST_CLOSED, "");
+	expect_reply(&s, &q[4], ST_CLOSED, "");
+	fixture_close(&s);
+}
+
+TEST(reply_after_the_timeout_is_dropped)
+{
+	struct test_query late = {.query.timeout_us = 1000};
+	struct test_query patient = {0};
+	struct fixture s;
+
+	fixture_open(&s);
+	send_query(&s, &late, ECHO_NOW, "late");
+	send_query(&s, &patient, ECHO_NOW, "patient");
+	frontend_replica_tick(s.frontend, INT64_MAX / 2);
+	assert_int_equal(late.replies, 0);
+	atomic_fetch_add(&time_us, 1000);
+	frontend_replica_tick(s.frontend, INT64_MAX / 2);
+	expect_reply(&s, &patient, ST_OK, "patient");
+	expect_reply(&s, &late, ST_TIMEOUT, "");
+	fixture_close(&s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(pending_appends_complete_at_shutdown),
 	    cmocka_unit_test(probe_waits_for_slow_replica_that_is_not_stalled),
+	    cmocka_unit_test(each_query_gets_its_own_reply_even_at_shutdown),
+	    cmocka_unit_test(reply_after_the_timeout_is_dropped),
 	};
 
 	return RUN_TESTS(tests);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "node/feature/list.h"
+#include "node/feature/telemetry/feature.h"
 #include "telemetry/metrics/call_stats.h"
 #include "telemetry/metrics/metrics_render.h"
 
@@ -65,9 +66,7 @@ TEST(overflow_loses_no_call_and_fits_in_a_scrape)
 	view.loading = 0;
 	feature_register(&telemetry_feature);
 	assert_int_equal(features_open(&host), ST_OK);
-	assert_true(
-	    features_notify(FRONTEND_PAGE_CALL_STATS,
-	                    (struct bytes_view){(const uint8_t *)&stats, call_stats_size(&stats)}));
+	telemetry_store_call_stats(&stats, call_stats_size(&stats));
 	buf_init(&b, 3 << 20);
 	metrics_render(&view, FORMAT_PROMETHEUS, "erlmcp_call", &b);
 	assert_int_equal(buf_status(&b), ST_OK);
