@@ -59,7 +59,7 @@ static const struct config_key core_keys[] = {
 	  .help = "Directory for erlmcp.log, which is written when the node runs in the background (`erlmcp start`). Default: log/ in the release, otherwise ./log." },
 	{ .name = "log_level", .type = CONFIG_ENUM, .offset = FIELD(log_level), .choices = log_levels,
 	  .default_value = "info", .env = "ERLMCP_LOG_LEVEL",
-	  .help = "Minimum severity of logged events." },
+	  .help = "Minimum severity of logged events. See also `erlmcp-admin log-level`." },
 	{ .name = "log_format", .type = CONFIG_ENUM, .offset = FIELD(log_format), .choices = log_formats,
 	  .default_value = "text", .env = "ERLMCP_LOG_FORMAT",
 	  .help = "Log format: human-readable (text) or structured (json). Both use one line per event." },

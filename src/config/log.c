@@ -23,7 +23,7 @@ enum {
 };
 
 struct log {
-	enum log_level level;
+	_Atomic(enum log_level) level;
 	bool json;
 	int fd;         /* standard output or the log file */
 	bool is_file;   /* fd is the log file, which is rotated */
@@ -170,6 +170,32 @@ void log_close(struct log *l)
 		close(l->fd);
 	buf_close(&l->line);
 	free(l);
+}
+
+const char *log_level_name(enum log_level level)
+{
+	assert(level < LOG_LEVELS);
+	return level_names[level];
+}
+
+enum log_level log_level_parse(const char *name)
+{
+	enum log_level level = LOG_DEBUG;
+
+	while (level < LOG_LEVELS && strcmp(level_names[level], name) != 0)
+		level++;
+	return level;
+}
+
+enum log_level log_get_level(const struct log *l)
+{
+	return l->level;
+}
+
+void log_set_level(struct log *l, enum log_level level)
+{
+	assert(level < LOG_LEVELS);
+	l->level = level;
 }
 
 bool log_enabled(const struct log *l, enum log_level level)

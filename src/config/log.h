@@ -45,6 +45,16 @@ CHECKED enum status log_open(const struct log_config *config, struct log **ret, 
 /* Close the log and free the logger. l may be NULL. */
 void log_close(struct log *l);
 
+/* Return the name of a level, as in the log_level setting. The string is static. */
+const char *log_level_name(enum log_level level);
+/* Return the level with this name, or LOG_LEVELS if there is none. */
+enum log_level log_level_parse(const char *name);
+
+/* Return the minimum level that is written. */
+enum log_level log_get_level(const struct log *l);
+/* Change the minimum level that is written. */
+void log_set_level(struct log *l, enum log_level level);
+
 /* Return true if messages of this level are written. */
 bool log_enabled(const struct log *l, enum log_level level);
 

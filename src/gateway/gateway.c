@@ -288,6 +288,14 @@ void gateway_on_update_request(struct frontend_request *request)
 	frontend_reply(request, ST_OK, NULL);
 }
 
+void gateway_on_log_level(struct frontend_request *request)
+{
+	const enum log_level *level = request->payload;
+
+	gateway_of(request->frontend)->config.log_requests = *level == LOG_DEBUG;
+	frontend_reply(request, ST_OK, NULL);
+}
+
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
 static bool is_loading_catalog(const struct gateway *gw)

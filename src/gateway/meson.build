@@ -22,6 +22,7 @@ gateway_src = files(
   'call/forward.c',
   'call/forwarded.c',
   'call/input.c',
+  'call/inspect.c',
   'call/journal.c',
   'call/journal_cache.c',
   'call/journal_index.c',

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/call/calls.h"
 #include "gateway/gateway.h"
 #include "gateway/revision/agreement.h"
 #include "lib/base/json_text.h"
@@ -234,6 +235,8 @@ const struct frontend_handler node_frontend_handlers[FRONTEND_REQUEST_TYPES] = {
     [TO_FRONTEND_UPDATE_UPSTREAM] = {gateway_on_update_request,
                                      sizeof(struct upstream_update_request)},
     [TO_FRONTEND_PROBE_SIGN_IN] = {idp_monitor_on_probe_request, 0},
+    [TO_FRONTEND_LOG_LEVEL] = {gateway_on_log_level, sizeof(enum log_level)},
+    [TO_FRONTEND_LIST_CALLS] = {calls_on_list_request, 0},
 };
 
 void node_on_request(void *arg, struct node_request *request)

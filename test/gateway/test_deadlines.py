@@ -4,12 +4,12 @@ import contextlib
 import http.client
 import json
 import pathlib
-import subprocess
 
 import pytest
 
 import failover
 from forwarding import ENTRY, OWNER, THIRD, Cluster, request, start_gated, text_of
+from freezer import frozen, http_thread
 from lab import wait_until
 from roaming_client import Call, RoamingClient, assert_error
 from stalls import Premise
@@ -23,11 +23,6 @@ def set_timeout(lab, seconds):
     return lab
 
 
-def http_thread(node):
-    return next(task.name for task in pathlib.Path(f"/proc/{node.pid()}/task").iterdir()
-                if (task / "comm").read_text() == "erlmcp-loop\n")
-
-
 def fill_session(node, session):
     """Store the largest value that fits, so that not one byte is left."""
     size = 0
@@ -35,14 +30,6 @@ def fill_session(node, session):
         output = node.eval_with_retries(
             f'erlmcp_session:put(<<"{session}">>, filler, binary:copy(<<"x">>, {size | 1 << bit})).')
         size |= (output == "ok") << bit
-
-
-@contextlib.contextmanager
-def frozen(lab, thread):
-    with subprocess.Popen([lab.program("../../test/lab/freeze"), str(thread)],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as freezer:
-        assert freezer.stdout.readline() == b"frozen\n"
-        yield
 
 
 @pytest.mark.retry_on_stall

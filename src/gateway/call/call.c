@@ -6,6 +6,7 @@
 
 #include "gateway/audit/write_ahead.h"
 #include "gateway/call/forward.h"
+#include "gateway/call/inspect.h"
 #include "gateway/call/journal_cache.h"
 #include "gateway/call/record.h"
 #include "gateway/call/relay.h"
@@ -79,6 +80,7 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 	assert(may_enter(call, next));
 	if (next != call->state)
 		call->waits.commit_us = 0;
+	gateway_call_log_transition(call, next);
 	call->state = next;
 	if (call->dispatched_us != 0)
 		end_span(call);

@@ -10,6 +10,7 @@
 #include "gateway/call/forward.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/input.h"
+#include "gateway/call/inspect.h"
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
@@ -224,6 +225,14 @@ void calls_tick(struct gateway *gw)
 size_t calls_in_flight(const struct gateway *gw)
 {
 	return queue_length(&gw->calls->all) + queue_length(&gw->calls->backlog.messages);
+}
+
+void calls_on_list_request(struct frontend_request *request)
+{
+	AUTO_BUF list = buf_with_limit(SIZE_MAX);
+
+	gateway_call_list(gateway_of(request->frontend), &list);
+	frontend_reply(request, ST_OK, &list);
 }
 
 static void close_call(struct gateway_call *call, void *arg)

@@ -20,6 +20,7 @@
 
 struct catalog_entry;
 struct call_table;
+struct frontend_request;
 struct gateway;
 struct mcp_session;
 struct uv_loop_s;
@@ -41,6 +42,9 @@ void calls_free(struct call_table *table);
  * messages that it has yet to pass to the peer link. An executed call counts until its outcome is
  * committed. */
 size_t calls_in_flight(const struct gateway *gw);
+
+/* Handle TO_FRONTEND_LIST_CALLS, which has no payload. The reply is from gateway_call_list(). */
+void calls_on_list_request(struct frontend_request *request);
 
 /* Handle a message about a forwarded call (forwarded.h) from the node process `from`. Any other
  * message is ignored. */

@@ -10,8 +10,8 @@
 enum { MESSAGE_BYTES_MAX = 16 << 10 }; /* bounds the work of redacting a reason */
 
 /* The record in the BEGIN event takes precedence: this node may not have the request, or may have
- * received it as a retry with another request ID. The caller releases *ret_stored. */
-static struct call_record describe(const struct gateway_call *call, json_t **ret_stored)
+ * received it as a retry with another request ID. */
+struct call_record gateway_call_describe(const struct gateway_call *call, json_t **ret_stored)
 {
 	struct call_record own = gateway_describe_call(call->gateway, call->request,
 	                                               call->invocation.entry, call->received_us);
@@ -38,7 +38,7 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 	if (call->audit.recorded)
 		return;
 	call->audit.recorded = true;
-	record = describe(call, &stored);
+	record = gateway_call_describe(call, &stored);
 	record.outcome = call->audit.denial != CALL_OUTCOME_OK ? call->audit.denial : outcome;
 	record.reason = reason;
 	record.timed_out = call->invocation.timed_out;
@@ -147,5 +147,5 @@ const char *gateway_call_quote_id(const struct gateway_call *call, struct buf *b
 {
 	json_auto_t *stored = NULL;
 
-	return call_record_quote_id(b, message, describe(call, &stored).request_id);
+	return call_record_quote_id(b, message, gateway_call_describe(call, &stored).request_id);
 }

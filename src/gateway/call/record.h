@@ -4,6 +4,10 @@
 
 #include "gateway/call/call.h"
 
+/* Return what this node knows about a call, without an outcome. The result points into the call and
+ * into *ret_stored, a new reference or NULL, which the caller releases. */
+struct call_record gateway_call_describe(const struct gateway_call *call, json_t **ret_stored);
+
 /* Report the call's outcome to gateway_record_call(). Does nothing if it has been reported already.
  * reason explains an outcome other than success. */
 void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, const char *reason);

@@ -37,7 +37,7 @@ struct gateway_config {
 	bool allow_anonymous;    /* accept remote clients even if no token is configured */
 	bool prefer_sessions;    /* decline server/discover, so that clients negotiate a session */
 	bool api_keys;           /* accept API keys, and require a credential */
-	bool log_requests;       /* send a line to the node's log when a request ends */
+	bool log_requests;       /* the log level is debug; see gateway_on_log_level() */
 	const char *token;       /* bearer token that clients must send; "" for none */
 	const char *allowed_hosts;   /* comma-separated host names besides localhost */
 	const char *secret;          /* secret shared by all nodes (the Erlang cookie) */

@@ -83,6 +83,8 @@ enum frontend_request_type {
 	TO_FRONTEND_REVISION,        /* revisions_on_request() */
 	TO_FRONTEND_UPDATE_UPSTREAM, /* gateway_on_update_request() */
 	TO_FRONTEND_PROBE_SIGN_IN,   /* idp_monitor_on_probe_request() */
+	TO_FRONTEND_LOG_LEVEL,       /* gateway_on_log_level() */
+	TO_FRONTEND_LIST_CALLS,      /* calls_on_list_request() */
 	FRONTEND_REQUEST_TYPES
 };
 

@@ -27,6 +27,7 @@
 	X(upstream_oauth)       \
 	X(revisions)            \
 	X(audit)                \
+	X(debugging)            \
 	X(readiness)
 
 #define FEATURE_DECLARE(name) extern const struct feature name##_feature;

@@ -17,6 +17,8 @@ feature_src = files(
   'authorization_server/feature.c',
   'authorization_server/logins.c',
   'authorization_server/token_endpoint.c',
+  'debugging/commands.c',
+  'debugging/feature.c',
   'feature.c',
   'fetch/guard.c',
   'keys/commands.c',

@@ -1,0 +1,301 @@
+#include "node/feature/debugging/commands.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "config/log.h"
+#include "erlang/term/term.h"
+#include "lib/base/arena.h"
+#include "lib/base/json_text.h"
+#include "node/cli/format.h"
+#include "node/cli/node_lines.h"
+#include "node/cli/remote.h"
+#include "node/feature/audit/query.h"
+
+enum { NODE_TIMEOUT_MS = 2 * LISTING_TIMEOUT_US / 1000 };
+
+/* Return a new array with the names of all members. */
+static json_t *list_members(struct cli *c)
+{
+	json_auto_t *status = remote_local_status(c);
+
+	return node_lines_members(c, status);
+}
+
+/* Make the call on each of the nodes. Returns a new object with the text of each response by node
+ * name, and adds the other nodes to errors, with the cause. */
+static json_t *call_nodes(const struct cli *c, const json_t *nodes, struct remote_call call,
+                          json_t *errors)
+{
+	json_t *responses = json_object();
+
+	call.timeout_ms = NODE_TIMEOUT_MS;
+	for (size_t i = 0; i < json_array_size(nodes); i++) {
+		AUTO_BUF text = buf_with_limit(SIZE_MAX);
+		const char *cause = "it did not respond";
+		enum status st;
+
+		call.node = json_string_value(json_array_get(nodes, i));
+		st = remote_call_once(c, &call, &text);
+		if (st == ST_UNSUPPORTED)
+			cause = "its release does not have this command; upgrade it";
+		if (st == ST_OK && buf_text(&text) != NULL)
+			(void)json_object_set_new(responses, call.node, json_text(buf_text(&text)));
+		else
+			(void)json_object_set_new(errors, call.node, json_string(cause));
+	}
+	return responses;
+}
+
+/* Print out, and then each node in errors on which the operation failed. Returns the exit code. */
+static int print_outcome(struct buf *out, const char *operation, const json_t *responses,
+                         json_t *errors)
+{
+	const char *node;
+	json_t *cause;
+
+	if (buf_text(out) == NULL) {
+		(void)fprintf(stderr, "erlmcp-admin: out of memory\n");
+		return CLI_FAILED;
+	}
+	(void)fputs(buf_text(out), stdout);
+	(void)fflush(stdout);
+	json_object_foreach (errors, node, cause)
+		(void)fprintf(stderr, "erlmcp-admin: cannot %s of %s: %s\n", operation, node,
+		              json_string_value(cause));
+	if (json_object_size(responses) == 0)
+		return CLI_DOWN;
+	return json_object_size(errors) == 0 ? CLI_OK : CLI_FAILED;
+}
+
+/* --- log-level -------------------------------------------------------------------------------- */
+
+struct level_options {
+	const char *level; /* NULL to show it */
+	const char *node;  /* NULL for the local node */
+	bool all;
+	bool as_json;
+};
+
+/* Returns false after printing an error. */
+static bool parse_level_options(int argc, char **argv, struct level_options *ret)
+{
+	for (int i = 0; i < argc; i++) {
+		if (strcmp(argv[i], "--all") == 0) {
+			ret->all = true;
+		} else if (strcmp(argv[i], "--json") == 0) {
+			ret->as_json = true;
+		} else if (strcmp(argv[i], "--node") == 0 && i + 1 < argc && ret->node == NULL) {
+			ret->node = argv[++i];
+		} else if (ret->level == NULL && log_level_parse(argv[i]) != LOG_LEVELS) {
+			ret->level = argv[i];
+		} else {
+			(void)fprintf(
+			    stderr,
+			    "erlmcp-admin: log-level %s: expected one level (debug, info, notice, "
+			    "warning or error), and optionally --node NAME or --all\n",
+			    argv[i]);
+			return false;
+		}
+	}
+	if (ret->all && ret->node != NULL) {
+		(void)fprintf(stderr, "erlmcp-admin: log-level: give either --node or --all\n");
+		return false;
+	}
+	return true;
+}
+
+/* Return a new array with the names of the nodes that the options select. */
+static json_t *select_nodes(struct cli *c, const struct level_options *options)
+{
+	char name[NODE_NAME_MAX];
+
+	if (options->all)
+		return list_members(c);
+	remote_node_name(c, options->node == NULL ? c->config.values.node_name : options->node,
+	                 name, sizeof name);
+	return json_pack("[o]", json_text(name));
+}
+
+static void format_levels(json_t *levels, struct buf *b)
+{
+	json_auto_t *table = json_array();
+	const char *node;
+	json_t *level;
+
+	json_object_foreach (levels, node, level) {
+		json_t *row = json_array();
+
+		query_add_cell(row, node);
+		query_add_cell(row, json_string_value(level));
+		(void)json_array_append_new(table, row);
+	}
+	query_format_table(table, b);
+}
+
+static int show_or_set_levels(struct cli *c, const struct level_options *options)
+{
+	const bool sets = options->level != NULL;
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	const struct term *level = sets ? term_atom(&arena, options->level) : NULL;
+	const struct remote_call call = {.module = "erlmcp_log",
+	                                 .function = sets ? "set_level" : "level",
+	                                 .args = &level,
+	                                 .n_args = sets ? 1 : 0};
+	json_auto_t *nodes = select_nodes(c, options);
+	json_auto_t *errors = json_object();
+	json_auto_t *levels = call_nodes(c, nodes, call, errors);
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
+
+	if (options->as_json)
+		json_write_line(&out, json_pack("{s:O, s:O}", "levels", levels, "errors", errors));
+	else
+		format_levels(levels, &out);
+	return print_outcome(&out, sets ? "set the log level" : "get the log level", levels,
+	                     errors);
+}
+
+static int run_log_level(struct cli *c, int argc, char **argv)
+{
+	struct level_options options = {0};
+	int code;
+
+	if (!parse_level_options(argc, argv, &options))
+		return CLI_USAGE;
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = show_or_set_levels(c, &options);
+	config_close(&c->config);
+	return code;
+}
+
+/* --- in-flight -------------------------------------------------------------------------------- */
+
+/* Insert the elements of more into calls. Both have the oldest call first. */
+static void merge_by_age(json_t *calls, const json_t *more)
+{
+	size_t position = 0;
+	json_t *call;
+	size_t i;
+
+	json_array_foreach (more, i, call) {
+		while (position < json_array_size(calls) &&
+		       json_get_int(json_array_get(calls, position), "age_ms") >=
+		           json_get_int(call, "age_ms"))
+			position++;
+		(void)json_array_insert(calls, position, call);
+	}
+}
+
+/* Return the calls in the responses (gateway/call/inspect.h) as a new array, and add the nodes
+ * whose lists are incomplete to errors. */
+static json_t *collect_calls(json_t *responses, json_t *errors)
+{
+	json_t *calls = json_array();
+	const char *node;
+	json_t *text;
+
+	json_object_foreach (responses, node, text) {
+		json_auto_t *response = json_loads(json_string_value(text), 0, NULL);
+		const char *error = response == NULL ? "its response is malformed"
+		                                     : json_opt_str(response, "error");
+		const long long omitted = json_get_int(response, "omitted");
+
+		merge_by_age(calls, json_object_get(response, "calls"));
+		if (error != NULL)
+			(void)json_object_set_new(errors, node, json_string(error));
+		else if (omitted > 0)
+			(void)json_object_set_new(
+			    errors, node,
+			    json_sprintf("it has too many, so the newest %lld are omitted",
+			                 omitted));
+	}
+	return calls;
+}
+
+/* The tool comes last, because a client can make it misleading or long. */
+static void format_calls(const json_t *calls, struct buf *b)
+{
+	json_auto_t *table = json_pack("[[sssssss]]", "REQUEST ID", "USER", "NODE", "STATE", "AGE",
+	                               "UPSTREAM", "TOOL");
+	const json_t *call;
+	size_t i;
+
+	json_array_foreach (calls, i, call) {
+		const char *tool = json_opt_str(call, "tool");
+		json_t *row = json_array();
+		char text[64];
+
+		query_add_cell(row, json_opt_str(call, "request_id"));
+		query_add_cell(row, json_opt_str(call, "user"));
+		query_add_cell(row, json_opt_str(call, "node"));
+		(void)snprintf(text, sizeof text, "%s%s", json_get_str(call, "state"),
+		               json_get_bool(call, "awaits_input") ? " (input)" : "");
+		query_add_cell(row, text);
+		query_add_cell(row, format_duration_field(call, "age_ms", text, sizeof text));
+		query_add_cell(row, json_opt_str(call, "upstream"));
+		query_add_cell(row, tool != NULL ? tool : json_opt_str(call, "method"));
+		(void)json_array_append_new(table, row);
+	}
+	query_format_table(table, b);
+}
+
+static int show_calls_in_flight(struct cli *c, bool as_json)
+{
+	const struct remote_call call = {.module = "erlmcp_calls", .function = "in_flight"};
+	json_auto_t *nodes = list_members(c);
+	json_auto_t *errors = json_object();
+	json_auto_t *responses = call_nodes(c, nodes, call, errors);
+	json_auto_t *calls = collect_calls(responses, errors);
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
+
+	if (as_json)
+		json_write_line(&out, json_pack("{s:O, s:O}", "calls", calls, "errors", errors));
+	else if (json_array_size(calls) > 0)
+		format_calls(calls, &out);
+	else if (json_object_size(errors) < json_array_size(nodes))
+		buf_printf(&out, "No calls are in flight%s.\n",
+		           json_object_size(errors) > 0 ? " on the nodes that could be checked"
+		                                        : "");
+	return print_outcome(&out, "list the calls", responses, errors);
+}
+
+static int run_in_flight(struct cli *c, int argc, char **argv)
+{
+	int code = cli_load_config(c, CLI_LOAD_CONNECT);
+
+	if (code == CLI_OK)
+		code = show_calls_in_flight(c, cli_has_flag(argc, argv, "--json"));
+	config_close(&c->config);
+	return code;
+}
+
+static const struct cli_flag log_level_flags[] = {
+    {"--node", "NAME", "Select this node instead of the local one."},
+    {"--all", NULL, "Select all members."},
+    CLI_FLAG_JSON,
+    {0},
+};
+
+const struct cli_command debugging_commands[] = {
+    {.name = "in-flight",
+     .group = CLI_GROUP_CALLS,
+     .args = "[--json]",
+     .summary = "List the unfinished calls of all nodes",
+     .details = "Shows each call's user, tool, state and age, oldest first. A forwarded call has a "
+                "line for each node that handles it. Exits with 1 if a node's calls are missing.",
+     .flags = cli_json_flags,
+     .run = run_in_flight},
+    {.name = "log-level",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "[LEVEL] [--node NAME | --all] [--json]",
+     .summary = "Show or change the log level of running nodes",
+     .details = "LEVEL is debug, info, notice, warning or error, and applies until the node "
+                "restarts. At debug, each change of a call's state is logged. Exits with 1 if only "
+                "some of the nodes respond.",
+     .example = "debug --all",
+     .max_args = 2,
+     .flags = log_level_flags,
+     .run = run_log_level},
+    {0},
+};

@@ -1,0 +1,162 @@
+"""Looking into running nodes with `erlmcp-admin log-level` and `erlmcp-admin in-flight`."""
+
+import json
+import pathlib
+import re
+
+import pytest
+
+import failover
+import team
+from freezer import frozen, http_thread
+from gateway import Gateway
+from host import previous_release
+from lab import server_path, wait_until
+from roaming_client import Call, RoamingClient
+
+ARGUMENT = "planted-argument"  # which the tools also return
+
+pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeouts")]
+
+
+class Cluster(Gateway):
+    """Three nodes with API keys and one upstream instance, whose calls do not end while self.hold exists."""
+
+    def __init__(self):
+        super().__init__(3, busy={"command": "python3", "args": [server_path("busy_server.py")], "prefix": "",
+                                  "state": "user"})
+        self.settings.update(team.SETTINGS)
+        self.hold = pathlib.Path(self.directory, "hold")
+
+    def admin(self, *arguments):
+        return self.nodes[0].run("erlmcp-admin", *arguments)
+
+    def in_flight(self):
+        return json.loads(self.admin("in-flight", "--json").stdout)
+
+    def wait_running(self, count):
+        wait_until(lambda: [call["state"] for call in self.in_flight()["calls"]].count("running") == count, 30,
+                   f"{count} calls are running")
+
+    def levels(self):
+        levels = json.loads(self.admin("log-level", "--all", "--json").stdout)["levels"]
+        return [levels.get(node.name) for node in self.nodes]
+
+
+def start_call(user, node, tool):
+    user.node = node
+    return user.post("tools/call", name=tool, arguments={"tag": ARGUMENT})
+
+
+def finish_call(response):
+    """Wait for the result, and return the request ID."""
+    assert team.last_message(response)["result"]["content"][0]["text"] == ARGUMENT
+    return response.getheader("X-Request-Id")
+
+
+def transitions(node, request_id):
+    return re.findall(rf"\[debug\] MCP call id={request_id} from=\w+ to=(\w+)", node.log.text())
+
+
+def test_log_level():
+    """the level changes on one node or all, and debug traces a call on each node without its contents"""
+    with Cluster().serve("busy") as lab:
+        alice = team.User(lab.nodes[0], "alice").initialize()
+        before = finish_call(start_call(alice, lab.nodes[0], "write"))
+        assert lab.admin("log-level").stdout.split() == [lab.nodes[0].name, "info"]
+        assert lab.admin("log-level", "error").returncode == 0
+        assert lab.admin("log-level", "notice", "--node", lab.nodes[2].name).returncode == 0
+        for arguments in (["loud"], ["debug", "info"], ["debug", "--node"], ["debug", "--all", "--node", "x"]):
+            assert lab.admin("log-level", *arguments).returncode == 64, arguments
+        for level in ("loud", "1"):
+            assert lab.nodes[0].run("erlmcp", "eval", f"erlmcp_log:set_level({level}).").returncode == 1
+        assert lab.levels() == ["error", "info", "notice"]
+
+        assert lab.admin("log-level", "debug", "--all").returncode == 0
+        entry_states = set()
+        for entry in lab.nodes:
+            traced = finish_call(start_call(alice, entry, "write"))
+            wait_until(lambda: any(transitions(node, traced)[-4:] == ["beginning", "running", "completing", "done"]
+                                   for node in lab.nodes), 30, "the owner has logged the call")
+            wait_until(lambda: transitions(entry, traced)[-1:] == ["done"], 30, "the entry node has logged it")
+            entry_states.update(transitions(entry, traced))
+        assert "forwarded" in entry_states
+
+        assert lab.admin("log-level", "info", "--all").returncode == 0
+        after = finish_call(start_call(alice, lab.nodes[0], "write"))
+        assert lab.admin("log-level", "error", "--all").returncode == 0
+        for node in lab.nodes:
+            wait_until(lambda: re.search("debug to info.*Log level changed from info to error", node.log.text(), re.S),
+                       30, "the log is complete")
+            for text in (before, after, ARGUMENT, alice.key, alice.headers["Mcp-Session-Id"]):
+                assert text not in node.log.text()
+        assert "erlmcp_log:set_level" in lab.admin("calls", "--admin").stdout
+
+
+def test_calls_in_flight():
+    """the calls of two users are listed at their entry nodes and owners, until they end"""
+    with Cluster().serve("busy") as lab:
+        alice, bob = (team.User(lab.nodes[0], name).initialize() for name in ("alice", "bob"))
+        assert lab.admin("in-flight").stdout == "No calls are in flight.\n"
+        lab.hold.touch()
+        started = [(user, node, tool, start_call(user, node, tool))
+                   for user, tool in ((alice, "write"), (bob, "read")) for node in lab.nodes]
+        lab.wait_running(6)
+        listing, table = lab.in_flight(), lab.admin("in-flight")
+        assert listing["errors"] == {} and table.returncode == 0
+        for user, entry, tool, response in started:
+            request_id = response.getheader("X-Request-Id")
+            rows = [call for call in listing["calls"] if call["request_id"] == request_id]
+            owner, = (row["node"] for row in rows if row["state"] == "running")
+            assert sorted(row["node"] for row in rows) == sorted({entry.name, owner})
+            assert {(row["user"], row["upstream"], row["tool"]) for row in rows} == {(user.name, "busy", tool)}
+            assert re.search(rf"(?m)^{request_id} +{user.name} +{owner} +running +[\d.]+ \w+ +busy +{tool}$", table.stdout)
+        ages = [call["age_ms"] for call in listing["calls"]]
+        assert ages == sorted(ages, reverse=True) and lab.in_flight()["calls"][0]["age_ms"] > ages[0]
+        for text in (ARGUMENT, alice.key, alice.headers["Mcp-Session-Id"]):
+            assert text not in json.dumps(listing) + table.stdout
+        lab.hold.unlink()
+        for *_, response in started:
+            finish_call(response)
+        wait_until(lambda: lab.in_flight() == {"calls": [], "errors": {}}, 30, "no call is listed")
+
+
+def test_call_that_waits_for_input():
+    """a call that waits for its client's answer is told apart from one that waits for its upstream"""
+    with failover.Cluster().serve("upstream") as lab:
+        client = RoamingClient(lab)
+        calls = [Call(lab, client, tool) for tool in ("block", "ask")]
+        assert calls[1].next_message()["method"] == "elicitation/create"
+        assert re.search(r"running +\d.* block\n.*running \(input\) .* ask$", team.admin(lab.nodes[0], "in-flight"))
+
+
+def test_failed_members():
+    """both commands name a blocked or dead member, and work without a quorum and without the local node"""
+    with Cluster().serve("busy") as lab:
+        first, second, third = lab.nodes
+        with frozen(lab, http_thread(second)):
+            assert lab.in_flight()["errors"] == {second.name: "its HTTP thread is not responding"}
+            assert lab.admin("log-level", "notice", "--all").returncode == 0
+        assert lab.in_flight()["errors"] == {}
+        first.kill9()
+        third.kill9()
+        wait_until(lambda: not second.serving(), 30, "the quorum is lost")
+        for arguments in (["in-flight"], ["log-level", "debug", "--all"]):
+            done = lab.admin(*arguments)
+            assert done.returncode == 1
+            assert set(re.findall(r"(\S+): it did not respond", done.stderr)) == {first.name, third.name}
+        assert lab.levels() == [None, "debug", None]
+        assert lab.admin("log-level", "debug").returncode == 2
+
+
+def test_member_of_0_5_0():
+    """both commands serve the upgraded members, and say that the other is too old"""
+    with Cluster() as lab:
+        old = lab.nodes[2]
+        old.release = previous_release(version="0.5.0")
+        lab.serve("busy")
+        for arguments in (["in-flight"], ["log-level", "debug", "--all"]):
+            done = lab.admin(*arguments)
+            assert done.returncode == 1
+            assert re.findall(r"(\S+): its release does not have this command", done.stderr) == [old.name]
+        assert lab.levels() == ["debug", "debug", None]
