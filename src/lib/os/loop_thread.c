@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/os/hang_watch.h"
 #include "lib/os/thread.h"
 
 /* Wakes an event loop from another thread. uv_async_t is avoided because in libuv 1.44 the woken
@@ -59,6 +60,7 @@ static void on_tick(uv_timer_t *timer)
 {
 	const struct loop_thread *t = timer->data;
 
+	hang_watch_progress();
 	t->ops.on_tick(t->ops.arg);
 }
 
@@ -131,6 +133,7 @@ static void *thread_main(void *arg)
 	struct loop_thread *t = arg;
 
 	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
+	hang_watch_leave();
 	return NULL;
 }
 
@@ -201,7 +204,7 @@ enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_o
 	if (!waker_init(&t->parent_waker, loop, t, on_parent_wake))
 		goto err_open;
 	*ret = t;
-	if (pthread_create(&t->id, NULL, thread_main, t) != 0)
+	if (thread_start(&t->id, thread_main, t) != 0)
 		goto err_back;
 	(void)pthread_setname_np(t->id, "erlmcp-loop");
 	return ST_OK;

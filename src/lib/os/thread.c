@@ -1,6 +1,8 @@
 #include "lib/os/thread.h"
 
+#include <errno.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <time.h>
 
 #include "lib/os/clock.h"
@@ -11,19 +13,56 @@ enum {
 	JOIN_POLL_MS = 5,
 };
 
+struct thread_entry {
+	void *(*run)(void *arg);
+	void *arg;
+};
+
+bool thread_set_signal_stack(void *memory)
+{
+	const stack_t stack = {.ss_sp = memory, .ss_size = THREAD_SIGNAL_STACK_BYTES};
+	stack_t current;
+
+	return sigaltstack(NULL, &current) == 0 && (current.ss_flags & SS_DISABLE) != 0 &&
+	       sigaltstack(&stack, NULL) == 0;
+}
+
+static void *run_with_signal_stack(void *arg)
+{
+	const struct thread_entry entry = *(struct thread_entry *)arg;
+	char signal_stack[THREAD_SIGNAL_STACK_BYTES];
+	const bool installed = thread_set_signal_stack(signal_stack);
+	void *result = entry.run(entry.arg);
+
+	if (installed)
+		(void)sigaltstack(&(stack_t){.ss_flags = SS_DISABLE}, NULL);
+	/* Not earlier: free() would give every idle thread a malloc arena. */
+	free(arg);
+	return result;
+}
+
 int thread_start(pthread_t *ret, void *(*run)(void *arg), void *arg)
 {
+	const int accepted[] = {THREAD_FATAL_SIGNALS, THREAD_STACK_SIGNAL};
+	struct thread_entry *entry = malloc(sizeof *entry);
 	pthread_attr_t attributes;
-	sigset_t all;
+	sigset_t blocked;
 	sigset_t saved;
-	int error = pthread_attr_init(&attributes);
+	int error = entry == NULL ? ENOMEM : pthread_attr_init(&attributes);
 
-	if (error != 0)
+	if (error != 0) {
+		free(entry);
 		return error;
+	}
+	*entry = (struct thread_entry){run, arg};
 	(void)pthread_attr_setstacksize(&attributes, STACK_BYTES);
-	(void)sigfillset(&all);
-	(void)pthread_sigmask(SIG_SETMASK, &all, &saved);
-	error = pthread_create(ret, &attributes, run, arg);
+	(void)sigfillset(&blocked);
+	for (size_t i = 0; i < sizeof accepted / sizeof accepted[0]; i++)
+		(void)sigdelset(&blocked, accepted[i]);
+	(void)pthread_sigmask(SIG_SETMASK, &blocked, &saved);
+	error = pthread_create(ret, &attributes, run_with_signal_stack, entry);
+	if (error != 0)
+		free(entry);
 	(void)pthread_sigmask(SIG_SETMASK, &saved, NULL);
 	(void)pthread_attr_destroy(&attributes);
 	return error;

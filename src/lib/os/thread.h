@@ -15,8 +15,20 @@
 
 #include "lib/base/status.h"
 
-/* Run run(arg) on a new, joinable thread that has all signals blocked, since the main loop handles
- * them. Returns 0, or the errno value of the failure. */
+/* The signals that every thread must accept, for lib/os/crash_report.h: those that end the process
+ * with a report, and the one that asks a thread for its backtrace. */
+#define THREAD_FATAL_SIGNALS SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGTRAP, SIGSYS
+#define THREAD_STACK_SIGNAL  SIGRTMIN
+
+enum { THREAD_SIGNAL_STACK_BYTES = 64 << 10 };
+
+/* Run the calling thread's signal handlers in the THREAD_SIGNAL_STACK_BYTES at memory, so that they
+ * work after a stack overflow. Returns false if it has such a stack already, as with a sanitizer.
+ */
+bool thread_set_signal_stack(void *memory);
+
+/* Run run(arg) on a new, joinable thread with a signal stack. It blocks all signals but those
+ * above, since the main loop handles them. Returns 0, or the errno value of the failure. */
 CHECKED int thread_start(pthread_t *ret, void *(*run)(void *arg), void *arg);
 
 /* Join the thread. Returns false if it is still running after about timeout_ms. Neither a clock

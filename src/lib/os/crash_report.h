@@ -1,0 +1,42 @@
+/* Reports of crashes and hangs: the version, the build ID and the threads' backtraces.
+ *
+ * A report goes to standard error, the log and a file. It has no memory contents, registers or
+ * absolute addresses. The file of a crash ends with the public log (public_log.h), and begins:
+ *
+ *   erlmcp crashed: CAUSE
+ *   time 2026-11-21T20:51:59.123Z wall_ms 1795294319123 boot_us 5300123456
+ *   version 0.6.0 build ID HEX
+ *
+ * doc/internals/decisions/0032-crash-reports.md has the design. */
+#ifndef LIB_OS_CRASH_REPORT_H
+#define LIB_OS_CRASH_REPORT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <sys/types.h>
+
+/* The files are named KIND-report.N. A report is written with the number 0, and
+ * crash_report_rotate() makes it number 1, the newest of those that are kept. */
+#define CRASH_REPORT_PATH "%s/%s-report.%d"
+enum { CRASH_REPORTS_KEPT = 3, CRASH_REPORT_BYTES_MAX = 256 << 10 };
+
+/* Where reports are written. The strings are copied. */
+struct crash_report_config {
+	const char *dir;       /* directory of the report files */
+	const char *log_path;  /* the log file, or NULL for standard output */
+	const char *json_node; /* the node's name if the log is in JSON; otherwise NULL */
+};
+
+/* From now on, report fatal signals and failed assertions, and then die of the same signal. Signals
+ * that already have a handler, such as a sanitizer's, are left alone. Forked children write no
+ * reports. Call it once, on the main thread. */
+void crash_report_install(const struct crash_report_config *config);
+
+/* Report that threads[0] hangs, with the backtraces of the n given thread IDs. The process keeps
+ * running. Blocks while writing; only one thread may call it. */
+void crash_report_hang(const pid_t *threads, size_t n);
+
+/* Renumber the report files of a kind, "crash" or "hang", if there is a new one. */
+void crash_report_rotate(const char *kind);
+
+#endif
