@@ -24,7 +24,8 @@ RUN chmod -R +x tools && tools/deps/libraft.sh
 COPY meson.build meson_options.txt ./
 COPY doc/runbooks doc/runbooks
 COPY src src
-RUN meson setup -Ddebug=false build/release && \
+# -g1 keeps the line numbers for crash reports in this stage. The images get stripped copies.
+RUN meson setup -Ddebug=false -Dc_args=-g1 build/release && \
 	ninja -C build/release src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl
 COPY . .
 RUN chmod -R +x tools && python3 tools/release/image.py build/release /layer.tar && \

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Writes the Debian package, the relocatable archive, the images and the chart of the working tree, with
-# checksums and bills of materials. Needs neither a container engine nor helm:
+# debug symbols, checksums and bills of materials. Needs neither a container engine nor helm:
 # tools/release/dist.sh BUILD_DIR DIRECTORY [VERSION]
 #
 # DIRECTORY is replaced, and its file VERSION holds the version. Only a release's own commit gets the
@@ -68,6 +68,7 @@ package=$(tools/release/package.sh "$build" "$scratch/package" "$(package_versio
 mv "$package" "$directory/"
 machine=$(tools/release/target.py architecture)
 python3 -B tools/release/archive.py "$build" "$directory" "$version" >/dev/null
+tools/release/symbols.sh "$build" "$directory" "$version" >/dev/null
 archive_chart
 python3 -B tools/release/image.py "$build" "$scratch/base.tar"
 archive_image "" base "$scratch/base.tar"

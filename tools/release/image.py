@@ -17,7 +17,7 @@ import sys
 import tarfile
 import tempfile
 
-from target import Missing, canonical, emulator, find_program, libraries, locate, owners, query, tool
+from target import Missing, canonical, emulator, find_program, libraries, locate, owners, query, tool, triplet
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 # The node's UID, chosen to be unlikely to match a user on the host.
@@ -184,6 +184,9 @@ def add_release(root, build):
                     root.file(os.path.join(inside, name), source)
     for name in ("erlmcp", "erlmcp-admin", "epmd", "erl"):
         root.need(os.path.join(build, "src", "cmd", name))
+    # backtrace() loads this library at run time, for crash reports.
+    paths = [f"{top}/{triplet()}/libgcc_s.so.1" for top in ("/usr/lib", "/lib")]
+    root.foreign(paths[0], next(path for path in paths if os.path.exists(locate(path))), 0o755)
     # This wrapper precedes the real tc in PATH.
     root.file("/usr/local/sbin/tc", os.path.join(TOP, "deploy", "docker", "tc"), 0o755)
     root.file("/usr/share/doc/erlmcp/copyright", os.path.join(TOP, "LICENSE"), 0o644)
