@@ -13,7 +13,7 @@ erlmcp_src = files('erlmcp/local_cluster.c', 'erlmcp/local_config.c', 'erlmcp/lo
 erlmcp_deps = [base_dep, os_dep, net_dep, http_io_dep, config_dep, bridge_dep, upstream_dep,
   api_dep, node_dep, cli_dep]
 erlmcp_exe = executable('erlmcp', erlmcp_src, hold_point_src, c_args: hold_point_args,
-  dependencies: erlmcp_deps, install: true)
+  link_args: '-Wl,--build-id', dependencies: erlmcp_deps, install: true)
 
 # A library, so that unit tests and fuzzers can link the subcommands.
 admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/mtu.c',
@@ -23,6 +23,8 @@ admin_src = files('admin/doctor/doctor.c', 'admin/doctor/host.c', 'admin/doctor/
   'admin/timeline/clock.c', 'admin/timeline/downtime.c', 'admin/timeline/incident.c',
   'admin/timeline/order.c', 'admin/timeline/print.c',
   'admin/timeline/timeline.c', 'admin/upstreams.c', 'admin/logs.c')
+admin_src += files('admin/bug_report/allowlist.c', 'admin/bug_report/bug_report.c',
+  'admin/bug_report/tar.c')
 admin_deps = [base_dep, os_dep, net_dep, control_dep, term_dep, erlang_net_dep, store_dep,
   cluster_dep, metrics_dep, config_dep, mcp_dep, node_dep, cli_dep]
 admin_lib = static_library('erlmcp_admin', admin_src, dependencies: admin_deps, kwargs: module_args)

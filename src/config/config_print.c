@@ -6,6 +6,7 @@
 #include "config/settings.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
+#include "lib/os/public_log.h"
 
 enum { NAME_WIDTH = 26, SOURCE_COLUMN = 52, WRAP_COLUMNS = 80, FINGERPRINT_ROUNDS = 50000 };
 
@@ -93,6 +94,39 @@ void config_print(const struct config *c, struct buf *b)
 		width = b->len - start;
 		buf_printf(b, "%*s(%s)\n", width < SOURCE_COLUMN ? (int)(SOURCE_COLUMN - width) : 1,
 		           "", config_origin_text(o));
+	}
+}
+
+static bool is_public_value(const struct config_key *key, const struct node_config *values)
+{
+	const char *text = (const char *)values + key->offset;
+
+	switch (key->type) {
+	case CONFIG_BOOL:
+	case CONFIG_INT:
+	case CONFIG_DURATION:
+	case CONFIG_SIZE:
+	case CONFIG_ENUM:
+	case CONFIG_NODE:
+	case CONFIG_NODES:
+		return !key->secret;
+	case CONFIG_STRING:
+	case CONFIG_ADDRESS:
+		return text[0] == '\0' || (!key->secret && key->default_value != NULL &&
+		                           strcmp(text, key->default_value) == 0);
+	}
+	return false;
+}
+
+void config_print_public(const struct node_config *values, struct buf *b)
+{
+	for (size_t i = 0; i < config_n_keys; i++) {
+		buf_printf(b, "%-*s = ", NAME_WIDTH, config_keys[i].name);
+		if (is_public_value(&config_keys[i], values))
+			config_format(&config_keys[i], values, b);
+		else
+			buf_printf(b, PUBLIC_OMITTED);
+		buf_u8(b, '\n');
 	}
 }
 

@@ -16,6 +16,7 @@
 #include "config/limits.h"
 #include "lib/base/printable.h"
 #include "lib/os/async_writer.h"
+#include "lib/os/public_log.h"
 
 enum {
 	TRUNCATED_TEXT_MAX = 512, /* fits in LOG_LINE_MAX even if every byte is escaped */
@@ -198,6 +199,11 @@ void log_set_level(struct log *l, enum log_level level)
 	l->level = level;
 }
 
+const char *log_file_path(const struct log *l)
+{
+	return l->is_file ? l->path : NULL;
+}
+
 bool log_enabled(const struct log *l, enum log_level level)
 {
 	return level >= l->level;
@@ -302,6 +308,24 @@ static void emit_message(struct log *l, enum log_level level, const char *text)
 	l->dropped += st != ST_OK;
 }
 
+/* Keep the message for bug reports. Does not consume args. */
+PRINTF(3, 0)
+static void keep_public_form(struct log *l, enum log_level level, const char *fmt, va_list args)
+{
+	struct timespec now;
+
+	/* Relayed text has no public part, and a flood of it would displace the other lines. */
+	if (level < LOG_WARNING && strcmp(fmt, "%s") == 0)
+		return;
+	clock_gettime(CLOCK_REALTIME, &now);
+	buf_reset(&l->line);
+	format_timestamp(&l->line, &now);
+	buf_printf(&l->line, " [%s] ", level_names[level]);
+	public_vprintf(&l->line, fmt, args);
+	if (buf_status(&l->line) == ST_OK)
+		public_log_add(l->line.base, l->line.len);
+}
+
 void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args)
 {
 	/* Leave room for the timestamp, so that the line is one atomic write to a pipe. */
@@ -320,6 +344,7 @@ void log_vline(struct log *l, enum log_level level, const char *fmt, va_list arg
 		if (l->dropped > 0)
 			l->dropped = dropped; /* the report itself was dropped */
 	}
+	keep_public_form(l, level, fmt, args);
 	(void)vsnprintf(text, sizeof text, fmt, args);
 	emit_message(l, level, text);
 }

@@ -55,6 +55,9 @@ enum log_level log_get_level(const struct log *l);
 /* Change the minimum level that is written. */
 void log_set_level(struct log *l, enum log_level level);
 
+/* Return the path of the log file, which l owns, or NULL if it logs to standard output. */
+const char *log_file_path(const struct log *l);
+
 /* Return true if messages of this level are written. */
 bool log_enabled(const struct log *l, enum log_level level);
 

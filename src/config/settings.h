@@ -17,4 +17,10 @@ void config_to_cluster_config(const struct node_config *from, struct cluster_con
  * compute, and too short to confirm a guess. */
 uint32_t config_digest(const struct node_config *values, const char *name);
 
+struct buf;
+
+/* Append the settings to b for a bug report, one per line. Free text and addresses can be private,
+ * so they appear only if they are empty or the default. */
+void config_print_public(const struct node_config *values, struct buf *b);
+
 #endif

@@ -7,6 +7,7 @@
 
 #include "node/api/registry.h"
 #include "node/changes.h"
+#include "node/diagnostics.h"
 #include "node/metrics/node_metrics.h"
 #include "node/node_internal.h"
 #include "node/status/explain.h"
@@ -416,6 +417,17 @@ static void on_metrics(struct node *n, uint64_t id, const char *const *args, siz
 	}
 }
 
+static void on_diagnostics(struct node *n, uint64_t id, const char *const *args, size_t n_args)
+{
+	AUTO_BUF b = buf_with_limit(REPLY_BYTES_MAX);
+	struct buf empty = buf_with_limit(1);
+
+	if (n_args == 1 && diagnostics_read_part(n, args[0], &b))
+		control_reply(n->control, id, 0, &b, &empty);
+	else
+		reply_text(n, id, EVAL_EXIT_FAILED, "", "this part of the report is unavailable\n");
+}
+
 static const struct control_command {
 	const char *name;
 	void (*run)(struct node *n, uint64_t id, const char *const *args, size_t n_args);
@@ -432,6 +444,7 @@ static const struct control_command {
     {"cluster-sync", on_cluster_sync},
     {"explain", on_explain},
     {"metrics", on_metrics},
+    {"diagnostics", on_diagnostics},
     {"flight", on_flight_recorder},
     {"order", on_membership_command},
     {"backup", on_backup},

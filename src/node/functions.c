@@ -4,6 +4,7 @@
 #include "gateway/gateway.h"
 #include "lib/base/json_text.h"
 #include "node/changes.h"
+#include "node/diagnostics.h"
 #include "node/node_internal.h"
 #include "node/status/explain.h"
 #include "node/status/status_json.h"
@@ -93,6 +94,7 @@ void node_init_api(struct node *n)
 	    .upstreams = on_upstreams,
 	    .update_upstream = on_update_upstream,
 	    .upstream_logs = on_upstream_logs,
+	    .diagnostics = diagnostics_read_part,
 	    .record_change = node_record_api_change,
 	};
 

@@ -18,9 +18,11 @@
 
 #include "config/settings.h"
 #include "gateway/frontend/tables.h"
+#include "lib/os/hang_watch.h"
 #include "lib/os/host_limits.h"
 #include "lib/os/lockfile.h"
 #include "node/changes.h"
+#include "node/diagnostics.h"
 #include "node/feature/revisions/feature.h"
 #include "node/http_endpoint.h"
 #include "node/identity_file.h"
@@ -414,6 +416,7 @@ static void on_loop_iteration(void *arg)
 	const int64_t start_us = node_now_us(NULL);
 	enum status reason;
 
+	hang_watch_progress();
 	data_watch_tick(n, start_us);
 	sandbox_cluster_tick(n, start_us);
 	rollout_watch_tick(n, start_us);
@@ -461,6 +464,7 @@ static bool open_node(struct node *n)
 		log_line(n->log, LOG_WARNING,
 		         "The flight recorder cannot be opened: incidents of this run "
 		         "will not be recorded");
+	diagnostics_announce_crash(n);
 	node_init_api(n);
 	node_record_offline_change(n);
 	return loop_start(n->loop) == ST_OK;
@@ -557,6 +561,7 @@ static int run_once(const struct node_config *config, bool http_required, struct
 		node_stop(n, n->exit_code, "startup failed");
 	}
 	loop_run(n->loop);
+	hang_watch_leave();
 	node_free(n);
 	code = n->exit_code;
 	*restart = n->reset && move_data_aside(n);
@@ -586,6 +591,7 @@ int node_main(const struct node_config *config, bool http_required, struct log *
 		log_line(log, LOG_ERROR, "%s", reason);
 		return EXIT_START;
 	}
+	diagnostics_install(config, log);
 	while (restart)
 		code = run_once(config, http_required, log, &restart);
 	(void)close(lock_fd); /* releases the lock */

@@ -106,6 +106,8 @@ CASES = {
                         "10m", "11m", {"server": "s"}),
     "ErlmcpAuditLogFailing": ({f'erlmcp_alarm_active{{{A}, alarm="audit_log"}}': "0 1x20"}, "30s", "1m",
                               {"instance": "a:8080", "alarm": "audit_log"}),
+    "ErlmcpNodeCrashed": ({f'erlmcp_alarm_active{{{A}, alarm="crashed"}}': "0 1x20"}, "30s", "1m",
+                          {"instance": "a:8080", "alarm": "crashed"}),
     "ErlmcpKernelLimitReached": ({f'erlmcp_alarm_active{{{A}, alarm="kernel_limit"}}': "0 1x20"}, "2m", "3m",
                                  {"instance": "a:8080", "alarm": "kernel_limit"}),
     "ErlmcpManyDenials": ({f'erlmcp_denials_total{{{A}, reason="forbidden"}}': "0+300x60",

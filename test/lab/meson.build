@@ -10,6 +10,9 @@ events_exe = executable('erlmcp-events', erlmcp_src, 'programs/events.c', depend
 # A node that serves the client channel. channel.c wraps these calls to follow the node's life cycle.
 channel_exe = executable('erlmcp-channel', erlmcp_src, 'programs/channel.c', dependencies: [erlmcp_deps, channel_dep],
   link_args: '-Wl,--wrap=node_init_api,--wrap=node_metrics_on_iteration,--wrap=loop_close,--wrap=control_server_free')
+# A node that crashes or hangs on request.
+defects_exe = executable('erlmcp-defects', erlmcp_src, 'programs/defects.c', dependencies: erlmcp_deps,
+  link_args: '-Wl,--build-id,--wrap=hang_watch_progress')
 freeze_exe = executable('freeze', 'programs/freeze.c')
 small_server_exe = executable('small_server', '../servers/small_server.c')
 # Shifts the wall clock of one process.
@@ -18,4 +21,4 @@ shift_lib = shared_library('wallclock', 'programs/wallclock.c')
 slowsync_lib = shared_library('slowsync', 'programs/slowsync.c')
 
 alias_target('lab-programs', wire_exe, writer_exe, next_exe, events_exe, channel_exe, freeze_exe, small_server_exe,
-  shift_lib, slowsync_lib)
+  defects_exe, shift_lib, slowsync_lib)

@@ -648,6 +648,17 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#kernel-limits
           escalation: next working day
 
+      - alert: ErlmcpNodeCrashed
+        expr: erlmcp_alarm_active{alarm="crashed"} == 1
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node crashed and was restarted"
+          description: "{{ $labels.instance }} left a crash report. Collect it with `erlmcp-admin bug-report FILE`."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#crashes
+          escalation: next working day
+
       - alert: ErlmcpManyDenials
         expr: sum by (job, reason) (rate(erlmcp_denials_total[5m])) > 1
         for: 10m

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cmd/admin/bug_report/bug_report.h"
 #include "cmd/admin/doctor/doctor.h"
 #include "cmd/admin/drain.h"
 #include "cmd/admin/explain.h"
@@ -209,6 +210,17 @@ static const struct cli_command core_commands[] = {
                 "if healthy, 1 on warnings and 2 on failures.",
      .flags = cli_json_flags,
      .run = doctor_show},
+    {.name = "bug-report",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "FILE",
+     .summary = "Write an archive to attach to a bug report",
+     .details = "FILE is a new tar archive with the versions, settings, status, events, metrics, "
+                "logs and crash reports of all reachable members. It omits secrets and users' "
+                "data. The command needs no quorum.",
+     .example = "/tmp/report.tar",
+     .min_args = 1,
+     .max_args = 1,
+     .run = bug_report_command},
     {.name = "timeline",
      .group = CLI_GROUP_DIAGNOSE,
      .args = "[OPTION...] [RECORDER...]",

@@ -69,6 +69,19 @@ static void api_flight_clock(struct api_host *host, struct api_call *call)
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, text, (size_t)len)));
 }
 
+static void api_read_diagnostics(struct api_host *host, struct api_call *call)
+{
+	struct arena *a = &call->arena;
+	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
+
+	if (term_type(call->args[0]) != TERM_ATOM)
+		api_badarg(call);
+	else if (host->ops->diagnostics(host->arg, term_atom_text(call->args[0]), &b))
+		api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
+	else
+		api_error(call, term_atom(a, "unavailable"));
+}
+
 static void api_list_upstreams(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
@@ -123,6 +136,10 @@ const struct api_entry api_diagnostic_functions[] = {
      .doc = "Returns {ok, Text} with this node's CLOCK_BOOTTIME in microseconds.",
      .details = "To estimate the clock offset, correct the result by half the round-trip time.",
      .example = "erlmcp_flight_recorder:clock()."},
+    {"erlmcp_diagnostics", "read", 1, "Part", .handler = api_read_diagnostics,
+     .doc = "Returns {ok, Text} with one part of this node's diagnostics: version, settings, log, crash, hang, status or metrics.",
+     .details = "Used by `erlmcp-admin bug-report`.",
+     .example = "erlmcp_diagnostics:read(version)."},
     {"erlmcp_upstreams", "list", 0, "", .handler = api_list_upstreams,
      .doc = "Returns {ok, Text} with the status of this node's upstream MCP servers as JSON.",
      .details = "Used by `erlmcp-admin upstreams`.",

@@ -36,6 +36,8 @@ struct api_host_ops {
 	uint64_t (*update_upstream)(void *arg, const char *name);
 	/* Append the output that matches filter (upstream/diagnostics/output_log.h) to b. */
 	void (*upstream_logs)(void *arg, const json_t *filter, struct buf *b);
+	/* Append the named part of a bug report to b. Returns false if there is no such part. */
+	bool (*diagnostics)(void *arg, const char *part, struct buf *b);
 	/* Add a finished call to the audit log. ok and value are those of api_done_cb. */
 	void (*record_change)(void *arg, const struct api_call *call, bool ok,
 	                      const struct term *value);

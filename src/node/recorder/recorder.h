@@ -21,6 +21,7 @@
  *   alarm        up: 1 if raised, 0 if cleared
  *   set_aside    kept_in: the new name of the log directory
  *   stop         exit_code
+ *   crash        recorded at the next start, with the time of the crash
  *   sync, fatal  nothing else */
 #ifndef NODE_RECORDER_RECORDER_H
 #define NODE_RECORDER_RECORDER_H

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/diagnostics.h"
 #include "node/node_internal.h"
 
 static uint64_t elapsed_ms(int64_t then_ms, int64_t now_ms)
@@ -61,6 +62,7 @@ void node_build_report(void *arg, struct member_report *ret)
 	http_watch_check(n);
 	kernel_watch_check(n);
 	tls_watch_check(n);
+	diagnostics_expire_alarm(n);
 	fill_disk_usage(n, ret, now_us);
 	fill_alarms(n, ret);
 }

@@ -53,6 +53,7 @@ static const char *const runbooks[ALARM_COUNT] = {
     [ALARM_ACCESS_DENIED] = "RB-007, All access is denied",
     [ALARM_SIGN_IN] = "RB-001, Sign-in failures",
     [ALARM_KERNEL_LIMIT] = "RB-001, Kernel limits",
+    [ALARM_CRASHED] = "RB-001, Crashes",
     [ALARM_LOG_CONFLICT] = "RB-009, Conflicting logs",
 };
 

@@ -99,7 +99,9 @@
 	/* This node's in-memory state is corrupted. */                               \
 	X(MEMORY, "memory_corruption", "memory corruption")                           \
 	/* A kernel limit of the host or the user is exhausted. */                    \
-	X(KERNEL_LIMIT, "kernel_limit", "kernel limit reached")
+	X(KERNEL_LIMIT, "kernel_limit", "kernel limit reached")                       \
+	/* The previous process of this node left a crash report. */                  \
+	X(CRASHED, "crashed", "node crashed")
 
 /* Conditions that a node reports as needing an operator's attention. ALARM_MAP lists and describes
  * them. */

@@ -16,6 +16,7 @@
 #include "cmd/admin/explain.h"
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
+#include "lib/os/public_log.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
@@ -101,15 +102,18 @@ static const char *const level_colors[] = {"32", "33;1", "31;1"};
 
 void doctor_report(struct doctor *d, int level, const char *remedy, const char *fmt, ...)
 {
+	AUTO_BUF public_text = buf_with_limit(TEXT_MAX);
 	char text[FINDING_MAX];
 	va_list args;
 
 	va_start(args, fmt);
+	public_vprintf(&public_text, fmt, args);
 	(void)vsnprintf(text, sizeof text, fmt, args);
 	va_end(args);
 	(void)json_array_append_new(
 	    d->findings,
-	    json_pack("{s:s, s:s, s:o, s:s}", "level", level_names[level], "text", text, "remedy",
+	    json_pack("{s:s, s:s, s:o, s:s}", "level", level_names[level], "text",
+	              d->public_only ? buf_text(&public_text) : text, "remedy",
 	              remedy == NULL ? json_null() : json_string(remedy), "check", d->check));
 }
 
@@ -417,6 +421,22 @@ static void run_checks(struct doctor *d)
 	emit_findings(d, d->findings);
 	for (size_t i = 0; i < n; i++)
 		json_decref(tasks[i].findings);
+}
+
+void doctor_print_public(struct cli *c, struct buf *b)
+{
+	struct doctor d = {
+	    .cli = c, .all_findings = json_array(), .json = true, .public_only = true};
+	const json_t *finding;
+	size_t i;
+
+	run_checks(&d);
+	json_array_foreach (d.all_findings, i, finding)
+		buf_printf(b, "%-8s%-14s%s\n", json_get_str(finding, "level"),
+		           json_get_str(finding, "check"), json_get_str(finding, "text"));
+	json_decref(d.status);
+	json_decref(d.findings);
+	json_decref(d.all_findings);
 }
 
 int doctor_show(struct cli *c, int argc, char **argv)

@@ -3,6 +3,7 @@
 #ifndef CMD_ADMIN_DOCTOR_DOCTOR_H
 #define CMD_ADMIN_DOCTOR_DOCTOR_H
 
+struct buf;
 struct cli;
 
 enum { DOCTOR_OK = 0, DOCTOR_WARNING = 1, DOCTOR_FAILURE = 2 };
@@ -10,5 +11,9 @@ enum { DOCTOR_OK = 0, DOCTOR_WARNING = 1, DOCTOR_FAILURE = 2 };
 /* Run `erlmcp-admin doctor [--json]`: perform all checks and print the findings. Returns the
  * highest severity found as the exit code: DOCTOR_OK, DOCTOR_WARNING or DOCTOR_FAILURE. */
 int doctor_show(struct cli *c, int argc, char **argv);
+
+/* Perform all checks, and append the public form of each finding (lib/os/public_log.h) to b, one
+ * per line. The configuration must be loaded with CLI_LOAD_DIAGNOSE. */
+void doctor_print_public(struct cli *c, struct buf *b);
 
 #endif

@@ -366,11 +366,15 @@ void doctor_check_alarms(struct doctor *d)
 	size_t i;
 
 	json_array_foreach (alarms, i, alarm) {
+		/* A node that has restarted after a crash works. */
+		const bool past =
+		    strcmp(json_get_str(alarm, "word"), alarm_label(ALARM_CRASHED)) == 0;
 		char remedy[128];
 
 		(void)snprintf(remedy, sizeof remedy, "see runbook %s",
 		               alarm_runbook(json_get_str(alarm, "word")));
-		doctor_report(d, DOCTOR_FAILURE, remedy, "%s", json_get_str(alarm, "text"));
+		doctor_report(d, past ? DOCTOR_WARNING : DOCTOR_FAILURE, remedy, "%s",
+		              json_get_str(alarm, "text"));
 	}
 	if (json_array_size(alarms) == 0)
 		doctor_report(d, DOCTOR_OK, NULL, "%s",

@@ -18,6 +18,7 @@ struct doctor {
 	json_t *findings;     /* the running check's {check, level, text, remedy} objects; owned */
 	json_t *all_findings; /* findings collected from all checks; owned */
 	bool json;            /* print one JSON document at the end instead of text */
+	bool public_only;     /* findings are for a bug report */
 	int counts[3];        /* number of findings per severity level */
 	int worst_level;      /* highest severity so far (DOCTOR_*) */
 	bool node_up;         /* the local node responds */

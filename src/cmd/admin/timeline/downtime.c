@@ -54,7 +54,8 @@ static void scan_own_event(struct downtime_scan *scan, const struct incident_eve
 	} else if (state && is_serving(incident_event_str(e, "to"))) {
 		count_period(scan, scan->down_since_us, e->at_us);
 		scan->down_since_us = NEVER;
-	} else if (state || incident_event_is(e, "start") || incident_event_is(e, "stop")) {
+	} else if (state || incident_event_is(e, "start") || incident_event_is(e, "stop") ||
+	           incident_event_is(e, "crash")) {
 		scan->down_since_us = earlier(scan->down_since_us, e->at_us);
 	}
 }
