@@ -359,6 +359,11 @@ void check_call_not_stuck(const struct tool_call *t)
 	if (t->side_post_failed ||
 	    (!sim_http_is_idle(&t->side_conn) && sim_http_serving_node(&t->side_conn) == NULL))
 		return;
+	/* A call may wait one timeout for a failed server, and a silent tool then uses another.
+	 * check_call_deadline() limits both waits. */
+	if (called_tool(t)->behavior == TOOL_SILENT &&
+	    sim_upstream_disrupted_since(w, tools_ledger_entry(w, t->number)->upstream, since_us))
+		return;
 	if (n != NULL && called_tool(t)->read_only && called_tool(t)->behavior != TOOL_SLOW &&
 	    t->conn.last_activity_us < since_us && all_served_since(w, since_us))
 		world_fail(w, CHECK_CALL_ANSWERED,
