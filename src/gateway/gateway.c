@@ -406,25 +406,31 @@ static void gateway_tick(void *arg)
 	                                               !frontend_is_rejecting(gw->frontend));
 }
 
-static void on_assignment(struct gateway *gw, struct bytes_view message)
+static void on_call_message(void *arg, uint64_t from, struct bytes_view message)
 {
-	if (placement_on_assignment(gw, message))
-		catalog_sync_recheck_owners(gw);
+	calls_on_peer_message(arg, from, message);
 }
 
-/* The first byte of a message from another node selects its handler. */
-static void gateway_on_peer_message(void *arg, uint64_t from, struct bytes_view message)
+static void on_advertisement(void *arg, uint64_t from, struct bytes_view message)
 {
-	struct gateway *gw = arg;
+	placement_policy_receive(placement_policy_of(arg), from, message);
+}
 
-	if (message.at[0] == PLACEMENT_ADVERTISEMENT)
-		placement_policy_receive(placement_policy_of(gw), from, message);
-	else if (message.at[0] == REVISION_CHANGE_MESSAGE)
-		revision_changes_on_message(gw, from, message);
-	else if (message.at[0] == PLACEMENT_ASSIGNMENT)
-		on_assignment(gw, message);
-	else if (!revision_files_on_message(gw, from, message))
-		calls_on_peer_message(gw, from, message);
+static void on_assignment(void *arg, uint64_t from, struct bytes_view message)
+{
+	(void)from;
+	if (placement_on_assignment(arg, message))
+		catalog_sync_recheck_owners(arg);
+}
+
+static void on_change_message(void *arg, uint64_t from, struct bytes_view message)
+{
+	revision_changes_on_message(arg, from, message);
+}
+
+static void on_files_message(void *arg, uint64_t from, struct bytes_view message)
+{
+	revision_files_on_message(arg, from, message);
 }
 
 static void gateway_on_peer_reset(void *arg, uint64_t process)
@@ -479,13 +485,18 @@ static void gateway_close(void *arg)
 	telemetry_close(gw);
 }
 
-const struct frontend_service_ops gateway_service = {.name = GATEWAY_SERVICE,
-                                                     .open = gateway_open,
-                                                     .tick = gateway_tick,
-                                                     .is_ready = gateway_catalog_ready,
-                                                     .on_peer_message = gateway_on_peer_message,
-                                                     .on_peer_reset = gateway_on_peer_reset,
-                                                     .on_peer_blocked = gateway_on_peer_blocked,
-                                                     .on_drain_change = gateway_on_drain_change,
-                                                     .count_work = gateway_count_work,
-                                                     .close = gateway_close};
+const struct frontend_service_ops gateway_service = {
+    .name = GATEWAY_SERVICE,
+    .open = gateway_open,
+    .tick = gateway_tick,
+    .is_ready = gateway_catalog_ready,
+    .on_peer_message = {[PEER_HANDLER_CALL] = on_call_message,
+                        [PEER_HANDLER_ADVERTISEMENT] = on_advertisement,
+                        [PEER_HANDLER_ASSIGNMENT] = on_assignment,
+                        [PEER_HANDLER_CHANGE] = on_change_message,
+                        [PEER_HANDLER_FILES] = on_files_message},
+    .on_peer_reset = gateway_on_peer_reset,
+    .on_peer_blocked = gateway_on_peer_blocked,
+    .on_drain_change = gateway_on_drain_change,
+    .count_work = gateway_count_work,
+    .close = gateway_close};

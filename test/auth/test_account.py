@@ -3,12 +3,14 @@
 import html
 import json
 import re
+import time
 
 import pytest
 
 import team
 from account_cluster import AccountCluster
 from cookie_browser import CookieBrowser
+from host import previous_release
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import PORT
@@ -190,3 +192,22 @@ def test_only_trusted_urls_become_links():
         page = browser.open("/account")
         assert page.links == ["https://wiki.example/web", own + "/account"] and description in page.text
         assert f"localhost:{PORT} MCP gateway" in page.text
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+@pytest.mark.parametrize("n_old", [0, 1])
+def test_search_for_failures_commits_no_revision(n_old):
+    """release 0.5.0 uses one message type for the page's query and for reports about files"""
+    with SignInCluster(3, provider=False) as lab:
+        del lab.settings["ERLMCP_MCP_SERVERS_FILE"]
+        for node in lab.nodes[:n_old]:
+            node.release = previous_release(version="0.5.0")
+        lab.serve()
+        key = team.create_key(lab.nodes[2], "alice")
+        browser = lab.sign_in("alice", key)
+        error = team.User(lab.nodes[2], "alice", key).request("tools/call", name="nothing", arguments={})["error"]["message"]
+        request_id = re.search(r"request ID: (.*)\)", error)[1]
+        for node in lab.nodes:
+            wait_until(lambda: request_id in browser.request("GET", "/account", node=node).text, 30, f"{node} finds the failure")
+        time.sleep(4)  # files would be reported every second, and adopted after two rounds
+        assert not any(node.wait_status().get("revision") for node in lab.nodes)

@@ -9,7 +9,8 @@
 #include "gateway/frontend/internal.h"
 #include "gateway/revision/store.h"
 
-static struct forwarded_message message_for(const struct gateway_call *call, enum forward_type type)
+static struct forwarded_message message_for(const struct gateway_call *call,
+                                            enum peer_message_type type)
 {
 	struct forwarded_message f = {
 	    .type = type, .relay = call->forward.relay, .stream = call->cursor.stream};

@@ -65,17 +65,9 @@ static bool read_type_fields(struct cursor *c, struct forwarded_message *f)
 		return read_request_fields(c, f);
 	case FORWARD_RESPONSE:
 		return cursor_u64(c, &f->event) == ST_OK;
-	case FORWARD_ATTACH:
-	case FORWARD_DETACH:
-	case FORWARD_CANCEL:
-	case FORWARD_SLOW:
-	case FORWARD_STARTED:
-	case FORWARD_NOTIFY:
-	case FORWARD_GONE:
-	case FORWARD_CANCELED:
-		return true;
+	default:
+		return peer_message_handler(f->type) == PEER_HANDLER_CALL;
 	}
-	return false;
 }
 
 enum status forwarded_message_decode(struct bytes_view bytes, struct forwarded_message *ret)
@@ -88,7 +80,7 @@ enum status forwarded_message_decode(struct bytes_view bytes, struct forwarded_m
 	    cursor_u64(&c, &f.relay) != ST_OK || !read_id(&c, f.session) ||
 	    cursor_u32(&c, &f.stream) != ST_OK)
 		return ST_MALFORMED;
-	f.type = (enum forward_type)type;
+	f.type = (enum peer_message_type)type;
 	if (!read_type_fields(&c, &f))
 		return ST_MALFORMED;
 	f.payload = (struct bytes_view){c.at, c.left};

@@ -2,6 +2,22 @@
  * which executes it. They travel over the peer link and may be lost, so they decide nothing: the
  * call's journal (gateway/call/journal.h) determines who executes a call and what its outcome is.
  *
+ * The entry node sends:
+ *
+ *   FORWARD_REQUEST   execute the JSON-RPC request in the payload
+ *   FORWARD_ATTACH    relay a call that the receiver is executing or has completed
+ *   FORWARD_DETACH    the entry node has no more clients for the call
+ *   FORWARD_CANCEL    the client canceled the call whose JSON-RPC ID is the payload
+ *
+ * The owner sends:
+ *
+ *   FORWARD_SLOW      the call is slow, and its journal is delayed as requested
+ *   FORWARD_STARTED   the call has a journal
+ *   FORWARD_NOTIFY    the payload is a batch of progress and log notifications
+ *   FORWARD_RESPONSE  the payload is the final JSON-RPC response
+ *   FORWARD_GONE      the sender will not respond; consult the journal or route again
+ *   FORWARD_CANCELED  the client canceled the call through another node
+ *
  * A relay is an entry node's subscription to one call of an owner. REQUEST and ATTACH open it;
  * RESPONSE, GONE, CANCELED and DETACH close it.
  *
@@ -20,25 +36,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/frontend/peer_message.h"
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
 #include "lib/base/status.h"
-
-/* Type of a forwarded message, sent as its first byte. */
-enum forward_type {
-	/* From the entry node: */
-	FORWARD_REQUEST = 'r', /* execute the JSON-RPC request in the payload */
-	FORWARD_ATTACH = 'a',  /* relay a call that the receiver is executing or has completed */
-	FORWARD_DETACH = 'd',  /* the entry node has no more clients for the call */
-	FORWARD_CANCEL = 'c',  /* the client canceled the call whose JSON-RPC ID is the payload */
-	/* From the owner: */
-	FORWARD_SLOW = 'w',     /* the call is slow, and its journal is delayed as requested */
-	FORWARD_STARTED = 's',  /* the call has a journal */
-	FORWARD_NOTIFY = 'n',   /* the payload is a batch of progress and log notifications */
-	FORWARD_RESPONSE = 'e', /* the payload is the final JSON-RPC response */
-	FORWARD_GONE = 'g', /* the sender will not respond; consult the journal or route again */
-	FORWARD_CANCELED = 'x', /* the client canceled the call through another node */
-};
 
 /* Bits of forwarded_message.flags. */
 enum forward_flag {
@@ -63,7 +64,7 @@ enum { FORWARD_ID_BYTES = 16 }; /* size of a session ID and of an attempt ID */
 
 /* A message between an entry node and an owner. Fields that its type does not use are zero. */
 struct forwarded_message {
-	enum forward_type type;
+	enum peer_message_type type;
 	uint8_t flags;  /* bitmask of enum forward_flag */
 	uint64_t relay; /* chosen by the entry node and echoed by the owner */
 	/* The location of the call's journal, which need not exist. It identifies the call. */

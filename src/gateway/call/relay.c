@@ -17,7 +17,7 @@ struct relay {
 };
 
 void relay_reply(struct gateway *gw, uint64_t process, const struct forwarded_message *request,
-                 enum forward_type type, struct bytes_view payload, uint8_t group)
+                 enum peer_message_type type, struct bytes_view payload, uint8_t group)
 {
 	struct forwarded_message f = *request;
 
@@ -36,7 +36,7 @@ void relay_decline(struct gateway *gw, uint64_t process, const struct forwarded_
 	relay_reply(gw, process, request, FORWARD_GONE, (struct bytes_view){NULL, 0}, 0);
 }
 
-static void send_on_relay(struct gateway_call *call, struct relay *r, enum forward_type type,
+static void send_on_relay(struct gateway_call *call, struct relay *r, enum peer_message_type type,
                           uint64_t event, struct bytes_view payload)
 {
 	struct forwarded_message f = {
@@ -50,7 +50,7 @@ static void send_on_relay(struct gateway_call *call, struct relay *r, enum forwa
 	}
 }
 
-void relay_send(struct gateway_call *call, enum forward_type type, uint64_t event,
+void relay_send(struct gateway_call *call, enum peer_message_type type, uint64_t event,
                 struct bytes_view payload)
 {
 	QUEUE_EACH (struct relay, relay, &call->relays, link)

@@ -7,11 +7,11 @@
 
 /* Send a message to all entry nodes that wait for the call. FORWARD_RESPONSE, FORWARD_GONE and
  * FORWARD_CANCELED also close their relays. event is used by FORWARD_RESPONSE only. */
-void relay_send(struct gateway_call *call, enum forward_type type, uint64_t event,
+void relay_send(struct gateway_call *call, enum peer_message_type type, uint64_t event,
                 struct bytes_view payload);
 
 /* Like relay_send(), for a message without a payload. */
-static inline void relay_signal(struct gateway_call *call, enum forward_type type)
+static inline void relay_signal(struct gateway_call *call, enum peer_message_type type)
 {
 	relay_send(call, type, 0, (struct bytes_view){NULL, 0});
 }
@@ -19,7 +19,7 @@ static inline void relay_signal(struct gateway_call *call, enum forward_type typ
 /* Send a message of the given type on the relay that `request` belongs to. A response that cannot
  * be sent becomes FORWARD_GONE, so that the entry node does not wait for it. */
 void relay_reply(struct gateway *gw, uint64_t process, const struct forwarded_message *request,
-                 enum forward_type type, struct bytes_view payload, uint8_t group);
+                 enum peer_message_type type, struct bytes_view payload, uint8_t group);
 
 /* Answer a request with FORWARD_GONE. */
 void relay_decline(struct gateway *gw, uint64_t process, const struct forwarded_message *request);

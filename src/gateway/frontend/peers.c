@@ -15,11 +15,8 @@ enum {
 	SEND_QUEUE_RESUME = SEND_QUEUE_MAX / 2, /* rejected senders are notified at this size */
 };
 
-/* The report of a blocked HTTP thread is this type byte and the u64 duration in microseconds. */
-enum {
-	BLOCKED_MESSAGE = '!',
-	BLOCKED_CHECK_US = 500000,
-};
+/* The report of a blocked HTTP thread is PEER_BLOCKED and the u64 duration in microseconds. */
+enum { BLOCKED_CHECK_US = 500000 };
 
 static size_t queued_size(size_t len)
 {
@@ -60,7 +57,7 @@ void frontend_peers_report_blocked(struct frontend *f)
 	watchdog->ticks = ticks;
 	if (watchdog->blocked_us < FRONTEND_BLOCKED_US || f->stopped)
 		return;
-	buf_u8(&message, BLOCKED_MESSAGE);
+	buf_u8(&message, PEER_BLOCKED);
 	buf_u64(&message, (uint64_t)watchdog->blocked_us);
 	for (size_t i = 0; i < watchdog->peers.n && buf_status(&message) == ST_OK; i++) {
 		struct ipc_request *r = ipc_request_new(
@@ -146,12 +143,13 @@ static void update_routes(struct frontend_peers *peers, const struct ipc_reply *
 static void deliver_message(const struct frontend_service *service, uint64_t from,
                             struct bytes_view message)
 {
+	const enum peer_handler handler = peer_message_handler(peer_message_type_of(message));
 	struct cursor c = cursor_of(message.at + 1, message.len - 1);
 	uint64_t blocked_us;
 
-	if (message.at[0] != BLOCKED_MESSAGE) {
-		if (service->ops->on_peer_message != NULL)
-			service->ops->on_peer_message(service->arg, from, message);
+	if (handler != PEER_HANDLER_BLOCKED) {
+		if (service->ops->on_peer_message[handler] != NULL)
+			service->ops->on_peer_message[handler](service->arg, from, message);
 	} else if (service->ops->on_peer_blocked != NULL && cursor_u64(&c, &blocked_us) == ST_OK) {
 		service->ops->on_peer_blocked(service->arg, from, (int64_t)blocked_us);
 	}

@@ -16,9 +16,6 @@ struct frontend;
 struct placement_policy;
 struct provider;
 
-/* First bytes of the placement messages on the peer channel. */
-enum { PLACEMENT_ADVERTISEMENT = 'P', PLACEMENT_ASSIGNMENT = 'A' };
-
 /* Create the policy of the node whose HTTP thread is f. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status placement_policy_new(struct frontend *f, struct placement_policy **ret);
 

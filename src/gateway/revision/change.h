@@ -19,7 +19,6 @@
 struct gateway;
 
 enum {
-	REVISION_CHANGE_MESSAGE = 'T',   /* first byte of this module's peer messages */
 	REVISION_CHANGE_TIMEOUT_S = 300, /* the longest that a change waits for its trials */
 };
 

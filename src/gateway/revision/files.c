@@ -36,12 +36,10 @@ enum {
 	ERROR_MAX = 640,
 	RECORDS_FORMAT = 1,
 	SERVED_DIGEST_BYTES = 32,
-	/* A peer message with a u64 digest and a u8 state for each part, then the node's name. */
-	REPORT_MESSAGE = 'F',
 };
 
 /* Peer messages with the digest of what a node serves. Release 0.4.0 also sends them. */
-static const uint8_t served_messages[REVISION_PARTS] = {'V', 'U'};
+static const uint8_t served_messages[REVISION_PARTS] = {FILES_SERVERS_DIGEST, FILES_RULES_DIGEST};
 
 struct watched_file {
 	const char *path; /* NULL if none is configured */
@@ -443,6 +441,7 @@ bool revision_files_rules_differ(const struct gateway *gw)
 	return false;
 }
 
+/* A report has a u64 digest and a u8 state for each part, then the node's name. */
 static void send_report(struct revision_files *files, const struct files_report *report)
 {
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
@@ -453,44 +452,53 @@ static void send_report(struct revision_files *files, const struct files_report 
 	}
 	buf_printf(&b, "%s", files->members.names[files->members.self]);
 	if (buf_status(&b) == ST_OK)
-		broadcast(files->gw->frontend, REPORT_MESSAGE, b.base, b.len);
+		broadcast(files->gw->frontend, FILES_REPORT, b.base, b.len);
 }
 
-static void receive_report(struct agreement_peer *peer, struct cursor c)
+/* Return the entry of a process that has sent a valid message about its files. */
+static struct agreement_peer *note_sender(struct gateway *gw, uint64_t from)
+{
+	gw->revision_files->compared = true;
+	return agreement_touch(&gw->revision_files->agreement, from, frontend_now_us(gw->frontend));
+}
+
+static void receive_report(struct gateway *gw, uint64_t from, struct cursor c)
 {
 	struct files_report report = {0};
 
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		if (cursor_u64(&c, &report.digests[p]) != ST_OK ||
-		    cursor_u8(&c, &report.states[p]) != ST_OK)
+		    cursor_u8(&c, &report.states[p]) != ST_OK || report.states[p] > FILE_LACKS_KEY)
 			return;
 	}
 	(void)snprintf(report.node, sizeof report.node, "%.*s", (int)c.left, (const char *)c.at);
-	peer->report = report;
+	note_sender(gw, from)->report = report;
 }
 
-bool revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_view message)
+static void receive_digest(struct gateway *gw, uint64_t from, enum revision_part part,
+                           const uint8_t *digest)
 {
 	static const uint8_t no_rules[SERVED_DIGEST_BYTES];
-	const enum revision_part part =
-	    message.at[0] == served_messages[REVISION_RULES] ? REVISION_RULES : REVISION_SERVERS;
-	struct agreement_peer *peer;
-	const uint8_t *digest;
+	struct agreement_peer *peer = note_sender(gw, from);
+	const uint8_t *own = served_digest(gw, part);
 
-	if (message.at[0] != REPORT_MESSAGE && message.at[0] != served_messages[part])
-		return false;
-	gw->revision_files->compared = true;
-	peer = agreement_touch(&gw->revision_files->agreement, from, frontend_now_us(gw->frontend));
-	digest = served_digest(gw, part);
-	if (part == REVISION_RULES && message.len == 1 + sizeof no_rules)
-		peer->has_rules = memcmp(message.at + 1, no_rules, sizeof no_rules) != 0;
-	if (message.at[0] == REPORT_MESSAGE)
-		receive_report(peer, cursor_of(message.at + 1, message.len - 1));
-	else if (digest != NULL && message.len == 1 + SERVED_DIGEST_BYTES)
-		agreement_compare(peer, part,
-		                  memcmp(digest, message.at + 1, SERVED_DIGEST_BYTES) != 0,
+	if (part == REVISION_RULES)
+		peer->has_rules = memcmp(digest, no_rules, sizeof no_rules) != 0;
+	if (own != NULL)
+		agreement_compare(peer, part, memcmp(own, digest, SERVED_DIGEST_BYTES) != 0,
 		                  frontend_now_us(gw->frontend));
-	return true;
+}
+
+void revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_view message)
+{
+	const enum peer_message_type type = peer_message_type_of(message);
+
+	if (type == FILES_REPORT)
+		receive_report(gw, from, cursor_of(message.at + 1, message.len - 1));
+	else if (message.len == 1 + SERVED_DIGEST_BYTES)
+		receive_digest(gw, from,
+		               type == FILES_RULES_DIGEST ? REVISION_RULES : REVISION_SERVERS,
+		               message.at + 1);
 }
 
 static void adopt_files(struct revision_files *files, struct buf *status)

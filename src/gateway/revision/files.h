@@ -20,8 +20,8 @@ struct uv_loop_s;
 CHECKED enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop);
 /* Check the files, act on them and update the alarms. Call on every gateway tick. */
 void revision_files_tick(struct gateway *gw);
-/* Handle a message from a node process. Returns false if it is for another module. */
-bool revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_view message);
+/* Handle a message for PEER_HANDLER_FILES from a node process. A malformed one is ignored. */
+void revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_view message);
 /* Stop watching. The event loop must run afterward. */
 void revision_files_close(struct gateway *gw);
 /* Free gw->revision_files after the HTTP thread has ended. Accepts NULL. */

@@ -5,10 +5,10 @@
 #include "lib/base/json_text.h"
 #include "telemetry/audit/line_filter.h"
 
-/* A peer message has its type, the search's ID, and JSON. */
+/* A peer message has its type, the search's u64 ID, and JSON: {"user": NAME} in FAILURES_QUERY, and
+ * an array of records in FAILURES_REPLY. Release 0.5.0 ignores the query. It is not asked in its
+ * own format, which it would also take for a report about files. */
 enum {
-	FAILURES_QUERY = 'F', /* {"user": NAME} */
-	FAILURES_REPLY = 'f', /* an array of records */
 	MESSAGE_BYTES_MAX = 1 << 20,
 	SEARCH_TIMEOUT_US = 1000000,
 };
@@ -114,14 +114,13 @@ static void add_reply(struct failure_search *search, uint64_t from, const json_t
 static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 {
 	struct failure_searches *searches = arg;
-	struct cursor c = cursor_of(message.at, message.len);
+	const enum peer_message_type type = peer_message_type_of(message);
+	struct cursor c = cursor_of(message.at + 1, message.len - 1);
 	const char *user;
 	json_auto_t *body = NULL;
 	uint64_t id;
-	uint8_t type;
 
-	if (cursor_u8(&c, &type) != ST_OK || (type != FAILURES_QUERY && type != FAILURES_REPLY) ||
-	    cursor_u64(&c, &id) != ST_OK || message.len > MESSAGE_BYTES_MAX)
+	if (cursor_u64(&c, &id) != ST_OK || message.len > MESSAGE_BYTES_MAX)
 		return;
 	body = json_loadb((const char *)c.at, c.left, 0, NULL);
 	user = json_opt_str(body, "user");
@@ -158,7 +157,8 @@ static enum status open_searches(void *arg, struct frontend *f, struct uv_loop_s
 	return ST_OK;
 }
 
-const struct frontend_service_ops failure_search_service = {.name = "failure_search",
-                                                            .open = open_searches,
-                                                            .tick = finish_overdue,
-                                                            .on_peer_message = on_peer_message};
+const struct frontend_service_ops failure_search_service = {
+    .name = "failure_search",
+    .open = open_searches,
+    .tick = finish_overdue,
+    .on_peer_message = {[PEER_HANDLER_FAILURES] = on_peer_message}};

@@ -112,7 +112,7 @@ static void commit_append(uint64_t event)
 	append->done(append, ST_OK, &(struct store_reply){.result = RESULT_OK, .detail = event});
 }
 
-static void send_from_owner(enum forward_type type)
+static void send_from_owner(enum peer_message_type type)
 {
 	struct forwarded_message message = {.type = type,
 	                                    .relay = RELAY,
