@@ -9,8 +9,6 @@
 
 enum { FORMAT = 1 };
 
-const struct table logins_table = {.name = "logins", .rows_max = 20000, .bytes_max = 32 << 20};
-
 /* --- Encoding -------------------------------------------------------------------------------- */
 
 void login_encode(const struct login *login, struct buf *out)

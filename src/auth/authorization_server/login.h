@@ -12,7 +12,7 @@
 #include "auth/authorization_server/token.h"
 #include "auth/identity/caller.h"
 #include "auth/vault/keyring.h"
-#include "replication/table/table.h"
+#include "replication/table/list.h"
 
 enum {
 	LOGIN_CODE_LIFETIME_MS = 120000,
@@ -23,8 +23,7 @@ enum {
 	LOGIN_CODES_PER_USER_MAX = 8, /* likewise for pending logins */
 };
 
-/* Maps the ID of a login to the result of login_encode(). */
-extern const struct table logins_table;
+/* logins_table maps the ID of a login to the result of login_encode(). */
 
 /* What a user has authorized. All pointers are borrowed, and only provider_token may be NULL. */
 struct login_grant {

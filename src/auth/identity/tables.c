@@ -5,19 +5,6 @@
 #include "lib/base/json_text.h"
 #include "replication/table/request.h"
 
-const struct table api_keys_table = {.name = "api_keys", .rows_max = 10000, .bytes_max = 11 << 20};
-
-const struct table blocked_users_table = {
-    .name = "blocked_users", .rows_max = 10000, .bytes_max = 4 << 20};
-
-const struct table browser_sessions_table = {
-    .name = "browser_sessions", .rows_max = 10000, .bytes_max = 8 << 20};
-
-const struct table provider_users_table = {
-    .name = "provider_users", .rows_max = 10000, .bytes_max = 8 << 20};
-
-const struct table last_use_table = {.name = "last_use", .rows_max = 20000, .bytes_max = 2 << 20};
-
 static bool has_principal(const json_t *account, const json_t *principal)
 {
 	const json_t *aliases = json_object_get(account, "aliases");

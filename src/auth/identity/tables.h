@@ -4,17 +4,15 @@
 
 #include <jansson.h>
 
-#include "replication/table/table.h"
+#include "replication/table/list.h"
 
 enum { IDENTITY_RECORD_MAX = 1024 }; /* bytes in the value of a row */
 
-/* Maps the public ID of a key to its record (auth/identity/api_key.h). The row of an expired key
- * stays until the key is revoked, so that its holder learns why it is rejected. */
-extern const struct table api_keys_table;
+/* api_keys_table maps the public ID of a key to its record (auth/identity/api_key.h). The row of an
+ * expired key stays until the key is revoked, so that its holder learns why it is rejected. */
 
-/* Maps the name of a blocked user to a JSON object with "created_ms", "removed", and the
- * "principal" and "aliases" of the account that owned the name, if any. */
-extern const struct table blocked_users_table;
+/* blocked_users_table maps the name of a blocked user to a JSON object with "created_ms",
+ * "removed", and the "principal" and "aliases" of the account that owned the name, if any. */
 
 struct table_request;
 
@@ -26,22 +24,20 @@ struct table_request *table_request_unless_blocked(struct table_request *request
  * remove`. */
 bool block_is_removal(const struct table_row *row);
 
-/* Maps the name of a user to the record of their browser sessions
+/* browser_sessions_table maps the name of a user to the record of their browser sessions
  * (auth/identity/browser_session.h). Deleting the row signs the user out everywhere. */
-extern const struct table browser_sessions_table;
 
-/* Maps the name of a user who has signed in through the OpenID Connect provider to a JSON object
- * with the "principal" that owns the name, and the verified "email", "groups" and "signed_in_ms" of
- * the latest sign-in. Releases after 0.4.0 add its "issuer", and "aliases": the principals that
- * it may have had with another oidc_issuer. Deleting the row frees the name. */
-extern const struct table provider_users_table;
+/* provider_users_table maps the name of a user who has signed in through the OpenID Connect
+ * provider to a JSON object with the "principal" that owns the name, and the verified "email",
+ * "groups" and "signed_in_ms" of the latest sign-in. Releases after 0.4.0 add its "issuer", and
+ * "aliases": the principals that it may have had with another oidc_issuer. Deleting the row frees
+ * the name. */
 
 /* Return whether two such objects have a principal in common, and thus describe one person. */
 bool accounts_are_linked(const json_t *a, const json_t *b);
 
-/* Maps the name of a user to a JSON object with "used_ms", a Unix time within an hour of their
- * latest request. A row expires after a year. */
-extern const struct table last_use_table;
+/* last_use_table maps the name of a user to a JSON object with "used_ms", a Unix time within an
+ * hour of their latest request. A row expires after a year. */
 
 /* The decode and free_decoded callbacks of a mirror whose rows are JSON. */
 void *identity_row_decode(const struct table_row *row);

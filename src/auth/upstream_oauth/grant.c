@@ -11,8 +11,6 @@
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 
-const struct table grants_table = {.name = "grants", .rows_max = 30000, .bytes_max = 40 << 20};
-
 /* --- Rows ------------------------------------------------------------------------------------ */
 
 void grant_digest(const char *text, char ret[GRANT_DIGEST_SIZE])

@@ -9,7 +9,7 @@
 #include <jansson.h>
 
 #include "auth/oauth_client/token_request.h"
-#include "replication/table/table.h"
+#include "replication/table/list.h"
 
 struct keyring;
 
@@ -19,8 +19,7 @@ enum {
 	GRANT_DIGEST_SIZE = 65,     /* including the NUL */
 };
 
-/* Maps grant_key() to an encoded struct grant_row. */
-extern const struct table grants_table;
+/* grants_table maps grant_key() to an encoded struct grant_row. */
 
 /* Where a grant comes from. The strings are borrowed. */
 struct grant_origin {

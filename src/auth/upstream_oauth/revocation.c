@@ -5,9 +5,6 @@
 
 #define KEPT_MS (30 * 86400000LL)
 
-const struct table revocations_table = {
-    .name = "revocations", .rows_max = 5000, .bytes_max = 8 << 20};
-
 struct table_request revocation_request(const char *key, struct bytes_view value, int64_t now_ms,
                                         char ret_key[REVOCATION_KEY_SIZE])
 {

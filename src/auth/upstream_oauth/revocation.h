@@ -3,6 +3,7 @@
 #define AUTH_UPSTREAM_OAUTH_REVOCATION_H
 
 #include "auth/upstream_oauth/grant.h"
+#include "replication/table/list.h"
 #include "replication/table/request.h"
 
 enum {
@@ -10,9 +11,8 @@ enum {
 	REVOCATION_KEY_SIZE = GRANT_KEY_SIZE + REVOCATION_SUFFIX_LEN,
 };
 
-/* Maps a key of grants_table, with that suffix, to the value that it had. No call uses its rows,
- * which expire after 30 days. */
-extern const struct table revocations_table;
+/* revocations_table maps a key of grants_table, with that suffix, to the value that it had. No call
+ * uses its rows, which expire after 30 days. */
 
 /* Return the put that queues the grant with this key and value at the Unix time now_ms. It borrows
  * value and ret_key. */

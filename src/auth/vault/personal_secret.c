@@ -12,9 +12,6 @@
 
 enum { DIGEST_SIZE = 2 * SHA256_DIGEST_LENGTH + 1 };
 
-const struct table personal_secrets_table = {
-    .name = "personal_secrets", .rows_max = 20000, .bytes_max = 16 << 20};
-
 #define BINDING(user, upstream, destination) \
 	KEYRING_BINDING("personal secret", user, upstream, destination)
 

@@ -13,7 +13,7 @@
 #include <jansson.h>
 
 #include "auth/vault/keyring.h"
-#include "replication/table/table.h"
+#include "replication/table/list.h"
 
 /* The name of ${user:secret}. */
 #define PERSONAL_SECRET_DEFAULT "token"
@@ -22,9 +22,6 @@ enum {
 	PERSONAL_SECRET_MAX = 4096,     /* bytes of a row's plaintext */
 	PERSONAL_SECRET_KEY_SIZE = 194, /* of a row's key, including the NUL */
 };
-
-/* The table. */
-extern const struct table personal_secrets_table;
 
 /* Whose secret, and what it may be sent to. The strings are borrowed. */
 struct personal_secret_name {

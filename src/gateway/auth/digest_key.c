@@ -8,6 +8,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "replication/table/list.h"
 
 enum { SECRET_WORDS = 4 }; /* 256 bits */
 
@@ -23,8 +24,6 @@ struct digest_key_loader {
 	enum status error;            /* of the last attempt */
 	struct queue waiting;         /* struct authentication */
 };
-
-static const struct table key_table = {.name = "digest_secret", .rows_max = 8, .bytes_max = 512};
 
 static const struct table_row *find_row(const struct gateway *gw, const char *key)
 {
@@ -89,7 +88,8 @@ enum status digest_key_open(struct gateway *gw)
 	loader->gateway = gw;
 	queue_init(&loader->waiting);
 	loader->write.on_reply = on_row_written;
-	loader->rows = (struct table_mirror){.table = &key_table, .on_change = on_rows_changed};
+	loader->rows =
+	    (struct table_mirror){.table = &digest_secret_table, .on_change = on_rows_changed};
 	if (HMAC(EVP_sha256(), cookie, (int)strlen(cookie), label, sizeof label - 1, gw->name_key,
 	         NULL) == NULL)
 		return ST_NOMEM;
@@ -111,7 +111,7 @@ void digest_key_load(struct gateway *gw)
 {
 	struct digest_key_loader *loader = gw->digest_key_loader;
 	uint64_t secret[SECRET_WORDS];
-	struct table_request put_if_absent = {.table = &key_table,
+	struct table_request put_if_absent = {.table = &digest_secret_table,
 	                                      .action = TABLE_PUT,
 	                                      .key = NAME_KEY_ROW,
 	                                      .value = {gw->name_key, sizeof gw->name_key},

@@ -4,6 +4,7 @@
 
 #include "gateway/frontend/frontend.h"
 #include "replication/replica/peer_channel.h"
+#include "replication/table/list.h"
 #include "replication/table/mirror.h"
 
 struct ipc_server;
@@ -18,7 +19,7 @@ enum {
 	/* time limit per batch of messages: a tenth of a heartbeat on the replica's loop, and equal
 	 * to the HTTP thread's time slice for clients */
 	MESSAGE_SLICE_US = 2000,
-	FRONTEND_MIRRORS_MAX = 16,
+	FRONTEND_MIRRORS_MAX = 2 * TABLES_MAX, /* some tables have two */
 };
 
 /* The HTTP thread's state of the channel to other nodes. */

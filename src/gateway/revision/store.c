@@ -23,6 +23,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/json_text.h"
+#include "replication/table/list.h"
 #include "upstream/reload.h"
 
 enum {
@@ -34,7 +35,6 @@ enum {
 	DEADLINE_US = 10000000, /* after which a write starts no further attempt */
 };
 
-static const struct table table = {.name = "revisions", .rows_max = 1024, .bytes_max = 9 << 20};
 static const char *const part_names[REVISION_PARTS] = {"servers", "rules"};
 
 struct revision_store {
@@ -158,7 +158,7 @@ uint64_t revision_of_backup(const struct store *backup)
 {
 	uint64_t number = 0;
 
-	table_foreach(backup, &table, 0, read_number, &number);
+	table_foreach(backup, &revisions_table, 0, read_number, &number);
 	return number;
 }
 
@@ -344,7 +344,7 @@ static void write_next_row(struct operation *op)
 
 	(void)table_row_decode(&op->unwritten, &row);
 	frontend_table_submit(op->store->gateway->frontend, &op->request,
-	                      &(struct table_request){.table = &table,
+	                      &(struct table_request){.table = &revisions_table,
 	                                              .action = TABLE_PUT,
 	                                              .key = (const char *)row.key.at,
 	                                              .value = row.value,
@@ -677,9 +677,10 @@ static void delete_next_garbage(struct revision_store *store)
 		if (generation == 0 || generation > integer_of(store->head, "generation") ||
 		    is_chunk_in_use(store, i))
 			continue;
-		frontend_table_submit(
-		    store->gateway->frontend, &store->deletion,
-		    &(struct table_request){.table = &table, .action = TABLE_DELETE, .key = key});
+		frontend_table_submit(store->gateway->frontend, &store->deletion,
+		                      &(struct table_request){.table = &revisions_table,
+		                                              .action = TABLE_DELETE,
+		                                              .key = key});
 		return;
 	}
 	store->may_have_garbage = false;
@@ -740,9 +741,10 @@ enum status revision_store_open(struct gateway *gw)
 
 	if (store == NULL)
 		return ST_NOMEM;
-	*store = (struct revision_store){.gateway = gw,
-	                                 .mirror = {.table = &table, .on_change = on_table_changed},
-	                                 .deletion.on_reply = on_deleted};
+	*store = (struct revision_store){
+	    .gateway = gw,
+	    .mirror = {.table = &revisions_table, .on_change = on_table_changed},
+	    .deletion.on_reply = on_deleted};
 	queue_init(&store->operations);
 	gw->revisions = store;
 	set_confirmed(store, false);

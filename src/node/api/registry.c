@@ -5,10 +5,10 @@
 
 #include "node/api/functions.h"
 
-enum { TABLES_MAX = 32 };
+enum { API_TABLES_MAX = 32 };
 
 /* Ends with NULL. */
-static const struct api_entry *tables[TABLES_MAX + 1] = {
+static const struct api_entry *tables[API_TABLES_MAX + 1] = {
     api_erlang_functions,     api_membership_functions,   api_cluster_functions,
     api_sync_functions,       api_recovery_functions,     api_backup_functions,
     api_diagnostic_functions, api_help_functions,         api_server_functions,
@@ -21,7 +21,7 @@ void api_register(const struct api_entry *table)
 
 	while (tables[n] != NULL)
 		n++;
-	assert(n < TABLES_MAX);
+	assert(n < API_TABLES_MAX);
 	tables[n] = table;
 }
 

@@ -8,7 +8,8 @@
 #include "node/api/registry.h"
 #include "telemetry/metrics/metrics_table.h"
 
-enum { FEATURES_MAX = 32, ROUTES_MAX = 64 };
+/* Every feature must be able to have a service, whichever ones are enabled. */
+enum { FEATURES_MAX = FRONTEND_SERVICES_MAX, ROUTES_MAX = 64 };
 
 static const struct feature *features[FEATURES_MAX];
 static struct feature_context contexts[FEATURES_MAX];

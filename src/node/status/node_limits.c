@@ -121,5 +121,7 @@ size_t node_collect_limits(struct node *n, struct metrics_limit ret[METRICS_LIMI
 	add_budget(&l, "upstream_buffer_bytes", &n->http_stats.upstream_buffers);
 	add_limit(&l, "waiting_evaluations", (double)n->jobs.n_waiting, EVAL_JOBS_WAITING_MAX,
 	          n->jobs.rejected);
+	/* Fail in any test, and not only on a node that uses every table. */
+	assert(l.n + 2 * (TABLES_MAX - n->tables.n_tables) <= METRICS_LIMITS_MAX);
 	return l.n;
 }

@@ -9,12 +9,11 @@
 #define REPLICATION_TABLE_REQUEST_H
 
 #include "replication/replica/state.h"
-#include "replication/table/table.h"
+#include "replication/table/list.h"
 
 enum {
 	TABLE_PUTS_MAX = 256,     /* concurrent puts per table and node */
 	TABLE_USER_PUTS_MAX = 16, /* of those, for one user */
-	TABLES_MAX = 13,          /* that a node uses */
 	TABLE_LIMIT_NAME_SIZE = 48,
 };
 

@@ -1,6 +1,6 @@
 /* Replicated tables: named maps from keys to values, with compare-and-set, expiry and limits.
  *
- * A table is defined by a constant struct table and needs no registration. Read and write rows with
+ * A table is defined by a line in replication/table/list.h. Read and write rows with
  * table_submit() on the replica's loop (replication/table/request.h), or with
  * frontend_table_submit() on the HTTP thread, which can also keep a mirror
  * (gateway/frontend/tables.h). */

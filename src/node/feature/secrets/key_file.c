@@ -7,6 +7,7 @@
 #include "gateway/frontend/tables.h"
 #include "lib/os/file_watch.h"
 #include "lib/os/regular_file.h"
+#include "replication/table/list.h"
 #include "upstream/core/ops.h"
 
 enum {
@@ -16,10 +17,8 @@ enum {
 	RETRY_US = 1000000,
 };
 
-/* The row with the empty key has the ID of the key that seals. The row of a node's name has the ID
- * of the newest key in its file, or "none". */
-static const struct table keys_table = {
-    .name = "secrets_keys", .rows_max = 1000, .bytes_max = 1 << 20};
+/* In secrets_keys_table, the row with the empty key has the ID of the key that seals. The row of a
+ * node's name has the ID of the newest key in its file, or "none". */
 
 static struct {
 	const char *path; /* NULL if there is none */
@@ -170,7 +169,7 @@ static void update_table(void)
 	const int64_t now_ms = frontend_agreed_wall_ms(keys.frontend);
 	const struct table_row *own = find_row(keys.node);
 	const struct table_row *sealing = find_row("");
-	struct table_request put = {.table = &keys_table, .action = TABLE_PUT, .key = ""};
+	struct table_request put = {.table = &secrets_keys_table, .action = TABLE_PUT, .key = ""};
 
 	if (keys.path == NULL) {
 		if (own == NULL)
@@ -262,7 +261,7 @@ enum status key_file_open(struct frontend *f, struct uv_loop_s *loop)
 {
 	keys.frontend = f;
 	keys.write.on_reply = on_written;
-	keys.mirror = (struct table_mirror){.table = &keys_table, .on_change = select_key};
+	keys.mirror = (struct table_mirror){.table = &secrets_keys_table, .on_change = select_key};
 	frontend_mirror_table(f, &keys.mirror);
 	if (keys.path == NULL)
 		return ST_OK;

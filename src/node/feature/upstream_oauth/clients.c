@@ -11,6 +11,7 @@
 #include "node/feature/fetch/guard.h"
 #include "node/feature/list.h"
 #include "node/feature/secrets/key_file.h"
+#include "replication/table/list.h"
 #include "upstream/login.h"
 
 #define BINDING(upstream) KEYRING_BINDING("registration", upstream)
@@ -22,9 +23,8 @@ enum {
 	ROW_MAX = 16 << 10,
 };
 
-/* The issuer is not part of the key, or an upstream could fill the table by changing it. */
-static const struct table clients_table = {
-    .name = "upstream_clients", .rows_max = 4096, .bytes_max = 2 << 20};
+/* The issuer is not part of the key in upstream_clients_table, or an upstream could fill the table
+ * by changing it. */
 
 struct registered_clients {
 	struct frontend *frontend;
@@ -114,7 +114,7 @@ static void store_registration(struct client_lookup *lookup)
 	    keyring_seal(secrets_keyring(), BINDING(lookup->upstream), buf_view(&plain), &sealed) ==
 	        ST_OK)
 		frontend_table_submit(state()->frontend, &lookup->write,
-		                      &(struct table_request){.table = &clients_table,
+		                      &(struct table_request){.table = &upstream_clients_table,
 		                                              .action = TABLE_PUT,
 		                                              .key = lookup->upstream,
 		                                              .value = buf_view(&sealed)});
@@ -279,7 +279,7 @@ void registered_client_discard(const char *upstream, const char *client_id)
 
 	if (has_client_id(stored, client_id) && state()->discard.id == 0)
 		frontend_table_submit(state()->frontend, &state()->discard,
-		                      &(struct table_request){.table = &clients_table,
+		                      &(struct table_request){.table = &upstream_clients_table,
 		                                              .action = TABLE_DELETE,
 		                                              .key = upstream});
 }
@@ -322,7 +322,7 @@ static enum status start_clients(struct feature_context *self)
 	                                                    .close = close_clients};
 	struct registered_clients *clients = self->state;
 
-	clients->mirror.table = &clients_table;
+	clients->mirror.table = &upstream_clients_table;
 	clients->discard.on_reply = on_discarded;
 	queue_init(&clients->lookups);
 	if (secrets_are_enabled())

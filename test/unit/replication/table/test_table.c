@@ -9,6 +9,7 @@
 #include "gateway/frontend/tables.h"
 #include "replication/cluster/internal.h"
 #include "replication/store/table_changes.h"
+#include "replication/table/layout.h"
 #include "testing.h"
 
 static const struct table codes = {.name = "codes", .rows_max = 3, .bytes_max = 32};
@@ -580,6 +581,29 @@ TEST(mirror_is_updated_before_the_reply)
 	assert_true(service.hides_expired_row);
 }
 
+/* Otherwise, full tables could leave no room to block a user. */
+static void full_tables_fit_into_their_session(void **state)
+{
+#define TABLE_ADDRESS(name, rows, bytes) &name##_table,
+	const struct table *const all[TABLES_MAX] = {TABLE_MAP(TABLE_ADDRESS)};
+	size_t total = SESSION_OVERHEAD;
+
+	(void)state;
+	for (size_t i = 0; i < TABLES_MAX; i++) {
+		char prefix[SESSION_KEY_MAX + 1];
+		AUTO_BUF header = buf_with_limit(SIZE_MAX);
+
+		assert_true(layout_entry_name(all[i], "", prefix));
+		assert_true(
+		    layout_encode_value(all[i], &(struct table_row){.revision = 1}, &header));
+		total += all[i]->bytes_max +
+		         all[i]->rows_max * (ENTRY_OVERHEAD + strlen(prefix) + header.len);
+		assert_ptr_equal(tables_usage(&tables, all[i])->table, all[i]);
+		assert_true(sizeof "table__bytes" + strlen(all[i]->name) <= TABLE_LIMIT_NAME_SIZE);
+	}
+	assert_in_range(total, 0, SESSION_BYTES_MAX);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -613,6 +637,8 @@ int main(void)
 	    cmocka_unit_test_setup_teardown(keys_and_blocks_are_stored_as_in_0_3_0, open_replica,
 	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(mirror_is_updated_before_the_reply, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(full_tables_fit_into_their_session, open_replica,
 	                                    close_replica),
 	};
 

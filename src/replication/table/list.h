@@ -1,0 +1,33 @@
+/* All replicated tables and their limits. The code that writes a table describes its rows. */
+#ifndef REPLICATION_TABLE_LIST_H
+#define REPLICATION_TABLE_LIST_H
+
+#include "replication/table/table.h"
+
+/* X(name, rows_max, bytes_max) defines the struct table NAME_table. All tables share one session,
+ * and test_table.c checks that they fit into it when each is full. */
+#define TABLE_MAP(X)                         \
+	X(api_keys, 10000, 11 << 20)         \
+	X(blocked_users, 10000, 4 << 20)     \
+	X(browser_sessions, 10000, 6 << 20)  \
+	X(provider_users, 10000, 8 << 20)    \
+	X(last_use, 20000, 2 << 20)          \
+	X(logins, 20000, 20 << 20)           \
+	X(grants, 30000, 32 << 20)           \
+	X(revocations, 5000, 6 << 20)        \
+	X(upstream_clients, 4096, 2 << 20)   \
+	X(personal_secrets, 20000, 12 << 20) \
+	X(secrets_keys, 1000, 1 << 20)       \
+	X(revisions, 1024, 9 << 20)          \
+	X(digest_secret, 8, 512)
+
+#define TABLE_DECLARATION(name, rows, bytes) extern const struct table name##_table;
+TABLE_MAP(TABLE_DECLARATION)
+#undef TABLE_DECLARATION
+
+#define TABLE_POSITION(name, rows, bytes) TABLE_POSITION_##name,
+/* TABLES_MAX is the number of tables. */
+enum { TABLE_MAP(TABLE_POSITION) TABLES_MAX };
+#undef TABLE_POSITION
+
+#endif
