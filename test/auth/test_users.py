@@ -107,6 +107,7 @@ def test_case_of_an_address(lab):
         assert (lab.admin if allowed else lab.failure)("can-i", name, "tracker_env")
     lab.admin("user", "block", "AlIcE@example.com")
     assert {status(lab, credential) for credential in credentials} == {403}
+    assert "user unblock aLICE@example.com" in lab.failure("key", "create", "--user", "aLICE@example.com")
     assert "is blocked" in lab.failure("can-i", "Alice@example.com", "tracker_env")
     lab.admin("user", "unblock", "alice@EXAMPLE.com")
     assert {status(lab, credential) for credential in credentials} == {200}

@@ -110,6 +110,8 @@ def test_readmit():
                 assert code == 1 and "conflict" in output, output
         for node in (witness, healthy):
             assert_one_remedy(node, "cluster readmit", "RB-009, Conflicting logs")
+            wait_until(lambda: "2 of 3 votes count;" in admin(node, "explain")[1], WAIT_TIMEOUT_S, "the fenced node does not count")
+            assert ("neither votes nor serves" in admin(node, "explain")[1]) == (node is witness)
         assert admin(healthy, "may-stop")[0] == 1
         assert "not fenced by a log conflict" in admin(healthy, "cluster", "readmit")[1]
 

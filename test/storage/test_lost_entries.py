@@ -125,6 +125,8 @@ def test_every_log_moved_aside():
         c.start()
         wait_until(lambda: all("recover a log that was moved aside" in node.run("erlmcp-admin", "explain", "--json").stdout
                                for node in c.nodes), WAIT_TIMEOUT_S, "the nodes give the remedy")
+        for program in ("erlmcp", "erlmcp-admin"):
+            assert "recover a log that was moved aside" in " ".join(c.node(1).run(program, "status").stdout.split())
         kill(*c.nodes)
         node = c.node(1)
         data = pathlib.Path(node.data)

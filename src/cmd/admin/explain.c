@@ -135,18 +135,36 @@ static void print_leadership(const struct formatter *p)
 	print_field(p, "Role", line);
 }
 
+/* Every member reports the cause log_conflict, but only the fenced one loses its vote. */
+static bool is_fenced_by_conflict(const json_t *report)
+{
+	const json_t *vote;
+	size_t i;
+
+	if (strcmp(json_get_str(report, "cause"), "log_conflict") != 0)
+		return false;
+	json_array_foreach (field(report, "votes"), i, vote) {
+		if (json_get_bool(vote, "self"))
+			return !json_get_bool(vote, "counts");
+	}
+	return false;
+}
+
 static void print_quorum(const struct formatter *p)
 {
 	char line[256];
 
-	(void)snprintf(line, sizeof line,
-	               "%lld of %zu votes count; %lld needed to serve (ERLMCP_QUORUM_SIZE %lld), "
-	               "%lld to elect",
-	               json_get_int(p->status, "counted"),
-	               json_array_size(field(p->status, "votes")),
-	               json_get_int(p->status, "needed"),
-	               json_get_int(field(p->status, "settings"), "quorum_size"),
-	               json_get_int(p->status, "majority"));
+	(void)snprintf(
+	    line, sizeof line,
+	    "%lld of %zu votes count; %lld needed to serve (ERLMCP_QUORUM_SIZE %lld), "
+	    "%lld to elect%s",
+	    json_get_int(p->status, "counted"), json_array_size(field(p->status, "votes")),
+	    json_get_int(p->status, "needed"),
+	    json_get_int(field(p->status, "settings"), "quorum_size"),
+	    json_get_int(p->status, "majority"),
+	    is_fenced_by_conflict(p->status)
+	        ? ". Whatever the count, this node neither votes nor serves while its log conflicts"
+	        : "");
 	print_field(p, "Quorum", line);
 	print_votes(p, p->status);
 	format_wrapped(p,

@@ -587,7 +587,7 @@ static int bootstrap_restored(const struct cli *c, const struct archive_header *
 	(void)printf(
 	    "restored: %s now forms cluster %016" PRIx64 ".\n"
 	    "Start this node; it will serve alone. Then add nodes with empty data directories\n"
-	    "using `erlmcp-admin cluster join NODE`.\n"
+	    "using `erlmcp-admin cluster join NODE` on this node.\n"
 	    "ERLMCP_QUORUM_SIZE is ignored until the cluster has that many voters again.\n",
 	    v->node_name, id.cluster_id);
 	return CLI_OK;

@@ -1,6 +1,7 @@
 #include "node/cli/cli.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -214,7 +215,13 @@ static void report_request_failure(const struct cli *c, enum status st, int time
 		              "%s: node %s (process %ld) did not respond within %d s: it is "
 		              "suspended or overloaded\n",
 		              c->program, v->node_name, (long)pid, timeout_ms / 1000);
-	else if (st == ST_REFUSED && access(path, R_OK | W_OK) != 0)
+	else if (st == ST_REFUSED && access(path, F_OK) != 0 && errno == EACCES)
+		(void)fprintf(stderr,
+		              "%s: cannot look for a node in %s: permission denied. If the node "
+		              "uses another data directory, set ERLMCP_DATA_DIR to it; otherwise "
+		              "run as the node's user or as root\n",
+		              c->program, v->data_dir);
+	else if (st == ST_REFUSED && access(path, F_OK) == 0 && access(path, R_OK | W_OK) != 0)
 		(void)fprintf(stderr,
 		              "%s: permission denied for node %s: %s belongs to another user; run "
 		              "as that user or as root\n",

@@ -91,6 +91,7 @@ static void render_health(const struct formatter *p)
 static void render_state(const struct formatter *p)
 {
 	const json_t *left = json_object_get(p->status, "countdown_left_ms");
+	const char *remedy = json_opt_str(json_object_get(p->status, "health"), "remedy");
 	const char *state = json_get_str(p->status, "state");
 	char age[32];
 
@@ -103,6 +104,8 @@ static void render_state(const struct formatter *p)
 		           format_duration_field(p->status, "state_age_ms", age, sizeof age));
 	}
 	format_wrapped(p, json_get_str(p->status, "why"), 2, 0);
+	if (!cli_status_has_quorum(p->status) && remedy != NULL)
+		format_wrapped(p, remedy, 2, 0);
 	if (json_is_number(left))
 		render_countdown(p, json_number_value(left));
 	if (json_is_object(json_object_get(p->status, "drain")))

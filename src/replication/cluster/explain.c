@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "replication/cluster/change_quorum.h"
+#include "replication/cluster/conflict.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"
 #include "replication/cluster/lifecycle.h"
@@ -50,6 +51,8 @@ static void describe_voter(const struct cluster *c, const struct raft_view *raft
 	if (raft->role == ROLE_LEADER && !ret->self && promise > 0)
 		ret->promise_us = promise > now_us ? promise - now_us : 0;
 	ret->counts_for_quorum = raft->role == ROLE_LEADER ? promise > now_us : ret->reachable;
+	if (ret->self ? conflict_is_fenced(c) : m != NULL && m->conflict.fenced)
+		ret->counts_for_quorum = false;
 }
 
 /* Describe an expected member in place of a voter. There are no voters before bootstrap. */

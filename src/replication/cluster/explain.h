@@ -23,7 +23,7 @@
 	  "A node without data waits until the leader of the cluster admits it.",              \
 	  "RB-008, Step 4: Network Healing and Rejoin",                                        \
 	  "A member that lost its disk is readmitted automatically within seconds. For a "     \
-	  "new node, run `erlmcp-admin cluster join NODE` on a member.")                       \
+	  "new node, run `erlmcp-admin cluster join NODE` on a serving node.")                 \
 	X(STARTING, "starting", "A member loads its Raft log before it participates.",         \
 	  "RB-008, Step 4: Network Healing and Rejoin",                                        \
 	  "Wait. If this persists, check the node's log and disk.")                            \
@@ -127,7 +127,7 @@
 	  "RB-008, Stuck in Shutdown State",                                                   \
 	  "After a minority shutdown, restart it once the partition has healed. If it was "    \
 	  "removed, rename its data directory, start it and run `erlmcp-admin cluster join "   \
-	  "NODE`.")
+	  "NODE` on a serving node.")
 
 /* Why a node is or is not serving, as reported by `erlmcp-admin explain`. CAUSE_MAP lists the
  * values with their explanations and remedies. */

@@ -297,7 +297,7 @@ static void format_forming(struct reason_writer *w)
 	} else if (w->cause == CAUSE_NOT_ADMITTED) {
 		append(w,
 		       "%.100s belongs to a cluster; waiting for admission (if this node is new, "
-		       "run `erlmcp-admin cluster join %.100s`)",
+		       "run `erlmcp-admin cluster join %.100s` on a serving node)",
 		       find_admitting_peer(c)->name, c->config.self);
 	} else {
 		append(w, "waiting for all %zu expected members to bootstrap a cluster",

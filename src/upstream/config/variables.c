@@ -329,7 +329,9 @@ static enum status append_reference(struct upstream_config *config, const char *
 	}
 	if (name[0] != '\0' && name[name_length(name)] == '\0')
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
-		               "environment variable is not set on this node: %.128s", name);
+		               "environment variable is not set on this node: %.128s; set it and "
+		               "restart the node, or use ${file:PATH}, which needs no restart",
+		               name);
 	else
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "unsupported variable ${%.128s}; use ${NAME} or ${NAME:-default}",

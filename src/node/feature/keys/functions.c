@@ -7,6 +7,7 @@
 #include "auth/identity/api_key.h"
 #include "auth/identity/tables.h"
 #include "lib/base/json_text.h"
+#include "lib/base/user_name.h"
 #include "node/api/api_state.h"
 #include "node/api/host.h"
 #include "node/feature/keys/directory.h"
@@ -21,6 +22,7 @@ struct call_state {
 	char subject[sizeof "key " + API_KEY_ID_SIZE]; /* for the audit record */
 	const char *user;                              /* as given */
 	char spelling[USER_NAME_MAX];                  /* of that name in a new key */
+	bool blocked;                                  /* that user is blocked */
 };
 
 static const struct term *ok_text(struct arena *a, const void *text, size_t len)
@@ -220,11 +222,33 @@ static bool parse_key_options(struct api_call *call, int64_t now_ms, struct user
 
 /* --- Handlers -------------------------------------------------------------------------------- */
 
-static void find_spelling(struct state_query *read, const struct store *store)
+static void note_block(void *arg, enum user_table_id id, const struct table_row *row,
+                       const char *user)
+{
+	struct call_state *state = arg;
+
+	(void)row;
+	if (id == USER_BLOCKS && user_names_equal(user, state->user))
+		state->blocked = true;
+}
+
+static void reject_blocked_user(struct api_call *call, const char *user)
+{
+	char message[MESSAGE_MAX];
+
+	(void)snprintf(message, sizeof message,
+	               "cannot create a key for %s, who is blocked or was removed: first run "
+	               "`erlmcp-admin user unblock %s`",
+	               user, user);
+	api_reject(call, "blocked", message);
+}
+
+static void look_up_user(struct state_query *read, const struct store *store)
 {
 	struct call_state *state = CONTAINER_OF(read, struct api_call, read)->handler_data;
 
 	directory_find_spelling(store, state->user, state->spelling);
+	directory_foreach(store, NULL, INT64_MIN, note_block, state);
 }
 
 static void create_key(struct state_query *read, enum status st)
@@ -243,6 +267,8 @@ static void create_key(struct state_query *read, enum status st)
 	api_key_format(random, key, id);
 	if (st != ST_OK) {
 		api_reject_status(call, st);
+	} else if (state->blocked) {
+		reject_blocked_user(call, state->user);
 	} else if (parse_key_options(call, now_ms, &identity)) {
 		memcpy(state->reply, key, sizeof key);
 		set_subject(call, id);
@@ -254,7 +280,7 @@ static void create_key(struct state_query *read, enum status st)
 
 static void api_auth_create_key(struct api_host *host, struct api_call *call)
 {
-	call->read = (struct state_query){.on_read = find_spelling, .done = create_key};
+	call->read = (struct state_query){.on_read = look_up_user, .done = create_key};
 	if (keep_user(call, API_KEY_USER_MAX))
 		state_read(host->state, &call->read);
 }
