@@ -112,6 +112,7 @@ def check_every_page_names_the_company(lab, alice):
               operator.open("/"), operator.open("/page/runbook.html")]
     for page in pages:
         assert "R&D <Labs> MCP gateway \u00b7 erlmcp" in page.text, page
+    assert lab.public_url + "/" in operator.open("/account").links and "Status page" not in pages[0].text
     assert pages[0].url == lab.public_url + "/account" and pages[2].headers["Allow"] == "POST"
     assert "Available paths" in anonymous.open("/nothing", headers={"Accept": "*/*"}).body
 

@@ -162,7 +162,7 @@ def test_revocation_during_a_partition():
             assert response.status == 503 or (name.startswith("GET") and not re.search(rb"data: \S", body)), (name, body)
         for stream in streams:
             stream.read()
-        assert User(stale, "shared", TOKEN).send("GET", path="/").status == 503
+        assert User(stale, "shared", TOKEN).send("GET", path="/page/events").status == 503
         lab.heal()
         lab.wait_serving()
         wait_until(lambda: carol.post("tools/list").status == 200, 30, "the new key works")

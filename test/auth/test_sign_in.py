@@ -235,7 +235,8 @@ def test_no_quorum(lab):
     for node in lab.nodes[1:]:
         node.kill9()
     wait_until(lambda: not lab.nodes[0].serving(), WAIT_TIMEOUT_S, "the node has lost its quorum")
-    assert [browser.open(path).status for path in ("/", "/account")] == [503, 503] and SESSION in browser.cookies
+    assert [browser.open(path).status for path in ("/", "/page/events", "/account")] == [200, 503, 503]
+    assert SESSION in browser.cookies
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

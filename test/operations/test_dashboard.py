@@ -5,11 +5,14 @@ PICTURES=DIRECTORY saves the documentation's screenshots there. See `make pictur
 import base64
 import json
 import os
+import pathlib
 import re
 
+import team
 from browser import PHONE, Browser
 from gateway import BridgedGateway, python
 from lab import TOP, Lab, wait_until
+from sign_in_cluster import SignInCluster
 from stalls import report_retry
 
 PORT = 8080
@@ -173,6 +176,7 @@ def test_service():
         ids = [call("query", error=error, secret="hunter2") for _ in range(6)]
         headline(browser, "upstream search is unhealthy")
         browser.await_text(ids[-1], "#failures")
+        browser.await_text(error[:28], "#failures")
         browser.await_text(error[:28], "#servers")
         assert browser.text(".tone-warn") and not browser.run("return document.querySelector('img')")
         assert "hunter2" not in browser.run("return JSON.stringify(view.service)")
@@ -233,6 +237,80 @@ def test_authentication():
         assert http_get(node, "/", host_header, f"Authorization: Bearer {secret}")[0] == 200
         # /mcp rejects Basic credentials, because browsers attach them to cross-site requests.
         assert http_get(node, "/mcp", host_header, f"Authorization: Basic {basic}")[0] == 401
+
+
+class BridgedSignIn(SignInCluster):
+    mode = "bridge"
+
+
+def check_only_source_files_are_served(node, *credentials):
+    """The limited page can thus know nothing but what the public endpoints tell it."""
+    sources = pathlib.Path(SCRIPTS, "node/feature/dashboard")
+    files = {"": sources / "live.html", **{f"page/{file.name}": file for file in sources.iterdir() if file.suffix in (".js", ".css", ".html")}}
+    for field in ("Accept: text/html", *credentials):
+        for path, file in files.items():
+            assert node.shell("curl", "-sf", "-H", field, URL + path).stdout == file.read_text(encoding="utf-8"), path
+        for path in ("/page/events", "/page/offers"):
+            code, header_block = http_get(node, path, field)
+            assert code == 503 and "WWW-Authenticate" not in header_block, (path, header_block)
+        assert http_get(node, "/", field, "Origin: http://evil.example")[0] == 403
+
+
+def await_limited_view(lab, node, browser):
+    browser.await_text("limited view", "#pulse")
+    headline(browser, "Fenced: this node has lost quorum")
+    wait_until(lambda: browser.text("#limited").count("✕ no") == 2, 30, "both peers are unreachable")
+    assert all(peer.name in browser.text("#limited") for peer in lab.others(node))
+    browser.await_text(node.wait_status()["health"]["remedy"][:20].replace("`", ""), "#verdict")
+    assert "payroll" not in browser.text()
+
+
+def test_without_a_quorum():
+    """a node that cannot verify viewers shows its state and connectivity, and recovers with the quorum"""
+    with BridgedSignIn(3, provider=False, payroll=python("good")) as lab:
+        rules = pathlib.Path(lab.directory, "rules.json")
+        rules.write_text(json.dumps({"rules": [{"users": ["olga"], "operator": True}]}), encoding="utf-8")
+        lab.settings.update(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_RULES_FILE=str(rules))
+        node = lab.serve().follower()
+        key = team.create_key(node, "olga")
+        assert http_get(node)[0] == 401
+        browser = Browser(node)
+        browser.size(**DESKTOP)
+        browser.open(URL)
+        browser.run("const input = document.querySelector('[name=key]'); input.value = arguments[0]; input.form.submit()", key)
+        browser.await_text("payroll", "#servers")
+        assert browser.text(f"#about a[href='{URL}account']") == "Your account"
+
+        lab.isolate(node)
+        await_limited_view(lab, node, browser)
+        cookies = "; ".join("{name}={value}".format(**cookie) for cookie in browser.request("GET", browser.session + "/cookie"))
+        check_only_source_files_are_served(node, f"Authorization: Bearer {key}", f"Cookie: {cookies}")
+        lab.heal()
+        browser.await_text("live,", "#pulse")
+        assert "payroll" in browser.text() and "verify your access" not in browser.text()
+
+        lab.isolate(node)
+        await_limited_view(lab, node, browser)
+        browser.request("DELETE", browser.session + "/cookie")
+        browser.open(URL)
+        await_limited_view(lab, node, browser)
+        found = browser.accessibility_violations()
+        assert not found, found
+        lab.heal()
+        browser.await_text("Sign in")
+        assert http_get(node)[0] == 401
+        browser.close()
+
+
+def test_token_without_a_quorum():
+    """without rules, the shared token needs no quorum, so the page still asks for it"""
+    with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_TOKEN="secret") as lab:
+        lab.start()
+        lab.wait_serving()
+        node = lab.follower()
+        lab.isolate(node)
+        wait_until(lambda: node.wait_status()["state"] == "fenced", 30, "the node is fenced")
+        assert http_get(node)[0] == 401 and http_get(node, "/page/offers", "Authorization: Bearer secret")[0] == 200
 
 
 def sections():

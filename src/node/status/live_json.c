@@ -59,7 +59,8 @@ static json_t *encode_load(const struct node *n)
 
 static json_t *encode_service(struct node *n, const struct cluster_status *cluster)
 {
-	return json_pack("{s:o, s:I, s:o}", "public_url",
+	return json_pack("{s:o, s:o, s:I, s:o}", "account_url",
+	                 json_text(config_get_text(n->config, "account_url")), "public_url",
 	                 json_text(config_get_text(n->config, "oauth_resource")), "sessions",
 	                 (json_int_t)store_client_session_count(state_store(n->state)), "nodes",
 	                 service_view_poll(n, cluster));

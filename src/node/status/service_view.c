@@ -65,8 +65,9 @@ static json_t *parse_upstreams(struct bytes_view text)
 /* Copy only the fields that the page shows, whatever the member's release has sent. */
 static json_t *parse_failure(const uint8_t *line, size_t len)
 {
-	static const char *const fields[] = {"time",     "request_id", "user",    "method",
-	                                     "upstream", "tool",       "outcome", "duration_ms"};
+	static const char *const fields[] = {"time",    "request_id",  "user",
+	                                     "method",  "upstream",    "tool",
+	                                     "outcome", "duration_ms", "reason"};
 	json_auto_t *record = json_loadb((const char *)line, len, 0, NULL);
 	json_t *copy = json_is_object(record) ? json_object() : NULL;
 

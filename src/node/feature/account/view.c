@@ -169,6 +169,8 @@ static void render_identity(struct buf *html, const struct account_view *view)
 	for (size_t i = 0; i < json_array_size(groups); i++)
 		html_printf(html, "%s%s", i > 0 ? ", " : "",
 		            json_string_value(json_array_get(groups, i)));
+	if (access_is_operator(view->gateway, view->caller))
+		html_printf(html, "<br><a href=\"%s/\">Status page</a>", sign_in_base_url());
 	end_details(html);
 	begin_form(html, view, SIGN_OUT_PATH);
 	html_printf(html, "<button>Sign out</button></form></div>\n");

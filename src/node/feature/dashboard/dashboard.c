@@ -2,7 +2,8 @@
  *
  * One status query serves all connected viewers, so a hundred open pages put no more load on the
  * node than one. Viewers are authenticated as for /mcp or by a browser session, and need the
- * operator role. */
+ * operator role. A node that cannot check that, because it has no quorum, serves only the static
+ * files. The page then reads /health and /metrics, which are public (limited.js). */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -99,6 +100,21 @@ static void send_error(struct frontend *f, uint64_t connection, unsigned code, c
 		frontend_respond(f, connection, &response);
 }
 
+/* Send text and close it. */
+static void send_buffer(struct frontend *f, uint64_t connection, const char *type, struct buf *text)
+{
+	struct http_response response = {
+	    .code = 200, .content_type = type, .headers = security_headers};
+
+	response.body = text->base;
+	response.len = text->len;
+	if (buf_status(text) == ST_OK)
+		frontend_respond(f, connection, &response);
+	else
+		send_error(f, connection, 503, "Cannot serve the page: out of memory.\n");
+	buf_close(text);
+}
+
 /* Record a denial, and send text with the ID of the record. This frees p. */
 static void send_recorded_error(struct page_request *p, bool forbidden, unsigned code,
                                 const char *text)
@@ -184,6 +200,46 @@ static bool is_at_account_url(const struct http_head *head)
 	       strncasecmp(host->at, authority, host->len) == 0;
 }
 
+/* Return the file for the path of a route, or NULL. */
+static const struct web_file *find_file(const struct http_text *path)
+{
+	const size_t prefix_len = sizeof DASHBOARD_PREFIX - 1;
+
+	if (path->len <= prefix_len)
+		return web_file_find("live.html", sizeof "live.html" - 1);
+	return web_file_find(path->at + prefix_len, path->len - prefix_len);
+}
+
+/* Return whether this node could not admit the viewer even if it asked for a credential. Only the
+ * shared token of a cluster without rules can be checked without a quorum. */
+static bool is_unverifiable(const struct page_request *p, const struct http_head *head,
+                            enum auth_result result)
+{
+	const struct gateway *gateway = p->auth.gateway;
+
+	if (result != AUTH_BAD_TOKEN)
+		return result == AUTH_UNAVAILABLE;
+	if (frontend_is_serving(gateway->frontend) || http_header(head, "authorization") != NULL)
+		return false;
+	return gateway->config.token[0] == '\0' || access_has_rules(gateway) ||
+	       (sign_in_base_url() != NULL && is_at_account_url(head));
+}
+
+/* Send an unverified viewer a file exactly as it was compiled in, and nothing else. */
+static void serve_unverified(struct page_request *p, struct frontend *f,
+                             const struct http_head *head)
+{
+	const struct web_file *file = find_file(&head->path);
+	struct buf text = buf_with_limit(RESPONSE_MAX);
+
+	if (file == NULL) {
+		send_denial(p, f, AUTH_UNAVAILABLE);
+		return;
+	}
+	buf_bytes(&text, file->text, file->len);
+	send_buffer(f, p->auth.connection, file->content_type, &text);
+}
+
 /* Admit a request without credentials by its browser session, or respond. */
 static bool admit_browser(struct page_request *p, struct frontend *f, const struct http_head *head)
 {
@@ -193,7 +249,9 @@ static bool admit_browser(struct page_request *p, struct frontend *f, const stru
 		auth_monitor(&p->auth);
 	if (result <= AUTH_PENDING)
 		return result != AUTH_PENDING;
-	if (result != AUTH_BAD_TOKEN || !is_at_account_url(head))
+	if (is_unverifiable(p, head, result))
+		serve_unverified(p, f, head);
+	else if (result != AUTH_BAD_TOKEN || !is_at_account_url(head))
 		send_denial(p, f, result);
 	else if (http_text_equals(&head->path, "/"))
 		sign_in_and_return(f, p->auth.connection, head);
@@ -240,7 +298,10 @@ static bool dashboard_admit(struct frontend *f, uint64_t connection, const struc
 		result = auth_wait_for_table(&p->auth);
 	if (result <= AUTH_PENDING)
 		return result != AUTH_PENDING;
-	send_denial(p, f, result);
+	if (is_unverifiable(p, head, result))
+		serve_unverified(p, f, head);
+	else
+		send_denial(p, f, result);
 	return false;
 }
 
@@ -270,21 +331,6 @@ static bool check_access(struct frontend *f, uint64_t connection)
 }
 
 /* --- Static files ---------------------------------------------------------------------------- */
-
-/* Send text and close it. */
-static void send_buffer(struct frontend *f, uint64_t connection, const char *type, struct buf *text)
-{
-	struct http_response response = {
-	    .code = 200, .content_type = type, .headers = security_headers};
-
-	response.body = text->base;
-	response.len = text->len;
-	if (buf_status(text) == ST_OK)
-		frontend_respond(f, connection, &response);
-	else
-		send_error(f, connection, 503, "Cannot serve the page: out of memory.\n");
-	buf_close(text);
-}
 
 /* Respond with the MCP catalog as JSON. It rarely changes, so the page fetches it instead of
  * receiving it on the event stream. */
@@ -316,8 +362,7 @@ static void dashboard_serve_file(struct frontend *f, uint64_t connection,
                                  const struct http_request *request)
 {
 	const struct http_text *path = &request->head.path;
-	const size_t prefix_len = sizeof DASHBOARD_PREFIX - 1;
-	const struct web_file *file;
+	const struct web_file *file = find_file(path);
 	struct page_request *p = find_page_request(f, connection);
 	char url[HTTP_TARGET_MAX];
 
@@ -333,8 +378,6 @@ static void dashboard_serve_file(struct frontend *f, uint64_t connection,
 		serve_catalog(f, connection);
 		return;
 	}
-	file = path->len > prefix_len ? web_file_find(path->at + prefix_len, path->len - prefix_len)
-	                              : web_file_find("live.html", sizeof "live.html" - 1);
 	if (file == NULL)
 		send_error(f, connection, 404, "File not found.\n");
 	else

@@ -21,6 +21,7 @@ const view = {
 	nextDrawAt: 0,
 	healthOnly: false, /* the last event had no status */
 	health: null,
+	limited: null, /* { health, peers } while there are no events; see limited.js */
 	service: null, /* upstreams and failed calls of all nodes; see node/status/service_view.h */
 	status: null, /* most recent status */
 	names: new Map(), /* full member name -> short name */
@@ -270,22 +271,27 @@ function drawAbout() {
 	fill("identity", element("b", {}, status.node),
 		status.cluster_id && element("span", { class: "wide-only" }, ` of cluster ${status.cluster_id.slice(0, 8)}`));
 	fill("about", `erlmcp ${status.software}, up for ${span(status.uptime_ms)}. This page is read-only. As text: `,
-		link("health", "health"), ", ", link("metrics", "metrics"), ". ", link("page/runbook.html", "Runbooks"), ".");
+		link("health", "health"), ", ", link("metrics", "metrics"), ". ", link("page/runbook.html", "Runbooks"), ". ",
+		view.service.account_url && [link(`${view.service.account_url.replace(/\/+$/, "")}/account`, "Your account"), "."]);
 }
 
 /* Show whether the data is current. Stale data loses its colors. */
 function drawFreshness() {
 	const last = view.status && `${clock(view.status.wall_ms)}\u00a0UTC`;
 	const stale = isDisconnected() || view.healthOnly;
-	document.body.classList.toggle("stale", stale);
-	fill("pulse", !last ? "connecting" : stale ? `stale since ${last}` : `live, ${last}`);
-	if (view.health || isDisconnected())
+	document.body.classList.toggle("stale", stale && !view.limited);
+	document.body.classList.toggle("limited", Boolean(view.limited));
+	if (view.limited)
+		drawLimited(view.limited);
+	else
+		fill("pulse", !last ? "connecting" : stale ? `stale since ${last}` : `live, ${last}`);
+	if (view.health || view.limited || isDisconnected())
 		drawSummary();
 }
 
 function draw() {
 	drawFreshness();
-	if (view.status) {
+	if (view.status && !view.limited) {
 		[drawAlarms, drawService, drawUpstreams, drawFailures, drawMembers, drawConnectivity, drawHour, drawLoad, drawCatalog, drawAbout]
 			.forEach((part) => part());
 	}
@@ -326,6 +332,7 @@ function onMessage(message) {
 	if (view.fresh)
 		Object.assign(view, { fresh: false, events: [], loads: [] });
 	view.lastEventAt = performance.now();
+	view.limited = null;
 	message.data.split("\n").forEach(applyLine);
 	scheduleDraw();
 }
@@ -352,4 +359,5 @@ document.addEventListener("click", ({ target }) => target.id === "copy" && copyE
 window.addEventListener("resize", draw);
 setInterval(drawFreshness, 500);
 setInterval(fetchCatalog, CATALOG_POLL_MS);
+setTimeout(pollLimited, LIMITED.pollMs);
 follow();

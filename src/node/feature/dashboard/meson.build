@@ -1,6 +1,6 @@
 # The status page and its assets.
 web_files = custom_target('web_files', output: 'web_files.c',
-  input: files('live.html', 'live.js', 'service.js', 'summary.js',
+  input: files('live.html', 'live.js', 'limited.js', 'service.js', 'summary.js',
     'lanes.js', 'style.css', 'text.js', 'runbook.html', 'runbook.js',
     '../../../../doc/runbooks/DEPLOYMENT_RUNBOOK.md', '../../../../doc/runbooks/INCIDENT_RESPONSE.md',
     '../../../../doc/runbooks/RB-004-network-partition-basic.md', '../../../../doc/runbooks/RB-007-full-cluster-outage.md',

@@ -175,7 +175,8 @@ function failureItem(call) {
 		call.user && `for ${printable(call.user)}`];
 	return element("li", {}, element("span", { class: "muted" }, clock(call.at)),
 		element("span", { class: call.outcome === "tool_error" ? "warn" : "bad", title: OUTCOMES[call.outcome] }, call.outcome),
-		element("span", { class: "target" }, element("bdi", {}, target), " ", element("small", {}, facts.filter(Boolean).join(" "))),
+		element("span", { class: "target" }, element("bdi", {}, target), " ", element("small", {}, facts.filter(Boolean).join(" ")),
+			Boolean(call.reason) && [element("br"), element("small", {}, element("bdi", {}, printable(call.reason)))]),
 		element("code", { class: "id" }, printable(call.request_id || "")));
 }
 

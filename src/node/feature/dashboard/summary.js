@@ -152,6 +152,8 @@ function troubleHeadline(health, status) {
 function summarize() {
 	const { health } = view;
 	const status = !view.healthOnly && view.status;
+	if (view.limited && !document.hidden)
+		return limitedSummary(view.limited);
 	if (isDisconnected())
 		return staleSummary();
 	if (["ok", "alarm"].includes(health.reason))
