@@ -246,7 +246,8 @@ class BridgedSignIn(SignInCluster):
 def check_only_source_files_are_served(node, *credentials):
     """The limited page can thus know nothing but what the public endpoints tell it."""
     sources = pathlib.Path(SCRIPTS, "node/feature/dashboard")
-    files = {"": sources / "live.html", **{f"page/{file.name}": file for file in sources.iterdir() if file.suffix in (".js", ".css", ".html")}}
+    files = {"": sources / "live.html",
+             **{f"page/{file.name}": file for file in sources.iterdir() if file.suffix in (".js", ".css", ".html")}}
     for field in ("Accept: text/html", *credentials):
         for path, file in files.items():
             assert node.shell("curl", "-sf", "-H", field, URL + path).stdout == file.read_text(encoding="utf-8"), path
