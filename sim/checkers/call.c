@@ -256,6 +256,24 @@ static void check_timed_out(const struct tool_call *t)
 		           t->number);
 }
 
+/* A drain holds the new calls of a busy instance, but only for as long as a call may wait for a
+ * node (doc/guides/timeouts-and-retries.md). Return true if one drain has lasted for that whole
+ * wait. */
+static bool was_held_by_drain(const struct tool_call *t, const char *text)
+{
+	enum { NODE_WAIT_US = 4900000 }; /* five seconds, counted in ticks of 100 ms */
+	const struct world *w = t->caller->world;
+	const int64_t since_us = w->now_us - NODE_WAIT_US;
+
+	if (strstr(text, "no node could take it") == NULL || t->started_us > since_us)
+		return false;
+	for (unsigned i = 0; i < w->n; i++) {
+		if (w->nodes[i].drain.phase != DRAIN_OFF && w->nodes[i].drain.since_us <= since_us)
+			return true;
+	}
+	return false;
+}
+
 /* Check an error that the gateway generated for a call. Unless it reports an unknown outcome, the
  * client may conclude that the call did not run. That holds only for the request's last attempt. */
 static void check_gateway_error(const struct tool_call *t, const char *text)
@@ -276,6 +294,8 @@ static void check_gateway_error(const struct tool_call *t, const char *text)
 		check_outcome_unknown(t);
 	else if (was_upstream_disrupted(t))
 		w->stats.calls[SIM_CALL_FAILED]++;
+	else if (was_held_by_drain(t, text))
+		check_not_caused_by_drain(t, text);
 	else
 		check_call_failed(t, text);
 }
