@@ -14,6 +14,8 @@ enum {
 	TASK_WORK_MAX_US = 8000000, /* also allows for polling and for an owner with a hung disk */
 	DEADLINE_SLACK_US = 2000000, /* for ticks, elections and commits on slow disks */
 	BACKOFF_US = 8000000, /* a node may delay restarting a failed upstream for this long */
+	/* The reads and commits that place an instance and record its session, at a follower. */
+	FIRST_CALL_ROUND_TRIPS = 16,
 };
 
 static const struct tool *called_tool(const struct tool_call *t)
@@ -373,7 +375,9 @@ void check_call_not_stuck(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 	const struct node *n = sim_http_serving_node(&t->conn);
-	const int64_t since_us = w->now_us - CALL_IDLE_MAX_US;
+	const int idle_max_us =
+	    CALL_IDLE_MAX_US + FIRST_CALL_ROUND_TRIPS * (int)w->plan.rtt_ms * 1000;
+	const int64_t since_us = w->now_us - idle_max_us;
 
 	/* The tool is waiting for an input response that was lost or was sent to a dead node. */
 	if (t->side_post_failed ||
@@ -388,7 +392,7 @@ void check_call_not_stuck(const struct tool_call *t)
 	    t->conn.last_activity_us < since_us && all_served_since(w, since_us))
 		world_fail(w, CHECK_CALL_ANSWERED,
 		           "the client of call %" PRIu64 " has received no data from %s for %d ms",
-		           t->number, n->name, CALL_IDLE_MAX_US / 1000);
+		           t->number, n->name, idle_max_us / 1000);
 }
 
 /* Faults elsewhere in the cluster, even the loss of its quorum, do not stop this clock. It restarts
