@@ -9,7 +9,7 @@
 #elif defined(__aarch64__)
 #define PROGRAM_COUNTER(registers) ((registers)->pc)
 #else
-#error "crash reports support only amd64 and arm64"
+#define PROGRAM_COUNTER(registers) 0 /* unknown, so the handler's own frames are not skipped */
 #endif
 
 static _Thread_local sigjmp_buf *volatile recovery_point;
@@ -28,8 +28,10 @@ static void return_to_caller(mcontext_t *registers)
 	/* NOLINTNEXTLINE(performance-no-int-to-ptr) */
 	PROGRAM_COUNTER(registers) = *(const greg_t *)registers->gregs[REG_RSP] - 1;
 	registers->gregs[REG_RSP] += (greg_t)sizeof(greg_t);
-#else
+#elif defined(__aarch64__)
 	PROGRAM_COUNTER(registers) = registers->regs[30] - 4;
+#else
+	(void)registers;
 #endif
 }
 
@@ -56,7 +58,8 @@ void stack_trace_capture(const siginfo_t *info, void *context, struct stack_trac
 	unwind_guarded(info, registers, frames);
 	ret->frames[0] = (uintptr_t)PROGRAM_COUNTER(registers);
 	ret->n_frames = 1;
-	while (i < STACK_FRAMES_MAX && (uintptr_t)frames[i] != ret->frames[0])
+	while (ret->frames[0] != 0 && i < STACK_FRAMES_MAX &&
+	       (uintptr_t)frames[i] != ret->frames[0])
 		i++; /* skip the signal handler's own frames */
 	while (++i < STACK_FRAMES_MAX && frames[i] != NULL)
 		ret->frames[ret->n_frames++] = (uintptr_t)frames[i] - 1;
