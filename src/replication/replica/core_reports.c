@@ -99,12 +99,14 @@ static void broadcast_report(struct core *c, const struct member_report *report)
 
 void core_reports_step(struct core *c, int64_t now_us)
 {
+	const int64_t since_us = cluster_state_since_us(c->cluster);
 	struct member_report report = {0};
 
 	if (c->ops.fill_report == NULL || now_us < c->reports.next_us)
 		return;
 	c->reports.next_us = now_us + REPORT_INTERVAL_US;
-	report.state_ms = (uint64_t)(now_us - cluster_state_since_us(c->cluster)) / 1000;
+	/* The state may have changed since now_us was read, earlier in this iteration. */
+	report.state_ms = now_us > since_us ? (uint64_t)(now_us - since_us) / 1000 : 0;
 	report.sessions = store_client_session_count(c->store);
 	c->ops.fill_report(c->ops.arg, &report);
 	save_report(c, c->config.cluster.self, 0, &report);
