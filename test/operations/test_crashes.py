@@ -181,6 +181,14 @@ def test_archive_without_quorum():
         assert f"{frozen}: no response" in files["summary.txt"]
 
 
+def test_archive_omits_cookie_length():
+    """doctor warns of a short cookie, but the archive, which also has the nodes' addresses, does not"""
+    with Lab(1) as lab:
+        node = lab.nodes[0]
+        assert f"{len(COOKIE)} characters" in node.run("erlmcp-admin", "doctor", "--json").stdout
+        assert not re.search(r"(?m)^\w+ +cookie", bug_report(node)[f"{node}/doctor.txt"])
+
+
 def test_archive_omits_private_values():
     """planted secrets, arguments, results, output, users and addresses reach the node, but not the archive"""
     address = "127.99.88.77"

@@ -109,6 +109,9 @@ void doctor_check_cookie(struct doctor *d)
 	const size_t len = strlen(cookie);
 
 	check_node_cookie(d);
+	/* A bug report has the nodes' addresses, so it must not reveal that the cookie is weak. */
+	if (d->public_only && len > 0)
+		return;
 	if (d->cli->config.values.previous_cookie[0] != '\0')
 		doctor_report(d, DOCTOR_WARNING,
 		              "finish the rotation (RB-001, Rotating the cookie)",
