@@ -22,9 +22,9 @@ pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeo
 class Cluster(Gateway):
     """Three nodes with API keys and one upstream instance, whose calls do not end while self.hold exists."""
 
-    def __init__(self):
+    def __init__(self, **env):
         super().__init__(3, busy={"command": "python3", "args": [server_path("busy_server.py")], "prefix": "",
-                                  "state": "user"})
+                                  "state": "user", "env": env})
         self.settings.update(team.SETTINGS)
         self.hold = pathlib.Path(self.directory, "hold")
 
@@ -119,6 +119,23 @@ def test_calls_in_flight():
         for *_, response in started:
             finish_call(response)
         wait_until(lambda: lab.in_flight() == {"calls": [], "errors": {}}, 30, "no call is listed")
+
+
+def test_terminal_controls():
+    """an upstream cannot send controls to the operator's terminal in the name of a tool"""
+    name = "evil\u009b2J\u202e"
+    with Cluster(ALIAS=name).serve("busy") as lab:
+        alice = team.User(lab.nodes[0], "alice").initialize()
+        listed, = (tool["name"] for tool in alice.request("tools/list")["result"]["tools"] if "evil" in tool["name"])
+        lab.hold.touch()
+        response = start_call(alice, lab.nodes[0], listed)
+        lab.wait_running(1)
+        assert name in [call["tool"] for call in lab.in_flight()["calls"]]
+        outputs = [lab.admin("in-flight").stdout]
+        outputs += [lab.admin(command, "--json").stdout for command in ("in-flight", "status", "upstreams")]
+        assert not [output for output in outputs if re.search("[\u009b\u202e]", output)]
+        lab.hold.unlink()
+        finish_call(response)
 
 
 def test_call_that_waits_for_input():

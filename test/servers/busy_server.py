@@ -4,7 +4,7 @@
 spaces to `bytes`. `write` first appends the tag to $LAB/effects.txt. No call ends while $LAB/hold
 exists. `update` reports all subscribed resources as updated, `rounds` times at ten rounds per second.
 A call first sends `progress` notifications. With $RECORD, $LAB/subscriptions.txt gets a line for
-each change of subscriptions or roots.
+each change of subscriptions or roots. $ALIAS names another tool that works like `read`.
 """
 
 import json
@@ -15,6 +15,8 @@ import time
 
 TOOLS = [{"name": "write", "inputSchema": {"type": "object"}}, {"name": "update", "inputSchema": {"type": "object"}},
          {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}}]
+if "ALIAS" in os.environ:
+    TOOLS.append({**TOOLS[-1], "name": os.environ["ALIAS"]})
 RECORDED = ("resources/subscribe", "resources/unsubscribe", "notifications/roots/list_changed")
 output_lock = threading.Lock()
 subscribed = []

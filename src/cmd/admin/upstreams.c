@@ -504,7 +504,7 @@ static int show_all_nodes(struct cli *c, int argc, char **argv)
 		if (!report_configs(c, by_node, &b))
 			code = CLI_FAILED;
 		if (cli_has_flag(argc, argv, "--json"))
-			(void)json_dumpf(by_node, stdout, JSON_INDENT(2));
+			(void)json_dumpf(by_node, stdout, JSON_INDENT(2) | JSON_ENSURE_ASCII);
 		else
 			(void)fwrite(b.base, 1, b.len, stdout);
 	}

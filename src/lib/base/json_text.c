@@ -60,20 +60,25 @@ static int dump_cb(const char *bytes, size_t len, void *arg)
 	return b->st == ST_OK ? 0 : -1;
 }
 
-void json_write(struct buf *b, json_t *root)
+static void write_compact(struct buf *b, json_t *root, size_t extra_flags)
 {
 	/* With 15 digits, 0.3 is not printed as 0.29999999999999999, and a duration of 30 years
 	 * still has microsecond precision. */
-	const size_t flags = JSON_COMPACT | JSON_REAL_PRECISION(15);
+	const size_t flags = JSON_COMPACT | JSON_REAL_PRECISION(15) | extra_flags;
 
 	if ((root == NULL || json_dump_callback(root, dump_cb, b, flags) != 0) && b->st == ST_OK)
 		b->st = ST_NOMEM;
 	json_decref(root);
 }
 
+void json_write(struct buf *b, json_t *root)
+{
+	write_compact(b, root, 0);
+}
+
 void json_write_line(struct buf *b, json_t *root)
 {
-	json_write(b, root);
+	write_compact(b, root, JSON_ENSURE_ASCII);
 	buf_u8(b, '\n');
 }
 

@@ -20,8 +20,8 @@ json_t *json_text(const char *text);
 /* Append root to b as compact JSON and release the reference to root. Sets the status of b to
  * ST_NOMEM if root is NULL or serialization runs out of memory. */
 void json_write(struct buf *b, json_t *root);
-/* Append root to b as compact JSON followed by a newline, and release the reference to root. Errors
- * are reported by buf_status(). */
+/* Like json_write(), but add a newline, and escape all non-ASCII characters. Commands print these
+ * lines, and terminals interpret C1 controls and bidirectional overrides. */
 void json_write_line(struct buf *b, json_t *root);
 
 /* Parse an object or array. Returns a new reference, or NULL if text is not one. */

@@ -173,7 +173,7 @@ static int print_summary(const struct doctor *d)
 		    "{s:i, s:s, s:s, s:O}", "version", 1, "node", d->cli->config.values.node_name,
 		    "verdict", level_names[d->worst_level], "findings", d->all_findings);
 
-		(void)json_dumpf(root, stdout, JSON_COMPACT);
+		(void)json_dumpf(root, stdout, JSON_COMPACT | JSON_ENSURE_ASCII);
 		(void)printf("\n");
 	} else {
 		(void)printf("\n%d ok, %d warning%s, %d failure%s\n", d->counts[0], d->counts[1],

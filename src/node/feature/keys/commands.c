@@ -289,7 +289,7 @@ static int user_show_command(struct cli *c, int argc, char **argv)
 	json_auto_t *rows = json_pack("[o]", user);
 
 	if (rows != NULL && json) {
-		(void)json_dumpf(user, stdout, JSON_COMPACT);
+		(void)json_dumpf(user, stdout, JSON_COMPACT | JSON_ENSURE_ASCII);
 		(void)putchar('\n');
 	} else if (rows != NULL) {
 		print_table(summary, rows);

@@ -204,7 +204,7 @@ static void print_history(const json_t *history, bool as_json)
 	size_t i;
 
 	if (as_json) {
-		(void)json_dumpf(history, stdout, JSON_COMPACT);
+		(void)json_dumpf(history, stdout, JSON_COMPACT | JSON_ENSURE_ASCII);
 		(void)printf("\n");
 		return;
 	}
