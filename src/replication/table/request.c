@@ -125,9 +125,24 @@ static bool check_limit(struct table_amount *amount, size_t reserved, size_t lim
 	return fits;
 }
 
+/* Refreshing a token can enlarge its row. Rejecting that would sign the user out, or lose the only
+ * valid refresh token, so it may exceed the table's limit while the other tables have ample room.
+ * Release 0.5.0 had higher limits, so a table can also be above its limit to begin with. */
+static size_t byte_limit_of_put(const struct operation *op, const struct table_row *stored,
+                                const struct session_view *session)
+{
+	const struct table *table = op->request.table;
+	const bool is_refresh = (table == &logins_table || table == &grants_table) &&
+	                        table_row_is_live(stored, op->now_ms);
+
+	if (is_refresh && session->bytes < (size_t)SESSION_BYTES_MAX / 4 * 3)
+		return 2 * table->bytes_max;
+	return table->bytes_max;
+}
+
 /* Reserve room for a put that replaces the row `stored`, and return whether there is enough. A put
  * that does not grow the table always fits. */
-static bool reserve_room(struct operation *op, const struct table_row *stored)
+static bool reserve_room(struct operation *op, const struct table_row *stored, size_t bytes_max)
 {
 	const struct table *table = op->request.table;
 	const size_t bytes = op->row.key.len + op->row.value.len;
@@ -140,12 +155,11 @@ static bool reserve_room(struct operation *op, const struct table_row *stored)
 		return true;
 	reserved = count_puts(op->tables, &op->request);
 	if ((usage->rows.stored + reserved.rows > table->rows_max ||
-	     usage->bytes.stored + reserved.bytes > table->bytes_max) &&
+	     usage->bytes.stored + reserved.bytes > bytes_max) &&
 	    (usage->counted_ms == 0 || llabs(op->now_ms - usage->counted_ms) >= RECOUNT_MS))
 		count_all_rows(op->tables, usage, op->now_ms);
 	return (!op->adds_row || check_limit(&usage->rows, reserved.rows, table->rows_max)) &&
-	       (op->added_bytes == 0 ||
-	        check_limit(&usage->bytes, reserved.bytes, table->bytes_max));
+	       (op->added_bytes == 0 || check_limit(&usage->bytes, reserved.bytes, bytes_max));
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
@@ -230,7 +244,7 @@ static void propose_put(struct operation *op, const struct table_row *stored,
 	if (store_get_session(state_store(state), &op->write.id, &session) != ST_OK) {
 		op->write.done = on_session_created;
 		state_create(state, &op->write, &attrs);
-	} else if (reserve_room(op, stored)) {
+	} else if (reserve_room(op, stored, byte_limit_of_put(op, stored, &session))) {
 		op->creates = !table_row_is_live(stored, op->now_ms);
 		op->write.head.lifetime = lifetime_of_request(&op->request);
 		state_put(state, &op->write, unchanged, buf_view(&op->value));

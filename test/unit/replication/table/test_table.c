@@ -425,6 +425,43 @@ TEST(limits_count_puts_in_flight)
 	assert_int_equal(run(put(&codes, "b", "7654321")).st, ST_OK);
 }
 
+/* Add mebibytes of rows, regardless of the table's limit, as a release with a higher one would. */
+static void add_inherited_rows(const struct table *table, size_t mebibytes)
+{
+	static const uint8_t value[(32 << 10) - 8];
+	static unsigned serial;
+	const struct table unlimited = {table->name, table->rows_max, SESSION_BYTES_MAX};
+	char key[16] = "";
+	struct table_request request = put(&unlimited, key, "");
+
+	request.value = (struct bytes_view){value, sizeof value};
+	for (size_t i = 0; i < 32 * mebibytes; i++) {
+		(void)snprintf(key, sizeof key, "%08u", serial++);
+		assert_int_equal(run(request).st, ST_OK);
+	}
+	tables_init(&tables, client);
+}
+
+TEST(tokens_are_refreshed_in_an_overfull_table)
+{
+	const struct table *const both[] = {&logins_table, &grants_table};
+
+	for (size_t i = 0; i < 2; i++) {
+		assert_int_equal(run(put(both[i], "a", "token")).st, ST_OK);
+		add_inherited_rows(both[i], both[i] == &logins_table ? 32 : 40); /* as in 0.5.0 */
+		assert_string_equal(run(get(both[i], "a")).value, "token");
+		assert_int_equal(run(put(both[i], "a", "longer token")).st, ST_OK);
+		assert_int_equal(run(put(both[i], "new", "token")).st, ST_LIMIT);
+	}
+	add_inherited_rows(&logins_table, 8); /* twice its limit */
+	assert_int_equal(run(put(&logins_table, "a", "longer token 2")).st, ST_LIMIT);
+	assert_int_equal(run(put(&grants_table, "a", "longer token 2")).st, ST_OK);
+	add_inherited_rows(&personal_secrets_table, 16); /* the session is running short */
+	assert_int_equal(run(put(&grants_table, "a", "the longest token")).st, ST_LIMIT);
+	assert_int_equal(run(put(&grants_table, "a", "longer token 3")).st, ST_OK);
+	assert_int_equal(run(delete_of(&grants_table, "a")).st, ST_OK);
+}
+
 TEST(flood_of_puts_does_not_delay_other_tables)
 {
 	static struct outcome outcomes[TABLE_PUTS_MAX + 1];
@@ -637,6 +674,8 @@ int main(void)
 	    cmocka_unit_test_setup_teardown(keys_and_blocks_are_stored_as_in_0_3_0, open_replica,
 	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(mirror_is_updated_before_the_reply, open_replica,
+	                                    close_replica),
+	    cmocka_unit_test_setup_teardown(tokens_are_refreshed_in_an_overfull_table, open_replica,
 	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(full_tables_fit_into_their_session, open_replica,
 	                                    close_replica),
