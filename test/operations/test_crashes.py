@@ -108,6 +108,15 @@ def test_stuck_output(stuck, tmp_path):
             wait_until(lambda: "assertion failed" in pathlib.Path(node.log.path).read_text("utf-8"), 30, "the log")
 
 
+def test_hang_with_stuck_disk():
+    """a hang is logged even if its report file cannot be written"""
+    with defective_cluster() as node:
+        os.mkfifo(node.data + "/hang-report.0")
+        trigger(node, "main", "hang")
+        wait_until(lambda: node.log.grep("erlmcp hangs"), 30, "the log")
+        node.kill9()
+
+
 def test_forked_child():
     """a forked child dies of its signal without a report, and leaves the node alone"""
     with defective_cluster() as node:

@@ -511,6 +511,33 @@ void crash_report_rotate(const char *kind)
 	}
 }
 
+/* Write one element of hang.output. */
+static void *write_hang_output(void *output)
+{
+	const enum sink sink = (enum sink)((struct text *)output - hang.output);
+
+	write_to_sink(&hang, sink);
+	if (sink == SINK_FILE)
+		crash_report_rotate("hang");
+	return NULL;
+}
+
+/* A stuck disk or pipe may be the cause of the hang, so no sink waits for another. */
+static void write_hang_report(void)
+{
+	pthread_t writers[SINKS];
+	bool started[SINKS];
+
+	for (size_t i = 0; i < SINKS; i++)
+		started[i] = thread_start(&writers[i], write_hang_output, &hang.output[i]) == 0;
+	for (size_t i = 0; i < SINKS; i++) {
+		if (started[i])
+			(void)pthread_join(writers[i], NULL);
+		else
+			(void)write_hang_output(&hang.output[i]);
+	}
+}
+
 void crash_report_hang(const pid_t *threads, size_t n)
 {
 	char storage[TEXT_LINE_MAX];
@@ -524,8 +551,5 @@ void crash_report_hang(const pid_t *threads, size_t n)
 	format_report(&hang, &line);
 	if (threads[0] == setup.pid)
 		add_recent_log(&hang.output[SINK_FILE]);
-	write_to_sink(&hang, SINK_FILE);
-	crash_report_rotate("hang");
-	write_to_sink(&hang, SINK_LOG);
-	write_to_sink(&hang, SINK_STDERR);
+	write_hang_report();
 }
