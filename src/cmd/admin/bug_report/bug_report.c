@@ -250,7 +250,7 @@ static const char *describe_response(const struct source *member, bool local)
 		return "complete";
 	if (json_object_size(member->files) > 0)
 		return "incomplete; it runs an older release, is starting or is slow";
-	return local ? "no response; read its data directory instead"
+	return local ? "no response; collected from its data directory"
 	             : "no response; run this command on its host too";
 }
 
