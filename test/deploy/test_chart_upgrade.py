@@ -36,7 +36,8 @@ def test_reused_values(tmp_path):
     reused, expected, previous = (render(chart) for chart in (tmp_path / "chart", current, previous_tree() / CHART))
     for key in ("StatefulSet", "erlmcp"), ("Service", "erlmcp"), ("Service", "erlmcp-direct"):
         assert reused[key] == expected[key]
-    assert previous.keys() <= reused.keys()
+    assert {key for key in previous if key[0] != "Job"} <= reused.keys()
+    assert "Job" in {kind for kind, _ in reused}  # its name differs in each rendering
     for field in "selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates":  # immutable
         assert expected["StatefulSet", "erlmcp"]["spec"][field] == previous["StatefulSet", "erlmcp"]["spec"][field]
 
