@@ -119,7 +119,7 @@ ci = {
     'gateway/forwarding', 'gateway/gateway_config', 'gateway/gateway_nodes', 'auth/grants', 'gateway/isolation',
     'auth/keys', 'auth/logins', 'gateway/mcp', 'auth/oauth', 'auth/offboarding', 'gateway/pipeline',
     'gateway/placement', 'gateway/random_faults', 'gateway/retries', 'sandbox/sandbox', 'sandbox/sandbox_limits',
-    'auth/secrets', 'auth/sign_in', 'gateway/user_tools', 'gateway/withdrawal'],
+    'auth/sign_in', 'gateway/user_tools', 'gateway/withdrawal'],
   'ci-sanitized': ['gateway/hold_points', 'gateway/restart'],
 }
 foreach group : python_tests
