@@ -64,7 +64,7 @@ gateway_src = files(
   'placement/policy.c',
   'revision/agreement.c',
   'revision/change.c',
-  'revision/file_action.c',
+  'revision/edits.c',
   'revision/files.c',
   'revision/preview.c',
   'revision/store.c',

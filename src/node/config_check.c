@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "config/config.h"
+#include "gateway/revision/edits.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
@@ -240,7 +241,7 @@ static void check_literals(const struct checked_file *u, const struct node_confi
 	(void)snprintf(
 	    message, sizeof message,
 	    "%.128s has literal values, which `erlmcp-admin apply` and Helm store unencrypted, and "
-	    "which keep edits of this file from applying to the cluster; use ${VARIABLES} or set "
+	    "which keep this file from becoming the first revision; use ${VARIABLES} or set "
 	    "secrets_key_file",
 	    name);
 	config_problems_add(&u->problems, PROBLEM_WARNING, 0, message);
@@ -300,6 +301,21 @@ static void check_tls(json_t *list, const char *setting, enum tls_role role,
 	tls_context_free(context);
 }
 
+static void check_reliance_on_edits(json_t *list, const struct node_config *c)
+{
+	const struct config_problems p = {
+	    .list = list,
+	    .suggestion = "run `erlmcp-admin apply` after each edit, also from configuration "
+	                  "management: see doc/operations/upgrading.md"};
+
+	if ((c->mcp_servers_file[0] != '\0' || is_set(c, "mcp_rules_file")) &&
+	    file_edits_were_applied(c->data_dir))
+		config_problems_add(
+		    &p, PROBLEM_WARNING, 0,
+		    "edits of this host's servers and rules files no longer take effect "
+		    "by themselves after the upgrade from 0.5.0");
+}
+
 /* --- Results --------------------------------------------------------------------------------- */
 
 json_t *config_check_files(const struct node_config *values, bool online)
@@ -333,6 +349,8 @@ json_t *config_check(const struct config *config, bool online)
 
 	check_remote_access(list, &config->values);
 	check_election_limit(list, config);
+	if (online)
+		check_reliance_on_edits(list, &config->values);
 	if (ok)
 		return list;
 	json_decref(list);

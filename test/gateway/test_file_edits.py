@@ -9,7 +9,9 @@ import pytest
 import team
 from diagnostics import alarms
 from gateway import Gateway, python
+from host import previous_release
 from lab import wait_until
+from scrape import Metrics
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
@@ -37,11 +39,29 @@ def wait_files(node, text):
 
 
 def wait_alarm(node, text):
+    node.wait_status()
     wait_until(lambda: text in alarms(node).get("edit_not_applied", ""), 60, f"{node} raises: {text}")
+
+
+def apply(node, part):
+    team.admin(node, "apply", f"--{part}", str(path(node, part)))
+
+
+def allow_and_restart(node, user):
+    node.stop(drain=False)
+    allow(node, user)
+    node.start()
+
+
+def wait_outdated(node, part):
+    wait_files(node, f"the {part} file is older")
+    assert "edit_not_applied" not in alarms(node)
 
 
 class Site(Gateway):
     """A cluster in which each node has its own files."""
+
+    follows_files = True
 
     def __init__(self, n_nodes):
         super().__init__(n_nodes)
@@ -67,10 +87,9 @@ class Site(Gateway):
 
 
 def test_adoption():
-    """status names each obstacle to the first revision, and seed-only files are ignored afterward"""
+    """status names each obstacle to the first revision"""
     with Site(3) as lab:
         first, second, third = lab.nodes
-        third.settings["ERLMCP_MCP_FILES_SEED_ONLY"] = "true"
         allow(second, "bob")
         lab.serve("a")
         wait_files(first, f"the rules file of {second.name} differs")
@@ -94,89 +113,127 @@ def test_adoption():
         lab.expect(1, "alice", "a")
         lab.wait_agreed()
 
-        define(third, "ignored")
-        for revision, user in (2, "bob"), (3, "carol"):
-            allow(second, user)
-            lab.expect(revision, user, "a")
-
 
 def test_edits():
-    """only fast-forwards apply, and an edit that is refused or fails raises an alarm"""
+    """an edit raises the alarm and changes nothing, even if a rollout brings it after a rollback"""
     with Site(3) as lab:
         first, second, third = lab.serve("a").nodes
         lab.expect(1, "alice", "a")
-        for node in lab.nodes:
-            define(node, "b")
-            allow(node, "bob")
-        lab.expect(2, "bob", "b")
-        lab.wait_agreed()
-
-        define(first, "c")
-        allow(second, "carol")
-        lab.expect(4, "carol", "c")
-        wait_files(third, "rules file differs")
-        assert not any(node.log.grep("file edit not applied") for node in lab.nodes)
-        allow(third, "mallory")
-        wait_alarm(third, f"erlmcp-admin apply --rules {path(third, 'rules')}")
-
-        define(first, "d", command="/no/such/program")
-        wait_alarm(first, "/no/such/program")
-        define(first, "d", env={"PASSWORD": "hush"})
-        wait_alarm(first, "literal")
-        write(first, "servers", "{")
-        wait_alarm(first, "line 1")
-        lab.expect(4, "carol", "c")
-        define(first, "d")
-        lab.expect(5, "carol", "d")
-        assert not first.log.grep("hush")
+        allow(first, "bob")
+        wait_alarm(first, "erlmcp-admin diff")
+        assert Metrics(first).value("erlmcp_alarm_active", alarm="edit_not_applied") == 1
+        lab.expect(1, "alice", "a")
+        apply(first, "rules")
+        lab.expect(2, "bob", "a")
+        wait_outdated(second, "rules")
 
         team.admin(second, "rollback")
-        wait_files(first, "servers file differs")
-        allow(third, "carol")
-        wait_until(lambda: not any("edit_not_applied" in alarms(node) for node in lab.nodes), 60)
-        allow(third, "dave")
-        lab.expect(7, "dave", "c")
+        wait_outdated(first, "rules")
+        wait_until(lambda: "files" not in second.wait_status(), 60, "the second node's file agrees again")
+        allow(second, "bob")
+        wait_alarm(second, f"erlmcp-admin apply --rules {path(second, 'rules')}")
+        write(first, "servers", "{")
+        wait_alarm(first, "line 1")
+        define(first, "b", env={"PASSWORD": "hush"})
+        wait_alarm(first, "only when they are applied")
+        lab.expect(3, "alice", "a")
+        assert not first.log.grep("hush") and not third.log.grep("not in force")
+
+        for node in first, second:
+            define(node, "a")
+            allow(node, "alice")
+        lab.wait_agreed()
 
 
-def test_restarts():
-    """records survive restarts but not a restore, and a member needs no valid files"""
+def test_edits_of_a_stopped_node():
+    """a restart tells edited files from outdated ones, also without records, and a member needs no valid files"""
+    with Site(3) as lab:
+        first, _, third = lab.serve("a").nodes
+        lab.expect(1, "alice", "a")
+        lab.wait_agreed()
+        third.stop(drain=False)
+        wait_until(lambda: first.run("erlmcp-admin", "history").returncode == 0, 60, "the others have a leader")
+        allow(third, "bob")
+        for user in "bob", "carol":
+            allow(first, user)
+            apply(first, "rules")
+        third.start()
+        wait_outdated(third, "rules")
+
+        allow_and_restart(third, "alice")  # the contents of revision 1
+        wait_alarm(third, "the rules file")
+        allow_and_restart(third, "alice")
+        wait_alarm(third, "the rules file")
+        pathlib.Path(third.data, "config_files").unlink()
+        allow_and_restart(third, "mallory")
+        wait_alarm(third, "the rules file")
+        allow(third, "bob")
+        wait_outdated(third, "rules")
+
+        third.kill9()
+        path(third, "servers").unlink()
+        write(third, "rules", "{")
+        third.start()
+        wait_files(third, "the servers file is missing")
+        wait_alarm(third, "line 1")
+        lab.expect(3, "carol", "a")
+        assert not {"rules_invalid", "upstreams_invalid", "access_denied"} & set(alarms(third))
+
+
+@pytest.mark.parametrize("command", ["restore", "recover"])
+def test_single_member_keeps_its_revision(command):
+    """a node without a quorum reports an edit, and does not follow it once it is the only member"""
     with Site(2) as lab:
         first, second = lab.serve("a").nodes
         lab.expect(1, "alice", "a")
-        lab.wait_agreed()
         backup = os.path.join(lab.directory, "backup")
         team.admin(first, "backup", backup)
-        second.stop(drain=False)
-        define(first, "b")  # without a quorum
-        allow(second, "bob")
-        second.start()
-        lab.expect(3, "bob", "b")
-
         second.kill9()
-        path(second, "servers").unlink()
-        write(second, "rules", "{")
-        second.start()
-        wait_files(second, "the servers file is missing")
-        lab.expect(3, "bob", "b")
-        assert not {"rules_invalid", "upstreams_invalid", "access_denied"} & set(alarms(second))
-
-        for node in lab.nodes:
-            node.kill9()
-        records = pathlib.Path(first.data, "config_files")
-        saved = records.read_bytes()
-        first.wipe()
-        team.admin(first, "restore", backup)
-        records.write_bytes(saved)
-        allow(first, "carol")
+        wait_until(lambda: not first.serving(), 60, "the quorum is lost")
+        allow(first, "bob")
+        wait_alarm(first, "the rules file")
+        first.kill9()
+        if command == "restore":
+            first.wipe()
+            team.admin(first, "restore", backup)
+        else:
+            team.admin(first, "cluster", "recover", "--yes")
         first.start()
-        wait_files(first, "rules file differs")
-        allow(first, "dave")
-        wait_alarm(first, "not based on revision 1")
+        wait_alarm(first, "the rules file")
         lab.expect(1, "alice", "a")
+        apply(first, "rules")
+        lab.expect(2, "bob", "a")
+
+
+def test_single_node():
+    """a single node follows its files and says so, until the first apply makes them outdated"""
+    with Site(1) as lab:
+        node, = lab.serve("a").nodes
+        allow(node, "bob")
+        define(node, "b")
+        lab.expect(0, "bob", "b")
+        assert "this node follows its files" in team.admin(node, "status")
+        team.admin(node, "apply", "--no-servers")
+        wait_outdated(node, "servers")
+        allow_and_restart(node, "bob")
+        wait_outdated(node, "servers")
+        define(node, "c")
+        wait_alarm(node, "the servers file")
+
+
+def test_grace_period():
+    """with mcp_files_seed_only, an edit is logged at once, but the alarm leaves time for the rollout"""
+    with Gateway(a=python("good")) as lab:
+        lab.settings["ERLMCP_MCP_FILES_SEED_ONLY"] = "true"
+        node, = lab.serve("a").nodes
+        pathlib.Path(lab.file).write_text('{"mcpServers": {}}')
+        wait_until(lambda: node.log.grep("servers file is not in force.*erlmcp-admin diff"), 60, "the edit is logged")
+        wait_files(node, "has an edit that is not in force")
+        assert "edit_not_applied" not in alarms(node)
 
 
 def test_rules_file_without_effect():
-    """a rules file that is missing or has no record raises the alarm while the revision has no rules"""
+    """a rules file that is missing or was never applied raises the alarm while the revision has no rules"""
     with Site(1) as lab:
         node, = lab.serve("a").nodes
         team.admin(node, "apply", "--no-rules")
@@ -188,14 +245,26 @@ def test_rules_file_without_effect():
         wait_alarm(node, "the revision has no rules")
 
 
-def test_edit_is_in_force_after_a_restart():
-    """a node that starts with an edited file reports ready only once the edit has been applied"""
-    with Site(3) as lab:
+def test_upgrade_from_0_5_0():
+    """validate warns a host that applies its edits, which only members of 0.5.0 keep doing"""
+    def is_warned(node):
+        return "no longer take effect" in node.run("erlmcp", "validate", "--online").stdout
+
+    with Site(2) as lab:
+        old, new = lab.nodes
+        old.release = new.release = previous_release(version="0.5.0")
         lab.serve("a").expect(1, "alice", "a")
-        lab.wait_agreed()
-        node = lab.nodes[2]
-        node.stop()
-        allow(node, "bob")
-        node.start()
-        wait_until(lambda: node.wait_status().get("health", {}).get("reason") == "ok", 60, "the node is ready")
-        assert len(json.loads(team.admin(node, "history", "--json"))) == 2
+        wait_until(lambda: is_warned(new), 60, "the warning")
+        new.release = "erlmcp"
+        allow_and_restart(new, "mallory")
+        wait_alarm(new, "the rules file")
+        wait_until(lambda: not is_warned(new), 60, "the warning ends")
+        allow(new, "alice")
+        allow(old, "bob")
+        lab.expect(2, "bob", "a")
+        wait_outdated(new, "rules")
+
+        new.release = old.release
+        allow_and_restart(new, "mallory")
+        wait_files(new, "rules file differs")
+        lab.expect(2, "bob", "a")

@@ -431,12 +431,12 @@ groups:
 
       - alert: ErlmcpEditNotApplied
         expr: erlmcp_alarm_active{alarm="edit_not_applied"} == 1
-        for: 1m
+        for: 5m
         labels:
           severity: warning
         annotations:
           summary: "An edit of the servers or rules is not in force"
-          description: "`erlmcp-admin status` on {{ $labels.instance }} gives the reason and the command."
+          description: "A file on {{ $labels.instance }} was edited but not applied, and may withdraw a permission. Run `erlmcp-admin diff` there."
           runbook: doc/runbooks/RB-011-failing-upstream.md#invalid-configuration
           escalation: network engineer, 15 minutes
 

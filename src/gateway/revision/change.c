@@ -344,10 +344,9 @@ static bool plan_part(struct change *change, enum revision_part part)
 	const struct revision current = revision_current(change->gw);
 	json_t *document = read_current(change->gw, part);
 	json_t *wanted = request->parts[part];
-	const bool is_overtaken = request->from_file
-	                              ? current.changed[part] > request->expected[part]
-	                              : change->is_planned && !request->force &&
-	                                    !parts_equal(part, document, change->replaced[part]);
+	const bool is_overtaken =
+	    request->from_file || (change->is_planned && !request->force &&
+	                           !parts_equal(part, document, change->replaced[part]));
 
 	if (current.number == 0 && wanted == NULL)
 		wanted = document;

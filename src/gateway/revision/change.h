@@ -1,4 +1,4 @@
-/* Changing the configuration: the one pipeline for commands, rollbacks and file edits.
+/* Changing the configuration: the one pipeline for commands, rollbacks and the adoption of files.
  *
  * The node that receives a change coordinates it. It confirms the current revision, has every
  * reachable member check the documents and start new or changed upstreams on trial, commits by
@@ -33,11 +33,9 @@ struct revision_change {
 	uint64_t target;
 	bool force;   /* check only the syntax, and only on this node */
 	bool dry_run; /* check and describe the change, without committing it */
-	/* The change comes from a file, not from a command. Each given part must then not have
-	 * changed since the revision expected[part], where 0 requires that there is no revision,
-	 * and literal secrets need a secrets key. */
+	/* The change adopts the members' files as the first revision. It fails if there already is
+	 * one, and literal secrets need a secrets key. */
 	bool from_file;
-	uint64_t expected[REVISION_PARTS];
 	const char *invalid; /* if set, the change is only rejected and audited, for this reason */
 	const char *author;  /* the operator; may be NULL */
 	const char *via;     /* how it reached the node, as in struct admin_change */

@@ -1,7 +1,5 @@
 #include "gateway/revision/files.h"
 
-#include <limits.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,18 +7,13 @@
 #include "gateway/access/access.h"
 #include "gateway/auth/digest_key.h"
 #include "gateway/catalog/upstream_config.h"
-#include "gateway/core/digest.h"
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/revision/agreement.h"
 #include "gateway/revision/change.h"
-#include "gateway/revision/file_action.h"
-#include "lib/base/json_text.h"
-#include "lib/os/async_writer.h"
-#include "lib/os/atomic_file.h"
+#include "gateway/revision/edits.h"
 #include "lib/os/file_watch.h"
 #include "lib/os/regular_file.h"
-#include "upstream/config/layout.h"
 #include "upstream/document.h"
 #include "upstream/provider/jsonc.h"
 #include "upstream/reload.h"
@@ -28,13 +21,9 @@
 enum {
 	POLL_INTERVAL_US = 250000,
 	POLLS_PER_ROUND = 4, /* reports are sent, and failed reads repeated, once per round */
-	SETTLE_US = 500000,  /* edits of both files within this time become one revision */
 	RETRY_US = 500000,   /* doubles with each failure */
-	STARTUP_POLLS = 20,
 	FAILURES_MAX = 7,
-	FAILURES_BEFORE_ALARM = 4,
 	ERROR_MAX = 640,
-	RECORDS_FORMAT = 1,
 	SERVED_DIGEST_BYTES = 32,
 };
 
@@ -48,11 +37,8 @@ struct watched_file {
 	uint64_t digest;  /* of document; 0 if there is none, or until it is computed */
 	bool missing;
 	bool served;           /* document was put in force as the node's own */
-	char error[ERROR_MAX]; /* why there is no document, or why it was rejected */
-	uint64_t submitted;    /* digest of an edit that may yet be committed, or 0 */
-	struct file_record record;
-	struct file_record current; /* this part of the current revision */
-	enum file_action action;
+	bool followed;         /* it was served while the cluster was known to have no revision */
+	char error[ERROR_MAX]; /* why there is no document */
 };
 
 struct revision_files {
@@ -67,136 +53,28 @@ struct revision_files {
 	bool compared; /* some member has a file, so there is something to compare */
 	bool reported; /* this process has reported its files for adoption */
 
-	bool settled;           /* the latest comparison with the revision found no edit to apply */
-	bool changing;          /* waiting for the result of a change */
-	bool rejected_together; /* an edit of either file then retries both */
-	unsigned failures;      /* consecutive ones since the last edit */
+	bool adopting;     /* waiting for the result of the adoption */
+	unsigned failures; /* of the adoption, since the last edit */
 	char last_error[ERROR_MAX];
-	int64_t next_change_us;
+	int64_t next_adoption_us;
 
-	char records_path[PATH_MAX];
-	uint64_t records_cluster_id;
-	struct async_writer *writer; /* started by the first write */
-	atomic_bool unsaved;
-
-	char alarm[ALARM_TEXT_MAX]; /* as last sent to the node */
-	char status[ALARM_TEXT_MAX];
+	struct file_edits *edits;    /* NULL if this node never has a revision */
+	bool has_inputs;             /* gather_inputs() has succeeded at least once */
+	char status[ALARM_TEXT_MAX]; /* as last sent to the node */
 };
-
-/* Formatting and the order of keys do not count, except for the order of the upstreams. */
-static uint64_t digest_document(const struct gateway *gw, json_t *document)
-{
-	const size_t flags = JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY;
-	const size_t len = json_dumpb(document, NULL, 0, flags);
-	char *text = len == 0 ? NULL : malloc(len);
-	json_auto_t *list = NULL;
-	const char *name;
-	json_t *entry;
-
-	if (text != NULL && json_dumpb(document, text, len, flags) == len)
-		list = json_pack("[s, s%]", "configuration file", text, len);
-	free(text);
-	if (list == NULL)
-		return 0;
-	json_object_foreach (upstream_config_entries(document), name, entry)
-		(void)json_array_append_new(list, json_string(name));
-	return gateway_json_digest(gw, list) | 1;
-}
-
-static struct file_record describe_revision(const struct gateway *gw, uint64_t number,
-                                            enum revision_part part)
-{
-	struct file_record result = {.revision = number};
-	json_t *document;
-
-	if (revision_read(gw, number, part, &document) == ST_OK) {
-		result.digest = digest_document(gw, document);
-		json_decref(document);
-	}
-	return result;
-}
-
-/* --- Records --------------------------------------------------------------------------------- */
-
-static void load_records(struct revision_files *files)
-{
-	const char *cause;
-	uint8_t format;
-	AUTO_BUF b = buf_with_limit(ERROR_MAX);
-	bool valid = regular_file_read(files->records_path, &b, &cause) == ST_OK;
-	struct cursor c = cursor_of(b.base, b.len);
-
-	valid = valid && cursor_u8(&c, &format) == ST_OK && format == RECORDS_FORMAT;
-	for (enum revision_part p = 0; p < REVISION_PARTS; p++)
-		valid = valid && cursor_u64(&c, &files->parts[p].record.revision) == ST_OK &&
-		        cursor_u64(&c, &files->parts[p].record.digest) == ST_OK;
-	if (!valid || cursor_u64(&c, &files->records_cluster_id) != ST_OK)
-		files->records_cluster_id = 0;
-}
-
-/* Runs on the writer's thread. */
-static void write_records(void *arg, const void *bytes, size_t len)
-{
-	struct revision_files *files = arg;
-
-	if (atomic_file_replace(files->records_path, 0600, bytes, len) != ST_OK)
-		files->unsaved = true;
-}
-
-static void save_records(struct revision_files *files)
-{
-	AUTO_BUF b = buf_with_limit(SIZE_MAX);
-
-	if (!atomic_exchange(&files->unsaved, false))
-		return;
-	buf_u8(&b, RECORDS_FORMAT);
-	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
-		buf_u64(&b, files->parts[p].record.revision);
-		buf_u64(&b, files->parts[p].record.digest);
-	}
-	buf_u64(&b, files->records_cluster_id);
-	if (buf_status(&b) != ST_OK ||
-	    (files->writer == NULL &&
-	     async_writer_new(write_records, files, &files->writer) != ST_OK) ||
-	    async_writer_enqueue(files->writer, b.base, b.len) != ST_OK)
-		files->unsaved = true;
-}
-
-static void set_record(struct revision_files *files, struct watched_file *file,
-                       struct file_record record)
-{
-	if (file->record.revision != record.revision || file->record.digest != record.digest)
-		files->unsaved = true;
-	file->record = record;
-}
-
-/* Replace records that are missing or belong to another cluster, as they do after a restore. An
- * adoption proves that the reported files agreed, even if they have been edited in the meantime. */
-static void reset_records(struct revision_files *files)
-{
-	json_auto_t *history = revision_history(files->gw);
-	const char *via =
-	    json_opt_str(json_array_get(history, json_array_size(history) - 1), "via");
-	const bool adopted = files->reported && via != NULL && strcmp(via, "file") == 0;
-
-	for (enum revision_part p = 0; p < REVISION_PARTS; p++)
-		files->parts[p].record =
-		    adopted ? describe_revision(files->gw, 1, p) : (struct file_record){0};
-	files->records_cluster_id = files->members.cluster_id;
-	files->unsaved = true;
-}
 
 /* --- Reading the files ----------------------------------------------------------------------- */
 
 static void read_file(struct watched_file *file)
 {
+	json_auto_t *previous = file->document;
 	const char *cause;
 	AUTO_BUF probe = buf_with_limit(1);
 
-	json_decref(file->document);
 	file->error[0] = '\0';
 	file->digest = 0;
 	file->document = jsonc_load_file(file->path, file->error, sizeof file->error);
+	file->followed = file->followed && upstream_document_equal(previous, file->document);
 	file->missing =
 	    file->document == NULL && regular_file_read(file->path, &probe, &cause) == ST_NOT_FOUND;
 }
@@ -219,7 +97,6 @@ static void serve_file(struct gateway *gw, enum revision_part part)
 static void poll_file(struct revision_files *files, enum revision_part part)
 {
 	struct watched_file *file = &files->parts[part];
-	struct watched_file *other = &files->parts[REVISION_PARTS - 1 - part];
 	const bool changed = file->watch != NULL && file_watch_poll(file->watch);
 
 	/* A failed read is repeated, because the watch does not notice a change of permissions. */
@@ -230,13 +107,8 @@ static void poll_file(struct revision_files *files, enum revision_part part)
 		serve_file(files->gw, part);
 	if (!changed)
 		return;
-	if (file->submitted != 0)
-		revision_change_cancel(files->gw, files);
-	if (files->rejected_together && other->document != NULL)
-		other->error[0] = '\0';
 	files->failures = 0;
-	/* The members take turns, so that an edit that reaches them all is usually tried once. */
-	files->next_change_us = files->polled_us + SETTLE_US * (int64_t)(1 + files->members.self);
+	files->next_adoption_us = files->polled_us + RETRY_US;
 }
 
 /* Returns NULL if any of the file is invalid, because a fallback may then be in force. */
@@ -258,142 +130,6 @@ bool revision_files_changes_upstream(const struct gateway *gw, const char *name)
 	return gw->config.files_seed_only && revision_current(gw).number != 0 && own != NULL &&
 	       !upstream_document_same_entry(own, upstream_set_document(gw->config.upstreams),
 	                                     name);
-}
-
-/* --- Changes --------------------------------------------------------------------------------- */
-
-static void on_change_done(void *arg, const struct revision_change_result *result)
-{
-	struct revision_files *files = arg;
-	const bool rejected = result->outcome == CHANGE_REJECTED;
-	const bool agreed =
-	    result->outcome == CHANGE_APPLIED || result->outcome == CHANGE_IDENTICAL;
-
-	files->changing = false;
-	files->failures = agreed ? 0 : files->failures + (files->failures < FAILURES_MAX);
-	files->next_change_us = files->polled_us + ((int64_t)RETRY_US << files->failures);
-	(void)snprintf(files->last_error, ERROR_MAX, "%s", result->error);
-	files->rejected_together = rejected;
-	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
-		struct watched_file *file = &files->parts[p];
-
-		if (file->submitted == 0)
-			files->rejected_together = false;
-		else if (agreed)
-			set_record(files, file,
-			           (struct file_record){result->number, file->submitted});
-		else if (!rejected)
-			continue;
-		else if (file->submitted == file->digest)
-			(void)snprintf(file->error, ERROR_MAX, "%s", result->error);
-		file->submitted = 0;
-	}
-	save_records(files);
-}
-
-/* Returns false if the caller must try again later. */
-static bool start_change(struct revision_files *files, struct revision_change *change)
-{
-	if (files->changing || files->polled_us < files->next_change_us ||
-	    !frontend_is_serving(files->gw->frontend))
-		return false;
-	change->from_file = true;
-	change->via = "file";
-	change->author = files->members.names[files->members.self];
-	files->changing = revision_change_start(files->gw, change, on_change_done, files) == ST_OK;
-	return files->changing;
-}
-
-static void decide_action(struct revision_files *files, enum revision_part part)
-{
-	const struct revision revision = revision_current(files->gw);
-	struct watched_file *file = &files->parts[part];
-
-	if (file->current.revision != revision.changed[part] || file->current.digest == 0) {
-		file->current = describe_revision(files->gw, revision.number, part);
-		file->current.revision = revision.changed[part];
-		if (file->current.digest != 0 && file->document != NULL)
-			file->error[0] = '\0'; /* a missing secrets key may have been the cause */
-		if (file->submitted != 0 && file->submitted == file->current.digest)
-			set_record(files, file, file->current);
-	}
-	file->action = file_action_decide(file->digest, file->record, file->current);
-	if (file->action == FILE_AGREE) {
-		set_record(files, file, file->current);
-		file->error[0] = '\0';
-	} else if (file->action == FILE_REMEMBER) {
-		set_record(files, file, (struct file_record){.digest = file->digest});
-	} else if (file->path == NULL) { /* removing the setting is not an edit */
-		file->action = FILE_IGNORE;
-	}
-}
-
-static void describe_file(const struct revision_files *files, enum revision_part part,
-                          struct buf *status, struct buf *alarm)
-{
-	const struct watched_file *file = &files->parts[part];
-	const bool pending = file->action == FILE_APPLY && file->error[0] == '\0';
-	const char *error =
-	    pending && files->failures >= FAILURES_BEFORE_ALARM ? files->last_error : file->error;
-	const char *name = agreement_part_name(part);
-	/* Whoever has set mcp_rules_file expects access control. */
-	const bool is_open = part == REVISION_RULES && !access_has_rules(files->gw) &&
-	                     (file->missing || file->record.revision == 0);
-
-	if (file->path == NULL || file->action == FILE_AGREE)
-		return;
-	buf_printf(status, "%sthe %s file %s", status->len == 0 ? "" : "; ", name,
-	           file->missing ? "is missing"
-	           : pending     ? "is being applied"
-	                         : "differs from the revision in force");
-	if (is_open)
-		error = "the revision has no rules, so every accepted client may use all upstreams";
-	else if (file->missing || (file->action != FILE_REFUSE && error[0] == '\0'))
-		return;
-	/* Causes are shortened to leave room for the commands. */
-	buf_printf(alarm, "%s", alarm->len == 0 ? "" : ". ");
-	if (file->action == FILE_REFUSE)
-		buf_printf(alarm,
-		           "the %s file is not based on revision %llu, which the edit could undo",
-		           name, (unsigned long long)file->current.revision);
-	else
-		buf_printf(alarm, "%.*s", alarm->len == 0 ? 480 : 160, error);
-	buf_printf(alarm, ". Check the file, then run `erlmcp-admin apply --%s %s`", name,
-	           file->path);
-}
-
-static void apply_edits(struct revision_files *files, struct buf *status, struct buf *alarm)
-{
-	struct revision_change change = {0};
-	bool edited = false;
-
-	if (files->records_cluster_id != files->members.cluster_id)
-		reset_records(files);
-	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
-		const struct watched_file *file = &files->parts[p];
-
-		decide_action(files, p);
-		describe_file(files, p, status, alarm);
-		if (file->action != FILE_APPLY || file->error[0] != '\0')
-			continue;
-		change.parts[p] = file->document;
-		change.expected[p] = file->record.revision;
-		edited = true;
-	}
-	save_records(files);
-	files->settled = !edited;
-	if (!edited || !start_change(files, &change))
-		return;
-	for (enum revision_part p = 0; p < REVISION_PARTS; p++)
-		files->parts[p].submitted = change.parts[p] == NULL ? 0 : files->parts[p].digest;
-}
-
-bool revision_files_are_settling(const struct gateway *gw)
-{
-	const struct revision_files *files = gw->revision_files;
-
-	return revision_current(gw).number != 0 && !gw->config.files_seed_only && !files->settled &&
-	       files->polls < STARTUP_POLLS;
 }
 
 /* --- Before the first revision --------------------------------------------------------------- */
@@ -501,13 +237,36 @@ void revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_v
 		               message.at + 1);
 }
 
+static void on_adoption_done(void *arg, const struct revision_change_result *result)
+{
+	struct revision_files *files = arg;
+
+	files->adopting = false;
+	files->failures += files->failures < FAILURES_MAX;
+	files->next_adoption_us = files->polled_us + ((int64_t)RETRY_US << files->failures);
+	(void)snprintf(files->last_error, ERROR_MAX, "%s", result->error);
+}
+
+/* Returns false if the caller must try again later. */
+static bool start_adoption(struct revision_files *files, struct revision_change *change)
+{
+	if (files->adopting || files->polled_us < files->next_adoption_us)
+		return false;
+	change->from_file = true;
+	change->via = "file";
+	change->author = files->members.names[files->members.self];
+	files->adopting =
+	    revision_change_start(files->gw, change, on_adoption_done, files) == ST_OK;
+	return files->adopting;
+}
+
 static void adopt_files(struct revision_files *files, struct buf *status)
 {
 	struct revision_change change = {.force = true}; /* every member already serves it */
 	const struct gateway *gw = files->gw;
 	struct files_report own = {0};
 
-	buf_printf(status, "not adopted as a revision yet");
+	buf_printf(status, ", which are not adopted as a revision yet");
 	if (!revision_is_supported(gw)) {
 		buf_printf(status,
 		           "; a member runs release 0.4.0, or the state version is still 1");
@@ -530,7 +289,7 @@ static void adopt_files(struct revision_files *files, struct buf *status)
 	if (!agreement_can_adopt(&files->agreement, &files->members, &own, files->polled_us,
 	                         status))
 		buf_printf(status, ". Correct that, or run `erlmcp-admin apply`");
-	else if (files->members.self == 0 && !start_change(files, &change) &&
+	else if (files->members.self == 0 && !start_adoption(files, &change) &&
 	         files->last_error[0] != '\0')
 		buf_printf(status, "; %s", files->last_error);
 }
@@ -551,7 +310,7 @@ static bool gather_inputs(struct revision_files *files)
 	struct gateway *gw = files->gw;
 	const bool has_revision = revision_current(gw).number != 0;
 
-	if (files->records_path[0] == '\0' || (!files->compared && !has_revision) ||
+	if (files->edits == NULL || (!files->compared && !has_revision) ||
 	    !frontend_is_serving(gw->frontend))
 		return false;
 	if (files->members_query.id == 0 && (!has_revision || files->members.cluster_id == 0))
@@ -560,70 +319,66 @@ static bool gather_inputs(struct revision_files *files)
 	if (!gw->digest_key_known || files->members.cluster_id == 0 ||
 	    (revision_is_supported(gw) && !revision_is_confirmed(gw)))
 		return false;
-	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
-		if (files->parts[p].digest == 0)
-			files->parts[p].digest = digest_document(gw, files->parts[p].document);
-	}
+	files->has_inputs = true;
 	return true;
 }
 
-/* Move the contents of b to text, and return whether that has changed it. */
-static bool replace_text(char text[ALARM_TEXT_MAX], struct buf *b)
+static void check_edits(struct revision_files *files, struct buf *status)
 {
-	char next[ALARM_TEXT_MAX] = "";
-	bool changed;
+	struct file_contents contents[REVISION_PARTS];
 
-	if (b->len > 0)
-		(void)snprintf(next, sizeof next, "%.*s", (int)b->len, (const char *)b->base);
-	buf_close(b);
-	changed = strcmp(text, next) != 0;
-	memcpy(text, next, sizeof next);
-	return changed;
+	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
+		struct watched_file *file = &files->parts[p];
+
+		if (file->digest == 0)
+			file->digest = file_edits_digest(files->gw, file->document);
+		contents[p] = (struct file_contents){.path = file->path,
+		                                     .digest = file->digest,
+		                                     .error = file->error,
+		                                     .missing = file->missing,
+		                                     .followed = file->followed};
+	}
+	file_edits_check(files->edits, files->members.cluster_id, contents, status);
 }
 
-/* A node that is not serving cannot compare its files with the revision, but it can find a typo. */
-static void report_unreadable_files(struct revision_files *files)
+static void update_status(struct revision_files *files, const char *text)
 {
-	if (revision_current(files->gw).number == 0 || files->gw->config.files_seed_only)
+	if (text == NULL || strncmp(files->status, text, sizeof files->status - 1) == 0)
 		return;
-	for (enum revision_part p = 0; p < REVISION_PARTS && files->alarm[0] == '\0'; p++) {
-		if (files->parts[p].document != NULL || files->parts[p].missing)
-			continue;
-		(void)snprintf(files->alarm, sizeof files->alarm, "%.320s. Correct the file",
-		               files->parts[p].error);
-		frontend_set_alarm(files->gw->frontend, ALARM_EDIT_NOT_APPLIED, files->alarm);
-	}
+	(void)snprintf(files->status, sizeof files->status, "%s", text);
+	frontend_notify_node(files->gw->frontend, TO_NODE_FILES_STATUS, files->status,
+	                     sizeof files->status);
 }
 
 void revision_files_tick(struct gateway *gw)
 {
 	struct revision_files *files = gw->revision_files;
-	struct frontend *f = gw->frontend;
-	struct buf status = buf_with_limit(SIZE_MAX);
-	struct buf alarm = buf_with_limit(SIZE_MAX);
+	const bool follows = revision_current(gw).number == 0 && revision_is_confirmed(gw);
+	AUTO_BUF status = buf_with_limit(SIZE_MAX);
+	bool is_current;
 
-	if (frontend_now_us(f) - files->polled_us < POLL_INTERVAL_US)
+	for (enum revision_part p = 0; follows && p < REVISION_PARTS; p++)
+		files->parts[p].followed =
+		    files->parts[p].served && files->parts[p].document != NULL;
+	if (frontend_now_us(gw->frontend) - files->polled_us < POLL_INTERVAL_US)
 		return;
-	files->polled_us = frontend_now_us(f);
+	files->polled_us = frontend_now_us(gw->frontend);
 	files->polls++;
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		poll_file(files, p);
 		compare_served(files, p);
 	}
-	if (!gather_inputs(files)) {
-		report_unreadable_files(files);
-		return;
-	}
-	if (revision_current(gw).number == 0 && files->members.n > 1)
+	is_current = gather_inputs(files);
+	/* A node that has lost its quorum still reports edits, by the last revision it knows. */
+	if (files->has_inputs)
+		check_edits(files, &status);
+	if (follows && files->compared)
+		buf_printf(&status, "this node follows its files");
+	if (follows && is_current && files->members.n > 1)
 		adopt_files(files, &status);
-	else if (revision_current(gw).number != 0 && !gw->config.files_seed_only)
-		apply_edits(files, &status, &alarm);
-	if (replace_text(files->status, &status))
-		frontend_notify_node(f, TO_NODE_FILES_STATUS, files->status, sizeof files->status);
-	if (replace_text(files->alarm, &alarm))
-		frontend_set_alarm(f, ALARM_EDIT_NOT_APPLIED, NULL); /* to replace its text */
-	frontend_set_alarm(f, ALARM_EDIT_NOT_APPLIED,
-	                   files->alarm[0] == '\0' ? NULL : files->alarm);
+	else if (follows && files->compared)
+		buf_printf(&status, ", because there is no revision");
+	update_status(files, buf_text(&status));
 }
 
 enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop)
@@ -650,12 +405,10 @@ enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop)
 		if (p == REVISION_RULES) /* the node has already loaded the servers */
 			serve_file(gw, p);
 	}
-	if (gw->config.data_dir != NULL && gw->config.data_dir[0] != '\0') {
-		(void)snprintf(files->records_path, PATH_MAX, "%s/config_files",
-		               gw->config.data_dir);
-		load_records(files);
-	}
-	return ST_OK;
+	if (gw->config.data_dir == NULL || gw->config.data_dir[0] == '\0')
+		return ST_OK;
+	files->edits = file_edits_new(gw);
+	return files->edits == NULL ? ST_NOMEM : ST_OK;
 }
 
 void revision_files_close(struct gateway *gw)
@@ -670,7 +423,7 @@ void revision_files_free(struct revision_files *files)
 {
 	if (files == NULL)
 		return;
-	async_writer_free(files->writer);
+	file_edits_free(files->edits);
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		file_watch_close(files->parts[p].watch);
 		json_decref(files->parts[p].document);

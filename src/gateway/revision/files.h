@@ -1,9 +1,8 @@
 /* Watches the node's servers file and rules file. HTTP thread only.
  *
  * Until the cluster has a revision, the node serves these files, and the member with the first name
- * adopts them once all agree (agreement.h). From then on, an edit can change the revision
- * (file_action.h). The records for that are in data_dir/config_files. They are written in the
- * background, which is safe because an old or lost record can only prevent an edit. */
+ * adopts them once all agree (agreement.h). From then on, the files have no effect, and an edit
+ * is only reported (edits.h). */
 #ifndef GATEWAY_REVISION_FILES_H
 #define GATEWAY_REVISION_FILES_H
 
@@ -33,9 +32,5 @@ bool revision_files_rules_differ(const struct gateway *gw);
 /* Return whether mcp_files_seed_only is set and this node's own file changes or removes the named
  * upstream of the current revision. */
 bool revision_files_changes_upstream(const struct gateway *gw, const char *name);
-
-/* Return whether an edit that was made while this node was stopped may be about to apply, so that
- * the node should not report ready yet. True for at most the first five seconds. */
-bool revision_files_are_settling(const struct gateway *gw);
 
 #endif

@@ -21,10 +21,10 @@ struct access_settings {
 static const struct config_key keys[] = {
 	{ .name = "mcp_rules_file", .type = CONFIG_STRING, .offset = FIELD(rules_file),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_RULES_FILE",
-	  .help = "File of access rules that grant users, groups and scopes the use of upstreams, tools, prompts and resources, and the operator role (doc/guides/access-control.md). Everything else is denied. Edits apply to the cluster (doc/operations/revisions.md). If it is missing or invalid at startup, a node without a revision denies everything and raises an alarm. Default: none, which lets every accepted client use all upstreams." },
+	  .help = "File of access rules that grant users, groups and scopes the use of upstreams, tools, prompts and resources, and the operator role (doc/guides/access-control.md). Everything else is denied. Once the cluster has a revision, edits need `erlmcp-admin apply` (doc/operations/revisions.md). If it is missing or invalid at startup, a node without a revision denies everything and raises an alarm. Default: none, which lets every accepted client use all upstreams." },
 	{ .name = "mcp_files_seed_only", .type = CONFIG_BOOL, .offset = FIELD(files_seed_only),
 	  .default_value = "false", .env = "ERLMCP_MCP_FILES_SEED_ONLY",
-	  .help = "If true, mcp_servers_file and mcp_rules_file only seed the cluster's first revision, and later edits are ignored. The Helm chart sets it." },
+	  .help = "Set this if a deployment tool installs mcp_servers_file and mcp_rules_file, restarts the nodes and then applies the files, as the Helm chart does. An edit then raises the edit_not_applied alarm only after five minutes, and an upstream that the file replaces does not hold back the rollout. With either value, the files only seed the first revision." },
 	{0},
 };
 /* clang-format on */

@@ -7,7 +7,6 @@
 #include "gateway/audit/log.h"
 #include "gateway/auth/resource_server.h"
 #include "gateway/core/state.h"
-#include "gateway/revision/files.h"
 #include "gateway/revision/store.h"
 #include "node/feature/list.h"
 #include "node/feature/secrets/key_file.h"
@@ -69,7 +68,7 @@ static void tick_service(void *arg)
 	struct prerequisites all = {0};
 	const char *denial = NULL;
 
-	if (!revision_is_confirmed(gw) || revision_files_are_settling(gw))
+	if (!revision_is_confirmed(gw))
 		return;
 	check_all(gw, &all);
 	if (memcmp(&all, reported, sizeof all) == 0)

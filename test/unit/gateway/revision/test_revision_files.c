@@ -1,42 +1,11 @@
-/* Tests for the adoption of configuration files and the decision about their edits. */
+/* Tests for the adoption of configuration files. */
 #include "testing.h"
 
 #include <string.h>
 
 #include "gateway/revision/agreement.h"
-#include "gateway/revision/file_action.h"
 
 enum { SECOND = 1000000, GRACE = 120 * SECOND, PEER = 7, A = 101, B, C };
-
-static void only_fast_forwards_are_applied(void **state)
-{
-	static const struct {
-		uint64_t digest;
-		struct file_record record;
-		struct file_record current;
-		enum file_action action;
-	} cases[] = {
-	    {B, {1, A}, {1, A}, FILE_APPLY},
-	    {B, {3, A}, {1, A}, FILE_APPLY},  /* only the other part has changed */
-	    {A, {1, A}, {2, B}, FILE_IGNORE}, /* outdated */
-	    {B, {2, B}, {3, A}, FILE_IGNORE}, /* rolled back */
-	    {A, {1, A}, {1, 0}, FILE_IGNORE}, /* the revision is unreadable */
-	    {0, {1, A}, {1, 0}, FILE_IGNORE},
-	    {0, {1, A}, {1, A}, FILE_IGNORE},
-	    {B, {1, A}, {2, B}, FILE_AGREE},
-	    {A, {0, 0}, {1, A}, FILE_AGREE},
-	    {C, {1, A}, {2, B}, FILE_REFUSE},
-	    {B, {0, 0}, {1, A}, FILE_REMEMBER},
-	    {B, {0, B}, {1, A}, FILE_IGNORE},
-	    {C, {0, B}, {1, A}, FILE_REFUSE},
-	};
-
-	(void)state;
-	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
-		assert_int_equal(
-		    file_action_decide(cases[i].digest, cases[i].record, cases[i].current),
-		    cases[i].action);
-}
 
 static bool compare(struct agreement *a, bool differs, int64_t from_us, int64_t until_us)
 {
@@ -97,7 +66,6 @@ static void adoption_needs_the_same_usable_files_on_every_member(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_fast_forwards_are_applied),
 	    cmocka_unit_test(only_lasting_differences_are_reported),
 	    cmocka_unit_test(adoption_needs_the_same_usable_files_on_every_member),
 	};
