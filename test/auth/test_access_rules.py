@@ -15,7 +15,7 @@ import team
 from audit import Audited
 from catalog import messages, upstream
 from diagnostics import alarms
-from gateway import NO_REVISION, Gateway
+from gateway import NO_REVISION, Gateway, apply_edit
 from lab import wait_until
 
 TASKS = {"io.modelcontextprotocol/clientCapabilities": {"extensions": {"io.modelcontextprotocol/tasks": {}}}}
@@ -199,6 +199,7 @@ def check_revocation(lab, bob, revisions):
     bob.node = sessionless.node = new
     new_stream = messages(bob.send("GET"))
     write_rules(new, OPERATORS)
+    apply_edit([new], "rules", new.settings["ERLMCP_MCP_RULES_FILE"])
     assert next(m for m in new_stream if m["method"] == "notifications/tools/list_changed")
     assert names(bob) == []
     assert error(sessionless.request("tasks/get", taskId=task, _meta=TASKS))[1] == "task not found"
@@ -338,6 +339,7 @@ def test_legacy_replay_follows_the_rules():
         assert list(replays()) == [original] * 2
 
         write_rules(node, {**READERS, "tools": ["b", "c"]})
+        apply_edit([node], "rules", node.settings["ERLMCP_MCP_RULES_FILE"])
         wait_until(lambda: can_i(node, "bob", "vault_read")[0] == 1, 60)
         for handshake, *listed, completion in replays():
             assert [[item[member] for items in response["result"].values() for item in items]

@@ -86,6 +86,7 @@ def test_tokens_of_0_4_0(version="0.4.0"):
         update("server@2")
         for node in others:
             upgrade(node)
+        lab.wait_adopted()
         update("server@3")
 
 

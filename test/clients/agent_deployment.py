@@ -17,6 +17,7 @@ import fabric
 import team
 from agents import CLIENTS, HERE, PACKAGES, Server
 from everything import EVERYTHING
+from gateway import apply_edit
 from lab import WAIT_TIMEOUT_S, Lab, Log, wait_until
 from mcp import NODE
 
@@ -101,6 +102,7 @@ class Deployment(Lab):
         with open(f"{path}.new", "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"everything": everything, **others}}, file)
         os.replace(f"{path}.new", path)
+        apply_edit(self.nodes, "servers", path)
 
     def hold(self, peer, path, _body):
         """Respond to gated_server.py."""

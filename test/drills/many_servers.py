@@ -20,7 +20,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
-from gateway import Gateway, python
+from gateway import Gateway, apply_edit, python
 from lab import build_directory, wait_until
 from mcp import PORT
 
@@ -125,6 +125,7 @@ def write(lab, servers):
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
         json.dump({"mcpServers": servers}, file)
     os.replace(lab.file + ".new", lab.file)
+    apply_edit(lab.nodes, "servers", lab.file)
 
 
 def show(name, times):

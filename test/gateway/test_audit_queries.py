@@ -7,7 +7,7 @@ import shutil
 import team
 from audit import Audited
 from forwarding import SERVER
-from gateway import Gateway
+from gateway import Gateway, apply_edit
 from identity_provider import Provider
 from lab import COOKIE, Log, wait_until
 
@@ -25,6 +25,7 @@ class Team(Audited, Gateway):
         with open(self.rules + ".new", "w", encoding="utf-8") as file:
             json.dump({"rules": rules}, file)
         os.rename(self.rules + ".new", self.rules)
+        apply_edit(self.nodes, "rules", self.rules)
 
     def usage(self, *options):
         return json.loads(output(self.nodes[0], "usage", "--json", *options))
@@ -77,6 +78,7 @@ def check_changes(lab, bob):
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
         json.dump({"mcpServers": {**servers, "extra": {**servers["work"], "prefix": "extra_"}}}, file)
     os.rename(lab.file + ".new", lab.file)
+    apply_edit(lab.nodes, "servers", lab.file)
     lab.wait_record(tool="add_upstream", detail="extra", via="revision")
     assert lab.records(tool="apply", via="file")
     assert {r["method"] for r in lab.calls("--admin")["calls"]} == {"(ADMIN)"}

@@ -68,7 +68,7 @@ def test_tool_filters():
 
 def test_invalid_entries_prevent_startup():
     """typos, invalid values and unsupported restrictions are errors that name the fix"""
-    with Gateway() as lab:
+    with Gateway().following_files() as lab:
         for settings, message in (
                 ({"tool": ["greet"]}, 'unknown key "tool" (did you mean "tools"?)'),
                 ({"disabled_tools": ["grow"]}, 'did you mean "disabledTools"?'),
@@ -117,7 +117,7 @@ def test_misspelled_security_settings_prevent_startup():
 
 def test_reload_validates_filters():
     """a reload with a typo keeps the previous filter, and a valid one applies to open sessions"""
-    with Gateway(a=python("good", tools=["remember"])).serve("a") as lab, closing(lab.stdio_client()) as client:
+    with Gateway(a=python("good", tools=["remember"])).following_files().serve("a") as lab, closing(lab.stdio_client()) as client:
         write_json(lab.file, {"mcpServers": {"a": python("good", tool=["remember"])}})
         wait_logged(lab, 'did you mean "tools"?')
         assert client.call("a_grow") == "Unknown tool"
@@ -129,7 +129,7 @@ def test_reload_validates_filters():
 
 def test_faulty_entry_affects_no_other():
     """an invalid entry is skipped and reported, and on reload it keeps its previous settings"""
-    with Gateway(a=python("good", tools=["remember"]), b=python("good", tool=["greet"])).serve("a") as lab, \
+    with Gateway(a=python("good", tools=["remember"]), b=python("good", tool=["greet"])).following_files().serve("a") as lab, \
             closing(lab.stdio_client()) as client:
         assert set(list_tools(client)) == {"a_remember"}
         wait_until(lambda: 'skipped: unknown key "tool"' in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout,
@@ -188,7 +188,7 @@ def assert_roots(client, name, forwarded):
 def test_roots_are_opt_in():
     """a regular node forwards roots only with forwardRoots, which a reload can revoke"""
     servers = roots_servers("default") | roots_servers("on", forwardRoots=True)
-    with Gateway(**servers).serve(*servers) as lab, closing(lab.stdio_client()) as client:
+    with Gateway(**servers).following_files().serve(*servers) as lab, closing(lab.stdio_client()) as client:
         assert_roots(client, "default", False)
         assert_roots(client, "on", True)
         write_json(lab.file, {"mcpServers": roots_servers("on")})
@@ -275,7 +275,7 @@ def test_cors_in_a_browser():
 
 def test_spawn_errors_name_their_cause():
     """a missing directory, a missing permission and a lack of descriptors are reported as such"""
-    with Gateway(a=python("good", cwd="/nonexistent"), b={"command": "/etc/passwd"}).serve() as lab:
+    with Gateway(a=python("good", cwd="/nonexistent"), b={"command": "/etc/passwd"}).following_files().serve() as lab:
         wait_logged(lab, "cannot enter the working directory: No such file or directory")
         wait_logged(lab, "cannot execute: Permission denied")
         pid = lab.nodes[0].pid()

@@ -205,7 +205,8 @@ def test_keep_alive_timeout():
 def test_servers_file_is_reloaded():
     """a reload adds, removes and restarts upstreams, keeps unchanged ones, and ignores an invalid file"""
     kept, removed, modified = python("good", prefix=""), python("good"), python("good", prefix="x_")
-    with Gateway(kept=kept, removed=removed, modified=modified).serve("kept", "removed", "modified") as lab, HttpUpstream() as web:
+    with Gateway(kept=kept, removed=removed, modified=modified).following_files().serve("kept", "removed", "modified") as lab, \
+            HttpUpstream() as web:
         client = lab.stdio_client()
         for name in ("remember", "removed_remember", "x_remember"):
             assert client.call(name, word="a") == "a"

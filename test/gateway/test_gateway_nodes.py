@@ -10,7 +10,7 @@ import pytest
 
 from diagnostics import alarms_of
 from disks import FrozenDisks
-from gateway import SERVER, BridgedGateway, Gateway, processes, python
+from gateway import SERVER, BridgedGateway, Gateway, processes, python, rewrite
 from lab import Log, wait_until
 from mcp import CLIENTS, NODE, PORT, run_conformance
 from roaming_client import RoamingClient
@@ -161,8 +161,7 @@ def test_reload_changes_state_setting(lab):
     for number, state in enumerate(("shared", "cluster", "session", "cluster", "shared", "session"), 1):
         deleted = RoamingClient(lab)
         assert deleted.texts(0, "remember", word="a")[0].endswith("a")
-        with open(lab.file, "w", encoding="utf-8") as file:
-            json.dump({"mcpServers": {"good": python("good", prefix="", state=state)}}, file)
+        rewrite(lab, good=python("good", prefix="", state=state))
         wait_until(lambda number=number: all(len(node.log.grep('"state" changed')) == number for node in lab.nodes),
                    30, f"all nodes apply state {state}")
         assert kept.texts(0, "remember", word="b")[0] == "b"

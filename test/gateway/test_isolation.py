@@ -99,10 +99,7 @@ def test_other_upstreams_do_not_disturb_clients(revisions):
     changes = [{"a": silent}, {"a": {**silent, "state": "cluster"}},
                {"a": {"command": "false"}, "b": {"url": f"http://127.0.0.1:{free_port()}/mcp"}}, {"b": python("good")}]
     with Gateway(3, good=good) as lab:
-        lab.settings["ERLMCP_MCP_FILES_SEED_ONLY"] = "true" if revisions else "false"
         lab.serve("good")
-        if revisions:
-            lab.wait_adopted()
         urls = lab.url.split(",")
         wait_until(lambda: all(list_status(url) == 200 for url in urls), 30, "all nodes list the tools")
         clients = [HttpClient(url, version) for url in urls for version in (SESSION, SESSIONLESS)]
@@ -124,8 +121,6 @@ def test_other_upstreams_do_not_disturb_clients(revisions):
             try:
                 for number, others in enumerate(changes):
                     rewrite(lab, good=good, **others, **{f"invalid{number}": {"command": "${LAB_NOT_SET}"}})
-                    if revisions:
-                        assert lab.nodes[0].run("erlmcp-admin", "apply", "--force", "--servers", lab.file).returncode == 0
                     wait_until(lambda number=number: all(node.log.grep(f"invalid{number}: skipping") for node in lab.nodes),
                                30, "all nodes have reloaded the file")
                     assert all(list_status(url) == 200 for url in urls)

@@ -13,7 +13,7 @@ import urllib.request
 
 import pytest
 
-from gateway import Gateway, rewrite
+from gateway import Gateway
 from http_upstream import HttpUpstream, free_port, running
 from lab import Lab, wait_until
 from mcp import PORT, Client
@@ -181,5 +181,6 @@ def test_forwarded_headers():
         pending.close()
 
         for name in "Authorization", "cookie", "Transfer-Encoding", "Mcp-Session-Id":
-            rewrite(lab, web={"url": web.url, "forwardHeaders": [name]})
-            wait_until(lambda name=name: entry.log.grep(f"cannot include {name}"), 30, f"{name} is refused")
+            with open(lab.file, "w", encoding="utf-8") as file:
+                json.dump({"mcpServers": {"web": {"url": web.url, "forwardHeaders": [name]}}}, file)
+            assert f"cannot include {name}" in entry.run("erlmcp-admin", "apply", "--servers", lab.file).stderr

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import team
-from gateway import Gateway
+from gateway import Gateway, apply_edit
 from lab import server_path, wait_until
 from stalls import relaxed_timeouts
 
@@ -97,6 +97,7 @@ def write_rules(lab, *rules):
     with open(path + ".new", "w", encoding="utf-8") as file:
         json.dump({"rules": rules}, file)
     os.rename(path + ".new", path)
+    apply_edit(lab.nodes, "rules", path)
 
 
 @pytest.fixture(scope="module")

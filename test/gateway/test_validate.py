@@ -137,7 +137,7 @@ def replace_with_fifo(path):
 
 def test_special_files_are_rejected():
     """a FIFO or device in place of any file is an error, and blocks neither a command nor a node"""
-    with Gateway(good=python("good")) as lab:
+    with Gateway(good=python("good")).following_files() as lab:
         node = lab.nodes[0]
         fifo = replace_with_fifo(os.path.join(lab.directory, "fifo"))
 
@@ -182,7 +182,7 @@ def test_member_survives_a_broken_file():
     def definitions(password, **settings):
         return json.dumps({"mcpServers": {"a": {**python("good", **settings), "env": {"PASSWORD": password}}}})
 
-    with Gateway(2) as lab:
+    with Gateway(2).following_files() as lab:
         first, second = lab.nodes
         write(lab, "servers.json", definitions("one"))
         second.settings["ERLMCP_MCP_SERVERS_FILE"] = write(lab, "own.json", definitions("two", tools=["remember"]))

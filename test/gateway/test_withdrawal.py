@@ -9,7 +9,7 @@ import pytest
 
 import team
 from diagnostics import alarms
-from gateway import BridgedGateway, python
+from gateway import NO_REVISION, BridgedGateway, python
 from lab import wait_until
 from sign_in_cluster import new_key_line, write_private
 from team import User, admin
@@ -115,7 +115,7 @@ def test_restarted_node(tmp_path):
 def test_operator_role_on_a_restarted_node(tmp_path):
     """a node that knows no revision and has no quorum does not grant the operator role from its own file"""
     (tmp_path / "rules.json").write_text(json.dumps(EVERYTHING), encoding="utf-8")
-    with cluster(words=python("good", env={"LITERAL": "prevents the adoption"})) as lab, lab.on_bridge():
+    with cluster(words=python("good", **NO_REVISION)) as lab, lab.on_bridge():
         lab.settings["ERLMCP_MCP_RULES_FILE"] = str(tmp_path / "rules.json")
         leader, down = lab.serve().leader(), lab.follower()
         assert client(down).send("GET", path="/page/offers").status == 200

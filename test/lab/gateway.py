@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 from lab import Lab, build_directory, server_path, wait_until
 from mcp import PORT
@@ -11,6 +12,23 @@ ERLMCP = os.path.join(build_directory(), "src", "cmd", "erlmcp")
 SERVER = server_path("mcp_server.py")
 # Entry settings with which each node keeps serving its own files, unless the cluster has a secrets key.
 NO_REVISION = {"env": {"VALUE": "literal"}}
+REJECTED = 1  # an exit code of apply
+
+
+def can_seed(node):
+    settings = node.environment()
+    return node.release == "erlmcp" and settings.get("ERLMCP_MCP_SERVERS_FILE") and settings.get("ERLMCP_STATE_VERSION_MAX") != "1"
+
+
+def apply_edit(nodes, part, path):
+    """Put an edited file in force, without trials. Nodes that have no revision follow the file by themselves."""
+    running = [node for node in nodes if node.running()]
+    if any(node.status().get("revision") for node in running):
+        def is_applied(node):
+            done = node.run("erlmcp-admin", "apply", "--force", f"--{part}", path)
+            assert done.returncode != REJECTED, done
+            return done.returncode == 0
+        wait_until(lambda: any(map(is_applied, running)), 60, f"the {part} are applied")
 
 
 def python(kind, **settings):
@@ -18,8 +36,9 @@ def python(kind, **settings):
 
 
 class Gateway(Lab):
-    """A cluster configured with the given upstreams."""
+    """A cluster configured with the given upstreams. Like one in production, it serves a revision."""
 
+    follows_files = False  # if true, serve() neither waits for a revision nor creates one
     mode = "loopback"  # its clients are on this host
 
     def __init__(self, n_nodes=1, /, **servers):
@@ -27,6 +46,7 @@ class Gateway(Lab):
         self.file = os.path.join(self.directory, "servers.json")
         self.settings.update(ERLMCP_MCP_SERVERS_FILE=self.file, LAB=self.directory)
         for server in servers.values():
+            self.follows_files |= NO_REVISION["env"].items() <= server.get("env", {}).items()
             server["env"] = {**server.get("env", {}), "LAB": "${LAB}"}
         with open(self.file, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": servers}, file)
@@ -39,7 +59,29 @@ class Gateway(Lab):
         self.wait_serving()
         for name in up:
             wait_until(lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up")
+        if not self.follows_files and all(map(can_seed, self.nodes)):
+            self.seed_revision()
         return self
+
+    def following_files(self):
+        """Make this a cluster for tests of what happens before the first revision."""
+        self.follows_files = True
+        return self
+
+    def seed_revision(self):
+        """Wait until the files are adopted, or apply them where that needs an operator. Invalid or differing files are left."""
+        first = self.nodes[0]
+
+        def is_settled():
+            status = first.wait_status()
+            files = status.get("files", "")
+            if status.get("revision") or re.search("invalid|differs|lacks", files):
+                return True
+            if len(self.nodes) > 1 and ("literal" not in files or "not reported" in files):
+                return False
+            done = first.run("erlmcp-admin", "apply", "--force", "--servers", first.environment()["ERLMCP_MCP_SERVERS_FILE"])
+            return done.returncode in (0, REJECTED)
+        wait_until(is_settled, 60, "the first revision")
 
     def wait_adopted(self):
         wait_until(lambda: all(node.wait_status().get("revision") for node in self.nodes), 60, "the files are adopted")
@@ -69,7 +111,8 @@ class BridgedGateway(Gateway):
 
 
 def rewrite(lab, **servers):
-    """Replace the servers file by renaming, as editors do."""
+    """Replace the servers file by renaming, as editors do, and put it in force."""
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
         json.dump({"mcpServers": servers}, file)
     os.replace(lab.file + ".new", lab.file)
+    apply_edit(lab.nodes, "servers", lab.file)

@@ -23,6 +23,7 @@ import threading
 import time
 
 import team
+from gateway import apply_edit
 from lab import WAIT_TIMEOUT_S, Lab, server_path, wait_until
 from mcp import PORT
 
@@ -288,6 +289,7 @@ class TaggedCluster(Lab):
         with open(path + ".new", "w", encoding="utf-8") as file:
             json.dump({"mcpServers": self.servers}, file)
         os.rename(path + ".new", path)
+        apply_edit(self.nodes, "servers", path)
 
     def ready(self):
         """Start the nodes and wait until each is ready, which includes having listed the tools."""

@@ -32,6 +32,7 @@ class Cluster(SignInCluster):
         return write_private(os.path.join(self.directory, name), content if isinstance(content, str) else json.dumps(content))
 
     def ready(self, revision=True):
+        self.follows_files = not revision
         for node in self.serve().nodes:
             wait_ready(node)
         wait_until(lambda: not revision or self.nodes[0].status().get("revision"), WAIT_TIMEOUT_S, "the files are adopted")

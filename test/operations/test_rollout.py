@@ -145,7 +145,6 @@ def test_hold_ends_when_no_member_has_the_upstream():
         del lab.servers["shared"]
         lab.wait_adopted()
         rewrite(lab, **lab.servers, added={"command": "false"})
-        team.admin(first, "apply", "--force", "--servers", lab.file)
         wait_ready(second)
         assert "upstream_missing" not in [alarm["word"] for alarm in second.status()["alarms"]]
         assert first.status()["serving"]

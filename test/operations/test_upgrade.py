@@ -381,6 +381,7 @@ def test_upgrade_keeps_connections_at_another_host():
             check_refreshes()
             wait_until(lambda: reports_with_line() == 2, WAIT_TIMEOUT_S, "doctor and upstreams give the line to add")
         wait_version(lab, CURRENT)
+        wait_adopted(lab)
         bob = lab.sign_in("bob")
         assert line in connect(bob, "automatic").text
 
