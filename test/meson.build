@@ -71,7 +71,7 @@ parallel = true
 serial = false
 python_tests = [
   ['gateway', 'area-core', serial, ['gateway', 'mcp_failures']],
-  ['gateway', 'area-gateway', parallel, ['admin_tools', 'apply', 'apps', 'audit', 'audit_queries', 'calls',
+  ['gateway', 'area-gateway', parallel, ['admin_tools', 'apply', 'apply_checks', 'apps', 'audit', 'audit_queries', 'calls',
     'capabilities', 'catalog', 'deadlines', 'differential', 'drain', 'examples', 'file_edits', 'forwarding',
     'gateway_config', 'gateway_http', 'gateway_nodes', 'generations', 'hold_points', 'http_recovery',
     'http_requests', 'http_sessions', 'isolation', 'mcp', 'moves', 'notices', 'pipeline', 'placement',

@@ -264,7 +264,7 @@ static void check_upstreams(json_t *list, const struct node_config *c,
 	json_auto_t *top = json_array();
 
 	if (sandbox_options_init(c, &options.sandbox))
-		u.set = upstream_check_open(c->mcp_servers_file, &options, &ops, message);
+		u.set = upstream_check_open(c->mcp_servers_file, NULL, &options, &ops, message);
 	if (u.set != NULL)
 		check_upstream_entries(&u, false);
 	/* Further warnings concern the top level. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
@@ -17,7 +18,9 @@
 #include "upstream/login_check.h"
 #include "upstream/package/recipe.h"
 
-struct upstream_set *upstream_check_open(const char *path,
+enum { WARNINGS_MAX = 1000 };
+
+struct upstream_set *upstream_check_open(const char *path, json_t *document,
                                          const struct upstream_set_options *options,
                                          const struct upstream_set_ops *ops,
                                          char reason[UPSTREAM_REASON_MAX])
@@ -33,7 +36,9 @@ struct upstream_set *upstream_check_open(const char *path,
 	queue_init(&set->upstreams);
 	queue_init(&set->trials);
 	set->file = upstream_file_new(set, path);
-	if (set->file != NULL && upstream_file_load(set->file, reason) == ST_OK)
+	if (set->file != NULL &&
+	    (document != NULL ? upstream_file_assign(set->file, document)
+	                      : upstream_file_load(set->file, reason) == ST_OK))
 		return set;
 	upstream_set_free(set);
 	return NULL;
@@ -168,4 +173,38 @@ enum status upstream_check_tool_set(const struct upstream_set *set, const char *
                                     json_t *definition, char reason[UPSTREAM_REASON_MAX])
 {
 	return tool_set_check(set->file, name, definition, reason);
+}
+
+/* Each entry is parsed twice. */
+static void collect_warning(void *warnings, enum upstream_log_level level, const char *text)
+{
+	(void)level;
+	if (json_array_size(warnings) < WARNINGS_MAX && !json_has_str(warnings, text))
+		(void)json_array_append_new(warnings, json_text(text));
+}
+
+json_t *upstream_check_warnings(const struct upstream_set *served, json_t *document)
+{
+	json_t *warnings = json_array();
+	const struct upstream_set_ops ops = {.arg = warnings, .log = collect_warning};
+	char reason[UPSTREAM_REASON_MAX];
+	struct upstream_set *set =
+	    upstream_check_open(served->file->path, document, &served->options, &ops, reason);
+	const char *name;
+	json_t *entry;
+
+	if (set != NULL && upstream_check_file(set, true, reason) == ST_OK) {
+		json_object_foreach (upstream_check_entries(set), name, entry) {
+			char message[UPSTREAM_REASON_MAX];
+
+			/* A trial tolerates some missing variables and files. */
+			if (upstream_check_entry(set, name, entry, reason) != ST_OK) {
+				(void)upstream_file_reject(set->file, name, reason, message);
+				collect_warning(warnings, UPSTREAM_LOG_WARNING, message);
+			}
+			upstream_check_usable(set, name, NULL);
+		}
+	}
+	upstream_set_free(set);
+	return warnings;
 }

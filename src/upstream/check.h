@@ -16,8 +16,8 @@ struct upstream_set_ops;
 
 /* Load the file at path without interpreting it. Returns NULL with a message in reason on failure.
  * The result serves only for the functions below; free it with upstream_set_free(). Only ops->log
- * is used. */
-struct upstream_set *upstream_check_open(const char *path,
+ * is used. A borrowed document, unless it is NULL, takes the place of the file's contents. */
+struct upstream_set *upstream_check_open(const char *path, json_t *document,
                                          const struct upstream_set_options *options,
                                          const struct upstream_set_ops *ops,
                                          char reason[UPSTREAM_REASON_MAX]);
@@ -44,5 +44,9 @@ json_t *upstream_check_tool_sets(const struct upstream_set *set);
 /* Check a borrowed definition of a tool set; see tool_set_check(). */
 CHECKED enum status upstream_check_tool_set(const struct upstream_set *set, const char *name,
                                             json_t *definition, char reason[UPSTREAM_REASON_MAX]);
+
+/* Run the checks above on a borrowed document, with the options of a set in service and without
+ * contacting any upstream. Returns a new array of their messages about the entries. */
+json_t *upstream_check_warnings(const struct upstream_set *served, json_t *document);
 
 #endif

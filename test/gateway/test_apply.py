@@ -208,8 +208,8 @@ def test_unmatched_rules():
 def test_large_dry_run():
     """a dry run, during which its node answers no client, limits its work even with few tools"""
     with Cluster(1).serve("notes") as lab:
-        output = admin(lab.nodes[0], "apply", "--dry-run", *lab.rules(*(f"user{i}" for i in range(1000))))
-        assert "gains notes_t" in output and "were not compared" in output
+        output = admin(lab.nodes[0], "apply", "--dry-run", *lab.rules(*(f"user{i}" for i in range(5000))))
+        assert "user4999" in output and "gains notes_t" in output and "were not compared" in output
 
 
 def test_repair_and_restore():

@@ -198,8 +198,9 @@ def test_dry_run():
         servers = {"a": server("get", "put", "proposed", env={"LAB": lab.directory}), "c": server("get"), "same": server("get", title="S")}
         output = apply(lab, servers, "--dry-run", rules=[{"groups": ["dev"], "upstreams": ["a", "b"], "tools": ["*", "!a_put", "!putt"]},
                                                          {"users": ["bob", "eve"], "upstreams": ["same", "c"]}])
-        assert ("server c: added\nserver a: restarts\nserver b: removed\n"
-                "group dev:\n  gains a_proposed\n  loses a_put, b_get\nuser bob:\n  gains c_get\nuser eve:\n  gains c_get, same_get\n"
+        assert "server c: added\nserver a: restarts\nserver b: removed\n" in output, output
+        assert ("group dev:\n  gains a_proposed\n  loses a_put, full access to a, b_get, full access to b\n"
+                "user bob:\n  gains c_get, full access to c\nuser eve:\n  gains same_get, full access to same, c_get, full access to c\n"
                 'warning: rule 1: "b" in "upstreams" matches nothing\n'
                 'warning: rule 1: "!putt" in "tools" matches nothing\n') in output, output
         assert "server b: removed" in apply(lab, servers, "--dry-run", "--force")

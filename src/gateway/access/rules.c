@@ -369,6 +369,12 @@ static enum verdict match_caller(const struct rule *rule, const struct caller *c
 	           : MISSING_SCOPE;
 }
 
+bool access_rules_apply_to(const struct access_rules *rules, size_t index,
+                           const struct caller *caller)
+{
+	return match_caller(&rules->rules[index], caller) == GRANTED;
+}
+
 struct access_rules *access_rules_select(const struct access_rules *rules,
                                          const struct caller *caller)
 {

@@ -52,6 +52,10 @@ const uint8_t *access_rules_digest(const struct access_rules *rules);
 /* Return the borrowed document from which the rules were parsed. */
 const json_t *access_rules_document(const struct access_rules *rules);
 
+/* Return whether the rule with this 0-based index, which must exist, is for the caller. */
+bool access_rules_apply_to(const struct access_rules *rules, size_t index,
+                           const struct caller *caller);
+
 /* In the following functions, rules is NULL if none are configured. Every caller may then use
  * everything but the admin tools, and the callers without an identity are operators. */
 

@@ -124,6 +124,9 @@ void auth_set_user(struct authentication *a, const char *principal, json_t *iden
 /* Record, for `user list`, that the caller has been accepted as a user. */
 void auth_note_use(const struct authentication *a);
 
+/* Return the borrowed mirror of those records, which gateway/auth/last_use.h describes. */
+const struct table_mirror *auth_last_uses(const struct gateway *gw);
+
 /* Give a subrequest the caller of its parent, whose read has been confirmed. */
 void auth_inherit(struct authentication *a, const struct authentication *parent);
 

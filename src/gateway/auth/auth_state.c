@@ -27,6 +27,7 @@ struct auth_state {
 	struct table_mirror blocks;
 	struct table_mirror logins;
 	struct table_mirror provider_users;
+	struct table_mirror last_uses;
 	json_t *keys_by_user;     /* see index_row() */
 	json_t *logins_by_user;   /* likewise */
 	json_t *blocks_by_user;   /* likewise */
@@ -103,9 +104,20 @@ void auth_set_user(struct authentication *a, const char *principal, json_t *iden
 	}
 }
 
+static bool is_from_jwt(const struct user_identity *identity)
+{
+	return identity->key_id == NULL && identity->login_id == NULL && identity->expires_ms != 0;
+}
+
+const struct table_mirror *auth_last_uses(const struct gateway *gw)
+{
+	return &gw->auth->last_uses;
+}
+
 void auth_note_use(const struct authentication *a)
 {
-	last_use_note(&a->gateway->auth->uses, a->caller.identity.user);
+	last_use_note(&a->gateway->auth->uses, &a->caller.identity,
+	              is_from_jwt(&a->caller.identity));
 }
 
 void auth_inherit(struct authentication *a, const struct authentication *parent)
@@ -218,10 +230,8 @@ static bool is_name_taken(const struct authentication *a)
 static bool is_name_of_key_holder(const struct authentication *a)
 {
 	const struct user_identity *caller = &a->caller.identity;
-	const bool is_jwt =
-	    caller->key_id == NULL && caller->login_id == NULL && caller->expires_ms != 0;
 
-	return is_jwt && a->gateway->config.account_url != NULL &&
+	return is_from_jwt(caller) && a->gateway->config.account_url != NULL &&
 	       find_rows(a->gateway->auth->keys_by_user, caller->user) != NULL &&
 	       auth_find_provider_user(a->gateway, caller->user) == NULL;
 }
@@ -652,6 +662,8 @@ enum status auth_state_open(struct gateway *gw)
 	                                          .on_change = on_provider_users_changed,
 	                                          .decode = identity_row_decode,
 	                                          .free_decoded = identity_row_free};
+	s->last_uses.table = &last_use_table;
+	frontend_mirror_table(gw->frontend, &s->last_uses);
 	if (gw->config.account_url != NULL) {
 		frontend_mirror_table(gw->frontend, &s->logins);
 		frontend_mirror_table(gw->frontend, &s->provider_users);
@@ -667,6 +679,7 @@ void auth_state_free(struct auth_state *s)
 	table_mirror_close(&s->blocks);
 	table_mirror_close(&s->logins);
 	table_mirror_close(&s->provider_users);
+	table_mirror_close(&s->last_uses);
 	json_decref(s->issued);
 	json_decref(s->keys_by_user);
 	json_decref(s->logins_by_user);

@@ -1,12 +1,21 @@
 #include "gateway/auth/last_use.h"
 
-#include <stdio.h>
-
 #include "auth/identity/tables.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/json_text.h"
 
 #define INTERVAL_US (3600 * 1000000LL)
 #define KEPT_MS     (365 * 86400000LL)
+
+enum { ROW_MAX = 2048 }; /* bytes; fits about 50 groups that are named by UUIDs */
+
+/* Returns whether the row had claims. */
+static bool drop_claims(json_t *use)
+{
+	const bool had_groups = json_object_del(use, "jwt_groups") == 0;
+
+	return json_object_del(use, "jwt_scopes") == 0 || had_groups;
+}
 
 static void on_written(struct replica_request *write, const struct ipc_reply *reply)
 {
@@ -16,32 +25,53 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 
 	if (st != ST_OK && st != ST_REFUSED && st != ST_LIMIT && st != ST_INVALID)
 		return;
-	(void)json_object_del(uses->pending, json_object_iter_key(json_object_iter(uses->pending)));
+	if (st != ST_LIMIT || !drop_claims(json_object_iter_value(json_object_iter(uses->pending))))
+		(void)json_object_del(uses->pending,
+		                      json_object_iter_key(json_object_iter(uses->pending)));
 	last_use_flush(uses);
 }
 
 void last_use_flush(struct last_use *uses)
 {
 	void *oldest = json_object_iter(uses->pending);
-	const long long used_ms = json_integer_value(json_object_iter_value(oldest));
-	char text[48];
+	const json_t *use = json_object_iter_value(oldest);
+	char text[ROW_MAX];
 	struct table_request put = {.table = &last_use_table,
 	                            .action = TABLE_PUT,
 	                            .key = json_object_iter_key(oldest),
 	                            .value.at = (const uint8_t *)text,
-	                            .expires_ms = used_ms + KEPT_MS,
+	                            .expires_ms = json_get_int(use, "used_ms") + KEPT_MS,
 	                            .lifetime_ms = KEPT_MS};
 
 	if (oldest == NULL || uses->write.id != 0 || !frontend_is_serving(uses->frontend))
 		return;
-	put.value.len = (size_t)snprintf(text, sizeof text, "{\"used_ms\":%lld}", used_ms);
+	put.value.len = json_dumpb(use, text, sizeof text, JSON_COMPACT);
+	if (put.value.len == 0 || put.value.len > sizeof text)
+		return;
 	uses->write.on_reply = on_written;
 	frontend_table_submit(uses->frontend, &uses->write,
 	                      table_request_unless_blocked(&put, put.key));
 }
 
-void last_use_note(struct last_use *uses, const char *user)
+static json_t *describe_use(const struct user_identity *identity, bool is_jwt, json_int_t now_ms)
 {
+	json_t *use;
+	size_t len;
+
+	if (!is_jwt)
+		return json_pack("{s:I}", "used_ms", now_ms);
+	use = json_pack("{s:I, s:b, s:O*, s:O*}", "used_ms", now_ms, "jwt", true, "jwt_groups",
+	                identity->groups, "jwt_scopes", identity->scopes);
+	len = json_dumpb(use, NULL, 0, JSON_COMPACT);
+	if (len == 0 || len > ROW_MAX)
+		(void)drop_claims(use);
+	return use;
+}
+
+void last_use_note(struct last_use *uses, const struct user_identity *identity, bool is_jwt)
+{
+	const char *user = identity->user;
+
 	if (frontend_now_us(uses->frontend) - uses->noted_us >= INTERVAL_US) {
 		uses->noted_us = frontend_now_us(uses->frontend);
 		(void)json_object_clear(uses->noted);
@@ -51,7 +81,8 @@ void last_use_note(struct last_use *uses, const char *user)
 	        last_use_table.rows_max)
 		return;
 	(void)json_object_set_new(uses->noted, user, json_null());
-	(void)json_object_set_new(uses->pending, user,
-	                          json_integer(frontend_agreed_wall_ms(uses->frontend)));
+	(void)json_object_set_new(
+	    uses->pending, user,
+	    describe_use(identity, is_jwt, frontend_agreed_wall_ms(uses->frontend)));
 	last_use_flush(uses);
 }

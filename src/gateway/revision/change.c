@@ -15,7 +15,9 @@
 #include "gateway/audit/audit.h"
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
+#include "gateway/revision/checks.h"
 #include "gateway/revision/files.h"
+#include "gateway/revision/lockout.h"
 #include "gateway/revision/preview.h"
 #include "lib/base/json_text.h"
 #include "upstream/document.h"
@@ -117,6 +119,7 @@ static void start_check(struct gateway *gw, struct check *check,
 {
 	json_t *servers = parts[REVISION_SERVERS];
 	json_t *rules = parts[REVISION_RULES];
+	const char *sign_in_error = revision_check_sign_in(rules, gw->config.needs_sign_in_list);
 	struct access_rules *parsed = NULL;
 	char error[ACCESS_ERROR_MAX] = "out of memory";
 	char reason[UPSTREAM_REASON_MAX];
@@ -125,9 +128,8 @@ static void start_check(struct gateway *gw, struct check *check,
 	if (rules != NULL && !json_is_null(rules) &&
 	    access_rules_parse(rules, &parsed, error) != ST_OK) {
 		fail_check(check, REVISION_RULES, error);
-	} else if (rules != NULL && with_trial && gw->config.needs_sign_in_list &&
-	           json_object_get(rules, "signIn") == NULL) {
-		fail_check(check, REVISION_RULES, "add \"signIn\", because oidc_allow is not set");
+	} else if (rules != NULL && with_trial && sign_in_error != NULL) {
+		fail_check(check, REVISION_RULES, sign_in_error);
 	} else if (servers != NULL && !with_trial &&
 	           upstream_document_check(servers, reason) != ST_OK) {
 		fail_check(check, REVISION_SERVERS, reason);
@@ -410,6 +412,8 @@ static bool check_exposure(struct change *change)
 		           "warning: the literal values of upstream \"%s\" are stored unencrypted, "
 		           "also in backups: use ${VARIABLES} or set secrets_key_file\n",
 		           name);
+	if (!change->request.force)
+		revision_preview_server_warnings(change->gw, servers, &change->report);
 	if (json_is_null(change->proposed[REVISION_RULES]))
 		buf_printf(&change->report,
 		           "warning: without rules, every accepted client may use all upstreams\n");
@@ -474,6 +478,25 @@ static bool check_spelling(struct change *change)
 	return true;
 }
 
+/* Clients delete their tokens when a refresh is refused, so a rollback cannot undo a lockout. */
+static bool check_lockout(struct change *change)
+{
+	const struct revision_change *request = &change->request;
+	AUTO_BUF text = buf_with_limit(REPORT_MAX);
+	const enum lockout lockout = lockout_check(change->gw, change->replaced, change->proposed,
+	                                           request->oidc_allow, &text);
+	const char *summary = buf_text(&text) != NULL ? buf_text(&text) : "out of memory";
+
+	if (lockout == LOCKOUT_NONE)
+		return true;
+	if (lockout != LOCKOUT_SOME && !request->allow_lockout && !request->force &&
+	    !request->rollback)
+		return fail(change, CHANGE_REJECTED, "%s. If that is intended, add --allow-lockout",
+		            summary);
+	buf_printf(&change->report, "warning: %s\n", summary);
+	return true;
+}
+
 static void commit(struct change *change)
 {
 	const struct revision_proposal proposal = {
@@ -482,7 +505,7 @@ static void commit(struct change *change)
 	    .author = change->author,
 	    .via = change->via};
 
-	if (!check_spelling(change))
+	if (!check_spelling(change) || !check_lockout(change))
 		return;
 	if (!change->request.force)
 		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());

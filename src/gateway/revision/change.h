@@ -39,6 +39,9 @@ struct revision_change {
 	const char *invalid; /* if set, the change is only rejected and audited, for this reason */
 	const char *author;  /* the operator; may be NULL */
 	const char *via;     /* how it reached the node, as in struct admin_change */
+
+	bool allow_lockout;     /* accept that it locks out most users; see lockout.h */
+	const char *oidc_allow; /* that setting, which must outlive the change; may be NULL */
 };
 
 /* How a change has ended. Only CHANGE_APPLIED and CHANGE_UNKNOWN can have changed anything. */

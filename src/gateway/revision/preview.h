@@ -10,8 +10,8 @@ struct gateway;
 struct upstream_trial;
 
 /* Append lines to ret that compare a proposal with what this node serves: the servers that are
- * added, removed and restarted, the tools that callers gain and lose, the rules that match nothing,
- * and the stored tokens and connections that would stop working.
+ * added, removed and restarted, the changes of access (access_diff.h), the rules that match
+ * nothing, and the stored tokens and connections that would stop working.
  *
  * trial is this node's open trial of the proposed servers, or NULL if they stay. If it has not
  * finished, the tools that are known now are assumed. rules is the borrowed, valid proposal, JSON
@@ -23,8 +23,12 @@ void revision_preview(struct gateway *gw, const struct upstream_trial *trial, js
 void revision_preview_unmatched(struct gateway *gw, const struct upstream_trial *trial,
                                 const json_t *rules, struct buf *ret);
 
+/* Append the warnings of `erlmcp validate` about a borrowed servers document, which may be NULL. */
+void revision_preview_server_warnings(const struct gateway *gw, json_t *servers, struct buf *ret);
+
 /* Return a name in the "upstreams" of the proposed rules that is new, matches no server and is one
- * typo away from the server in *ret_meant, or NULL. Both are borrowed. */
+ * typo away from the server in *ret_meant, or NULL. Both are borrowed. Exclusions do not count,
+ * because the safe order is to add one before its server. */
 const char *revision_preview_find_typo(struct gateway *gw, const struct upstream_trial *trial,
                                        const json_t *rules, const char **ret_meant);
 

@@ -76,6 +76,8 @@ static bool parse_arguments(struct command *command, int argc, char **argv)
 			ok = add_member(command, arg + strlen("--no-"), json_null());
 		} else if (strcmp(arg, "--force") == 0 || strcmp(arg, "--json") == 0) {
 			ok = add_member(command, arg + 2, json_true());
+		} else if (strcmp(arg, "--allow-lockout") == 0) {
+			ok = add_member(command, "allow_lockout", json_true());
 		} else if (strcmp(arg, "--dry-run") == 0) {
 			ok = add_member(command, "dry_run", json_true());
 		} else if (strcmp(arg, "--node") == 0 && ++i < argc) {
@@ -310,6 +312,7 @@ static const struct cli_flag apply_flags[] = {
     {"--rules", "FILE", "The new access rules."},
     {"--no-servers", NULL, "Remove the list of servers."},
     {"--no-rules", NULL, "Remove the access rules."},
+    {"--allow-lockout", NULL, "Accept that most active users lose their access."},
     {"--force", NULL, "Check only the syntax."},
     {"--dry-run", NULL, "Check and show the change without committing it."},
     {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},

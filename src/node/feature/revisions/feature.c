@@ -96,6 +96,9 @@ void revisions_on_request(struct frontend_request *message)
 	    .rollback = strcmp(action, "rollback") == 0,
 	    .target = (uint64_t)json_get_int(request, "target"),
 	    .force = json_get_bool(request, "force"),
+	    .allow_lockout = json_get_bool(request, "allow_lockout"),
+	    .oidc_allow =
+	        config_get_text(feature_context(&revisions_feature)->host->config, "oidc_allow"),
 	    .dry_run = json_get_bool(request, "dry_run"),
 	    .invalid = json_opt_str(request, "invalid"),
 	    .author = peer[0] == '\0' ? caller->operator_name : json_get_str(request, "operator"),

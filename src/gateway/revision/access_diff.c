@@ -1,0 +1,576 @@
+/* A caller's access to a server depends only on the rules that name both, and on the server's
+ * catalog. Most pairs are therefore skipped, and callers with the same rules share one comparison.
+ */
+#include "gateway/revision/access_diff.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/identity/caller.h"
+#include "gateway/access/rules.h"
+#include "lib/base/json_text.h"
+#include "lib/base/patterns.h"
+#include "lib/base/printable.h"
+#include "mcp/catalog_view.h"
+#include "upstream/catalog.h"
+
+enum {
+	/* Bounds the time for which the HTTP thread is busy, and the output. One unit of work is
+	 * the match of a pattern, or a byte of output. */
+	WORK_MAX = 8000000,
+	WORK_PER_ENTRY = 20,
+	EXAMPLES_MAX = 10, /* names that are listed when a whole server is gained or lost */
+};
+
+static const struct {
+	enum catalog_kind kind;
+	const char *label;
+	const char *rule_key; /* NULL if another kind covers it */
+} kinds[] = {
+    {CATALOG_TOOL, "", "tools"},
+    {CATALOG_PROMPT, "prompt ", "prompts"},
+    {CATALOG_RESOURCE, "resource ", "resources"},
+    {CATALOG_TEMPLATE, "template ", NULL},
+};
+
+enum { N_KINDS = sizeof kinds / sizeof kinds[0] };
+
+/* The current or the proposed configuration. */
+struct side {
+	struct access_diff_input input;
+	const json_t *list;             /* of its rules */
+	json_t *sources;                /* the index in the view of each server, by name */
+	uint16_t ids[ACCESS_RULES_MAX]; /* equal rules have equal IDs, also across sides */
+	/* For the caller that is being compared: */
+	uint16_t own[ACCESS_RULES_MAX]; /* the indexes of its rules */
+	size_t n_own;
+	bool is_operator;
+	struct access_rules *selected; /* see access_rules_select(); made on first use */
+	struct buf exclusive;          /* what only this side grants it, each item after ", " */
+};
+
+struct comparison {
+	struct side before;
+	struct side after;
+	json_t *servers; /* by name: whether its catalog differs */
+	json_t *results; /* [LOSSES, GAINS], by a server's name and the IDs of the rules for it */
+	json_t *changes; /* arrays of callers' labels, by the text of their gains and losses */
+	size_t work;
+};
+
+static const char *text_of(struct buf *text)
+{
+	const char *contents = buf_text(text);
+
+	return contents != NULL ? contents : "  (out of memory)";
+}
+
+static void append_json(const json_t *value, struct buf *ret)
+{
+	char *text = json_dumps(value, JSON_ENCODE_ANY);
+
+	printable_text(ret, text != NULL ? text : "(out of memory)");
+	free(text);
+}
+
+/* --- Callers --------------------------------------------------------------------------------- */
+
+/* A pattern stands for a user whom it matches. Either user or group may be NULL. */
+static void add_caller(json_t *callers, const char *user, const char *group, json_t *scopes)
+{
+	AUTO_BUF label = buf_with_limit(SIZE_MAX);
+
+	if (user != NULL) {
+		user += user[0] == '!';
+		buf_printf(&label, "user %s%s", user, group != NULL ? " in " : "");
+	}
+	if (group != NULL)
+		buf_printf(&label, "group %s", group);
+	for (size_t i = 0; i < json_array_size(scopes); i++)
+		buf_printf(&label, "%s %s", i == 0 ? " with scope" : "",
+		           json_string_value(json_array_get(scopes, i)));
+	(void)json_object_set_new(callers, text_of(&label),
+	                          json_pack("{s:s, s:[s*], s:O*}", "user",
+	                                    user != NULL ? user : "*", "groups", group, "scopes",
+	                                    scopes));
+}
+
+static void add_callers_of_rule(json_t *callers, const json_t *rule)
+{
+	const json_t *groups = json_object_get(rule, "groups");
+	json_t *scopes = json_object_get(rule, "scopes");
+	const json_t *name;
+	size_t i;
+
+	add_caller(callers, "*", NULL, scopes);
+	json_array_foreach (groups, i, name)
+		add_caller(callers, NULL, json_string_value(name), scopes);
+	json_array_foreach (json_object_get(rule, "users"), i, name) {
+		const char *user = json_string_value(name);
+
+		/* An exclusion only affects a user who is in one of the rule's groups. */
+		add_caller(callers, user,
+		           user[0] == '!' ? json_string_value(json_array_get(groups, 0)) : NULL,
+		           scopes);
+	}
+}
+
+static void add_all_callers(json_t *callers, const struct side *side)
+{
+	const char *group;
+	json_t *members;
+	json_t *value;
+	size_t i;
+
+	json_array_foreach (side->list, i, value)
+		add_callers_of_rule(callers, value);
+	json_object_foreach (json_object_get(side->input.document, "groups"), group, members) {
+		json_array_foreach (members, i, value)
+			add_caller(callers, json_string_value(value), NULL, NULL);
+	}
+}
+
+/* --- Changes of the document ----------------------------------------------------------------- */
+
+/* ids has the ID of each rule that has been seen, by its text. */
+static void identify_rules(struct side *side, json_t *ids)
+{
+	for (size_t i = 0; i < json_array_size(side->list); i++) {
+		char *text = json_dumps(json_array_get(side->list, i), JSON_SORT_KEYS);
+
+		if (json_object_get(ids, text) == NULL)
+			(void)json_object_set_new(
+			    ids, text, json_integer((json_int_t)json_object_size(ids) + 1));
+		side->ids[i] = (uint16_t)json_get_int(ids, text);
+		free(text);
+	}
+}
+
+static void describe_rules(const struct side *side, const struct side *other, const char *verb,
+                           json_t *callers, struct buf *ret)
+{
+	bool is_shared[2 * ACCESS_RULES_MAX + 1] = {false};
+	const json_t *rule;
+	size_t i;
+
+	for (i = 0; i < json_array_size(other->list); i++)
+		is_shared[other->ids[i]] = other->ids[i] != 0; /* 0 means that memory ran out */
+	json_array_foreach (side->list, i, rule) {
+		if (is_shared[side->ids[i]])
+			continue;
+		buf_printf(ret, "rule %zu %s: ", i + 1, verb);
+		append_json(rule, ret);
+		buf_printf(ret, "\n");
+		add_callers_of_rule(callers, rule);
+	}
+}
+
+/* Return a new array of the strings in list that except lacks. */
+static json_t *subtract_list(const json_t *list, const json_t *except)
+{
+	json_auto_t *known = json_object();
+	json_t *rest = json_array();
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (except, i, item)
+		(void)json_object_set(known, json_string_value(item), item);
+	json_array_foreach (list, i, item) {
+		if (json_object_get(known, json_string_value(item)) == NULL)
+			(void)json_array_append(rest, item);
+	}
+	return rest;
+}
+
+static void describe_members(const json_t *document, const json_t *other, const char *verb,
+                             json_t *callers, struct buf *ret)
+{
+	const char *group;
+	json_t *members;
+
+	json_object_foreach (json_object_get(document, "groups"), group, members) {
+		json_auto_t *rest = subtract_list(
+		    members, json_object_get(json_object_get(other, "groups"), group));
+
+		if (json_array_size(rest) == 0)
+			continue;
+		buf_printf(ret, "members of ");
+		printable_text(ret, group);
+		buf_printf(ret, " %s: ", verb);
+		append_json(rest, ret);
+		buf_printf(ret, "\n");
+		for (size_t i = 0; i < json_array_size(rest); i++)
+			add_caller(callers, json_string_value(json_array_get(rest, i)), NULL, NULL);
+	}
+}
+
+static void describe_sign_in_items(const json_t *list, const json_t *other, const char *verb,
+                                   struct buf *ret)
+{
+	json_auto_t *rest = subtract_list(list, other);
+
+	if (list == NULL && other != NULL)
+		buf_printf(ret, "sign-in %s: those in oidc_allow\n", verb);
+	if (json_array_size(rest) == 0)
+		return;
+	buf_printf(ret, "sign-in %s: ", verb);
+	append_json(rest, ret);
+	buf_printf(ret, "\n");
+}
+
+/* Returns whether "signIn" changes. */
+static bool describe_sign_in(const json_t *before, const json_t *after, struct buf *ret)
+{
+	const json_t *old_list = json_object_get(before, "signIn");
+	const json_t *new_list = json_object_get(after, "signIn");
+	const size_t start = ret->len;
+
+	describe_sign_in_items(old_list, new_list, "withdrawn from", ret);
+	describe_sign_in_items(new_list, old_list, "granted to", ret);
+	return ret->len > start;
+}
+
+/* --- One caller at one server ---------------------------------------------------------------- */
+
+static const struct catalog_source *find_source(const struct side *side, const char *server)
+{
+	const json_t *index = json_object_get(side->sources, server);
+
+	return index == NULL ? NULL : &side->input.view->sources[json_integer_value(index)];
+}
+
+/* Return the caller's rule i if it names the server, or else NULL. */
+static const json_t *own_rule_for(const struct side *side, size_t i, const char *server)
+{
+	const json_t *rule = json_array_get(side->list, side->own[i]);
+
+	return patterns_match(json_object_get(rule, "upstreams"), server) ? rule : NULL;
+}
+
+static bool side_allows(struct side *side, const struct caller *caller,
+                        const struct catalog_source *source, enum catalog_kind kind,
+                        const char *name)
+{
+	if (source == NULL || side->input.document == NULL)
+		return false;
+	if (side->selected == NULL)
+		side->selected = access_rules_select(side->input.rules, caller);
+	return access_rules_allow(
+	    side->selected != NULL ? side->selected : side->input.rules, caller,
+	    &(struct access_target){kind, source->name, name, source->prefix});
+}
+
+/* A server can have resources that it does not list, and other lists for each connected user. */
+static bool is_list_complete(const struct catalog_source *source, enum catalog_kind kind)
+{
+	const struct catalog_entry *tool = catalog_at(source->catalog, CATALOG_TOOL, 0);
+
+	return kind != CATALOG_RESOURCE && (source->unknown_kinds & 1U << kind) == 0 &&
+	       tool != NULL && !upstream_is_connect_tool(tool->definition);
+}
+
+/* Where the names are not all known, the rules' patterns stand for them. */
+static void add_patterns(const struct side *side, const char *server, json_t *grants)
+{
+	const struct catalog_source *source = find_source(side, server);
+
+	for (size_t i = 0; source != NULL && i < side->n_own; i++) {
+		const json_t *rule = own_rule_for(side, i, server);
+
+		for (size_t k = 0; k < N_KINDS; k++) {
+			const json_t *patterns = json_object_get(rule, kinds[k].rule_key);
+			AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+			if (json_array_size(patterns) == 0 ||
+			    is_list_complete(source, kinds[k].kind))
+				continue;
+			buf_printf(&text, "%s ", kinds[k].rule_key);
+			append_json(patterns, &text);
+			buf_printf(&text, " of %s", server);
+			(void)json_array_append_new(grants, json_text(text_of(&text)));
+		}
+	}
+}
+
+/* Return a new array that names the entries of a server that the caller may use, or all of them if
+ * caller is NULL. */
+static json_t *list_entries(struct side *side, const struct caller *caller, const char *server,
+                            size_t *work)
+{
+	const struct catalog_source *source = find_source(side, server);
+	json_t *names = json_array();
+
+	for (size_t k = 0; source != NULL && k < N_KINDS; k++) {
+		const enum catalog_kind kind = kinds[k].kind;
+		const char *prefix =
+		    kind == CATALOG_TOOL || kind == CATALOG_PROMPT ? source->prefix : "";
+		const struct catalog_entry *entry;
+
+		for (size_t i = 0; (entry = catalog_at(source->catalog, kind, i)) != NULL; i++) {
+			*work += WORK_PER_ENTRY + side->n_own;
+			if (caller == NULL || side_allows(side, caller, source, kind, entry->name))
+				(void)json_array_append_new(
+				    names,
+				    json_sprintf("%s%s%s", kinds[k].label, prefix, entry->name));
+		}
+	}
+	return names;
+}
+
+/* Return a new string for side.exclusive. whole_server is NULL unless access to all of that server
+ * is part of the difference. */
+static json_t *format_difference(const json_t *grants, const json_t *except,
+                                 const char *whole_server)
+{
+	json_auto_t *rest = subtract_list(grants, except);
+	const size_t n = json_array_size(rest);
+	const size_t shown = whole_server != NULL && n > EXAMPLES_MAX ? EXAMPLES_MAX : n;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	for (size_t i = 0; i < shown; i++) {
+		buf_printf(&text, ", ");
+		printable_text(&text, json_string_value(json_array_get(rest, i)));
+	}
+	if (shown < n)
+		buf_printf(&text, " and %zu more", n - shown);
+	if (whole_server != NULL)
+		buf_printf(&text, ", full access to %s", whole_server);
+	return json_text(text_of(&text));
+}
+
+/* Return a new value for comparison.results. */
+static json_t *compute_result(struct comparison *diff, const struct caller *caller,
+                              const char *server)
+{
+	json_auto_t *before = list_entries(&diff->before, caller, server, &diff->work);
+	json_auto_t *after = list_entries(&diff->after, caller, server, &diff->work);
+	const bool had_all = side_allows(&diff->before, caller, find_source(&diff->before, server),
+	                                 CATALOG_METHOD, NULL);
+	const bool has_all = side_allows(&diff->after, caller, find_source(&diff->after, server),
+	                                 CATALOG_METHOD, NULL);
+
+	if (!had_all && !has_all) {
+		add_patterns(&diff->before, server, before);
+		add_patterns(&diff->after, server, after);
+	}
+	return json_pack("[o, o]",
+	                 format_difference(before, after, had_all && !has_all ? server : NULL),
+	                 format_difference(after, before, has_all && !had_all ? server : NULL));
+}
+
+/* Append everything besides the catalog on which the caller's access to a server depends. */
+static void append_fingerprint(const struct side *side, const char *server, struct buf *ret)
+{
+	buf_u8(ret, json_is_null(side->input.document) ? '*' : '/');
+	if (side->is_operator && strcmp(server, ACCESS_OWN_PROVIDERS) == 0)
+		buf_u8(ret, '+');
+	for (size_t i = 0; i < side->n_own; i++) {
+		if (own_rule_for(side, i, server) != NULL)
+			buf_printf(ret, " %d", side->ids[side->own[i]]);
+	}
+}
+
+static void compare_server(struct comparison *diff, const struct caller *caller, const char *server,
+                           bool catalog_differs)
+{
+	AUTO_BUF key = buf_with_limit(SIZE_MAX);
+	const char *losses = ", (out of memory)";
+	const char *gains = losses;
+	size_t half;
+
+	diff->work += 4 * (1 + diff->before.n_own + diff->after.n_own);
+	append_fingerprint(&diff->before, server, &key);
+	half = key.len;
+	append_fingerprint(&diff->after, server, &key);
+	if (!catalog_differs && buf_status(&key) == ST_OK && key.len == 2 * half &&
+	    memcmp(key.base, key.base + half, half) == 0)
+		return;
+	buf_printf(&key, ":%s", server);
+	if (json_object_get(diff->results, buf_text(&key)) == NULL)
+		(void)json_object_set_new(diff->results, buf_text(&key),
+		                          compute_result(diff, caller, server));
+	(void)json_unpack(json_object_get(diff->results, buf_text(&key)), "[s, s]", &losses,
+	                  &gains);
+	buf_printf(&diff->before.exclusive, "%s", losses);
+	buf_printf(&diff->after.exclusive, "%s", gains);
+}
+
+/* --- All callers ----------------------------------------------------------------------------- */
+
+static void select_caller(struct side *side, const struct caller *caller)
+{
+	const size_t n = json_array_size(side->list);
+
+	access_rules_free(side->selected);
+	side->selected = NULL;
+	buf_reset(&side->exclusive);
+	side->is_operator =
+	    side->input.document != NULL && access_rules_is_operator(side->input.rules, caller);
+	side->n_own = 0;
+	for (size_t i = 0; i < n; i++) {
+		if (access_rules_apply_to(side->input.rules, i, caller))
+			side->own[side->n_own++] = (uint16_t)i;
+	}
+}
+
+/* Return the work of select_caller(). */
+static size_t count_names(const struct side *side)
+{
+	const json_t *local_groups = json_object_get(side->input.document, "groups");
+	const json_t *group;
+	const json_t *rule;
+	size_t n = 0;
+	size_t i;
+	size_t k;
+
+	json_array_foreach (side->list, i, rule) {
+		n += 1 + json_array_size(json_object_get(rule, "users"));
+		json_array_foreach (json_object_get(rule, "groups"), k, group)
+			n += 1 + json_array_size(
+			             json_object_get(local_groups, json_string_value(group)));
+	}
+	return n;
+}
+
+static void compare_caller(struct comparison *diff, const char *label, json_t *identity)
+{
+	const struct caller caller = caller_of(label, json_is_null(identity) ? NULL : identity);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	const char *server;
+	json_t *differs;
+
+	select_caller(&diff->before, &caller);
+	select_caller(&diff->after, &caller);
+	if (diff->before.is_operator != diff->after.is_operator)
+		buf_printf(diff->after.is_operator ? &diff->after.exclusive
+		                                   : &diff->before.exclusive,
+		           ", the operator role");
+	json_object_foreach (diff->servers, server, differs)
+		compare_server(diff, &caller, server, json_is_true(differs));
+	if (diff->after.exclusive.len > 0)
+		buf_printf(&text, "  gains%s\n", text_of(&diff->after.exclusive) + 1);
+	if (diff->before.exclusive.len > 0)
+		buf_printf(&text, "  loses%s\n", text_of(&diff->before.exclusive) + 1);
+	if (text.len == 0)
+		return;
+	diff->work += text.len / WORK_PER_ENTRY;
+	if (json_object_get(diff->changes, text_of(&text)) == NULL) {
+		diff->work += text.len;
+		(void)json_object_set_new(diff->changes, text_of(&text), json_array());
+	}
+	(void)json_array_append_new(json_object_get(diff->changes, text_of(&text)),
+	                            json_string(label));
+}
+
+/* Returns whether it has appended anything. */
+static bool describe_callers(struct comparison *diff, json_t *callers, struct buf *ret)
+{
+	const size_t work_per_caller = count_names(&diff->before) + count_names(&diff->after);
+	size_t omitted = 0;
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (callers, key, value) {
+		if (diff->work < WORK_MAX)
+			compare_caller(diff, key, value);
+		else
+			omitted++;
+		diff->work += work_per_caller;
+	}
+	json_object_foreach (diff->changes, key, value) {
+		for (size_t i = 0; i < json_array_size(value); i++) {
+			buf_printf(ret, "%s", i == 0 ? "" : ", ");
+			printable_text(ret, json_string_value(json_array_get(value, i)));
+		}
+		buf_printf(ret, ":\n%s", key);
+	}
+	if (omitted > 0)
+		buf_printf(ret,
+		           "%zu more users and groups were not compared; every changed rule is "
+		           "listed above\n",
+		           omitted);
+	return omitted > 0 || json_object_size(diff->changes) > 0;
+}
+
+static void open_side(struct side *side, const struct access_diff_input *input, json_t *rule_ids)
+{
+	side->input = *input;
+	side->list = json_object_get(input->document, "rules");
+	side->sources = json_object();
+	buf_init(&side->exclusive, SIZE_MAX);
+	identify_rules(side, rule_ids);
+	for (size_t i = 0; i < input->view->n; i++) {
+		const char *name = input->view->sources[i].name;
+
+		(void)json_object_set_new(side->sources, name != NULL ? name : ACCESS_OWN_PROVIDERS,
+		                          json_integer((json_int_t)i));
+	}
+}
+
+static void close_side(struct side *side)
+{
+	json_decref(side->sources);
+	access_rules_free(side->selected);
+	buf_close(&side->exclusive);
+}
+
+static bool catalogs_differ(struct comparison *diff, const char *server)
+{
+	const struct catalog_source *old_source = find_source(&diff->before, server);
+	const struct catalog_source *new_source = find_source(&diff->after, server);
+	json_auto_t *before = NULL;
+	json_auto_t *after = NULL;
+
+	if (old_source == NULL || new_source == NULL)
+		return true;
+	if (old_source->catalog == new_source->catalog)
+		return false;
+	before = list_entries(&diff->before, NULL, server, &diff->work);
+	after = list_entries(&diff->after, NULL, server, &diff->work);
+	return json_equal(before, after) != 1;
+}
+
+static void list_servers(struct comparison *diff, const struct side *side)
+{
+	const char *server;
+	json_t *unused;
+
+	json_object_foreach (side->sources, server, unused) {
+		if (json_object_get(diff->servers, server) == NULL)
+			(void)json_object_set_new(diff->servers, server,
+			                          json_boolean(catalogs_differ(diff, server)));
+	}
+}
+
+void access_diff_describe(const struct access_diff_input *before,
+                          const struct access_diff_input *after, struct buf *ret)
+{
+	struct comparison diff = {
+	    .servers = json_object(), .results = json_object(), .changes = json_object()};
+	json_auto_t *callers = json_pack("{s:n, s:n}", "anonymous", "token");
+	json_auto_t *rule_ids = json_object();
+	bool sign_in_changes;
+
+	open_side(&diff.before, before, rule_ids);
+	open_side(&diff.after, after, rule_ids);
+	list_servers(&diff, &diff.before);
+	list_servers(&diff, &diff.after);
+	/* The node's own providers matter least to the reader, so they come last. */
+	(void)json_object_del(diff.servers, ACCESS_OWN_PROVIDERS);
+	list_servers(&diff, &diff.after);
+	add_caller(callers, "*", NULL, NULL);
+	describe_rules(&diff.before, &diff.after, "removed", callers, ret);
+	describe_rules(&diff.after, &diff.before, "added", callers, ret);
+	describe_members(before->document, after->document, "removed", callers, ret);
+	describe_members(after->document, before->document, "added", callers, ret);
+	sign_in_changes = describe_sign_in(before->document, after->document, ret);
+	add_all_callers(callers, &diff.before);
+	add_all_callers(callers, &diff.after);
+	if (!describe_callers(&diff, callers, ret) && !sign_in_changes)
+		buf_printf(ret, "nobody gains or loses anything that the servers list now\n");
+	close_side(&diff.before);
+	close_side(&diff.after);
+	json_decref(diff.servers);
+	json_decref(diff.results);
+	json_decref(diff.changes);
+}

@@ -1,0 +1,26 @@
+/* The checks of access rules against servers and settings that `erlmcp-admin apply` and `erlmcp
+ * validate` share. Those of the servers are in upstream/check.h. Documents are borrowed, as in
+ * gateway/revision/store.h. Performs no I/O. */
+#ifndef GATEWAY_REVISION_CHECKS_H
+#define GATEWAY_REVISION_CHECKS_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+/* Return a new array of the names that a rule's "upstreams" can match: ACCESS_OWN_PROVIDERS and the
+ * enabled entries of servers, which may be NULL. */
+json_t *revision_server_names(json_t *servers);
+
+/* Return a static message if the rules lack a "signIn" that the node needs, or else NULL. */
+const char *revision_check_sign_in(const json_t *rules, bool needs_sign_in_list);
+
+/* Return a new array of warnings about valid rules, each as "PROBLEM" or "PROBLEM; FIX". servers is
+ * NULL if they are not known. */
+json_t *revision_check_rules(const json_t *rules, json_t *servers);
+
+/* Return the name of a server that is one typo away from a pattern that matches
+ * none of them, or NULL. The result is borrowed from servers. */
+const char *revision_find_misspelled(json_t *servers, const char *pattern);
+
+#endif

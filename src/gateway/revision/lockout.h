@@ -1,0 +1,28 @@
+/* Checks a change of the configuration against the users who were active recently. HTTP thread
+ * only. */
+#ifndef GATEWAY_REVISION_LOCKOUT_H
+#define GATEWAY_REVISION_LOCKOUT_H
+
+#include <jansson.h>
+
+#include "gateway/revision/store.h"
+
+struct buf;
+struct gateway;
+
+/* How many of the active users who have access would lose their sign-in or their last grant. */
+enum lockout {
+	LOCKOUT_NONE,
+	LOCKOUT_SOME,
+	LOCKOUT_MOST,    /* at least three, and more than half */
+	LOCKOUT_UNKNOWN, /* the users cannot be listed */
+};
+
+/* Compare two configurations, by their documents alone. A part of current is NULL if it is
+ * unreadable, and a part of proposed if it stays. oidc_allow is that setting, or NULL. Unless the
+ * result is LOCKOUT_NONE, appends a sentence without a newline to ret. */
+enum lockout lockout_check(struct gateway *gw, json_t *const current[REVISION_PARTS],
+                           json_t *const proposed[REVISION_PARTS], const char *oidc_allow,
+                           struct buf *ret);
+
+#endif

@@ -1,0 +1,117 @@
+"""What apply and validate say about a change: doc/operations/revisions.md and validating.md."""
+
+import json
+import tempfile
+
+import pytest
+
+import team
+from catalog import upstream
+from gateway import Gateway
+from identity_provider import Provider
+from lab import WAIT_TIMEOUT_S, wait_until
+from sign_in_cluster import SignInCluster
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+DEV = {"groups": ["dev"], "upstreams": ["notes"]}
+
+
+def save(lab, document):
+    with tempfile.NamedTemporaryFile("w", dir=lab.directory, suffix=".json", delete=False) as file:
+        json.dump(document, file)
+    return file.name
+
+
+def admin(lab, *arguments, code=0):
+    done = lab.nodes[-1].run("erlmcp-admin", *arguments)
+    assert done.returncode == code, (arguments, done.stdout, done.stderr)
+    return done.stdout + done.stderr
+
+
+def apply(lab, rules, *options, servers=None, code=0, **top_level):
+    if servers is not None:
+        options += "--servers", save(lab, {"mcpServers": servers})
+    return admin(lab, "apply", "--rules", save(lab, {"rules": rules, **top_level}), *options, code=code)
+
+
+def only(*users):
+    return [{"users": list(users), "upstreams": ["notes"]}]
+
+
+def wait_active(lab, count):
+    wait_until(lambda: f"{count} of {count} users" in apply(lab, only("nobody"), "--dry-run", "--allow-lockout"),
+               WAIT_TIMEOUT_S, "every use is recorded")
+
+
+def test_lockout_of_keys_and_jwts():
+    """locking out three users and a majority needs consent, on a node that they have never used"""
+    with Gateway(3, notes=upstream("notes")) as lab, Provider(lab, "https://gw.example/mcp") as provider:
+        lab.settings.update(team.SETTINGS)
+        node = lab.serve("notes").nodes[0]
+        apply(lab, [DEV])
+        team.User(node, "idle", groups="dev")
+        for name in "abc":
+            team.User(node, name, groups="dev").request("tools/list")
+        for name in "def":
+            team.User(node, name, key=provider.token(sub=name, realm_access={"roles": ["dev"]})).request("tools/list")
+        wait_active(lab, 6)
+        for mistake in {"groups": ["dve"]}, {"upstreams": ["wiki"]}, {"tools": []}, {"scopes": ["other"]}:
+            assert "6 would have no grant" in apply(lab, [{**DEV, **mistake}], code=1)
+        assert "locks out" not in apply(lab, [DEV], "--dry-run", "--force", servers={"notes": {"command": "false"}})
+        assert "--allow-lockout" in apply(lab, only(*"ab"), "--dry-run", code=1)
+        assert "locks out 3 of 6" in apply(lab, only(*"abc"))
+        assert "locks out 2 of 3" in apply(lab, only("a"), "--dry-run")
+        assert "locks out 3 of 3" in apply(lab, only("z"), "--dry-run", "--force")
+        assert "locks out 3 of 3" in apply(lab, only("z"), "--allow-lockout")
+        assert "locks out" not in apply(lab, [DEV])
+        admin(lab, "user", "block", "a")
+        assert "warning: the change locks out 5 of 5" in admin(lab, "rollback")
+
+
+def test_lockout_of_sign_in():
+    """a mistyped signIn is rejected, and local groups and oidc_allow count"""
+    with SignInCluster(1, notes=upstream("notes")).serve("notes") as lab:
+        for name in "ann", "bob", "eve":
+            lab.sign_in(name)
+        wait_active(lab, 3)
+        assert "3 could not sign in" in apply(lab, only("*"), signIn=["domain:exmaple.com"], code=1)
+        assert "locks out" not in apply(lab, only("*"), signIn=["group:all"], groups={"all": ["*@example.com"]})
+        assert "3 could not sign in" in apply(lab, only("*"), signIn=["group:all"], code=1)
+        output = apply(lab, only("*"), "--dry-run")
+        assert 'sign-in withdrawn from: ["group:all"]\nsign-in granted to: those in oidc_allow' in output and "locks out" not in output
+
+
+def test_preview():
+    """the preview covers roles, resources, exclusions and members, and finds one change among 500 rules"""
+    with Gateway(1, notes=upstream("notes")).serve("notes") as lab:
+        tools = {**DEV, "tools": ["*"]}
+        apply(lab, [tools])
+        for change, expected in (({"operator": True}, "group dev:\n  gains the operator role"),
+                                 ({"resources": ["file:///*"]}, 'resources ["file:///*"] of notes'),
+                                 ({"resources": ["*"], "prompts": ["*"]}, "full access to notes"),
+                                 ({"users": ["!bob"]}, "user bob in group dev:\n  loses notes_t"),
+                                 ({"anonymous": True}, "anonymous:\n  gains notes_t"),
+                                 ({"name": "renamed"}, "nobody gains or loses")):
+            output = apply(lab, [{**tools, **change}], "--dry-run")
+            assert expected in output and f"rule 1 added: {json.dumps({**tools, **change})}" in output, output
+        assert 'members of dev added: ["ann"]\nuser ann:\n  gains notes_t' in apply(lab, [tools], "--dry-run", groups={"dev": ["ann"]})
+
+        rules = [{"groups": [f"g{i}"], "upstreams": ["*", f"!s{i % 100}"]} for i in range(500)]
+        apply(lab, rules, "--force", servers={f"s{i}": {"url": "http://127.0.0.1:1/mcp"} for i in range(100)})
+        rules[-1]["upstreams"] = ["*"]
+        output = apply(lab, rules, "--dry-run")
+        assert "group g499:\n  gains full access to s99\n" in output and "not compared" not in output and "g498" not in output, output
+
+
+def test_exclusion_before_its_server():
+    """an exclusion may precede its server, even if the name resembles another"""
+    servers = {"postgres-ro": upstream("ro")}
+    with Gateway(1, **servers) as lab:
+        lab.settings.update(team.SETTINGS)
+        ann = team.User(lab.serve("postgres-ro").nodes[0], "ann", groups="dev")
+        assert "no server matches" in apply(lab, [{**DEV, "upstreams": ["postgres-rw"]}], code=1)
+        rules = [{**DEV, "upstreams": ["*", "!postgres-rw"]}]
+        assert 'matches nothing; did you mean "!postgres-ro"?' in apply(lab, rules)
+        apply(lab, rules, servers={**servers, "postgres-rw": upstream("rw"), "wiki": upstream("wiki")})
+        names = {tool["name"] for tool in ann.request("tools/list")["result"]["tools"]}
+        assert {"postgres-ro_t", "wiki_t"} <= names and "postgres-rw_t" not in names
