@@ -527,3 +527,8 @@ void upstream_set_hold(struct upstream_set *set, bool held)
 {
 	set->held = held;
 }
+
+bool upstream_set_is_held(const struct upstream_set *set)
+{
+	return set != NULL && set->held;
+}

@@ -44,6 +44,8 @@ json_t *upstream_set_document(const struct upstream_set *set);
 /* While held is true, install no package and start no process or HTTP session; a call that needs
  * one fails without running. Trials are not held. */
 void upstream_set_hold(struct upstream_set *set, bool held);
+/* Return whether the set, which may be NULL, is held, so that its settings may be outdated. */
+bool upstream_set_is_held(const struct upstream_set *set);
 
 /* Return true if the file has not been usable since upstream_set_open_unloaded(). */
 bool upstream_set_is_unloaded(const struct upstream_set *set);

@@ -1,11 +1,13 @@
 #include "auth/upstream_oauth/authorization.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include <openssl/crypto.h>
 
 #include "auth/oauth_client/code_flow.h"
 #include "auth/upstream_oauth/discovery.h"
+#include "auth/upstream_oauth/grant_settings.h"
 #include "auth/upstream_oauth/registration.h"
 #include "auth/vault/base64url.h"
 #include "lib/base/json_text.h"
@@ -35,20 +37,35 @@ static json_t *encode(const uint8_t *bytes, size_t len)
 	return json_string(buf_text(&text));
 }
 
+/* The settings themselves may be too long for a cookie. Returns NULL if out of memory. */
+static json_t *digest_settings(const json_t *options)
+{
+	json_auto_t *settings = grant_settings_new(options);
+	char *text = json_dumps(settings, JSON_COMPACT);
+	char digest[GRANT_DIGEST_SIZE];
+
+	if (text == NULL)
+		return NULL;
+	grant_digest(text, digest);
+	free(text);
+	return json_string(digest);
+}
+
 static json_t *new_pending(const struct authorization_request *request)
 {
 	enum { HALF = AUTHORIZATION_RANDOM_SIZE / 2 };
 	const json_t *server = request->discovery->server;
 
 	return json_pack(
-	    "{s:o, s:o, s:I, s:O, s:s, s:O, s:O, s:O, s:O, s:O*, s:b}", "state",
+	    "{s:o, s:o, s:I, s:O, s:s, s:O, s:O, s:O, s:O, s:O*, s:b, s:o}", "state",
 	    encode(request->random, HALF), "verifier", encode(request->random + HALF, HALF),
 	    "expires_ms", (json_int_t)request->now_ms + (json_int_t)AUTHORIZATION_LIFETIME_S * 1000,
 	    "client", request->client, "redirect_uri", request->redirect_uri, "resource",
 	    request->discovery->resource, "issuer", json_object_get(server, "issuer"), "source",
 	    request->discovery->issuer, "token", json_object_get(server, "token_endpoint"),
 	    "revoke", json_object_get(server, "revocation_endpoint"), "sends_iss",
-	    json_get_bool(server, "authorization_response_iss_parameter_supported"));
+	    json_get_bool(server, "authorization_response_iss_parameter_supported"), "settings",
+	    digest_settings(request->discovery->options));
 }
 
 json_t *authorization_begin(const struct authorization_request *request, struct buf *url)
@@ -94,6 +111,15 @@ bool authorization_read_response(const json_t *pending, struct http_text query, 
 	return false;
 }
 
+/* A flow that began on a node of release 0.5.0 has no "settings". */
+bool authorization_is_current(const json_t *pending, const json_t *options)
+{
+	const json_t *former = json_object_get(pending, "settings");
+	json_auto_t *current = digest_settings(options);
+
+	return former == NULL || json_equal(former, current) == 1;
+}
+
 /* Release 0.4.0 has no "source", because it accepts no metadata that names another issuer. */
 const char *authorization_issuer(const json_t *pending)
 {
@@ -115,7 +141,8 @@ json_t *authorization_redeem(const json_t *pending, const json_t *options, const
 	              json_opt_str(pending, "verifier"));
 
 	(void)grant_configure(grant, authorization_issuer(pending), options);
-	if (grant_encode_token_request(grant, parameters, request) != NULL)
+	if (grant_encode_token_request(grant, parameters, request) != NULL &&
+	    json_object_set_new(grant, GRANT_SETTINGS, grant_settings_new(options)) == 0)
 		return grant;
 	json_decref(grant);
 	return NULL;

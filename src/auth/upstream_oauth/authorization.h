@@ -46,6 +46,9 @@ bool authorization_read_response(const json_t *pending, struct http_text query, 
                                  char ret_code[AUTHORIZATION_CODE_SIZE],
                                  struct oauth_error *ret_error);
 
+/* Return whether options still has the "scope" and "issuer" with which the flow began. */
+bool authorization_is_current(const json_t *pending, const json_t *options);
+
 /* Return the issuer that the grant is bound to, borrowed from pending. */
 const char *authorization_issuer(const json_t *pending);
 

@@ -383,6 +383,15 @@ const char *discovery_scope_ceiling(const json_t *options)
 	return json_is_string(exact) ? json_string_value(exact) : "";
 }
 
+bool discovery_allows_issuer(const char *url, const json_t *options, const char *issuer)
+{
+	const char *named = json_opt_str(options, "issuer");
+	json_auto_t *upstream = json_string_nocheck(url);
+
+	return named != NULL ? oauth_issuers_match(named, issuer)
+	                     : upstream != NULL && has_host_of(issuer, upstream);
+}
+
 void discovery_close(struct discovery *discovery)
 {
 	json_decref(discovery->server);

@@ -58,6 +58,10 @@ void discovery_on_response(struct discovery *discovery, unsigned http_status,
 /* Return the scopes beyond which nothing may be requested, borrowed from options, or NULL. */
 const char *discovery_scope_ceiling(const json_t *options);
 
+/* Return whether the upstream at url may use this issuer: the one that options names or, if there
+ * is none, any on the upstream's host. */
+bool discovery_allows_issuer(const char *url, const json_t *options, const char *issuer);
+
 /* Free the members. Accepts a zeroed struct. */
 void discovery_close(struct discovery *discovery);
 

@@ -22,6 +22,7 @@ feature_src = files(
   'feature.c',
   'fetch/guard.c',
   'keys/commands.c',
+  'keys/connections.c',
   'keys/directory.c',
   'keys/feature.c',
   'keys/functions.c',

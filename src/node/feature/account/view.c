@@ -366,7 +366,7 @@ static size_t render_connections(struct buf *html, const struct account_view *vi
 
 		begin_account(html, view, upstream, is_former ? "muted" : "good");
 		if (is_former)
-			html_printf(html, "For the server's former address. ");
+			html_printf(html, "For the server's former address or permissions. ");
 		put_time(html, "Connected ", json_get_int(grant, "created_ms"));
 		html_printf(html, " through %s", json_opt_str(grant, "issuer"));
 		end_details(html);

@@ -325,6 +325,36 @@ static int user_remove_command(struct cli *c, int argc, char **argv)
 	return CLI_FAILED;
 }
 
+/* Waits for as long as the provider keeps confirming revocations. */
+static int connections_revoke_command(struct cli *c, int argc, char **argv)
+{
+	const char *upstream = argv[argc - 1];
+	int code = call_node(c, (const char *const[]){"revoke_connections", upstream}, 2, NULL);
+	long long pending = -1;
+	int pause_ms = 100;
+
+	while (code == CLI_OK && pending != 0 && pause_ms <= REVOCATION_POLL_MAX_MS) {
+		json_auto_t *count = NULL;
+
+		(void)poll(NULL, 0, pause_ms);
+		code = call_node(c, (const char *const[]){"count_unrevoked", upstream}, 2, &count);
+		pause_ms = json_get_int(count, "pending") < pending ? 100 : 2 * pause_ms;
+		pending = json_get_int(count, "pending");
+	}
+	if (code != CLI_OK)
+		return code;
+	if (pending == 0) {
+		(void)printf(
+		    "No revocation is pending. If the provider does not support revocation, "
+		    "the nodes log that,\nand the tokens stay valid there.\n");
+		return CLI_OK;
+	}
+	(void)printf("Not yet revoked at the provider: %lld. The gateway no longer uses them.\n"
+	             "It retries for 30 days, and logs why it fails.\n",
+	             pending);
+	return CLI_FAILED;
+}
+
 /* --- Commands -------------------------------------------------------------------------------- */
 
 static const struct cli_flag create_flags[] = {
@@ -409,5 +439,16 @@ const struct cli_command key_commands[] = {
      .min_args = 1,
      .max_args = 1,
      .run = user_remove_command},
+    {.name = "connections revoke",
+     .group = CLI_GROUP_USERS,
+     .args = "UPSTREAM",
+     .summary = "Disconnect all users' accounts at an upstream",
+     .details = "Also asks the provider to revoke their tokens, and exits with 1 if it has not yet "
+                "done so. "
+                "Users can connect again, unless you remove the upstream first.",
+     .example = "notion",
+     .min_args = 1,
+     .max_args = 1,
+     .run = connections_revoke_command},
     {0},
 };

@@ -10,6 +10,7 @@
 #include "lib/base/user_name.h"
 #include "node/api/api_state.h"
 #include "node/api/host.h"
+#include "node/feature/keys/connections.h"
 #include "node/feature/keys/directory.h"
 #include "node/feature/keys/offboarding.h"
 
@@ -421,6 +422,14 @@ const struct api_entry key_functions[] = {
      .doc = "Blocks User, deletes their credentials and stops their processes. Returns {ok, Text}.",
      .details = "If it fails, repeat it. show_user/1 lists the revocations that are still pending.",
      .example = "erlmcp_auth:remove_user(mallory)."},
+    {"erlmcp_auth", "revoke_connections", 1, "Upstream", .handler = connections_revoke, .is_audited = true,
+     .doc = "Deletes all users' connections to Upstream, and has the provider revoke them. Returns {ok, Text}.",
+     .details = "If it fails, repeat it. It does not wait for the provider.",
+     .example = "erlmcp_auth:revoke_connections(notion)."},
+    {"erlmcp_auth", "count_unrevoked", 1, "Upstream", .handler = connections_count_unrevoked,
+     .doc = "Returns {ok, Text} with the number of pending revocations at Upstream, as JSON.",
+     .details = "`erlmcp-admin connections revoke` waits for it to reach 0.",
+     .example = "erlmcp_auth:count_unrevoked(notion)."},
     {0},
 };
 /* clang-format on */

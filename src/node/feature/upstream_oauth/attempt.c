@@ -640,6 +640,10 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
 		attempt_fail_at_provider(attempt, 403, "", &error);
 		return;
 	}
+	if (!authorization_is_current(attempt->pending, request->login->options)) {
+		attempt_fail(attempt, 503, "its configuration has changed");
+		return;
+	}
 	if (!count_failure(attempt, 1, USER_FAILURES_MAX)) {
 		attempt_fail(attempt, 429,
 		             "too many of your attempts have failed; wait 15 minutes");

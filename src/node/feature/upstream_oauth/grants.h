@@ -2,7 +2,8 @@
  * only.
  *
  * A user is named by user_identity.user, and an upstream by its name and its configured URL. A
- * grant for another URL is treated as absent.
+ * grant for another URL is treated as absent, and so is one whose scope or issuer is no longer
+ * allowed (auth/upstream_oauth/grant_settings.h).
  *
  * This feature is also the source of USER_CREDENTIAL_TOKEN (upstream/core/user_credential.h), with
  * ST_NOT_FOUND if the user must connect the upstream. */
