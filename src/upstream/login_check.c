@@ -68,5 +68,9 @@ void upstream_check_login(const struct upstream_config *config, const struct htt
 	else if (config->login != NULL ||
 	         (fetch.code == 401 && strcasestr(fetch.challenge, "Bearer") != NULL))
 		discover_server(&fetch, config, guard);
+	else if (fetch.code == 401)
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "it responds with HTTP 401 and offers no login; check the credentials "
+		             "in its entry");
 	http_fetch_close(&fetch);
 }

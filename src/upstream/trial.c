@@ -23,11 +23,16 @@
 /* A node can learn of the commit after its trial has been closed. */
 enum { RETENTION_MS = 60000 };
 
+#define NEEDS_LOGIN      "it needs a user's login"
+#define NOT_INSTALLED    "its package was not installed within 3 minutes"
+#define OPTIONAL_FAILURE "it is optional, but cannot run: "
+
 struct upstream_trial {
 	struct upstream_set set;
 	enum status result; /* see upstream_trial_poll() */
 	char reason[UPSTREAM_REASON_MAX];
 	int64_t deadline_ms; /* for the result or, once it is closed, for freeing it */
+	struct buf warnings;
 	bool closed;
 };
 
@@ -39,6 +44,19 @@ static struct upstream_trial *trial_at(struct queue *link)
 static const struct upstream *find_served(const struct upstream_set *set, const char *name)
 {
 	return (const struct upstream *)upstream_set_find(set->served, name, strlen(name));
+}
+
+static bool has_login_options(const struct upstream_config *config)
+{
+	return config->allows_login && config->login != NULL;
+}
+
+static bool keeps_url(const struct upstream *up)
+{
+	const struct upstream *old = find_served(up->set, up->config->name);
+
+	return old != NULL && old->config->url != NULL && up->config->url != NULL &&
+	       strcmp(old->config->url, up->config->url) == 0;
 }
 
 static void stop_testing(struct upstream *up)
@@ -66,6 +84,28 @@ static void fail(struct upstream_trial *trial, const char *name, const char *cau
 		finish(trial, upstream_file_reject(trial->set.file, name, cause, trial->reason));
 }
 
+static void add_warning(struct upstream_trial *trial, const char *name, const char *summary,
+                        const char *cause)
+{
+	json_auto_t *text = json_sprintf("%s%s", summary, cause);
+	char line[UPSTREAM_REASON_MAX];
+
+	(void)!upstream_file_reject(trial->set.file, name,
+	                            text == NULL ? summary : json_string_value(text), line);
+	buf_printf(&trial->warnings, "warning: %s\n", line);
+}
+
+/* The package of an upstream in service supersedes that of its trial by itself. */
+static void delete_files(const struct upstream_trial *trial)
+{
+	QUEUE_EACH (const struct upstream, up, &trial->set.upstreams, link) {
+		if (find_served(&trial->set, up->config->name) == NULL)
+			package_abandon(up->package);
+	}
+	if (confinement_is_used(&trial->set))
+		confinement_sweep_soon(trial->set.served->confinement);
+}
+
 static void trial_free(struct upstream_trial *trial)
 {
 	struct upstream_set *set = &trial->set;
@@ -79,6 +119,7 @@ static void trial_free(struct upstream_trial *trial)
 	confinement_free(set->confinement);
 	output_log_free(set->output);
 	json_decref(set->logins);
+	buf_close(&trial->warnings);
 	free(trial);
 }
 
@@ -97,11 +138,12 @@ static void check_entries(struct upstream_trial *trial)
 		    json_equal(value, json_object_get(served->skipped, name)) == 1;
 		const bool is_missing = skipped_status(value) == ST_NOT_FOUND;
 
-		if (skipped_status(value) == ST_REFUSED ||
-		    (is_missing && upstream_is_listed(trial->set.options.optional, name)))
+		if (skipped_status(value) == ST_REFUSED)
 			continue;
-		if (!upstream_document_same_entry(served->json, file->json, name) ||
-		    !(is_known || is_missing))
+		if (is_missing && upstream_is_listed(trial->set.options.optional, name))
+			add_warning(trial, name, OPTIONAL_FAILURE, skipped_reason(value));
+		else if (!upstream_document_same_entry(served->json, file->json, name) ||
+		         !(is_known || is_missing))
 			fail(trial, name, skipped_reason(value));
 	}
 	json_object_foreach (file->invalid_tool_sets, name, value) {
@@ -125,6 +167,8 @@ static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 		    skipped_status(json_object_get(served->skipped, name)) != ST_NOT_FOUND ||
 		    !upstream_document_same_entry(served->json, trial->set.file->json, name);
 	}
+	if (!keeps_url(up)) /* the challenge came from another server */
+		(void)json_object_del(trial->set.logins, name);
 	if (literals_collect(up->config->entry, &up->config->secrets) == ST_NOMEM)
 		fail(trial, name, status_text(ST_NOMEM));
 	if (!up->under_test || trial->result != ST_AGAIN)
@@ -138,6 +182,7 @@ struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *do
 
 	if (trial == NULL)
 		return NULL;
+	buf_init(&trial->warnings, SIZE_MAX);
 	own = &trial->set;
 	*own = (struct upstream_set){.served = set,
 	                             .options = set->options,
@@ -175,41 +220,117 @@ struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *do
 
 /* --- Running ---------------------------------------------------------------------------------- */
 
-static bool may_start(const struct upstream *up)
+/* Return why the trial must not start an upstream, or NULL. */
+static const char *find_exemption(const struct upstream *up)
 {
 	const struct upstream_config *config = up->config;
 	const struct upstream *old = find_served(up->set, config->name);
 
-	return config->user_templates == NULL && !(config->allows_login && config->login != NULL) &&
-	       !upstream_config_runs_once(config) &&
-	       (old == NULL || !upstream_config_runs_once(old->config));
+	if (upstream_is_listed(up->set->options.optional, config->name))
+		return "it is optional";
+	if (upstream_config_runs_once(config) ||
+	    (old != NULL && upstream_config_runs_once(old->config)))
+		return "it may run only once";
+	/* An outage at the vendor must not prevent a narrower "scope". */
+	if ((config->needs_login || has_login_options(config)) && keeps_url(up))
+		return NEEDS_LOGIN;
+	if (config->user_templates != NULL && !config->needs_login)
+		return "it needs a user's values";
+	return NULL;
+}
+
+/* Many servers respond to a wrong API key exactly as they would to ask for a login. */
+static bool is_login_expected(const struct upstream *up)
+{
+	const struct upstream_config *config = up->config;
+	const struct upstream *old = find_served(up->set, config->name);
+
+	if (has_login_options(config) || (old != NULL && old->config->needs_login))
+		return true;
+	return (old == NULL || !old->has_started) && strchr(config->url, '?') == NULL &&
+	       json_object_size(json_object_get(config->entry, "headers")) == 0;
+}
+
+static bool has_asked_for_login(const struct upstream *up)
+{
+	if (!up->config->allows_login || up->set->write_link == NULL)
+		return false;
+	return json_string_length(json_object_get(up->set->logins, up->config->name)) > 0 ||
+	       (has_login_options(up->config) && strstr(up->backoff.reason, "HTTP 401") != NULL);
+}
+
+/* A second process may fail only because the first one is running. */
+static void fail_start(struct upstream_trial *trial, const struct upstream *up, const char *cause)
+{
+	const struct upstream *old = find_served(up->set, up->config->name);
+	const bool may_conflict = up->config->url == NULL && package_is_ready(up->package) &&
+	                          old != NULL && old->has_started && old->config->url == NULL &&
+	                          old->n_instances > 0;
+	json_auto_t *advised = json_sprintf(
+	    "%s. It was tested beside the running server; if that holds a lock or a port, set "
+	    "\"maxProcesses\": 1, or skip the test with --force",
+	    cause);
+
+	fail(trial, up->config->name,
+	     may_conflict && advised != NULL ? json_string_value(advised) : cause);
+}
+
+static void test_installation(struct upstream_trial *trial, struct upstream *up,
+                              const char *exemption, int64_t now_ms)
+{
+	const char *name = up->config->name;
+	struct upstream_stats stats;
+	const char *problem;
+
+	upstream_get_stats(up, &stats);
+	stats.check = upstream_check_installation(up, &stats);
+	if (stats.check == UPSTREAM_CHECK_PENDING && now_ms < trial->deadline_ms)
+		return;
+	upstream_redact(up->config, stats.check_error, sizeof stats.check_error);
+	problem = stats.check == UPSTREAM_CHECK_PENDING ? NOT_INSTALLED : stats.check_error;
+	if (stats.check == UPSTREAM_CHECK_SKIPPED)
+		add_warning(trial, name, "not tested, because ", exemption);
+	else if (upstream_is_listed(up->set->options.optional, name))
+		add_warning(trial, name, OPTIONAL_FAILURE, problem);
+	else
+		fail(trial, name, problem);
+	stop_testing(up);
+}
+
+static void test_start(struct upstream_trial *trial, struct upstream *up, int64_t now_ms)
+{
+	struct upstream_stats stats;
+
+	upstream_get_stats(up, &stats);
+	upstream_redact(up->config, stats.check_error, sizeof stats.check_error);
+	if (stats.check == UPSTREAM_CHECK_FAILED)
+		fail_start(trial, up,
+		           up->backoff.failures > 0 ? up->backoff.reason : stats.check_error);
+	else if (up->has_listed)
+		stop_testing(up);
+	else if (now_ms < trial->deadline_ms)
+		upstream_tick(up, now_ms);
+	else
+		fail_start(trial, up,
+		           up->installing ? NOT_INSTALLED
+		                          : "it did not list its tools within 3 minutes");
 }
 
 static void test_upstream(struct upstream_trial *trial, struct upstream *up, int64_t now_ms)
 {
-	const char *name = up->config->name;
-	const bool is_optional = upstream_is_listed(up->set->options.optional, name);
-	const bool starts = !is_optional && may_start(up);
-	struct upstream_stats stats;
+	const char *exemption = find_exemption(up);
 
-	upstream_get_stats(up, &stats);
-	if (!starts)
-		stats.check = upstream_check_installation(up, &stats);
-	else if (up->config->allows_login && json_is_string(json_object_get(up->set->logins, name)))
-		stats.check = UPSTREAM_CHECK_SKIPPED; /* it has just asked for a user's login */
-	upstream_redact(up->config, stats.check_error, sizeof stats.check_error);
-	if (stats.check == UPSTREAM_CHECK_PENDING && now_ms < trial->deadline_ms) {
-		if (starts)
-			upstream_tick(up, now_ms);
-	} else if (stats.check == UPSTREAM_CHECK_PENDING && !is_optional) {
-		fail(trial, name,
-		     up->installing ? "its package was not installed within 3 minutes"
-		                    : "it did not list its tools within 3 minutes");
-	} else if (stats.check == UPSTREAM_CHECK_FAILED && !is_optional) {
-		fail(trial, name,
-		     up->backoff.failures > 0 ? up->backoff.reason : stats.check_error);
-	} else {
+	if (exemption != NULL) {
+		test_installation(trial, up, exemption, now_ms);
+	} else if (!has_asked_for_login(up)) {
+		test_start(trial, up, now_ms);
+	} else if (is_login_expected(up)) {
+		add_warning(trial, up->config->name, "not tested, because ", NEEDS_LOGIN);
 		stop_testing(up);
+	} else {
+		fail(trial, up->config->name,
+		     "it responds with HTTP 401: check the credentials in its entry, or add "
+		     "\"oauth\": {} if each user should log in");
 	}
 }
 
@@ -235,6 +356,13 @@ enum status upstream_trial_poll(const struct upstream_trial *trial,
 	if (trial->result == ST_INVALID)
 		memcpy(reason, trial->reason, UPSTREAM_REASON_MAX);
 	return trial->result;
+}
+
+const char *upstream_trial_warnings(struct upstream_trial *trial)
+{
+	const char *text = trial == NULL ? NULL : buf_text(&trial->warnings);
+
+	return text == NULL ? "" : text;
 }
 
 const struct upstream_set *upstream_trial_set(const struct upstream_trial *trial)
@@ -263,10 +391,12 @@ void upstream_trial_close(struct upstream_trial *trial)
 void upstream_trials_tick(struct upstream_set *set, int64_t now_ms)
 {
 	QUEUE_EACH (struct upstream_trial, trial, &set->trials, set.link) {
-		if (trial->result == ST_AGAIN)
+		if (trial->result == ST_AGAIN) {
 			advance(trial, now_ms);
-		else if (trial->closed && now_ms >= trial->deadline_ms)
+		} else if (trial->closed && now_ms >= trial->deadline_ms) {
+			delete_files(trial);
 			trial_free(trial);
+		}
 	}
 }
 

@@ -3,8 +3,9 @@
  * A trial resolves the document's variables and files, and installs and starts its new and changed
  * upstreams beside those in service, until they have listed their tools. One that needs a user's
  * credential or may run only once is installed, but not started. So is an optional one, which only
- * an invalid entry can fail. Unchanged upstreams are not tested. A trial serves and publishes
- * nothing, and does not appear in statistics. */
+ * an invalid entry can fail. One that needs a login must respond at a new URL. Unchanged upstreams
+ * are not tested. A trial serves and publishes nothing, and does not appear in statistics. It
+ * evicts no client's process, and its files are deleted a minute after it is closed. */
 #ifndef UPSTREAM_TRIAL_H
 #define UPSTREAM_TRIAL_H
 
@@ -33,6 +34,10 @@ CHECKED enum status upstream_trial_poll(const struct upstream_trial *trial,
  * open and for a minute afterward, upstream_set_apply() reuses its installations and lists. Accepts
  * NULL. */
 void upstream_trial_close(struct upstream_trial *trial);
+
+/* Return a borrowed line of text for each new or changed upstream that has passed without listing
+ * its tools, with the reason and without secrets. Returns "" if there is none, or trial is NULL. */
+const char *upstream_trial_warnings(struct upstream_trial *trial);
 
 /* Return the proposed upstreams, borrowed, for queries about their settings and catalogs. One that
  * has not listed its tools has those of its predecessor. */

@@ -14,7 +14,7 @@ import pytest
 import team
 from gateway import Gateway, processes, rewrite
 from host import KERNEL_ABI
-from http_upstream import HttpUpstream
+from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import ProtectedUpstream
 from registries import NpmRegistry
@@ -227,5 +227,76 @@ def test_dry_run_counts_credentials():
         assert "is connected" in browser.open(prompt.split("then retry: ")[1].split()[0]).text
         assert "stop working" not in apply(lab, servers("get", notes.url, timeout=30), "--dry-run")
         for proposal in servers("other", notes.url + "/other"), {}:
-            output = apply(lab, proposal, "--dry-run")
+            output = apply(lab, proposal, "--dry-run", "--force")
             assert "2 stored tokens would stop" in output and "1 connection would stop" in output, output
+
+
+def test_failure_is_not_a_login():
+    """a wrong key or URL fails the trial, although servers that need a login are not tested further"""
+    class KeyHandler(Handler):
+        def do_POST(self):
+            if self.headers["X-API-Key"] == "right-key":
+                super().do_POST()
+                return
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.respond(401, WWW_Authenticate='Bearer realm="mcp"')
+
+    with HttpUpstream() as keyed, ProtectedUpstream() as notes, SignInCluster(1, provider=False, public_url="https://localhost") as lab:
+        keyed.RequestHandlerClass = KeyHandler
+        right, wrong = ({"url": keyed.url, "headers": {"X-API-Key": key}} for key in ("right-key", "wrong-key"))
+        lab.settings["ERLMCP_UPSTREAMS_OPTIONAL"] = "extra"
+        output = apply(lab.serve(), {"a": right, "notes": {"url": notes.url}, "extra": {"command": "no-such-program"}})
+        assert '"notes": not tested' in output and '"a": not tested' not in output and "optional, but cannot run" in output, output
+        for servers in {"a": wrong}, {"new": wrong}, {"a": {"url": keyed.url}}:
+            assert "HTTP 401: check the credentials" in apply(lab, servers, status=1)
+        apply(lab, {"a": {**wrong, "oauth": {}}, "notes": {"url": keyed.url}}, "--dry-run")
+        wait_until(lambda: lab.log.grep("each user must connect"), WAIT_TIMEOUT_S, "the upstream asks for a login")
+        for servers in {"notes": {"url": notes.url + "x"}}, {"new": {"url": notes.url + "x", "oauth": {}}}:
+            assert "404" in apply(lab, servers, status=1)
+
+
+def test_server_with_a_lock():
+    """the error for a server that cannot run twice has advice that works"""
+    with Gateway(1) as lab:
+        lab.settings.update(team.SETTINGS)
+        entry = server(command="flock", args=["-n", f"{lab.directory}/lock", "python3", "-BSc", SERVER, "get"])
+        assert "maxProcesses" not in apply(lab.serve(), {"a": shell("exit 1")}, status=1)
+        apply(lab, {"a": entry})
+        alice = team.User(lab.nodes[0], "alice")
+        wait_until(lambda: alice.call("a_get").startswith("VERSION"), WAIT_TIMEOUT_S, "the server runs")
+        assert 'set "maxProcesses": 1, or skip the test with --force' in apply(lab, {"a": {**entry, "timeout": 20}}, status=1)
+        apply(lab, {"a": {**entry, "timeout": 20, "maxProcesses": 1}})
+
+
+def test_trial_evicts_nobody():
+    """users keep their processes if a trial runs at the limit on processes, or exceeds that on memory"""
+    with Gateway(1) as lab:
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_PROCESSES_MAX="3", ERLMCP_UPSTREAM_MEMORY_MAX=str(128 << 20))
+        base = {"a": server("get", state="user")}
+        apply(lab.serve(), base)
+        users = [team.User(lab.nodes[0], name) for name in ("alice", "bob", "carol")]
+        before = [user.call("a_get") for user in users]
+        assert all(result.startswith("VERSION") for result in before)
+        apply(lab, {**base, **{name: server("get") for name in "bcd"}}, "--dry-run")
+        large = server(args=["-BSc", "import time; held = b'x' * (118 << 20); time.sleep(60)"])
+        assert "killed while using" in apply(lab, {**base, "b": large}, status=1)
+        assert [user.call("a_get") for user in users] == before
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx")
+def test_trial_leaves_no_files():
+    """only a committed change leaves a package, a home directory and a record of its writable paths"""
+    with NpmRegistry() as registry, Gateway(1) as lab:
+        registry.publish({"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}}, {"main.py": SERVER.encode()})
+        homes, shared = pathlib.Path(lab.directory, "homes"), pathlib.Path(lab.directory, "shared")
+        shared.mkdir()
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=str(homes))
+        entry = registry.entry("server@1.0.0", "get", state="shared")
+        entry.setdefault("sandbox", {})["write"] = [str(shared)]
+        apply(lab.serve(), {})
+        apply(lab, {"a": entry}, "--dry-run")
+        assert not (homes / ".write-paths").exists() and list(homes.glob(".packages/[!.]*"))
+        wait_until(lambda: not [*homes.glob(".packages/[!.]*"), *homes.glob("[!.]*")], 100, "the trial's files are deleted")
+        apply(lab, {"a": entry})
+        assert team.User(lab.nodes[0], "alice").call("a_get").startswith("VERSION")
+        assert str(shared) in (homes / ".write-paths").read_text(encoding="utf-8")

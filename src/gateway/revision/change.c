@@ -580,7 +580,12 @@ static void advance_checks(struct change *change)
 			                  : change->proposed[part];
 		start_check(change->gw, &change->local, parts, !request->force);
 	}
-	update_check(&change->local);
+	if (change->local.state == CHECK_RUNNING) {
+		update_check(&change->local);
+		if (change->local.state == CHECK_PASSED)
+			buf_printf(&change->report, "%s",
+			           upstream_trial_warnings(change->local.trial));
+	}
 	if (change->local.state == CHECK_FAILED)
 		fail(change, CHANGE_REJECTED, "%s", change->local.cause);
 	else if (request->force || (poll_members(change) && change->local.state == CHECK_PASSED))

@@ -62,7 +62,8 @@ struct package_set {
 	struct queue all;          /* the packages of all upstreams, including those of trials */
 	struct queue versions;     /* current or in use, or unused until the next prune */
 	struct subprocess *pruner; /* never runs together with a step */
-	int64_t next_prune_ms;     /* -1 before the first tick */
+	json_t *abandoned; /* recipe IDs of ended trials, until the next prune; owned; or NULL */
+	int64_t next_prune_ms; /* -1 before the first tick */
 };
 
 static struct package *package_at(struct queue *link)
@@ -418,6 +419,18 @@ static void adopt_version(struct package *package)
 	}
 }
 
+void package_abandon(const struct package *package)
+{
+	struct package_set *packages = package->upstream->set->packages;
+
+	if (package->recipe.id[0] == '\0')
+		return;
+	if (packages->abandoned == NULL)
+		packages->abandoned = json_array();
+	(void)json_array_append_new(packages->abandoned, json_string(package->recipe.id));
+	packages->next_prune_ms = 0;
+}
+
 void package_suspend(struct package *package)
 {
 	package->enabled = false;
@@ -549,6 +562,9 @@ static void prune(struct upstream_set *set, int64_t now_ms)
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): versions are unlinked first */
 	QUEUE_EACH (struct package_version, version, &packages->versions, link)
 		ok = ok && json_array_append_new(arguments, json_string(version->directory)) == 0;
+	/* An ID names an owner, but none of its installations, so only those in use are kept. */
+	(void)json_array_extend(arguments, packages->abandoned);
+	(void)json_array_clear(packages->abandoned);
 	if (ok)
 		packages->pruner = spawn_helper(set, arguments, &ops, errmsg);
 	else
@@ -593,7 +609,8 @@ void package_set_tick(struct upstream_set *set, int64_t now_ms)
 		idle = idle && package_at(pos)->step == STEP_IDLE;
 	}
 	forget_unused_versions(packages);
-	if (idle && now_ms >= packages->next_prune_ms && confinement_is_used(set))
+	if (idle && now_ms >= packages->next_prune_ms &&
+	    (confinement_is_used(set) || json_array_size(packages->abandoned) > 0))
 		prune(set, now_ms);
 }
 
@@ -605,6 +622,8 @@ void package_set_close(struct upstream_set *set)
 	if (set->packages->pruner != NULL)
 		subprocess_kill(set->packages->pruner);
 	set->packages->pruner = NULL;
+	json_decref(set->packages->abandoned);
+	set->packages->abandoned = NULL;
 }
 
 void package_set_free(struct package_set *packages)

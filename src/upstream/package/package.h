@@ -42,6 +42,8 @@ void package_free(struct package *package);
 void package_configure(struct package *package);
 /* Stop installing until package_configure(), but keep a complete installation. */
 void package_suspend(struct package *package);
+/* Before freeing the package of a trial, have its installation deleted unless it is in use. */
+void package_abandon(const struct package *package);
 
 /* Return whether a process can start now, which is always so if nothing has to be installed. */
 bool package_is_ready(const struct package *package);

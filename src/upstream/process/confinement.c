@@ -34,6 +34,7 @@ struct confinement {
 	json_t *secret_paths;       /* set of secret files that entries have named; owned */
 	struct subprocess *sweeper; /* deletes expired home directories, or NULL */
 	int64_t next_sweep_ms;
+	bool is_sweep_requested; /* even if no upstream in service has a sandbox */
 	struct disk_quota disk_quota;
 };
 
@@ -130,12 +131,13 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 {
 	const struct bytes_view nobody = {(const uint8_t *)"", 0};
 
-	if (is_installer(owner)) {
-		add_home_id(policy, up, "installer", nobody);
+	if (up->set->served != NULL) { /* its predecessor is still using its own home */
+		add_item(policy, SANDBOX_TRIAL, "1");
+		add_home_id(policy, up, is_installer(owner) ? "trial installer" : "trial", nobody);
 		return;
 	}
-	if (up->set->served != NULL) { /* its predecessor is still using its own home */
-		add_home_id(policy, up, "trial", nobody);
+	if (is_installer(owner)) {
+		add_home_id(policy, up, "installer", nobody);
 		return;
 	}
 	if (owner.key == NULL) {
@@ -422,11 +424,13 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 	char errmsg[SUBPROCESS_ERRMSG_MAX];
 	struct buf policy;
 
-	if (!confinement_is_used(set))
+	if (confinement_is_used(set))
+		disk_quota_tick(&confinement->disk_quota, set, now_ms);
+	else if (!confinement->is_sweep_requested)
 		return;
-	disk_quota_tick(&confinement->disk_quota, set, now_ms);
 	if (confinement->sweeper != NULL || now_ms < confinement->next_sweep_ms)
 		return;
+	confinement->is_sweep_requested = false;
 	confinement->next_sweep_ms = now_ms + SWEEP_INTERVAL_MS;
 	begin_policy(&policy, set);
 	if (start_launcher(set, config, &policy, &ops, &confinement->sweeper, errmsg) != ST_OK)
@@ -435,6 +439,7 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 
 void confinement_sweep_soon(struct confinement *confinement)
 {
+	confinement->is_sweep_requested = true;
 	confinement->next_sweep_ms = 0;
 }
 

@@ -111,6 +111,7 @@ struct usage {
 	unsigned principal;
 	unsigned principal_upstream; /* of both the same principal and the same upstream */
 	uint64_t principal_memory;
+	unsigned trials; /* only for the request of a trial */
 	unsigned starting;
 	bool upstream_starting;
 	uint64_t memory; /* includes what new processes are expected to allocate */
@@ -126,6 +127,14 @@ static struct pool_process *process_at(struct queue *link)
 static struct process_activity activity_of(const struct pool_process *process)
 {
 	return process->ops->activity(process->arg);
+}
+
+/* The test of a proposed change (upstream/trial.h) must not cost any client its process. It may
+ * exceed the node's limit by one process, uses the memory that is left for growth, and is the first
+ * to be killed. Other requests disregard what it uses. up may be NULL. */
+static bool is_on_trial(const struct upstream *up)
+{
+	return up != NULL && up->set->served != NULL;
 }
 
 static uint64_t smaller(uint64_t a, uint64_t b)
@@ -206,6 +215,9 @@ static struct usage measure_usage(const struct process_pool *pool, const struct 
 		const bool same_upstream = process->upstream == request->upstream;
 		const bool starting = occupies_start_slot(process, now_ms);
 
+		if (is_on_trial(process->upstream) && !is_on_trial(request->upstream))
+			continue;
+		usage.trials += is_on_trial(process->upstream);
 		usage.node++;
 		usage.upstream += same_upstream;
 		if (has_limit && process->principal == request->principal) {
@@ -223,6 +235,8 @@ static struct usage measure_usage(const struct process_pool *pool, const struct 
 /* An upstream may always have one start in progress, up to twice the usual total. */
 static bool has_start_slot(const struct process_pool *pool, const struct usage *usage)
 {
+	if (usage->trials > 0 && usage->node >= pool->limits.processes)
+		return false;
 	return usage->starting < pool->limits.starts * (usage->upstream_starting ? 1 : 2);
 }
 
@@ -253,6 +267,10 @@ static enum limit find_limit(const struct process_pool *pool, const struct lane 
 	const enum limit share = find_share_limit(pool, request, usage);
 	const struct upstream *up = request->upstream;
 
+	if (is_on_trial(up))
+		return usage->node > 0 && usage->memory + expected_memory(up) > pool->memory_limit
+		           ? LIMIT_MEMORY
+		           : LIMIT_NONE;
 	if (share != LIMIT_NONE)
 		return share;
 	if (usage->upstream >= up->config->processes_max)
@@ -373,6 +391,9 @@ static enum victim_class classify(const struct pool_process *process, const stru
 		process->principal->senior_room -= weight_of(process, limit);
 	if (upstream_config_is_shared(process->upstream->config) || activity.pinned)
 		return VICTIM_NONE;
+	if (is_on_trial(process->upstream) ||
+	    (is_on_trial(request->upstream) && activity.has_client))
+		return VICTIM_NONE;
 	if (!activity.ready)
 		return activity.has_client && now_ms - process->since_ms >= POOL_SLOW_START_MS &&
 		               request->upstream != NULL && request->upstream != process->upstream
@@ -475,6 +496,14 @@ static void expire_requests(struct process_pool *pool, struct lane *lane, enum l
 		const bool has_calls = activity_of(process).has_calls;
 
 		describe_limit(process->upstream, limit, limit_text, sizeof limit_text);
+		if (is_on_trial(process->upstream) && limit != LIMIT_NONE) {
+			(void)snprintf(reason, sizeof reason,
+			               "there is no room to test it: %s; try again later, or skip "
+			               "the test with --force",
+			               limit_text);
+			process->ops->stop(process->arg, POOL_STOP_FAILED, reason);
+			continue;
+		}
 		(void)snprintf(reason, sizeof reason, "cannot start a process: %s%s%s", limit_text,
 		               limit == LIMIT_NONE ? "" : " and all processes are in use",
 		               limit >= LIMIT_PRINCIPAL ? ""
@@ -519,7 +548,7 @@ static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane
 		return LANE_BLOCKED;
 	}
 	/* Estimates and old measurements are no reason to evict. */
-	if (!has_start_slot(pool, &usage) ||
+	if (!has_start_slot(pool, &usage) || (usage.trials > 0 && limit != LIMIT_NONE) ||
 	    (is_memory_limit(limit) &&
 	     pool->sequence < process_at(lane->waiting.next)->visible_from)) {
 		expire_requests(pool, lane, LIMIT_NONE);
@@ -946,6 +975,21 @@ static bool stop_memory_hog(struct process_pool *pool, const struct process_repo
 	return true;
 }
 
+/* Returns false if no trial has a process that uses memory. */
+static bool kill_trial_process(struct process_pool *pool, const struct process_report *report)
+{
+	char limit_text[128];
+
+	QUEUE_EACH (struct pool_process, process, &pool->running, link) {
+		if (!is_on_trial(process->upstream) || process->memory == 0)
+			continue;
+		describe_limit(process->upstream, LIMIT_MEMORY, limit_text, sizeof limit_text);
+		kill_for_memory(process, report, limit_text);
+		return true;
+	}
+	return false;
+}
+
 /* Stop processes until the rest fit. Each iteration removes one that has been measured. */
 static void enforce_memory_limit(struct process_pool *pool, const struct process_report *report)
 {
@@ -959,7 +1003,7 @@ static void enforce_memory_limit(struct process_pool *pool, const struct process
 		                                ? NULL
 		                                : find_victim(pool, &anyone, LIMIT_MEMORY);
 
-		if (stop_memory_hog(pool, report, used, idle))
+		if (kill_trial_process(pool, report) || stop_memory_hog(pool, report, used, idle))
 			continue;
 		describe_limit(largest->upstream, LIMIT_MEMORY, limit_text, sizeof limit_text);
 		if (idle != NULL)

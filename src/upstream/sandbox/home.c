@@ -27,6 +27,8 @@ enum {
 
 /* Identifies the entries that the sweep may delete. */
 #define MARKER ".erlmcp-home"
+/* Identifies those that expire as soon as they are unused. */
+#define TEMPORARY_MARKER ".temporary"
 
 static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *position)
 {
@@ -143,6 +145,11 @@ void home_set_owner(const struct private_dirs *dirs, const char *owner_id)
 		              dirs->home, strerror(errno));
 }
 
+void home_mark_temporary(const struct private_dirs *dirs)
+{
+	(void)mkdirat(dirs->lock_fd, TEMPORARY_MARKER, S_IRWXU);
+}
+
 struct string_list home_read_write_paths(const char *homes)
 {
 	const char *name = launcher_format("%s/" SANDBOX_WRITE_PATHS_FILE, homes);
@@ -229,7 +236,8 @@ static bool lock_if_expired(const char *entry)
 	if (faccessat(fd, MARKER, F_OK, 0) == 0) {
 		if (flock(fd, LOCK_EX | LOCK_NB) != 0)
 			(void)futimens(fd, NULL);
-		else if (fstat(fd, &st) == 0 && time(NULL) - st.st_mtime > retention_s)
+		else if (faccessat(fd, TEMPORARY_MARKER, F_OK, 0) == 0 ||
+		         (fstat(fd, &st) == 0 && time(NULL) - st.st_mtime > retention_s))
 			return true;
 	}
 	(void)close(fd);

@@ -124,6 +124,8 @@ void filter_load(unsigned abi);
 struct private_dirs home_open(const char *homes, const char *id);
 /* Record whose disk quota the directories count toward. owner_id may be NULL. */
 void home_set_owner(const struct private_dirs *dirs, const char *owner_id);
+/* Let the next sweep delete the directories, once no process uses them. */
+void home_mark_temporary(const struct private_dirs *dirs);
 /* Return the paths in the SANDBOX_WRITE_PATHS_FILE of the directory homes. */
 struct string_list home_read_write_paths(const char *homes);
 /* Durably add a canonical path to that file, unless it is there. */

@@ -121,6 +121,11 @@ static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
 	}
 }
 
+static bool is_trial(const struct sandbox_policy *policy)
+{
+	return policy_values(policy, SANDBOX_TRIAL).n > 0;
+}
+
 /* Add the paths of an item to list and to the untrusted ones. A path with an untrusted link is not
  * granted to anyone, and its target is a user's choice. */
 static void add_write_paths(struct ruleset *r, const struct sandbox_policy *policy,
@@ -136,7 +141,7 @@ static void add_write_paths(struct ruleset *r, const struct sandbox_policy *poli
 			continue;
 		string_list_add(list, canonical);
 		string_list_add(&r->foreign, canonical);
-		if (item == SANDBOX_WRITE)
+		if (item == SANDBOX_WRITE && !is_trial(policy))
 			home_record_write_path(policy->homes, canonical);
 	}
 }
@@ -334,6 +339,8 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	const char *search_path = getenv("PATH");
 	const char *program;
 
+	if (is_trial(policy))
+		home_mark_temporary(&dirs);
 	home_set_owner(&dirs, policy->owner_id);
 	find_untrusted_paths(r, policy);
 	if (ruleset_is_untrusted(r, dirs.tmp_alias)) /* another user could redirect it */

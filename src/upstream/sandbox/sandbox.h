@@ -47,7 +47,8 @@ enum { SANDBOX_HOME_RETENTION_DAYS = 7 };
 /* A symbolic link in each entry of SANDBOX_HOMES, whose target is the SANDBOX_OWNER_ID. */
 #define SANDBOX_OWNER_LINK "owner"
 
-/* A file in SANDBOX_HOMES with one line for each SANDBOX_WRITE path that has ever been granted. */
+/* A file in SANDBOX_HOMES with one line for each SANDBOX_WRITE path that has ever been granted,
+ * except with SANDBOX_TRIAL. */
 #define SANDBOX_WRITE_PATHS_FILE ".write-paths"
 
 /* The items of a policy. Relative paths start at the node's working directory. */
@@ -73,6 +74,9 @@ enum sandbox_item {
 	SANDBOX_CLUSTER = 'g',       /* descriptor of the file in cluster_file.h; optional */
 	SANDBOX_HOMES = 'o',         /* directory that holds all private directories */
 	SANDBOX_HOME_ID = 'i',       /* name of this process's entry in it */
+	/* Optional, with any value: the process only tests a proposed change, and serves no user.
+	 * Its SANDBOX_WRITE paths are not recorded, and its home expires when it exits. */
+	SANDBOX_TRIAL = 'y',
 	/* Optional: the canonical directory of a package in SANDBOX_HOMES, and its executable. That
 	 * runs in place of the command, and can only read the directory. Without one, the command
 	 * is an installer and can write it. */
