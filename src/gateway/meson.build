@@ -71,6 +71,8 @@ gateway_src = files(
   'revision/checks.c',
   'revision/lockout.c',
   'revision/store.c',
+  'revision/difference.c',
+  'revision/inspect.c',
   'telemetry/telemetry.c',
   'transport/batch.c',
   'transport/challenge.c',

@@ -338,3 +338,25 @@ def test_runbook_pages():
                 assert any(heading.startswith(title) for heading in headings), (runbook, title, headings)
         check(browser, "light")
         browser.close()
+
+
+def test_revision(tmp_path):
+    """the page shows the revision, its author as plain text, and whether it was forced or a rollback"""
+    with Lab(1, ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
+        lab.start()
+        lab.wait_fully_connected()
+        node = lab.nodes[0]
+        browser = Browser(node)
+        browser.size(**DESKTOP)
+        browser.open(URL)
+        browser.await_text("no revision", "#service")
+        servers = tmp_path / "servers.json"
+        servers.write_text('{"mcpServers": {}}')
+        for arguments, expected in ((("apply", "--no-servers"), "revision 1, by <b>ann"),
+                                    (("apply", "--servers", str(servers)), "revision 2, by"),
+                                    (("rollback", "--force"), "revision 3 (rollback to 1, forced)")):
+            done = node.shell("erlmcp-admin", *arguments, "--node", node.name, SUDO_USER="<b>ann")
+            assert done.returncode == 0, done.stderr
+            browser.await_text(expected, "#revision")
+        check(browser, "dark", "light")
+        browser.close()

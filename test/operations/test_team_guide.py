@@ -43,13 +43,13 @@ call 1 "$alice" hostile_run '{"code": "result = subprocess.getoutput(\\"grep -ls
 """
 # The operator works on copies. All nodes share the files that scp replaces.
 WORKSTATION = """set -a; . secrets/node1/env; set +a
-team=$PWD; mkdir ../copies; cp ca.pem rules.json secrets/secrets.key ../copies; cp servers.json ../copies/mcp.json; cd ../copies
+team=$PWD; mkdir ../copies; cp ca.pem secrets/secrets.key ../copies; cd ../copies
 scp() { cp "$1" "$team/new" && mv "$team/new" "$team/secrets/$1"; }
 eventually() { for i in $(seq 600); do eval "$1" >/dev/null && return; sleep 0.1; done; eval "$1"; }
 """
 EDIT = """call 2 "$key" notes_echo '{}' | expect 'Unknown tool'
 sed -i 's/"tickets"/"notes"/; s/${user:secret}/none/' mcp.json
-sed -i 's/\\["demo"\\]/["demo", "notes"]/' rules.json
+sed -i 's/"demo"$/"demo", "notes"/' rules.json
 """
 RELOADED = """for n in 1 2 3; do eventually "call $n $key notes_echo '{\\"message\\": \\"hello\\"}' | grep 'Echo: hello'"; done
 eventually 'erlmcp-admin upstreams && ! erlmcp-admin upstreams | grep tickets'

@@ -13,13 +13,17 @@
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/revision/checks.h"
+#include "gateway/revision/difference.h"
 #include "gateway/revision/files.h"
+#include "gateway/revision/inspect.h"
 #include "gateway/revision/lockout.h"
 #include "gateway/revision/preview.h"
 #include "lib/base/json_text.h"
+#include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
 #include "upstream/reload.h"
 #include "upstream/trial.h"
@@ -74,12 +78,14 @@ struct change {
 	unsigned commits;
 	int64_t deadline_us;
 	uint64_t base;
+	uint64_t fingerprint;
 	json_t *replaced[REVISION_PARTS]; /* the parts of base; NULL if unreadable */
 	json_t *proposed[REVISION_PARTS]; /* NULL if a part stays */
 	struct check local;
 	struct participant participants[PARTICIPANTS_MAX];
 	json_t *checked;
 	struct buf report;
+	size_t description_start; /* in report */
 };
 
 struct revision_changes {
@@ -247,8 +253,9 @@ static void finish(struct change *change, enum revision_change_outcome outcome, 
 {
 	const char *report = buf_text(&change->report);
 	const struct revision_change_result result = {
-	    outcome, change->base, error,
-	    report == NULL ? "warning: the report is too long\n" : report, change->checked};
+	    outcome,         change->base,
+	    error,           report == NULL ? "warning: the report is too long\n" : report,
+	    change->checked, change->fingerprint};
 
 	queue_remove(&change->link);
 	upstream_trial_close(change->local.trial);
@@ -300,27 +307,69 @@ static bool parts_equal(enum revision_part part, json_t *one, json_t *other)
 	                                : json_equal(one, other);
 }
 
-/* Return a new reference to a part of the current configuration, or NULL if it is unreadable. */
-static json_t *read_current(const struct gateway *gw, enum revision_part part)
+/* Before the first revision, the node follows its files, so the number identifies nothing. */
+static uint64_t fingerprint_files(const struct gateway *gw)
 {
-	const uint64_t number = revision_current(gw).number;
-	json_t *document;
+	json_auto_t *served =
+	    json_pack("[s, o?, o?]", "served files", revision_read_current(gw, REVISION_SERVERS),
+	              revision_read_current(gw, REVISION_RULES));
 
-	if (number > 0)
-		return revision_read(gw, number, part, &document) == ST_OK ? document : NULL;
-	if (part == REVISION_RULES)
-		return json_deep_copy(access_document(gw));
-	return gw->config.upstreams == NULL
-	           ? json_null()
-	           : json_incref(upstream_set_document(gw->config.upstreams));
+	return gateway_json_digest(gw, served) >> 1 | 1;
+}
+
+static bool check_condition(struct change *change)
+{
+	const struct revision_change *request = &change->request;
+
+	change->fingerprint = change->base == 0 ? fingerprint_files(change->gw) : 0;
+	if (request->is_conditional && request->if_revision != change->base)
+		return fail(
+		    change, CHANGE_CONFLICT,
+		    "revision %" PRIu64 " is in force, not %" PRIu64
+		    ": see `erlmcp-admin history`, and start again from `erlmcp-admin show`",
+		    change->base, request->if_revision);
+	if (request->if_fingerprint != 0 && request->if_fingerprint != change->fingerprint)
+		return fail(change, CHANGE_CONFLICT,
+		            "its files have changed since the preview: try again");
+	return true;
+}
+
+/* Store a new reference to a requested part in *ret, with the secrets in force for its masks. */
+static bool restore_secrets(struct change *change, enum revision_part part, json_t **ret)
+{
+	json_t *requested = change->request.parts[part];
+	json_auto_t *current = NULL;
+	char reason[UPSTREAM_REASON_MAX] = "out of memory";
+
+	if (part == REVISION_SERVERS && !change->request.from_file)
+		current = revision_read_current(change->gw, part);
+	if (requested == NULL && change->base == 0)
+		requested = current; /* the node's own file becomes part of the first revision */
+	if (part != REVISION_SERVERS || !secret_mask_occurs(requested)) {
+		*ret = json_incref(requested);
+		return true;
+	}
+	*ret = secret_mask_restore(requested, current);
+	if (*ret != NULL && secret_mask_check(requested, *ret, current, reason) == ST_OK)
+		return true;
+	return fail(change, CHANGE_REJECTED, "%s", reason);
 }
 
 static bool load_rollback_target(struct change *change)
 {
 	const struct revision current = revision_current(change->gw);
 	struct revision_change *request = &change->request;
+	json_auto_t *history = revision_history(change->gw);
+	const json_int_t restored = json_get_int(json_array_get(history, 0), "rollback_to");
 	enum status st;
 
+	if (request->target == 0 && restored != 0)
+		return fail(
+		    change, CHANGE_REJECTED,
+		    "revision %" PRIu64
+		    " is already a rollback to %lld, and another one would undo it: choose a "
+		    "number from `erlmcp-admin history`, and run `erlmcp-admin rollback NUMBER`",
+		    current.number, restored);
 	if (request->target == 0 && current.number < 2)
 		return fail(change, CHANGE_REJECTED, "there is no earlier revision");
 	if (request->target == 0)
@@ -332,20 +381,16 @@ static bool load_rollback_target(struct change *change)
 			    revision_read(change->gw, request->target, part, &request->parts[part]);
 	}
 	return st == ST_OK || fail(change, CHANGE_REJECTED, "cannot read revision %" PRIu64 ": %s",
-	                           request->target,
-	                           st == ST_NOT_FOUND     ? "it is not in `erlmcp-admin history`"
-	                           : st == ST_UNSUPPORTED ? "its key is not in secrets_key_file"
-	                                                  : status_text(st));
+	                           request->target, revision_read_error(st));
 }
 
 /* Decide whether a part must be replaced. A concurrent change of only the other part, or to the
  * same contents, is no conflict. */
-static bool plan_part(struct change *change, enum revision_part part)
+static bool plan_part(struct change *change, enum revision_part part, json_t *wanted)
 {
 	const struct revision_change *request = &change->request;
 	const struct revision current = revision_current(change->gw);
-	json_t *document = read_current(change->gw, part);
-	json_t *wanted = request->parts[part];
+	json_t *document = revision_read_current(change->gw, part);
 	const bool is_overtaken =
 	    request->from_file || (change->is_planned && !request->force &&
 	                           !parts_equal(part, document, change->replaced[part]));
@@ -380,10 +425,16 @@ static bool plan_part(struct change *change, enum revision_part part)
 static bool plan(struct change *change)
 {
 	change->base = revision_current(change->gw).number;
+	if (!check_condition(change))
+		return false;
 	if (change->request.rollback && !change->is_planned && !load_rollback_target(change))
 		return false;
-	if (!plan_part(change, REVISION_SERVERS) || !plan_part(change, REVISION_RULES))
-		return false;
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+		json_auto_t *wanted = NULL;
+
+		if (!restore_secrets(change, part, &wanted) || !plan_part(change, part, wanted))
+			return false;
+	}
 	if (change->base == 0 && change->request.parts[REVISION_RULES] == NULL &&
 	    revision_files_rules_differ(change->gw))
 		return fail(change, CHANGE_REJECTED,
@@ -444,17 +495,27 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 	}
 }
 
-static void finish_dry_run(struct change *change)
+/* This must precede the commit, after which the node serves the proposal. */
+static void describe_change(struct change *change)
 {
 	struct upstream_set *upstreams = change->gw->config.upstreams;
 	json_t *servers = change->proposed[REVISION_SERVERS];
-
+	json_t *replaced = change->replaced[REVISION_SERVERS];
 	/* This trial only loads the entries: it is closed before it can start anything. */
-	if (change->request.force && servers != NULL && upstreams != NULL)
-		change->local.trial = upstream_trial_start(upstreams, servers);
-	revision_preview(change->gw, change->local.trial, change->proposed[REVISION_RULES],
-	                 &change->report);
-	finish(change, CHANGE_APPLIED, "");
+	struct upstream_trial *loaded =
+	    change->request.force && servers != NULL && upstreams != NULL
+	        ? upstream_trial_start(upstreams, servers)
+	        : NULL;
+
+	if (change->request.rollback)
+		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64 "\n",
+		           change->base, change->request.target);
+	if (servers != NULL)
+		revision_difference(REVISION_SERVERS, replaced != NULL ? replaced : json_null(),
+		                    servers, &change->report);
+	revision_preview(change->gw, loaded != NULL ? loaded : change->local.trial,
+	                 change->proposed[REVISION_RULES], &change->report);
+	upstream_trial_close(loaded);
 }
 
 /* A rule may name a server that does not exist yet, but a near miss would deny all of its calls. */
@@ -503,20 +564,24 @@ static void commit(struct change *change)
 	    .base = change->base,
 	    .parts = {change->proposed[REVISION_SERVERS], change->proposed[REVISION_RULES]},
 	    .author = change->author,
-	    .via = change->via};
+	    .via = change->via,
+	    .forced = change->request.force && !change->request.from_file,
+	    .rollback_to = change->request.rollback ? change->request.target : 0};
 
+	/* Another attempt has another base, and replaces the description. */
+	if (change->commits == 0)
+		change->description_start = change->report.len;
+	change->report.len = change->description_start;
 	if (!check_spelling(change) || !check_lockout(change))
 		return;
 	if (!change->request.force)
 		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());
+	if (!change->request.from_file)
+		describe_change(change);
 	if (change->request.dry_run) {
-		finish_dry_run(change);
+		finish(change, CHANGE_APPLIED, "");
 		return;
 	}
-	if (change->commits == 0 && !change->request.from_file &&
-	    (change->local.trial != NULL || change->proposed[REVISION_SERVERS] == NULL))
-		revision_preview_unmatched(change->gw, change->local.trial,
-		                           change->proposed[REVISION_RULES], &change->report);
 	change->phase = PHASE_STORE;
 	revision_commit(change->gw, &proposal, on_committed, change);
 }

@@ -25,7 +25,8 @@ enum {
 /* A request to change the configuration. */
 struct revision_change {
 	/* The new documents; JSON null means no such file. NULL keeps the current one, which before
-	 * the first revision is what this node serves. */
+	 * the first revision is what this node serves. The servers may contain masks
+	 * (upstream/config/secret_mask.h). */
 	json_t *parts[REVISION_PARTS];
 	/* Take the parts from the revision `target` instead, or from the previous one if it is 0.
 	 */
@@ -36,6 +37,11 @@ struct revision_change {
 	/* The change adopts the members' files as the first revision. It fails if there already is
 	 * one, and literal secrets need a secrets key. */
 	bool from_file;
+	/* If is_conditional, the current revision must be if_revision, where 0 means none. Unless
+	 * it is 0, if_fingerprint must also be what a dry run on this node has returned. */
+	bool is_conditional;
+	uint64_t if_revision;
+	uint64_t if_fingerprint;
 	const char *invalid; /* if set, the change is only rejected and audited, for this reason */
 	const char *author;  /* the operator; may be NULL */
 	const char *via;     /* how it reached the node, as in struct admin_change */
@@ -60,8 +66,9 @@ struct revision_change_result {
 	enum revision_change_outcome outcome;
 	uint64_t number;       /* the new revision, or else the one that the change was based on */
 	const char *error;     /* the node, the cause and the fix; "" on success */
-	const char *report;    /* lines with warnings and, for a dry run, the differences */
+	const char *report;    /* lines with the differences and warnings */
 	const json_t *checked; /* its keys are the names of the nodes that have accepted it */
+	uint64_t fingerprint;  /* of what the node serves if there is no revision; otherwise 0 */
 };
 
 /* Receives the result of revision_change_start(). */

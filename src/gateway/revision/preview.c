@@ -159,8 +159,8 @@ void revision_preview_server_warnings(const struct gateway *gw, json_t *servers,
 	append_warnings(warnings, ret);
 }
 
-void revision_preview_unmatched(struct gateway *gw, const struct upstream_trial *trial,
-                                const json_t *rules, struct buf *ret)
+static void describe_unmatched_rules(struct gateway *gw, const struct upstream_trial *trial,
+                                     const json_t *rules, struct buf *ret)
 {
 	const struct catalog_view view =
 	    upstream_set_view(trial != NULL ? upstream_trial_set(trial) : gw->config.upstreams,
@@ -226,7 +226,7 @@ void revision_preview(struct gateway *gw, const struct upstream_trial *trial, js
 	access_diff_describe(
 	    &(struct access_diff_input){&before.view, before.document, before.rules},
 	    &(struct access_diff_input){&after.view, after.document, after.rules}, ret);
-	revision_preview_unmatched(gw, trial, rules, ret);
+	describe_unmatched_rules(gw, trial, rules, ret);
 	access_rules_free(before.rules);
 	access_rules_free(after.rules);
 	free(before.view.sources);

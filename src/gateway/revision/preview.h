@@ -1,5 +1,5 @@
-/* Describes what a change of the configuration would do, for `erlmcp-admin apply --dry-run`. HTTP
- * thread only. */
+/* Describes what a change of the configuration would do, for `erlmcp-admin apply` and `rollback`.
+ * HTTP thread only. */
 #ifndef GATEWAY_REVISION_PREVIEW_H
 #define GATEWAY_REVISION_PREVIEW_H
 
@@ -18,10 +18,6 @@ struct upstream_trial;
  * null for no rules, or NULL if they stay. */
 void revision_preview(struct gateway *gw, const struct upstream_trial *trial, json_t *rules,
                       struct buf *ret);
-
-/* Like revision_preview(), but append only the rules that match nothing. */
-void revision_preview_unmatched(struct gateway *gw, const struct upstream_trial *trial,
-                                const json_t *rules, struct buf *ret);
 
 /* Append the warnings of `erlmcp validate` about a borrowed servers document, which may be NULL. */
 void revision_preview_server_warnings(const struct gateway *gw, json_t *servers, struct buf *ret);

@@ -577,10 +577,12 @@ void revision_commit(struct gateway *gw, const struct revision_proposal *proposa
 	if (op == NULL)
 		return;
 	op->plan = plan_commit;
-	op->entry = json_pack("{s:I, s:I, s:I, s:o, s:o}", "number", (json_int_t)proposal->base + 1,
-	                      "id", (json_int_t)(frontend_random(gw->frontend) >> 1 | 1), "time_ms",
-	                      (json_int_t)frontend_agreed_wall_ms(gw->frontend), "author",
-	                      new_label(proposal->author), "via", new_label(proposal->via));
+	op->entry = json_pack(
+	    "{s:I, s:I, s:I, s:o, s:o, s:b, s:I}", "number", (json_int_t)proposal->base + 1, "id",
+	    (json_int_t)(frontend_random(gw->frontend) >> 1 | 1), "time_ms",
+	    (json_int_t)frontend_agreed_wall_ms(gw->frontend), "author",
+	    new_label(proposal->author), "via", new_label(proposal->via), "forced",
+	    proposal->forced, "rollback_to", (json_int_t)proposal->rollback_to);
 	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
 		const json_t *document = proposal->parts[part];
 

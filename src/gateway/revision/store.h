@@ -40,6 +40,8 @@ struct revision_proposal {
 	const json_t *parts[REVISION_PARTS];
 	const char *author; /* for the history, which shortens both; may be NULL */
 	const char *via;
+	bool forced;          /* for the history */
+	uint64_t rollback_to; /* likewise: the revision that this one restores, or 0 */
 };
 
 /* Receives the outcome of an operation exactly once, possibly before the function that started it
@@ -79,7 +81,8 @@ CHECKED enum status revision_read(const struct gateway *gw, uint64_t number,
 
 /* Return a new array of the recent revisions, newest first, or NULL if out of memory. Each is an
  * object with "number", "time_ms", "author", "via", and "servers" and "rules", which are the
- * numbers in struct revision's changed. */
+ * numbers in struct revision's changed. "forced" and "rollback_to" are as in struct
+ * revision_proposal, and absent if 0.5.0 made the revision. */
 json_t *revision_history(const struct gateway *gw);
 
 /* Make a confirmed read. With ST_OK, every revision committed before this call is in force here. */

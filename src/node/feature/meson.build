@@ -34,6 +34,7 @@ feature_src = files(
   'readiness/prerequisites.c',
   'resource_server/feature.c',
   'revisions/commands.c',
+  'revisions/display.c',
   'revisions/feature.c',
   'secrets/feature.c',
   'secrets/key_file.c',

@@ -5,6 +5,7 @@
 #include <jansson.h>
 
 #include "lib/base/json_text.h"
+#include "node/feature/revisions/feature.h"
 #include "node/health/health.h"
 #include "node/node_internal.h"
 #include "node/status/service_view.h"
@@ -59,11 +60,11 @@ static json_t *encode_load(const struct node *n)
 
 static json_t *encode_service(struct node *n, const struct cluster_status *cluster)
 {
-	return json_pack("{s:o, s:o, s:I, s:o}", "account_url",
+	return json_pack("{s:o, s:o, s:I, s:o, s:o?}", "account_url",
 	                 json_text(config_get_text(n->config, "account_url")), "public_url",
 	                 json_text(config_get_text(n->config, "oauth_resource")), "sessions",
 	                 (json_int_t)store_client_session_count(state_store(n->state)), "nodes",
-	                 service_view_poll(n, cluster));
+	                 service_view_poll(n, cluster), "revision", revisions_describe_in_force());
 }
 
 /* Return the runbook section that applies to the node's current state, or "" if out of memory. */

@@ -101,8 +101,7 @@ static size_t word_length(const char *text)
 	return n;
 }
 
-/* This gateway's API keys, JWTs, and the tokens of widely used services. */
-static bool is_token(const char *word, size_t len)
+bool redact_is_token(const char *word, size_t len)
 {
 	static const char *const prefixes[] = {
 	    "erlmcp_", "eyJ",         "ghp_",   "gho_", "ghu_",     "ghs_",
@@ -168,7 +167,7 @@ static size_t next_piece(const char *text, size_t *ret_secret)
 		*ret_secret = userinfo_length(text + 3);
 		return 3;
 	}
-	if (strncmp(text, "-----BEGIN", 10) == 0 || is_token(text, len)) {
+	if (strncmp(text, "-----BEGIN", 10) == 0 || redact_is_token(text, len)) {
 		*ret_secret = text[0] == '-' ? strlen(text) : len;
 		return 0;
 	}

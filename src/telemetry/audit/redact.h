@@ -18,6 +18,10 @@ enum {
 /* Return whether the name of a variable, header or JSON member suggests that it holds a secret. */
 bool redact_is_secret_name(const char *name);
 
+/* Return whether the first len bytes of the NUL-terminated word look like one of this gateway's API
+ * keys, a JWT, or a token of a widely used service. */
+bool redact_is_token(const char *word, size_t len);
+
 /* Replaces known secrets in the NUL-terminated text, whose buffer has cap bytes. */
 typedef void (*redact_cb)(const void *arg, char *text, size_t cap);
 

@@ -11,6 +11,7 @@
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/literals.h"
+#include "upstream/config/secret_mask.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
@@ -81,12 +82,18 @@ enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_
 	return ST_INVALID;
 }
 
+static const char mask_error[] =
+    "it contains " SECRET_MASK
+    ", which only `erlmcp-admin apply` accepts: write the value or a ${VARIABLE}";
+
 /* Returns false if out of memory. */
 static bool add_entry(struct upstream_file *file, const char *name, json_t *entry)
 {
 	char cause[UPSTREAM_REASON_MAX];
-	struct upstream_config *config;
-	const enum status st = upstream_config_parse(file, name, entry, &config, cause);
+	struct upstream_config *config = NULL;
+	const enum status st = secret_mask_occurs(entry)
+	                           ? upstream_config_error(cause, mask_error, "")
+	                           : upstream_config_parse(file, name, entry, &config, cause);
 
 	if (st == ST_OK) {
 		queue_push(&file->configs, &config->link);
@@ -106,10 +113,15 @@ enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM
 	if (!json_is_null(file->json) &&
 	    upstream_config_check_top_level(file->label, file->json, reason) != ST_OK)
 		return ST_INVALID;
+	if (secret_mask_occurs(file->json) && !secret_mask_occurs(entries)) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: %s", file->label, mask_error);
+		return ST_INVALID;
+	}
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 	upstream_config_log_ignored(file->json, &file->set->ops);
 	json_object_foreach (entries, name, entry) {
-		if (!upstream_config_is_disabled(entry) && !add_entry(file, name, entry))
+		if ((!upstream_config_is_disabled(entry) || secret_mask_occurs(entry)) &&
+		    !add_entry(file, name, entry))
 			return ST_NOMEM;
 	}
 	return tool_sets_parse(file);

@@ -7,8 +7,8 @@
 
 #include "lib/base/status.h"
 
-/* Add the literal values of a borrowed entry to *secrets, as in secrets_add(). Returns ST_OK,
- * ST_NOT_FOUND if it has none, or ST_NOMEM. */
+/* Add the secrets of a borrowed entry to *secrets, as in secret_mask_collect(). Returns ST_OK,
+ * ST_NOT_FOUND if it has no literal values, or ST_NOMEM. */
 CHECKED enum status literals_collect(const json_t *entry, json_t **secrets);
 
 #endif

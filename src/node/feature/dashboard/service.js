@@ -94,6 +94,17 @@ async function copyEndpoint() {
 	drawService();
 }
 
+/* "Servers and rules: revision 7, by ann via control socket, ..., rollback to 5, forced" */
+function describeRevision(revision) {
+	if (!revision)
+		return "Servers and rules: no revision, so this node serves its own files";
+	const by = [revision.author, revision.via].filter(Boolean).map(printable).join(" via ");
+	const marks = [revision.rollback_to > 0 && `rollback to ${revision.rollback_to}`, revision.forced && "forced"].filter(Boolean);
+	return ["Servers and rules: ", element("strong", {}, `revision ${revision.number}`),
+		marks.length > 0 && element("span", { class: "warn" }, ` (${marks.join(", ")})`),
+		", by ", element("bdi", {}, by), `, ${day(revision.time_ms)} ${clock(revision.time_ms, 5)} UTC`];
+}
+
 function drawService() {
 	const rows = upstreamRows();
 	const known = rows.filter((row) => row.current.length > 0);
@@ -109,6 +120,7 @@ function drawService() {
 		item(`Calls, ${RECENT_WINDOW}`, counts.calls.toLocaleString("en")),
 		item(`Error rate, ${RECENT_WINDOW}`, percent(counts), counts.high && "bad"),
 		item("MCP sessions", view.service.sessions.toLocaleString("en"))),
+	element("p", { class: "partial", id: "revision" }, describeRevision(view.service.revision)),
 	missing.length > 0 && element("p", { class: "partial" }, `Upstreams and calls on ${nodeList(missing)} are not counted.`));
 }
 

@@ -5,16 +5,18 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <termios.h>
 #include <unistd.h>
 
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "gateway/revision/change.h"
 #include "lib/base/arena.h"
-#include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "node/cli/help.h"
 #include "node/cli/remote.h"
+#include "node/feature/revisions/display.h"
+#include "upstream/config/secret_mask.h"
 #include "upstream/provider/jsonc.h"
 
 enum {
@@ -30,14 +32,24 @@ static const int exit_codes[] = {[CHANGE_APPLIED] = CLI_OK,      [CHANGE_IDENTIC
                                  [CHANGE_UNSUPPORTED] = 3,       [CHANGE_UNKNOWN] = 4,
                                  [CHANGE_CONFLICT] = 5};
 
+/* The exit codes of diff(1). */
+enum { DIFF_SAME, DIFF_DIFFERENT, DIFF_TROUBLE };
+
 struct command {
 	struct cli *cli;
 	json_t *request;
 	uint32_t id;
 	char node[NODE_NAME_MAX];
+	bool assumes_yes;
+	bool asks; /* for confirmation */
 	bool is_remote;
 	struct dist_client *client; /* if is_remote */
 };
+
+static bool is_action(const struct command *command, const char *name)
+{
+	return strcmp(command->cli->command, name) == 0;
+}
 
 /* --- Arguments ------------------------------------------------------------------------------- */
 
@@ -57,21 +69,44 @@ static bool add_file(struct command *command, const char *part, const char *path
 
 	if (file == NULL)
 		(void)add_member(command, "invalid", json_text(error));
+	(void)add_member(command, strcmp(part, "rules") == 0 ? "rules_path" : "servers_path",
+	                 json_text(path));
 	return add_member(command, part, file == NULL ? json_false() : file);
+}
+
+static bool add_revision(struct command *command, const char *name, const char *text, int min)
+{
+	char *end;
+	const long long number = strtoll(text, &end, 10);
+
+	return end != text && *end == '\0' && number >= min &&
+	       add_member(command, name, json_integer(number));
+}
+
+static bool add_operand(struct command *command, const char *text)
+{
+	const bool is_second =
+	    is_action(command, "diff") && json_object_get(command->request, "target") != NULL;
+
+	return !is_action(command, "apply") && !is_action(command, "history") &&
+	       add_revision(command, is_second ? "other" : "target", text, 1);
 }
 
 static bool parse_arguments(struct command *command, int argc, char **argv)
 {
-	const char *action = command->cli->command;
 	bool ok = true;
 
 	for (int i = 0; ok && i < argc; i++) {
 		const char *arg = argv[i];
-		char *end;
-		const long long number = strtoll(arg, &end, 10);
 
 		if (strcmp(arg, "--servers") == 0 || strcmp(arg, "--rules") == 0) {
-			ok = ++i < argc && add_file(command, arg + 2, argv[i]);
+			ok = is_action(command, "show")
+			         ? add_member(command, arg + 2, json_true())
+			         : ++i < argc && add_file(command, arg + 2, argv[i]);
+		} else if (strcmp(arg, "--if-revision") == 0) {
+			ok = ++i < argc && add_revision(command, "if_revision", argv[i], 0);
+		} else if (strcmp(arg, "--yes") == 0) {
+			command->assumes_yes = true;
 		} else if (strcmp(arg, "--no-servers") == 0 || strcmp(arg, "--no-rules") == 0) {
 			ok = add_member(command, arg + strlen("--no-"), json_null());
 		} else if (strcmp(arg, "--force") == 0 || strcmp(arg, "--json") == 0) {
@@ -85,13 +120,13 @@ static bool parse_arguments(struct command *command, int argc, char **argv)
 			                 sizeof command->node);
 			command->is_remote = true;
 		} else {
-			ok = strcmp(action, "rollback") == 0 && number > 0 && *end == '\0' &&
-			     add_member(command, "target", json_integer(number));
+			ok = add_operand(command, arg);
 		}
 	}
-	return ok && (strcmp(action, "apply") != 0 ||
-	              json_object_get(command->request, "servers") != NULL ||
-	              json_object_get(command->request, "rules") != NULL);
+	if (json_object_get(command->request, "servers") != NULL ||
+	    json_object_get(command->request, "rules") != NULL)
+		return ok && json_object_get(command->request, "other") == NULL;
+	return ok && !is_action(command, "apply");
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
@@ -171,6 +206,21 @@ static void send_and_wait(const struct command *command, const char *text, json_
 	}
 }
 
+/* Return why a node that runs 0.5.0 must not receive the request, or NULL if it may. */
+static const char *find_unsupported(const struct command *command)
+{
+	if (is_action(command, "show") || is_action(command, "diff"))
+		return "its release lacks this command: select an upgraded node with --node";
+	if (json_object_get(command->request, "if_revision") != NULL ||
+	    secret_mask_occurs(json_object_get(command->request, "servers")))
+		return "its release supports neither --if-revision nor masks: select an upgraded "
+		       "node with --node";
+	if (command->asks)
+		return "its release cannot confirm a change: select an upgraded node with --node, "
+		       "or use --dry-run and then --yes";
+	return NULL;
+}
+
 /* Send the request, wait for its result and return that. */
 static json_t *execute(const struct command *command, const char *text, bool is_change)
 {
@@ -190,6 +240,11 @@ static json_t *execute(const struct command *command, const char *text, bool is_
 		               command->is_remote
 		                   ? "no response: check the name, the cookie and that it runs"
 		                   : "no response: try again, or select another with --node");
+	if (json_get_int(response, "version") < REVISION_REQUEST_VERSION &&
+	    find_unsupported(command) != NULL) {
+		json_decref(response);
+		return failure(command, CHANGE_UNSUPPORTED, find_unsupported(command));
+	}
 	send_and_wait(command, text, &response);
 	if (json_object_get(response, "outcome") != NULL)
 		return response;
@@ -200,31 +255,15 @@ static json_t *execute(const struct command *command, const char *text, bool is_
 
 /* --- Output ---------------------------------------------------------------------------------- */
 
-static void print_history(const json_t *history, bool as_json)
+static void print_report(const json_t *result)
 {
-	const json_t *entry;
+	const json_t *name;
 	size_t i;
 
-	if (as_json) {
-		(void)json_dumpf(history, stdout, JSON_COMPACT | JSON_ENSURE_ASCII);
-		(void)printf("\n");
-		return;
-	}
-	(void)puts(json_array_size(history) == 0
-	               ? "There are no revisions: each node serves its own files."
-	               : "REVISION  TIME                      CHANGED        BY");
-	json_array_foreach (history, i, entry) {
-		static const char *const changed[] = {"-", "servers", "rules", "servers,rules"};
-		const long long number = json_get_int(entry, "number");
-		const char *author = json_get_str(entry, "author");
-		char time[TIMESTAMP_SIZE];
-
-		timestamp_format(json_get_int(entry, "time_ms"), time);
-		(void)printf("%-8lld  %s  %-13s  %s%s%s\n", number, time,
-		             changed[(json_get_int(entry, "servers") == number) +
-		                     2 * (json_get_int(entry, "rules") == number)],
-		             author, author[0] == '\0' ? "" : " via ", json_get_str(entry, "via"));
-	}
+	(void)fputs(json_get_str(result, "report"), stdout);
+	json_array_foreach (json_object_get(result, "unchecked"), i, name)
+		(void)printf("warning: not checked on %s, which is unreachable or not serving\n",
+		             json_string_value(name));
 }
 
 static int print_result(const struct command *command, const json_t *result, bool is_change)
@@ -232,9 +271,9 @@ static int print_result(const struct command *command, const json_t *result, boo
 	const unsigned long long given = (unsigned long long)json_get_int(result, "outcome");
 	const size_t outcome = result == NULL || given > CHANGE_UNKNOWN ? CHANGE_UNKNOWN : given;
 	const json_t *history = json_object_get(result, "history");
-	const json_t *name;
-	size_t i;
 
+	if (exit_codes[outcome] == CLI_OK || outcome == CHANGE_UNKNOWN)
+		print_report(result);
 	if (exit_codes[outcome] != CLI_OK) {
 		(void)fprintf(stderr, "%s: %s: %s\n%s", command->cli->program,
 		              command->cli->command, json_get_str(result, "error"),
@@ -244,12 +283,8 @@ static int print_result(const struct command *command, const json_t *result, boo
 		                          : "");
 		return exit_codes[outcome];
 	}
-	(void)fputs(json_get_str(result, "report"), stdout);
-	json_array_foreach (json_object_get(result, "unchecked"), i, name)
-		(void)printf("warning: not checked on %s, which is unreachable or not serving\n",
-		             json_string_value(name));
 	if (history != NULL)
-		print_history(history, json_get_bool(command->request, "json"));
+		revisions_print_history(history, json_get_bool(command->request, "json"));
 	else if (outcome == CHANGE_IDENTICAL)
 		(void)printf("unchanged: revision %lld has these contents\n",
 		             json_get_int(result, "number"));
@@ -257,27 +292,104 @@ static int print_result(const struct command *command, const json_t *result, boo
 		(void)printf("applied: revision %lld is in force\n",
 		             json_get_int(result, "number"));
 	else
-		(void)printf("The change can be applied. Nothing was changed.\n");
+		(void)printf("The change can be applied. Nothing was changed.\nTo commit exactly "
+		             "this, replace --dry-run with --if-revision %lld.\n",
+		             json_get_int(result, "number"));
 	return CLI_OK;
 }
 
-static int submit(struct command *command)
+/* --- Commands -------------------------------------------------------------------------------- */
+
+/* Each request has its own connection, which would not survive a long wait for confirmation. */
+static json_t *submit(struct command *command, bool is_change)
 {
-	const bool is_change = strcmp(command->cli->command, "history") != 0 &&
-	                       !json_get_bool(command->request, "dry_run");
 	char *text = json_dumps(command->request, JSON_COMPACT);
-	json_auto_t *result = NULL;
-	int code;
+	json_t *result;
 
 	if (getrandom(&command->id, sizeof command->id, 0) < 0)
 		command->id = (uint32_t)getpid();
 	if (command->is_remote)
 		command->client = remote_open_for(command->cli, command->node);
 	result = execute(command, text, is_change);
-	code = print_result(command, result, is_change);
 	dist_client_close(command->client);
 	free(text);
-	return code;
+	return result;
+}
+
+static bool has_outcome(const json_t *result, enum revision_change_outcome outcome)
+{
+	return result != NULL && json_get_int(result, "outcome") == outcome;
+}
+
+static bool ask_for_confirmation(void)
+{
+	char answer[16];
+
+	/* What was typed before the change appeared is not an answer. */
+	(void)tcflush(STDIN_FILENO, TCIFLUSH);
+	(void)printf("Commit this change? [y/N] ");
+	(void)fflush(stdout);
+	return fgets(answer, sizeof answer, stdin) != NULL &&
+	       (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0);
+}
+
+/* Show a dry run, and commit the same documents on the condition that its base is still in force.
+ */
+static int confirm_and_commit(struct command *command)
+{
+	json_auto_t *preview = NULL;
+	json_auto_t *result = NULL;
+	json_t *request = command->request;
+	sigset_t signals;
+
+	if (!add_member(command, "dry_run", json_true()))
+		return CLI_FAILED;
+	(void)sigprocmask(SIG_SETMASK, NULL, &signals);
+	preview = submit(command, false);
+	if (!has_outcome(preview, CHANGE_APPLIED))
+		return print_result(command, preview, true);
+	(void)sigprocmask(SIG_SETMASK, &signals, NULL);
+	print_report(preview);
+	if (!ask_for_confirmation() ||
+	    json_object_set(request, "if_revision", json_object_get(preview, "number")) != 0 ||
+	    json_object_set(request, "if_fingerprint", json_object_get(preview, "fingerprint")) !=
+	        0) {
+		(void)printf("Nothing was changed.\n");
+		return CLI_FAILED;
+	}
+	(void)json_object_del(request, "dry_run");
+	result = submit(command, true);
+	if (json_is_str(json_object_get(result, "report"), json_get_str(preview, "report")))
+		(void)json_object_del(result, "report");
+	return print_result(command, result, true);
+}
+
+static int print_diff(const struct command *command, const json_t *result)
+{
+	if (!has_outcome(result, CHANGE_IDENTICAL)) {
+		(void)print_result(command, result, false);
+		return DIFF_TROUBLE;
+	}
+	print_report(result);
+	return json_get_str(result, "report")[0] == '\0' ? DIFF_SAME : DIFF_DIFFERENT;
+}
+
+static int run_request(struct command *command)
+{
+	const bool is_change = (is_action(command, "apply") || is_action(command, "rollback")) &&
+	                       !json_get_bool(command->request, "dry_run");
+	json_auto_t *result = NULL;
+
+	command->asks = is_change && !command->assumes_yes && isatty(STDIN_FILENO) != 0 &&
+	                isatty(STDOUT_FILENO) != 0;
+	if (command->asks)
+		return confirm_and_commit(command);
+	result = submit(command, is_change);
+	if (is_action(command, "diff"))
+		return print_diff(command, result);
+	if (is_action(command, "show") && has_outcome(result, CHANGE_IDENTICAL))
+		return revisions_print_parts(result);
+	return print_result(command, result, is_change);
 }
 
 static int run_command(struct cli *c, int argc, char **argv)
@@ -293,7 +405,7 @@ static int run_command(struct cli *c, int argc, char **argv)
 
 	(void)snprintf(command.node, sizeof command.node, "%s", c->config.values.node_name);
 	if (code == CLI_OK && parse_arguments(&command, argc, argv)) {
-		code = submit(&command);
+		code = run_request(&command);
 	} else if (code == CLI_OK) {
 		const struct cli_command *entry = revision_commands;
 
@@ -315,6 +427,8 @@ static const struct cli_flag apply_flags[] = {
     {"--allow-lockout", NULL, "Accept that most active users lose their access."},
     {"--force", NULL, "Check only the syntax."},
     {"--dry-run", NULL, "Check and show the change without committing it."},
+    {"--yes", NULL, "Do not ask for confirmation on a terminal."},
+    {"--if-revision", "N", "Commit only if revision N is in force; 0 means none."},
     {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
     {0},
 };
@@ -328,21 +442,60 @@ static const struct cli_flag history_flags[] = {
 static const struct cli_flag rollback_flags[] = {
     {"--force", NULL, "Check only the syntax."},
     {"--dry-run", NULL, "Check and show the change without committing it."},
+    {"--yes", NULL, "Do not ask for confirmation on a terminal."},
+    {"--if-revision", "N", "Commit only if revision N is in force; 0 means none."},
+    {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
+    {0},
+};
+
+static const struct cli_flag show_flags[] = {
+    {"--servers", NULL, "Print only the servers, as a file for `apply`."},
+    {"--rules", NULL, "Print only the access rules, as a file for `apply`."},
+    {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
+    {0},
+};
+
+static const struct cli_flag diff_flags[] = {
+    {"--servers", "FILE", "Compare the servers with FILE."},
+    {"--rules", "FILE", "Compare the access rules with FILE."},
     {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
     {0},
 };
 
 const struct cli_command revision_commands[] = {
+    {.name = "show",
+     .group = CLI_GROUP_SERVERS,
+     .args = "[REVISION] [--servers] [--rules] [--node NODE]",
+     .summary = "Print the servers and rules, with secrets masked",
+     .details = "The default is the revision in force. In `apply`, a mask keeps the secret in "
+                "force, unless the server's URL, command, arguments or OAuth endpoints change.",
+     .example = "--rules",
+     .max_args = 2,
+     .flags = show_flags,
+     .run = run_command},
+    {.name = "diff",
+     .group = CLI_GROUP_SERVERS,
+     .args = "[REVISION [REVISION]] [OPTION...]",
+     .summary = "Compare revisions or files of servers and rules",
+     .details =
+         "Compares the revision in force with the given files, by default the node's own. With "
+         "REVISION, compares that with the files or a second revision, by default the one in "
+         "force. Exits with 0 if they are equal, 1 if they differ, and 2 or more on errors.",
+     .example = "--rules rules.json",
+     .max_args = 4,
+     .flags = diff_flags,
+     .run = run_command},
     {.name = "apply",
      .group = CLI_GROUP_SERVERS,
      .args = "[--servers FILE] [--rules FILE] [OPTION...]",
      .summary = "Change the cluster's servers or access rules",
-     .details =
-         "Checks either or both files on every reachable member, and commits them as the next "
-         "revision. Exits with 1 if rejected, 2 without a node or quorum, 3 before the upgrade is "
-         "complete, 4 if the outcome is unknown, and 5 if another change came first.",
+     .details = "Checks either or both files on every reachable member, prints what changes, and "
+                "commits the next "
+                "revision. On a terminal, it asks first. Exits with 1 if rejected or declined, 2 "
+                "without a node or quorum, 3 before the upgrade is "
+                "complete, 4 if the outcome is unknown, and 5 if another change came first.",
      .example = "--servers servers.json --rules rules.json --dry-run",
-     .max_args = 3,
+     .max_args = 4,
      .flags = apply_flags,
      .run = run_command},
     {.name = "history",
@@ -356,9 +509,10 @@ const struct cli_command revision_commands[] = {
      .group = CLI_GROUP_SERVERS,
      .args = "[REVISION] [OPTION...]",
      .summary = "Apply an earlier revision",
-     .details = "The default is the previous one. The exit codes are those of `apply`.",
+     .details = "The default is the previous one, but after a rollback, REVISION is required. The "
+                "exit codes are those of `apply`.",
      .example = "7 --dry-run",
-     .max_args = 2,
+     .max_args = 3,
      .flags = rollback_flags,
      .run = run_command},
     {0},

@@ -4,10 +4,14 @@
 
 #include "node/cli/cli.h"
 
-/* `erlmcp-admin apply`, `history` and `rollback`. Ends with a zero entry. */
+/* `erlmcp-admin show`, `diff`, `apply`, `history` and `rollback`. Ends with a zero entry. */
 extern const struct cli_command revision_commands[];
 
 /* Sent in place of the empty text that polls a change, to cancel it unless its commit has begun. */
 #define REVISION_REQUEST_CANCEL "cancel"
+
+/* The version of the requests that a node understands. 0.5.0 reports none: it lacks `show` and
+ * `diff`, ignores conditions, and would store masks as values. */
+enum { REVISION_REQUEST_VERSION = 1 };
 
 #endif

@@ -1,5 +1,6 @@
 #include "node/feature/revisions/feature.h"
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,6 +8,7 @@
 
 #include "gateway/core/state.h"
 #include "gateway/revision/change.h"
+#include "gateway/revision/inspect.h"
 #include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/api/host.h"
@@ -33,10 +35,31 @@ struct job {
 
 static struct job jobs[JOBS_MAX]; /* used on the node's loop */
 static _Atomic uint64_t in_force;
+static json_t *in_force_entry; /* its entry in the history; guarded by entry_lock */
+static pthread_mutex_t entry_lock = PTHREAD_MUTEX_INITIALIZER;
 
 uint64_t revisions_in_force(void)
 {
 	return in_force;
+}
+
+json_t *revisions_describe_in_force(void)
+{
+	json_t *entry;
+
+	(void)pthread_mutex_lock(&entry_lock);
+	entry = json_deep_copy(in_force_entry);
+	(void)pthread_mutex_unlock(&entry_lock);
+	return entry;
+}
+
+static void set_in_force(const json_t *entry)
+{
+	(void)pthread_mutex_lock(&entry_lock);
+	json_decref(in_force_entry);
+	in_force_entry = json_deep_copy(entry);
+	in_force = (uint64_t)json_get_int(entry, "number");
+	(void)pthread_mutex_unlock(&entry_lock);
 }
 
 /* --- HTTP thread ----------------------------------------------------------------------------- */
@@ -51,30 +74,65 @@ static json_t *unavailable(const char *cause)
 	return json_pack("{s:i, s:s}", "outcome", CHANGE_UNAVAILABLE, "error", cause);
 }
 
+static void publish_revision(void *gateway)
+{
+	json_auto_t *history =
+	    in_force == revision_current(gateway).number ? NULL : revision_history(gateway);
+
+	if (history != NULL)
+		set_in_force(json_array_get(history, 0));
+}
+
 /* Takes ownership of response. */
 static void send_response(struct frontend_request *message, json_t *response)
 {
 	AUTO_BUF text = buf_with_limit(API_MEMORY_MAX);
 
-	in_force = revision_current(get_gateway()).number;
+	publish_revision(get_gateway());
 	json_write(&text, response);
 	frontend_reply(message, ST_OK, &text);
 }
 
 static void on_change_done(void *arg, const struct revision_change_result *result)
 {
-	send_response(arg, json_pack("{s:i, s:I, s:o, s:o, s:o?}", "outcome", (int)result->outcome,
-	                             "number", (json_int_t)result->number, "error",
-	                             json_text(result->error), "report", json_text(result->report),
-	                             "checked", json_deep_copy(result->checked)));
+	send_response(arg,
+	              json_pack("{s:i, s:I, s:o, s:o, s:o?, s:I}", "outcome", (int)result->outcome,
+	                        "number", (json_int_t)result->number, "error",
+	                        json_text(result->error), "report", json_text(result->report),
+	                        "checked", json_deep_copy(result->checked), "fingerprint",
+	                        (json_int_t)result->fingerprint));
 }
 
-static void on_history_confirmed(void *arg, enum status st, uint64_t number)
+static json_t *parse_request(const struct frontend_request *message)
 {
+	const struct api_caller *caller = message->payload;
+
+	return json_parse(
+	    (struct bytes_view){(const uint8_t *)(caller + 1), message->len - sizeof *caller});
+}
+
+static void on_read_confirmed(void *arg, enum status st, uint64_t number)
+{
+	json_auto_t *request = parse_request(arg);
+	const char *action = json_get_str(request, "action");
+	json_t *response;
+
 	(void)number;
-	send_response(arg, st != ST_OK ? unavailable("the node has no quorum: use another one")
-	                               : json_pack("{s:i, s:o}", "outcome", CHANGE_IDENTICAL,
-	                                           "history", revision_history(get_gateway())));
+	if (st != ST_OK) {
+		send_response(arg, unavailable("the node has no quorum: use another one"));
+		return;
+	}
+	if (strcmp(action, "show") == 0)
+		response = revision_show(get_gateway(), request);
+	else if (strcmp(action, "diff") == 0)
+		response = revision_diff(get_gateway(), request);
+	else
+		response = json_pack("{s:o}", "history", revision_history(get_gateway()));
+	(void)json_object_set_new(response, "outcome",
+	                          json_integer(json_object_get(response, "error") != NULL
+	                                           ? CHANGE_REJECTED
+	                                           : CHANGE_IDENTICAL));
+	send_response(arg, response != NULL ? response : unavailable("the node is out of memory"));
 }
 
 static void cancel_change(struct frontend_request *message)
@@ -87,8 +145,7 @@ void revisions_on_request(struct frontend_request *message)
 	struct gateway *gw = get_gateway();
 	const struct api_caller *caller = message->payload;
 	const char *peer = caller->node[0] != '\0' ? caller->node : caller->origin;
-	json_auto_t *request = json_parse(
-	    (struct bytes_view){(const uint8_t *)(caller + 1), message->len - sizeof *caller});
+	json_auto_t *request = parse_request(message);
 	const char *action = json_get_str(request, "action");
 	char via[NODE_NAME_MAX + 16] = "control socket";
 	struct revision_change change = {
@@ -100,6 +157,9 @@ void revisions_on_request(struct frontend_request *message)
 	    .oidc_allow =
 	        config_get_text(feature_context(&revisions_feature)->host->config, "oidc_allow"),
 	    .dry_run = json_get_bool(request, "dry_run"),
+	    .is_conditional = json_object_get(request, "if_revision") != NULL,
+	    .if_revision = (uint64_t)json_get_int(request, "if_revision"),
+	    .if_fingerprint = (uint64_t)json_get_int(request, "if_fingerprint"),
 	    .invalid = json_opt_str(request, "invalid"),
 	    .author = peer[0] == '\0' ? caller->operator_name : json_get_str(request, "operator"),
 	    .via = via};
@@ -109,15 +169,11 @@ void revisions_on_request(struct frontend_request *message)
 	if (!change.rollback && strcmp(action, "apply") != 0)
 		change.invalid = "the request is malformed";
 	message->on_cancel = cancel_change;
-	if (strcmp(action, "history") == 0)
-		revision_confirm(gw, on_history_confirmed, message);
+	if (strcmp(action, "history") == 0 || strcmp(action, "show") == 0 ||
+	    strcmp(action, "diff") == 0)
+		revision_confirm(gw, on_read_confirmed, message);
 	else if (revision_change_start(gw, &change, on_change_done, message) != ST_OK)
 		send_response(message, unavailable("the node is out of memory"));
-}
-
-static void publish_revision(void *gateway)
-{
-	in_force = revision_current(gateway).number;
 }
 
 /* --- The node's loop ------------------------------------------------------------------------- */
@@ -204,7 +260,7 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 			unused = job;
 	}
 	if (request.len == 0 || cancels)
-		return json_object();
+		return json_pack("{s:i}", "version", REVISION_REQUEST_VERSION);
 	if (host->frontend == NULL)
 		return unavailable("the node's HTTP port is not open: use another node");
 	if (unused == NULL)
@@ -265,6 +321,7 @@ static enum status start_revisions(struct feature_context *self)
 static void stop_revisions(struct feature_context *self)
 {
 	(void)self;
+	set_in_force(NULL);
 	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
 		json_decref(job->response);
 		*job = (struct job){.state = JOB_FREE};

@@ -1,17 +1,20 @@
-/* The node's side of `erlmcp-admin apply`, `rollback` and `history`.
+/* The node's side of `erlmcp-admin apply`, `rollback`, `history`, `show` and `diff`.
  *
  * A command sends an ID and a request over the control socket or, with the cookie, to
  * erlmcp_config:request/2. There is deliberately no other way in, because an upstream is code. It
  * then polls with that ID and an empty request, so that each side notices if the other disappears.
  *
  * A request is a JSON object with "action" and, optionally, "servers", "rules", "target", "force",
- * "dry_run", "operator" and "invalid", the reason why the command could not parse a file. The
- * response is {} for an unknown ID, {"pending": true}, or the members of a struct
- * revision_change_result with "unchecked" or "history". */
+ * "dry_run", "if_revision", "if_fingerprint", "operator" and "invalid", the reason why the command
+ * could not parse a file. The response is {"version": N} for an unknown ID, {"pending": true}, or
+ * the members of a struct revision_change_result with "unchecked" or "history".
+ * gateway/revision/inspect.h describes `show` and `diff`. */
 #ifndef NODE_FEATURE_REVISIONS_FEATURE_H
 #define NODE_FEATURE_REVISIONS_FEATURE_H
 
 #include <stdint.h>
+
+#include <jansson.h>
 
 struct frontend_request;
 
@@ -25,5 +28,8 @@ void revisions_cancel_abandoned(int64_t now_us);
 
 /* Return the revision that this node serves, or 0 if there is none. Thread-safe. */
 uint64_t revisions_in_force(void);
+
+/* Return a new copy of that revision's entry in revision_history(), or NULL. Thread-safe. */
+json_t *revisions_describe_in_force(void);
 
 #endif

@@ -1,0 +1,41 @@
+/* Replaces the secrets in a servers document (upstream/document.h) with masks for display, and puts
+ * them back into an edited copy. See doc/reference/revisions.md. No I/O.
+ *
+ * A value is masked unless its key is known to be public, so a new or foreign key stays private.
+ * Arguments are borrowed. */
+#ifndef UPSTREAM_CONFIG_SECRET_MASK_H
+#define UPSTREAM_CONFIG_SECRET_MASK_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "lib/base/status.h"
+#include "upstream/core/options.h"
+
+/* Stands for a secret, as a whole string or as part of one. */
+#define SECRET_MASK "<masked>"
+
+/* Return a masked copy of a document, which need not be valid, or NULL if it is NULL or memory runs
+ * out. The copy has the same structure, except that malformed keys are masked too. */
+json_t *secret_mask_document(json_t *document);
+
+/* Add what would be masked in an entry to *secrets, as in secrets_add(). Returns false if out of
+ * memory. */
+CHECKED bool secret_mask_collect(const json_t *entry, json_t **secrets);
+
+/* Return whether a mask occurs anywhere in value, which may be NULL. True if out of memory. */
+bool secret_mask_occurs(const json_t *value);
+
+/* Return a copy of edited in which each string that equals the masked form of the value at the same
+ * place in current has that value. Other masks remain. current may be NULL. Returns NULL if out of
+ * memory. The copy must pass secret_mask_check() before it is used or even displayed with masks. */
+json_t *secret_mask_restore(json_t *edited, json_t *current);
+
+/* Check that no mask remains in restored, the result of secret_mask_restore(), and that each
+ * restored secret goes where it went before. Returns ST_OK, or ST_INVALID with the fix in reason.
+ */
+CHECKED enum status secret_mask_check(json_t *edited, json_t *restored, json_t *current,
+                                      char reason[UPSTREAM_REASON_MAX]);
+
+#endif

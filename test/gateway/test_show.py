@@ -1,0 +1,194 @@
+"""Reading, comparing and confirming the servers and rules: doc/reference/revisions.md."""
+
+import contextlib
+import copy
+import json
+import os
+import pathlib
+import pty
+import select
+import signal
+import subprocess
+
+import pytest
+
+from host import previous_release
+from lab import WAIT_TIMEOUT_S, wait_until
+from test_apply import CONFLICT, REJECTED, UNSUPPORTED, Cluster, admin, allow, history
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+MASK = "<masked>"
+URL = "http://127.0.0.1:1/mcp"
+# Every secret contains "hush".
+PRIVATE = {
+    "headers": {"url": URL, "headers": {"X-Tenant": "hush", "Authorization": "Bearer ${T:-hush}"}},
+    "oauth": {"url": URL, "oauth": {"tokenUrl": URL, "clientId": "c", "clientSecret": "hush", "params": {"a": "hush"}}},
+    "input": {"url": URL, "headers": {"X-Key": "${input:key}"}},
+    "env": {"command": "x", "args": ["a"], "env": {"ANYTHING": "hush", "PIN": 1234}},
+    "unexpanded": {"command": "x", "expand": False, "env": {"A": "${hush}"}},
+    "zed": {"command": {"path": "x", "args": ["--token", "hush"], "env": {"A": "hush"}}},
+    "line": {"command": "x --password hush"},
+    "foreign": {"command": "x", "auth": {"value": ["hush"]}},
+    **{f"url{i}": {"url": url} for i, url in enumerate((
+        "http://hush:hush@localhost/", "http://hush@localhost/?a=hush", URL + "?hush", URL + "#hush",
+        URL + "?a=${A}&b=hush", URL + "/0a1b2hush/sse", "http://u:hush@localhost/?a=x@hush"))},
+    **{f"args{i}": {"command": "x", "args": args} for i, args in enumerate((
+        ["--api-key", "hush"], ["--api-key=hush"], ["-p", "hush"], ["-e", "ANY=hush"], ["postgres://u:a/hush@db/x"],
+        ["--header", "X-Tenant: hush"], ["Authorization:Bearer hush"], ['{"apiKey": "a hush"}'], ["${A:-hush}"],
+        ["ghp_hushhushhushhush"], ["-c", "run --token 'a hush'"], ["Server=db;Pwd=hush"], ["AbCdEfGhush+xyz/hush"]))},
+}
+PUBLIC = {
+    "npm": {"command": "npx", "args": ["-y", "@modelcontextprotocol/server-filesystem@2025.8.21", "/srv/team2025"],
+            "env": {"LOG_LEVEL": "info", "TOKEN": "${user:secret}"}, "tools": ["get_key"], "timeout": 30},
+    "python": {"command": "uvx", "args": ["mcp-server-git==1.2", "--token", "${TOKEN}", "--port=80"]},
+    "http": {"url": URL + "?key=${KEY}", "headers": {"Authorization": "Bearer ${file:/run/key}"}},
+}
+DOCUMENT = {"inputs": [{"id": "key", "default": "hush"}], "foreign": "hush",
+            "mcpServers": {name: {**entry, "disabled": True} for name, entry in {**PRIVATE, **PUBLIC}.items()}}
+
+
+def show(node, *arguments):
+    return json.loads(node.run("erlmcp-admin", "show", *arguments).stdout)
+
+
+def edited(document, name, **changes):
+    result = copy.deepcopy(document)
+    result["mcpServers"].setdefault(name, {}).update(changes)
+    return result
+
+
+def test_masks():
+    """no output has a secret, and a mask keeps its secret only for the same recipient"""
+    with Cluster(1).serve("notes") as lab:
+        node = lab.nodes[0]
+
+        def run(command, document, *options, code=0):
+            output = admin(node, command, "--servers", lab.save(document), *options, code=code)
+            assert "hush" not in output
+            return output
+
+        assert "+ mcpServers.oauth" in run("apply", DOCUMENT)
+        shown = show(node, "--servers")
+        assert "hush" not in admin(node, "show") and shown["mcpServers"]["env"]["env"]["PIN"] == MASK
+        for name in PUBLIC:
+            assert shown["mcpServers"][name] == DOCUMENT["mcpServers"][name]
+        assert run("diff", shown) == "" and "unchanged" in run("apply", shown)
+        assert "+ mcpServers.env.timeout: 9" in run("apply", edited(shown, "env", timeout=9))
+        assert run("diff", edited(DOCUMENT, "env", timeout=9)) == ""
+
+        entries = shown["mcpServers"]
+        for name, changes in (
+                ("headers", {"url": URL + "2"}), ("input", {"url": URL + "2"}), ("env", {"command": "y"}),
+                ("env", {"args": ["b"]}), ("args0", {"args": ["--print", MASK]}), ("env", {"env": {"OTHER": MASK}}),
+                ("oauth", {"oauth": {**entries["oauth"]["oauth"], "tokenUrl": URL + "2"}}), ("env", {"title": MASK}),
+                ("url0", {"url": f"http://{MASK}@127.0.0.2/"}), ("copy", entries["headers"]), ("copy", entries["input"])):
+            run("diff", edited(shown, name, **changes), code=1)
+            output = run("apply", edited(shown, name, **changes), "--force", code=REJECTED)
+            assert f'"{name}"' in output and MASK in output
+
+        rotated = edited(shown, "args0", args=["--api-key", "hush-again"])
+        for output in run("diff", rotated, code=1), run("apply", rotated), admin(node, "diff", "2", code=1), admin(node, "rollback"):
+            assert "~ mcpServers.args0.args: a masked value changes" in output and "hush" not in output
+
+        for entry in ({"command": "sh", "args": ["-c", 'echo "$@" >&2', "sh", "--token", "hush-a", "--key=hush-b"]},
+                      {"command": "x", "env": {"KEY=hush": []}}, {"url": URL, "headers": {"Authorization: Bearer hush": ""}}):
+            assert "[redacted]" in run("apply", {"mcpServers": {"bad": entry}}, code=REJECTED)
+        assert "hush" not in node.log.text() + json.dumps(lab.records())
+
+
+def test_mask_in_seed_file():
+    """a mask in a node's own file is neither served nor stored"""
+    lab = Cluster(1)
+    node = lab.nodes[0]
+    node.settings["ERLMCP_MCP_SERVERS_FILE"] = lab.servers(wiki={**lab.notes, "env": {"KEY": MASK}})[1]
+    with lab.serve("notes"):
+        assert node.log.grep(f"wiki: skipping this upstream: it contains {MASK}")
+        assert MASK in admin(node, "apply", "--force", "--servers", node.settings["ERLMCP_MCP_SERVERS_FILE"], code=REJECTED)
+        assert MASK in admin(node, "apply", "--force", *lab.rules("bob"), code=REJECTED)
+
+
+def test_two_operators():
+    """neither an older copy nor a second rollback restores a permission silently"""
+    with Cluster().serve("notes") as lab:
+        first, second, third = lab.nodes
+        assert admin(first, "diff") == "" and show(first, "--rules") == allow("ann")
+        admin(first, "apply", *lab.rules("ann", "carl"), "--if-revision", "0")
+        outdated = "--rules", lab.save(show(second, "--rules"))
+        assert "loses" in admin(first, "apply", *lab.rules("ann"))
+        assert "carl" in admin(second, "diff", *outdated, code=1) and admin(second, "diff", "1", *outdated) == ""
+        assert "revision 2 is in force" in admin(second, "apply", *outdated, "--force", "--if-revision", "1", code=CONFLICT)
+        output = admin(second, "apply", *outdated, "--force")
+        assert "carl" in output and "gains" in output
+        assert "carl" in admin(third, "diff", code=1) and admin(third, "diff", "1", "3") == ""
+
+        assert "loses" in admin(first, "rollback", "--if-revision", "3")
+        assert "already a rollback to 2" in admin(second, "rollback", "--force", code=REJECTED)
+        lines = admin(third, "history").splitlines()
+        assert lines[1].endswith("rollback to 2") and lines[2].endswith("forced") and lines[3].endswith("socket")
+        assert "gains" in admin(second, "rollback", "3") and show(third, "2", "--rules") == allow("ann")
+
+        assert "history" in admin(first, "show", "9", code=1) and "history" in admin(first, "diff", "9", code=2)
+        assert "line 1" in admin(first, "diff", "--rules", lab.save("{"), code=2)
+        for arguments in ("diff", "1", "2", *outdated), ("show", "1", "2"), ("rollback", "--if-revision", ""):
+            admin(first, *arguments, code=64)
+
+
+@contextlib.contextmanager
+def on_terminal(node, *arguments, answer=b"y\n", code=0, until="[y/N]"):
+    """Run erlmcp-admin, yield its output up to the question, and then answer, or interrupt it if answer is None."""
+    terminal, device = pty.openpty()
+    process = subprocess.Popen(node.lab.fabric.command(node.host, node.lab.program("erlmcp-admin"), *arguments),
+                               stdin=device, stdout=device, stderr=device, env=node.environment())
+    try:
+        output = ""
+        while until not in output:
+            assert select.select([terminal], [], [], WAIT_TIMEOUT_S)[0], output
+            output += os.read(terminal, 65536).decode()
+        yield output
+        if answer is None:
+            process.terminate()
+        else:
+            os.write(terminal, answer)
+        assert process.wait(WAIT_TIMEOUT_S) == code
+    finally:
+        process.kill()
+        process.wait()
+        os.close(terminal)
+        os.close(device)
+
+
+def test_confirmation():
+    """on a terminal, only what was shown and confirmed is committed"""
+    with Cluster(1).serve("notes") as lab:
+        node = lab.nodes[0]
+        with on_terminal(node, "apply", *lab.servers(), code=CONFLICT):
+            os.replace(lab.save(allow("eve")), lab.settings["ERLMCP_MCP_RULES_FILE"])
+            wait_until(lambda: show(node, "--rules") == allow("eve"), WAIT_TIMEOUT_S)
+        rules = lab.rules("bob")
+        for answer, code in (b"\n", REJECTED), (b"\x04", REJECTED), (None, -signal.SIGTERM):
+            with on_terminal(node, "apply", *rules, answer=answer, code=code) as output:
+                assert "bob" in output and "gains" in output
+        assert history(node) == []
+        with on_terminal(node, "apply", *rules, "--node", node.name):
+            pathlib.Path(rules[1]).write_text(json.dumps(allow("mallory")), encoding="utf-8")
+        assert show(node, "--rules") == allow("bob")
+        with on_terminal(node, "apply", *rules, "--force", code=CONFLICT):
+            admin(node, "apply", *lab.rules("ann"))
+        with on_terminal(node, "rollback", "--yes", until="applied"):
+            assert history(node) == [3, 2, 1]
+
+
+def test_mixed_cluster():
+    """0.5.0 keeps the marks in the history, and receives no request that it would misread"""
+    lab = Cluster()
+    new, old, _ = lab.nodes
+    old.release = previous_release(version="0.5.0")
+    with lab.serve("notes"):
+        admin(new, "apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
+        masked = "--servers", lab.save(edited(show(new, "--servers"), "wiki", timeout=9))
+        for arguments in ("show",), ("apply", *masked), ("apply", *lab.rules("bob"), "--if-revision", "7"):
+            assert "upgraded node" in admin(old, *arguments, code=UNSUPPORTED)
+        assert "not checked" not in admin(new, "apply", *masked)
+        admin(new, "rollback")
+        admin(old, "apply", *lab.rules("bob"))
+        assert "rollback to 1" in admin(old, "history") and "forced" in admin(new, "history")
