@@ -247,14 +247,19 @@ static void check_literals(const struct checked_file *u, const struct node_confi
 	config_problems_add(&u->problems, PROBLEM_WARNING, 0, message);
 }
 
-static void check_upstreams(json_t *list, const struct node_config *c,
-                            const struct http_guard *guard)
+void config_check_servers(json_t *list, const struct node_config *c, json_t *document,
+                          const char *label, bool online)
 {
-	struct checked_file u = {.problems = {list, "mcp_servers_file", c->mcp_servers_file,
-	                                      "see doc/guides/upstream-servers.md"},
-	                         .entry = {.load = load_upstream, .arg = &u},
-	                         .logged = json_object(),
-	                         .guard = guard};
+	struct http_guard guard = {
+	    .proxy = is_set(c, "fetch_proxy") ? config_get_text(c, "fetch_proxy") : NULL};
+	const bool checks_logins =
+	    online && is_set(c, "account_url") &&
+	    address_ranges_parse(config_get_text(c, "fetch_allowed_networks"), &guard.allowed);
+	struct checked_file u = {
+	    .problems = {list, "mcp_servers_file", label, "see doc/guides/upstream-servers.md"},
+	    .entry = {.load = load_upstream, .arg = &u},
+	    .logged = json_object(),
+	    .guard = checks_logins ? &guard : NULL};
 	struct upstream_set_options options = {.local = c->local,
 	                                       .default_state = c->default_state};
 	const struct upstream_set_ops ops = {.arg = &u, .log = on_upstream_log};
@@ -264,15 +269,18 @@ static void check_upstreams(json_t *list, const struct node_config *c,
 	json_auto_t *top = json_array();
 
 	if (sandbox_options_init(c, &options.sandbox))
-		u.set = upstream_check_open(c->mcp_servers_file, NULL, &options, &ops, message);
+		u.set = upstream_check_open(c->mcp_servers_file, document, &options, &ops, message);
 	if (u.set != NULL)
 		check_upstream_entries(&u, false);
 	/* Further warnings concern the top level. */
 	u.entry.path = top;
-	u.entry.value = jsonc_load_file(c->mcp_servers_file, unused, sizeof unused);
+	u.entry.value = document != NULL
+	                    ? json_incref(document)
+	                    : jsonc_load_file(c->mcp_servers_file, unused, sizeof unused);
 	if (u.set == NULL || upstream_check_file(u.set, !has_error(list, before), message) != ST_OK)
 		config_problems_add_for_file(&u.problems, message);
-	check_literals(&u, c);
+	if (document == NULL)
+		check_literals(&u, c);
 	json_decref(u.entry.value);
 	if (u.set != NULL) {
 		check_upstream_entries(&u, true);
@@ -321,11 +329,6 @@ static void check_reliance_on_edits(json_t *list, const struct node_config *c)
 json_t *config_check_files(const struct node_config *values, bool online)
 {
 	const struct node_config *c = values;
-	struct http_guard guard = {
-	    .proxy = is_set(c, "fetch_proxy") ? config_get_text(c, "fetch_proxy") : NULL};
-	const bool checks_logins =
-	    online && is_set(c, "account_url") &&
-	    address_ranges_parse(config_get_text(c, "fetch_allowed_networks"), &guard.allowed);
 	json_t *list = json_array();
 
 	check_tls(list, "http_tls_cert_file", TLS_HTTP_SERVER,
@@ -336,7 +339,7 @@ json_t *config_check_files(const struct node_config *values, bool online)
 	if (c->http_port == 0) /* the node then reads none of the others */
 		return list;
 	if (c->mcp_servers_file[0] != '\0')
-		check_upstreams(list, c, checks_logins ? &guard : NULL);
+		config_check_servers(list, c, NULL, c->mcp_servers_file, online);
 	features_validate(list, c);
 	return list;
 }

@@ -19,6 +19,10 @@ struct node_config;
 json_t *config_check(const struct config *config, bool online);
 /* Like config_check(), without the diagnostics of the settings themselves. */
 json_t *config_check_files(const struct node_config *values, bool online);
+/* Add the problems of a borrowed servers document to such an array, or those of mcp_servers_file if
+ * document is NULL. label becomes their "file". */
+void config_check_servers(json_t *list, const struct node_config *c, json_t *document,
+                          const char *label, bool online);
 
 /* Return true if an element of such an array is an error, as opposed to a warning. */
 bool config_problem_is_error(const json_t *problem);

@@ -1,6 +1,7 @@
 """What apply and validate say about a change: doc/operations/revisions.md and validating.md."""
 
 import json
+import os
 import tempfile
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 import team
 from catalog import upstream
 from gateway import Gateway
+from host import previous_release
 from identity_provider import Provider
 from lab import WAIT_TIMEOUT_S, wait_until
 from sign_in_cluster import SignInCluster
@@ -115,3 +117,25 @@ def test_exclusion_before_its_server():
         apply(lab, rules, servers={**servers, "postgres-rw": upstream("rw"), "wiki": upstream("wiki")})
         names = {tool["name"] for tool in ann.request("tools/list")["result"]["tools"]}
         assert {"postgres-ro_t", "wiki_t"} <= names and "postgres-rw_t" not in names
+
+
+@pytest.mark.parametrize("release", ["current", "previous"])
+def test_validate_revision(release):
+    """validate --online has the warnings of apply about an encrypted revision, also before an upgrade"""
+    with SignInCluster(1, notes=upstream("notes")) as lab:
+        node = lab.nodes[0]
+        if release == "previous":
+            node.release = previous_release()
+        lab.serve("notes")
+        assert "revision in force:" not in node.run("erlmcp", "validate", "--online").stdout
+        files = {"command": "cat", "args": ["/var/lib"], "sandbox": True, "maxProcesses": 1}
+        applied = apply(lab, [DEV], servers={"files": files})
+        problems = json.loads(node.run("erlmcp", "validate", "--online", "--json").stdout)["problems"]
+        messages = [problem["message"] for problem in problems if str(problem["file"]).startswith("revision ")]
+        assert "/var/lib" in str(messages) and "matches nothing" in messages[-1], problems
+        assert release == "previous" or all(message in applied for message in messages), applied
+        assert "/var/lib" not in node.run("erlmcp", "validate").stdout
+        assert not [name for name in os.listdir(node.data) if "backup" in name]
+        assert "key is not in" in node.run("erlmcp", "validate", "--online", "--secrets-key-file", "/missing").stdout
+        node.stop()
+        assert "cannot check the revision in force" in node.run("erlmcp", "validate", "--online").stdout

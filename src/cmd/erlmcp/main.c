@@ -189,7 +189,7 @@ static const struct cli_flag config_flags[] = {
 
 static const struct cli_flag validate_flags[] = {
     CLI_FLAG_JSON,
-    {"--online", NULL, "Also run the checks that need the network."},
+    {"--online", NULL, "Also check the revision in force, and upstreams' logins."},
     {0},
 };
 

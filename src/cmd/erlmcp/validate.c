@@ -1,6 +1,7 @@
 #include "cmd/erlmcp/validate.h"
 
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 
@@ -8,6 +9,7 @@
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
 #include "node/config_check.h"
+#include "node/revision_check.h"
 
 static size_t count_errors(const json_t *problems)
 {
@@ -58,10 +60,13 @@ int run_validate(struct cli *c, int argc, char **argv)
 	const bool online = cli_has_flag(argc, argv, "--online");
 	json_auto_t *problems = NULL;
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
+	uint64_t revision = 0;
 	int code;
 
 	(void)signal(SIGPIPE, SIG_IGN);
 	problems = loaded ? config_check(&c->config, online) : NULL;
+	if (problems != NULL)
+		revision = revision_check_node(problems, &c->config.values, online);
 	code = count_errors(problems) == 0 ? CLI_OK : CLI_CONFIG;
 	if (cli_has_flag(argc, argv, "--json")) {
 		json_write_line(&b, json_pack("{s:i, s:b, s:O?}", "version", 1, "valid",
@@ -69,7 +74,10 @@ int run_validate(struct cli *c, int argc, char **argv)
 	} else {
 		format_ignored_settings(&c->config, &b);
 		format_problems(problems, &b);
-		if (code == CLI_OK && c->config.values.mcp_servers_file[0] == '\0')
+		if (revision > 0)
+			buf_printf(&b, "This includes revision %" PRIu64 ", which is in force.\n",
+			           revision);
+		else if (code == CLI_OK && c->config.values.mcp_servers_file[0] == '\0')
 			buf_printf(&b, "No upstream file was checked. If the node has one, name it "
 			               "with --config FILE.\n");
 		else if (code == CLI_OK && !online &&

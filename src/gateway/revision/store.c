@@ -109,27 +109,41 @@ static size_t find_chunks(const struct revision_store *store, const json_t *stor
 	return prefix == NULL ? 0 : table_mirror_range(&store->mirror, prefix, ret_first);
 }
 
+static void append_chunks(const struct revision_store *store, const json_t *stored, struct buf *ret)
+{
+	size_t first;
+	const size_t n = find_chunks(store, stored, &first);
+
+	for (size_t i = first; i < first + n; i++)
+		buf_bytes(ret, store->mirror.rows[i].value.at, store->mirror.rows[i].value.len);
+}
+
+static enum status decode_part(const struct keyring *keyring, const char *name,
+                               const json_t *stored, struct bytes_view bytes, json_t **ret)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	enum status st = ST_OK;
+
+	if (json_get_bool(stored, "sealed")) {
+		st =
+		    keyring_unseal_binary(keyring, KEYRING_BINDING("revision", name), bytes, &text);
+		bytes = buf_view(&text);
+	}
+	*ret = st == ST_OK ? json_loadb((const char *)bytes.at, bytes.len, JSON_DECODE_ANY, NULL)
+	                   : NULL;
+	return st == ST_OK && *ret == NULL ? ST_MALFORMED : st;
+}
+
 static enum status read_part(const struct revision_store *store, const char *name,
                              const json_t *stored, json_t **ret)
 {
-	const bool sealed = json_get_bool(stored, "sealed");
-	size_t first;
-	const size_t n = find_chunks(store, stored, &first);
-	AUTO_BUF ciphertext = buf_with_limit(SIZE_MAX);
-	AUTO_BUF text = buf_with_limit(SIZE_MAX);
-	enum status st;
+	AUTO_BUF bytes = buf_with_limit(SIZE_MAX);
 
-	for (size_t i = first; i < first + n; i++)
-		buf_bytes(sealed ? &ciphertext : &text, store->mirror.rows[i].value.at,
-		          store->mirror.rows[i].value.len);
-	st = buf_status(sealed ? &ciphertext : &text);
-	if (st == ST_OK && sealed)
-		st = keyring_unseal_binary(sealing_keyring(store->gateway),
-		                           KEYRING_BINDING("revision", name), buf_view(&ciphertext),
-		                           &text);
-	*ret = st == ST_OK ? json_loadb((const char *)text.base, text.len, JSON_DECODE_ANY, NULL)
-	                   : NULL;
-	return st == ST_OK && *ret == NULL ? ST_MALFORMED : st;
+	*ret = NULL;
+	append_chunks(store, stored, &bytes);
+	if (buf_status(&bytes) != ST_OK)
+		return buf_status(&bytes);
+	return decode_part(sealing_keyring(store->gateway), name, stored, buf_view(&bytes), ret);
 }
 
 enum status revision_read(const struct gateway *gw, uint64_t number, enum revision_part part,
@@ -160,6 +174,72 @@ uint64_t revision_of_backup(const struct store *backup)
 
 	table_foreach(backup, &revisions_table, 0, read_number, &number);
 	return number;
+}
+
+static void append_field(struct buf *ret, struct bytes_view field)
+{
+	buf_u32(ret, (uint32_t)field.len);
+	buf_bytes(ret, field.at, field.len);
+}
+
+static bool read_field(struct cursor *in, struct bytes_view *ret)
+{
+	uint32_t len;
+
+	if (cursor_u32(in, &len) != ST_OK)
+		return false;
+	ret->len = len;
+	return cursor_bytes(in, len, &ret->at) == ST_OK;
+}
+
+/* An export has the head and then the stored bytes of each current part, as fields. */
+enum status revision_export(const struct store *state, struct buf *ret)
+{
+	struct revision_store copy = {.mirror.table = &revisions_table};
+	AUTO_BUF bytes = buf_with_limit(SIZE_MAX);
+	json_auto_t *head = NULL;
+	const struct table_row *row;
+	uint64_t position = 0;
+	char name[KEY_SIZE];
+	enum status st;
+
+	table_encode_update(state, &revisions_table, &position, &bytes);
+	if (buf_status(&bytes) != ST_OK)
+		return ST_NOMEM;
+	table_mirror_update(&copy.mirror, &(struct bytes_view){bytes.base, bytes.len});
+	row = table_mirror_find(&copy.mirror, "head", 0);
+	head = row == NULL ? NULL : json_parse(row->value);
+	append_field(ret, row == NULL ? text_view("{}") : row->value);
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+		buf_reset(&bytes);
+		append_chunks(&copy, find_part(head, newest_entry(head), part, name), &bytes);
+		append_field(ret, buf_view(&bytes));
+	}
+	st = copy.mirror.lost ? ST_NOMEM : buf_status(ret);
+	table_mirror_close(&copy.mirror);
+	return st;
+}
+
+enum status revision_import(struct bytes_view exported, const struct keyring *keyring,
+                            uint64_t *ret_number, json_t *ret_parts[REVISION_PARTS])
+{
+	struct cursor in = cursor_of(exported.at, exported.len);
+	struct bytes_view field;
+	json_auto_t *head = read_field(&in, &field) ? json_parse(field) : NULL;
+	enum status st = head == NULL ? ST_MALFORMED : ST_OK;
+	char name[KEY_SIZE];
+
+	*ret_number = integer_of(newest_entry(head), "number");
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+		const json_t *stored = find_part(head, newest_entry(head), part, name);
+
+		ret_parts[part] = NULL;
+		if (st == ST_OK && *ret_number > 0)
+			st = read_field(&in, &field)
+			         ? decode_part(keyring, name, stored, field, &ret_parts[part])
+			         : ST_MALFORMED;
+	}
+	return st;
 }
 
 struct revision revision_current(const struct gateway *gw)

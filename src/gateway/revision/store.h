@@ -12,9 +12,11 @@
 
 #include <jansson.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/status.h"
 
 struct gateway;
+struct keyring;
 struct revision_store;
 struct store;
 
@@ -72,6 +74,17 @@ struct revision revision_current(const struct gateway *gw);
 
 /* Return the current revision in a store that no node is running, or 0. Any thread may call it. */
 uint64_t revision_of_backup(const struct store *backup);
+
+/* Append the current revision of a store to ret, with its servers still encrypted. The next
+ * release's `erlmcp validate` reads this format. Call it on the store's thread. Returns ST_OK,
+ * ST_NOMEM or the error of ret. */
+CHECKED enum status revision_export(const struct store *state, struct buf *ret);
+
+/* Decode the result of revision_export(), on any thread. keyring may be NULL. *ret_number is 0 if
+ * there is no revision. Each of ret_parts is a new reference or NULL, also after an error, which is
+ * one of those of revision_read(). */
+CHECKED enum status revision_import(struct bytes_view exported, const struct keyring *keyring,
+                                    uint64_t *ret_number, json_t *ret_parts[REVISION_PARTS]);
 
 /* Store a new reference to a part of a recent revision in *ret. Returns ST_OK, ST_NOT_FOUND if the
  * history lacks that revision, ST_UNSUPPORTED if this node lacks the secrets key, ST_MALFORMED or

@@ -233,7 +233,7 @@ void grants_check_replaceable(const struct upstream_config *config,
 	char path[PATH_MAX];
 	struct stat st;
 
-	if (config->sandbox == NULL)
+	if (config->sandbox == NULL || json_object_get(writer->sandbox, "write") == NULL)
 		return;
 	if (is_listed(writer, "write", config->argv[0]) &&
 	    !is_listed(config, "write", config->argv[0]))

@@ -292,6 +292,18 @@ static void on_control(struct feature_context *self, uint64_t id, const char *co
 	control_reply(self->host->control, id, n_args == 2 ? CLI_OK : CLI_USAGE, &b, NULL);
 }
 
+/* Handle `export-revision`, for `erlmcp validate --online`. */
+static void on_export(struct feature_context *self, uint64_t id, const char *const *args,
+                      size_t n_args)
+{
+	AUTO_BUF exported = buf_with_limit(API_MEMORY_MAX);
+	const enum status st = revision_export(core_store(self->host->api->core), &exported);
+
+	(void)args;
+	(void)n_args;
+	control_reply(self->host->control, id, st == ST_OK ? CLI_OK : CLI_FAILED, &exported, NULL);
+}
+
 static void api_request(struct api_host *host, struct api_call *call)
 {
 	struct arena *a = &call->arena;
@@ -350,7 +362,8 @@ static const struct api_entry functions[] = {
 };
 /* clang-format on */
 
-static const struct feature_control controls[] = {{"revisions", on_control}, {0}};
+static const struct feature_control controls[] = {
+    {"revisions", on_control}, {"export-revision", on_export}, {0}};
 
 const struct feature revisions_feature = {
     .metrics = metrics,

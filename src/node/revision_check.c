@@ -1,0 +1,188 @@
+#include "node/revision_check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "config/config.h"
+#include "gateway/access/rules.h"
+#include "gateway/revision/checks.h"
+#include "gateway/revision/store.h"
+#include "lib/control/server.h"
+#include "lib/os/regular_file.h"
+#include "node/config_check.h"
+#include "node/feature/problems.h"
+#include "node/feature/secrets/key_file.h"
+#include "node/identity_file.h"
+#include "replication/store/archive.h"
+#include "replication/store/store.h"
+#include "upstream/provider/jsonc.h"
+
+enum {
+	REQUEST_TIMEOUT_MS = 15000,
+	BACKUP_TIMEOUT_MS = 120000,
+	BACKUP_BYTES_MAX = 64 << 20, /* this process may share the node's memory limit */
+};
+
+/* --- Fetching the revision: each function returns NULL, or the cause of its failure ----------- */
+
+static const char *export_from_backup(const char *path, struct buf *ret)
+{
+	AUTO_BUF file = buf_with_limit(BACKUP_BYTES_MAX);
+	const char *cause = "out of memory";
+	enum status st = regular_file_read(path, &file, &cause);
+	struct archive_header header;
+	struct parse_error fault;
+	struct store *store;
+
+	(void)unlink(path);
+	if (st != ST_OK)
+		return "the node's release provides it only in a backup, which failed or exceeds "
+		       "64 MiB";
+	if (store_new(&store) != ST_OK)
+		return "out of memory";
+	st = archive_restore(file.base, file.len, store, &header, &fault);
+	if (st == ST_OK)
+		st = revision_export(store, ret);
+	store_free(store);
+	return st == ST_OK ? NULL : status_text(st);
+}
+
+/* The check before an upgrade meets a node of release 0.5.0, which cannot export its revision. */
+static const char *fetch_through_backup(const char *data_dir, struct buf *ret)
+{
+	char *directory = realpath(data_dir, NULL);
+	char path[CONFIG_PATH_MAX + 32];
+	char call[sizeof path + 32];
+	const struct control_request request = {data_dir, "eval", (const char *const[]){call}, 1,
+	                                        BACKUP_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT result = {0};
+
+	(void)snprintf(path, sizeof path, "%s/validate.backup",
+	               directory != NULL ? directory : data_dir);
+	free(directory);
+	if (strpbrk(path, "\"\\") != NULL)
+		return "data_dir contains a quote or a backslash";
+	(void)snprintf(call, sizeof call, "erlmcp_backup:create(\"%s\").", path);
+	(void)unlink(path); /* an interrupted check may have left it */
+	if (control_call(&request, &result) != ST_OK)
+		return "the node stopped responding";
+	return export_from_backup(path, ret);
+}
+
+static const char *fetch_export(const char *data_dir, struct buf *ret)
+{
+	const struct control_request request = {data_dir, "export-revision", NULL, 0,
+	                                        REQUEST_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT result = {0};
+
+	if (control_call(&request, &result) != ST_OK)
+		return "the node is not running, or runs as another user";
+	if (result.exit_code != 0)
+		return fetch_through_backup(data_dir, ret);
+	buf_bytes(ret, result.out.base, result.out.len);
+	return NULL;
+}
+
+static const char *fetch_revision(const struct node_config *config, uint64_t *ret_number,
+                                  json_t *ret_parts[REVISION_PARTS])
+{
+	AUTO_BUF exported = buf_with_limit(SIZE_MAX);
+	const char *cause = fetch_export(config->data_dir, &exported);
+	struct keyring keyring;
+	struct buf key_text;
+	enum status st;
+
+	if (cause != NULL)
+		return cause;
+	st =
+	    key_file_read(config_get_text(config, "secrets_key_file"), &key_text, &keyring, &cause);
+	st = revision_import(buf_view(&exported), st == ST_OK ? &keyring : NULL, ret_number,
+	                     ret_parts);
+	key_file_wipe(&key_text, &keyring);
+	if (st == ST_UNSUPPORTED)
+		return "its key is not in secrets_key_file";
+	return st == ST_OK ? NULL : status_text(st);
+}
+
+/* --- Checking -------------------------------------------------------------------------------- */
+
+/* label is the file or revision. config_check() has already reported the syntax errors of a file.
+ */
+static void check_rules(json_t *list, const struct node_config *config, const char *label,
+                        json_t *const parts[REVISION_PARTS], bool is_file)
+{
+	const struct config_problems problems = {list, "mcp_rules_file", label,
+	                                         "see doc/guides/access-control.md"};
+	json_t *rules = parts[REVISION_RULES];
+	const char *sign_in_error =
+	    revision_check_sign_in(rules, config_get_text(config, "oidc_issuer")[0] != '\0' &&
+	                                      config_get_text(config, "oidc_allow")[0] == '\0');
+	struct access_rules *parsed = NULL;
+	json_auto_t *warnings = NULL;
+	char error[ACCESS_ERROR_MAX];
+
+	if (!json_is_null(rules) && access_rules_parse(rules, &parsed, error) != ST_OK) {
+		if (!is_file)
+			config_problems_add(&problems, PROBLEM_ERROR, 0, error);
+		return;
+	}
+	access_rules_free(parsed);
+	if (sign_in_error != NULL)
+		config_problems_add(&problems, PROBLEM_ERROR, 0, sign_in_error);
+	warnings = revision_check_rules(rules, parts[REVISION_SERVERS]);
+	for (size_t i = 0; i < json_array_size(warnings); i++)
+		config_problems_add(&problems, PROBLEM_WARNING, 0,
+		                    json_string_value(json_array_get(warnings, i)));
+}
+
+static bool may_be_member(const char *data_dir)
+{
+	struct parse_error fault;
+	struct identity identity;
+	const enum status st = identity_load(data_dir, &identity, &fault);
+
+	return st == ST_OK ? identity.state != IDENTITY_EMPTY : st != ST_NOT_FOUND;
+}
+
+static uint64_t check_revision(json_t *list, const struct node_config *config,
+                               json_t *const files[REVISION_PARTS])
+{
+	const struct config_problems problems = {
+	    .list = list, .suggestion = "run this command on a running member, as the node's user"};
+	json_t *parts[REVISION_PARTS] = {NULL, NULL};
+	uint64_t number = 0;
+	const char *cause = fetch_revision(config, &number, parts);
+	const bool servers_differ = !json_equal(parts[REVISION_SERVERS], files[REVISION_SERVERS]);
+	char text[CONFIG_MESSAGE_MAX];
+
+	if (cause != NULL) {
+		(void)snprintf(text, sizeof text, "cannot check the revision in force: %s", cause);
+		config_problems_add(&problems, PROBLEM_WARNING, 0, text);
+	} else if (number > 0) {
+		(void)snprintf(text, sizeof text, "revision %" PRIu64, number);
+		if (servers_differ && !json_is_null(parts[REVISION_SERVERS]))
+			config_check_servers(list, config, parts[REVISION_SERVERS], text, true);
+		if (servers_differ || !json_equal(parts[REVISION_RULES], files[REVISION_RULES]))
+			check_rules(list, config, text, parts, false);
+	}
+	json_decref(parts[REVISION_SERVERS]);
+	json_decref(parts[REVISION_RULES]);
+	return cause == NULL ? number : 0;
+}
+
+uint64_t revision_check_node(json_t *list, const struct node_config *config, bool online)
+{
+	const char *rules_file = config_get_text(config, "mcp_rules_file");
+	char unused[CONFIG_MESSAGE_MAX];
+	json_auto_t *servers = jsonc_load_file(config->mcp_servers_file, unused, sizeof unused);
+	json_auto_t *rules = jsonc_load_file(rules_file, unused, sizeof unused);
+	json_t *const files[REVISION_PARTS] = {servers, rules};
+
+	if (config->http_port == 0)
+		return 0;
+	check_rules(list, config, rules_file, files, true);
+	return online && may_be_member(config->data_dir) ? check_revision(list, config, files) : 0;
+}

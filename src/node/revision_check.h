@@ -1,0 +1,18 @@
+/* The part of `erlmcp validate` that needs the servers and the rules together. */
+#ifndef NODE_REVISION_CHECK_H
+#define NODE_REVISION_CHECK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <jansson.h>
+
+struct node_config;
+
+/* Add to the result of config_check() what `erlmcp-admin apply` would say about the rules file. If
+ * online is true, also fetch the revision that the local node serves, and check it where it differs
+ * from the files. Returns its number, or 0 if none was checked. A member whose revision cannot be
+ * read gets a warning. Blocks. */
+uint64_t revision_check_node(json_t *list, const struct node_config *config, bool online);
+
+#endif
