@@ -218,16 +218,13 @@ static void describe_sign_in_items(const json_t *list, const json_t *other, cons
 	buf_printf(ret, "\n");
 }
 
-/* Returns whether "signIn" changes. */
-static bool describe_sign_in(const json_t *before, const json_t *after, struct buf *ret)
+static void describe_sign_in(const json_t *before, const json_t *after, struct buf *ret)
 {
 	const json_t *old_list = json_object_get(before, "signIn");
 	const json_t *new_list = json_object_get(after, "signIn");
-	const size_t start = ret->len;
 
 	describe_sign_in_items(old_list, new_list, "withdrawn from", ret);
 	describe_sign_in_items(new_list, old_list, "granted to", ret);
-	return ret->len > start;
 }
 
 /* --- One caller at one server ---------------------------------------------------------------- */
@@ -462,8 +459,7 @@ static void compare_caller(struct comparison *diff, const char *label, json_t *i
 	                            json_string(label));
 }
 
-/* Returns whether it has appended anything. */
-static bool describe_callers(struct comparison *diff, json_t *callers, struct buf *ret)
+static void describe_callers(struct comparison *diff, json_t *callers, struct buf *ret)
 {
 	const size_t work_per_caller = count_names(&diff->before) + count_names(&diff->after);
 	size_t omitted = 0;
@@ -489,7 +485,6 @@ static bool describe_callers(struct comparison *diff, json_t *callers, struct bu
 		           "%zu more users and groups were not compared; every changed rule is "
 		           "listed above\n",
 		           omitted);
-	return omitted > 0 || json_object_size(diff->changes) > 0;
 }
 
 static void open_side(struct side *side, const struct access_diff_input *input, json_t *rule_ids)
@@ -549,7 +544,7 @@ void access_diff_describe(const struct access_diff_input *before,
 	    .servers = json_object(), .results = json_object(), .changes = json_object()};
 	json_auto_t *callers = json_pack("{s:n, s:n}", "anonymous", "token");
 	json_auto_t *rule_ids = json_object();
-	bool sign_in_changes;
+	size_t end_of_rules;
 
 	open_side(&diff.before, before, rule_ids);
 	open_side(&diff.after, after, rule_ids);
@@ -561,12 +556,14 @@ void access_diff_describe(const struct access_diff_input *before,
 	add_caller(callers, "*", NULL, NULL);
 	describe_rules(&diff.before, &diff.after, "removed", callers, ret);
 	describe_rules(&diff.after, &diff.before, "added", callers, ret);
+	end_of_rules = ret->len;
 	describe_members(before->document, after->document, "removed", callers, ret);
 	describe_members(after->document, before->document, "added", callers, ret);
-	sign_in_changes = describe_sign_in(before->document, after->document, ret);
+	describe_sign_in(before->document, after->document, ret);
 	add_all_callers(callers, &diff.before);
 	add_all_callers(callers, &diff.after);
-	if (!describe_callers(&diff, callers, ret) && !sign_in_changes)
+	describe_callers(&diff, callers, ret);
+	if (ret->len == end_of_rules)
 		buf_printf(ret, "nobody gains or loses anything that the servers list now\n");
 	close_side(&diff.before);
 	close_side(&diff.after);
