@@ -69,7 +69,7 @@ def test_records():
         wait_until(lambda: read in Log(lab.path).text(), 30, "the moved file is replaced")
         lab.deny(1)
         lab.wait_record(outcome="unauthenticated")
-        assert len(lab.records()) == 4, lab.records()
+        assert len(lab.records()) == 5 and len(lab.records(tool="apply")) == 1, lab.records()
 
         latest = sorted(lab.records(), key=lambda r: (r["time"], r["request_id"]))[-3:]
         listed = lab.calls("--limit", "3")["calls"]
@@ -78,7 +78,7 @@ def test_records():
         assert lab.calls("--request-id", invalid, "--outcome", "ok")["calls"] == []
         assert lab.calls("--since", "2999-01-01T00:00")["calls"] == []
         table = lab.nodes[0].run("erlmcp-admin", "calls").stdout
-        assert table.count("\n") == 5 and "\x1b" not in table and written in table, table
+        assert table.count("\n") == 6 and "\x1b" not in table and written in table, table
 
         def flood():
             for _ in range(50):
