@@ -221,6 +221,21 @@ def test_single_node():
         wait_alarm(node, "the servers file")
 
 
+def test_file_with_masks():
+    """diff shows the edit that the alarm reports, and applying it ends the alarm even if the file has masks"""
+    with Gateway(a=python("good", env={"PASSWORD": "hush"})) as lab:
+        node, = lab.serve("a").nodes
+        shown = json.loads(team.admin(node, "show", "--servers"))
+        assert "hush" not in str(shown)
+        shown["mcpServers"]["a"]["tools"] = ["greet"]
+        pathlib.Path(lab.file).write_text(json.dumps(shown))
+        wait_alarm(node, "erlmcp-admin diff")
+        done = node.run("erlmcp-admin", "diff")
+        assert done.returncode == 1 and "greet" in done.stdout, done
+        team.admin(node, "apply", "--servers", lab.file)
+        wait_until(lambda: "edit_not_applied" not in alarms(node), 60, "the alarm ends")
+
+
 def test_grace_period():
     """with mcp_files_seed_only, an edit is logged at once, but the alarm leaves time for the rollout"""
     with Gateway(a=python("good")) as lab:

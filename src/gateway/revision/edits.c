@@ -15,6 +15,8 @@
 #include "lib/os/atomic_file.h"
 #include "lib/os/regular_file.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/secret_mask.h"
+#include "upstream/document.h"
 
 enum {
 	ROLLOUT_GRACE_US =
@@ -147,13 +149,23 @@ uint64_t file_edits_digest(const struct gateway *gw, json_t *document)
 	return gateway_json_digest(gw, list) | 1;
 }
 
-/* Returns 0 if the part cannot be read. */
-static uint64_t digest_revision(const struct gateway *gw, uint64_t number, enum revision_part part)
+/* Return VERDICT_IN_FORCE if a file has the contents of the given revision, VERDICT_EDITED if it
+ * has others, or VERDICT_UNKNOWN if the revision cannot be read. */
+static enum verdict compare_with_revision(const struct gateway *gw, uint64_t number,
+                                          enum revision_part part, const struct file_contents *file)
 {
-	json_auto_t *document = NULL;
+	json_auto_t *stored = NULL;
+	json_auto_t *own = NULL;
 
-	return revision_read(gw, number, part, &document) == ST_OK ? file_edits_digest(gw, document)
-	                                                           : 0;
+	if (revision_read(gw, number, part, &stored) != ST_OK)
+		return VERDICT_UNKNOWN;
+	if (part == REVISION_RULES)
+		return json_equal(file->document, stored) ? VERDICT_IN_FORCE : VERDICT_EDITED;
+	/* The file may be the output of `erlmcp-admin show`. */
+	own = secret_mask_restore(file->document, stored);
+	if (own == NULL)
+		return VERDICT_UNKNOWN;
+	return upstream_document_equal(own, stored) ? VERDICT_IN_FORCE : VERDICT_EDITED;
 }
 
 static bool began_with_adoption(const struct gateway *gw)
@@ -165,31 +177,32 @@ static bool began_with_adoption(const struct gateway *gw)
 }
 
 static enum verdict judge_contents(const struct file_edits *edits, enum revision_part part,
-                                   uint64_t digest)
+                                   const struct file_contents *file)
 {
 	const struct file_record *record = &edits->records.parts[part];
 	uint64_t number = revision_current(edits->gw).number;
-	uint64_t stored = digest_revision(edits->gw, number, part);
+	enum verdict verdict = compare_with_revision(edits->gw, number, part, file);
 
-	if (stored == 0) /* the node then refuses this part, and raises another alarm */
-		return VERDICT_UNKNOWN;
-	if (digest == stored)
-		return VERDICT_IN_FORCE;
+	if (verdict != VERDICT_EDITED) /* an unreadable revision raises another alarm */
+		return verdict;
 	/* An adoption may have missed an edit that the node had just begun to serve. */
-	if (digest == record->digest && (record->revision > 0 || !began_with_adoption(edits->gw)))
+	if (file->digest == record->digest &&
+	    (record->revision > 0 || !began_with_adoption(edits->gw)))
 		return VERDICT_OUTDATED;
 	/* The edit may have been applied and then replaced while this node was stopped. Earlier
 	 * revisions do not count: going back to one of them is an edit like any other. */
-	while (--number > record->revision && stored != 0) {
-		stored = digest_revision(edits->gw, number, part);
-		if (digest == stored)
+	while (--number > record->revision && verdict == VERDICT_EDITED) {
+		verdict = compare_with_revision(edits->gw, number, part, file);
+		if (verdict == VERDICT_IN_FORCE)
 			return VERDICT_OUTDATED;
 	}
 	return VERDICT_EDITED;
 }
 
-static void compare_file(struct file_edits *edits, enum revision_part part, uint64_t digest)
+static void compare_file(struct file_edits *edits, enum revision_part part,
+                         const struct file_contents *file)
 {
+	const uint64_t digest = file->digest;
 	const uint64_t number = revision_current(edits->gw).number;
 	struct comparison *last = &edits->comparisons[part];
 
@@ -198,7 +211,7 @@ static void compare_file(struct file_edits *edits, enum revision_part part, uint
 	last->logged = last->logged && last->digest == digest;
 	last->revision = number;
 	last->digest = digest;
-	last->verdict = digest == 0 ? VERDICT_UNKNOWN : judge_contents(edits, part, digest);
+	last->verdict = digest == 0 ? VERDICT_UNKNOWN : judge_contents(edits, part, file);
 	if (last->verdict == VERDICT_IN_FORCE || last->verdict == VERDICT_OUTDATED)
 		record_contents(edits, part, number, digest);
 }
@@ -277,7 +290,7 @@ void file_edits_check(struct file_edits *edits, uint64_t cluster_id,
 			record_contents(edits, p, 0, files[p].digest);
 		if (files[p].path == NULL || revision_current(edits->gw).number == 0)
 			continue;
-		compare_file(edits, p, files[p].digest);
+		compare_file(edits, p, &files[p]);
 		report_file(edits, p, &files[p], status, &alarm);
 	}
 	save_records(edits);

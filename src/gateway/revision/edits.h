@@ -15,10 +15,11 @@
 
 struct file_edits;
 
-/* One of the node's files, as it was last read. The strings are borrowed. */
+/* One of the node's files, as it was last read. The pointers are borrowed. */
 struct file_contents {
 	const char *path;  /* NULL if none is configured */
 	uint64_t digest;   /* from file_edits_digest(); 0 if it cannot be read or parsed */
+	json_t *document;  /* NULL in that case */
 	const char *error; /* the reason for that, or "" */
 	bool missing;
 	bool followed; /* the node served these contents while the cluster had no revision */

@@ -334,6 +334,7 @@ static void check_edits(struct revision_files *files, struct buf *status)
 			file->digest = file_edits_digest(files->gw, file->document);
 		contents[p] = (struct file_contents){.path = file->path,
 		                                     .digest = file->digest,
+		                                     .document = file->document,
 		                                     .error = file->error,
 		                                     .missing = file->missing,
 		                                     .followed = file->followed};
