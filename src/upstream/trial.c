@@ -34,6 +34,7 @@ struct upstream_trial {
 	int64_t deadline_ms; /* for the result or, once it is closed, for freeing it */
 	struct buf warnings;
 	bool closed;
+	bool tests_all; /* see upstream_trial_start_all() */
 };
 
 static struct upstream_trial *trial_at(struct queue *link)
@@ -41,9 +42,9 @@ static struct upstream_trial *trial_at(struct queue *link)
 	return CONTAINER_OF(link, struct upstream_trial, set.link);
 }
 
-static const struct upstream *find_served(const struct upstream_set *set, const char *name)
+static struct upstream *find_served(const struct upstream_set *set, const char *name)
 {
-	return (const struct upstream *)upstream_set_find(set->served, name, strlen(name));
+	return (struct upstream *)upstream_set_find(set->served, name, strlen(name));
 }
 
 static bool has_login_options(const struct upstream_config *config)
@@ -142,7 +143,8 @@ static void check_entries(struct upstream_trial *trial)
 			continue;
 		if (is_missing && upstream_is_listed(trial->set.options.optional, name))
 			add_warning(trial, name, OPTIONAL_FAILURE, skipped_reason(value));
-		else if (!upstream_document_same_entry(served->json, file->json, name) ||
+		else if (trial->tests_all ||
+		         !upstream_document_same_entry(served->json, file->json, name) ||
 		         !(is_known || is_missing))
 			fail(trial, name, skipped_reason(value));
 	}
@@ -152,14 +154,23 @@ static void check_entries(struct upstream_trial *trial)
 	}
 }
 
+static bool is_working(struct upstream *up)
+{
+	struct upstream_stats stats;
+
+	upstream_get_stats(up, &stats);
+	return stats.check == UPSTREAM_CHECK_PASSED;
+}
+
 static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 {
 	const struct upstream_file *served = trial->set.served->file;
 	const char *name = up->config->name;
-	const struct upstream *old = find_served(&trial->set, name);
+	struct upstream *old = find_served(&trial->set, name);
 
 	if (old != NULL) {
-		up->under_test = upstream_trial_restarts(trial, name);
+		up->under_test =
+		    upstream_trial_restarts(trial, name) || (trial->tests_all && !is_working(old));
 		upstream_inherit_lists(up, old);
 		upstream_rebuild_catalog(up);
 	} else {
@@ -175,7 +186,8 @@ static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 		stop_testing(up);
 }
 
-struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *document)
+static struct upstream_trial *start_trial(struct upstream_set *set, json_t *document,
+                                          bool tests_all)
 {
 	struct upstream_trial *trial = calloc(1, sizeof *trial);
 	struct upstream_set *own;
@@ -183,6 +195,7 @@ struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *do
 	if (trial == NULL)
 		return NULL;
 	buf_init(&trial->warnings, SIZE_MAX);
+	trial->tests_all = tests_all;
 	own = &trial->set;
 	*own = (struct upstream_set){.served = set,
 	                             .options = set->options,
@@ -216,6 +229,16 @@ struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *do
 	for (struct queue *pos = own->upstreams.next; pos != &own->upstreams; pos = pos->next)
 		prepare_upstream(trial, CONTAINER_OF(pos, struct upstream, link));
 	return trial;
+}
+
+struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *document)
+{
+	return start_trial(set, document, false);
+}
+
+struct upstream_trial *upstream_trial_start_all(struct upstream_set *set, json_t *document)
+{
+	return start_trial(set, document, true);
 }
 
 /* --- Running ---------------------------------------------------------------------------------- */

@@ -26,6 +26,8 @@ enum { UPSTREAM_TRIAL_TIMEOUT_MS = 180000 };
 /* Start a trial of a borrowed document, as in upstream_set_apply(), on a started set. Several can
  * run at once. Returns NULL if out of memory. */
 struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *document);
+/* Like upstream_trial_start(), but also test the unchanged upstreams that are not known to work. */
+struct upstream_trial *upstream_trial_start_all(struct upstream_set *set, json_t *document);
 /* Return ST_AGAIN while the trial runs, ST_OK if it has passed, or ST_INVALID with the upstream and
  * the cause in reason, which contains no secrets. upstream_set_tick() advances it. */
 CHECKED enum status upstream_trial_poll(const struct upstream_trial *trial,

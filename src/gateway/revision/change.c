@@ -47,6 +47,7 @@ struct check {
 	uint64_t coordinator;
 	json_int_t id;
 	int64_t polled_us;
+	bool check_all; /* as in struct revision_change */
 	struct upstream_trial *trial;
 	enum check_state state;
 	char cause[CAUSE_MAX];
@@ -144,7 +145,9 @@ static void start_check(struct gateway *gw, struct check *check,
 		           "cannot decrypt servers: check secrets_key_file");
 	} else if (servers != NULL && with_trial && gw->config.upstreams != NULL) {
 		check->state = CHECK_RUNNING;
-		check->trial = upstream_trial_start(gw->config.upstreams, servers);
+		check->trial = check->check_all
+		                   ? upstream_trial_start_all(gw->config.upstreams, servers)
+		                   : upstream_trial_start(gw->config.upstreams, servers);
 		if (check->trial == NULL)
 			fail_check(check, REVISION_SERVERS, "out of memory");
 	}
@@ -194,7 +197,9 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 		check = malloc(sizeof *check);
 		if (check == NULL)
 			return;
-		*check = (struct check){.coordinator = from, .id = id};
+		*check = (struct check){.coordinator = from,
+		                        .id = id,
+		                        .check_all = json_get_bool(message, "check_all")};
 		queue_push(&gw->revision_changes->checks, &check->link);
 		if (json_get_bool(message, "rules_omitted") &&
 		    json_is_null(parts[REVISION_RULES]) && access_has_rules(gw))
@@ -397,7 +402,7 @@ static bool plan_part(struct change *change, enum revision_part part, json_t *wa
 
 	if (current.number == 0 && wanted == NULL)
 		wanted = document;
-	else if (current.number > 0 && parts_equal(part, wanted, document))
+	else if (current.number > 0 && !request->check_all && parts_equal(part, wanted, document))
 		wanted = NULL;
 	json_decref(change->replaced[part]);
 	json_decref(change->proposed[part]);
@@ -619,6 +624,8 @@ static bool poll_members(struct change *change)
 		                 change->request.parts[REVISION_RULES] == NULL);
 		if (p->state == CHECK_MISSING && now_us >= p->resend_us) {
 			p->resend_us = now_us + RESEND_US;
+			(void)json_object_set_new(poll, "check_all",
+			                          json_boolean(change->request.check_all));
 			for (size_t part = 0; part < REVISION_PARTS; part++)
 				(void)json_object_set(poll, part_names[part],
 				                      change->proposed[part]);
@@ -733,6 +740,7 @@ enum status revision_change_start(struct gateway *gw, const struct revision_chan
 	*change = (struct change){
 	    .gw = gw, .request = *request, .done = done, .arg = arg, .checked = json_object()};
 	change->local.id = ++gw->revision_changes->last_id;
+	change->local.check_all = request->check_all;
 	change->deadline_us = frontend_now_us(gw->frontend) + REVISION_CHANGE_TIMEOUT_S * 1000000LL;
 	for (size_t part = 0; part < REVISION_PARTS; part++)
 		change->request.parts[part] =

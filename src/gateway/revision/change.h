@@ -28,6 +28,7 @@ struct revision_change {
 	 * the first revision is what this node serves. The servers may contain masks
 	 * (upstream/config/secret_mask.h). */
 	json_t *parts[REVISION_PARTS];
+	bool check_all; /* check and commit the given parts as if all of their contents were new */
 	/* Take the parts from the revision `target` instead, or from the previous one if it is 0.
 	 */
 	bool rollback;

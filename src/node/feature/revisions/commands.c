@@ -107,6 +107,8 @@ static bool parse_arguments(struct command *command, int argc, char **argv)
 			ok = ++i < argc && add_revision(command, "if_revision", argv[i], 0);
 		} else if (strcmp(arg, "--yes") == 0) {
 			command->assumes_yes = true;
+		} else if (strcmp(arg, "--check-all") == 0) {
+			ok = add_member(command, "check_all", json_true());
 		} else if (strcmp(arg, "--no-servers") == 0 || strcmp(arg, "--no-rules") == 0) {
 			ok = add_member(command, arg + strlen("--no-"), json_null());
 		} else if (strcmp(arg, "--force") == 0 || strcmp(arg, "--json") == 0) {
@@ -425,6 +427,7 @@ static const struct cli_flag apply_flags[] = {
     {"--no-servers", NULL, "Remove the list of servers."},
     {"--no-rules", NULL, "Remove the access rules."},
     {"--allow-lockout", NULL, "Accept that most active users lose their access."},
+    {"--check-all", NULL, "Also check what is unchanged, as after an installation."},
     {"--force", NULL, "Check only the syntax."},
     {"--dry-run", NULL, "Check and show the change without committing it."},
     {"--yes", NULL, "Do not ask for confirmation on a terminal."},

@@ -150,6 +150,7 @@ void revisions_on_request(struct frontend_request *message)
 	char via[NODE_NAME_MAX + 16] = "control socket";
 	struct revision_change change = {
 	    .parts = {json_object_get(request, "servers"), json_object_get(request, "rules")},
+	    .check_all = json_get_bool(request, "check_all"),
 	    .rollback = strcmp(action, "rollback") == 0,
 	    .target = (uint64_t)json_get_int(request, "target"),
 	    .force = json_get_bool(request, "force"),
