@@ -7,6 +7,7 @@
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/literals.h"
+#include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 
 enum status upstream_document_check(json_t *document, char reason[UPSTREAM_REASON_MAX])
@@ -70,6 +71,9 @@ bool upstream_document_same_entry(const json_t *one, const json_t *other, const 
 {
 	const json_t *first = json_object_get(upstream_config_entries(one), name);
 	const json_t *second = json_object_get(upstream_config_entries(other), name);
+	json_auto_t *first_defaults = variables_input_defaults(one, first);
+	json_auto_t *second_defaults = variables_input_defaults(other, second);
 
-	return first == second || json_equal(first, second) == 1;
+	return (first == NULL && second == NULL) ||
+	       (json_equal(first, second) == 1 && json_equal(first_defaults, second_defaults) == 1);
 }

@@ -22,8 +22,8 @@ const char *upstream_document_find_literal(json_t *document);
  * conflicts. Returns false if either is NULL. */
 bool upstream_document_equal(json_t *one, json_t *other);
 
-/* Return whether the entry with this name is the same in two documents, or absent from both. Either
- * may be NULL. */
+/* Return whether the entry with this name is the same in two documents, including the defaults of
+ * its inputs, or absent from both. Either may be NULL. */
 bool upstream_document_same_entry(const json_t *one, const json_t *other, const char *name);
 
 #endif

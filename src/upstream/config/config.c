@@ -22,6 +22,7 @@ void upstream_config_free(struct upstream_config *config)
 	}
 	free(config->name);
 	json_decref(config->entry);
+	json_decref(config->input_defaults);
 	json_decref(config->secrets);
 	json_decref(config->personal_secrets);
 	json_decref(config->wanted_secrets);
@@ -76,7 +77,8 @@ bool upstream_config_runs_alike(const struct upstream_config *one,
 	json_auto_t *first = without_display_texts(one->entry);
 	json_auto_t *second = without_display_texts(other->entry);
 
-	return json_equal(first, second) == 1 && strcmp(one->prefix, other->prefix) == 0;
+	return json_equal(first, second) == 1 && strcmp(one->prefix, other->prefix) == 0 &&
+	       json_equal(one->input_defaults, other->input_defaults) == 1;
 }
 
 bool upstream_config_is_shared(const struct upstream_config *config)

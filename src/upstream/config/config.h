@@ -37,6 +37,7 @@ struct upstream_config {
 	const struct upstream_file *file;
 	char *name;              /* key in the configuration file */
 	json_t *entry;           /* its value, normalized */
+	json_t *input_defaults;  /* see variables_input_defaults() */
 	char *prefix;            /* prepended to tool and prompt names */
 	json_t *secrets;         /* see secrets_add() */
 	int64_t timeout_ms;      /* limit for each call and for startup */

@@ -16,6 +16,7 @@
 #include "upstream/config/sandbox.h"
 #include "upstream/config/stdio.h"
 #include "upstream/config/user_values.h"
+#include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 
 enum {
@@ -371,6 +372,7 @@ enum status upstream_config_parse(const struct upstream_file *file, const char *
 	config->file = file;
 	config->name = strdup(name);
 	config->entry = json_deep_copy(entry);
+	config->input_defaults = variables_input_defaults(file->json, entry);
 	st = config->name == NULL || config->entry == NULL ? ST_NOMEM : read_entry(config, reason);
 	if (st == ST_OK)
 		*ret = config;

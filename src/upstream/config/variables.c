@@ -241,7 +241,7 @@ static bool append_env(struct upstream_config *config, const char *name, struct 
 	return true;
 }
 
-static const json_t *find_input_default(const json_t *file, const char *id)
+static json_t *find_input_default(const json_t *file, const char *id)
 {
 	const json_t *inputs = json_object_get(file, "inputs");
 	const json_t *input;
@@ -256,6 +256,26 @@ static const json_t *find_input_default(const json_t *file, const char *id)
 			return json_object_get(input, "default");
 	}
 	return NULL;
+}
+
+json_t *variables_input_defaults(const json_t *file, const json_t *entry)
+{
+	static const char opening[] = "${input:";
+	char *text = json_dumps(entry, JSON_COMPACT | JSON_ENCODE_ANY);
+	json_t *defaults = text == NULL ? NULL : json_object();
+
+	for (const char *at = text; defaults != NULL && (at = strstr(at, opening)) != NULL;) {
+		char id[REFERENCE_MAX];
+		char *fallback;
+
+		at += strlen(opening);
+		(void)snprintf(id, sizeof id, "%.*s", (int)strcspn(at, "}"), at);
+		if ((fallback = strstr(id, ":-")) != NULL)
+			*fallback = '\0';
+		(void)json_object_set(defaults, id, find_input_default(file, id));
+	}
+	free(text);
+	return defaults;
 }
 
 /* An editor would prompt for ${input:api-key}. Here it comes from INPUT_API_KEY or API_KEY, except
