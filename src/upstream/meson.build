@@ -1,6 +1,7 @@
 # Upstream MCP servers: configuration, instances and transports.
 upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c', 'provider.c', 'reload.c',
-  'stats.c', 'upstream.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
+  'stats.c', 'upstream.c',
+  'withdrawal.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
   'catalog/conflicts.c', 'catalog/entries.c', 'catalog/links.c', 'catalog/overrides.c',
   'config/config.c', 'config/entry.c', 'config/file.c', 'config/forward_headers.c', 'config/http.c',
   'config/secret_mask.c', 'config/secret_text.c',

@@ -284,7 +284,7 @@ static bool put_allowed_entries(struct buf *ret, const struct gateway *gw,
 	while (json_scan_next_element(&scanner)) {
 		if (!json_scan_value(&scanner, &value) || !take_label(&event, &target))
 			return false;
-		allowed = access_allows(gw, caller, &target);
+		allowed = gateway_may_deliver(gw, caller, &target);
 		if (allowed && kept++ > 0)
 			buf_u8(ret, ',');
 		if (allowed)
@@ -314,7 +314,7 @@ static bool find_denied_label(const struct gateway *gw, const struct caller *cal
 
 	while (take_label(&event, ret)) {
 		if (!(any_grant_suffices ? access_allows_some(gw, caller, ret->upstream)
-		                         : access_allows(gw, caller, ret)))
+		                         : gateway_may_deliver(gw, caller, ret)))
 			return true;
 	}
 	return false;

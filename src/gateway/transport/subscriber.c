@@ -17,9 +17,10 @@
 #include "gateway/transport/tasks.h"
 #include "upstream/catalog.h"
 #include "upstream/provider/context.h"
+#include "upstream/withdrawal.h"
 
-#define RESUME_DENIED_MESSAGE                                                                    \
-	"Access denied: the access rules no longer allow this call, so its result is withheld. " \
+#define RESUME_DENIED_MESSAGE                                                        \
+	"Access denied: this call is no longer allowed, so its result is withheld. " \
 	"It may have taken effect."
 
 static struct response *response_of(struct subscriber *s)
@@ -281,6 +282,14 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 
 /* --- Authorization --------------------------------------------------------------------------- */
 
+bool gateway_may_deliver(const struct gateway *gw, const struct caller *caller,
+                         const struct access_target *target)
+{
+	return access_allows(gw, caller, target) &&
+	       !upstream_set_has_withdrawn(gw->config.upstreams, target->upstream, target->kind,
+	                                   target->name);
+}
+
 static bool is_allowed(struct subscriber *s, const struct access_target *target)
 {
 	const struct response *response = response_of(s);
@@ -290,7 +299,7 @@ static bool is_allowed(struct subscriber *s, const struct access_target *target)
 		return true;
 	if (target == NULL)
 		return !access_has_rules(response->gateway);
-	return access_allows(response->gateway, response->request->caller, target);
+	return gateway_may_deliver(response->gateway, response->request->caller, target);
 }
 
 /* A tool's client gets a result, because some clients keep resuming after a JSON-RPC error. */

@@ -7,6 +7,9 @@
 
 #include <jansson.h>
 
+struct access_target;
+struct caller;
+struct gateway;
 struct buf;
 struct call_params;
 struct mcp_session;
@@ -34,5 +37,10 @@ void response_await_task(struct response *response, uint32_t stream);
  * It quotes the ID of the request that the response answers. */
 void gateway_put_withheld_result(struct buf *text, const struct response *response,
                                  const json_t *id, bool is_tool);
+
+/* Return whether a stored message about the target may still be sent to the caller: the rules allow
+ * it, and neither a filter nor the removal of its upstream has withdrawn it. */
+bool gateway_may_deliver(const struct gateway *gw, const struct caller *caller,
+                         const struct access_target *target);
 
 #endif
