@@ -102,7 +102,7 @@ def test_clock_behind_accepts_nothing_that_has_expired(lab):
 
 
 def test_split_clocks(lab):
-    """with evenly split clocks, a node keeps the time that was last agreed, or responds with 503 if it has none"""
+    """with evenly split clocks, a node keeps the time that was last agreed, or is unready and responds with 503 if it has none"""
     client = Client(lab, "erin").redeem()
     lab.nodes[1].kill9()
     wait_until(lambda: Metrics(lab.wrong).value("erlmcp_reachable_members") == 2, WAIT_TIMEOUT_S, "two clocks are left")
@@ -114,8 +114,15 @@ def test_split_clocks(lab):
     lab.wait_serving(lab.healthy, lab.wrong)
     assert client.try_refresh(lab.wrong).status == 503 and client.user(lab.wrong).post("tools/list").status == 503
     assert client.user(lab.healthy).initialize()
+
+    def readyz(node):
+        return client.user(node).send("GET", path="/readyz")
+
+    wait_until(lambda: b"not agreed on the time" in readyz(lab.wrong).read(), WAIT_TIMEOUT_S, "the node is held back")
+    assert (readyz(lab.wrong).status, readyz(lab.healthy).status) == (503, 200)
     lab.nodes[1].start()
     lab.wait_serving()
+    wait_until(lambda: readyz(lab.wrong).status == 200, WAIT_TIMEOUT_S, "the node is ready")
     lab.set_clock(7200, others=7200)
     wait_until(lambda: client.statuses() == {401}, WAIT_TIMEOUT_S, "the access token has expired after two hours")
     lab.set_clock(0)

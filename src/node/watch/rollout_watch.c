@@ -27,6 +27,7 @@ static const struct {
     [PREREQUISITE_SIGN_IN] = {"sign-in works", "sign-in is failing"},
     [PREREQUISITE_SIGNING_KEYS] = {"access tokens work", "no access token can be verified"},
     [PREREQUISITE_AUDIT_LOG] = {"the audit log works", "This node rejects mutating calls"},
+    [PREREQUISITE_AGREED_TIME] = {"credentials that expire work", NULL},
 };
 
 static uint32_t find_met_prerequisites(const struct member_report *report)

@@ -7,6 +7,7 @@
 #include "gateway/audit/log.h"
 #include "gateway/auth/resource_server.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/tables.h"
 #include "gateway/revision/store.h"
 #include "node/feature/list.h"
 #include "node/feature/secrets/key_file.h"
@@ -58,6 +59,12 @@ static void check_all(const struct gateway *gw, struct prerequisites *all)
 		record(all, PREREQUISITE_SIGNING_KEYS, resource_server_problem(gw->config.oauth));
 	record(all, PREREQUISITE_AUDIT_LOG,
 	       audit_log_rejects_calls(gw->audit) ? "the file is not writable" : NULL);
+	if (sign_in_has_provider() || gw->config.oauth != NULL || gw->config.api_keys)
+		record(all, PREREQUISITE_AGREED_TIME,
+		       frontend_clocks_agree(gw->frontend)
+		           ? NULL
+		           : "the members have not agreed on the time since it started: correct "
+		             "their clocks, or start the members that are down");
 }
 
 static void tick_service(void *arg)

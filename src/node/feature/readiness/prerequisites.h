@@ -18,6 +18,7 @@ enum prerequisite {
 	PREREQUISITE_SIGN_IN,
 	PREREQUISITE_SIGNING_KEYS,
 	PREREQUISITE_AUDIT_LOG,
+	PREREQUISITE_AGREED_TIME, /* without it, no credential that expires can be verified */
 	PREREQUISITES
 };
 
