@@ -179,8 +179,7 @@ def test_key_rotation(site):
     lab, line = site.lab, new_key_line()
     with open(lab.key_file, encoding="utf-8") as file:
         write_private(lab.key_file, file.read() + line)
-    for kind in "connected accounts", "revisions":
-        wait_until(lambda: any(node.log.grep(f"all {kind} use the new key") for node in lab.nodes), 30, f"the {kind} are resealed")
+    wait_until(lambda: "You can delete" in lab.nodes[0].status().get("key_rotation", ""), 30, "everything is resealed")
     write_private(lab.key_file, line)
     site.notes.expire_access_tokens()
     assert [user.call("notes_whoami") for user in site.users] == ["alice"] * 3

@@ -167,7 +167,8 @@ def test_key_rotation_and_restore():
                 return re.findall(rb"\0/mcp\0....(.{8})", file.read(), re.S)
         before = sealing_keys()
         write_private(lab.key_file, old + new)
-        wait_until(lambda: sealing_keys() != before, 60, "the login is resealed")
+        wait_until(lambda: "You can delete" in node.status().get("key_rotation", ""), 60, "the login is resealed")
+        assert sealing_keys() != before
         write_private(lab.key_file, new)
         node.restart()
         lab.wait_serving()

@@ -691,7 +691,7 @@ static bool is_outdated(const struct revision_store *store, const char *name, co
 	return key >= 0 && (size_t)key != keyring->sealing;
 }
 
-static bool has_outdated_part(const struct gateway *gw)
+bool revision_needs_resealing(const struct gateway *gw)
 {
 	const char *name;
 	json_t *stored;
@@ -727,7 +727,7 @@ static void on_resealed(void *arg, enum status st, uint64_t number)
 
 	(void)number;
 	gw->revisions->resealing = false;
-	if (st == ST_OK && sealing_is_available(gw) && !has_outdated_part(gw))
+	if (st == ST_OK && sealing_is_available(gw) && !revision_needs_resealing(gw))
 		frontend_log(gw->frontend, LOG_NOTICE,
 		             "secrets_key_file: all revisions use the new key");
 }
@@ -810,8 +810,8 @@ void revision_store_tick(struct gateway *gw)
 		return;
 	store->retry_us = now_us + RETRY_US;
 	follow_head(store, true);
-	if (serving && !store->resealing && sealing_is_available(gw) && has_outdated_part(gw) &&
-	    (op = start_operation(gw, on_resealed, gw)) != NULL) {
+	if (serving && !store->resealing && sealing_is_available(gw) &&
+	    revision_needs_resealing(gw) && (op = start_operation(gw, on_resealed, gw)) != NULL) {
 		op->plan = plan_reseal;
 		store->resealing = true;
 	}

@@ -117,6 +117,9 @@ void revision_commit(struct gateway *gw, const struct revision_proposal *proposa
 /* Return whether revision_commit() would encrypt the servers. */
 bool revision_seals_servers(const struct gateway *gw);
 
+/* Return whether a stored revision has yet to be encrypted with the key that seals now. */
+bool revision_needs_resealing(const struct gateway *gw);
+
 /* Return why this node cannot load a part of the current revision and therefore refuses all of that
  * part, or NULL. The text is valid until the current callback returns. */
 const char *revision_load_error(const struct gateway *gw);

@@ -188,6 +188,10 @@ static void render_details(const struct formatter *p)
 		buf_printf(p->out, "Files   ");
 		format_wrapped(p, json_get_str(p->status, "files"), 9, 8);
 	}
+	if (json_get_str(p->status, "key_rotation")[0] != '\0') {
+		buf_printf(p->out, "Keys    ");
+		format_wrapped(p, json_get_str(p->status, "key_rotation"), 9, 8);
+	}
 }
 
 /* Return the connectivity edge between the members from and to, or NULL. */

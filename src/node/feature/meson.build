@@ -31,6 +31,7 @@ feature_src = files(
   'mcp/feature.c',
   'mcp/operator_tools.c',
   'problems.c',
+  'readiness/key_rotation.c',
   'readiness/prerequisites.c',
   'resource_server/feature.c',
   'revisions/commands.c',

@@ -86,6 +86,7 @@ void node_status_json(struct node *n, struct buf *b)
 	    .n_upstreams = n->n_upstreams,
 	    .files = n->files_status,
 	    .upstream_config = &n->upstream_config,
+	    .key_rotation = n->rollout.prerequisites.key_rotation,
 	    .tool_sets = n->tool_sets,
 	    .drain = n->drain.phase == DRAIN_OFF ? NULL : &n->drain.status,
 	    .drain_deadline_us = n->drain.deadline_us,

@@ -385,6 +385,8 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	(void)json_object_set_new(root, "revision", uint_json(x->revision));
 	(void)json_object_set_new(root, "drain", drain_json(x));
 	(void)json_object_set_new(root, "upstreams", upstreams_json(x->upstreams, x->n_upstreams));
+	if (x->key_rotation != NULL && x->key_rotation[0] != '\0')
+		(void)json_object_set_new(root, "key_rotation", json_text(x->key_rotation));
 	if (x->files != NULL && x->files[0] != '\0')
 		(void)json_object_set_new(root, "files", json_text(x->files));
 	if (x->upstream_config != NULL)

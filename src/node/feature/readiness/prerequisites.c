@@ -10,9 +10,18 @@
 #include "gateway/frontend/tables.h"
 #include "gateway/revision/store.h"
 #include "node/feature/list.h"
+#include "node/feature/readiness/key_rotation.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/monitor.h"
+
+enum { CLOCK_WAIT_US = 5000000 }; /* for the first comparison of the clocks */
+
+struct readiness {
+	int64_t began_us; /* monotonic time of the first check */
+	struct prerequisites reported;
+	struct key_rotation rotation;
+};
 
 /* problem is NULL if the prerequisite is met, and "" if that is not known yet. */
 static void record(struct prerequisites *all, enum prerequisite which, const char *problem)
@@ -38,7 +47,17 @@ static const char *find_rules_problem(const struct gateway *gw)
 	return NULL;
 }
 
-static void check_all(const struct gateway *gw, struct prerequisites *all)
+static const char *find_clock_problem(const struct gateway *gw, int64_t began_us)
+{
+	if (frontend_clocks_agree(gw->frontend))
+		return NULL;
+	if (frontend_now_us(gw->frontend) - began_us < CLOCK_WAIT_US)
+		return "";
+	return "the members have not agreed on the time since it started: correct their clocks, or "
+	       "start the members that are down";
+}
+
+static void check_all(const struct gateway *gw, int64_t began_us, struct prerequisites *all)
 {
 	const bool admits_nobody =
 	    sign_in_has_provider() && json_array_size(idp_allow_list(gw)) == 0;
@@ -60,24 +79,25 @@ static void check_all(const struct gateway *gw, struct prerequisites *all)
 	record(all, PREREQUISITE_AUDIT_LOG,
 	       audit_log_rejects_calls(gw->audit) ? "the file is not writable" : NULL);
 	if (sign_in_has_provider() || gw->config.oauth != NULL || gw->config.api_keys)
-		record(all, PREREQUISITE_AGREED_TIME,
-		       frontend_clocks_agree(gw->frontend)
-		           ? NULL
-		           : "the members have not agreed on the time since it started: correct "
-		             "their clocks, or start the members that are down");
+		record(all, PREREQUISITE_AGREED_TIME, find_clock_problem(gw, began_us));
 }
 
 static void tick_service(void *arg)
 {
 	const struct feature_context *self = arg;
 	struct gateway *gw = self->host->gateway;
-	struct prerequisites *reported = self->state;
+	struct readiness *readiness = self->state;
+	struct prerequisites *reported = &readiness->reported;
 	struct prerequisites all = {0};
 	const char *denial = NULL;
 
 	if (!revision_is_confirmed(gw))
 		return;
-	check_all(gw, &all);
+	if (readiness->began_us == 0)
+		readiness->began_us = frontend_now_us(gw->frontend);
+	check_all(gw, readiness->began_us, &all);
+	key_rotation_update(&readiness->rotation, gw);
+	(void)snprintf(all.key_rotation, sizeof all.key_rotation, "%s", readiness->rotation.text);
 	if (memcmp(&all, reported, sizeof all) == 0)
 		return;
 	*reported = all;
@@ -97,5 +117,5 @@ static enum status start_readiness(struct feature_context *self)
 	return ST_OK;
 }
 
-const struct feature readiness_feature = {.state_size = sizeof(struct prerequisites),
+const struct feature readiness_feature = {.state_size = sizeof(struct readiness),
                                           .start = start_readiness};

@@ -28,6 +28,7 @@ struct prerequisites {
 	uint32_t met;
 	uint32_t unmet;
 	char problems[PREREQUISITES][240]; /* of the unmet ones; "" while one is being checked */
+	char key_rotation[240];            /* which keys the node still needs; see key_rotation.h */
 };
 
 #endif

@@ -462,6 +462,11 @@ static void scan_rows(const struct keyring *keyring)
 		             "secrets_key_file: all personal secrets use the new key");
 }
 
+bool personal_secrets_need_older_key(void)
+{
+	return secrets.has_old_rows || secrets.changed || secrets.mirror.lost;
+}
+
 const char *personal_secrets_tick(bool keys_changed)
 {
 	secrets.changed = secrets.changed || keys_changed;

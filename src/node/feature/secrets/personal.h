@@ -52,6 +52,8 @@ void personal_secrets_open(struct frontend *f);
 /* Update the rows that have an older key or package version. Returns the ID of a key that a
  * secret needs and the key file lacks, valid until the next call, or NULL. */
 const char *personal_secrets_tick(bool keys_changed);
+/* Return whether a secret may still be sealed with an older key than the one that seals now. */
+bool personal_secrets_need_older_key(void);
 /* Free the mirror, after the HTTP thread has ended. */
 void personal_secrets_close(void);
 

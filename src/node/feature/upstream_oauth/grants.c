@@ -751,6 +751,15 @@ static void reseal_row(const struct keyring *keyring, const struct table_row *st
 		                                              .revision = stored->revision});
 }
 
+bool grants_need_older_key(const struct keyring *keyring)
+{
+	const struct grants *grants = state();
+	const bool is_scanned = strcmp(grants->sealing_id, keyring->keys[keyring->sealing].id) == 0;
+
+	return grants->mirror.lost ||
+	       (grants->mirror.n_rows > 0 && (grants->has_old_rows || !is_scanned));
+}
+
 /* Seal one of the grants that have an older key again. */
 static void advance_rotation(struct grants *grants, const struct keyring *keyring)
 {

@@ -37,6 +37,10 @@ void grants_store(const struct grant_name *name, const char *issuer, json_t *gra
  * waiting for its answer. done may be NULL, and receives a status of table_done_cb. */
 void grants_delete(const char *user, const char *upstream, grants_done_cb done, void *arg);
 
+/* Return whether a grant may still be sealed with an older key than the one that seals in keyring.
+ */
+bool grants_need_older_key(const struct keyring *keyring);
+
 /* The next two functions read this node's mirror, which is current after any confirmed read. */
 
 /* Return whether the user has connected the upstream. */
