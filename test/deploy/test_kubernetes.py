@@ -180,7 +180,9 @@ def test_rendered_job():
 
 # Responds to `explain` with the file named after the pod, and to `apply` with the next line of `codes`.
 FAKE_ADMIN = """#!/bin/sh
+[ "$2" != --help ] || exec echo --allow-lockout --check-all
 case $1 in
+history) cat history ;;
 --help) echo "  apply [--servers FILE]" ;;
 explain) pod=${2%%.*} && cat "${pod##*-}" ;;
 apply) echo "$*" >>calls && [ ! -e next ] || mv next checksum; exit "$(sed -n "$(wc -l <calls)p" codes)" ;;
@@ -197,6 +199,8 @@ esac
     ({}, "outdated ready held", [], False, 'gw-erlmcp-2 unready "no npx"'),
     ({}, "down down ready", [], False, "did not finish"),
     ({}, "down held held", [0], True, "--node erlmcp@gw-erlmcp-1."),
+    ({}, "ready ready ready", [0], True, "--check-all"),
+    ({"allowLockout": True}, "ready ready ready", [0], True, "--allow-lockout"),
     ({"forceApply": True}, "outdated outdated down", [0], True, "--force"),
     ({"settings": {"ERLMCP_STATE_VERSION_MAX": 1}}, "ready ready ready", [3], True, "no revisions"),
     ({"awaitRestore": True}, "empty empty empty", [], True, "await a restore"),
@@ -208,6 +212,7 @@ def test_apply_script(tmp_path, values, members, codes, succeeds, text):
     variables = environment(job_of(objects))
     files = {**find_object("ConfigMap", "gw-erlmcp-config", objects)["data"], "calls": "", "erlmcp-admin": FAKE_ADMIN,
              "sleep": "#!/bin/sh\n", "codes": "".join(f"{code}\n" for code in codes)}
+    files["history"] = '[{"via":"file"}]' if text == "--check-all" else '[{"via":"control socket"},{"via":"file"}]'
     if text == "a later upgrade":
         files["next"] = "another checksum"
     for number, state in enumerate(members.split()):
@@ -223,6 +228,7 @@ def test_apply_script(tmp_path, values, members, codes, succeeds, text):
     calls = (tmp_path / "calls").read_text()
     assert (done.returncode == 0, len(calls.splitlines())) == (succeeds, len(codes)), done
     assert text in calls + done.stdout + done.stderr and ("--force" in calls) == ("forceApply" in values)
+    assert all((option in calls) == (option == text) for option in ("--check-all", "--allow-lockout"))
 
 
 @pytest.mark.parametrize("members, unfinished, refused", [

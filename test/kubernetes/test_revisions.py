@@ -1,6 +1,7 @@
 """Changes servers and rules through the chart's Job, with TLS between the members."""
 
 import contextlib
+import functools
 import json
 import os
 import subprocess
@@ -64,6 +65,7 @@ def rules(*entries):
     return {"auth": {"apiKeys": True, "rules": list(entries)}}
 
 
+@functools.cache
 def start_registry(cluster):
     """Serve upstream.sh as the npm package notes@1.0.0 from the client pod, and return the registry's URL."""
     address = cluster.get("-n", CLIENT_NAMESPACE, "pod", "clients")["status"]["podIP"]
@@ -171,18 +173,68 @@ def test_lost_host(release):
     assert release.pod_ids() == before
 
 
+def test_first_install(site):
+    """a mistyped package version fails the first installation, and every repetition until it is corrected"""
+    def servers(version):
+        return {"v1": {**upstream(0), "command": "npx", "args": ["-y", f"notes@{version}"], "expand": True,
+                       "env": {"npm_config_registry": "${REGISTRY}"}}}
+    site.cluster.load(images.write("nodejs", os.environ["LAB_BUILD"], site.cluster.directory))
+    release = Deployment(site, "test-first", image=image_values("nodejs"), secrets={"env": ["registry"]},
+                         haproxy={"enabled": False}, upstreams=servers("1.0.9"))
+    release.kubectl("create", "secret", "generic", "registry", f"--from-literal=REGISTRY={start_registry(site.cluster)}")
+    done = release.helm("install")
+    assert done.returncode != 0 and "notes@1.0.9" in done.stderr, done
+    assert "notes@1.0.9" in release.rejected()
+    release.upgrade(upstreams=servers("1.0.0"), allowLockout=True)
+    assert release.grants("dev") == {"yes"}
+    release.remove()
+
+
+class Rendered(Deployment):
+    """A release that is deployed with `helm template` and `kubectl apply`."""
+
+    def __init__(self, site, namespace):
+        super().__init__(site, namespace, cookie={"existingSecret": "cookie"}, haproxy={"enabled": False})
+        self.kubectl("create", "secret", "generic", "cookie", "--from-literal=cookie=a-cookie-for-the-kubernetes-tests")
+
+    def render(self, **changes):
+        return self.helm("template", **changes).stdout
+
+    def submit(self, manifests):
+        """Return the name of the Job."""
+        names = self.kubectl("apply", "-o", "name", "-f", "-", stdin=manifests).split()
+        return next(name for name in names if name.startswith("job"))
+
+    def sync(self, manifests):
+        """Return whether the Job succeeds."""
+        job = self.submit(manifests)
+        result = wait_for(lambda: {"succeeded", "failed"} & self.cluster.get("-n", self.namespace, job)["status"].keys(), "it ends")
+        print(self.kubectl("logs", job))
+        return result == {"succeeded"}
+
+
+def test_reverted_manifests(site):
+    """the same renderings A, B and A leave A in force, whether or not the revert waits for B's Job"""
+    release = Rendered(site, "test-reverted")
+    narrow, wide = release.render(), release.render(**rules(DEV, SRE))
+    for manifests, decision in (narrow, "no"), (wide, "yes"), (narrow, "no"):
+        assert release.sync(manifests) and release.grants("sre") == {decision}
+
+    job = release.submit(wide)
+    wait_for(lambda: "running" in release.kubectl("get", "pods", "-l", f"job-name={job.partition('/')[2]}",
+                                                  "-o", "jsonpath={..initContainerStatuses..state}"), "it has mounted B")
+    release.submit(narrow)
+    wait_for(lambda: "has other files" in release.kubectl("logs", job, check=False), "it notices the revert", 120)
+    assert release.grants("sre") == {"no"}
+    release.remove()
+
+
 def test_rendered_manifests(site):
     """with `helm template | kubectl apply`, the Job handles a pinned state version, a reverted change, a typo and no rules"""
-    release = Deployment(site, "test-rendered", cookie={"existingSecret": "cookie"}, haproxy={"enabled": False})
-    release.kubectl("create", "secret", "generic", "cookie", "--from-literal=cookie=a-cookie-for-the-kubernetes-tests")
+    release = Rendered(site, "test-rendered")
 
     def sync(**changes):
-        """Return whether the Job succeeds."""
-        names = release.kubectl("apply", "-o", "name", "-f", "-", stdin=release.helm("template", **changes).stdout).split()
-        job = next(name for name in names if name.startswith("job"))
-        result = wait_for(lambda: {"succeeded", "failed"} & site.cluster.get("-n", release.namespace, job)["status"].keys(), "it ends")
-        print(release.kubectl("logs", job))
-        return result == {"succeeded"}
+        return release.sync(release.render(**changes))
 
     assert sync(settings={**release.values["settings"], "ERLMCP_STATE_VERSION_MAX": 1}) and not release.status()["revision"]
     assert sync() and release.status()["revision"]

@@ -68,6 +68,7 @@ backup:
 awaitRestore: false
 
 # For repairs. Pass them with --set, for one upgrade.
+allowLockout: false
 forceApply: false
 forceRollout: false
 

@@ -92,11 +92,24 @@ wait_for_rollout() {
 	done
 }
 
+# The image can be older than this chart.
+apply_has_option() { # option
+	erlmcp-admin apply --help | grep -q -e "$1"
+}
+
+# Succeeds if the members' files are all that was ever in force, which nothing has checked.
+is_first_apply() { # output of history --json
+	! printf '%s\n' "$1" | grep -o '"via":"[^"]*"' | grep -qvxF '"via":"file"'
+}
+
 apply_through() { # pod name
+	history=$(erlmcp-admin history --json --node "$(node_name "$1")") || return
 	set -- --node "$(node_name "$1")" --servers "$CONFIG/mcp.json"
 	# The values decide this, so that a missing file can never turn access control off.
 	if [ "$APPLY_RULES" = true ]; then set -- "$@" --rules "$CONFIG/rules.json"; else set -- "$@" --no-rules; fi
 	[ "$APPLY_FORCE" != true ] || set -- "$@" --force
+	if [ "$APPLY_ALLOW_LOCKOUT" = true ] && apply_has_option --allow-lockout; then set -- "$@" --allow-lockout; fi
+	if is_first_apply "$history" && apply_has_option --check-all; then set -- "$@" --check-all; fi
 	has_own_files && erlmcp-admin apply "$@"
 }
 
@@ -106,6 +119,9 @@ exit_without_revisions() { # cause
 }
 
 erlmcp-admin --help | grep -q '^ *apply ' || exit_without_revisions "the image is older than this chart"
+# The kubelet may still be updating the volume, which it does as this container starts.
+[ "$APPLY_FORCE" = true ] || sleep 2
+has_own_files || echo "Waiting, because the ConfigMap has other files than this release."
 wait_for_rollout
 deadline=$(($(now) + GRACE_SECONDS))
 while :; do
@@ -115,7 +131,7 @@ while :; do
 		0) exit 0 ;;
 		"$EXIT_NO_REVISIONS") [ "$APPLY_STATE_VERSION_MAX" != 1 ] || exit_without_revisions "ERLMCP_STATE_VERSION_MAX is 1" ;;
 		"$EXIT_UNAVAILABLE" | "$EXIT_UNKNOWN" | "$EXIT_CONFLICT") ;;
-		*) fail "the servers and rules were rejected, and the previous ones stay in force. Correct the values and upgrade again" ;;
+		*) fail "the servers and rules were rejected, and nothing was changed. Correct the values and upgrade again" ;;
 		esac
 		sleep 2
 	done

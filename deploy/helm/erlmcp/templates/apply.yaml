@@ -2,7 +2,12 @@
 {{- $name := print $members "-apply" }}
 {{- $timeout := mul .Values.replicas (add .Values.drainTimeoutSeconds .Values.minReadySeconds 600) }}
 {{- /* Helm replaces a hook, but `kubectl apply` neither changes a Job nor runs it again. A checksum
-would not do as the suffix, because a change that is reverted must run again too. */}}
+would not do as the suffix, because a change that is reverted must run again too.
+
+A rendering can also be applied a second time, after another one, so its Job is deleted soon after it
+has finished. The next Job starts only after that. Manifests that are reverted any earlier find their
+old Job, but the change that they revert was never applied. */}}
+{{- $retentionSeconds := ternary 86400 20 .Release.IsUpgrade }}
 {{- $suffix := ternary "" (print "-" (randAlpha 5 | lower)) .Release.IsUpgrade }}
 # Puts the servers and rules in force. The members' files only seed the first revision.
 apiVersion: batch/v1
@@ -28,14 +33,28 @@ spec:
         onPodConditions: [{type: DisruptionTarget, status: "True"}]
   # For a pod that never starts. The script gives up earlier, which keeps its log.
   activeDeadlineSeconds: {{ mul $timeout 2 }}
-  ttlSecondsAfterFinished: 86400
+  ttlSecondsAfterFinished: {{ $retentionSeconds }}
   template:
     metadata:
       labels:
         app: {{ $name }}
+      annotations:
+        kubectl.kubernetes.io/default-container: apply
     spec:
       {{- include "erlmcp.pod" . | nindent 6 }}
       restartPolicy: Never
+      {{- if not (or .Release.IsUpgrade .Values.forceApply) }}
+      # A container of its own, because the kubelet updates the volumes when a container exits.
+      initContainers:
+        - name: delay
+          image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: ["/usr/bin/tini", "--", "sleep", "{{ add $retentionSeconds 10 }}"]
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+            limits: {memory: 256Mi}
+          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+      {{- end }}
       containers:
         - name: apply
           image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
@@ -52,6 +71,7 @@ spec:
               "CHECKSUM" (include "erlmcp.releaseChecksum" .)
               "RULES" (hasKey .Values.auth "rules")
               "FORCE" (.Values.forceApply | default false)
+              "ALLOW_LOCKOUT" (.Values.allowLockout | default false)
               "AWAIT_RESTORE" (.Values.awaitRestore | default false)
               "STATE_VERSION_MAX" (.Values.settings.ERLMCP_STATE_VERSION_MAX | default 0)
               "TIMEOUT_SECONDS" $timeout }}
