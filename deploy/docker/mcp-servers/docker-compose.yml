@@ -5,6 +5,9 @@
 #   MCP_SERVERS     directory containing mcp.json, which lists the upstreams (./servers)
 #   ERLMCP_VERSION  tag of the image (latest)
 #
+# An edit of mcp.json takes effect when you apply it:
+#   docker exec mcp1 erlmcp-admin apply --servers /etc/erlmcp/mcp.json
+#
 # HTTP is published on loopback only, one port per node (8080 to 8082): /mcp, /health, /metrics.
 
 x-node: &node
