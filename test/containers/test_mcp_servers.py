@@ -90,7 +90,6 @@ def test_up(boxes):
     with open(path + ".new", "w", encoding="utf-8") as file:
         file.write(servers_config(boxes))
     os.rename(path + ".new", path)
-    # Without a secrets key, an edit with a literal `env` value takes effect only through apply.
     boxes.expect("docker exec mcp1 erlmcp-admin apply --servers /etc/erlmcp/mcp.json")
     wait_for_tool(boxes, *NAMES)
 

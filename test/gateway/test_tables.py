@@ -118,7 +118,7 @@ def test_split_clocks(lab):
     def readyz(node):
         return client.user(node).send("GET", path="/readyz")
 
-    wait_until(lambda: b"not agreed on the time" in readyz(lab.wrong).read(), WAIT_TIMEOUT_S, "the node is held back")
+    wait_until(lambda: "not agreed on the time" in lab.wrong.status()["health"]["message"], WAIT_TIMEOUT_S, "the node is held back")
     assert (readyz(lab.wrong).status, readyz(lab.healthy).status) == (503, 200)
     lab.nodes[1].start()
     lab.wait_serving()
