@@ -50,6 +50,21 @@ bool upstream_set_find_login(const struct upstream_set *set, const char *name,
 	return false;
 }
 
+bool upstream_set_find_possible_login(const struct upstream_set *set, const char *name,
+                                      struct upstream_login *ret)
+{
+	if (set == NULL)
+		return false;
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
+		if (!up->removed && up->config->url != NULL &&
+		    strcmp(up->config->name, name) == 0) {
+			*ret = describe(up);
+			return true;
+		}
+	}
+	return false;
+}
+
 void upstream_login_redact(const struct upstream_login *login, char *text, size_t cap)
 {
 	const struct upstream *up = (const struct upstream *)login->provider;

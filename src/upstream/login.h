@@ -33,6 +33,9 @@ bool upstream_set_login_at(const struct upstream_set *set, size_t i, struct upst
 /* Describe the upstream with this name. Returns false if there is none that needs a login. */
 bool upstream_set_find_login(const struct upstream_set *set, const char *name,
                              struct upstream_login *ret);
+/* Likewise for any HTTP upstream, which may not have asked for a login yet. */
+bool upstream_set_find_possible_login(const struct upstream_set *set, const char *name,
+                                      struct upstream_login *ret);
 
 /* Remove the secrets of the upstream's entry from text, a buffer of cap bytes. */
 void upstream_login_redact(const struct upstream_login *login, char *text, size_t cap);

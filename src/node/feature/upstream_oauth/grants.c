@@ -140,8 +140,8 @@ static bool is_usable(const struct grant_row *row, const char *url)
 static bool find_login(const char *key, const struct grant_row *row, struct upstream_login *ret)
 {
 	return strlen(key) > GRANT_DIGEST_SIZE &&
-	       upstream_set_find_login(gateway_of(state()->frontend)->config.upstreams,
-	                               key + GRANT_DIGEST_SIZE, ret) &&
+	       upstream_set_find_possible_login(gateway_of(state()->frontend)->config.upstreams,
+	                                        key + GRANT_DIGEST_SIZE, ret) &&
 	       is_usable(row, ret->url);
 }
 
@@ -684,7 +684,8 @@ static size_t count_lost_grants(const char *upstream, const struct upstream_set 
 
 		(void)snprintf(key, sizeof key, "%.*s", (int)at->key.len, (const char *)at->key.at);
 		n += grant_row_decode(at->value, &row) && find_login(key, &row, &before) &&
-		     strcmp(before.name, upstream) == 0 && is_connected(key, &row, &before) &&
+		     strcmp(before.name, upstream) == 0 && upstream_needs_login(before.provider) &&
+		     is_connected(key, &row, &before) &&
 		     !(stays && is_connected(key, &row, &after));
 	}
 	return n;
