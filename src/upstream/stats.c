@@ -15,6 +15,7 @@
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
+#include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
 #include "upstream/process/pool.h"
@@ -107,6 +108,10 @@ static enum upstream_check derive_check(struct upstream *up, struct upstream_sta
 		return upstream_check_installation(up, stats);
 	if (up->backoff.failures > 0)
 		return fail_check(stats, up->backoff.reason);
+	/* This holds a node back only if the upstream needs no login on another one. */
+	if (up->config->needs_login && up->set->served == NULL && login_may_be_wrong_key(up))
+		return fail_check(stats,
+		                  "it responds with HTTP 401: check the credentials in its entry");
 	if (up->config->needs_login)
 		return UPSTREAM_CHECK_SKIPPED;
 	if (stats->list_failing_ms > 0 && (stats->tools > 0 || !up->has_listed))

@@ -15,6 +15,7 @@
 #include "upstream/diagnostics/output_log.h"
 #include "upstream/document.h"
 #include "upstream/instance/assignment.h"
+#include "upstream/instance/login.h"
 #include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/reload.h"
@@ -262,7 +263,6 @@ static const char *find_exemption(const struct upstream *up)
 	return NULL;
 }
 
-/* Many servers respond to a wrong API key exactly as they would to ask for a login. */
 static bool is_login_expected(const struct upstream *up)
 {
 	const struct upstream_config *config = up->config;
@@ -270,8 +270,7 @@ static bool is_login_expected(const struct upstream *up)
 
 	if (has_login_options(config) || (old != NULL && old->config->needs_login))
 		return true;
-	return (old == NULL || !old->has_started) && strchr(config->url, '?') == NULL &&
-	       json_object_size(json_object_get(config->entry, "headers")) == 0;
+	return (old == NULL || !old->has_started) && !login_may_be_wrong_key(up);
 }
 
 static bool has_asked_for_login(const struct upstream *up)

@@ -231,16 +231,41 @@ def test_dry_run_counts_credentials():
             assert "2 stored tokens would stop" in output and "1 connection would stop" in output, output
 
 
+class KeyHandler(Handler):
+    def do_POST(self):
+        if self.headers["X-API-Key"] == "right-key":
+            super().do_POST()
+            return
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.respond(401, WWW_Authenticate='Bearer realm="mcp"')
+
+
+def test_wrong_key_on_one_node():
+    """a node that restarts with a wrong key stays unready until that is fixed, and the others ask for no login"""
+    def restart(key):
+        node.stop(timeout=60)
+        node.settings["API_KEY"] = key
+        node.start()
+
+    with HttpUpstream() as keyed, SignInCluster(3, provider=False, public_url="https://localhost") as lab:
+        keyed.RequestHandlerClass = KeyHandler
+        lab.settings["API_KEY"] = "right-key"
+        *others, node = lab.serve().nodes
+        apply(lab, {"a": {"url": keyed.url, "state": "user", "headers": {"X-API-Key": "${API_KEY}"}}})
+        wait_until(lambda: all(other.log.grep("a: [0-9]+ tool") for other in others), WAIT_TIMEOUT_S, "the tools are listed")
+        restart("wrong-key")
+        wait_until(lambda: node.log.grep("HTTP 401: check the credentials"), WAIT_TIMEOUT_S, "the node is held back")
+        for i, other in enumerate(others * 3):
+            assert team.User(other, f"user{i}").call("a_remember", word="w").endswith("w")
+        assert not any(other.log.grep("each user must connect") for other in others)
+        restart("right-key")
+        lab.wait_serving()
+        alice = team.User(node, "alice")
+        wait_until(lambda: alice.call("a_remember", word="w").endswith("w"), WAIT_TIMEOUT_S, "the node uses its key")
+
+
 def test_failure_is_not_a_login():
     """a wrong key or URL fails the trial, although servers that need a login are not tested further"""
-    class KeyHandler(Handler):
-        def do_POST(self):
-            if self.headers["X-API-Key"] == "right-key":
-                super().do_POST()
-                return
-            self.rfile.read(int(self.headers["Content-Length"]))
-            self.respond(401, WWW_Authenticate='Bearer realm="mcp"')
-
     with HttpUpstream() as keyed, ProtectedUpstream() as notes, SignInCluster(1, provider=False, public_url="https://localhost") as lab:
         keyed.RequestHandlerClass = KeyHandler
         right, wrong = ({"url": keyed.url, "headers": {"X-API-Key": key}} for key in ("right-key", "wrong-key"))

@@ -26,6 +26,15 @@ static bool may_ask_for_login(const struct upstream *up)
 	return up->set->write_link != NULL && up->config->allows_login && !up->removed;
 }
 
+bool login_may_be_wrong_key(const struct upstream *up)
+{
+	const struct upstream_config *config = up->config;
+
+	return config->allows_login && config->login == NULL &&
+	       (strchr(config->url, '?') != NULL ||
+	        json_object_size(json_object_get(config->entry, "headers")) > 0);
+}
+
 static void publish(struct upstream *up, json_t *update)
 {
 	if (update != NULL)
@@ -80,6 +89,8 @@ void login_import(struct upstream *up, const json_t *lists)
 {
 	json_t *challenge = json_object_get(lists, "login");
 
+	if (up->has_listed && login_may_be_wrong_key(up)) /* this node's key works */
+		return;
 	if (may_ask_for_login(up) && json_is_string(challenge) && known_challenge(up) == NULL)
 		(void)json_object_set(up->set->logins, up->config->name, challenge);
 }

@@ -21,6 +21,9 @@ struct upstream;
 
 /* Publish the challenge and, if no tools are known, the "connect" tool. Call it on every tick. */
 void login_tick(struct upstream *up);
+/* Return whether an HTTP upstream's request for a login could also mean that it rejects an API key
+ * in its entry. Many servers respond to both in the same way. */
+bool login_may_be_wrong_key(const struct upstream *up);
 /* Adopt the challenge in lists from another node, unless this node knows better. Accepts NULL. */
 void login_import(struct upstream *up, const json_t *lists);
 
