@@ -174,7 +174,8 @@ function drawUpstreams() {
 	const columns = [["Upstream"], ...view.status.members.map((m) => [heading(m)]),
 		["Calls", "number wide-only"], ["Error rate", "number wide-only"], ["p99", "number wide-only"]];
 	fill("servers", element("h2", {}, "Upstreams"), rows.length === 0
-		? element("p", { class: "muted" }, prose("No upstreams are configured. Define them in the file that `mcp_servers_file` names."))
+		? element("p", { class: "muted" }, prose("No upstreams are configured. " + (view.service.revision
+			? "Add them with `erlmcp-admin apply --servers FILE`." : "Define them in the file that `mcp_servers_file` names.")))
 		: table(`State on each node. Counts cover the last ${RECENT_WINDOW}; tool errors do not count as failed`, columns,
 			rows.flatMap((row) => [upstreamRow(row), upstreamNote(row)]).filter(Boolean)));
 }
