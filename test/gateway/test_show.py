@@ -35,7 +35,8 @@ PRIVATE = {
     **{f"args{i}": {"command": "x", "args": args} for i, args in enumerate((
         ["--api-key", "hush"], ["--api-key=hush"], ["-p", "hush"], ["-e", "ANY=hush"], ["postgres://u:a/hush@db/x"],
         ["--header", "X-Tenant: hush"], ["Authorization:Bearer hush"], ['{"apiKey": "a hush"}'], ["${A:-hush}"],
-        ["ghp_hushhushhushhush"], ["-c", "run --token 'a hush'"], ["Server=db;Pwd=hush"], ["AbCdEfGhush+xyz/hush"]))},
+        ["ghp_hushhushhushhush"], ["-c", "run --token 'a hush'"], ["Server=db;Pwd=hush"],
+        ["/srv/db;Pwd=hush"], ["AbCdEfGhush+xyz/hush"]))},
 }
 PUBLIC = {
     "npm": {"command": "npx", "args": ["-y", "@modelcontextprotocol/server-filesystem@2025.8.21", "/srv/team2025"],
@@ -70,6 +71,7 @@ def test_masks():
         assert "+ mcpServers.oauth" in run("apply", DOCUMENT)
         shown = show(node, "--servers")
         assert "hush" not in admin(node, "show") and shown["mcpServers"]["env"]["env"]["PIN"] == MASK
+        assert "hush" not in admin(node, "diff", "--rules", lab.save(DOCUMENT), code=1)
         for name in PUBLIC:
             assert shown["mcpServers"][name] == DOCUMENT["mcpServers"][name]
         assert run("diff", shown) == "" and "unchanged" in run("apply", shown)

@@ -167,7 +167,8 @@ void revision_difference(enum revision_part part, json_t *before, json_t *after,
 {
 	struct comparison comparison = {part, buf_with_limit(SIZE_MAX), ret};
 
-	if (part == REVISION_SERVERS)
+	/* A servers file that was given as the rules by mistake has secrets too. */
+	if (part == REVISION_SERVERS || upstream_config_entries(after) != NULL)
 		compare_servers(&comparison, before, after);
 	else
 		compare_values(&comparison, (struct version){before, before},

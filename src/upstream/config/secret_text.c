@@ -123,7 +123,7 @@ static size_t public_length(const char *text, const char *at)
 		return strlen("${") + word_length(at + strlen("${"));
 	if (at == text && fnmatch("/[a-z][a-z][a-z]*", at, 0) == 0 &&
 	    at[1 + strspn(at + 1, "abcdefghijklmnopqrstuvwxyz")] == '/')
-		return strcspn(at, "?:$" SPACES);
+		return strcspn(at, "?:;,$" SPACES);
 	return 0;
 }
 
