@@ -100,7 +100,8 @@ TEST(test_prerequisites_hold_nobody_in_a_cycle)
 	const uint32_t checked = 1U << PREREQUISITE_CHECKED;
 	const uint32_t rules = 1U << PREREQUISITE_RULES;
 	const uint32_t key = 1U << PREREQUISITE_KEY_FILE;
-	const struct prerequisites own = {checked | key, rules, {[PREREQUISITE_RULES] = "invalid"}};
+	const struct prerequisites own = {
+	    .met = checked | key, .unmet = rules, .problems = {[PREREQUISITE_RULES] = "invalid"}};
 	const struct {
 		struct rollout_peer peer;
 		enum rollout_state state;
