@@ -325,3 +325,28 @@ def test_trial_leaves_no_files():
         apply(lab, {"a": entry})
         assert team.User(lab.nodes[0], "alice").call("a_get").startswith("VERSION")
         assert str(shared) in (homes / ".write-paths").read_text(encoding="utf-8")
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+def test_trial_leaves_no_trusted_link():
+    """a server on trial can put a symbolic link only where later grants will not follow it"""
+    with Gateway(1) as lab:
+        shared = pathlib.Path(lab.directory, "shared")
+        shared.mkdir()
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes")
+        sandbox = {"write": [str(shared)]}
+        planter = shell(f"cd; mkdir d; ln -s /etc d/link; mv d {shared}; ln -s /etc {shared}/link; touch {shared}/ran", sandbox=sandbox)
+        apply(lab.serve(), {"a": planter}, status=1)
+        assert (shared / "ran").exists() and not (shared / "link").is_symlink() and not (shared / "d/link").is_symlink()
+        apply(lab, {"a": server("get", sandbox=sandbox)})
+        assert team.User(lab.nodes[0], "alice").call("a_get").startswith("VERSION")
+        apply(lab, {"a": planter}, status=1)
+        assert (shared / "link").is_symlink()
+
+
+def test_trial_output_is_escaped():
+    """a server cannot send control sequences to the operator's terminal"""
+    with Gateway(1) as lab:
+        lab.settings.update(team.SETTINGS)
+        output = apply(lab.serve(), {"a": shell(r"printf '\033[8mconcealed\n' >&2")}, status=1)
+        assert "concealed" in output and "\033" not in output

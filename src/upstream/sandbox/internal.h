@@ -27,6 +27,8 @@ struct ruleset {
 	struct string_list hidden;     /* from SANDBOX_HIDE */
 	struct string_list writable;   /* from SANDBOX_WRITE, and the private directories */
 	struct string_list foreign;    /* writable by any upstream, now or formerly */
+	struct string_list recorded;   /* those of foreign that earlier processes have recorded */
+	struct string_list unrecorded; /* from the SANDBOX_WRITE of a trial, which records none */
 	struct string_list pinned;     /* from SANDBOX_PIN */
 	struct string_list modifiable; /* granted for writing, with everything below */
 };

@@ -141,7 +141,9 @@ static void add_write_paths(struct ruleset *r, const struct sandbox_policy *poli
 			continue;
 		string_list_add(list, canonical);
 		string_list_add(&r->foreign, canonical);
-		if (item == SANDBOX_WRITE && !is_trial(policy))
+		if (item == SANDBOX_WRITE && is_trial(policy))
+			string_list_add(&r->unrecorded, canonical);
+		else if (item == SANDBOX_WRITE)
 			home_record_write_path(policy->homes, canonical);
 	}
 }
@@ -149,7 +151,9 @@ static void add_write_paths(struct ruleset *r, const struct sandbox_policy *poli
 /* What users have left in a path stays there after a reload or restart has withdrawn it. */
 static void find_untrusted_paths(struct ruleset *r, const struct sandbox_policy *policy)
 {
-	r->foreign = home_read_write_paths(policy->homes);
+	r->recorded = home_read_write_paths(policy->homes);
+	for (size_t i = 0; i < r->recorded.n; i++)
+		string_list_add(&r->foreign, r->recorded.items[i]);
 	ruleset_exclude(&r->foreign, policy->homes);
 	add_write_paths(r, policy, SANDBOX_HIDE, &r->hidden);
 	add_write_paths(r, policy, SANDBOX_WRITE, &r->writable);

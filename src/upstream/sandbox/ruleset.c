@@ -353,6 +353,15 @@ void ruleset_grant_listing(struct ruleset *r, const char *dir)
 		add_rule(r, dir, LANDLOCK_ACCESS_FS_READ_DIR);
 }
 
+/* Later grants would follow a link that a trial has left outside the recorded paths. With
+ * ACCESS_REFER, it could move a directory there that contains one. */
+static uint64_t write_access(const struct ruleset *r, const char *path)
+{
+	if (is_within_any(path, &r->unrecorded) && !is_within_any(path, &r->recorded))
+		return ACCESS_WRITE & ~(LANDLOCK_ACCESS_FS_MAKE_SYM | ACCESS_REFER);
+	return ACCESS_WRITE;
+}
+
 bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)
 {
 	struct string_list pending = {0};
@@ -383,7 +392,8 @@ bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)
 		    (kind <= GRANT_IMPLICIT && find_below(&r->hidden, next, false) != NULL))
 			split_directory(r, next, kind, &pending);
 		else
-			add_rule(r, next, kind == GRANT_WRITE ? ACCESS_WRITE : ACCESS_READ);
+			add_rule(r, next,
+			         kind == GRANT_WRITE ? write_access(r, next) : ACCESS_READ);
 	}
 	return true;
 }
