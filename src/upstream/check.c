@@ -118,9 +118,11 @@ static void check_package_version(const struct upstream_set *set,
                                   const struct upstream_config *config)
 {
 	struct package_command command;
+	bool may_have_token;
 
 	if (!package_recipe_applies(config, set->options.local, &command))
 		return;
+	may_have_token = strstr(command.requirement, "://") != NULL;
 	/* To npm, a version with fewer than three parts is a range. */
 	if (fnmatch(command.manager == PACKAGE_NPM ? "?*@+([0-9]).+([0-9]).[0-9]*"
 	                                           : "*@(@|==)[0-9]*([!*])",
@@ -129,7 +131,7 @@ static void check_package_version(const struct upstream_set *set,
 		    config, UPSTREAM_LOG_WARNING,
 		    "%.128s has no exact version, and each node keeps the one that it installs "
 		    "first; pin a version, or update it with `erlmcp-admin upstreams update`",
-		    command.requirement);
+		    may_have_token ? "its package" : command.requirement);
 }
 
 enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,

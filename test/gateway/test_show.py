@@ -12,7 +12,7 @@ import subprocess
 
 import pytest
 
-from host import previous_release
+from host import KERNEL_ABI, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 from test_apply import CONFLICT, REJECTED, UNSUPPORTED, Cluster, admin, allow, history
 
@@ -36,11 +36,12 @@ PRIVATE = {
         ["--api-key", "hush"], ["--api-key=hush"], ["-p", "hush"], ["-e", "ANY=hush"], ["postgres://u:a/hush@db/x"],
         ["--header", "X-Tenant: hush"], ["Authorization:Bearer hush"], ['{"apiKey": "a hush"}'], ["${A:-hush}"],
         ["ghp_hushhushhushhush"], ["-c", "run --token 'a hush'"], ["Server=db;Pwd=hush"],
-        ["/srv/db;Pwd=hush"], ["AbCdEfGhush+xyz/hush"]))},
+        ["root:hush@tcp(db:3306)/x"], ["--dsn=root:hush@db"], ["/srv/db;Pwd=hush"], ["AbCdEfGhush+xyz/hush"]))},
 }
 PUBLIC = {
     "npm": {"command": "npx", "args": ["-y", "@modelcontextprotocol/server-filesystem@2025.8.21", "/srv/team2025"],
             "env": {"LOG_LEVEL": "info", "TOKEN": "${user:secret}"}, "tools": ["get_key"], "timeout": 30},
+    "versions": {"command": "x", "args": ["npm:server@1.2", "jsr:@a/b@1", "image:1@sha256:0a1b", "git@host:a/b"]},
     "python": {"command": "uvx", "args": ["mcp-server-git==1.2", "--token", "${TOKEN}", "--port=80"]},
     "http": {"url": URL + "?key=${KEY}", "headers": {"Authorization": "Bearer ${file:/run/key}"}},
 }
@@ -107,6 +108,31 @@ def test_mask_in_seed_file():
         assert node.log.grep(f"wiki: skipping this upstream: it contains {MASK}")
         assert MASK in admin(node, "apply", "--force", "--servers", node.settings["ERLMCP_MCP_SERVERS_FILE"], code=REJECTED)
         assert MASK in admin(node, "apply", "--force", *lab.rules("bob"), code=REJECTED)
+
+
+def test_secret_in_a_name():
+    """a line that was pasted as the name of a header or variable is not logged, however long it is"""
+    lab = Cluster(1)
+    node = lab.nodes[0]
+    servers = lab.servers(short={"url": URL, "headers": {"X-Key: hush": ""}}, env={"command": "x", "env": {"KEY=hush": []}},
+                          long={"url": URL, "headers": {"Authorization: Bearer hush" + "x" * 900: ""}})
+    node.settings["ERLMCP_MCP_SERVERS_FILE"] = servers[1]
+    with lab.serve("notes"):
+        assert len(node.log.grep("skipping this upstream")) >= 3 and node.log.grep("HTTP header X-Key")
+        assert "hush" not in node.log.text()
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+def test_token_in_a_package_url():
+    """neither warnings nor the log have the token in the URL of a package"""
+    lab = Cluster(1)
+    lab.settings.update(ERLMCP_UPSTREAMS_OPTIONAL="private", ERLMCP_UPSTREAM_SANDBOX="auto")
+    entry = {"command": "/nonexistent/uvx", "args": ["--from", "git+https://hush-hush-hush-hush-hush@localhost:1/a/b", "x"]}
+    with lab.serve("notes"):
+        output = admin(lab.nodes[0], "apply", "--dry-run", *lab.servers(private=entry))
+        admin(lab.nodes[0], "apply", "--force", *lab.servers(served=entry))
+        wait_until(lambda: lab.nodes[0].log.grep("served: .*install.*localhost"), WAIT_TIMEOUT_S, "the installation is logged")
+        assert "has no exact version" in output and "hush" not in output + lab.nodes[0].log.text()
 
 
 def test_two_operators():

@@ -17,6 +17,7 @@
 enum {
 	NAMED_SECRET_MIN = 4,   /* if its name suggests a secret */
 	UNNAMED_SECRET_MIN = 8, /* for any other substituted value */
+	URL_TOKEN_MIN = 20,     /* for a URL's user without a password, where Git accepts a token */
 };
 
 /* A diagnostic often quotes a JSON document, whose escapes are then escaped again. */
@@ -87,6 +88,8 @@ static bool add_url_password(json_t **secrets, const char *value)
 	const char *at = memrchr(user, '@', strcspn(user, "/"));
 	const char *colon = at == NULL ? NULL : memchr(user, ':', (size_t)(at - user));
 
+	if (at != NULL && colon == NULL)
+		return add_secret(secrets, user, (size_t)(at - user), URL_TOKEN_MIN);
 	return colon == NULL ||
 	       add_secret(secrets, colon + 1, (size_t)(at - colon - 1), NAMED_SECRET_MIN);
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/forward_headers.h"
@@ -360,6 +361,41 @@ static enum status read_entry(struct upstream_config *config, char *reason)
 	return st == ST_OK ? read_settings(config, reason) : st;
 }
 
+/* Messages quote arguments, such as the URL of a package in a private repository. */
+static enum status collect_url_credentials(struct upstream_config *config)
+{
+	for (size_t i = 0; config->url == NULL && config->argv[i] != NULL; i++) {
+		if (!secrets_add(&config->secrets, "args", config->argv[i], false))
+			return ST_NOMEM;
+	}
+	return ST_OK;
+}
+
+/* A whole line may have been pasted as a name, as in {"X-Key: 1234": ""}. An error quotes the name,
+ * or only its start if it is long. */
+static void redact_pasted_names(json_t *object, char reason[UPSTREAM_REASON_MAX])
+{
+	const char *name;
+	json_t *unused;
+
+	json_object_foreach (object, name, unused) {
+		const size_t kept = strcspn(name, "=: ") + 1;
+		char *quoted =
+		    kept < strlen(name) ? memmem(reason, strlen(reason), name, kept + 1) : NULL;
+		char rest[UPSTREAM_REASON_MAX];
+		size_t len = kept;
+
+		if (quoted == NULL)
+			continue;
+		while (name[len] != '\0' && quoted[len] == name[len])
+			len++;
+		(void)snprintf(rest, sizeof rest, "%s", quoted + len);
+		(void)snprintf(quoted + kept,
+		               UPSTREAM_REASON_MAX - (size_t)(quoted - reason) - kept,
+		               "[redacted]%s", rest);
+	}
+}
+
 enum status upstream_config_parse(const struct upstream_file *file, const char *name, json_t *entry,
                                   struct upstream_config **ret, char *reason)
 {
@@ -374,6 +410,14 @@ enum status upstream_config_parse(const struct upstream_file *file, const char *
 	config->entry = json_deep_copy(entry);
 	config->input_defaults = variables_input_defaults(file->json, entry);
 	st = config->name == NULL || config->entry == NULL ? ST_NOMEM : read_entry(config, reason);
+	if (st == ST_OK)
+		st = collect_url_credentials(config);
+	if (st == ST_INVALID || st == ST_NOT_FOUND) {
+		redact_pasted_names(json_object_get(entry, "headers"), reason);
+		redact_pasted_names(json_object_get(entry, "env"), reason);
+		redact_pasted_names(json_object_get(json_object_get(entry, "command"), "env"),
+		                    reason);
+	}
 	if (st == ST_OK)
 		*ret = config;
 	else

@@ -82,6 +82,18 @@ static bool looks_random(const char *word, size_t len)
 	       (len >= MIXED_CASE_MIN && upper > 2 && lower > 0) || redact_is_token(word, len);
 }
 
+/* Return whether a word is the user in USER:PASSWORD@HOST, which database drivers accept without a
+ * scheme. Versions of packages and digests of images have the same form. */
+static bool is_user_with_password(const char *word, size_t len)
+{
+	const char *after = word + len;
+	const char *end = after + strcspn(after, "@/" SPACES);
+
+	return after[0] == ':' && end > after + 1 && end[0] == '@' &&
+	       !text_starts_with(after, ":${") && !text_starts_with(word, "npm:") &&
+	       !text_starts_with(end, "@sha256:");
+}
+
 /* Return the start of the secret that a word introduces, or NULL. */
 static const char *find_value(const char *word, size_t len)
 {
@@ -90,6 +102,8 @@ static const char *find_value(const char *word, size_t len)
 
 	if (gap == 0 || text_starts_with(after, "==")) /* a Python package and its version */
 		return NULL;
+	if (is_user_with_password(word, len))
+		return after + 1;
 	if ((word[0] != '-' && after[0] == '=') || strncasecmp(word, "bearer ", 7) == 0 ||
 	    strncasecmp(word, "basic ", 6) == 0)
 		return after + gap;
