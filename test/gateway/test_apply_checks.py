@@ -105,6 +105,21 @@ def test_preview():
         assert "group g499:\n  gains full access to s99\n" in output and "not compared" not in output and "g498" not in output, output
 
 
+def test_preview_of_lifted_exclusions():
+    """the preview names a user who regains access through a rule's second group, or only with a scope"""
+    with Gateway(1, notes=upstream("notes")).serve("notes") as lab:
+        both = {**DEV, "groups": ["dev", "qa"]}
+        apply(lab, [DEV, {**both, "users": ["!bob"]}])
+        assert "\nuser bob in group qa:\n  gains notes_t" in apply(lab, [DEV, both])
+        apply(lab, [DEV, {**DEV, "users": ["b*", "!bob"]}])
+        assert "\nuser bob:\n  gains notes_t" in apply(lab, [DEV, {**DEV, "users": ["b*"]}])
+        scoped = [{**DEV, "scopes": ["mcp"]}]
+        apply(lab, scoped, groups={"dev": ["b*", "!bob"]})
+        assert "\nuser bob with scope mcp:\n  gains notes_t" in apply(lab, scoped, groups={"dev": ["b*"]})
+        crowded = {**DEV, "groups": [f"g{i}" for i in range(100)], "users": [f"!u{i}" for i in range(100)]}
+        assert "were not compared" in apply(lab, [crowded], "--dry-run")
+
+
 def test_exclusion_before_its_server():
     """an exclusion may precede its server, even if the name resembles another"""
     servers = {"postgres-ro": upstream("ro")}

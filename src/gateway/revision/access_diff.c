@@ -19,7 +19,8 @@ enum {
 	 * the match of a pattern, or a byte of output. */
 	WORK_MAX = 8000000,
 	WORK_PER_ENTRY = 20,
-	EXAMPLES_MAX = 10, /* names that are listed when a whole server is gained or lost */
+	COMBINATIONS_MAX = 5000, /* of a user with a group or with scopes */
+	EXAMPLES_MAX = 10,       /* names that are listed when a whole server is gained or lost */
 };
 
 static const struct {
@@ -56,6 +57,7 @@ struct comparison {
 	json_t *results; /* [LOSSES, GAINS], by a server's name and the IDs of the rules for it */
 	json_t *changes; /* arrays of callers' labels, by the text of their gains and losses */
 	size_t work;
+	size_t combinations; /* including those beyond COMBINATIONS_MAX */
 };
 
 static const char *text_of(struct buf *text)
@@ -105,25 +107,70 @@ static void add_callers_of_rule(json_t *callers, const json_t *rule)
 	add_caller(callers, "*", NULL, scopes);
 	json_array_foreach (groups, i, name)
 		add_caller(callers, NULL, json_string_value(name), scopes);
+	json_array_foreach (json_object_get(rule, "users"), i, name)
+		add_caller(callers, json_string_value(name), NULL, scopes);
+}
+
+/* Count n more combinations, and return how many of them may be compared. */
+static size_t reserve_combinations(struct comparison *diff, size_t n)
+{
+	const size_t room =
+	    diff->combinations < COMBINATIONS_MAX ? COMBINATIONS_MAX - diff->combinations : 0;
+
+	diff->combinations += n;
+	return n < room ? n : room;
+}
+
+/* An excluded user may be in any of the rule's groups, and other rules may cover some of those. */
+static void add_excluded_users(struct comparison *diff, json_t *callers, const json_t *rule)
+{
+	const json_t *groups = json_object_get(rule, "groups");
+	const json_t *name;
+	size_t i;
+
 	json_array_foreach (json_object_get(rule, "users"), i, name) {
 		const char *user = json_string_value(name);
+		const size_t n =
+		    user[0] == '!' ? reserve_combinations(diff, json_array_size(groups)) : 0;
 
-		/* An exclusion only affects a user who is in one of the rule's groups. */
-		add_caller(callers, user,
-		           user[0] == '!' ? json_string_value(json_array_get(groups, 0)) : NULL,
-		           scopes);
+		for (size_t k = 0; k < n; k++)
+			add_caller(callers, user, json_string_value(json_array_get(groups, k)),
+			           json_object_get(rule, "scopes"));
 	}
 }
 
-static void add_all_callers(json_t *callers, const struct side *side)
+/* A rule with scopes affects a member of its groups only when the member has those scopes. changed
+ * has arrays of members, by the name of their local group. */
+static void add_scoped_members(struct comparison *diff, json_t *callers, const json_t *rule,
+                               const json_t *changed)
+{
+	json_t *scopes = json_object_get(rule, "scopes");
+	const json_t *group;
+	size_t i;
+
+	if (scopes == NULL)
+		return;
+	json_array_foreach (json_object_get(rule, "groups"), i, group) {
+		const json_t *members = json_object_get(changed, json_string_value(group));
+		const size_t n = reserve_combinations(diff, json_array_size(members));
+
+		for (size_t k = 0; k < n; k++)
+			add_caller(callers, json_string_value(json_array_get(members, k)), NULL,
+			           scopes);
+	}
+}
+
+static void add_all_callers(struct comparison *diff, json_t *callers, const struct side *side)
 {
 	const char *group;
 	json_t *members;
 	json_t *value;
 	size_t i;
 
-	json_array_foreach (side->list, i, value)
+	json_array_foreach (side->list, i, value) {
 		add_callers_of_rule(callers, value);
+		add_excluded_users(diff, callers, value);
+	}
 	json_object_foreach (json_object_get(side->input.document, "groups"), group, members) {
 		json_array_foreach (members, i, value)
 			add_caller(callers, json_string_value(value), NULL, NULL);
@@ -146,8 +193,9 @@ static void identify_rules(struct side *side, json_t *ids)
 	}
 }
 
-static void describe_rules(const struct side *side, const struct side *other, const char *verb,
-                           json_t *callers, struct buf *ret)
+static void describe_rules(struct comparison *diff, const struct side *side,
+                           const struct side *other, const char *verb, json_t *callers,
+                           struct buf *ret)
 {
 	bool is_shared[2 * ACCESS_RULES_MAX + 1] = {false};
 	const json_t *rule;
@@ -162,6 +210,7 @@ static void describe_rules(const struct side *side, const struct side *other, co
 		append_json(rule, ret);
 		buf_printf(ret, "\n");
 		add_callers_of_rule(callers, rule);
+		add_excluded_users(diff, callers, rule);
 	}
 }
 
@@ -182,9 +231,11 @@ static json_t *subtract_list(const json_t *list, const json_t *except)
 	return rest;
 }
 
-static void describe_members(const json_t *document, const json_t *other, const char *verb,
-                             json_t *callers, struct buf *ret)
+static void describe_members(struct comparison *diff, const json_t *document, const json_t *other,
+                             const char *verb, json_t *callers, struct buf *ret)
 {
+	const json_t *rules = json_object_get(document, "rules");
+	json_auto_t *changed = json_object();
 	const char *group;
 	json_t *members;
 
@@ -201,7 +252,10 @@ static void describe_members(const json_t *document, const json_t *other, const 
 		buf_printf(ret, "\n");
 		for (size_t i = 0; i < json_array_size(rest); i++)
 			add_caller(callers, json_string_value(json_array_get(rest, i)), NULL, NULL);
+		(void)json_object_set(changed, group, rest);
 	}
+	for (size_t i = 0; i < json_array_size(rules); i++)
+		add_scoped_members(diff, callers, json_array_get(rules, i), changed);
 }
 
 static void describe_sign_in_items(const json_t *list, const json_t *other, const char *verb,
@@ -462,7 +516,8 @@ static void compare_caller(struct comparison *diff, const char *label, json_t *i
 static void describe_callers(struct comparison *diff, json_t *callers, struct buf *ret)
 {
 	const size_t work_per_caller = count_names(&diff->before) + count_names(&diff->after);
-	size_t omitted = 0;
+	size_t omitted =
+	    diff->combinations > COMBINATIONS_MAX ? diff->combinations - COMBINATIONS_MAX : 0;
 	const char *key;
 	json_t *value;
 
@@ -554,14 +609,14 @@ void access_diff_describe(const struct access_diff_input *before,
 	(void)json_object_del(diff.servers, ACCESS_OWN_PROVIDERS);
 	list_servers(&diff, &diff.after);
 	add_caller(callers, "*", NULL, NULL);
-	describe_rules(&diff.before, &diff.after, "removed", callers, ret);
-	describe_rules(&diff.after, &diff.before, "added", callers, ret);
+	describe_rules(&diff, &diff.before, &diff.after, "removed", callers, ret);
+	describe_rules(&diff, &diff.after, &diff.before, "added", callers, ret);
 	end_of_rules = ret->len;
-	describe_members(before->document, after->document, "removed", callers, ret);
-	describe_members(after->document, before->document, "added", callers, ret);
+	describe_members(&diff, before->document, after->document, "removed", callers, ret);
+	describe_members(&diff, after->document, before->document, "added", callers, ret);
 	describe_sign_in(before->document, after->document, ret);
-	add_all_callers(callers, &diff.before);
-	add_all_callers(callers, &diff.after);
+	add_all_callers(&diff, callers, &diff.before);
+	add_all_callers(&diff, callers, &diff.after);
 	describe_callers(&diff, callers, ret);
 	if (ret->len == end_of_rules)
 		buf_printf(ret, "nobody gains or loses anything that the servers list now\n");
