@@ -200,7 +200,7 @@ def test_unmatched_rules():
         rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["notes"], "tools": ["!tt"]}]})
         assert '"!tt" in "tools" matches nothing' in admin(node, "apply", "--force", *rules)
         rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["ntoes"]}]})
-        assert "needs --force" in admin(node, "apply", "--dry-run", *rules)
+        assert "or apply with --force" in admin(node, "apply", "--dry-run", *rules, code=REJECTED)
         assert 'no server matches "ntoes": write "notes"' in admin(node, "apply", *rules, code=REJECTED)
         assert "applied" in admin(node, "apply", "--force", *rules)
 

@@ -535,13 +535,9 @@ static bool check_spelling(struct change *change)
 
 	if (typo == NULL)
 		return true;
-	if (!change->request.dry_run)
-		return fail(change, CHANGE_REJECTED,
-		            "rules: no server matches \"%s\": write \"%s\", or apply with --force",
-		            typo, meant);
-	buf_printf(&change->report, "warning: \"%s\" resembles \"%s\", and needs --force\n", typo,
-	           meant);
-	return true;
+	return fail(change, CHANGE_REJECTED,
+	            "rules: no server matches \"%s\": write \"%s\", or apply with --force", typo,
+	            meant);
 }
 
 /* Clients delete their tokens when a refresh is refused, so a rollback cannot undo a lockout. */
