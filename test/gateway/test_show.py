@@ -220,3 +220,10 @@ def test_mixed_cluster():
         admin(new, "rollback")
         admin(old, "apply", *lab.rules("bob"))
         assert "rollback to 1" in admin(old, "history") and "forced" in admin(new, "history")
+
+
+def test_full_disk():
+    """show fails if its output cannot be saved"""
+    with Cluster(1).serve("notes") as lab:
+        done = lab.nodes[0].shell("sh", "-c", "erlmcp-admin show --servers >/dev/full")
+        assert done.returncode == 1 and "No space left" in done.stderr, done

@@ -1,5 +1,6 @@
 #include "node/feature/revisions/commands.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -376,6 +377,17 @@ static int print_diff(const struct command *command, const json_t *result)
 	return json_get_str(result, "report")[0] == '\0' ? DIFF_SAME : DIFF_DIFFERENT;
 }
 
+static int print_shown(const struct command *command, const json_t *result)
+{
+	const int code = revisions_print_parts(result);
+
+	if (fflush(stdout) == 0 && !ferror(stdout))
+		return code;
+	(void)fprintf(stderr, "%s: show: cannot write the output: %s\n", command->cli->program,
+	              strerror(errno));
+	return CLI_FAILED;
+}
+
 static int run_request(struct command *command)
 {
 	const bool is_change = (is_action(command, "apply") || is_action(command, "rollback")) &&
@@ -390,7 +402,7 @@ static int run_request(struct command *command)
 	if (is_action(command, "diff"))
 		return print_diff(command, result);
 	if (is_action(command, "show") && has_outcome(result, CHANGE_IDENTICAL))
-		return revisions_print_parts(result);
+		return print_shown(command, result);
 	return print_result(command, result, is_change);
 }
 
