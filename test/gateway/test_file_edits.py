@@ -195,9 +195,9 @@ def test_single_member_keeps_its_revision(command):
         first.kill9()
         if command == "restore":
             first.wipe()
-            team.admin(first, "restore", backup)
+            assert "files may be older" in team.admin(first, "restore", backup)
         else:
-            team.admin(first, "cluster", "recover", "--yes")
+            assert "withdrawn permissions" in team.admin(first, "cluster", "recover", "--yes")
         first.start()
         wait_alarm(first, "the rules file")
         lab.expect(1, "alice", "a")

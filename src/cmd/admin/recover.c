@@ -147,9 +147,10 @@ static void show_log(const struct recovery_info *r, const struct store *s)
 
 static void warn_about_revocations(const char *when)
 {
-	(void)printf("warning:  this can revive revoked API keys and unblock users: changes made\n"
-	             "          %s are lost. Before admitting clients, review\n"
-	             "          `erlmcp-admin key list` and `erlmcp-admin user list`.\n\n",
+	(void)printf("warning:  this can revive revoked API keys and withdrawn permissions, and\n"
+	             "          unblock users: changes made %s are lost.\n"
+	             "          Before admitting clients, review `erlmcp-admin key list`,\n"
+	             "          `erlmcp-admin user list` and `erlmcp-admin show`.\n\n",
 	             when);
 }
 
@@ -642,8 +643,8 @@ static int restore_backup(const struct cli *c, const char *path, bool dry_run)
 	if (revision_of_backup(s) > 0)
 		(void)printf("This brings back revision %" PRIu64
 		             " of the servers and rules. Before admitting\n"
-		             "clients, apply the current files: `erlmcp-admin apply --servers FILE "
-		             "--rules FILE`.\n\n",
+		             "clients, repeat later changes with `erlmcp-admin apply`. The node's\n"
+		             "own files may be older than this revision.\n\n",
 		             revision_of_backup(s));
 	if (dry_run)
 		(void)printf("The backup can be restored into %s, for %s. Nothing was changed.\n",
