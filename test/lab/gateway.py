@@ -39,6 +39,7 @@ class Gateway(Lab):
     """A cluster configured with the given upstreams. Like one in production, it serves a revision."""
 
     follows_files = False  # if true, serve() neither waits for a revision nor creates one
+    edited_while_stopped = False  # serve() must apply the servers file
     mode = "loopback"  # its clients are on this host
 
     def __init__(self, n_nodes=1, /, **servers):
@@ -57,6 +58,9 @@ class Gateway(Lab):
         """Start the nodes and wait until the named upstreams have listed their tools."""
         self.start()
         self.wait_serving()
+        if self.edited_while_stopped:
+            self.edited_while_stopped = False
+            apply_edit(self.nodes, "servers", self.file)
         for name in up:
             wait_until(lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up")
         if not self.follows_files and all(map(can_seed, self.nodes)):
@@ -115,4 +119,5 @@ def rewrite(lab, **servers):
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
         json.dump({"mcpServers": servers}, file)
     os.replace(lab.file + ".new", lab.file)
+    lab.edited_while_stopped = bool(lab.nodes[0].log.text()) and not any(node.running() for node in lab.nodes)
     apply_edit(lab.nodes, "servers", lab.file)

@@ -102,7 +102,7 @@ def test_one_installation_for_all_users(registry):
 
 def test_failed_and_interrupted_installations(registry):
     """a failure is reported and retried, an interrupted installation is discarded, and calls wait for the next"""
-    with cluster(1) as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+    with cluster(1).following_files() as lab, concurrent.futures.ThreadPoolExecutor() as pool:
         registry.available = False
         rewrite(lab, a=registry.entry("@lab/server", state="user"))
         node = lab.serve().nodes[0]
