@@ -100,6 +100,23 @@ def test_one_installation_for_all_users(registry):
         assert len(registry.downloads) == 1
 
 
+def test_installer_has_a_memory_quota(registry):
+    """an install script that exceeds the memory budget is killed, in an update or a trial, and users keep their instances"""
+    with cluster(1) as lab:
+        lab.settings.update(ERLMCP_UPSTREAM_MEMORY_MAX="200M")
+        rewrite(lab, a=registry.entry("@lab/server", state="user"))
+        node = serve(lab)
+        alice = team.User(node, "alice")
+        pid = alice.call("a_run", code="result = os.getpid()")
+        registry.publish({"name": "@lab/server", "version": "2.0.0", "bin": "main.py", "scripts": {"postinstall": "python3 main.py"}},
+                         {"main.py": b"import time; held = b'x' * (300 << 20); time.sleep(20)"})
+        proposed = lab.top / "proposed.json"
+        proposed.write_text(json.dumps({"mcpServers": {"a": registry.entry("@lab/server@2.0.0", state="user")}}))
+        for result in node.run("erlmcp-admin", "apply", "--dry-run", "--servers", str(proposed), timeout=120), update(node, "a"):
+            assert "killed while using" in " ".join((result.stdout + result.stderr).split())
+        assert alice.call("a_run", code="result = os.getpid()") == pid
+
+
 def test_failed_and_interrupted_installations(registry):
     """a failure is reported and retried, an interrupted installation is discarded, and calls wait for the next"""
     with cluster(1).following_files() as lab, concurrent.futures.ThreadPoolExecutor() as pool:

@@ -11,6 +11,7 @@
 #include "upstream/package/recipe.h"
 #include "upstream/package/store.h"
 #include "upstream/process/confinement.h"
+#include "upstream/process/pool.h"
 
 enum {
 	STEP_TIMEOUT_MS = 600 * 1000,
@@ -46,8 +47,9 @@ struct package {
 	struct upstream_backoff backoff;
 
 	enum package_step step;
-	int64_t step_ms;          /* when the latest step started */
-	struct subprocess *child; /* NULL in STEP_IDLE and STEP_WAITING */
+	int64_t step_ms;                /* when the latest step started */
+	struct subprocess *child;       /* NULL in STEP_IDLE and STEP_WAITING */
+	struct pool_process *installer; /* set while child is npm or uv */
 	struct process_output output;
 	char directory[PATH_MAX]; /* the incomplete installation, after STEP_FINDING */
 
@@ -160,11 +162,18 @@ static void drop_current(struct package *package)
 	package->current = NULL;
 }
 
+static void release_child(struct package *package)
+{
+	process_pool_release(package->installer);
+	package->installer = NULL;
+	package->child = NULL;
+}
+
 static void stop_step(struct package *package)
 {
 	if (package->child != NULL)
 		subprocess_kill(package->child);
-	package->child = NULL;
+	release_child(package);
 	process_output_stop(&package->output);
 	enter_step(package, STEP_IDLE);
 }
@@ -259,7 +268,7 @@ static void on_step_exit(void *arg, const struct subprocess_result *result)
 	struct package *package = arg;
 	char cause[128];
 
-	package->child = NULL;
+	release_child(package);
 	if (result->reason == SUBPROCESS_EXITED && result->code == 0) {
 		json_auto_t *report = NULL;
 
@@ -297,6 +306,25 @@ static json_t *helper_arguments(const struct package *package)
 	                 package->upstream->set->options.sandbox.homes, package->recipe.id);
 }
 
+static void on_installer_killed(void *arg, enum pool_stop_cause cause, const char *reason)
+{
+	(void)cause;
+	fail(arg, reason);
+}
+
+/* Install scripts are untrusted code, so the installer belongs to the pool like an instance. */
+static void start_installer(struct package *package, const struct subprocess_ops *ops, char *errmsg)
+{
+	static const struct pool_process_ops pool_ops = {.stop = on_installer_killed};
+
+	if (process_pool_request(package->upstream, NULL, &pool_ops, package,
+	                         &package->installer) != ST_OK)
+		return;
+	package->child = spawn_installer(package, ops, errmsg);
+	if (package->child != NULL)
+		process_pool_spawned(package->installer, subprocess_pid(package->child));
+}
+
 static void run_step(struct package *package, enum package_step step)
 {
 	const struct subprocess_ops ops = {
@@ -310,7 +338,7 @@ static void run_step(struct package *package, enum package_step step)
 		upstream_log(up->config, UPSTREAM_LOG_NOTICE, "installing %s",
 		             package->recipe.command.requirement);
 		confinement_sweep_soon(up->set->confinement); /* for abandoned installations */
-		package->child = spawn_installer(package, &ops, errmsg);
+		start_installer(package, &ops, errmsg);
 	} else {
 		package->child = spawn_helper(up->set, helper_arguments(package), &ops, errmsg);
 	}

@@ -18,6 +18,7 @@
 enum {
 	FREE_RESERVE_MAX = 128 << 20, /* bytes that are kept free for the node itself */
 	ESTIMATE_DEFAULT = 32 << 20,  /* bytes per process until one has been measured */
+	EXIT_GROWTH_MAX = 16 << 20,   /* bytes; see enforce_on_exiting() */
 	SHORTAGE_GRACE_MS = 1000,     /* see may_kill() */
 	OUTLIER_FACTOR = 4,           /* see find_largest() */
 	WAKEUP_DELAY_MS = 1, /* with 0, the timer could run again before the loop polls for I/O */
@@ -27,7 +28,7 @@ enum {
 	CAUSE_MAX = 256, /* bytes */
 };
 
-/* A principal that has queued or running processes. Spare and shared instances belong to the
+/* A principal that has any processes. Installers, spare and shared instances belong to the
  * principal with the empty name, which has no limit. */
 struct principal {
 	struct queue link;
@@ -56,18 +57,20 @@ struct lane {
 /* A process that is queued, running or exiting. */
 struct pool_process {
 	struct queue link;
-	struct upstream *upstream;
+	struct upstream *upstream; /* may have been freed once it is exiting */
 	const struct pool_process_ops *ops;
-	void *arg; /* of ops; NULL once exiting, as is principal */
+	void *arg; /* of ops; NULL once exiting */
 	struct principal *principal;
 	bool queued;
+	bool is_installer;
 	bool busy;            /* it was using the CPU at the last report, or is too new to know */
 	bool settled;         /* it was measured after its first call, or is a ready spare */
 	pid_t pid;            /* 0 until spawned */
 	int64_t since_ms;     /* when it was queued or admitted */
 	int64_t unblocked_ms; /* when a report last showed that it was not blocked, or 0 */
 	uint64_t memory;      /* bytes of its process tree at the last report */
-	struct quota_holder holder;    /* linked from its spawn until it is released */
+	uint64_t memory_at_release;
+	struct quota_holder holder;    /* linked from its spawn until it has exited */
 	char condemned_for[CAUSE_MAX]; /* see process_pool_condemn(); otherwise empty */
 	uint64_t visible_from;         /* first report that began after it was queued or spawned */
 	uint64_t settles_from;         /* first report after its first call finished, or 0 */
@@ -124,8 +127,15 @@ static struct pool_process *process_at(struct queue *link)
 	return CONTAINER_OF(link, struct pool_process, link);
 }
 
+static struct pool_process *process_of(struct quota_holder *holder)
+{
+	return holder == NULL ? NULL : CONTAINER_OF(holder, struct pool_process, holder);
+}
+
 static struct process_activity activity_of(const struct pool_process *process)
 {
+	if (process->is_installer)
+		return (struct process_activity){.ready = true, .pinned = true};
 	return process->ops->activity(process->arg);
 }
 
@@ -183,6 +193,14 @@ static void principal_unref(struct principal *principal)
 	free(principal);
 }
 
+static void free_process(struct pool_process *process)
+{
+	queue_remove(&process->link);
+	queue_remove(&process->holder.link);
+	principal_unref(process->principal);
+	free(process);
+}
+
 /* The cap keeps one runaway process from making later starts evict everything else. */
 static uint64_t expected_memory(const struct upstream *up)
 {
@@ -218,6 +236,9 @@ static struct usage measure_usage(const struct process_pool *pool, const struct 
 		if (is_on_trial(process->upstream) && !is_on_trial(request->upstream))
 			continue;
 		usage.trials += is_on_trial(process->upstream);
+		usage.memory += charged_memory(process);
+		if (process->is_installer)
+			continue;
 		usage.node++;
 		usage.upstream += same_upstream;
 		if (has_limit && process->principal == request->principal) {
@@ -227,7 +248,6 @@ static struct usage measure_usage(const struct process_pool *pool, const struct 
 		}
 		usage.starting += starting;
 		usage.upstream_starting = usage.upstream_starting || (starting && same_upstream);
-		usage.memory += charged_memory(process);
 	}
 	return usage;
 }
@@ -625,16 +645,15 @@ static void stop_runaway(struct process_pool *pool)
 	char reason[UPSTREAM_REASON_MAX] = "killed because ";
 	enum process_resource resource;
 	const pid_t group = process_monitor_take_runaway(pool->monitor, &resource);
-	struct queue *pos = pool->running.next;
+	const struct pool_process *process = process_of(quotas_find_group(&pool->holders, group));
 
 	quotas_keep_demoted(&pool->holders, process_monitor_take_demoted(pool->monitor));
-	while (group != 0 && pos != &pool->running && process_at(pos)->pid != group)
-		pos = pos->next;
-	if (group == 0 || pos == &pool->running)
+	if (process == NULL)
 		return;
 	(void)kill(-group, SIGKILL);
 	quotas_describe_excess(&pool->quotas, resource, reason + strlen(reason), CAUSE_MAX);
-	process_at(pos)->ops->stop(process_at(pos)->arg, POOL_STOP_FAILED, reason);
+	if (process->arg != NULL)
+		process->ops->stop(process->arg, POOL_STOP_FAILED, reason);
 }
 
 /* Spawning takes about a millisecond, so the loop serves connections between two starts. */
@@ -708,11 +727,12 @@ enum status process_pool_request(struct upstream *up, const char *principal_name
 	                                 .ops = ops,
 	                                 .arg = arg,
 	                                 .principal = principal,
+	                                 .is_installer = ops->activity == NULL,
 	                                 .since_ms = request.unblocked_ms};
 	queue_init(&process->link);
 	queue_init(&process->holder.link);
 	request.established = is_established(process);
-	if (can_start_now(pool, &request)) {
+	if (process->is_installer || can_start_now(pool, &request)) {
 		admit(pool, process);
 		*ret = process;
 		return ST_OK;
@@ -747,15 +767,14 @@ void process_pool_release(struct pool_process *process)
 	if (process == NULL)
 		return;
 	pool = process->upstream->set->processes;
-	queue_remove(&process->holder.link);
-	principal_unref(process->principal);
-	process->principal = NULL;
+	quota_holder_clear(&process->holder);
+	process->memory_at_release = process->memory;
 	process->arg = NULL;
 	queue_remove(&process->link);
 	if (process->pid != 0)
 		queue_push(&pool->exiting, &process->link);
 	else
-		free(process);
+		free_process(process);
 	wake(pool);
 }
 
@@ -827,9 +846,9 @@ static uint64_t update_exiting(struct process_pool *pool, const struct process_r
 			process->memory =
 			    tree.memory > process->memory ? tree.memory : process->memory;
 			memory += process->memory;
+			quota_holder_update(&process->holder, &tree, false);
 		} else {
-			queue_remove(&process->link);
-			free(process);
+			free_process(process);
 		}
 	}
 	return memory;
@@ -867,7 +886,7 @@ static void update_estimate(const struct process_pool *pool, struct upstream *up
 		const bool served = process->settled && process->settles_from != 0;
 
 		if (process->upstream != up || !activity_of(process).ready ||
-		    process->memory == 0 ||
+		    process->is_installer || process->memory == 0 ||
 		    (!served && process->busy && process->memory < expected_memory(up)))
 			continue;
 		sum[served] += process->memory;
@@ -942,14 +961,10 @@ static void kill_for_memory(struct pool_process *process, const struct process_r
 	kill_process(process, report, usage, limit_text);
 }
 
-static struct pool_process *process_of(struct quota_holder *holder)
-{
-	return holder == NULL ? NULL : CONTAINER_OF(holder, struct pool_process, holder);
-}
-
-/* Stop a process of a user who has more than half of the budget, so that nobody else has to make
- * room. If the host is short of memory within the budget, the cause may be in buffers that cannot
- * be measured. Returns false if there is no such user, or if a spare can be evicted first. */
+/* Stop a process of a user or installer that has more than half of the budget, so that nobody else
+ * has to make room. If the host is short of memory within the budget, the cause may be in buffers
+ * that cannot be measured. Returns false if there is no such user, or if a spare can be evicted
+ * first. */
 static bool stop_memory_hog(struct process_pool *pool, const struct process_report *report,
                             uint64_t used, const struct pool_process *next_victim)
 {
@@ -960,7 +975,7 @@ static bool stop_memory_hog(struct process_pool *pool, const struct process_repo
 	struct pool_process *idle;
 	char limit_text[128];
 
-	if (hog == NULL || hog->holder.user == NULL ||
+	if (hog == NULL || (hog->holder.user == NULL && !hog->is_installer) ||
 	    (next_victim != NULL && !activity_of(next_victim).has_client))
 		return false;
 	describe_limit(hog->upstream, LIMIT_MEMORY, limit_text, sizeof limit_text);
@@ -1061,6 +1076,23 @@ static struct pool_process *find_condemned(const struct process_pool *pool)
 	return NULL;
 }
 
+/* A stopping process loses its grace period if its user exceeds a quota, or if it grows during a
+ * shortage. Its usage is then cleared, because it is no reason to kill a running process. */
+static void enforce_on_exiting(struct process_pool *pool, const struct process_report *report,
+                               bool is_memory_short)
+{
+	QUEUE_EACH (struct pool_process, process, &pool->exiting, link) {
+		const struct process_tree tree = process_report_find(report, process->pid);
+
+		if ((is_memory_short &&
+		     tree.memory > process->memory_at_release + EXIT_GROWTH_MAX) ||
+		    quota_holder_is_in_excess(&process->holder, &pool->holders, &pool->quotas))
+			process_tree_kill(&tree);
+	}
+	QUEUE_EACH (struct pool_process, process, &pool->exiting, link)
+		quota_holder_clear(&process->holder);
+}
+
 static void enforce_quotas(struct process_pool *pool, const struct process_report *report)
 {
 	enum process_resource resource;
@@ -1068,7 +1100,6 @@ static void enforce_quotas(struct process_pool *pool, const struct process_repor
 	struct pool_process *process;
 	char cause[CAUSE_MAX];
 
-	quotas_demote_crowds(&pool->holders, &pool->quotas);
 	while ((holder = quotas_find_excess(&pool->holders, &pool->quotas, &resource)) != NULL) {
 		quotas_describe_excess(&pool->quotas, resource, cause, sizeof cause);
 		kill_process(process_of(holder), report, "", cause);
@@ -1098,7 +1129,8 @@ static void on_report(void *arg, const struct process_report *report)
 {
 	struct process_pool *pool = arg;
 	const struct queue *upstreams = &pool->set->upstreams;
-	uint64_t obtainable = report->free_memory + update_exiting(pool, report);
+	const uint64_t exiting = update_exiting(pool, report);
+	uint64_t obtainable = report->free_memory + exiting;
 
 	pool->sequence = report->sequence;
 	update_running(pool, report);
@@ -1107,6 +1139,8 @@ static void on_report(void *arg, const struct process_report *report)
 	obtainable += running_memory(pool, NULL);
 	obtainable -= smaller(obtainable, free_reserve(pool));
 	pool->memory_limit = smaller(pool->limits.memory, obtainable);
+	quotas_demote_crowds(&pool->holders, &pool->quotas);
+	enforce_on_exiting(pool, report, running_memory(pool, NULL) + exiting > pool->memory_limit);
 	enforce_quotas(pool, report);
 	enforce_memory_limit(pool, report);
 	while (abandon_blocked_start(pool, report))
@@ -1208,7 +1242,7 @@ void process_pool_free(struct process_pool *pool)
 	if (pool == NULL)
 		return;
 	QUEUE_EACH (struct pool_process, process, &pool->exiting, link)
-		free(process);
+		free_process(process);
 	QUEUE_EACH (struct lane, lane, &pool->lanes, link)
 		free(lane);
 	free(pool);

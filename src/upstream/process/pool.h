@@ -55,6 +55,8 @@ enum pool_stop_cause {
 
 /* Callbacks to whatever has requested a process. Each receives the arg of that request. */
 struct pool_process_ops {
+	/* NULL for an installer, as is launch. An installer is never queued or evicted and counts
+	 * toward no process limit, but the memory budget and the quotas apply to it. */
 	struct process_activity (*activity)(const void *arg);
 	/* The request has left the queue. Spawn the process, or release it. */
 	void (*launch)(void *arg);
@@ -84,8 +86,8 @@ CHECKED enum status process_pool_request(struct upstream *up, const char *princi
                                          struct pool_process **ret);
 /* Record the PID of an admitted process. */
 void process_pool_spawned(struct pool_process *process, pid_t pid);
-/* Release a process or its place in the queue. Its memory counts against the budget until it has
- * exited. Accepts NULL. */
+/* Release a process or its place in the queue. The memory budget and its user's quotas apply until
+ * it has exited. Accepts NULL. */
 void process_pool_release(struct pool_process *process);
 /* Charge a spare process to a principal. Returns false if the caller has to stop it instead: it is
  * queued, the principal is at its limit, or memory ran out. */

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/param.h>
 
 enum {
@@ -117,6 +118,11 @@ void quota_holder_update(struct quota_holder *holder, const struct process_tree 
 	holder->usage[MEASURE_MEMORY_AND_BUFFERS] = tree->memory + tree->buffers;
 }
 
+void quota_holder_clear(struct quota_holder *holder)
+{
+	memset(holder->usage, 0, sizeof holder->usage);
+}
+
 static struct quota_holder *holder_at(struct queue *link)
 {
 	return CONTAINER_OF(link, struct quota_holder, link);
@@ -138,6 +144,26 @@ static void add_up_users(const struct queue *holders, unsigned measure)
 static uint64_t charged_to_user(const struct quota_holder *holder, unsigned measure)
 {
 	return holder->user != NULL ? holder->user->total : holder->usage[measure];
+}
+
+bool quota_holder_is_in_excess(const struct quota_holder *holder, const struct queue *holders,
+                               const struct process_resources *quotas)
+{
+	for (unsigned resource = 0; resource < RESOURCE_COUNT; resource++) {
+		add_up_users(holders, resource);
+		if (charged_to_user(holder, resource) > quotas->of[resource])
+			return true;
+	}
+	return false;
+}
+
+struct quota_holder *quotas_find_group(const struct queue *holders, pid_t group)
+{
+	for (struct queue *pos = holders->prev; group != 0 && pos != holders; pos = pos->prev) {
+		if (holder_at(pos)->group == group)
+			return holder_at(pos);
+	}
+	return NULL;
 }
 
 struct quota_holder *quotas_find_hog(const struct queue *holders, unsigned measure, uint64_t max)

@@ -68,6 +68,13 @@ void quota_holder_attach(struct quota_holder *holder, struct queue *holders, pid
 /* Record a measurement. */
 void quota_holder_update(struct quota_holder *holder, const struct process_tree *tree,
                          bool is_sandboxed);
+/* Discard the measurement, so that the tree is not chosen to be killed before the next one. */
+void quota_holder_clear(struct quota_holder *holder);
+/* Return whether the user of one of the holders exceeds any quota. */
+bool quota_holder_is_in_excess(const struct quota_holder *holder, const struct queue *holders,
+                               const struct process_resources *quotas);
+/* Return the newest tree in a process group, or NULL if there is none or group is 0. */
+struct quota_holder *quotas_find_group(const struct queue *holders, pid_t group);
 /* Return the largest tree of the user who has most of a measure, or NULL unless that exceeds max.
  */
 struct quota_holder *quotas_find_hog(const struct queue *holders, unsigned measure, uint64_t max);
