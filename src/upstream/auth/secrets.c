@@ -1,6 +1,7 @@
 #include "upstream/auth/secrets.h"
 
 #include <ctype.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -94,28 +95,66 @@ static bool add_url_password(json_t **secrets, const char *value)
 	       add_secret(secrets, colon + 1, (size_t)(at - colon - 1), NAMED_SECRET_MIN);
 }
 
+/* Whether the first component of an absolute path exists. Users may control the others. */
+static bool has_top_directory(const char *path)
+{
+	const char *first = path + strspn(path, "/");
+	char directory[NAME_MAX + 2];
+
+	(void)snprintf(directory, sizeof directory, "/%.*s", (int)strcspn(first, "/"), first);
+	return access(directory, F_OK) == 0;
+}
+
 /* One base64 value in 64 starts with a slash. Unlike a path such as /Users/me, it does not start
  * with a directory that exists. */
 static bool is_path(const char *value)
 {
 	static const char base64[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	                             "0123456789+/=\r\n";
-	const char *first = value + strspn(value, "/");
-	char directory[NAME_MAX + 2];
 
 	if (value[0] != '/')
 		return false;
 	if (value[strspn(value, base64)] != '\0' ||
 	    strpbrk(value, "ABCDEFGHIJKLMNOPQRSTUVWXYZ+=") == NULL)
 		return true;
-	(void)snprintf(directory, sizeof directory, "/%.*s", (int)strcspn(first, "/"), first);
-	return access(directory, F_OK) == 0;
+	return has_top_directory(value);
+}
+
+static bool matches(const char *pattern, const char *text)
+{
+	return fnmatch(pattern, text, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
+/* Whether a variable whose name suggests a secret only says where one is or how it is used.
+ * Callers pass the name "secret" or "token" for a value that is known to be one. */
+static bool is_ordinary_text(const char *name, const char *value)
+{
+	static const struct {
+		const char *name;
+		const char *value;
+	} settings[] = {
+	    {"*_@(path|file|dir)", "@(.|..|~)/*"},
+	    {"*[-_]@(mode|type|method|scheme|provider|algorithm|scope|scopes|enabled)", "*"},
+	    {"*_@(tokens|limit|ttl|timeout)", "[0-9][0-9][0-9][0-9]?([0-9])?([0-9])"},
+	    {"?(*_)author?(_name|_email)", "*"},
+	    {"*@(auth|token)_@(url|endpoint)", "http?(s)://*/@(token|authorize)"},
+	};
+
+	if (strcmp(value, "true") == 0 || strcmp(value, "false") == 0)
+		return true;
+	if (matches("@(secret|token)", name) || strlen(value) >= PATH_MAX ||
+	    strpbrk(value, "\r\n") != NULL)
+		return false;
+	for (size_t i = 0; i < sizeof settings / sizeof settings[0]; i++) {
+		if (matches(settings[i].name, name) && matches(settings[i].value, value))
+			return true;
+	}
+	return matches("/[a-z]*/*", value) && has_top_directory(value);
 }
 
 bool secrets_add(json_t **secrets, const char *name, const char *value, bool substituted)
 {
-	const bool named = redact_is_secret_name(name) && strcmp(value, "true") != 0 &&
-	                   strcmp(value, "false") != 0;
+	const bool named = redact_is_secret_name(name) && !is_ordinary_text(name, value);
 	bool ok = add_url_password(secrets, value);
 
 	/* Error messages are of little use without the paths in them. */

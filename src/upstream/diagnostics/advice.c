@@ -24,6 +24,10 @@ enum {
 #define DATABASE                                                                                 \
 	"a database; add its directory to sandbox.write, or if it is beside the server's code, " \
 	"set \"install\": false"
+#define LOGIN                                                                                      \
+	"access to a login in the node user's home, because HOME is private; name its file in "    \
+	"the server's \"env\" or \"args\" and add it to sandbox.read, where all users could read " \
+	"it"
 
 /* The messages with which Chromium, or a library that starts it, gives up. */
 static const char *const chromium_failures[] = {"sandboxing failed",
@@ -99,6 +103,25 @@ static bool is_pathless_python_error(const char *text)
 	                     : strstr(text, "PermissionError(13, 'Permission denied')") != NULL;
 }
 
+static bool mentions_any(const char *text, const char *const *phrases)
+{
+	while (*phrases != NULL && strcasestr(text, *phrases) == NULL)
+		phrases++;
+	return *phrases != NULL;
+}
+
+/* Whether a login is missing from the dotfiles of a private home, which is HOMES/ID/home. Servers
+ * also miss other files there when they first run, and create them. */
+static bool is_missing_login(const char *text)
+{
+	static const char *const absences[] = {"not found", "no such file", "ENOENT", "not exist",
+	                                       "not find",  "missing",      NULL};
+	static const char *const logins[] = {"auth", "credential", "token", "login", NULL};
+
+	return strstr(text, "/home/.") != NULL && mentions_any(text, absences) &&
+	       mentions_any(text, logins);
+}
+
 /* Redaction is too slow for every line, so it is done only for the advice that quotes a path. The
  * end is dropped afterward, because it may be part of a secret. */
 static bool explain_path(const struct advice_evidence *evidence, char *ret, size_t cap)
@@ -144,5 +167,10 @@ bool advice_find(const struct advice_evidence *evidence, char *ret, size_t cap)
 			return true;
 		}
 	}
-	return grants_find_denial(text) != NULL && explain_path(evidence, ret, cap);
+	if (grants_find_denial(text) != NULL)
+		return explain_path(evidence, ret, cap);
+	if (!is_missing_login(text))
+		return false;
+	(void)snprintf(ret, cap, LOGIN);
+	return true;
 }

@@ -85,6 +85,9 @@ bool attributes_check_writable(int fd, const struct file_access *files, const ch
 		return false;
 	if (S_ISREG(st.st_mode) && st.st_nlink == 0 && strncmp(path, "/memfd:", 7) == 0)
 		return true;
+	/* No grant applies to something without a path. .NET sets a socket's mode before bind(). */
+	if (path[0] != '/')
+		return S_ISSOCK(st.st_mode);
 	if (is_covered(path, files->writable))
 		return true;
 	if (strstr(path, "/" SANDBOX_PACKAGES "/") != NULL) {

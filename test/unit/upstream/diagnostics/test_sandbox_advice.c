@@ -105,6 +105,39 @@ TEST(only_the_line_of_the_denial_names_the_path)
 	    "/srv/c;");
 }
 
+TEST(a_missing_login_is_explained)
+{
+	assert_advice("a",
+	              EVIDENCE(.text = "OAuth keys file not found in /data/homes/01/home/.mail"),
+	              "HOME is private");
+	assert_advice("a", EVIDENCE(.text = "ENOENT: /data/homes/01/home/.mail/cache"), NULL);
+	assert_advice("a", EVIDENCE(.text = "saved /data/homes/01/home/.mail/token"), NULL);
+}
+
+static bool is_redacted(const char *name, const char *value)
+{
+	json_auto_t *secrets = NULL;
+
+	assert_true(secrets_add(&secrets, name, value, false));
+	return json_object_get(secrets, value) != NULL;
+}
+
+TEST(a_name_does_not_make_ordinary_text_secret)
+{
+	assert_false(is_redacted("GOOGLE_APPLICATION_CREDENTIALS", "/etc/mail/absent.json"));
+	assert_false(is_redacted("KEY_FILE", "./key.pem"));
+	assert_false(is_redacted("AUTH_MODE", "oauth"));
+	assert_false(is_redacted("MAX_TOKENS", "4096"));
+	assert_false(is_redacted("GIT_AUTHOR_NAME", "Alice"));
+	assert_false(is_redacted("TOKEN_URL", "https://login.test/token"));
+	assert_true(is_redacted("TOKEN_URL", "https://login.test/token?key=hush"));
+	assert_true(is_redacted("API_TOKENS", "1234567890"));
+	assert_true(is_redacted("Authorization", "hush"));
+	assert_true(is_redacted("KEY_FILE", "contents"));
+	assert_true(is_redacted("PASSWORD", "/hush-hush/1"));
+	assert_true(is_redacted("secret", "/etc/passwd"));
+}
+
 TEST(terminals_are_named_as_shared)
 {
 	assert_advice("a", EVIDENCE(.text = "OSError: out of pty devices"),
@@ -221,6 +254,8 @@ int main(void)
 	    cmocka_unit_test(shared_directories_are_named_as_such),
 	    cmocka_unit_test(python_without_a_path_means_shared_memory),
 	    cmocka_unit_test(only_the_line_of_the_denial_names_the_path),
+	    cmocka_unit_test(a_missing_login_is_explained),
+	    cmocka_unit_test(a_name_does_not_make_ordinary_text_secret),
 	    cmocka_unit_test(terminals_are_named_as_shared),
 	    cmocka_unit_test(each_browser_server_gets_its_own_option),
 	    cmocka_unit_test(registries_lose_their_credentials),
