@@ -1,5 +1,5 @@
 /* An anonymous file through which a node keeps the supervisors of all running instances informed of
- * the cluster's addresses, and of the ports on this host to which it connects. */
+ * the cluster's addresses, and of the ports on this host to which it or its upstreams connect. */
 #ifndef UPSTREAM_SANDBOX_CLUSTER_FILE_H
 #define UPSTREAM_SANDBOX_CLUSTER_FILE_H
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "upstream/sandbox/ports.h"
+#include "upstream/sandbox/socket_filter.h"
 
 enum { PAYLOAD_MAX = 65535, BATCH_MAX = 64, DISCARD_PORT = 9 };
 
@@ -75,6 +76,7 @@ static long send_datagram(struct held_socket *held, const struct destinations *d
                           struct datagram *datagram)
 {
 	union address to;
+	bool is_own;
 	long result;
 
 	if (datagram->to.len == 0) {
@@ -85,10 +87,13 @@ static long send_datagram(struct held_socket *held, const struct destinations *d
 	result = destinations_check(destinations, &datagram->to, true);
 	if (result < 0)
 		return result;
+	is_own = result == DESTINATION_OWN;
 	to = address_from_sockaddr(&datagram->to.ip.any);
 	result = ports_assign(held, destinations) ? prepare_sender(held, &to) : -EAGAIN;
 	if (result != 0)
 		return result;
+	if (!socket_filter_mark(held->sender, to.any.sa_family, !is_own))
+		return -errno;
 	result =
 	    sendto(held->sender, datagram->payload, datagram->len, 0, &to.any, address_len(&to));
 	return result < 0 ? -errno : result;

@@ -87,11 +87,11 @@ int destinations_check(const struct destinations *destinations, struct endpoint 
 	address = replace_unspecified(to);
 	if (!host_network_find_local(&address, &is_local) || !read_cluster(destinations, &cluster))
 		return -ENOBUFS;
+	if (is_local && socket_table_owns_port(&address, is_udp))
+		return DESTINATION_OWN;
 	if (network_allows(policy_for_port(destinations, address_port(&address), &copy), &cluster,
 	                   &address, is_local))
 		return 0;
-	if (is_local && socket_table_owns_port(&address, is_udp))
-		return DESTINATION_OWN;
 	report_destination(&destinations->policy, &address, is_udp);
 	/* A program that waits for its own child to listen expects a refusal. */
 	return is_local && !is_udp ? -ECONNREFUSED : -EACCES;
@@ -114,6 +114,24 @@ static bool is_service_port(const struct network_policy *policy, uint16_t port)
 	return port == DNS_PORT;
 }
 
+void destinations_reserve_services(const struct destinations *destinations)
+{
+	const struct network_policy *policy = &destinations->policy;
+
+	if (policy->offline)
+		return;
+	for (size_t i = 0; i < policy->n_services; i++) {
+		if (host_network_may_be_local(&policy->services[i]))
+			cluster_file_reserve_port(destinations->cluster_fd,
+			                          address_port(&policy->services[i]));
+	}
+	for (size_t i = 0; i < policy->n_rules; i++) {
+		if (host_network_is_local_service(&policy->rules[i]))
+			cluster_file_reserve_port(destinations->cluster_fd,
+			                          policy->rules[i].first_port);
+	}
+}
+
 const char *destinations_find_reservation(const struct destinations *destinations, uint16_t port)
 {
 	struct network_cluster cluster;
@@ -123,7 +141,7 @@ const char *destinations_find_reservation(const struct destinations *destination
 	if (!read_cluster(destinations, &cluster) || network_cluster_has_port(&cluster, port))
 		return "the cluster uses";
 	if (cluster_file_is_reserved(destinations->cluster_fd, port))
-		return "the node connects to";
+		return "the node or an upstream connects to";
 	return is_service_port(&destinations->policy, port)
 	           ? "belongs to a name server, proxy, registry or sandbox.network rule"
 	           : NULL;
@@ -148,7 +166,8 @@ int destinations_check_bind(const struct destinations *destinations, struct endp
 	return address_is_loopback(&address) ? 0 : -EADDRNOTAVAIL;
 }
 
-/* Such a listener receives nothing from the node, but keeps the real service from starting. */
+/* Such a listener receives nothing from the node or other sandboxes, but stalls their connections
+ * and keeps the real service from starting. */
 bool destinations_check_listeners(const struct destinations *destinations)
 {
 	size_t position = 0;
@@ -157,9 +176,9 @@ bool destinations_check_listeners(const struct destinations *destinations)
 	while ((port = socket_table_next_listening_port(&position)) != 0) {
 		if (!cluster_file_is_reserved(destinations->cluster_fd, port))
 			continue;
-		report_denial(
-		    "listening on port %u, which the node now connects to; choose another port",
-		    port);
+		report_denial("listening on port %u, which the node or an upstream now connects "
+		              "to; choose another port",
+		              port);
 		return false;
 	}
 	return true;

@@ -28,10 +28,13 @@ enum { DESTINATION_OWN = 1 }; /* allowed only while the sandbox itself has the p
 int destinations_check(const struct destinations *destinations, struct endpoint *to, bool is_udp);
 /* Likewise for binding to an IP address. Without a network, only loopback addresses are allowed. */
 int destinations_check_bind(const struct destinations *destinations, struct endpoint *at);
+/* Keep all sandboxes of the node from the local ports of this one's proxies, registries and
+ * single-port rules, until the node restarts. */
+void destinations_reserve_services(const struct destinations *destinations);
 /* Return NULL if the sandbox may have a port of this host, or else a static text that continues
  * "the port, which". */
 const char *destinations_find_reservation(const struct destinations *destinations, uint16_t port);
-/* Report the denial and return false if the sandbox listens on a port that the node has reserved
+/* Report the denial and return false if the sandbox listens on a port that has been reserved
  * since. It must then end. */
 bool destinations_check_listeners(const struct destinations *destinations);
 

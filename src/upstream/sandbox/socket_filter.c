@@ -1,9 +1,13 @@
 #include "upstream/sandbox/socket_filter.h"
 
 #include <linux/filter.h>
+#include <net/ethernet.h>
 #include <net/if_arp.h>
+#include <netinet/ip.h>
+#include <netinet/ip6.h>
 #include <netinet/udp.h>
 #include <stddef.h>
+#include <string.h>
 #include <sys/socket.h>
 
 #include "lib/base/hop_limit.h"
@@ -12,6 +16,9 @@
 #define ACCEPT  BPF_STMT(BPF_RET | BPF_K, UINT32_MAX)
 #define DISCARD BPF_STMT(BPF_RET | BPF_K, 0)
 
+#define LOAD_IP_BYTE(offset) \
+	BPF_STMT(BPF_LD | BPF_B | BPF_ABS, (uint32_t)(SKF_NET_OFF + (int)(offset)))
+
 static bool attach(int fd, struct sock_filter *code, size_t n)
 {
 	const struct sock_fprog program = {(unsigned short)n, code};
@@ -19,6 +26,15 @@ static bool attach(int fd, struct sock_filter *code, size_t n)
 
 	return setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program) == 0 &&
 	       setsockopt(fd, SOL_SOCKET, SO_LOCK_FILTER, &locked, sizeof locked) == 0;
+}
+
+bool socket_filter_mark(int fd, int family, bool is_marked)
+{
+	const int hops = is_marked ? NODE_HOP_LIMIT : -1; /* the host's default */
+
+	return setsockopt(fd, IPPROTO_IP, IP_TTL, &hops, sizeof hops) == 0 &&
+	       (family != AF_INET6 ||
+	        setsockopt(fd, IPPROTO_IPV6, IPV6_UNICAST_HOPS, &hops, sizeof hops) == 0);
 }
 
 /* An IPv6 socket can receive both versions. Recent kernels let only privileged processes attach a
@@ -36,15 +52,23 @@ bool socket_filter_tcp(int fd, int family)
  * UDP socket to all addresses and a port of the kernel's choice. */
 bool socket_filter_udp(int fd, const struct network_policy *policy)
 {
-	struct sock_filter only_loopback[] = {
+	const struct sock_filter start[] = {
+	    /* A packet from another host can have any hop limit, so it skips to the port. */
 	    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_HATYPE)),
-	    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ARPHRD_LOOPBACK, 0, 1), ACCEPT, DISCARD};
-	struct sock_filter code[2 * NETWORK_RULES_MAX + 2] = {
-	    BPF_STMT(BPF_LD | BPF_H | BPF_ABS, offsetof(struct udphdr, dest))};
-	size_t n = 1;
+	    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ARPHRD_LOOPBACK, 0, policy->offline ? 6 : 7),
+	    BPF_STMT(BPF_LD | BPF_W | BPF_ABS, (uint32_t)(SKF_AD_OFF + SKF_AD_PROTOCOL)),
+	    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, ETHERTYPE_IP, 0, 2),
+	    LOAD_IP_BYTE(offsetof(struct iphdr, ttl)),
+	    BPF_STMT(BPF_JMP | BPF_JA, 1),
+	    LOAD_IP_BYTE(offsetof(struct ip6_hdr, ip6_hlim)),
+	    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, NODE_HOP_LIMIT, 0, 1),
+	    DISCARD,
+	    BPF_STMT(BPF_LD | BPF_H | BPF_ABS, offsetof(struct udphdr, dest)),
+	};
+	struct sock_filter code[sizeof start / sizeof start[0] + (size_t)2 * NETWORK_RULES_MAX + 1];
+	size_t n = sizeof start / sizeof start[0];
 
-	if (policy->offline)
-		return attach(fd, only_loopback, sizeof only_loopback / sizeof only_loopback[0]);
+	memcpy(code, start, sizeof start);
 	for (size_t i = 0; i < policy->n_rules; i++) {
 		const struct network_rule *rule = &policy->rules[i];
 
@@ -55,5 +79,5 @@ bool socket_filter_udp(int fd, const struct network_policy *policy)
 		code[n++] = (struct sock_filter)DISCARD;
 	}
 	code[n] = (struct sock_filter)ACCEPT;
-	return n == 1 || attach(fd, code, n + 1);
+	return attach(fd, code, n + 1);
 }

@@ -15,6 +15,7 @@ enum { HELD_MAX = 1024, LISTENERS_MAX = 256, EVENTS_MAX = 64 };
  * It therefore tells whether the address still belongs to the sandbox. */
 struct listener {
 	int watch;
+	int64_t inode;
 	struct endpoint endpoint;
 	bool dual_stack;
 	int type;
@@ -176,6 +177,7 @@ static bool is_listening(const struct listener *listener)
 void socket_table_add_listener(struct held_socket *held)
 {
 	const struct listener listener = {.watch = epoll_create1(EPOLL_CLOEXEC),
+	                                  .inode = held->inode,
 	                                  .endpoint = socket_local_endpoint(held->fd),
 	                                  .dual_stack = is_dual_stack(held->fd),
 	                                  .type = socket_type(held->fd)};
@@ -193,6 +195,17 @@ void socket_table_add_listener(struct held_socket *held)
 	else if (listener.watch >= 0)
 		(void)close(listener.watch);
 	socket_table_remove(held);
+}
+
+bool socket_table_is_listener(const struct caller *caller)
+{
+	const int64_t inode = process_socket_inode(caller->thread, caller_int(caller, 0));
+
+	for (size_t i = 0; i < table.n_listeners; i++) {
+		if (table.listeners[i].inode == inode)
+			return is_listening(&table.listeners[i]);
+	}
+	return false;
 }
 
 uint16_t socket_table_next_listening_port(size_t *position)

@@ -57,6 +57,8 @@ bool socket_table_sweep(void);
 
 /* Remember the address of a socket that has started to listen, and remove it from the table. */
 void socket_table_add_listener(struct held_socket *held);
+/* Return whether the socket in the call's first argument is known to be listening. */
+bool socket_table_is_listener(const struct caller *caller);
 /* Return the next TCP port on which the sandbox listens, or 0 after the last one. *position must
  * initially be 0. */
 uint16_t socket_table_next_listening_port(size_t *position);

@@ -37,7 +37,7 @@ static long result_of(int returned)
 }
 
 /* The result of a call on something that the supervisor does not hold. If it is a socket, it is
- * already connected or listening. */
+ * already connected or listening, or the descriptor by which the supervisor knew it was closed. */
 static long result_without_socket(const struct caller *caller, long for_socket)
 {
 	const int64_t inode = process_socket_inode(caller->thread, caller_int(caller, 0));
@@ -179,7 +179,8 @@ long sockets_listen(const struct caller *caller, const struct destinations *dest
 	long result = 0;
 
 	if (held == NULL)
-		return result_without_socket(caller, 0);
+		return result_without_socket(caller,
+		                             socket_table_is_listener(caller) ? 0 : -EINVAL);
 	/* It may report a port that it has lost, and the kernel would then bind it unchecked. */
 	if (held->connecting && held->family != AF_UNIX)
 		return -EINVAL;
@@ -309,6 +310,8 @@ static int check_tcp(const struct destinations *destinations, const struct held_
 	const int result = destinations_check(destinations, to, false);
 	const union address address = address_from_sockaddr(&to->ip.any);
 
+	if (result >= 0 && !socket_filter_mark(held->fd, held->family, result != DESTINATION_OWN))
+		return -errno;
 	if (result == 0 && destinations->policy.n_rules > 0 &&
 	    host_network_may_be_local(&address) && !socket_filter_tcp(held->fd, held->family))
 		return -errno;
