@@ -102,3 +102,21 @@ def test_opt_out(host):
         assert examine(node, *under, wanted=cause)[0] == "warning"
         assert examine(node, wanted="upstream open runs without the sandbox")[0] == "warning"
         wait_until(lambda: node.run("erlmcp-admin", "upstreams").stdout.count("sandbox: off") == 1, 30, "the status shows it")
+
+
+def test_write_path_stops_no_other_upstream():
+    """an unrelated upstream starts after a user has locked a write path that holds other upstreams' paths"""
+    def servers(top):
+        (top / "work/handbook").mkdir(parents=True)
+        return {"writer": hostile(top, sandbox={"write": ["work"]}), "other": hostile(top),
+                "nested": hostile(top, sandbox={"read": ["work/handbook"], "write": ["work/handbook/drafts"]})}
+
+    with sandboxed(servers) as lab:
+        without_root = ("unshare", "--map-user=1000", "--map-group=1000") if os.geteuid() == 0 else ()
+        node = start(lab, without_root, "writer", "nested", "other")
+        bob, work = team.User(node, "bob").initialize(), f"{lab.directory}/work"
+        assert bob.call("writer_run", code=f"os.chmod('{work}', 0o600)") == "ok "
+        alice = team.User(node, "alice").initialize()
+        assert alice.call("other_run", code="pass") == alice.call("nested_run", code="pass") == "ok "
+        assert bob.call("writer_run", code=f"os.chmod('{work}', 0o700); open('{work}/handbook/page', 'w')") == "ok "
+        assert alice.call("other_run", code=f"open('{work}/handbook/page')").startswith("denied")

@@ -96,7 +96,7 @@ def test_node_never_reaches_an_instance():
         def reached():
             return set(map(int, Log(seen).text().split()))
         wait_until(lambda: reached() >= {*controls, 7020}, WAIT_TIMEOUT_S, "listeners without a sandbox are reached")
-        wait_until(lambda: lab.log.grep("box: .*denied listening on port 700., which the node now connects to") and
+        wait_until(lambda: lab.log.grep("box: .*denied listening on port 700., which the node or an upstream now connects to") and
                    not os.path.exists(f"/proc/{pid}"), WAIT_TIMEOUT_S, "the instance is stopped")
         assert not reached() & set(held)
         carol = team.User(node, "carol").initialize()
@@ -147,6 +147,49 @@ def test_user_values_grant_nothing():
         assert run(bob, "box", "result = os.environ['PATH']") == f"ok /usr/bin:{secret}"
         for code in f"socket.create_connection(('127.0.0.1', {service.server_port}))", f"open('{top}/private/file')":
             assert (run(bob, "box", code)[:6], run(bob, "control", code)) == ("denied", "ok "), code
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_instance_never_reaches_another():
+    """a rule for this host reaches services and the instance itself, but no other instance; named ports are reserved for all"""
+    with BridgedGateway(1) as lab, lab.on_bridge():
+        _, entry = sandboxed(lab)
+        lab.fabric.on(1, "sysctl", "-w", "net.ipv6.conf.all.disable_ipv6=0")
+        servers = {"box": entry(), "wide": entry(sandbox={"network": ["0.0.0.0/0", "[::1]"]}), "control": entry(sandbox=False)}
+        rewrite(lab, **servers)
+        node = lab.serve(*servers).nodes[0]
+        bob = team.User(node, "bob").initialize()
+        for upstream, port, outcome in ("box", 7000, "denied timed out"), ("wide", 7001, "ok "), ("control", 7002, "ok "):
+            assert run(bob, upstream, f"os.tcp = socket.create_server(('::', {port}), family=socket.AF_INET6, dualstack_ipv6=True);"
+                       f"os.udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM); os.udp.bind(('::', {port}))") == "ok "
+            timeout = 0.3 if upstream == "box" else WAIT_TIMEOUT_S
+            for host in "127.0.0.1", "::1", "::ffff:127.0.0.1", lab.fabric.address(1):
+                family = "socket.AF_INET6" if ":" in host else "socket.AF_INET"
+                assert run(bob, "wide", f"socket.create_connection({host, port}, {timeout})") == outcome, (upstream, host)
+                assert run(bob, "wide", f"socket.socket({family}, socket.SOCK_DGRAM).sendto(b'x', {host, port})") == "ok "
+                assert run(bob, upstream, f"os.udp.settimeout({timeout}); os.udp.recv(1)") == outcome, (upstream, host)
+        rewrite(lab, **servers, client=entry(env={"npm_config_registry": "http://localhost:7000"}, sandbox={"network": ["[::1]:7003"]}))
+        wait_until(lambda: lab.log.grep("box: .*denied listening on port 7000"), WAIT_TIMEOUT_S, "the instance is stopped")
+        carol = team.User(node, "carol").initialize()
+        for port in 7000, 7003:
+            assert "in use" in run(carol, "box", f"socket.socket().bind(('127.0.0.9', {port}))")
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_results_and_advice_are_accurate():
+    """listen() succeeds only if the socket listens, a socket's mode needs no grant, and advice names a credential's path"""
+    with Gateway() as lab:
+        top, entry = sandboxed(lab)
+        (top / "user/login").touch()
+        rewrite(lab, box=entry(env={"CREDENTIALS_PATH": f"{top}/user/login"}))
+        bob = team.User(lab.serve("box").nodes[0], "bob").initialize()
+        # bind() has the supervisor close its copies.
+        duplicate = "d = s.dup(); s.close(); socket.socket().bind(('127.0.0.1', 0)); d.listen()"
+        assert "Invalid argument" in run(bob, "box", "s = socket.socket();" + duplicate)
+        assert run(bob, "box", "s = socket.create_server(('127.0.0.1', 0));" + duplicate) == "ok "
+        assert run(bob, "box", "s = socket.socket(socket.AF_UNIX); os.fchmod(s.fileno(), 0o600)") == "ok "
+        run(bob, "box", "os.system('cat $CREDENTIALS_PATH')")
+        wait_until(lambda: lab.log.grep(f"denied access to {top}/user/login; to allow it"), WAIT_TIMEOUT_S, "the advice is logged")
 
 
 def redirected(entry, base):

@@ -254,10 +254,12 @@ void installation_hide_foreign(struct ruleset *r, const char *path)
 
 	if (link != NULL) /* a user could otherwise hide what other upstreams need */
 		return;
-	if (is_common_path(real))
+	if (ruleset_is_untrusted(r, real)) /* by name, since users control what is there */
+		string_list_add(&r->hidden, real);
+	else if (is_common_path(real))
 		ruleset_hide_private_files(r, real);
 	else if (fnmatch("/@(proc|sys)/*", path, FNM_EXTMATCH) != 0)
-		ruleset_exclude(&r->hidden, real);
+		ruleset_exclude(r, &r->hidden, real);
 }
 
 static void hide_ssh_server_files(struct ruleset *r)
@@ -269,7 +271,7 @@ static void hide_ssh_server_files(struct ruleset *r)
 		char *path = launcher_format("/etc/ssh/%s", entry->d_name);
 
 		if (fnmatch("/etc/@(ssh/.?(.)|" SSH_CLIENT_FILES ")", path, FNM_EXTMATCH) != 0)
-			ruleset_exclude(&r->hidden, path);
+			ruleset_exclude(r, &r->hidden, path);
 	}
 	if (stream != NULL)
 		(void)closedir(stream);
@@ -282,7 +284,7 @@ void installation_grant(struct ruleset *r, const char *program, char *const *arg
 	char *rest = launcher_format("%s", search_path);
 
 	for (const char *const *path = system_secrets; *path != NULL; path++)
-		ruleset_exclude(&r->hidden, *path);
+		ruleset_exclude(r, &r->hidden, *path);
 	hide_ssh_server_files(r);
 	for (const char *const *path = configuration_paths; *path != NULL; path++)
 		ruleset_hide_private_files(r, launcher_format("%s", *path));

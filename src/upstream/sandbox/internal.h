@@ -64,11 +64,12 @@ void string_list_add(struct string_list *list, char *item);
 /* Create an empty ruleset that denies everything that this ABI version can restrict. */
 void ruleset_open(struct ruleset *r, unsigned abi);
 /* Add path, which need not exist, and the symbolic links that lead to it to list. */
-void ruleset_exclude(struct string_list *list, const char *path);
+void ruleset_exclude(const struct ruleset *r, struct string_list *list, const char *path);
 /* Return whether path exists and no grant can include it. */
 bool ruleset_protects(const struct ruleset *r, const char *path);
 /* Return the canonical form of path, which need not exist. *ret_link is a symbolic link on the way
- * that an upstream may have created, or NULL. */
+ * that an upstream may have created, or NULL. Such a link is not followed, and the result is then
+ * the link itself. */
 char *ruleset_resolve(const struct ruleset *r, const char *path, const char **ret_link);
 /* Return whether an upstream may have written a canonical path. */
 bool ruleset_is_untrusted(const struct ruleset *r, const char *path);

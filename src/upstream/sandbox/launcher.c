@@ -95,13 +95,13 @@ static struct string_list command_environment(const struct sandbox_policy *polic
 	return env;
 }
 
-static void exclude_all(struct string_list *list, const struct sandbox_policy *policy,
-                        enum sandbox_item item)
+static void exclude_all(const struct ruleset *r, struct string_list *list,
+                        const struct sandbox_policy *policy, enum sandbox_item item)
 {
 	const struct string_list paths = policy_values(policy, item);
 
 	for (size_t i = 0; i < paths.n; i++)
-		ruleset_exclude(list, paths.items[i]);
+		ruleset_exclude(r, list, paths.items[i]);
 }
 
 static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
@@ -154,7 +154,7 @@ static void find_untrusted_paths(struct ruleset *r, const struct sandbox_policy 
 	r->recorded = home_read_write_paths(policy->homes);
 	for (size_t i = 0; i < r->recorded.n; i++)
 		string_list_add(&r->foreign, r->recorded.items[i]);
-	ruleset_exclude(&r->foreign, policy->homes);
+	ruleset_exclude(r, &r->foreign, policy->homes);
 	add_write_paths(r, policy, SANDBOX_HIDE, &r->hidden);
 	add_write_paths(r, policy, SANDBOX_WRITE, &r->writable);
 }
@@ -185,6 +185,8 @@ static struct destinations *read_destinations(const struct sandbox_policy *polic
 	destinations.cluster_fd = policy->cluster_fd == 0 ? -1 : policy->cluster_fd;
 	if (policy->cluster_fd != 0 && fcntl(policy->cluster_fd, F_SETFD, FD_CLOEXEC) != 0)
 		launcher_fail("cannot read the cluster's addresses: %s", strerror(errno));
+	if (!is_trial(policy))
+		destinations_reserve_services(&destinations);
 	return &destinations;
 }
 
@@ -355,11 +357,11 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	set_default(&env, "HOME", dirs.home);
 	set_default(&env, "TMPDIR", dirs.tmp_alias);
 	set_java_directories(&env, argv[0]);
-	ruleset_exclude(&r->secret, policy->homes);
-	exclude_all(&r->secret, policy, SANDBOX_PROTECT);
-	exclude_all(&r->pinned, policy, SANDBOX_PIN);
+	ruleset_exclude(r, &r->secret, policy->homes);
+	exclude_all(r, &r->secret, policy, SANDBOX_PROTECT);
+	exclude_all(r, &r->pinned, policy, SANDBOX_PIN);
 	if (getenv("HOME") != NULL)
-		ruleset_exclude(&r->hidden, getenv("HOME"));
+		ruleset_exclude(r, &r->hidden, getenv("HOME"));
 	hide_foreign_paths(r, policy);
 	string_list_add(&r->writable, dirs.home);
 	string_list_add(&r->writable, dirs.tmp);

@@ -94,8 +94,9 @@ static bool is_directory(const char *path)
 	return lstat(path, &st) == 0 && S_ISDIR(st.st_mode);
 }
 
-/* Landlock does not restrict chmod(), so an earlier process could have made a directory of this
- * user unsearchable to hide where a link in it leads. Call after a lookup in dir has failed. */
+/* A directory that cannot be searched may hide a link to what must be excluded. Call after a lookup
+ * in dir has failed, unless users control dir: they could as well have deleted the link, and must
+ * not be able to stop every launcher. */
 static void check_lookup_error(const char *dir)
 {
 	struct stat st;
@@ -104,10 +105,14 @@ static void check_lookup_error(const char *dir)
 		launcher_fail("cannot search the directory %s; restore its mode", dir);
 }
 
-/* Return the canonical form of path, whose last components need not exist. The locations of the
- * symbolic links on the way, including links that other links lead to, are added to links. A path
- * that is only granted need not be_exact: add_rule() follows no link that this has missed. */
-static char *resolve(const char *path, struct string_list *links, bool be_exact)
+/* Return the canonical form of path, whose last components need not exist.
+ *
+ * For a path to exclude, ret_link is NULL, and the locations of the symbolic links on the way,
+ * including links that other links lead to, are added to links. Otherwise, the walk ends at a link
+ * that a user may have created, which is stored in *ret_link. Errors then do not matter, because
+ * add_rule() follows no link that this has missed. */
+static char *resolve(const struct ruleset *r, const char *path, struct string_list *links,
+                     const char **ret_link)
 {
 	enum { LINKS_MAX = 40 };
 	char *rest = launcher_format("%s", path);
@@ -117,7 +122,7 @@ static char *resolve(const char *path, struct string_list *links, bool be_exact)
 
 	if (done == NULL)
 		launcher_fail("cannot resolve %s: %s", path, strerror(errno));
-	while (rest != NULL) {
+	while (rest != NULL && strlen(done) < PATH_MAX) {
 		const char *name = strsep(&rest, "/");
 		char *slash = strrchr(done, '/');
 		char *next;
@@ -129,11 +134,16 @@ static char *resolve(const char *path, struct string_list *links, bool be_exact)
 			continue;
 		next = join(done, name);
 		len = n_links < LINKS_MAX ? readlink(next, target, sizeof target) : 0;
-		if (len < 0 && be_exact)
+		if (len < 0 && ret_link == NULL && !ruleset_is_untrusted(r, done))
 			check_lookup_error(done);
 		if (len <= 0) {
+			free(done);
 			done = next;
 			continue;
+		}
+		if (ret_link != NULL && ruleset_is_untrusted(r, done)) {
+			*ret_link = next;
+			return next;
 		}
 		n_links++;
 		string_list_add(links, next);
@@ -144,9 +154,9 @@ static char *resolve(const char *path, struct string_list *links, bool be_exact)
 	return done;
 }
 
-void ruleset_exclude(struct string_list *list, const char *path)
+void ruleset_exclude(const struct ruleset *r, struct string_list *list, const char *path)
 {
-	string_list_add(list, resolve(path, list, true));
+	string_list_add(list, resolve(r, path, list, NULL));
 }
 
 /* Rotated logs and backup copies, such as audit.log.1 and node.key~, count as the file itself. */
@@ -325,12 +335,9 @@ bool ruleset_is_untrusted(const struct ruleset *r, const char *path)
 char *ruleset_resolve(const struct ruleset *r, const char *path, const char **ret_link)
 {
 	struct string_list links = {0};
-	char *canonical = resolve(path, &links, false);
 
 	*ret_link = NULL;
-	for (size_t i = 0; *ret_link == NULL && i < r->foreign.n; i++)
-		*ret_link = find_below(&links, r->foreign.items[i], false);
-	return canonical;
+	return resolve(r, path, &links, ret_link);
 }
 
 char *ruleset_resolve_grantable(const struct ruleset *r, const char *path)
