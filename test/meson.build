@@ -83,7 +83,7 @@ python_tests = [
     'hosted_servers', 'identity_providers', 'keys', 'logins',
     'oauth', 'offboarding', 'personal_tokens', 'secrets', 'sign_in', 'user_values', 'users']],
   ['sandbox', 'area-gateway', parallel, ['packages', 'sandbox', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
-    'sandbox_supervisor', 'sandbox_trust']],
+    'sandbox_stopping', 'sandbox_supervisor', 'sandbox_trust']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'tls']],
   ['sandbox', 'area-gateway', serial, ['sandbox_node']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],

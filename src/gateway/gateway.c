@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "gateway/access/access.h"
+#include "gateway/access/lost_access.h"
 #include "gateway/access/query.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/write_ahead.h"
@@ -193,6 +194,11 @@ static bool is_blocked(void *arg, const char *principal, const char *user)
 	return auth_is_blocked(arg, principal, user);
 }
 
+static bool has_lost_access(void *arg, const struct caller *owner, const char *upstream)
+{
+	return owner_has_lost_access(arg, owner, upstream);
+}
+
 static bool has_other_node(void *arg, struct provider *p)
 {
 	const struct gateway *gw = arg;
@@ -316,6 +322,7 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	                               .has_better_node = has_better_node,
 	                               .has_other_node = has_other_node,
 	                               .is_blocked = is_blocked,
+	                               .has_lost_access = has_lost_access,
 	                               .publish_lists = on_upstream_catalog,
 	                               .store_overrides = on_upstream_overrides,
 	                               .client_capabilities = get_client_capabilities,

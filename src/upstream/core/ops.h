@@ -9,6 +9,7 @@
 
 #include "upstream/core/user_credential.h"
 
+struct caller;
 struct affinity_key;
 struct budget;
 struct buf;
@@ -52,6 +53,10 @@ struct upstream_set_ops {
 	/* Return whether an operator has blocked a user's principal. user is its name, or "" if
 	 * that is not known. Optional. */
 	bool (*is_blocked)(void *arg, const char *principal, const char *user);
+	/* Return whether an instance's owner is known to have no access to the named upstream.
+	 * owner is the caller of its latest call. Before the first, only the principal and possibly
+	 * the user's name are set. Optional. */
+	bool (*has_lost_access)(void *arg, const struct caller *owner, const char *upstream);
 	/* Publish to other nodes the lists that this node fetched from the upstream. lists is
 	 * borrowed. */
 	void (*publish_lists)(void *arg, struct provider *p, json_t *lists);

@@ -29,6 +29,9 @@ enum {
 	PROBE_INTERVAL_MS = 1000, /* least time between probes, which any client can cause */
 	SECRETS_MAX = 256, /* of an instance, counting each encoding and its user's former ones */
 	USER_NAMES_MAX = 50000, /* in upstream_set.user_names */
+	ACCESS_CHECK_INTERVAL_MS = 1000,
+	/* Checks that must agree, because a call can reach this node before its new key does. */
+	ACCESS_DENIALS_MIN = 4,
 };
 
 void instance_free(struct instance *inst)
@@ -48,6 +51,7 @@ void instance_free(struct instance *inst)
 	json_decref(inst->secrets);
 	json_decref(inst->token);
 	json_decref(inst->challenge);
+	json_decref(inst->identity);
 	json_decref(inst->renewal.failure);
 	free(inst->renewal.user);
 	free(inst->principal);
@@ -341,6 +345,10 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 	inst = instance_update_user_values(inst, user, credential, ret_reason);
 	if (inst == NULL)
 		return NULL;
+	if (inst->role == INSTANCE_ASSIGNED && caller_is_user(&context->caller)) {
+		json_decref(inst->identity);
+		inst->identity = json_incref(context->caller.encoded);
+	}
 	process_output_set_user(&inst->output, instance_get_owner(inst), user);
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
@@ -476,6 +484,36 @@ static void rediscover(struct upstream *up)
 	}
 }
 
+static bool has_lost_access(const struct instance *inst)
+{
+	const struct upstream_set *set = inst->upstream->set;
+	struct caller owner = caller_of(inst->principal, inst->identity);
+
+	if (inst->principal == NULL || set->ops.has_lost_access == NULL)
+		return false;
+	if (inst->identity == NULL)
+		owner.identity.user = json_opt_str(set->user_names, inst->principal);
+	return set->ops.has_lost_access(set->ops.arg, &owner, inst->upstream->config->name);
+}
+
+/* Access depends on rules, keys, logins, groups and the time. Polling cannot miss any of them. */
+static void stop_if_access_is_lost(struct instance *inst, int64_t now_ms)
+{
+	if (inst->state == INSTANCE_STOPPED) {
+		inst->access_denials = 0;
+		return;
+	}
+	if (now_ms - inst->access_checked_ms < ACCESS_CHECK_INTERVAL_MS)
+		return;
+	inst->access_checked_ms = now_ms;
+	inst->access_denials = has_lost_access(inst) ? inst->access_denials + 1 : 0;
+	if (inst->access_denials < ACCESS_DENIALS_MIN || !instance_is_idle(inst))
+		return;
+	upstream_log(inst->upstream->config, UPSTREAM_LOG_NOTICE,
+	             "stopping an instance because its user has lost access");
+	instance_stop(inst);
+}
+
 void upstream_tick(struct upstream *up, int64_t now_ms)
 {
 	char ignored[UPSTREAM_REASON_MAX];
@@ -492,6 +530,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		instance_tick(inst, now_ms);
+		stop_if_access_is_lost(inst, now_ms);
 		if (instance_is_lister(inst) && lister_has_finished(inst))
 			inst->disposal = INSTANCE_DISCARD;
 		if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))

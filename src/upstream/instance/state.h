@@ -121,6 +121,10 @@ struct instance {
 	uint64_t calls_finished;         /* kept across restarts */
 	struct upstream_backoff backoff; /* for failures that are not the upstream's */
 
+	json_t *identity; /* caller.encoded of an assigned instance's latest call; owned; or NULL */
+	int64_t access_checked_ms; /* when its owner's access was last checked */
+	unsigned access_denials;   /* consecutive checks that found it lost */
+
 	uint64_t sessionless_calls; /* generates client IDs for calls without a session */
 	uint64_t abandoned_client;  /* client whose calls may still run upstream; CLIENT_UNKNOWN if
 	                               several */
