@@ -35,6 +35,7 @@
 #include "node/sandbox_options.h"
 #include "replication/consensus/heap.h"
 #include "replication/replica/core_clock.h"
+#include "upstream/process/cgroup_tree.h"
 
 /* Allocations above the first threshold use mmap() and are returned to the OS when freed. Without a
  * fixed value, the C library raises it after the first large evaluation and retains the memory of
@@ -592,6 +593,10 @@ int node_main(const struct node_config *config, bool http_required, struct log *
 		return EXIT_START;
 	}
 	diagnostics_install(config, log);
+	if (cgroup_tree_setup((uint64_t)config->upstream_memory_max))
+		log_line(log, LOG_NOTICE,
+		         "The kernel enforces the quotas of sandboxed upstreams in %s",
+		         cgroup_tree_shares()->parent);
 	while (restart)
 		code = run_once(config, http_required, log, &restart);
 	(void)close(lock_fd); /* releases the lock */

@@ -16,7 +16,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'package/command.c', 'package/contents.c', 'package/package.c', 'package/recipe.c',
   'package/store.c', 'catalog/tool_set_status.c', 'config/tool_sets.c',
   'document.c', 'trial.c', 'config/literals.c', 'login.c', 'instance/login.c', 'instance/token.c',
-  'auth/client_certificate.c', 'process/container.c',
+  'auth/client_certificate.c', 'process/cgroup_tree.c', 'process/container.c',
   'config/registries.c', 'diagnostics/advice.c',
   'config/grants.c', 'process/disk_quota.c', 'transport/http.c', 'transport/stdio.c')
 upstream_deps = [base_dep, identity_dep, oauth_client_dep, os_dep, http_io_dep, metrics_dep, mcp_dep, mcp_client_dep, provider_dep,

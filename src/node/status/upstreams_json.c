@@ -3,6 +3,7 @@
 #include <math.h>
 
 #include "lib/base/json_text.h"
+#include "upstream/process/cgroup_tree.h"
 
 static json_t *ms_or_null(double seconds)
 {
@@ -19,13 +20,13 @@ static json_t *pool_json(const struct upstream_stats *u)
 {
 	if (!u->stdio)
 		return json_null();
-	return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "processes_max",
-	                 (json_int_t)u->processes_max, "queued", (json_int_t)u->queued,
-	                 "memory_bytes", (json_int_t)u->memory, "evictions",
-	                 (json_int_t)u->evictions, "memory_kills", (json_int_t)u->memory_kills,
-	                 "rejections", (json_int_t)u->rejections, "node_processes_max",
-	                 (json_int_t)u->node_processes_max, "node_memory_max_bytes",
-	                 (json_int_t)u->node_memory_max);
+	return json_pack(
+	    "{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o}", "processes_max",
+	    (json_int_t)u->processes_max, "queued", (json_int_t)u->queued, "memory_bytes",
+	    (json_int_t)u->memory, "evictions", (json_int_t)u->evictions, "memory_kills",
+	    (json_int_t)u->memory_kills, "rejections", (json_int_t)u->rejections,
+	    "node_processes_max", (json_int_t)u->node_processes_max, "node_memory_max_bytes",
+	    (json_int_t)u->node_memory_max, "cgroup_problem", text_or_null(cgroup_tree_problem()));
 }
 
 static json_t *package_json(const struct upstream_package_stats *package)

@@ -10,6 +10,7 @@
 #include "upstream/diagnostics/output.h"
 #include "upstream/package/recipe.h"
 #include "upstream/package/store.h"
+#include "upstream/process/cgroup_tree.h"
 #include "upstream/process/confinement.h"
 #include "upstream/process/pool.h"
 
@@ -266,7 +267,9 @@ static const char *step_program(const struct package *package)
 static void on_step_exit(void *arg, const struct subprocess_result *result)
 {
 	struct package *package = arg;
-	char cause[128];
+	const pid_t pid = subprocess_pid(package->child);
+	char killed[128];
+	char cause[192];
 
 	release_child(package);
 	if (result->reason == SUBPROCESS_EXITED && result->code == 0) {
@@ -281,7 +284,9 @@ static void on_step_exit(void *arg, const struct subprocess_result *result)
 		handle_report(package, report);
 		return;
 	}
-	if (result->reason == SUBPROCESS_EXITED || result->reason == SUBPROCESS_SIGNALED)
+	if (cgroup_tree_describe_kill(pid, killed, sizeof killed))
+		(void)snprintf(cause, sizeof cause, "%s was %s", step_program(package), killed);
+	else if (result->reason == SUBPROCESS_EXITED || result->reason == SUBPROCESS_SIGNALED)
 		(void)snprintf(cause, sizeof cause, "%s %s %d", step_program(package),
 		               result->reason == SUBPROCESS_EXITED ? "exited with status"
 		                                                   : "was terminated by signal",

@@ -11,14 +11,17 @@
 
 #include <openssl/evp.h>
 
+#include "lib/base/principal.h"
 #include "lib/base/text.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/sandbox.h"
 #include "upstream/config/variables.h"
+#include "upstream/process/cgroup_tree.h"
 #include "upstream/process/container.h"
 #include "upstream/process/disk_quota.h"
 #include "upstream/process/pool.h"
+#include "upstream/sandbox/cgroup.h"
 #include "upstream/sandbox/sandbox.h"
 
 enum {
@@ -104,11 +107,10 @@ static void begin_policy(struct buf *policy, const struct upstream_set *set)
 }
 
 /* The directory is part of the hash because IDs also appear in /tmp, which nodes may share. */
-static void add_home_id(struct buf *policy, const struct upstream *up, const char *kind,
-                        struct bytes_view owner)
+static void compute_id(struct buf *policy, const struct upstream *up, const char *kind,
+                       struct bytes_view owner, char ret[HOME_ID_SIZE])
 {
 	unsigned char hash[EVP_MAX_MD_SIZE] = {0};
-	char id[HOME_ID_SIZE];
 	AUTO_BUF key = buf_with_limit(SIZE_MAX);
 
 	buf_printf(&key, "%s\n%zu:%s%s\n", up->set->options.sandbox.homes, strlen(up->config->name),
@@ -117,7 +119,15 @@ static void add_home_id(struct buf *policy, const struct upstream *up, const cha
 	if (buf_status(&key) != ST_OK ||
 	    EVP_Digest(key.base, key.len, hash, NULL, EVP_sha256(), NULL) != 1)
 		policy->st = ST_NOMEM;
-	hex_encode(hash, HOME_ID_BYTES, id);
+	hex_encode(hash, HOME_ID_BYTES, ret);
+}
+
+static void add_home_id(struct buf *policy, const struct upstream *up, const char *kind,
+                        struct bytes_view owner)
+{
+	char id[HOME_ID_SIZE];
+
+	compute_id(policy, up, kind, owner, id);
 	add_item(policy, SANDBOX_HOME_ID, id);
 }
 
@@ -227,6 +237,36 @@ static void add_quotas(struct buf *policy, const struct upstream *up, struct ins
 	add_number(policy, SANDBOX_TASKS, process_pool_tasks_max(up->set->processes));
 }
 
+/* As with the sampled quotas, each instance of a principal that stands for many clients has shares
+ * of its own. The pin keeps a grant of "/" or "/sys" from making the cgroups writable. */
+static void add_cgroup(struct buf *policy, const struct upstream *up, struct instance_owner owner)
+{
+	const struct cgroup_shares *shares = cgroup_tree_shares();
+	const bool is_user =
+	    owner.principal != NULL && principal_is_user(owner.principal, strlen(owner.principal));
+	char id[DISK_QUOTA_OWNER_SIZE];
+	char client[HOME_ID_SIZE];
+
+	if (shares == NULL)
+		return;
+	disk_quota_owner(up, is_user ? owner.principal : NULL, id);
+	buf_printf(policy, "%c=%s/", (char)SANDBOX_CGROUP, shares->parent);
+	if (is_user) {
+		buf_printf(policy, CGROUP_USER_PREFIX "%s", id);
+	} else if (owner.key != NULL) {
+		compute_id(policy, up, "cgroup",
+		           (struct bytes_view){owner.key->id, sizeof owner.key->id}, client);
+		buf_printf(policy, "client-%s", client);
+	} else {
+		buf_printf(policy, "%s%s-%s", up->set->served != NULL ? "trial-" : "",
+		           is_installer(owner) ? "installer" : "upstream", id);
+	}
+	buf_u8(policy, 0);
+	add_number(policy, SANDBOX_CGROUP_MEMORY, shares->memory);
+	add_number(policy, SANDBOX_CGROUP_TASKS, shares->tasks);
+	add_item(policy, SANDBOX_PIN, CGROUP_MOUNT);
+}
+
 /* Whether NAME=VALUE is the node's own value of a variable that locates private files. */
 static bool is_inherited_location(const struct upstream *up, const char *variable)
 {
@@ -318,6 +358,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	begin_policy(&policy, up->set);
 	add_home(&policy, up, owner);
 	add_quotas(&policy, up, owner);
+	add_cgroup(&policy, up, owner);
 	add_paths(&policy, up, owner);
 	add_variable_paths(&policy, up->config);
 	add_number(&policy, SANDBOX_MEMORY, config->memory_max);

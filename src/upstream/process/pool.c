@@ -1207,6 +1207,11 @@ struct pool_account *pool_account_new(void)
 	return calloc(1, sizeof(struct pool_account));
 }
 
+void pool_account_count_memory_kill(struct pool_account *account)
+{
+	account->memory_kills++;
+}
+
 struct process_pool *process_pool_new(struct upstream_set *set,
                                       const struct upstream_limits *limits)
 {

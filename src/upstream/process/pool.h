@@ -77,6 +77,8 @@ void process_pool_tick(struct process_pool *pool);
 
 /* Create the state for upstream.account, to be freed with free(). Returns NULL if out of memory. */
 struct pool_account *pool_account_new(void);
+/* Count a process that the kernel has killed for lack of memory in the upstream's statistics. */
+void pool_account_count_memory_kill(struct pool_account *account);
 
 /* Request a process, charged to a principal whose name is copied and may be NULL. Returns ST_OK if
  * the caller may spawn it now, ST_AGAIN if the request was queued, or ST_NOMEM. Except on failure,

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "lib/base/text.h"
+#include "upstream/sandbox/cgroup.h"
 #include "upstream/sandbox/host_network.h"
 #include "upstream/sandbox/internal.h"
 #include "upstream/sandbox/package_home.h"
@@ -399,6 +400,10 @@ void sandbox_launcher_main(char **argv)
 	if (problem != NULL)
 		launcher_fail("the policy is invalid: %s; only a node can start the launcher",
 		              problem);
+	if (!cgroup_join(&policy))
+		launcher_fail(
+		    "cannot join the cgroup %s: %s; if its parents were changed, restart the node",
+		    policy.cgroup, strerror(errno));
 	ruleset_open(&r, policy.abi);
 	if (argv[1] != NULL)
 		launch(&r, &policy, argv + 1);

@@ -60,12 +60,15 @@ const char *sandbox_policy_parse(char *const *environment, struct sandbox_policy
 	*ret = (struct sandbox_policy){.environment = environment};
 	if (!find_number(ret, SANDBOX_ABI, UINT_MAX, &abi) ||
 	    !find_number(ret, SANDBOX_TASKS, UINT64_MAX, &ret->tasks_max) ||
+	    !find_number(ret, SANDBOX_CGROUP_MEMORY, UINT64_MAX, &ret->cgroup_memory) ||
+	    !find_number(ret, SANDBOX_CGROUP_TASKS, UINT32_MAX, &ret->cgroup_tasks) ||
 	    !find_number(ret, SANDBOX_CLUSTER, INT_MAX, &cluster_fd) ||
 	    !find_number(ret, SANDBOX_MEMORY, UINT64_MAX, &ret->memory_max))
 		return "a number is malformed or repeated";
 	ret->abi = (unsigned)abi;
 	ret->cluster_fd = (int)cluster_fd;
 	if (!find_text(ret, SANDBOX_DIRECTORY, &ret->directory) ||
+	    !find_text(ret, SANDBOX_CGROUP, &ret->cgroup) ||
 	    !find_text(ret, SANDBOX_HOMES, &ret->homes))
 		return "a directory is repeated";
 	if (!find_text(ret, SANDBOX_PACKAGE, &ret->package) ||

@@ -21,6 +21,9 @@ struct sandbox_policy {
 	const char *home_id;      /* one path component, other than . and .. */
 	const char *package;
 	const char *package_executable;
+	const char *cgroup;     /* directory of the owner's cgroup */
+	uint64_t cgroup_memory; /* bytes */
+	uint64_t cgroup_tasks;  /* processes and threads */
 };
 
 /* Parse a NULL-terminated environment into *ret, ignoring the variables that are not items. Returns

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/landlock.h>
+#include <linux/magic.h>
 #include <linux/seccomp.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -12,6 +13,7 @@
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "upstream/sandbox/internal.h"
@@ -207,6 +209,13 @@ static void add_to(int ruleset_fd, const struct landlock_path_beneath_attr *rule
 		launcher_fail("cannot grant access to %s: %s", path, strerror(errno));
 }
 
+static bool is_cgroup_file(int fd)
+{
+	struct statfs mount;
+
+	return fstatfs(fd, &mount) == 0 && mount.f_type == CGROUP2_SUPER_MAGIC;
+}
+
 /* The check of the descriptor's path defeats a symbolic link that was put in place after the path
  * was resolved. */
 static void add_rule(struct ruleset *r, const char *path, uint64_t access)
@@ -226,9 +235,11 @@ static void add_rule(struct ruleset *r, const char *path, uint64_t access)
 	    memcmp(opened, path, strlen(path)) == 0) {
 		if (!S_ISDIR(st.st_mode))
 			rule.allowed_access &= ACCESS_FILE;
+		if (is_cgroup_file(rule.parent_fd)) /* or the command could lift its limits */
+			rule.allowed_access &= ACCESS_READ;
 		add_to(r->fd, &rule, path);
 		add_to(r->supervisor_fd, &rule, path);
-		if ((access & LANDLOCK_ACCESS_FS_WRITE_FILE) != 0)
+		if ((rule.allowed_access & LANDLOCK_ACCESS_FS_WRITE_FILE) != 0)
 			string_list_add(&r->modifiable, launcher_format("%s", path));
 	}
 	(void)close(rule.parent_fd);

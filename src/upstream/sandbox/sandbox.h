@@ -59,7 +59,7 @@ enum sandbox_item {
 	SANDBOX_PROTECT = 'p', /* path that no grant includes; repeatable */
 	SANDBOX_HIDE = 'x',    /* path that only an explicit grant includes; repeatable */
 	SANDBOX_FOREIGN = 'f', /* path that another upstream can read; repeatable */
-	SANDBOX_PIN = 'P',     /* directory that no grant allows to be replaced; optional */
+	SANDBOX_PIN = 'P',     /* directory that no grant allows to be replaced; repeatable */
 	SANDBOX_TRUST = 'c',   /* file or directory of CA certificates; repeatable */
 	SANDBOX_IMPLICIT =
 	    'b',             /* path that is granted like the command's installation; repeatable */
@@ -77,6 +77,11 @@ enum sandbox_item {
 	/* Optional, with any value: the process only tests a proposed change, and serves no user.
 	 * Its SANDBOX_WRITE paths are not recorded, and its home expires when it exits. */
 	SANDBOX_TRIAL = 'y',
+	/* Optional, all or none: the directory of the owner's cgroup (cgroup.h), and its quotas of
+	 * memory in bytes and of tasks. */
+	SANDBOX_CGROUP = 'G',
+	SANDBOX_CGROUP_MEMORY = 'M',
+	SANDBOX_CGROUP_TASKS = 'Q',
 	/* Optional: the canonical directory of a package in SANDBOX_HOMES, and its executable. That
 	 * runs in place of the command, and can only read the directory. Without one, the command
 	 * is an installer and can write it. */

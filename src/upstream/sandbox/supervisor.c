@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "upstream/sandbox/attributes.h"
+#include "upstream/sandbox/cgroup.h"
 #include "upstream/sandbox/datagrams.h"
 #include "upstream/sandbox/processes.h"
 #include "upstream/sandbox/relay.h"
@@ -31,6 +32,7 @@ enum {
 	POLL_SIGNALS,
 	POLL_SOCKETS,
 	POLL_CALLS,
+	POLL_REFUSAL,
 	POLL_RELAY,
 	POLL_COUNT = POLL_RELAY + RELAY_POLL_COUNT
 };
@@ -158,6 +160,10 @@ static _Noreturn void supervise(struct pollfd *fds, pid_t command,
 			handle_signal(fds[POLL_SIGNALS].fd, command);
 		if (fds[POLL_SOCKETS].revents != 0)
 			socket_table_release();
+		if (fds[POLL_REFUSAL].revents != 0) {
+			cgroup_report_refusal();
+			fds[POLL_REFUSAL].fd = -1;
+		}
 		if ((fds[POLL_CALLS].revents & POLLIN) == 0) {
 			if (fds[POLL_CALLS].revents != 0) /* the last process is exiting */
 				fds[POLL_CALLS].fd = -1;
@@ -313,5 +319,6 @@ void supervisor_start(struct ruleset *ruleset, struct destinations *destinations
 	relay_attach_supervisor();
 	detach_from_command(command);
 	fds[POLL_CALLS].fd = receive_listener(channel[0]);
+	fds[POLL_REFUSAL] = (struct pollfd){.fd = cgroup_refusal_fd(), .events = POLLPRI};
 	supervise(fds, child, destinations);
 }

@@ -10,7 +10,9 @@
 #include "mcp/client/client.h"
 #include "upstream/config/config.h"
 #include "upstream/package/package.h"
+#include "upstream/process/cgroup_tree.h"
 #include "upstream/process/confinement.h"
+#include "upstream/process/pool.h"
 
 enum {
 	UNTRACKED_INPUT_MAX = 64 << 10,            /* smaller queues are not charged to users */
@@ -87,6 +89,8 @@ static void on_process_exit(void *arg, const struct subprocess_result *end)
 	else if (end->reason == SUBPROCESS_INPUT_LOST)
 		(void)snprintf(reason, sizeof reason,
 		               "killed because it stopped reading its input");
+	else if (cgroup_tree_describe_kill(subprocess_pid(stdio->child), reason, sizeof reason))
+		pool_account_count_memory_kill(stdio->upstream->account);
 	else
 		(void)snprintf(reason, sizeof reason, "%s %d after %" PRId64 " ms",
 		               end->reason == SUBPROCESS_EXITED ? "exited with status"

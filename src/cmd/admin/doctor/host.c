@@ -464,10 +464,30 @@ static bool node_runs_as_root(const struct node_config *v)
 	return (stat(path, &st) == 0 ? st.st_uid : geteuid()) == 0;
 }
 
-/* The running node is the authority, as its settings may differ from this shell's. */
-static void report_opt_outs(struct doctor *d, int level)
+/* Sampling is not a warning, because nothing can be done about it in most containers. */
+static void report_quota_enforcement(struct doctor *d, const json_t *status)
 {
-	json_auto_t *status = remote_local_status(d->cli);
+	const json_t *problem = NULL;
+	const json_t *upstream;
+	size_t i;
+
+	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
+		if (json_is_true(json_object_get(upstream, "sandboxed")))
+			problem =
+			    json_object_get(json_object_get(upstream, "pool"), "cgroup_problem");
+	}
+	if (json_is_null(problem))
+		doctor_report(d, DOCTOR_OK, NULL,
+		              "cgroups enforce each user's share of memory, tasks and CPU");
+	else if (json_is_string(problem))
+		doctor_report(d, DOCTOR_OK, NULL,
+		              "quotas are only sampled, which stops accidents but not hostile "
+		              "code, because %s",
+		              json_string_value(problem));
+}
+
+static void report_opt_outs(struct doctor *d, const json_t *status, int level)
+{
 	const json_t *upstream;
 	size_t i;
 
@@ -489,6 +509,8 @@ void doctor_check_sandbox(struct doctor *d)
 	const unsigned abi = sandbox_abi(v->upstream_sandbox_abi_max);
 	const bool has_upstreams = v->mcp_servers_file[0] != '\0';
 	const char *problem = sandbox_host_problem(abi);
+	/* The running node is the authority, as its settings may differ from this shell's. */
+	json_auto_t *status = d->node_up ? remote_local_status(d->cli) : NULL;
 
 	if (problem != NULL)
 		doctor_report(
@@ -503,8 +525,8 @@ void doctor_check_sandbox(struct doctor *d)
 		    abi);
 	else
 		report_enforcement(d, abi, has_upstreams);
-	if (has_upstreams && d->node_up)
-		report_opt_outs(d, sandbox_is_default(v) ? DOCTOR_WARNING : DOCTOR_OK);
+	report_quota_enforcement(d, status);
+	report_opt_outs(d, status, sandbox_is_default(v) ? DOCTOR_WARNING : DOCTOR_OK);
 	if (problem == NULL && has_upstreams && sandbox_is_default(v) && node_runs_as_root(v))
 		doctor_report(d, DOCTOR_WARNING, "run the node as an unprivileged user",
 		              "the node runs as root: upstreams have no capabilities, but they own "
