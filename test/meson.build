@@ -98,7 +98,7 @@ python_tests = [
   ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'demo', 'differential_browser',
     'isolation_browser', 'metrics']],
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_upgrade', 'alerts', 'release', 'scale', 'prometheus']],
-  ['deploy', 'area-deploy', serial, ['archive', 'package', 'systemd', 'systemd_pid1']],
+  ['deploy', 'area-deploy', serial, ['archive', 'cgroups', 'package', 'systemd', 'systemd_pid1']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
   ['clients', 'area-clients', serial, ['failover', 'onboarding']],
   ['popular', 'area-popular', serial, ['servers']],
