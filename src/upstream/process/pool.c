@@ -1,11 +1,11 @@
 #include "upstream/process/pool.h"
 
-#include <assert.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/principal.h"
 #include "lib/os/process_monitor.h"
@@ -13,11 +13,12 @@
 #include "telemetry/metrics/upstream_stats.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
+#include "upstream/process/eviction.h"
+#include "upstream/process/pool_state.h"
 #include "upstream/process/quotas.h"
 
 enum {
 	FREE_RESERVE_MAX = 128 << 20, /* bytes that are kept free for the node itself */
-	ESTIMATE_DEFAULT = 32 << 20,  /* bytes per process until one has been measured */
 	EXIT_GROWTH_MAX = 16 << 20,   /* bytes; see enforce_on_exiting() */
 	SHORTAGE_GRACE_MS = 1000,     /* see may_kill() */
 	OUTLIER_FACTOR = 4,           /* see find_largest() */
@@ -25,86 +26,6 @@ enum {
 	FULL_AFTER_REJECTION_MS = 1000,
 	FULL_AFTER_BLOCKED_START_MS = 15000, /* keeps an instance from returning at once */
 	EVICTION_LOG_INTERVAL_MS = 10000,
-	CAUSE_MAX = 256, /* bytes */
-};
-
-/* A principal that has any processes. Installers, spare and shared instances belong to the
- * principal with the empty name, which has no limit. */
-struct principal {
-	struct queue link;
-	unsigned references;
-	bool
-	    has_share; /* it is a user, and no limit is configured: it gets half of each capacity */
-	/* Scratch space of find_victim(), for the processes that count toward the limit. */
-	unsigned processes;
-	uint64_t weight;      /* their memory for LIMIT_MEMORY, otherwise their number */
-	uint64_t senior_room; /* weight that may still be spared for its age */
-	struct quota_user quota;
-	char name[];
-};
-
-/* A first-in, first-out queue of equivalent requests. Lanes are served in turn, so that a flood
- * delays other upstreams, other principals and established sessions by only one start. */
-struct lane {
-	struct queue link;
-	struct queue waiting; /* struct pool_process */
-	const struct upstream *upstream;
-	const struct principal *principal;
-	bool established;
-	int64_t unblocked_ms; /* when it was last seen not to be blocked by a limit */
-};
-
-/* A process that is queued, running or exiting. */
-struct pool_process {
-	struct queue link;
-	struct upstream *upstream; /* may have been freed once it is exiting */
-	const struct pool_process_ops *ops;
-	void *arg; /* of ops; NULL once exiting */
-	struct principal *principal;
-	bool queued;
-	bool is_installer;
-	bool busy;            /* it was using the CPU at the last report, or is too new to know */
-	bool settled;         /* it was measured after its first call, or is a ready spare */
-	pid_t pid;            /* 0 until spawned */
-	int64_t since_ms;     /* when it was queued or admitted */
-	int64_t unblocked_ms; /* when a report last showed that it was not blocked, or 0 */
-	uint64_t memory;      /* bytes of its process tree at the last report */
-	uint64_t memory_at_release;
-	struct quota_holder holder;    /* linked from its spawn until it has exited */
-	char condemned_for[CAUSE_MAX]; /* see process_pool_condemn(); otherwise empty */
-	uint64_t visible_from;         /* first report that began after it was queued or spawned */
-	uint64_t settles_from;         /* first report after its first call finished, or 0 */
-};
-
-/* The pool's state for one upstream. */
-struct pool_account {
-	uint64_t estimate;     /* expected memory of one process in bytes, or 0 if unknown */
-	uint64_t evictions;    /* idle processes stopped to make room */
-	uint64_t memory_kills; /* processes killed because the memory budget was exceeded */
-	uint64_t rejections;   /* starts abandoned while queued */
-	int64_t full_until_ms; /* after a rejection, report no room until this time */
-};
-
-struct process_pool {
-	struct upstream_set *set;
-	struct upstream_limits limits;
-	struct host_limits host;
-	struct process_resources quotas; /* of each user */
-	struct process_monitor *monitor; /* NULL until the first request, as is timers */
-	struct timer_queue *timers;
-	struct timer_queue_entry wakeup;
-	uint64_t sequence;    /* of the latest report */
-	struct queue running; /* oldest first */
-	struct queue exiting;
-	struct queue lanes; /* next to be served first; may be empty until then */
-	struct queue principals;
-	struct queue holders; /* struct quota_holder */
-	/* The memory budget, lowered if the node or other programs leave less than that. */
-	uint64_t memory_limit;
-	bool has_condemned;       /* a process is waiting for a report to be killed */
-	int64_t within_limit_ms;  /* when a report last showed no shortage */
-	int64_t log_eviction_ms;  /* when the next eviction may be logged */
-	int64_t blocked_until_ms; /* until then, other nodes are preferred for new processes */
 };
 
 /* What the running processes use, as far as it matters to one request. */
@@ -130,26 +51,6 @@ static struct pool_process *process_at(struct queue *link)
 static struct pool_process *process_of(struct quota_holder *holder)
 {
 	return holder == NULL ? NULL : CONTAINER_OF(holder, struct pool_process, holder);
-}
-
-static struct process_activity activity_of(const struct pool_process *process)
-{
-	if (process->is_installer)
-		return (struct process_activity){.ready = true, .pinned = true};
-	return process->ops->activity(process->arg);
-}
-
-/* The test of a proposed change (upstream/trial.h) must not cost any client its process. It may
- * exceed the node's limit by one process, uses the memory that is left for growth, and is the first
- * to be killed. Other requests disregard what it uses. up may be NULL. */
-static bool is_on_trial(const struct upstream *up)
-{
-	return up != NULL && up->set->served != NULL;
-}
-
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
 }
 
 static void attach_quotas(struct pool_process *process)
@@ -199,21 +100,6 @@ static void free_process(struct pool_process *process)
 	queue_remove(&process->holder.link);
 	principal_unref(process->principal);
 	free(process);
-}
-
-/* The cap keeps one runaway process from making later starts evict everything else. */
-static uint64_t expected_memory(const struct upstream *up)
-{
-	assert(up != NULL);
-	return smaller(up->account->estimate == 0 ? ESTIMATE_DEFAULT : up->account->estimate,
-	               up->set->processes->limits.memory / 4);
-}
-
-static uint64_t charged_memory(const struct pool_process *process)
-{
-	const uint64_t expected = expected_memory(process->upstream);
-
-	return process->settled || process->memory > expected ? process->memory : expected;
 }
 
 /* A start that waits for the network, sleeps or spins must not hold up the queue. */
@@ -326,146 +212,6 @@ static void describe_limit(const struct upstream *up, enum limit limit, char *re
 
 /* --- Eviction -------------------------------------------------------------------------------- */
 
-/* Why a process may be evicted. Within one principal, earlier classes go first. */
-enum victim_class {
-	VICTIM_SPARE,       /* serves no client */
-	VICTIM_NEW,         /* its session is not established */
-	VICTIM_ESTABLISHED, /* its session is established, but no longer spared */
-	VICTIM_STUCK,       /* slow to start; its calls have not run */
-	VICTIM_FAIR_SHARE,  /* would be spared, but its principal has more than the requester */
-	VICTIM_NONE,
-};
-
-static bool is_established(const struct pool_process *process)
-{
-	return upstream_config_is_shared(process->upstream->config) ||
-	       activity_of(process).used_for_ms >= POOL_ESTABLISHED_MS;
-}
-
-static bool counts_toward(const struct pool_process *process, const struct lane *request,
-                          enum limit limit)
-{
-	if ((limit == LIMIT_UPSTREAM || limit == LIMIT_UPSTREAM_SHARE) &&
-	    process->upstream != request->upstream)
-		return false;
-	return limit < LIMIT_PRINCIPAL || process->principal == request->principal;
-}
-
-static bool is_memory_limit(enum limit limit)
-{
-	return limit == LIMIT_MEMORY || limit == LIMIT_MEMORY_SHARE;
-}
-
-static uint64_t weight_of(const struct pool_process *process, enum limit limit)
-{
-	return is_memory_limit(limit) ? charged_memory(process) : 1;
-}
-
-static void weigh_principals(const struct process_pool *pool, const struct lane *request,
-                             enum limit limit)
-{
-	QUEUE_EACH (struct principal, principal, &pool->principals, link) {
-		principal->processes = 0;
-		principal->weight = 0;
-	}
-	QUEUE_EACH (const struct pool_process, process, &pool->running, link) {
-		if (!counts_toward(process, request, limit))
-			continue;
-		process->principal->processes++;
-		process->principal->weight += weight_of(process, limit);
-		process->principal->senior_room =
-		    (limit == LIMIT_MEMORY ? pool->memory_limit : process->principal->weight) / 2;
-	}
-}
-
-/* Classify a client's idle instance. Sessions that predate a flood cannot be told apart from its
- * first members, so each principal's oldest processes (senior) are spared along with the
- * established ones, up to half of the capacity. Newcomers compete for the rest. */
-static enum victim_class classify_idle(const struct pool_process *process,
-                                       const struct lane *request, bool recent, bool senior)
-{
-	const struct principal *requester = request->principal;
-	const bool established = is_established(process);
-	const bool other = requester != NULL && requester != process->principal;
-	const uint64_t average = process->principal->weight / process->principal->processes;
-
-	if (recent && other && process->principal->weight <= requester->weight)
-		return VICTIM_NONE;
-	if (!recent || (!senior && (!established || request->established)))
-		return established ? VICTIM_ESTABLISHED : VICTIM_NEW;
-	return other && requester->name[0] != '\0' &&
-	               process->principal->weight > requester->weight + average
-	           ? VICTIM_FAIR_SHARE
-	           : VICTIM_NONE;
-}
-
-/* Call for the processes in start order, after weigh_principals(). */
-static enum victim_class classify(const struct pool_process *process, const struct lane *request,
-                                  enum limit limit, int64_t now_ms)
-{
-	const struct process_activity activity = activity_of(process);
-	const bool recent = now_ms - activity.last_used_ms < POOL_RECENT_MS;
-	const bool senior = recent && weight_of(process, limit) <= process->principal->senior_room;
-
-	if (senior)
-		process->principal->senior_room -= weight_of(process, limit);
-	if (upstream_config_is_shared(process->upstream->config) || activity.pinned)
-		return VICTIM_NONE;
-	if (is_on_trial(process->upstream) ||
-	    (is_on_trial(request->upstream) && activity.has_client))
-		return VICTIM_NONE;
-	if (!activity.ready)
-		return activity.has_client && now_ms - process->since_ms >= POOL_SLOW_START_MS &&
-		               request->upstream != NULL && request->upstream != process->upstream
-		           ? VICTIM_STUCK
-		           : VICTIM_NONE;
-	if (activity.has_calls)
-		return VICTIM_NONE;
-	if (!activity.has_client) /* it would be restarted at once if its lists were still needed */
-		return process->upstream->lists_fetched ? VICTIM_SPARE : VICTIM_NONE;
-	/* Without a request, the alternative is to kill a process rather than to wait. */
-	if (request->upstream != NULL && now_ms - activity.last_used_ms < POOL_IDLE_MIN_MS)
-		return VICTIM_NONE;
-	assert(process->principal != NULL);
-	return classify_idle(process, request, recent, senior);
-}
-
-static bool is_better_victim(const struct pool_process *candidate,
-                             enum victim_class candidate_class, const struct pool_process *best,
-                             enum victim_class best_class)
-{
-	if (candidate_class != VICTIM_SPARE && best_class != VICTIM_SPARE &&
-	    candidate->principal->weight != best->principal->weight)
-		return candidate->principal->weight > best->principal->weight;
-	if (candidate_class != best_class)
-		return candidate_class < best_class;
-	return activity_of(candidate).last_used_ms < activity_of(best).last_used_ms;
-}
-
-/* Choose the process to evict so that request gets below the limit, or return NULL. The request's
- * upstream and principal may be NULL. */
-static struct pool_process *find_victim(const struct process_pool *pool, const struct lane *request,
-                                        enum limit limit)
-{
-	const int64_t now_ms = upstream_set_now_ms(pool->set);
-	enum victim_class best_class = VICTIM_NONE;
-	struct pool_process *best = NULL;
-
-	weigh_principals(pool, request, limit);
-	QUEUE_EACH (struct pool_process, process, &pool->running, link) {
-		const enum victim_class class = counts_toward(process, request, limit)
-		                                    ? classify(process, request, limit, now_ms)
-		                                    : VICTIM_NONE;
-
-		if (class != VICTIM_NONE &&
-		    (best == NULL || is_better_victim(process, class, best, best_class))) {
-			best = process;
-			best_class = class;
-		}
-	}
-	return best;
-}
-
 static void evict(struct process_pool *pool, struct pool_process *process, const char *limit_text)
 {
 	const int64_t now_ms = upstream_set_now_ms(pool->set);
@@ -574,7 +320,7 @@ static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane
 		expire_requests(pool, lane, LIMIT_NONE);
 		return LANE_BLOCKED;
 	}
-	while (limit != LIMIT_NONE && (process = find_victim(pool, lane, limit)) != NULL) {
+	while (limit != LIMIT_NONE && (process = eviction_find_victim(pool, lane, limit)) != NULL) {
 		describe_limit(lane->upstream, limit, limit_text, sizeof limit_text);
 		evict(pool, process, limit_text);
 		if (queue_empty(&lane->waiting))
@@ -921,7 +667,7 @@ static struct pool_process *find_largest(const struct process_pool *pool)
 
 static uint64_t free_reserve(const struct process_pool *pool)
 {
-	return smaller(pool->host.memory / 8, FREE_RESERVE_MAX);
+	return MIN(pool->host.memory / 8, FREE_RESERVE_MAX);
 }
 
 /* Within the budget, the shortage may be someone else's brief peak, which does not justify killing
@@ -981,8 +727,8 @@ static bool stop_memory_hog(struct process_pool *pool, const struct process_repo
 	describe_limit(hog->upstream, LIMIT_MEMORY, limit_text, sizeof limit_text);
 	idle = hog->memory > pool->memory_limit
 	           ? NULL
-	           : find_victim(pool, &(struct lane){.principal = hog->principal},
-	                         LIMIT_MEMORY_SHARE);
+	           : eviction_find_victim(pool, &(struct lane){.principal = hog->principal},
+	                                  LIMIT_MEMORY_SHARE);
 	if (idle != NULL)
 		evict(pool, idle, limit_text);
 	else
@@ -1016,7 +762,7 @@ static void enforce_memory_limit(struct process_pool *pool, const struct process
 		struct pool_process *largest = find_largest(pool);
 		struct pool_process *idle = largest->memory > pool->memory_limit
 		                                ? NULL
-		                                : find_victim(pool, &anyone, LIMIT_MEMORY);
+		                                : eviction_find_victim(pool, &anyone, LIMIT_MEMORY);
 
 		if (kill_trial_process(pool, report) || stop_memory_hog(pool, report, used, idle))
 			continue;
@@ -1137,8 +883,8 @@ static void on_report(void *arg, const struct process_report *report)
 	QUEUE_EACH (struct upstream, upstream, upstreams, link)
 		update_estimate(pool, upstream);
 	obtainable += running_memory(pool, NULL);
-	obtainable -= smaller(obtainable, free_reserve(pool));
-	pool->memory_limit = smaller(pool->limits.memory, obtainable);
+	obtainable -= MIN(obtainable, free_reserve(pool));
+	pool->memory_limit = MIN(pool->limits.memory, obtainable);
 	quotas_demote_crowds(&pool->holders, &pool->quotas);
 	enforce_on_exiting(pool, report, running_memory(pool, NULL) + exiting > pool->memory_limit);
 	enforce_quotas(pool, report);
@@ -1180,8 +926,9 @@ enum upstream_capacity process_pool_capacity(const struct upstream *up)
 		return UPSTREAM_NO_ROOM;
 	if (limit == LIMIT_NONE)
 		return UPSTREAM_HAS_ROOM;
-	return queued == 0 && find_victim(pool, &request, limit) != NULL ? UPSTREAM_WOULD_EVICT
-	                                                                 : UPSTREAM_NO_ROOM;
+	return queued == 0 && eviction_find_victim(pool, &request, limit) != NULL
+	           ? UPSTREAM_WOULD_EVICT
+	           : UPSTREAM_NO_ROOM;
 }
 
 void process_pool_get_stats(const struct upstream *up, struct upstream_stats *stats)
