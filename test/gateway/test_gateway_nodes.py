@@ -26,7 +26,9 @@ def parent(pid):
 
 @pytest.fixture
 def lab():
-    with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
+    with Gateway(3, good=python("good", prefix="")).serve() as lab:
+        # An instance runs on the entry node only if the upstream has started there.
+        wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes), 60, "good is up")
         yield lab
 
 

@@ -14,7 +14,7 @@ import threading
 
 import team
 from everything import official
-from gateway import ERLMCP, Gateway, rewrite
+from gateway import ERLMCP, Gateway, apply_edit, rewrite
 from http_upstream import Handler, HttpUpstream, free_port
 from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import RELAXED_TIMEOUTS
@@ -106,6 +106,9 @@ class Cluster(Gateway):
         if servers:
             rewrite(self, **servers)
         self.start()
+        if servers:
+            self.wait_serving()
+            apply_edit(self.nodes, "servers", self.file)
         self.wait_ready()
         return self
 
