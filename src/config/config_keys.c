@@ -131,7 +131,7 @@ static const struct config_key core_keys[] = {
 	  .help = "Memory budget for all stdio upstream processes on this node, including their children. 0 selects 60% of the node's cgroup limit or physical memory." },
 	{ .name = "upstream_buffer_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(upstream_buffer_bytes_max),
 	  .min = 0, .max = 1024LL * GIBI, .default_value = "0", .env = "ERLMCP_UPSTREAM_BUFFER_BYTES_MAX",
-	  .help = "Memory budget for incomplete messages from upstreams and command tools, and for input that they have not read. When it is exceeded, the oldest large transfers are aborted. 0 selects 1/16 of the node's cgroup limit or physical memory, up to 1G. Values below 32M are raised to 32M." },
+	  .help = "Memory budget for incomplete messages from upstreams and command tools, input that they have not read, and the lists and unanswered requests of instances. When it is exceeded, the oldest large transfers are aborted, or instances are stopped. 0 selects 1/16 of the node's cgroup limit or physical memory, up to 1G. Values below 32M are raised to 32M." },
 	{ .name = "upstream_starts_max", .type = CONFIG_INT, .offset = FIELD(upstream_starts_max),
 	  .min = 0, .max = 16384, .default_value = "0", .env = "ERLMCP_UPSTREAM_STARTS_MAX", .unit = "processes",
 	  .help = "Number of stdio upstream processes that may use the CPU to start at the same time. Others wait in a queue. 0 selects the number of CPUs available to the node." },

@@ -5,6 +5,7 @@
 #include <openssl/evp.h>
 
 #include "lib/base/json_text.h"
+#include "mcp/footprint.h"
 #include "mcp/protocol.h"
 
 static const char base64_prefix[] = "=?base64?";
@@ -125,7 +126,7 @@ void mcp_header_index_tool(json_t *tools, json_t *tool)
 	json_object_foreach (json_object_get(input, "properties"), key, property) {
 		if (json_object_get(property, "x-mcp-header") != NULL &&
 		    json_object_get(tools, name) == NULL)
-			(void)json_object_set(tools, name, tool);
+			(void)json_object_set_new(tools, name, footprint_compact(tool));
 	}
 }
 
@@ -153,7 +154,10 @@ void mcp_header_append_metadata(struct buf *b, const struct rpc_message *message
 	mcp_header_append(b, "Mcp-Method", message->method);
 	if (mcp_requires_name_header(message, &name) && name != NULL)
 		mcp_header_append(b, "Mcp-Name", name);
-	if (strcmp(message->method, "tools/call") == 0)
-		append_param_headers(b, json_object_get(tools, json_opt_str(params, "name")),
-		                     json_object_get(params, "arguments"));
+	if (strcmp(message->method, "tools/call") == 0) {
+		json_auto_t *tool = payload_expand(
+		    json_object_get(tools, json_opt_str(params, "name")), PAYLOAD_DEPTH_MAX);
+
+		append_param_headers(b, tool, json_object_get(params, "arguments"));
+	}
 }

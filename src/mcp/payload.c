@@ -8,13 +8,11 @@
 #include <string.h>
 
 #include "lib/base/json_scan.h"
+#include "mcp/footprint.h"
 
 static const char opaque_tag[] = {'\0', '\xff'};
 
 enum { NUMBER_TEXT_MAX = 32 }; /* holds any int64_t or double that we format */
-
-/* Heap bytes that Jansson 2.14 needs on 64-bit glibc. */
-enum { COST_OBJECT = 240, COST_ARRAY = 144, COST_STRING = 96, COST_NUMBER = 48, COST_MEMBER = 80 };
 
 /* Jansson needs mutable pointers for iteration and reference counting. */
 static void *unconst(const void *pointer)

@@ -16,10 +16,23 @@ void sse_parser_close(struct sse_parser *parser)
 	buf_close(&parser->data);
 }
 
+/* Empty a buffer, and free it if it is large, because a stream can stay open for days. */
+static void clear_buffer(struct buf *b)
+{
+	enum { KEEP_MAX = 4096 };
+	const size_t max = b->max;
+
+	buf_reset(b);
+	if (b->cap <= KEEP_MAX)
+		return;
+	buf_close(b);
+	buf_init(b, max);
+}
+
 void sse_parser_restart(struct sse_parser *parser)
 {
-	buf_reset(&parser->line);
-	buf_reset(&parser->data);
+	clear_buffer(&parser->line);
+	clear_buffer(&parser->data);
 	memcpy(parser->id, parser->last_id, sizeof parser->id);
 	parser->dispatched = parser->after_cr = false;
 }
@@ -106,19 +119,6 @@ static bool read_line(struct sse_parser *parser, struct cursor *input, struct by
 	input->at += n + 1;
 	input->left -= n + 1;
 	return true;
-}
-
-/* Empty a buffer, and free it if it is large, because a stream can stay open for days. */
-static void clear_buffer(struct buf *b)
-{
-	enum { KEEP_MAX = 4096 };
-	const size_t max = b->max;
-
-	buf_reset(b);
-	if (b->cap <= KEEP_MAX)
-		return;
-	buf_close(b);
-	buf_init(b, max);
 }
 
 bool sse_parser_next(struct sse_parser *parser, struct cursor *input, struct bytes_view *ret)

@@ -77,8 +77,7 @@ static unsigned compare_generation(const json_t *before, const json_t *after)
 
 static unsigned find_changes(const json_t *overrides, struct bytes_view stored_text)
 {
-	json_auto_t *stored =
-	    stored_text.len == 0 ? NULL : rpc_load(stored_text.at, stored_text.len);
+	json_auto_t *stored = overrides_load(stored_text);
 
 	return compare_generation(stored, overrides) |
 	       compare_generation(json_object_get(stored, "modern"),

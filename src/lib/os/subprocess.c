@@ -471,7 +471,7 @@ static void queue_input(struct subprocess *c, const void *input, size_t len, boo
 	memcpy(s->bytes, input, len);
 	s->write.data = c;
 	s->required = required;
-	s->charged = required ? len : 0;
+	s->charged = required ? sizeof *s + len : 0;
 	bytes = uv_buf_init(s->bytes, (unsigned)len);
 	if (uv_write(&s->write, (uv_stream_t *)&c->pipes[STDIN_FILENO], &bytes, 1, on_written) !=
 	    0) {

@@ -13,6 +13,7 @@
 #include "mcp/client/internal.h"
 #include "mcp/client/lists.h"
 #include "mcp/client/malformed.h"
+#include "mcp/footprint.h"
 #include "mcp/jsonrpc.h"
 
 /* A message waiting to be sent. It owns everything that `message` points to. */
@@ -142,6 +143,9 @@ bool mcp_client_next_event(struct mcp_client *c, struct mcp_client_event *ret)
 	if (front == NULL)
 		return false;
 	queue_remove(&front->link);
+	/* A batch can finish all lists at once, but only one is decoded at a time. */
+	if (front->event.type == CLIENT_EV_LISTS)
+		mcp_lists_expand(front->event.value);
 	c->current_event = front;
 	*ret = c->current_event->event;
 	return true;
@@ -593,7 +597,8 @@ static void handle_response(struct mcp_client *c, int64_t now_ms, const struct r
 			client_finish_call(c, r, m->result, m->error);
 		return;
 	}
-	result = payload_expand(m->result, PAYLOAD_DEPTH_MAX);
+	result = r->kind == REQUEST_LIST ? payload_expand(m->result, PAYLOAD_DEPTH_MAX)
+	                                 : footprint_expand_small(m->result, PAYLOAD_DEPTH_MAX);
 	if (m->result != NULL && !json_is_object(result))
 		client_reject_response(c, now_ms, r->id,
 		                       result == NULL ? RPC_TOO_COMPLEX
@@ -1118,7 +1123,8 @@ bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms)
 static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
                                     const json_t *result, const json_t *error)
 {
-	const bool failed = result == NULL && json_get_int(error, "code") != RPC_METHOD_NOT_FOUND;
+	const bool failed =
+	    list->shed || (result == NULL && json_get_int(error, "code") != RPC_METHOD_NOT_FOUND);
 	const char *message = json_opt_str(error, "message");
 	json_t *cursor = mcp_list_add_page(list, result);
 	struct mcp_client_event *e;

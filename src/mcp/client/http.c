@@ -17,6 +17,7 @@
 #include "mcp/client/http_errors.h"
 #include "mcp/client/http_message.h"
 #include "mcp/client/session_check.h"
+#include "mcp/footprint.h"
 #include "mcp/headers.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/server_url.h"
@@ -60,6 +61,7 @@ struct mcp_http {
 	int64_t now_ms;
 	struct queue messages;
 	json_t *header_tools; /* tools with x-mcp-header arguments (2026-07-28), by name; owned */
+	size_t header_tools_bytes; /* its footprint */
 	struct http_actions actions;
 	struct buf headers;         /* headers of the most recent request */
 	struct http_message *check; /* in `messages`: the request of a session check, or NULL */
@@ -267,7 +269,11 @@ void mcp_http_send(struct mcp_http *h, int64_t now_ms, const struct mcp_outgoing
 
 void mcp_http_assume_tool(struct mcp_http *h, json_t *tool)
 {
+	const size_t known = json_object_size(h->header_tools);
+
 	mcp_header_index_tool(h->header_tools, tool);
+	if (json_object_size(h->header_tools) != known)
+		h->header_tools_bytes = footprint_of(h->header_tools);
 }
 
 /* --- HTTP requests --------------------------------------------------------------------------- */
@@ -303,7 +309,8 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 	m->sent_ms = h->now_ms;
 	m->status_code = 0;
 	m->is_sse = m->redirected = false;
-	buf_reset(&m->response_body);
+	buf_close(&m->response_body); /* only its length is charged */
+	buf_init(&m->response_body, h->message_max);
 	sse_parser_restart(&m->sse);
 	build_headers(h, m, is_post);
 	*ret = (struct mcp_http_action){
@@ -568,8 +575,10 @@ static bool match_response(struct mcp_http *h, struct http_message *m, json_t *v
 		mcp_http_open_server_stream(h);
 	h->lists_tools =
 	    h->lists_tools || (m->is_tools_list && !m->sessionless && rpc.result != NULL);
-	if (m->is_tools_list && (m->sessionless || h->cluster))
+	if (m->is_tools_list && (m->sessionless || h->cluster)) {
 		mcp_header_index_tools(h->header_tools, rpc.result);
+		h->header_tools_bytes = footprint_of(h->header_tools);
+	}
 	return true;
 }
 
@@ -1067,6 +1076,17 @@ size_t mcp_http_buffered(const struct mcp_http *h)
 
 	QUEUE_EACH (struct http_message, message, &h->messages, link)
 		bytes += http_message_buffered(message);
+	return bytes;
+}
+
+size_t mcp_http_kept_bytes(const struct mcp_http *h)
+{
+	size_t bytes = h->header_tools_bytes;
+
+	QUEUE_EACH (struct http_message, message, &h->messages, link) {
+		if (message->id == NULL && !message->is_server_stream)
+			bytes += sizeof *message + message->text.len;
+	}
 	return bytes;
 }
 

@@ -196,6 +196,9 @@ void mcp_http_shut_down(struct mcp_http *h);
 
 /* Return the bytes buffered for responses and events that have not arrived completely. */
 size_t mcp_http_buffered(const struct mcp_http *h);
+/* Return the other heap bytes that the server makes the transport keep: its tools that have header
+ * arguments, and the responses and notifications that it has not accepted yet. */
+size_t mcp_http_kept_bytes(const struct mcp_http *h);
 /* Free at least half of those bytes by failing the requests with the largest incomplete responses,
  * with the given reason. If that includes the GET stream, the transport fails. */
 void mcp_http_shed(struct mcp_http *h, const char *reason);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "mcp/catalog.h"
+#include "mcp/footprint.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/skill.h"
 
@@ -92,6 +93,7 @@ bool mcp_list_begin(struct mcp_list *list, int64_t now_ms)
 	list->items = json_array();
 	list->cursors = json_object();
 	list->bytes = list->values = 0;
+	list->shed = false;
 	list->problem = NULL;
 	return true;
 }
@@ -127,10 +129,12 @@ json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result)
 	json_t *item;
 	size_t i;
 
+	if (list->shed)
+		return NULL;
 	json_array_foreach (json_object_get(result, list->key), i, item) {
 		if (!charge(list, item))
 			return NULL;
-		(void)json_array_append(list->items, item);
+		(void)json_array_append_new(list->items, footprint_compact(item));
 	}
 	if (text == NULL || !charge(list, cursor))
 		return NULL;
@@ -153,10 +157,43 @@ json_t *mcp_list_finish(struct mcp_list *list, bool failed, int64_t now_ms)
 	if (failed || !list->stale)
 		list->change_expires_ms = 0;
 	if (failed)
-		list->problem = "failed or timed out";
+		list->problem =
+		    list->shed ? "failed: the node is short of memory" : "failed or timed out";
 	if (failed && !list->stale && list->failures <= MCP_LIST_RETRIES_MAX) {
 		list->stale = true;
 		list->due_ms = now_ms + MCP_LIST_RETRY_MS;
 	}
 	return value;
+}
+
+void mcp_lists_expand(json_t *lists)
+{
+	enum { ITEM_LEVELS = PAYLOAD_DEPTH_MAX - 2 }; /* below the result and its array */
+	json_t *items = json_object_iter_value(json_object_iter(lists));
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (items, i, item)
+		(void)json_array_set_new(items, i, payload_expand(item, ITEM_LEVELS));
+}
+
+size_t mcp_list_kept_bytes(const struct mcp_list *list)
+{
+	if (list->items == NULL)
+		return 0;
+	return list->bytes + json_array_size(list->items) * (COST_STRING + sizeof(json_t *)) +
+	       json_object_size(list->cursors) * COST_MEMBER;
+}
+
+size_t mcp_list_shed(struct mcp_list *list)
+{
+	const size_t bytes = mcp_list_kept_bytes(list);
+
+	if (bytes == 0)
+		return 0;
+	(void)json_array_clear(list->items);
+	(void)json_object_clear(list->cursors);
+	list->bytes = 0;
+	list->shed = true;
+	return bytes;
 }

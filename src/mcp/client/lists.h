@@ -32,8 +32,9 @@ struct mcp_list {
 	int64_t started_ms;        /* start of the latest fetch */
 	int64_t change_expires_ms; /* 0 unless the server announced a change not yet fetched */
 	unsigned failures;         /* consecutive failed fetches */
-	json_t *items;             /* received so far; owned; NULL unless a fetch is in progress */
+	json_t *items;             /* opaque; owned; NULL unless a fetch is in progress */
 	json_t *cursors;           /* set of the cursors sent in this fetch; owned */
+	bool shed;                 /* the fetch has lost its items to mcp_list_shed() */
 	size_t bytes;
 	size_t values;
 	const char *problem; /* why the latest fetch stopped early or failed, or NULL; static */
@@ -62,7 +63,18 @@ bool mcp_list_begin(struct mcp_list *list, int64_t now_ms);
  * NULL if the caller must now call mcp_list_finish(). */
 json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result);
 
-/* End the fetch. Returns the new object {KEY: ITEMS}, where ITEMS is null if failed is set. */
+/* End the fetch. Returns the new object {KEY: ITEMS}, where ITEMS is null if failed is set.
+ * The items are opaque until mcp_lists_expand(). */
 json_t *mcp_list_finish(struct mcp_list *list, bool failed, int64_t now_ms);
+
+/* Decode the items in a result of mcp_list_finish(), in place. */
+void mcp_lists_expand(json_t *lists);
+
+/* Return the heap bytes of the fetch in progress, or 0 if there is none. */
+size_t mcp_list_kept_bytes(const struct mcp_list *list);
+
+/* Free what the fetch in progress has received, and return its heap bytes. If there were any,
+ * list->shed is set, and the caller must finish the fetch as failed after the next page. */
+size_t mcp_list_shed(struct mcp_list *list);
 
 #endif

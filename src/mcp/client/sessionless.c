@@ -7,6 +7,7 @@
 #include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
 #include "mcp/client/internal.h"
+#include "mcp/footprint.h"
 #include "mcp/protocol.h"
 
 enum {
@@ -243,7 +244,7 @@ bool client_sessionless_handle_input_required(struct mcp_client *c, struct reque
 	    type.at[0] != '"' || !json_string_equals(type, "input_required"))
 		return false;
 	opaque = payload_member(result, "inputRequests");
-	inputs = payload_expand(opaque, 2); /* the params of each request stay opaque */
+	inputs = footprint_expand_small(opaque, 2); /* the params of each request stay opaque */
 	if (payload_type(opaque) != JSON_NULL && !json_is_object(inputs))
 		client_sessionless_fail_request(
 		    c, r, "the upstream's inputRequests is not an object with unique keys");

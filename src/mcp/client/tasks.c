@@ -5,6 +5,7 @@
 
 #include "lib/base/json_text.h"
 #include "mcp/client/internal.h"
+#include "mcp/footprint.h"
 #include "mcp/protocol.h"
 
 enum {
@@ -187,7 +188,7 @@ static void request_inputs(struct mcp_client *c, struct request *r, const json_t
 {
 	json_auto_t *opaque = payload_member(task, "inputRequests");
 	json_auto_t *inputs =
-	    payload_expand(opaque, 2); /* the params of each request stay opaque */
+	    footprint_expand_small(opaque, 2); /* the params of each request stay opaque */
 	json_auto_t *earlier = r->task.inputs;
 	const char *key;
 	json_t *input;

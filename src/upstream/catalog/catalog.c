@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/budget.h"
 #include "lib/base/json_text.h"
 #include "mcp/skill.h"
 #include "upstream/catalog/entries.h"
@@ -604,6 +605,18 @@ void upstream_apply_overrides(struct catalog_source *source, struct bytes_view t
 
 	override_cache_apply(&up->catalog->override_cache, source, list_of(lists, CATALOG_TOOL),
 	                     text);
+}
+
+void upstream_trim_overrides(struct upstream *up, int64_t now_ms)
+{
+	const struct budget *budget = up->set->ops.buffers;
+	size_t caches = 1;
+
+	if (up->catalog->override_cache == NULL || budget == NULL)
+		return;
+	QUEUE_EACH (const struct upstream, other, &up->set->upstreams, link)
+		caches += other != up && other->catalog->override_cache != NULL;
+	override_cache_trim(&up->catalog->override_cache, budget->stats.limit / caches, now_ms);
 }
 
 const struct catalog *upstream_entries(const struct upstream *up)

@@ -101,6 +101,9 @@ void upstream_view_select_sessionless(struct catalog_view *view, bool for_client
 /* Apply a client's serialized overrides to an upstream's source in a view. Recently used overrides
  * are cached in parsed form. Invalid text is ignored. */
 void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text);
+/* Shrink that cache, so that those of all upstreams together are no larger than
+ * upstream_buffer_bytes_max. Call this on every tick, with the monotonic time. */
+void upstream_trim_overrides(struct upstream *up, int64_t now_ms);
 
 /* Return an entry for a request that the upstream is to decide on. The entry is borrowed until the
  * next call. Returns NULL if the upstream's filters deny the name, or if out of memory. */

@@ -5,6 +5,7 @@
 
 #include "lib/base/json_text.h"
 #include "mcp/catalog_view.h"
+#include "mcp/footprint.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
@@ -13,7 +14,11 @@
 enum {
 	/* Bytes of differences per list. They are read with each of the client's requests. */
 	OVERRIDE_BYTES_MAX = 512 << 10,
-	CACHE_BYTES_MAX = 2 << 20, /* serialized size of one upstream's parsed overrides */
+	/* Their footprint when decoded. The densest real schemas grow about 25 times. */
+	OVERRIDE_DECODED_MAX = 32 * OVERRIDE_BYTES_MAX,
+	CACHE_BYTES_MAX = 32 << 20, /* footprint of one upstream's parsed overrides */
+	CACHE_ENTRY_OVERHEAD = CACHE_BYTES_MAX / 1024, /* also bounds the search */
+	CACHE_IDLE_MS = 60000,
 };
 
 /* --- Owner ------------------------------------------------------------------------------------ */
@@ -35,22 +40,34 @@ static json_t *index_list(const struct upstream *up, enum catalog_kind kind, jso
 	return index;
 }
 
-/* Add value to diff if it fits in *bytes, the total so far. */
-static void add_difference(json_t *diff, const char *name, json_t *value, size_t *bytes)
+/* Bytes of the differences of one list. */
+struct diff_size {
+	size_t serialized;
+	size_t decoded;
+};
+
+static bool diff_fits(const struct diff_size *size)
+{
+	return size->serialized <= OVERRIDE_BYTES_MAX && size->decoded <= OVERRIDE_DECODED_MAX;
+}
+
+/* Add an opaque copy of value to diff if it fits in *size, the total so far. */
+static void add_difference(json_t *diff, const char *name, json_t *value, struct diff_size *size)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	rpc_put_value(&text, value);
-	*bytes += strlen(name) + text.len + strlen("\"\":,");
-	if (*bytes <= OVERRIDE_BYTES_MAX)
-		(void)json_object_set(diff, name, value);
+	size->serialized += strlen(name) + text.len + strlen("\"\":,");
+	size->decoded += footprint_of(value);
+	if (diff_fits(size))
+		(void)json_object_set_new(diff, name, payload_new(buf_view(&text)));
 }
 
 json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t *shared_list,
                        json_t *list)
 {
 	json_t *diff = json_object();
-	size_t bytes = 0;
+	struct diff_size size = {0};
 	const char *name;
 	json_auto_t *shared = NULL;
 	json_auto_t *own = NULL;
@@ -62,16 +79,16 @@ json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t
 	own = index_list(up, kind, list);
 	json_object_foreach (own, name, item) {
 		if (json_equal(json_object_get(shared, name), item) != 1)
-			add_difference(diff, name, item, &bytes);
+			add_difference(diff, name, item, &size);
 	}
 	json_object_foreach (shared, name, item) {
 		if (json_object_get(own, name) == NULL)
-			add_difference(diff, name, json_null(), &bytes);
+			add_difference(diff, name, json_null(), &size);
 	}
-	if (bytes > OVERRIDE_BYTES_MAX)
+	if (!diff_fits(&size))
 		upstream_log(up->config, UPSTREAM_LOG_WARNING,
-		             "a client's %s differ from the catalog by more than 512 KiB; the "
-		             "remaining differences are not listed",
+		             "a client's %s differ from the catalog by more than 512 KiB, or 16 "
+		             "MiB when decoded; the remaining differences are not listed",
 		             catalog_kind_name(kind));
 	return diff;
 }
@@ -80,13 +97,24 @@ json_t *overrides_hints(const struct upstream *up, json_t *tools)
 {
 	json_auto_t *own = index_list(up, CATALOG_TOOL, tools);
 	json_t *hints = json_object();
-	size_t bytes = 0;
+	struct diff_size size = {0};
 	const char *name;
 	json_t *tool;
 
 	json_object_foreach (own, name, tool)
-		add_difference(hints, name, json_boolean(catalog_has_read_only_hint(tool)), &bytes);
+		add_difference(hints, name, json_boolean(catalog_has_read_only_hint(tool)), &size);
 	return hints;
+}
+
+json_t *overrides_load(struct bytes_view text)
+{
+	static const struct payload_shape members[] = {
+	    {.key = "modern", .mode = PAYLOAD_EXACT, .levels = 2},
+	    {.mode = PAYLOAD_EXACT, .levels = 1},
+	};
+	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT, .members = members};
+
+	return text.len == 0 ? NULL : payload_parse(text, &shape, payload_tree_limit(), NULL);
 }
 
 /* --- Entry node ------------------------------------------------------------------------------- */
@@ -97,6 +125,8 @@ struct cached_overrides {
 	json_t *parsed;                /* owned */
 	struct catalog *entries;       /* owned */
 	bool sessionless;              /* of the source that they were parsed for */
+	size_t bytes;                  /* footprint of all of this */
+	int64_t used_ms;
 	size_t len;
 	uint8_t text[];
 };
@@ -111,6 +141,16 @@ void override_cache_clear(struct cached_overrides **cache)
 		catalog_free(cached->entries);
 		free(cached);
 	}
+}
+
+void override_cache_trim(struct cached_overrides **cache, size_t bytes_max, int64_t now_ms)
+{
+	while (*cache != NULL && (*cache)->bytes <= bytes_max &&
+	       now_ms - (*cache)->used_ms < CACHE_IDLE_MS) {
+		bytes_max -= (*cache)->bytes;
+		cache = &(*cache)->next;
+	}
+	override_cache_clear(cache);
 }
 
 /* Make the shared tools that are read-only for the client its own. If the shared list has lost one
@@ -136,6 +176,22 @@ static void expand_hints(const struct upstream *up, json_t *overrides, json_t *s
 		(void)json_object_del(overrides, OVERRIDES_HINTS);
 }
 
+/* An entry has its definition decoded, and serialized for up to two generations. Only the client's
+ * own items are opaque. Those that do not fit are not listed. */
+static void add_cached_entry(struct upstream *up, struct cached_overrides *cached,
+                             enum catalog_kind kind, json_t *item)
+{
+	json_auto_t *definition = NULL;
+
+	if (json_is_null(item) || (payload_is_opaque(item) && cached->bytes > CACHE_BYTES_MAX))
+		return;
+	definition = payload_expand(item, PAYLOAD_DEPTH_MAX);
+	cached->bytes +=
+	    sizeof(struct catalog_entry) + footprint_of(definition) + 2 * payload_bytes(item).len;
+	if (!payload_is_opaque(item) || cached->bytes <= CACHE_BYTES_MAX)
+		upstream_add_entry(up, cached->entries, kind, definition, true, NULL);
+}
+
 static struct cached_overrides *parse_overrides(struct upstream *up, json_t *shared_tools,
                                                 struct bytes_view text, bool sessionless)
 {
@@ -147,13 +203,14 @@ static struct cached_overrides *parse_overrides(struct upstream *up, json_t *sha
 	cached->len = text.len;
 	memcpy(cached->text, text.at, text.len);
 	cached->sessionless = sessionless;
-	all = rpc_load(text.at, text.len);
+	all = overrides_load(text);
 	cached->parsed = json_incref(sessionless ? json_object_get(all, "modern") : all);
 	json_decref(all);
 	if (cached->parsed == NULL || catalog_new(&cached->entries) != ST_OK) {
 		override_cache_clear(&cached);
 		return NULL;
 	}
+	cached->bytes = CACHE_ENTRY_OVERHEAD + text.len + footprint_of(cached->parsed);
 	if (up->config->needs_login)
 		expand_hints(up, cached->parsed, shared_tools);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
@@ -162,7 +219,7 @@ static struct cached_overrides *parse_overrides(struct upstream *up, json_t *sha
 
 		json_object_foreach (json_object_get(cached->parsed, catalog_kind_name(kind)), name,
 		                     item)
-			upstream_add_entry(up, cached->entries, kind, item, true, NULL);
+			add_cached_entry(up, cached, kind, item);
 	}
 	return cached;
 }
@@ -170,7 +227,6 @@ static struct cached_overrides *parse_overrides(struct upstream *up, json_t *sha
 void override_cache_apply(struct cached_overrides **cache, struct catalog_source *source,
                           json_t *shared_tools, struct bytes_view text)
 {
-	enum { OVERHEAD = 4096 }; /* charged per cache entry; also bounds the search */
 	struct upstream *up = (struct upstream *)source->provider;
 	struct cached_overrides **link = cache;
 	struct cached_overrides *cached;
@@ -181,7 +237,7 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 	while ((cached = *link) != NULL &&
 	       (cached->sessionless != source->sessionless || cached->len != text.len ||
 	        memcmp(cached->text, text.at, text.len) != 0)) {
-		bytes += cached->len + OVERHEAD;
+		bytes += cached->bytes;
 		if (bytes > CACHE_BYTES_MAX)
 			override_cache_clear(link);
 		else
@@ -193,6 +249,7 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 		cached = parse_overrides(up, shared_tools, text, source->sessionless);
 	if (cached == NULL)
 		return;
+	cached->used_ms = upstream_set_now_ms(up->set);
 	cached->next = *cache;
 	*cache = cached;
 	source->overridden = cached->parsed;

@@ -525,6 +525,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 		rediscover(up);
 	discover(up, now_ms);
 	login_tick(up);
+	upstream_trim_overrides(up, now_ms);
 	if (!up->removed && companion_is_due(up))
 		(void)upstream_start_companion(up, ignored);
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */

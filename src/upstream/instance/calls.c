@@ -11,6 +11,7 @@
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
+#include "mcp/footprint.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
 #include "upstream/catalog/catalog.h"
@@ -23,6 +24,7 @@
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
+#include "upstream/instance/memory.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/provider/result.h"
@@ -301,7 +303,8 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 		upstream_count_result(inst->upstream, pending->call, result);
 	pending->result = with_notice(inst, pending->call, qualified);
 	pending->held_since_ms = upstream_set_now_ms(inst->upstream->set);
-	if (pending->result == NULL || !must_hold_result(pending))
+	if (pending->result == NULL || !must_hold_result(pending) ||
+	    !instance_has_room(inst, footprint_of(pending->result)))
 		upstream_call_finish(pending);
 }
 
@@ -456,7 +459,7 @@ static bool uses_sessionless_lists(const struct upstream_call *pending)
 	            MCP_GENERATION_SESSIONLESS);
 }
 
-/* A forwarded call's entry has the catalog's definition, or none. */
+/* Return a new reference. A forwarded call's entry has the catalog's definition, or none. */
 static json_t *tool_definition(const struct upstream_call *pending)
 {
 	const json_t *all = pending->instance->lists.overrides;
@@ -464,7 +467,8 @@ static json_t *tool_definition(const struct upstream_call *pending)
 	    uses_sessionless_lists(pending) ? json_object_get(all, "modern") : all;
 	json_t *own = json_object_get(json_object_get(lists, "tools"), pending->call->entry->name);
 
-	return json_is_object(own) ? own : pending->call->entry->definition;
+	return payload_is_object(own) ? payload_expand(own, PAYLOAD_DEPTH_MAX)
+	                              : json_incref(pending->call->entry->definition);
 }
 
 /* Return whether the call was accepted as repeatable, but its user's own list does not confirm
@@ -493,12 +497,11 @@ static bool waits_for_definition(const struct upstream_call *pending)
 
 /* Let the upstream create a task if the client has asked for one or the tool requires it. The
  * caller releases request->task_options. */
-static void set_task_mode(struct mcp_client_call *request, const struct upstream_call *pending)
+static void set_task_mode(struct mcp_client_call *request, const struct call *call,
+                          const json_t *definition)
 {
-	const struct call *call = pending->call;
 	const json_t *meta = json_object_get(call->params, "_meta");
-	const char *support =
-	    json_opt_str(json_object_get(tool_definition(pending), "execution"), "taskSupport");
+	const char *support = json_opt_str(json_object_get(definition, "execution"), "taskSupport");
 	json_t *options = json_object_get(call->params, "task");
 
 	if (call->entry->kind != CATALOG_TOOL)
@@ -539,6 +542,7 @@ bool upstream_call_send(struct upstream_call *pending)
 	};
 	struct mcp_http *http = transport_http_state(pending->instance->transport);
 	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
+	json_auto_t *definition = NULL;
 
 	pending->request_id = 0;
 	pending->is_task = false;
@@ -551,14 +555,15 @@ bool upstream_call_send(struct upstream_call *pending)
 	    pending->not_executed && instance_is_running(pending->instance);
 	if (pending->not_executed)
 		return true; /* it is sent later, and its timeout starts then */
+	definition = tool_definition(pending);
 	if (http != NULL && call->entry->kind == CATALOG_TOOL)
-		mcp_http_assume_tool(http, tool_definition(pending));
+		mcp_http_assume_tool(http, definition);
 	write_call_headers(&headers, up, call);
 	if (buf_status(&headers) == ST_OK) {
 		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
 		request.params = build_upstream_params(up, call);
 		set_trace_meta(request.params, call);
-		set_task_mode(&request, pending);
+		set_task_mode(&request, call, definition);
 		pending->request_id = mcp_client_call(pending->instance->client, &request);
 		json_decref(request.task_options);
 	}
@@ -582,8 +587,10 @@ static bool reject_misclassified(struct upstream_call *pending)
 	const int64_t now_ms = upstream_set_now_ms(inst->upstream->set);
 
 	if (pending->held_since_ms == 0) {
+		json_auto_t *definition = tool_definition(pending);
+
 		pending->held_since_ms = now_ms;
-		instance_mark_mutating(inst, pending->call->entry->name, tool_definition(pending),
+		instance_mark_mutating(inst, pending->call->entry->name, definition,
 		                       uses_sessionless_lists(pending));
 	}
 	if (instance_lists_are_changing(inst) && now_ms - pending->held_since_ms < HOLD_MS)
@@ -702,6 +709,7 @@ static void begin_input_wait(struct upstream_call *pending, uint64_t input_id,
 static void end_input_wait(struct upstream_call *pending)
 {
 	pending->input_id = 0;
+	pending->input_round_bytes = 0;
 	pending->wait.is_stale = false;
 	pending->wait.active_ms = upstream_set_now_ms(pending->instance->upstream->set);
 }
@@ -838,6 +846,7 @@ static bool relay_input_round(struct upstream_call *pending, uint64_t input_id)
 	begin_input_wait(pending, input_id, json_object_iter_value(json_object_iter(requests)),
 	                 false);
 	pending->input_is_roots = false;
+	pending->input_round_bytes = footprint_of(requests);
 	call_request_input(pending->call, requests, on_round_response);
 	return true;
 }

@@ -23,6 +23,7 @@
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
+#include "upstream/instance/memory.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
@@ -109,8 +110,8 @@ void instance_stop(struct instance *inst)
 	inst->client = NULL;
 	inst->abandoned_until_ms = inst->settling_until_ms = 0;
 	inst->superseded = false;
-	inst->lists.received = inst->lists.sessionless_received = 0;
-	instance_expect_tools(inst);
+	instance_release_lists(inst);
+	instance_release_memory(inst);
 	if (inst->has_state && !keeps_state) {
 		inst->state_lost =
 		    inst->state_lost || !upstream_config_is_shared(inst->upstream->config);
@@ -1027,7 +1028,7 @@ void instance_process_events(struct instance *inst)
 		if (mcp_client_next_event(inst->client, &event))
 			handle_event(inst, &event);
 		else if (!instance_dispatch_input_request(inst) && !remote_session_advance(inst) &&
-		         !instance_resolve_waiting_call(inst))
+		         !instance_resolve_waiting_call(inst) && !instance_charge_memory(inst))
 			break;
 	}
 	inst->processing = false;

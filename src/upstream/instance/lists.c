@@ -2,6 +2,7 @@
 
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
+#include "mcp/footprint.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/overrides.h"
@@ -35,6 +36,12 @@ static json_t *open_overrides(struct instance_lists *state, bool sessionless)
 	return sessionless ? open_member(state->overrides, "modern") : state->overrides;
 }
 
+static void measure_lists(struct instance_lists *state)
+{
+	state->bytes = footprint_of(state->overrides) + footprint_of(state->hints[0]) +
+	               footprint_of(state->hints[1]);
+}
+
 void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
                             bool sessionless)
 {
@@ -45,7 +52,8 @@ void instance_mark_mutating(struct instance *inst, const char *name, const json_
 	(void)json_object_update_new(tool, json_deep_copy(definition));
 	(void)json_object_del(json_object_get(tool, "annotations"), "readOnlyHint");
 	if (!json_is_null(json_object_get(tools, name)))
-		(void)json_object_set(tools, name, tool);
+		(void)json_object_set_new(tools, name, footprint_compact(tool));
+	measure_lists(&inst->lists);
 	inst->lists.unsaved = true;
 	inst->lists.received |= 1U << CATALOG_TOOL; /* an overdue list counts as failed */
 	inst->lists.sessionless_received |= 1U << CATALOG_TOOL;
@@ -152,6 +160,18 @@ void instance_expect_tools(struct instance *inst)
 	}
 }
 
+void instance_release_lists(struct instance *inst)
+{
+	struct instance_lists *state = &inst->lists;
+
+	instance_expect_tools(inst);
+	state->received = state->sessionless_received = 0;
+	state->unsaved = state->unsaved || json_object_size(state->overrides) > 0;
+	json_decref(state->overrides);
+	state->overrides = NULL;
+	state->bytes = 0;
+}
+
 bool instance_awaits_tools(const struct instance *inst)
 {
 	const bool is_dual = json_is_object(mcp_client_discovery(inst->client));
@@ -197,6 +217,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 		if (instance_has_all_lists(inst) && inst->role != INSTANCE_COMPANION)
 			up->lists_fetched = true;
 	}
+	measure_lists(&inst->lists);
 	instance_store_overrides(inst, now_ms);
 }
 

@@ -21,6 +21,9 @@ bool instance_awaits_tools(const struct instance *inst);
 /* Forget which tools are read-only with the instance's credentials, and list them if it is ready.
  */
 void instance_expect_tools(struct instance *inst);
+/* Free the hints and overrides of an instance that has stopped. The stored overrides remain until
+ * its next process or session has listed its tools. */
+void instance_release_lists(struct instance *inst);
 /* Override a tool with its borrowed definition, which may be NULL, less any readOnlyHint. That
  * lasts until the instance next lists its tools. */
 void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,

@@ -8,6 +8,7 @@
 
 #include <jansson.h>
 
+#include "lib/base/budget.h"
 #include "lib/base/queue.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/core/backoff.h"
@@ -70,9 +71,17 @@ struct instance_lists {
 	json_t *hints[2];
 	int64_t expected_ms; /* when the handshake or a new token made the tools due */
 	json_t *overrides;   /* see upstream/catalog.h; owned; NULL if there are none */
+	size_t bytes;        /* footprint of the hints and the overrides */
 	bool unsaved;        /* the stored overrides may differ from these */
 	bool storing;        /* store_overrides() is in progress */
 	int64_t failed_ms;   /* when the last attempt to store them failed; 0 if it succeeded */
+};
+
+/* The part of an instance that memory.c manages. It starts zeroed. */
+struct instance_memory {
+	struct budget_holder holder;
+	size_t bytes; /* when it was last measured */
+	bool evicted; /* its MCP client has failed for lack of memory */
 };
 
 /* One process of a stdio upstream, or one session with an HTTP upstream. The struct outlives the
@@ -112,6 +121,7 @@ struct instance {
 	json_t *elicitations;   /* by elicitationId: the call.session that got the URL; owned */
 	json_t *updated_uris;   /* updated URIs to publish on the next tick; owned */
 	struct instance_lists lists;
+	struct instance_memory memory;
 	unsigned notifications; /* other notifications passed on since the last tick */
 	json_t *subscriptions;  /* number of subscribed principals by resource URI; owned */
 	json_t *subscribers; /* set of URIs by principal, least recently requested first; owned */
@@ -176,6 +186,7 @@ struct upstream_call {
 	int64_t held_since_ms; /* when the result arrived, or the call was to be rejected */
 	int64_t started_us;
 	struct input_wait wait;
+	size_t input_round_bytes;   /* footprint of the unanswered requests of input_round */
 	enum principal_limit limit; /* the limit of its principal for which it is being aborted */
 };
 

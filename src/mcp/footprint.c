@@ -1,0 +1,49 @@
+#include "mcp/footprint.h"
+
+#include <stdint.h>
+#include <string.h>
+
+#include "mcp/payload.h"
+
+enum { SMALL_TREE_BYTES_MAX = 1 << 20 };
+
+/* NOLINTNEXTLINE(misc-no-recursion): the depth of every decoded tree is limited */
+size_t footprint_of(json_t *value)
+{
+	size_t bytes = 0;
+	const char *key;
+	json_t *child;
+	size_t i;
+
+	if (json_is_string(value)) {
+		bytes = COST_STRING + json_string_length(value);
+	} else if (json_is_number(value)) {
+		bytes = COST_NUMBER;
+	} else if (json_is_array(value)) {
+		bytes = COST_ARRAY;
+		json_array_foreach (value, i, child)
+			bytes += sizeof(json_t *) + footprint_of(child);
+	} else if (json_is_object(value)) {
+		bytes = COST_OBJECT;
+		json_object_foreach (value, key, child)
+			bytes += COST_MEMBER + strlen(key) + footprint_of(child);
+	}
+	return bytes;
+}
+
+json_t *footprint_compact(const json_t *value)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	payload_write(&text, value);
+	return buf_status(&text) == ST_OK ? payload_new(buf_view(&text)) : NULL;
+}
+
+json_t *footprint_expand_small(json_t *value, unsigned levels)
+{
+	const struct payload_shape shape = {.mode = PAYLOAD_EXACT, .levels = levels};
+
+	if (!payload_is_opaque(value))
+		return json_incref(value);
+	return payload_parse(payload_bytes(value), &shape, SMALL_TREE_BYTES_MAX, NULL);
+}

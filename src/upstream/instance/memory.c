@@ -1,0 +1,122 @@
+#include "upstream/instance/memory.h"
+
+#include <string.h>
+
+#include "lib/base/budget.h"
+#include "lib/base/json_text.h"
+#include "lib/base/principal.h"
+#include "mcp/client/client.h"
+#include "mcp/client/memory.h"
+#include "mcp/footprint.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/state.h"
+#include "upstream/transport/http.h"
+
+#define EVICTED_REASON                                                                          \
+	"stopped because its lists and unanswered requests take too much of the node's memory " \
+	"(upstream_buffer_bytes_max)"
+
+/* Half of the smallest budget holds the largest message, and a budget that is half full still
+ * admits other users' large requests. */
+static uint64_t user_share(const struct budget *budget)
+{
+	return budget->stats.limit / 2;
+}
+
+static size_t measure_instance(const struct instance *inst)
+{
+	const struct mcp_http *http = transport_http_state(inst->transport);
+	size_t bytes = mcp_client_kept_bytes(inst->client) + inst->lists.bytes +
+	               footprint_of(inst->input_requests) + footprint_of(inst->elicitations) +
+	               (http == NULL ? 0 : mcp_http_kept_bytes(http));
+
+	QUEUE_EACH (const struct upstream_call, pending, &inst->calls, link)
+		bytes += footprint_of(pending->input_request) + footprint_of(pending->input_round) +
+		         pending->input_round_bytes + footprint_of(pending->result);
+	return bytes;
+}
+
+/* A list can be fetched again, whereas stopping an instance loses its state. This may run inside
+ * another instance's callback, so the instance stops only when it next processes its events. */
+static void reclaim_memory(struct instance *inst, const char *cause)
+{
+	const char *user = json_opt_str(inst->upstream->set->user_names, inst->principal);
+	const size_t bytes = inst->memory.bytes;
+	const size_t shed = mcp_client_shed_lists(inst->client);
+
+	inst->memory.evicted = shed < bytes / 2;
+	inst->memory.bytes = 0;
+	budget_hold(&inst->memory.holder, 0);
+	upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING,
+	             "%s an instance%s%s that holds %zu KiB of the node's memory: %s",
+	             inst->memory.evicted ? "stopping" : "discarding the unfinished lists of",
+	             user == NULL ? "" : " of user ", user == NULL ? "" : user, bytes >> 10, cause);
+	if (inst->memory.evicted)
+		mcp_client_fail(inst->client, EVICTED_REASON);
+}
+
+static void on_instance_evicted(struct budget_holder *holder)
+{
+	reclaim_memory(CONTAINER_OF(holder, struct instance, memory.holder),
+	               "upstream_buffer_bytes_max is exhausted");
+}
+
+/* The budget's total for the user includes results that are still arriving. Those must not cost the
+ * user an instance, so that total only serves to avoid the search. */
+static bool exceeds_user_share(const struct instance *inst)
+{
+	const struct budget *budget = inst->memory.holder.budget;
+	const uint8_t group = inst->memory.holder.group;
+	uint64_t bytes = 0;
+
+	if (group == 0 || inst->memory.bytes <= BUDGET_EXEMPT_BYTES ||
+	    budget->groups[group].held + inst->memory.bytes <= user_share(budget))
+		return false;
+	QUEUE_EACH (const struct upstream, up, &inst->upstream->set->upstreams, link) {
+		QUEUE_EACH (const struct instance, other, &up->instances, link) {
+			if (other->principal != NULL &&
+			    strcmp(other->principal, inst->principal) == 0)
+				bytes += other->memory.bytes;
+		}
+	}
+	return bytes > user_share(budget);
+}
+
+bool instance_charge_memory(struct instance *inst)
+{
+	struct instance_memory *memory = &inst->memory;
+	struct budget *budget = inst->upstream->set->ops.buffers;
+	const size_t before = memory->bytes;
+
+	if (budget == NULL || inst->client == NULL || memory->evicted)
+		return false;
+	memory->holder.budget = budget;
+	memory->holder.evict = on_instance_evicted;
+	budget_set_group(&memory->holder, principal_group(inst->principal));
+	memory->bytes = measure_instance(inst);
+	if (memory->bytes > before && exceeds_user_share(inst)) {
+		budget->stats.rejections++;
+		reclaim_memory(inst,
+		               "the user's instances exceed half of upstream_buffer_bytes_max");
+	} else {
+		budget_hold(&memory->holder, memory->bytes);
+	}
+	return memory->evicted;
+}
+
+bool instance_has_room(const struct instance *inst, size_t bytes)
+{
+	const struct budget *budget = inst->upstream->set->ops.buffers;
+
+	return budget == NULL || bytes <= BUDGET_EXEMPT_BYTES ||
+	       (budget->stats.used + bytes <= budget->stats.limit &&
+	        budget->groups[inst->memory.holder.group].held + bytes <= user_share(budget) / 2);
+}
+
+void instance_release_memory(struct instance *inst)
+{
+	budget_hold(&inst->memory.holder, 0);
+	inst->memory.bytes = 0;
+	inst->memory.evicted = false;
+}
