@@ -1,29 +1,9 @@
 /* Accounting of the memory of pending requests. */
 #include "gateway/core/retained.h"
 
-#include <string.h>
-
 #include "gateway/core/state.h"
 #include "gateway/limits/quota.h"
-
-/* Estimated heap bytes of a Jansson value.
- * NOLINTNEXTLINE(misc-no-recursion): Jansson parses at most 2048 levels */
-static size_t tree_bytes(json_t *value)
-{
-	enum { OBJECT = 240, ARRAY = 144, STRING = 96, SCALAR = 48, MEMBER = 80 };
-	size_t bytes = json_is_object(value) ? OBJECT : json_is_array(value) ? ARRAY : SCALAR;
-	const char *key;
-	json_t *part;
-	size_t i;
-
-	if (json_is_string(value))
-		return STRING + json_string_length(value);
-	json_array_foreach (value, i, part)
-		bytes += tree_bytes(part);
-	json_object_foreach (value, key, part)
-		bytes += MEMBER + strlen(key) + tree_bytes(part);
-	return bytes;
-}
+#include "mcp/footprint.h"
 
 void retained_charge_bytes(struct retained *r, struct gateway *gw, size_t bytes)
 {
@@ -34,7 +14,7 @@ void retained_charge_bytes(struct retained *r, struct gateway *gw, size_t bytes)
 
 void retained_charge(struct retained *r, struct gateway *gw, json_t *message)
 {
-	retained_charge_bytes(r, gw, tree_bytes(message));
+	retained_charge_bytes(r, gw, footprint_of(message));
 }
 
 void retained_assign(struct retained *r, struct quota_account *account, bool is_call)

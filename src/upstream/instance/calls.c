@@ -709,7 +709,6 @@ static void begin_input_wait(struct upstream_call *pending, uint64_t input_id,
 static void end_input_wait(struct upstream_call *pending)
 {
 	pending->input_id = 0;
-	pending->input_round_bytes = 0;
 	pending->wait.is_stale = false;
 	pending->wait.active_ms = upstream_set_now_ms(pending->instance->upstream->set);
 }
@@ -846,7 +845,7 @@ static bool relay_input_round(struct upstream_call *pending, uint64_t input_id)
 	begin_input_wait(pending, input_id, json_object_iter_value(json_object_iter(requests)),
 	                 false);
 	pending->input_is_roots = false;
-	pending->input_round_bytes = footprint_of(requests);
+	pending->relayed_bytes += footprint_of(requests);
 	call_request_input(pending->call, requests, on_round_response);
 	return true;
 }
@@ -895,6 +894,7 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 		json_decref(pending->input_request);
 		pending->input_request = json_incref(queued);
 		pending->input_is_roots = roots;
+		pending->relayed_bytes += footprint_of(request);
 		upstream_call_note_elicitation(pending, json_object_get(request, "params"));
 		(void)snprintf(name, sizeof name, "question%u", ++pending->input_count);
 		request = pending->call->session != 0 ? capabilities_add_elicitation_id(request)

@@ -106,6 +106,7 @@ void instance_stop(struct instance *inst)
 	release_process(inst);
 	mcp_client_free(inst->client);
 	json_array_clear(inst->input_requests);
+	json_object_clear(inst->elicitations);
 	inst->transport = NULL;
 	inst->client = NULL;
 	inst->abandoned_until_ms = inst->settling_until_ms = 0;

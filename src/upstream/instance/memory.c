@@ -17,8 +17,7 @@
 	"stopped because its lists and unanswered requests take too much of the node's memory " \
 	"(upstream_buffer_bytes_max)"
 
-/* Half of the smallest budget holds the largest message, and a budget that is half full still
- * admits other users' large requests. */
+/* A budget that is half full still admits other users' large requests. */
 static uint64_t user_share(const struct budget *budget)
 {
 	return budget->stats.limit / 2;
@@ -33,7 +32,7 @@ static size_t measure_instance(const struct instance *inst)
 
 	QUEUE_EACH (const struct upstream_call, pending, &inst->calls, link)
 		bytes += footprint_of(pending->input_request) + footprint_of(pending->input_round) +
-		         pending->input_round_bytes + footprint_of(pending->result);
+		         pending->relayed_bytes + footprint_of(pending->result);
 	return bytes;
 }
 

@@ -186,7 +186,9 @@ struct upstream_call {
 	int64_t held_since_ms; /* when the result arrived, or the call was to be rejected */
 	int64_t started_us;
 	struct input_wait wait;
-	size_t input_round_bytes;   /* footprint of the unanswered requests of input_round */
+	/* Footprint of all input requests relayed so far. The gateway keeps them
+	 * in its copy of the journal until the call ends. */
+	size_t relayed_bytes;
 	enum principal_limit limit; /* the limit of its principal for which it is being aborted */
 };
 
