@@ -1,0 +1,107 @@
+"""What the node keeps for an instance is charged to its user. See doc/internals/upstream-memory.md."""
+
+import http.server
+import json
+import re
+import sys
+import threading
+
+import pytest
+
+import team
+from gateway import Gateway
+from hoarding_server import Handler
+from host import read
+from lab import server_path, wait_until
+
+MIB = 1 << 20
+
+
+@pytest.fixture(name="alice", params=["stdio", "http"])
+def bystander(request):
+    """A user whose instance must keep its state, on a node where each user's share is 16 MiB."""
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as web:
+        threading.Thread(target=web.serve_forever, daemon=True).start()
+        request.addfinalizer(web.shutdown)
+        entry = {"stdio": {"command": sys.executable, "args": ["-BS", server_path("hoarding_server.py")]},
+                 "http": {"url": f"http://127.0.0.1:{web.server_port}"}}[request.param]
+        with Gateway(up={**entry, "prefix": ""}) as lab:
+            lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="32M", ERLMCP_ELECTION_MS="2000")
+            alice = team.User(lab.serve("up").nodes[0], "alice").initialize()
+            assert alice.call("echo") == "1"
+            yield alice
+            assert alice.call("echo", padding="x" * MIB) == "2"
+
+
+def sessions_of_bob(node, count):
+    key = team.create_key(node, "bob")
+    return [team.User(node, "bob", key).initialize(elicitation={}) for _ in range(count)]
+
+
+def budget(user, metric):
+    text = user.send("GET", path="/metrics").read().decode()
+    return float(re.search(rf'^erlmcp_limit_{metric}{{limit="upstream_buffer_bytes"}} (\S+)$', text, re.M)[1])
+
+
+def resident_mib(node):
+    return int(re.search(r"VmRSS:\s*(\d+)", read(f"/proc/{node.pid()}/status"))[1]) >> 10
+
+
+def count_tools(user):
+    page = user.request("tools/list")["result"]
+    count = len(page["tools"])
+    while "nextCursor" in page:
+        page = user.request("tools/list", cursor=page["nextCursor"])["result"]
+        count += len(page["tools"])
+    return count
+
+
+def test_large_catalogs_are_charged_and_released(alice):
+    """Decoded, each of these catalogs would exceed the user's share."""
+    for bob in sessions_of_bob(alice.node, 3):
+        bob.call("list", shape="honest", pages=9, count=100)
+        wait_until(lambda: count_tools(bob) == 903, 30, "all tools are listed")
+        assert bob.call("item8_99") == "2"
+    wait_until(lambda: budget(alice, "in_use") > 2 * MIB, 30, "the lists are charged")
+    assert budget(alice, "refusals_total") == 0
+    team.admin(alice.node, "user", "block", "bob")
+    wait_until(lambda: budget(alice, "in_use") == 0, 30, "the lists are released")
+
+
+def test_lists_are_not_kept_decoded(alice):
+    before = resident_mib(alice.node)
+    cases = [("dense", False)] * 6 + [("denser", False), ("denser", True)] * 2
+    for bob, (shape, endless) in zip(sessions_of_bob(alice.node, len(cases)), cases):
+        bob.call("list", shape=shape, pages=1, count=1, endless=endless)
+    assert resident_mib(alice.node) - before < 150
+    assert alice.node.log.grep("16 MiB when decoded")
+
+
+def test_unfinished_lists_are_discarded(alice):
+    bob, = sessions_of_bob(alice.node, 1)
+    bob.call("list", shape="long", pages=9, count=1, endless=True)
+    wait_until(lambda: alice.node.log.grep("discarding the unfinished lists of an instance of user bob"), 60, "the warning")
+    assert bob.call("echo") == "2"
+
+
+def test_unanswered_requests_share_one_limit(alice):
+    first, second = sessions_of_bob(alice.node, 2)
+    with first.post("tools/call", name="ask", arguments={"count": 10, "size": MIB}):
+        wait_until(lambda: budget(alice, "in_use") > 10 * MIB, 60, "the requests are charged")
+        assert budget(alice, "refusals_total") == 0
+        assert "upstream_buffer_bytes_max" in second.call("ask", count=10, size=MIB)
+        wait_until(lambda: alice.node.log.grep("stopping an instance of user bob"), 30, "the warning")
+        wait_until(lambda: budget(alice, "refusals_total") == 1 and budget(alice, "in_use") < 12 * MIB, 30,
+                   "the second instance is released")
+
+
+def test_answered_requests_stay_charged_until_the_call_ends(alice):
+    """The node keeps them in its copy of the call's journal."""
+    bob, = sessions_of_bob(alice.node, 1)
+    with bob.post("tools/call", name="ask", arguments={"count": 5, "size": MIB}) as stream:
+        questions = (json.loads(line[6:]) for line in stream if b"elicitation/create" in line)
+        for _ in range(5):
+            assert bob.send("POST", {"jsonrpc": "2.0", "id": next(questions)["id"], "result": {"action": "decline"}}).status == 202
+        wait_until(lambda: budget(alice, "in_use") > 6 * MIB, 30, "five copies and the last request are charged")
+        bob.send("DELETE")
+        wait_until(lambda: budget(alice, "in_use") == 0, 30, "they are released")
