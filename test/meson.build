@@ -132,7 +132,8 @@ foreach group : python_tests
       suites += members.contains(group[0] / name) ? [suite] : []
     endforeach
     test(group[0] / name, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
-      suite: suites, env: lab_env, timeout: 400, is_parallel: group[2], priority: priority)
+      suite: suites, env: lab_env, timeout: name == 'cgroups' ? 1200 : 400, # it emulates a machine
+      is_parallel: group[2], priority: priority)
   endforeach
 endforeach
 test('kubernetes', python, args: [pytest, meson.current_source_dir() / 'kubernetes', '--short'],
