@@ -274,13 +274,13 @@ static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, 
 	else if (!r->sessionless && r->task.options != NULL)
 		task = payload_member(result, "task");
 	id = payload_member(task, "taskId");
-	if (!is_text(id)) {
+	if (!is_text(id) || json_string_length(id) > CLIENT_TASK_ID_MAX) {
 		const bool announced = r->sessionless ? task != NULL : id != NULL;
 
 		json_decref(id);
 		if (announced)
 			client_reject_response(c, now_ms, r->id,
-			                       "taskId must be a string of valid text");
+			                       "taskId must be valid text of at most 4 KiB");
 		return announced;
 	}
 	r->task.id = id;

@@ -16,6 +16,10 @@ struct mcp_client;
 struct request;
 struct rpc_message;
 
+/* Bytes in a server's task ID. The request that cancels a task keeps it after the call has ended.
+ */
+enum { CLIENT_TASK_ID_MAX = 4096 };
+
 /* The task of a call. Zeroed if the call cannot become one. */
 struct client_task {
 	json_t *options; /* see task_options in struct mcp_client_call; owned */
