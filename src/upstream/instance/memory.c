@@ -1,6 +1,7 @@
 #include "upstream/instance/memory.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/budget.h"
 #include "lib/base/json_text.h"
@@ -34,6 +35,23 @@ static size_t measure_instance(const struct instance *inst)
 		bytes += footprint_of(pending->input_request) + footprint_of(pending->input_round) +
 		         pending->relayed_bytes + footprint_of(pending->result);
 	return bytes;
+}
+
+/* A measurement visits every kept value, so one for each of many small messages would stall the
+ * node. The output budget limits what those can add before a later message or tick is measured. */
+static bool measure_if_due(struct instance *inst)
+{
+	enum { LARGE_MESSAGE_BYTES = 256 << 10, PAUSE_FACTOR = 20, PAUSE_MAX_US = 1000000 };
+	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
+	const int64_t start_us = ops->now_us(ops->arg);
+	int64_t end_us;
+
+	if (start_us < inst->memory.due_us && inst->message_cost < LARGE_MESSAGE_BYTES)
+		return false;
+	inst->memory.bytes = measure_instance(inst);
+	end_us = ops->now_us(ops->arg);
+	inst->memory.due_us = end_us + MIN((end_us - start_us) * PAUSE_FACTOR, PAUSE_MAX_US);
+	return true;
 }
 
 /* A list can be fetched again, whereas stopping an instance loses its state. This may run inside
@@ -88,12 +106,11 @@ bool instance_charge_memory(struct instance *inst)
 	struct budget *budget = inst->upstream->set->ops.buffers;
 	const size_t before = memory->bytes;
 
-	if (budget == NULL || inst->client == NULL || memory->evicted)
+	if (budget == NULL || inst->client == NULL || memory->evicted || !measure_if_due(inst))
 		return false;
 	memory->holder.budget = budget;
 	memory->holder.evict = on_instance_evicted;
 	budget_set_group(&memory->holder, principal_group(inst->principal));
-	memory->bytes = measure_instance(inst);
 	if (memory->bytes > before && exceeds_user_share(inst)) {
 		budget->stats.rejections++;
 		reclaim_memory(inst,

@@ -80,8 +80,9 @@ struct instance_lists {
 /* The part of an instance that memory.c manages. It starts zeroed. */
 struct instance_memory {
 	struct budget_holder holder;
-	size_t bytes; /* when it was last measured */
-	bool evicted; /* its MCP client has failed for lack of memory */
+	size_t bytes;   /* when it was last measured */
+	int64_t due_us; /* until then, only a large message causes a measurement */
+	bool evicted;   /* its MCP client has failed for lack of memory */
 };
 
 /* One process of a stdio upstream, or one session with an HTTP upstream. The struct outlives the
