@@ -496,6 +496,13 @@ static bool has_lost_access(const struct instance *inst)
 	return set->ops.has_lost_access(set->ops.arg, &owner, inst->upstream->config->name);
 }
 
+/* A task has no deadline while its server reports a status, so it gets that of the longest call. */
+static bool may_finish_calls(const struct instance *inst)
+{
+	return (int64_t)inst->access_denials * ACCESS_CHECK_INTERVAL_MS <=
+	       MCP_CLIENT_TIMEOUT_FACTOR_MAX * inst->upstream->config->timeout_ms;
+}
+
 /* Access depends on rules, keys, logins, groups and the time. Polling cannot miss any of them. */
 static void stop_if_access_is_lost(struct instance *inst, int64_t now_ms)
 {
@@ -507,11 +514,12 @@ static void stop_if_access_is_lost(struct instance *inst, int64_t now_ms)
 		return;
 	inst->access_checked_ms = now_ms;
 	inst->access_denials = has_lost_access(inst) ? inst->access_denials + 1 : 0;
-	if (inst->access_denials < ACCESS_DENIALS_MIN || !instance_is_idle(inst))
+	if (inst->access_denials < ACCESS_DENIALS_MIN || inst->processing ||
+	    (!instance_is_idle(inst) && may_finish_calls(inst)))
 		return;
 	upstream_log(inst->upstream->config, UPSTREAM_LOG_NOTICE,
 	             "stopping an instance because its user has lost access");
-	instance_stop(inst);
+	instance_interrupt(inst, "stopped because its user has lost access");
 }
 
 void upstream_tick(struct upstream *up, int64_t now_ms)
