@@ -87,7 +87,7 @@ python_tests = [
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'tls']],
   ['sandbox', 'area-gateway', serial, ['sandbox_node']],
   ['load', 'area-load', parallel, ['limits', 'process_limits']],
-  ['load', 'area-load', serial, ['balancers', 'balancer_faults', 'events', 'latency', 'memory', 'instance_memory',
+  ['load', 'area-load', serial, ['balancers', 'balancer_faults', 'events', 'latency', 'memory', 'instance_memory', 'unfinished_calls',
     'connection_floods', 'kills']],
   ['cluster', 'area-cluster', parallel, ['round_trips', 'addresses', 'distance', 'members', 'state']],
   ['cluster', 'area-cluster', serial, ['consistency', 'clients', 'cluster', 'errors', 'links', 'network',
