@@ -290,3 +290,18 @@ def test_block_stops_an_instance_without_calls():
             wait_until(lambda before=before: set(processes("mcp_server", lab)) - before, WAIT_TIMEOUT_S, "an instance starts")
             team.admin(node, "user", "block", name)
             wait_until(lambda: not processes("mcp_server", lab), WAIT_TIMEOUT_S, f"the instances of {name} stop")
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_cgroups_are_read_only_without_delegation():
+    """no grant makes a cgroup of either version writable, even if the node only samples its quotas"""
+    files = [str(path) for path in pathlib.Path("/sys/fs/cgroup").glob("*/cgroup.procs") if os.access(path, os.W_OK)]
+    if not files:
+        pytest.skip("this user can write no cgroup")
+    with Gateway() as lab:
+        _, entry = sandboxed(lab)
+        rewrite(lab, above=entry(sandbox={"write": ["/sys"]}), within=entry(sandbox={"write": files[:1]}))
+        bob = team.User(lab.serve("above", "within").nodes[0], "bob")
+        for upstream in "above", "within":
+            opened = [run(bob, upstream, f"result = os.open({files[0]!r}, {mode})").startswith("ok") for mode in (os.O_RDONLY, os.O_WRONLY)]
+            assert opened == [True, False], upstream

@@ -247,6 +247,7 @@ static void add_cgroup(struct buf *policy, const struct upstream *up, struct ins
 	char id[DISK_QUOTA_OWNER_SIZE];
 	char client[HOME_ID_SIZE];
 
+	add_item(policy, SANDBOX_PIN, CGROUP_MOUNT);
 	if (shares == NULL)
 		return;
 	disk_quota_owner(up, is_user ? owner.principal : NULL, id);
@@ -264,7 +265,6 @@ static void add_cgroup(struct buf *policy, const struct upstream *up, struct ins
 	buf_u8(policy, 0);
 	add_number(policy, SANDBOX_CGROUP_MEMORY, shares->memory);
 	add_number(policy, SANDBOX_CGROUP_TASKS, shares->tasks);
-	add_item(policy, SANDBOX_PIN, CGROUP_MOUNT);
 }
 
 /* Whether NAME=VALUE is the node's own value of a variable that locates private files. */

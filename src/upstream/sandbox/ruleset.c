@@ -16,6 +16,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "upstream/sandbox/cgroup.h"
 #include "upstream/sandbox/internal.h"
 
 /* Values that are newer than the kernel headers of Debian 12. */
@@ -209,11 +210,13 @@ static void add_to(int ruleset_fd, const struct landlock_path_beneath_attr *rule
 		launcher_fail("cannot grant access to %s: %s", path, strerror(errno));
 }
 
-static bool is_cgroup_file(int fd)
+/* With cgroup v1, CGROUP_MOUNT is a tmpfs that holds the hierarchies. */
+static bool is_cgroup_file(int fd, const char *path)
 {
 	struct statfs mount;
 
-	return fstatfs(fd, &mount) == 0 && mount.f_type == CGROUP2_SUPER_MAGIC;
+	return is_within(path, CGROUP_MOUNT) ||
+	       (fstatfs(fd, &mount) == 0 && mount.f_type == CGROUP2_SUPER_MAGIC);
 }
 
 /* The check of the descriptor's path defeats a symbolic link that was put in place after the path
@@ -235,7 +238,7 @@ static void add_rule(struct ruleset *r, const char *path, uint64_t access)
 	    memcmp(opened, path, strlen(path)) == 0) {
 		if (!S_ISDIR(st.st_mode))
 			rule.allowed_access &= ACCESS_FILE;
-		if (is_cgroup_file(rule.parent_fd)) /* or the command could lift its limits */
+		if (is_cgroup_file(rule.parent_fd, path)) /* or the command could lift its limits */
 			rule.allowed_access &= ACCESS_READ;
 		add_to(r->fd, &rule, path);
 		add_to(r->supervisor_fd, &rule, path);
