@@ -306,6 +306,8 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 	if (pending->result == NULL || !must_hold_result(pending) ||
 	    !instance_has_room(inst, footprint_of(pending->result)))
 		upstream_call_finish(pending);
+	else if (footprint_of(pending->result) > BUDGET_EXEMPT_BYTES)
+		inst->memory.due_us = 0; /* the output budget does not limit results */
 }
 
 void instance_flush_held_results(struct instance *inst, int64_t now_ms)
