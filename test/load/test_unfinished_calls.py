@@ -5,6 +5,8 @@ import json
 import os
 import sys
 
+import pytest
+
 import team
 from gateway import Gateway
 from host import read
@@ -15,8 +17,8 @@ META = {"io.modelcontextprotocol/clientCapabilities": {"elicitation": {}, "exten
 
 
 @contextlib.contextmanager
-def hostile_user(timeout=120):
-    entry = {"command": sys.executable, "args": ["-BS", server_path("lingering_server.py")]}
+def hostile_user(*args, timeout=120):
+    entry = {"command": sys.executable, "args": ["-BS", server_path("lingering_server.py"), *args]}
     with Gateway(up={**entry, "prefix": "", "state": "user", "timeout": timeout}) as lab:
         lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="256M", ERLMCP_ELECTION_MS="2000")
         yield team.User(lab.serve("up").nodes[0], "bob")
@@ -39,6 +41,18 @@ def test_ids_of_canceled_tasks():
         for _ in range(20):
             assert "invalid task status" in call(bob, "task", size=4000, status="invalid")
         wait_until(lambda: budget(bob, "in_use") > 20 * 4000, 10, "the unanswered cancellations are charged")
+
+
+@pytest.mark.parametrize("args", [[], ["--sessions"]])
+def test_capabilities_of_canceled_tasks(args):
+    meta = {key: {**declared, "experimental": {"padding": [{}] * 10000}} for key, declared in META.items()}
+    with hostile_user(*args) as bob:
+        before = resident_mib(bob.node)
+        for _ in range(80):
+            response = bob.request("tools/call", name="task", arguments={"size": 1, "status": "invalid"}, _meta=meta)
+            assert "invalid task status" in json.dumps(response)
+        assert resident_mib(bob.node) - before < 100
+        assert budget(bob, "in_use") < 4 * MIB
 
 
 def test_small_messages_do_not_each_cause_a_measurement():

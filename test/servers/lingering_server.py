@@ -3,6 +3,8 @@
 task   creates a task with a `status` and an ID of `size` bytes, and ignores its cancellation;
        if it requires input, its request has 10,000 members
 flood  sends `count` notifications at once, and returns the process ID
+
+With --sessions, it speaks MCP 2025-11-25, and has only the first tool.
 """
 
 import json
@@ -33,6 +35,13 @@ METHODS = {
     "tools/call": call,
     "tasks/get": get_task,
 }
+if "--sessions" in sys.argv:
+    METHODS = {
+        "initialize": lambda _: {"protocolVersion": "2025-11-25", "serverInfo": {"name": "lingering", "version": "1"},
+                                 "capabilities": {"tools": {}, "tasks": {"requests": {"tools": {"call": {}}}}}},
+        "tools/list": lambda _: {"tools": [{"name": "task", "inputSchema": {"type": "object"}, "execution": {"taskSupport": "required"}}]},
+        "tools/call": lambda params: {"task": call(params)},
+    }
 
 for request in map(json.loads, sys.stdin):
     if "id" in request and request["method"] != "tasks/cancel":

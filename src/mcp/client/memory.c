@@ -10,8 +10,10 @@
 static size_t request_kept_bytes(const struct request *r)
 {
 	/* It can outlast its call, and an HTTP transport has a copy of the task's ID. */
-	if (r->kind == REQUEST_TASK && !r->task.abandoned)
-		return sizeof *r + footprint_of(r->params) + CLIENT_TASK_ID_MAX;
+	if (r->kind == REQUEST_TASK)
+		return sizeof *r + footprint_of(r->params) + footprint_of(r->capabilities) +
+		       footprint_of(r->state) + (r->headers == NULL ? 0 : strlen(r->headers)) +
+		       CLIENT_TASK_ID_MAX;
 	return (r->kind == REQUEST_LIST ? footprint_of(r->params) : 0) +
 	       (r->input_rounds > 0 ? footprint_of(r->input_responses) : 0) +
 	       footprint_of(r->state) + footprint_of(r->task.id) +

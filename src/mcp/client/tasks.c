@@ -65,6 +65,16 @@ void client_task_prepare(struct request *r)
 	(void)json_object_set_new(meta, MCP_META("clientCapabilities"), capabilities);
 }
 
+/* Requests about a task are charged to the instance, which other users may share. They therefore
+ * declare the default capabilities (NULL) in place of implausibly large ones. */
+static json_t *repeated_capabilities(const struct request *r)
+{
+	enum { BYTES_MAX = 32 << 10 };
+
+	return r->sessionless && footprint_of(r->capabilities) <= BYTES_MAX ? r->capabilities
+	                                                                    : NULL;
+}
+
 /* Send a request about r's task, with the call's headers, which may identify its user. All of these
  * requests are idempotent. Takes ownership of `responses`, which may be NULL. */
 static uint64_t send_task_request(struct mcp_client *c, const struct request *r, const char *method,
@@ -77,7 +87,7 @@ static uint64_t send_task_request(struct mcp_client *c, const struct request *r,
 	    .read_only = true,
 	    .accepts_task = true,
 	    .generation = r->sessionless ? MCP_GENERATION_SESSIONLESS : MCP_GENERATION_SESSION,
-	    .capabilities = r->capabilities,
+	    .capabilities = repeated_capabilities(r),
 	    .headers = r->headers};
 
 	return client_start_call(c, REQUEST_TASK, &call);
@@ -132,6 +142,19 @@ void client_task_tick(struct mcp_client *c, int64_t now_ms)
 
 /* --- Cancellation ---------------------------------------------------------------------------- */
 
+/* The budget for requests covers a client's data only until its call ends. */
+static void release_client_data(struct request *r)
+{
+	json_decref(r->params);
+	json_decref(r->input_responses);
+	json_decref(r->task.options);
+	r->params = r->input_responses = r->task.options = NULL;
+	if (!r->sessionless) {
+		json_decref(r->capabilities);
+		r->capabilities = NULL;
+	}
+}
+
 /* A sessionless client cannot have the task before the server has created it. */
 bool client_task_defer_cancellation(const struct mcp_client *c, struct request *r)
 {
@@ -140,6 +163,7 @@ bool client_task_defer_cancellation(const struct mcp_client *c, struct request *
 		return false;
 	r->kind = REQUEST_TASK;
 	r->task.abandoned = true;
+	release_client_data(r);
 	return true;
 }
 
@@ -271,7 +295,7 @@ static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, 
 
 	if (r->sessionless && r->task.accepted && member_equals(result, "resultType", "task"))
 		task = json_incref(result);
-	else if (!r->sessionless && r->task.options != NULL)
+	else if (!r->sessionless && (r->task.options != NULL || r->task.abandoned))
 		task = payload_member(result, "task");
 	id = payload_member(task, "taskId");
 	if (!is_text(id) || json_string_length(id) > CLIENT_TASK_ID_MAX) {

@@ -667,6 +667,27 @@ TEST(sessionless_server_requests_input_through_results)
 	fixture_close(&s);
 }
 
+TEST(canceled_call_releases_its_arguments_while_it_awaits_its_task)
+{
+	json_auto_t *data = json_object();
+	struct mcp_client_call call = {.method = "tools/call",
+	                               .params = json_pack("{s:O}", "arguments", data),
+	                               .task_options = data,
+	                               .accepts_task = true,
+	                               .session_based = true};
+	struct fixture s;
+
+	fixture_open_sessionless(&s);
+	call.deadline_ms = s.now_ms + TIMEOUT_MS;
+	mcp_client_cancel(s.c, mcp_client_call(s.c, &call));
+	(void)drain_trace(&s);
+	assert_int_equal(data->refcount, 1);
+	assert_non_null(
+	    strstr(server_sends(&s, RESULT("4", "\"resultType\":\"task\",\"taskId\":\"a\"")),
+	           "tasks/cancel"));
+	fixture_close(&s);
+}
+
 TEST(server_without_session_is_probed_for_sessionless_protocol)
 {
 	static const char probe[] =
@@ -768,6 +789,7 @@ int main(void)
 	    cmocka_unit_test(list_timeout_is_retried_and_does_not_fail_the_client),
 	    cmocka_unit_test(unsupported_version_or_non_mcp_output_fails),
 	    cmocka_unit_test(sessionless_server_requests_input_through_results),
+	    cmocka_unit_test(canceled_call_releases_its_arguments_while_it_awaits_its_task),
 	    cmocka_unit_test(server_without_session_is_probed_for_sessionless_protocol),
 	    cmocka_unit_test(probe_on_stdio_fails_only_a_server_that_hangs),
 	    cmocka_unit_test(sessionless_server_reports_changes_on_a_subscription),
