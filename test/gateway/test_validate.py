@@ -276,6 +276,8 @@ def test_previous_examples():
     examples = [(option, text) for text in texts for option, key in files.items() if key in text and '"$schema"' not in text]
     assert len(examples) >= 10
     with Gateway() as lab:
+        del lab.settings["ERLMCP_MCP_SERVERS_FILE"]  # the example rules are for other servers
+
         def problems(program, option, text):
             variables = dict.fromkeys(re.findall(r"\$\{([A-Z_]+)", text), "value")
             path = write(lab, "example.json", re.sub(r"\$\{file:[^}]*}", "value", text))
