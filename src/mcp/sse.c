@@ -73,15 +73,23 @@ bool sse_event_id_parse(const char *text, size_t len, struct sse_event_id *ret)
 	return true;
 }
 
-void sse_append_event(struct buf *b, const char *id, int retry_ms, struct bytes_view data)
+void sse_append_named_event(struct buf *b, const char *name, const char *id, int retry_ms,
+                            struct bytes_view data)
 {
 	if (id != NULL)
 		buf_printf(b, "id: %s\n", id);
 	if (retry_ms >= 0)
 		buf_printf(b, "retry: %d\n", retry_ms);
+	if (name != NULL)
+		buf_printf(b, "event: %s\n", name);
 	buf_printf(b, "data: ");
 	buf_bytes(b, data.at, data.len);
 	buf_printf(b, "\n\n");
+}
+
+void sse_append_event(struct buf *b, const char *id, int retry_ms, struct bytes_view data)
+{
+	sse_append_named_event(b, data.len > 0 ? "message" : NULL, id, retry_ms, data);
 }
 
 void sse_append_keepalive(struct buf *b)

@@ -36,8 +36,13 @@ void sse_event_id_format(const struct sse_event_id *id, const char *suffix,
  * text is not in that format. */
 bool sse_event_id_parse(const char *text, size_t len, struct sse_event_id *ret);
 
-/* Append an SSE event to b. The id field is omitted if id is NULL, and the client's reconnection
+/* Append an SSE event to b. name and id are omitted if NULL, and the client's reconnection
  * delay is omitted if retry_ms is negative. data must be a single line and may be empty. */
+void sse_append_named_event(struct buf *b, const char *name, const char *id, int retry_ms,
+                            struct bytes_view data);
+/* Like sse_append_named_event(), for a JSON-RPC message or, if data is empty, a priming event.
+ * "message" is the default name, but some clients drop a message unless its event says so. Priming
+ * events have no name, because those clients would parse their data. */
 void sse_append_event(struct buf *b, const char *id, int retry_ms, struct bytes_view data);
 /* Append an empty SSE comment to b. Clients ignore it, but it keeps proxies from closing an idle
  * connection. */

@@ -84,7 +84,7 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
         running_before = set(processes("notes", lab))
         uris = [resource["uri"] for resource in client.read_result(client.request("resources/list"))["resources"]]
         with client.request("subscriptions/listen", notifications={"resourceSubscriptions": uris}) as stream:
-            assert b"acknowledged" in stream.readline()
+            assert b"acknowledged" in next(line for line in stream if line.startswith(b"data:"))
             for word in "bcd":  # each commits entries after those of the subscriptions
                 client.call("public_remember", word=word)
             assert set(processes("notes", lab)) <= running_before

@@ -385,8 +385,7 @@ void legacy_sse_send_endpoint(struct response *response, const struct sse_event_
 	sse_event_id_format(position, session, id);
 	(void)snprintf(endpoint, sizeof endpoint, "%s%s", response->request->legacy_endpoint,
 	               session);
-	buf_printf(&event, "event: endpoint\n");
-	sse_append_event(&event, id, RETRY_MS, text_view(endpoint));
+	sse_append_named_event(&event, "endpoint", id, RETRY_MS, text_view(endpoint));
 	request_write_event(response->request, buf_view(&event), (struct bytes_view){NULL, 0});
 }
 

@@ -210,7 +210,8 @@ TEST(event_is_written_in_sse_format)
 	buf_init(&b, 1000);
 	sse_append_event(&b, "a-1", 400, view_of(""));
 	sse_append_event(&b, NULL, -1, view_of("{}"));
-	assert_string_equal(buf_text(&b), "id: a-1\nretry: 400\ndata: \n\ndata: {}\n\n");
+	assert_string_equal(buf_text(&b),
+	                    "id: a-1\nretry: 400\ndata: \n\nevent: message\ndata: {}\n\n");
 	buf_close(&b);
 }
 
