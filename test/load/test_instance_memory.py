@@ -1,5 +1,6 @@
 """What the node keeps for an instance is charged to its user. See doc/internals/upstream-memory.md."""
 
+import contextlib
 import http.server
 import json
 import re
@@ -105,3 +106,38 @@ def test_answered_requests_stay_charged_until_the_call_ends(alice):
         wait_until(lambda: budget(alice, "in_use") > 6 * MIB, 30, "five copies and the last request are charged")
         bob.send("DELETE")
         wait_until(lambda: budget(alice, "in_use") == 0, 30, "they are released")
+
+
+def test_full_budget_evicts_the_largest_user(alice):
+    """Each user stays within their share. A relayed request is charged twice."""
+    with contextlib.ExitStack() as calls:
+        for name, count, total in (("carol", 9, 10), ("bob", 13, 24), ("dave", 9, 0)):
+            assert budget(alice, "refusals_total") == 0
+            user = team.User(alice.node, name).initialize(elicitation={})
+            calls.enter_context(user.post("tools/call", name="ask", arguments={"count": count, "size": MIB}))
+            wait_until(lambda: budget(alice, "in_use") > total * MIB, 60, "the requests are charged")
+        wait_until(lambda: alice.node.log.grep("stopping an instance of user bob .* is exhausted"), 30, "the warning")
+        wait_until(lambda: 20 * MIB < budget(alice, "in_use") < 21 * MIB, 30, "the other two instances remain")
+        assert budget(alice, "refusals_total") == 1
+
+
+@pytest.mark.parametrize("alice", ["http"], indirect=True)
+def test_requests_that_outlast_their_calls_are_closed(alice):
+    bob, = sessions_of_bob(alice.node, 1)
+    Handler.disconnected.clear()
+    for size in (0, MIB, MIB):
+        assert bob.call("echo", stray=True, padding="x" * size).isdigit()
+    wait_until(lambda: len(Handler.disconnected) >= 3, 10, "the node closes the requests")
+    assert bob.call("echo") == "4"
+
+
+@pytest.mark.parametrize("alice", ["http"], indirect=True)
+def test_canceled_call_is_charged_while_it_awaits_its_task(alice):
+    bob, = sessions_of_bob(alice.node, 1)
+    assert bob.call("echo") == "1"
+    task = bob.request("tools/call", name="ask", arguments={"count": 0, "padding": "x" * MIB}, task={})["result"]["task"]
+    assert bob.call("echo") == "2"
+    assert budget(alice, "in_use") < MIB
+    bob.request("tasks/cancel", taskId=task["taskId"])
+    wait_until(lambda: budget(alice, "in_use") > 2 * MIB, 10, "the body is charged")
+    wait_until(lambda: budget(alice, "in_use") == 0, 30, "it is released")

@@ -2,7 +2,8 @@
 
 list  changes its lists to `pages` pages of `count` items of a `shape`; with `endless`, one more never arrives
 ask   sends `count` elicitations of `size` bytes, and never responds
-echo  returns the number of calls that the session has had
+echo  returns the number of calls that the session has had; with `stray`, the response is
+      recognizable to the MCP client only, and its HTTP stream stays open
 """
 
 import contextlib
@@ -12,6 +13,7 @@ import sys
 import uuid
 
 TOOLS = [{"name": name, "inputSchema": {"type": "object"}} for name in ("list", "ask", "echo")]
+TOOLS[1]["execution"] = {"taskSupport": "optional"}
 SHAPES = {
     "honest": {"inputSchema": {"type": "object", "properties": {f"p{i}": {"type": "string"} for i in range(20)}}},
     "dense": {"_meta": {"a": [{}] * 60000}},
@@ -66,6 +68,7 @@ def encode(message):
 
 class Handler(http.server.BaseHTTPRequestHandler):
     sessions = {}
+    disconnected = []
 
     def do_POST(self):
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
@@ -78,10 +81,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if not is_request(request):
                 return
             for message in self.sessions.setdefault(name, Session()).respond(request):
+                stray = request.get("params", {}).get("arguments", {}).get("stray")
+                if stray:
+                    message["id"] = str(message["id"])
                 self.wfile.write(f"data: {encode(message)}\n\n".encode())
-                if "method" not in message:
+                if "method" not in message and not stray:
                     return
             self.rfile.read(1)  # until the gateway disconnects
+            self.disconnected.append(request["id"])
 
     def do_GET(self):
         self.send_error(405)

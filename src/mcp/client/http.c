@@ -1070,6 +1070,12 @@ void mcp_http_on_body(struct mcp_http *h, int64_t now_ms, uint64_t http_id, cons
 		fail_message(h, m, "upstream response exceeds 12 MiB", false);
 }
 
+void mcp_http_review_requests(struct mcp_http *h, struct mcp_client *client, int64_t now_ms)
+{
+	QUEUE_EACH (struct http_message, message, &h->messages, link)
+		http_message_review(message, client, now_ms);
+}
+
 size_t mcp_http_buffered(const struct mcp_http *h)
 {
 	size_t bytes = 0;
@@ -1102,7 +1108,10 @@ void mcp_http_shed(struct mcp_http *h, const char *reason)
 			left -= http_message_buffered(m);
 			if (m->is_server_stream)
 				mcp_http_fail(h, NULL, reason);
-			fail_message(h, m, reason, false);
+			if (m->done)
+				drop_message(h, m);
+			else
+				fail_message(h, m, reason, false);
 		}
 	}
 }

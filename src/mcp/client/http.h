@@ -194,7 +194,14 @@ struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h);
  * The resulting actions remain available from mcp_http_next_action(). */
 void mcp_http_shut_down(struct mcp_http *h);
 
-/* Return the bytes buffered for responses and events that have not arrived completely. */
+struct mcp_client;
+/* Find out which requests `client`, their sender, still waits for. The others are closed after
+ * MCP_HTTP_LINGER_MS: a server could keep them open forever by responding on another stream, or not
+ * at all. Call this on each tick, after the client's events have been drained. */
+void mcp_http_review_requests(struct mcp_http *h, struct mcp_client *client, int64_t now_ms);
+
+/* Return the bytes buffered for responses and events that have not arrived completely, and for open
+ * requests that no call waits for. */
 size_t mcp_http_buffered(const struct mcp_http *h);
 /* Return the other heap bytes that the server makes the transport keep: its tools that have header
  * arguments, and the responses and notifications that it has not accepted yet. */

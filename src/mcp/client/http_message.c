@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "mcp/client/http_errors.h"
+#include "mcp/client/memory.h"
 #include "mcp/headers.h"
 #include "mcp/protocol.h"
 
@@ -47,6 +48,7 @@ void http_message_classify(struct http_message *m, const struct mcp_outgoing *me
 
 	m->request_id = message->request_id;
 	m->id = json_incref(rpc->id);
+	m->request_bytes = m->id == NULL ? 0 : m->text.len;
 	m->sessionless = json_object_get(meta, MCP_META("protocolVersion")) != NULL;
 	m->is_initialize =
 	    m->id != NULL && !m->sessionless && strcmp(rpc->method, "initialize") == 0;
@@ -98,9 +100,31 @@ bool http_message_repeats_mutation(const struct http_message *m)
 	return m->is_mutating && !http_message_is_resumable(m);
 }
 
+void http_message_review(struct http_message *m, struct mcp_client *client, int64_t now_ms)
+{
+	/* Each review searches the client's requests, so small ones are reviewed less often. */
+	enum { SMALL_BYTES_MAX = 16 << 10, SMALL_INTERVAL_MS = 2000 };
+	enum mcp_request_waiter waiter;
+
+	if (m->request_id == 0 || m->done || m->is_initialize || now_ms < m->review_ms)
+		return;
+	if (m->request_bytes <= SMALL_BYTES_MAX)
+		m->review_ms = now_ms + SMALL_INTERVAL_MS;
+	waiter = mcp_client_request_waiter(client, m->request_id);
+	m->has_no_call = waiter != MCP_WAITER_CALL;
+	if (waiter == MCP_WAITER_NONE) {
+		m->done = true;
+		m->done_ms = now_ms;
+	}
+}
+
 size_t http_message_buffered(const struct http_message *m)
 {
-	return m->response_body.len + m->sse.line.len + m->sse.data.len;
+	/* The HTTP client has a second copy. */
+	const size_t request =
+	    m->done || m->has_no_call ? 2 * (m->request_bytes + m->headers.len) : 0;
+
+	return request + m->response_body.len + m->sse.line.len + m->sse.data.len;
 }
 
 int64_t http_message_sse_retry_ms(const struct http_message *m)

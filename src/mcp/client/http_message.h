@@ -15,6 +15,8 @@
 #include "mcp/client/session_check.h"
 #include "mcp/sse_parser.h"
 
+struct mcp_client;
+
 enum {
 	SSE_RETRY_DEFAULT_MS = 1000, /* reconnect delay if the stream has no SSE retry field */
 	SSE_RETRY_MIN_MS = 50,       /* lower bound on the server's SSE retry value */
@@ -39,6 +41,11 @@ struct http_message {
 	enum session_check_step check; /* the step that this request is, or 0 */
 	bool is_listen;                /* subscriptions/listen, which never completes */
 	bool sessionless;              /* MCP 2026-07-28: ends with its HTTP request */
+
+	/* Memory accounting. */
+	size_t request_bytes; /* of a request's body; 0 for other messages */
+	bool has_no_call;     /* the budget for clients' requests does not cover it */
+	int64_t review_ms;    /* when http_message_review() is due */
 
 	/* State of the current attempt. */
 	uint64_t http_id; /* ID of the HTTP request in flight, or 0 */
@@ -102,7 +109,11 @@ bool http_message_is_awaited(const struct http_message *m);
 /* Whether another attempt would send a mutating call again, as opposed to resuming its stream. */
 bool http_message_repeats_mutation(const struct http_message *m);
 
-/* Return the bytes buffered for the incomplete response or event of `m`. */
+/* Apply mcp_http_review_requests() to `m`. */
+void http_message_review(struct http_message *m, struct mcp_client *client, int64_t now_ms);
+
+/* Return the bytes buffered for the incomplete response or event of `m`, and for the request
+ * itself if no call waits for it. */
 size_t http_message_buffered(const struct http_message *m);
 
 /* Return the delay before the stream of `m` is first reopened. */

@@ -46,3 +46,12 @@ size_t mcp_client_shed_lists(struct mcp_client *c)
 		bytes += mcp_list_shed(&c->lists[i]) + mcp_list_shed(&c->sessionless_lists[i]);
 	return bytes;
 }
+
+enum mcp_request_waiter mcp_client_request_waiter(struct mcp_client *c, uint64_t id)
+{
+	const struct request *r = client_find_request_by_id(c, id);
+
+	if (r == NULL)
+		return MCP_WAITER_NONE;
+	return r->kind == REQUEST_CALL ? MCP_WAITER_CALL : MCP_WAITER_CLIENT;
+}

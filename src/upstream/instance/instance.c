@@ -793,6 +793,9 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	if (inst->client != NULL)
 		mcp_client_tick(inst->client, now_ms);
 	instance_process_events(inst);
+	if (inst->client != NULL && transport_http_state(inst->transport) != NULL)
+		mcp_http_review_requests(transport_http_state(inst->transport), inst->client,
+		                         now_ms);
 	if (inst->transport != NULL)
 		transport_tick(inst->transport);
 	if (instance_is_running(inst) && instance_is_idle(inst) &&

@@ -29,7 +29,7 @@ struct http_transport {
 	json_t *transient_secrets; /* see struct secret_set; owned */
 	struct mcp_http *protocol;
 	struct buf headers;          /* buffer for request headers */
-	struct budget_holder memory; /* incomplete responses */
+	struct budget_holder memory; /* see mcp_http_buffered() */
 	json_t *sent_token;     /* reference to the value of user_token in `headers`, or NULL */
 	uint64_t last_id;       /* of the latest HTTP request */
 	uint64_t last_stale_id; /* of the latest one with an earlier value */
@@ -100,13 +100,18 @@ static void on_evicted(struct budget_holder *holder)
 	mcp_http_shed(http->protocol, PROVIDER_EVICTED_MESSAGE);
 }
 
+static void charge_memory(struct http_transport *http)
+{
+	budget_set_group(&http->memory, http->ops.request_group(http->ops.arg, 0));
+	budget_hold(&http->memory, mcp_http_buffered(http->protocol));
+}
+
 static void on_body(struct http_pool_user *user, uint64_t request_id, const void *bytes, size_t len)
 {
 	struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
 
 	mcp_http_on_body(http->protocol, now_ms(http), request_id, bytes, len);
-	budget_set_group(&http->memory, http->ops.request_group(http->ops.arg, 0));
-	budget_hold(&http->memory, mcp_http_buffered(http->protocol));
+	charge_memory(http);
 }
 
 static void on_complete(struct http_pool_user *user, uint64_t request_id, const char *failure,
@@ -278,7 +283,7 @@ static void process_actions(struct http_transport *http)
 	if (http->closed)
 		http_transport_free(http);
 	else
-		budget_hold(&http->memory, mcp_http_buffered(http->protocol));
+		charge_memory(http);
 }
 
 static void on_process(struct http_pool_user *user)
