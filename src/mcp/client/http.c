@@ -25,6 +25,7 @@
 
 enum {
 	HEADER_VALUE_SIZE = 256,  /* buffer for a session ID or protocol version */
+	HEADERS_KEEP_MAX = 8192,  /* a larger buffer, as for x-mcp-header, is freed after use */
 	REDIRECTS_MAX = 5,        /* limit on consecutive redirects */
 	BACKOFF_INITIAL_MS = 100, /* first delay before resending a request; doubles each time */
 	STREAM_STABLE_MS = 10000, /* a stream that lasts this long resets the backoff */
@@ -351,6 +352,10 @@ bool mcp_http_next_action(struct mcp_http *h, struct mcp_http_action *ret)
 	struct http_message *m;
 
 	http_actions_release(&h->actions);
+	if (h->headers.cap > HEADERS_KEEP_MAX) {
+		buf_close(&h->headers);
+		buf_init(&h->headers, SIZE_MAX);
+	}
 	m = h->closed || !queue_empty(&h->actions.waiting) ? NULL : next_due_message(h);
 	if (m != NULL && retry_is_unsafe(h, m)) {
 		give_up_message(h, m);

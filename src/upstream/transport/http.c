@@ -28,7 +28,7 @@ struct http_transport {
 	json_t *cookies;           /* reference to mcp_http_session.cookies, or NULL */
 	json_t *transient_secrets; /* see struct secret_set; owned */
 	struct mcp_http *protocol;
-	struct buf headers;          /* buffer for request headers */
+	struct buf headers;          /* the credentials, as header lines */
 	struct budget_holder memory; /* see mcp_http_buffered() */
 	json_t *sent_token;     /* reference to the value of user_token in `headers`, or NULL */
 	uint64_t last_id;       /* of the latest HTTP request */
@@ -141,11 +141,11 @@ static enum cookie_access cookie_access(const struct http_transport *http,
 	           : COOKIES_READ;
 }
 
-/* Send a request. http->headers already holds the credentials, and the request's own headers are
- * appended temporarily. */
+/* Send a request. http->headers already holds the credentials. The request's own headers can be
+ * as large as a tool's arguments, so they are not kept there. */
 static void send_request(struct http_transport *http, const struct mcp_http_action *action)
 {
-	const size_t credentials_len = http->headers.len;
+	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
 	struct http_client_request req = {
 	    .id = action->http_id,
 	    .method = action->method,
@@ -158,14 +158,14 @@ static void send_request(struct http_transport *http, const struct mcp_http_acti
 	};
 
 	http->last_id = action->http_id;
-	buf_printf(&http->headers, "%s", action->headers);
-	req.headers = buf_text(&http->headers);
-	if (req.headers != NULL)
+	buf_bytes(&headers, http->headers.base, http->headers.len);
+	buf_printf(&headers, "%s", action->headers);
+	req.headers = buf_text(&headers);
+	if (req.headers != NULL && buf_status(&http->headers) == ST_OK)
 		http_pool_send(&http->user, &req);
 	else
 		mcp_http_on_complete(http->protocol, now_ms(http), action->http_id,
 		                     status_text(ST_NOMEM), false);
-	http->headers.len = credentials_len;
 }
 
 static void fail_transport(struct http_transport *http, const char *reason, uint64_t unexecuted_id)
