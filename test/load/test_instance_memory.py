@@ -115,10 +115,12 @@ def test_full_budget_evicts_the_largest_user(alice):
             assert budget(alice, "refusals_total") == 0
             user = team.User(alice.node, name).initialize(elicitation={})
             calls.enter_context(user.post("tools/call", name="ask", arguments={"count": count, "size": MIB}))
+            calls.callback(user.send, "DELETE")
             wait_until(lambda: budget(alice, "in_use") > total * MIB, 60, "the requests are charged")
         wait_until(lambda: alice.node.log.grep("stopping an instance of user bob .* is exhausted"), 30, "the warning")
         wait_until(lambda: 20 * MIB < budget(alice, "in_use") < 21 * MIB, 30, "the other two instances remain")
         assert budget(alice, "refusals_total") == 1
+    wait_until(lambda: budget(alice, "in_use") == 0, 30, "they are released")
 
 
 @pytest.mark.parametrize("alice", ["http"], indirect=True)
