@@ -329,16 +329,16 @@ static void replace_boolean_properties(json_t *schema)
 json_t *definition_for_session_clients(json_t *tool)
 {
 	json_t *output = json_object_get(tool, "outputSchema");
-	const bool keep_output =
-	    output == NULL ||
-	    (json_is_str(json_object_get(output, "type"), "object") && schema_is_portable(output));
+	const bool returns_object = json_is_str(json_object_get(output, "type"), "object");
+	const bool keep_output = output == NULL || (returns_object && schema_is_portable(output));
 	json_t *copy;
 
 	if (keep_output && !has_boolean_property(output) &&
 	    !has_boolean_property(json_object_get(tool, "inputSchema")))
 		return json_incref(tool);
 	copy = json_deep_copy(tool);
-	if (!keep_output)
+	if (!keep_output &&
+	    !(returns_object && schema_make_portable(json_object_get(copy, "outputSchema"))))
 		(void)json_object_del(copy, "outputSchema");
 	replace_boolean_properties(json_object_get(copy, "inputSchema"));
 	replace_boolean_properties(json_object_get(copy, "outputSchema"));

@@ -24,7 +24,8 @@ const char *definition_repair_input_schema(json_t *tool);
 
 /* Adapt a tool to clients of MCP 2025-11-25 and earlier, which accept fewer schemas. Boolean
  * property schemas are replaced with equivalent objects. An outputSchema is removed if it does not
- * have the type "object" or might not compile in Ajv, the validator of the TypeScript SDK.
+ * have the type "object". Otherwise, it loses only the keywords that might not compile in Ajv, the
+ * validator of the TypeScript SDK.
  *
  * Returns a new reference, which is to tool itself if nothing differs, or NULL if out of memory. */
 json_t *definition_for_session_clients(json_t *tool);

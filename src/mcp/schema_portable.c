@@ -15,7 +15,8 @@ enum {
 	DEPTH_MAX = 64,
 	NODES_MAX = 4096,  /* objects and arrays; Ajv overflows its stack on very large schemas */
 	REF_CHAIN_MAX = 8, /* a longer chain of $ref counts as a cycle */
-	REF_MAX = 1024,    /* bytes */
+	REPAIR_PASSES_MAX = 4, /* a removal can leave a $ref without its target */
+	REF_MAX = 1024,        /* bytes */
 };
 
 /* --- Regular expressions (ECMA-262, 22.2.1, with the "u" flag) ------------------------------- */
@@ -344,15 +345,30 @@ static bool is_plain_url(const json_t *value)
 struct pending_value {
 	json_t *value;
 	unsigned depth;
-	bool is_schema; /* otherwise it is the content of an unknown keyword */
+	bool is_schema;               /* otherwise it is the content of an unknown keyword */
+	struct pending_value *parent; /* NULL for the root */
+	const char *keyword;          /* under which the parent has it, if the parent is a schema */
+	json_t *removals;  /* an object whose keys are the keywords to remove; owned; may be NULL */
+	bool has_own_base; /* a nested $id determines what its $ref means */
+	bool is_relaxed;   /* the repair may make it accept more values */
 };
 
 struct schema_walk {
 	const json_t *root;
 	struct pending_value *queue; /* NODES_MAX elements */
 	size_t n;
-	unsigned depth; /* of the value being checked */
+	struct pending_value *current; /* the value being checked */
+	const char *keyword;           /* the keyword being checked */
+	bool repair;
+	bool has_fault;
+	bool has_unknown_type;
 };
+
+static void record_fault(struct schema_walk *w)
+{
+	w->has_fault = true;
+	w->current->is_relaxed = true;
+}
 
 static bool enqueue(struct schema_walk *w, json_t *value, bool is_schema)
 {
@@ -360,9 +376,14 @@ static bool enqueue(struct schema_walk *w, json_t *value, bool is_schema)
 		return is_schema ? json_is_boolean(value)
 		                 : payload_type(value) != JSON_OBJECT &&
 		                       payload_type(value) != JSON_ARRAY;
-	if (w->n == NODES_MAX || w->depth == DEPTH_MAX)
+	if (w->n == NODES_MAX || w->current->depth == DEPTH_MAX)
 		return false;
-	w->queue[w->n++] = (struct pending_value){value, w->depth + 1, is_schema};
+	w->queue[w->n++] = (struct pending_value){.value = value,
+	                                          .depth = w->current->depth + 1,
+	                                          .is_schema = is_schema,
+	                                          .parent = w->current,
+	                                          .keyword = w->keyword,
+	                                          .has_own_base = w->current->has_own_base};
 	return true;
 }
 
@@ -377,6 +398,13 @@ static bool enqueue_children(struct schema_walk *w, json_t *parent, enum keyword
 			return false;
 	}
 	json_object_foreach (parent, name, child) {
+		if (w->repair && type == KEYWORD_SCHEMA_MAP && !json_is_object(child) &&
+		    !json_is_boolean(child)) {
+			(void)json_object_iter_set_new(parent, json_object_key_to_iter(name),
+			                               json_object());
+			record_fault(w);
+			continue;
+		}
 		if (!enqueue(w, child, type != KEYWORD_OTHER) ||
 		    (type == KEYWORD_PATTERN_MAP && !is_portable_regex(name, strlen(name))))
 			return false;
@@ -415,7 +443,7 @@ static bool check_keyword(struct schema_walk *w, const json_t *schema, enum keyw
 	case KEYWORD_PATTERN:
 		return is_portable_regex(json_string_value(value), json_string_length(value));
 	case KEYWORD_REF:
-		return is_resolvable(w->root, value);
+		return !w->current->has_own_base && is_resolvable(w->root, value);
 	case KEYWORD_NULLABLE: /* from OpenAPI */
 		return json_is_boolean(value) && is_type_name(json_object_get(schema, "type")) &&
 		       strcmp(json_opt_str(schema, "type"), "null") != 0;
@@ -427,33 +455,130 @@ static bool check_keyword(struct schema_walk *w, const json_t *schema, enum keyw
 	return false;
 }
 
-static bool check_value(struct schema_walk *w, const struct pending_value *v)
+/* --- Repair ---------------------------------------------------------------------------------- */
+
+/* Clients validate results, so a repaired schema must accept all that the original does. Keywords
+ * that would become stricter without this one are therefore removed with it. */
+static void plan_removal(struct pending_value *schema, const char *keyword)
 {
-	const char *name;
+	static const char *const dependents[][2] = {
+	    {"properties", "additionalProperties"},
+	    {"patternProperties", "additionalProperties"},
+	    {"prefixItems", "items"},
+	    {"minContains", "contains"},
+	    {"if", "then"},
+	    {"if", "else"},
+	};
+
+	if (schema->removals == NULL)
+		schema->removals = json_object();
+	(void)json_object_set_new(schema->removals, keyword, json_true());
+	for (size_t i = 0; i < COUNT(dependents); i++) {
+		if (strcmp(keyword, dependents[i][0]) == 0)
+			(void)json_object_set_new(schema->removals, dependents[i][1], json_true());
+	}
+	if (strcmp(keyword, "nullable") == 0 && json_get_bool(schema->value, keyword))
+		(void)json_object_set_new(schema->removals, "type", json_true());
+}
+
+/* Under some keywords, a subschema that accepts more makes its parent accept less. */
+static void relax_parent(const struct pending_value *child)
+{
+	struct pending_value *parent = child->parent;
+
+	parent->is_relaxed = true;
+	if (!parent->is_schema)
+		return;
+	if (strcmp(child->keyword, "oneOf") == 0 && json_object_get(parent->value, "anyOf") == NULL)
+		(void)json_object_set(parent->value, "anyOf",
+		                      json_object_get(parent->value, "oneOf"));
+	if (!child->is_schema || is_one_of(child->keyword, strlen(child->keyword), "not if oneOf"))
+		plan_removal(parent, child->keyword);
+	else if (strcmp(child->keyword, "contains") == 0)
+		plan_removal(parent, "maxContains");
+}
+
+/* This can free the value's descendants, so they must be repaired first. */
+static void repair_value(struct pending_value *v)
+{
+	const char *keyword;
 	json_t *value;
 
-	w->depth = v->depth;
-	/* Ajv registers identifiers even inside keywords that it does not know. */
-	if (!v->is_schema)
-		return json_object_get(v->value, "$id") == NULL &&
-		       json_object_get(v->value, "$anchor") == NULL &&
-		       json_object_get(v->value, "$dynamicAnchor") == NULL &&
-		       enqueue_children(w, v->value, KEYWORD_OTHER);
-	json_object_foreach (v->value, name, value) {
-		if (!check_keyword(w, v->value, keyword_type(name), value))
-			return false;
+	/* Any $ref is assumed to lead to a relaxed schema. */
+	if (!v->is_relaxed && !(v->is_schema && json_object_get(v->value, "$ref") != NULL))
+		return;
+	plan_removal(v, "unevaluatedProperties");
+	plan_removal(v, "unevaluatedItems");
+	json_object_foreach (v->removals, keyword, value)
+		(void)json_object_del(v->value, keyword);
+	json_decref(v->removals);
+	if (v->parent != NULL)
+		relax_parent(v);
+}
+
+/* --- Traversal ------------------------------------------------------------------------------- */
+
+static void check_value(struct schema_walk *w, struct pending_value *v)
+{
+	const bool has_id = json_object_get(v->value, "$id") != NULL;
+	json_t *value;
+
+	w->current = v;
+	if (!v->is_schema) {
+		/* Ajv registers identifiers even inside keywords that it does not know. */
+		if (has_id || json_object_get(v->value, "$anchor") != NULL ||
+		    json_object_get(v->value, "$dynamicAnchor") != NULL ||
+		    !enqueue_children(w, v->value, KEYWORD_OTHER))
+			record_fault(w);
+		return;
 	}
-	return true;
+	v->has_own_base |= has_id && v->parent != NULL;
+	json_object_foreach (v->value, w->keyword, value) {
+		const enum keyword_type type = keyword_type(w->keyword);
+
+		if (check_keyword(w, v->value, type, value))
+			continue;
+		record_fault(w);
+		w->has_unknown_type |= type == KEYWORD_TYPE;
+		if (w->repair)
+			plan_removal(v, w->keyword);
+	}
+}
+
+/* Only the flags of the result are valid. */
+static struct schema_walk walk_schema(json_t *schema, bool repair)
+{
+	struct pending_value *queue =
+	    json_is_object(schema) ? malloc(NODES_MAX * sizeof *queue) : NULL;
+	struct schema_walk w = {.root = schema, .queue = queue, .repair = repair};
+
+	if (queue == NULL)
+		return (struct schema_walk){.has_fault = !json_is_boolean(schema)};
+	queue[w.n++] = (struct pending_value){.value = schema, .depth = 1, .is_schema = true};
+	for (size_t i = 0; i < w.n; i++)
+		check_value(&w, &queue[i]);
+	while (repair && w.has_fault && w.n > 0)
+		repair_value(&queue[--w.n]);
+	free(queue);
+	return (struct schema_walk){.has_fault = w.has_fault,
+	                            .has_unknown_type = w.has_unknown_type};
 }
 
 bool schema_is_portable(json_t *schema)
 {
-	struct schema_walk w = {.root = schema, .queue = malloc(NODES_MAX * sizeof *w.queue)};
-	bool portable = w.queue != NULL && enqueue(&w, schema, true);
+	return !walk_schema(schema, false).has_fault;
+}
 
-	for (size_t i = 0; portable && i < w.n; i++)
-		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): check_value() keeps w.queue */
-		portable = check_value(&w, &w.queue[i]);
-	free(w.queue);
-	return portable;
+bool schema_make_portable(json_t *schema)
+{
+	for (int pass = 0; pass < REPAIR_PASSES_MAX; pass++) {
+		if (!walk_schema(schema, true).has_fault)
+			return true;
+	}
+	return false;
+}
+
+bool schema_has_unknown_type(json_t *schema)
+{
+	return walk_schema(schema, false).has_unknown_type;
 }

@@ -13,4 +13,13 @@
  * valid. Takes time linear in the size of schema. */
 bool schema_is_portable(json_t *schema);
 
+/* Remove the keywords that schema_is_portable() rejects, in place. The result accepts every value
+ * that the original does: a keyword such as "not" that would become stricter is removed too, and
+ * such a "oneOf" becomes "anyOf". schema must not share values with another tree. Returns false if
+ * it could not be repaired, in which case it must be discarded. */
+bool schema_make_portable(json_t *schema);
+
+/* Return whether schema or a subschema has a "type" that JSON Schema does not define. */
+bool schema_has_unknown_type(json_t *schema);
+
 #endif

@@ -251,6 +251,45 @@ TEST(patterns_that_javascript_rejects_are_not_portable)
 	}
 }
 
+/* Single quotes stand for double quotes. */
+static json_t *parse_schema(const char *text)
+{
+	char json[256] = "";
+
+	for (size_t i = 0; text[i] != '\0' && i < sizeof json - 1; i++)
+		json[i] = (char)(text[i] == '\'' ? '"' : text[i]);
+	return json_loads(json, 0, NULL);
+}
+
+TEST(repairs_never_make_a_schema_stricter)
+{
+	static const char *const cases[][2] = {
+	    {"{'type':'string','pattern':'(','not':{'const':1}}",
+	     "{'type':'string','not':{'const':1}}"},
+	    {"{'properties':{'a':1,'b':{'minimum':1}}}",
+	     "{'properties':{'a':{},'b':{'minimum':1}}}"},
+	    {"{'not':{'items':{'pattern':'('}}}", "{}"},
+	    {"{'if':{'pattern':'('},'then':false}", "{}"},
+	    {"{'oneOf':[{'pattern':'('},{'type':'int'}]}", "{'anyOf':[{},{}]}"},
+	    {"{'contains':{'pattern':'('},'maxContains':1}", "{'contains':{}}"},
+	    {"{'patternProperties':{'(':{}},'additionalProperties':false}", "{}"},
+	    {"{'allOf':[{'$ref':'other'}],'unevaluatedProperties':false}", "{'allOf':[{}]}"},
+	    {"{'$defs':{'a':{'pattern':'('}},'not':{'$ref':'#/$defs/a'}}", "{'$defs':{'a':{}}}"},
+	    {"{'not':{'pattern':'('},'items':{'$ref':'#/not'}}", "{'items':{}}"},
+	    {"{'items':{'$id':'a','items':{'$ref':'#'}}}", "{'items':{'items':{}}}"},
+	    {"{'const':[{'$id':'a'}]}", "{}"},
+	    {"{'type':['string'],'nullable':true}", "{}"},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		json_auto_t *schema = parse_schema(cases[i][0]);
+		json_auto_t *expected = parse_schema(cases[i][1]);
+
+		if (!schema_make_portable(schema) || !json_equal(schema, expected))
+			fail_msg("%s", cases[i][0]);
+	}
+}
+
 TEST(invalid_entry_is_rejected_with_a_reason)
 {
 	char reason[SCHEMA_REASON_MAX];
@@ -327,6 +366,7 @@ int main(void)
 	    cmocka_unit_test(invalid_members_are_removed),
 	    cmocka_unit_test(common_schemas_are_portable),
 	    cmocka_unit_test(patterns_that_javascript_rejects_are_not_portable),
+	    cmocka_unit_test(repairs_never_make_a_schema_stricter),
 	    cmocka_unit_test(invalid_entry_is_rejected_with_a_reason),
 	    cmocka_unit_test(fields_that_clients_would_reject_are_rejected),
 	    cmocka_unit_test(removed_entry_stays_valid_while_referenced),
