@@ -52,6 +52,8 @@ enum status gateway_new(const struct gateway_config *config, struct gateway **re
 	gw->config = *config;
 	if (config->commands != NULL)
 		gw->instructions = exec_provider_instructions(config->commands);
+	if (config->upstreams != NULL)
+		upstream_set_count_own_instructions(config->upstreams, gw->instructions);
 	if (config->request_bytes_max > 0)
 		payload_limit_trees(config->request_bytes_max);
 	budget_init(&gw->request_budget,

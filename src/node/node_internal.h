@@ -107,7 +107,7 @@ struct node {
 	struct tls_watch tls;
 	char files_status[ALARM_TEXT_MAX];             /* from TO_NODE_FILES_STATUS */
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
-	json_t *tool_sets;                             /* likewise; owned; may be NULL */
+	json_t *catalog_status;                        /* likewise; owned; may be NULL */
 	struct {
 		struct cluster_status cluster;
 		struct raft_view raft;

@@ -81,10 +81,10 @@ static void on_upstream_config(struct node *n, struct node_request *request)
 	memcpy(&n->upstream_config, request->payload, sizeof n->upstream_config);
 }
 
-static void on_tool_sets(struct node *n, struct node_request *request)
+static void on_catalog_status(struct node *n, struct node_request *request)
 {
-	json_decref(n->tool_sets);
-	n->tool_sets = json_parse((struct bytes_view){request->payload, request->len});
+	json_decref(n->catalog_status);
+	n->catalog_status = json_parse((struct bytes_view){request->payload, request->len});
 }
 
 static void on_files_status(struct node *n, struct node_request *request)
@@ -213,7 +213,7 @@ static const struct node_handler {
     [TO_NODE_CALL_STATS] = {on_call_stats, 0},
     [TO_NODE_UPSTREAM_STATS] = {on_upstream_stats, 0},
     [TO_NODE_UPSTREAM_CONFIG] = {on_upstream_config, sizeof(struct upstream_config_report)},
-    [TO_NODE_TOOL_SETS] = {on_tool_sets, 0},
+    [TO_NODE_CATALOG_STATUS] = {on_catalog_status, 0},
     [TO_NODE_FILES_STATUS] = {on_files_status, ALARM_TEXT_MAX},
     [TO_NODE_PREREQUISITES] = {on_prerequisites, sizeof(struct prerequisites)},
     [TO_NODE_READYZ] = {on_readiness_query, 0},

@@ -116,38 +116,6 @@ bool upstream_set_catalog_ready(const struct upstream_set *set)
 	return !upstream_set_is_unloaded(set) && !any_upstream(set, NULL, awaits_cluster);
 }
 
-void upstream_set_append_instructions(const struct upstream_set *set, const char *endpoint,
-                                      bool (*is_visible)(const void *arg, const char *name),
-                                      const void *arg, struct buf *b)
-{
-	const json_t *tool_set =
-	    endpoint == NULL ? NULL : json_object_get(set->file->tool_sets, endpoint);
-	const char *replacement = json_opt_str(tool_set, "instructions");
-	unsigned n = b->len > 0;
-
-	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link)
-		n += upstream_serves_endpoint(upstream, endpoint);
-	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
-		const char *text = json_opt_str(upstream_handshake(&up->provider), "instructions");
-		const char *prefix = upstream_endpoint_prefix(up, endpoint);
-
-		if ((text == NULL && replacement == NULL) ||
-		    !upstream_serves_endpoint(up, endpoint) || !is_visible(arg, up->config->name))
-			continue;
-		if (replacement != NULL) {
-			buf_printf(b, "%s", replacement);
-			return;
-		}
-		buf_printf(b, "%s", b->len > 0 ? "\n\n" : "");
-		if (n > 1 && prefix[0] != '\0')
-			buf_printf(b, "About \"%s\", whose tools begin with \"%s\":\n",
-			           up->config->name, prefix);
-		else if (n > 1)
-			buf_printf(b, "About \"%s\":\n", up->config->name);
-		buf_printf(b, "%s", text);
-	}
-}
-
 void upstream_import_lists(struct provider *provider, json_t *lists)
 {
 	struct upstream *up = (struct upstream *)provider;

@@ -22,6 +22,7 @@
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/conflicts.h"
 #include "upstream/catalog/entries.h"
+#include "upstream/catalog/instructions.h"
 #include "upstream/catalog/overrides.h"
 #include "upstream/provider.h"
 #include "upstream/upstream.h"
@@ -69,14 +70,6 @@ bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *e
 
 /* Return whether an upstream of the endpoint has one instance per user, or needs a login. */
 bool upstream_set_has_user_state(const struct upstream_set *set, const char *endpoint);
-
-/* Append the upstreams' MCP "instructions" to b, for the initialize result of /mcp or a tool set.
- * If there are several sources, each text gets a heading that names its upstream. Only the
- * upstreams whose name is accepted by is_visible are included. A tool set's own text replaces
- * theirs, if one of them is visible. */
-void upstream_set_append_instructions(const struct upstream_set *set, const char *endpoint,
-                                      bool (*is_visible)(const void *arg, const char *name),
-                                      const void *arg, struct buf *b);
 
 /* Update the catalog with what another node passed to upstream_set_ops.publish_lists. lists is
  * borrowed, or NULL if no node has published any. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/http/io/pool.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
@@ -356,6 +357,18 @@ static void test_upstream(struct upstream_trial *trial, struct upstream *up, int
 	}
 }
 
+static void warn_about_client_limits(struct upstream_trial *trial)
+{
+	json_auto_t *warnings =
+	    trial->result == ST_AGAIN ? upstream_set_check_client_limits(&trial->set) : NULL;
+	const json_t *warning;
+	size_t i;
+
+	json_array_foreach (warnings, i, warning)
+		buf_printf(&trial->warnings, "warning: %s; %s\n", json_get_str(warning, "problem"),
+		           json_get_str(warning, "fix"));
+}
+
 static void advance(struct upstream_trial *trial, int64_t now_ms)
 {
 	const struct queue *upstreams = &trial->set.upstreams;
@@ -368,8 +381,10 @@ static void advance(struct upstream_trial *trial, int64_t now_ms)
 			test_upstream(trial, up, now_ms);
 		pending = pending || up->under_test;
 	}
-	if (!pending)
-		finish(trial, ST_OK);
+	if (pending)
+		return;
+	warn_about_client_limits(trial);
+	finish(trial, ST_OK);
 }
 
 enum status upstream_trial_poll(const struct upstream_trial *trial,

@@ -38,7 +38,8 @@ CHECKED enum status upstream_trial_poll(const struct upstream_trial *trial,
 void upstream_trial_close(struct upstream_trial *trial);
 
 /* Return a borrowed line of text for each new or changed upstream that has passed without listing
- * its tools, with the reason and without secrets. Returns "" if there is none, or trial is NULL. */
+ * its tools, with the reason and without secrets, and for each client limit that is exceeded.
+ * Returns "" if there is none, or trial is NULL. */
 const char *upstream_trial_warnings(struct upstream_trial *trial);
 
 /* Return the proposed upstreams, borrowed, for queries about their settings and catalogs. One that

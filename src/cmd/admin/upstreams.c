@@ -353,10 +353,56 @@ static void print_tool_sets(struct buf *b, json_t *tool_sets)
 		print_tool_set(b, name, status);
 }
 
+/* Add a node's findings to {HEADING: {LINE: true}}, so that what several nodes report is printed
+ * once. */
+static void collect_findings(json_t *findings, const json_t *config)
+{
+	const char *name;
+	json_t *notes;
+	json_t *item;
+	size_t i;
+
+	json_object_foreach (json_object_get(config, "list_notes"), name, notes) {
+		json_array_foreach (notes, i, item) {
+			json_auto_t *finding =
+			    json_pack("{s++:{s:b}}", "Changes and defects in the lists of ", name,
+			              ":", json_string_value(item), true);
+
+			(void)json_object_update_recursive(findings, finding);
+		}
+	}
+	json_array_foreach (json_object_get(config, "client_limits"), i, item) {
+		json_auto_t *finding =
+		    json_pack("{s:{s++:b}}",
+		              "Warning: client limits are exceeded:", json_get_str(item, "problem"),
+		              "; ", json_get_str(item, "fix"), true);
+
+		(void)json_object_update_recursive(findings, finding);
+	}
+}
+
+static void print_findings(struct buf *b, json_t *findings)
+{
+	const char *heading;
+	const char *line;
+	json_t *lines;
+	json_t *value;
+
+	json_object_foreach (findings, heading, lines) {
+		printable_text(b, heading);
+		json_object_foreach (lines, line, value) {
+			buf_printf(b, "\n  ");
+			printable_text(b, line);
+		}
+		buf_printf(b, "\n");
+	}
+}
+
 /* Append the digest and any load error of each node's configuration to b, and add them to its
  * upstreams in by_node. Returns false if there is an error or a difference. */
 static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 {
+	json_auto_t *findings = json_object();
 	char first[DIGEST_TEXT_MAX] = "";
 	bool valid = true;
 	bool differ = false;
@@ -383,6 +429,7 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 			valid = false;
 		}
 		print_tool_sets(b, json_object_get(config, "tool_sets"));
+		collect_findings(findings, config);
 		if (first[0] == '\0')
 			(void)snprintf(first, sizeof first, "%s", digest);
 		differ = differ || (digest[0] != '\0' && strcmp(first, digest) != 0);
@@ -392,6 +439,7 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 	if (differ)
 		buf_printf(b, "The configuration differs between nodes. Install the same "
 		              "mcp_servers_file on all of them.\n");
+	print_findings(b, findings);
 	return valid && !differ;
 }
 

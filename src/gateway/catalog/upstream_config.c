@@ -22,7 +22,7 @@ enum {
 struct upstream_config_watch {
 	uint8_t digest[CONFIG_DIGEST_BYTES];
 	struct upstream_config_report report; /* as last sent to the node */
-	json_t *tool_sets;                    /* likewise; owned */
+	json_t *catalog_status;               /* likewise; owned */
 	int64_t checked_us;
 };
 
@@ -35,7 +35,7 @@ enum status upstream_config_open(struct gateway *gw)
 void upstream_config_free_watch(struct upstream_config_watch *watch)
 {
 	if (watch != NULL)
-		json_decref(watch->tool_sets);
+		json_decref(watch->catalog_status);
 	free(watch);
 }
 
@@ -102,20 +102,19 @@ static void update_report(struct gateway *gw)
 	*previous = report;
 }
 
-static void report_tool_sets(struct gateway *gw)
+static void report_catalog_status(struct gateway *gw)
 {
-	json_t *status = gw->config.upstreams == NULL
-	                     ? NULL
-	                     : upstream_set_tool_set_status(gw->config.upstreams);
+	json_t *status =
+	    gw->config.upstreams == NULL ? NULL : upstream_set_catalog_status(gw->config.upstreams);
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
-	if (status == NULL || status == gw->upstream_config->tool_sets)
+	if (status == NULL || status == gw->upstream_config->catalog_status)
 		return;
-	json_decref(gw->upstream_config->tool_sets);
-	gw->upstream_config->tool_sets = json_incref(status);
+	json_decref(gw->upstream_config->catalog_status);
+	gw->upstream_config->catalog_status = json_incref(status);
 	rpc_put_value(&text, status);
 	if (buf_status(&text) == ST_OK)
-		frontend_notify_node(gw->frontend, TO_NODE_TOOL_SETS, text.base, text.len);
+		frontend_notify_node(gw->frontend, TO_NODE_CATALOG_STATUS, text.base, text.len);
 }
 
 void upstream_config_tick(struct gateway *gw)
@@ -127,7 +126,7 @@ void upstream_config_tick(struct gateway *gw)
 		return;
 	w->checked_us = now_us;
 	update_report(gw);
-	report_tool_sets(gw);
+	report_catalog_status(gw);
 }
 
 const uint8_t *upstream_config_digest(const struct gateway *gw)

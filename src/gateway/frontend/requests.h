@@ -31,7 +31,7 @@ enum node_request_type {
 	TO_NODE_CALL_STATS,      /* the used part of a struct call_stats */
 	TO_NODE_UPSTREAM_STATS,  /* a struct upstream_stats for each upstream */
 	TO_NODE_UPSTREAM_CONFIG, /* struct upstream_config_report */
-	TO_NODE_TOOL_SETS,       /* the JSON of upstream_set_tool_set_status() */
+	TO_NODE_CATALOG_STATUS,  /* the JSON of upstream_set_catalog_status() */
 	TO_NODE_FILES_STATUS,    /* a string about the servers and rules files, or "" */
 	TO_NODE_PREREQUISITES,   /* struct prerequisites */
 

@@ -50,6 +50,8 @@ static json_t *describe_upstream(const struct provider *upstream, enum mcp_versi
 	const json_t *handshake =
 	    upstream == NULL ? NULL : upstream_handshake_for(upstream, v > MCP_2025_11_25);
 	const json_t *capabilities = json_object_get(handshake, "capabilities");
+	json_t *instructions =
+	    upstream == NULL ? NULL : upstream_instructions(upstream, v > MCP_2025_11_25);
 	json_t *info = json_object_get(handshake, "serverInfo");
 	json_t *result = mcp_handshake_result(v, NULL, false);
 
@@ -59,9 +61,8 @@ static json_t *describe_upstream(const struct provider *upstream, enum mcp_versi
 	if (v <= MCP_2025_11_25 && is_text(json_object_get(info, "name")) &&
 	    is_text(json_object_get(info, "version")))
 		(void)json_object_set(result, "serverInfo", info);
-	if (json_object_get(handshake, "instructions") != NULL)
-		(void)json_object_set(result, "instructions",
-		                      json_object_get(handshake, "instructions"));
+	if (instructions != NULL)
+		(void)json_object_set(result, "instructions", instructions);
 	if (json_is_object(capabilities) && json_object_get(capabilities, "tasks") == NULL &&
 	    !mcp_declares_tasks_extension(capabilities))
 		return result;

@@ -87,7 +87,7 @@ void node_status_json(struct node *n, struct buf *b)
 	    .files = n->files_status,
 	    .upstream_config = &n->upstream_config,
 	    .key_rotation = n->rollout.prerequisites.key_rotation,
-	    .tool_sets = n->tool_sets,
+	    .catalog_status = n->catalog_status,
 	    .drain = n->drain.phase == DRAIN_OFF ? NULL : &n->drain.status,
 	    .drain_deadline_us = n->drain.deadline_us,
 	    .stopping = n->stopping,

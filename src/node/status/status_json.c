@@ -340,12 +340,15 @@ static json_t *drain_json(const struct status_extra *x)
 	                 uint_json(d->instances));
 }
 
-static json_t *upstream_config_json(const struct upstream_config_report *r, json_t *tool_sets)
+static json_t *upstream_config_json(const struct upstream_config_report *r, json_t *catalog_status)
 {
-	return json_pack("{s:b, s:s?, s:o, s:o}", "loaded", !r->unloaded, "digest",
-	                 r->digest[0] == '\0' ? NULL : r->digest, "error",
-	                 r->error[0] == '\0' ? json_null() : json_text(r->error), "tool_sets",
-	                 tool_sets == NULL ? json_object() : json_incref(tool_sets));
+	json_t *config =
+	    json_pack("{s:b, s:s?, s:o, s:{}}", "loaded", !r->unloaded, "digest",
+	              r->digest[0] == '\0' ? NULL : r->digest, "error",
+	              r->error[0] == '\0' ? json_null() : json_text(r->error), "tool_sets");
+
+	(void)json_object_update(config, catalog_status);
+	return config;
 }
 
 void status_json(const struct status_extra *x, const struct cluster_status *c,
@@ -390,7 +393,8 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	if (x->files != NULL && x->files[0] != '\0')
 		(void)json_object_set_new(root, "files", json_text(x->files));
 	if (x->upstream_config != NULL)
-		(void)json_object_set_new(root, "upstream_config",
-		                          upstream_config_json(x->upstream_config, x->tool_sets));
+		(void)json_object_set_new(
+		    root, "upstream_config",
+		    upstream_config_json(x->upstream_config, x->catalog_status));
 	json_write_line(b, root);
 }

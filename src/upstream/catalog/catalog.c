@@ -8,6 +8,7 @@
 #include "lib/base/json_text.h"
 #include "mcp/skill.h"
 #include "upstream/catalog/entries.h"
+#include "upstream/catalog/list_notes.h"
 #include "upstream/catalog/overrides.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
@@ -26,7 +27,8 @@ struct upstream_catalog {
 	json_t *lists;                        /* see upstream_lists(); owned */
 	struct catalog *entries;              /* filtered and repaired, without prefix; owned */
 	struct catalog *sessionless_entries;  /* the same for upstream_sessionless_lists(); owned */
-	bool generations_differ;              /* a list is known to depend on the generation */
+	json_t *notes[2][CATALOG_KINDS];      /* about each of the two; see list_notes.h; owned */
+	bool has_changed;                     /* since upstream_report_catalog() returned true */
 	struct buf uri_prefix;                /* of its qualified URIs; NUL-terminated */
 	struct buf page_prefix;               /* the same for the pages of its apps */
 	const struct catalog_entry *unlisted; /* from upstream_unlisted_entry(); owned */
@@ -70,6 +72,10 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 	if (catalog == NULL)
 		return;
 	json_decref(catalog->lists);
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		json_decref(catalog->notes[false][kind]);
+		json_decref(catalog->notes[true][kind]);
+	}
 	override_cache_clear(&catalog->override_cache);
 	catalog_entry_unref(catalog->unlisted);
 	catalog_free(catalog->entries);
@@ -80,24 +86,6 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 }
 
 /* --- Entries --------------------------------------------------------------------------------- */
-
-/* Clients prepend "mcp__SERVER__" to tool names. Several limit the result to 64 bytes and drop all
- * tools if one name is longer. */
-static void warn_long_tool_name(const struct upstream *up)
-{
-	enum { SAFE_NAME_MAX = 40 };
-	const struct catalog_entry *entry;
-	const char *longest = "";
-
-	for (size_t i = 0; (entry = catalog_at(up->catalog->entries, CATALOG_TOOL, i)) != NULL; i++)
-		longest = strlen(entry->name) > strlen(longest) ? entry->name : longest;
-	if (longest[0] != '\0' && strlen(up->config->prefix) + strlen(longest) > SAFE_NAME_MAX)
-		upstream_log(
-		    up->config, UPSTREAM_LOG_NOTICE,
-		    "tool name %s%.64s has %zu characters; some clients add their own prefix and "
-		    "reject names over 64. Set a shorter \"prefix\" for this upstream",
-		    up->config->prefix, longest, strlen(up->config->prefix) + strlen(longest));
-}
 
 static void notify_change(struct upstream *up, enum catalog_kind kind)
 {
@@ -113,30 +101,24 @@ static json_t *list_of(const json_t *lists, enum catalog_kind kind)
 	return json_object_get(lists, catalog_kind_name(kind));
 }
 
-/* Warnings about a list that both generations share are logged only once. */
 static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list,
                             bool sessionless)
 {
 	struct catalog *entries =
 	    sessionless ? up->catalog->sessionless_entries : up->catalog->entries;
-	const bool quiet = sessionless && json_equal(list, list_of(up->catalog->lists, kind)) == 1;
+	json_t **notes = &up->catalog->notes[sessionless][kind];
 	const size_t before = catalog_count(entries, kind);
-	unsigned warnings = 0;
 	json_t *item;
 	size_t i;
 
 	override_cache_clear(&up->catalog->override_cache);
 	catalog_remove(entries, kind, &up->provider);
+	json_decref(*notes);
+	*notes = json_object();
 	json_array_foreach (list, i, item)
-		upstream_add_entry(up, entries, kind, item, false, quiet ? NULL : &warnings);
-	if (warnings > UPSTREAM_WARNINGS_MAX)
-		upstream_log(up->config, UPSTREAM_LOG_WARNING,
-		             "%u more %s entries repaired or omitted",
-		             warnings - UPSTREAM_WARNINGS_MAX, catalog_kind_name(kind));
-	if (kind == CATALOG_TOOL && !sessionless) {
-		warn_long_tool_name(up);
+		upstream_add_entry(up, entries, kind, item, false, *notes);
+	if (kind == CATALOG_TOOL && !sessionless)
 		upstream_warn_unmatched_filters(up->config, list);
-	}
 	if (before + catalog_count(entries, kind) > 0)
 		notify_change(up, kind);
 }
@@ -237,18 +219,6 @@ static bool merge_sessionless(struct upstream *up, json_t *update, bool *ret_ent
 	return true;
 }
 
-static void compare_generations(struct upstream *up)
-{
-	up->catalog->generations_differ = false;
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		const json_t *list = list_of(up->catalog->lists, kind);
-
-		if (upstream_sessionless_lists(up) != NULL && json_is_array(list) &&
-		    json_equal(list, list_of(upstream_sessionless_lists(up), kind)) != 1)
-			up->catalog->generations_differ = true;
-	}
-}
-
 /* Merge an update in the form of upstream_lists(). Returns like merge_generation(). */
 static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_changed)
 {
@@ -261,7 +231,7 @@ static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_c
 	changed = merge_sessionless(up, json_object_get(update, "modern"), ret_entries_changed) ||
 	          changed;
 	if (changed)
-		compare_generations(up);
+		up->catalog->has_changed = true;
 	return changed;
 }
 
@@ -297,13 +267,15 @@ bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless
 static json_t *summarize_handshake(const struct upstream *up, const json_t *result)
 {
 	json_t *instructions = json_object_get(result, "instructions");
+	const bool too_long = json_string_length(instructions) > INSTRUCTIONS_MAX;
 
-	if (up->config->hides_descriptions || json_string_length(instructions) > INSTRUCTIONS_MAX ||
-	    json_string_length(instructions) == 0 || json_string_value(instructions)[0] == '\0')
+	if (up->config->hides_descriptions || too_long || json_string_length(instructions) == 0 ||
+	    json_string_value(instructions)[0] == '\0')
 		instructions = NULL;
-	return json_pack("{s:O*, s:O*, s:O*}", "capabilities",
+	return json_pack("{s:O*, s:O*, s:O*, s:o*}", "capabilities",
 	                 json_object_get(result, "capabilities"), "serverInfo",
-	                 json_object_get(result, "serverInfo"), "instructions", instructions);
+	                 json_object_get(result, "serverInfo"), "instructions", instructions,
+	                 "instructionsTooLong", too_long ? json_true() : NULL);
 }
 
 /* A client's own instance may describe itself in terms of that client. */
@@ -326,10 +298,6 @@ void upstream_record_handshake(struct upstream *up, const json_t *result, bool h
 	json_auto_t *update = json_pack("{s:b, s:o}", "sessionless", up->stateless_http,
 	                                "handshake", summarize_handshake(up, result));
 
-	if (json_string_length(json_object_get(result, "instructions")) > INSTRUCTIONS_MAX &&
-	    !has_client)
-		upstream_log(up->config, UPSTREAM_LOG_NOTICE,
-		             "ignoring the upstream's instructions: longer than 16 KiB");
 	/* A client's own instance may describe itself in terms of that client. If it is another
 	 * version, the catalog is out of date. */
 	if (has_client) {
@@ -396,7 +364,6 @@ void upstream_rebuild_catalog(struct upstream *up)
 		                up->removed ? NULL : list_of(upstream_sessionless_lists(up), kind),
 		                true);
 	}
-	compare_generations(up);
 	if (!up->removed && (unknown_kinds(up->catalog->lists) | 1U << CATALOG_SKILL) != ALL_LISTS)
 		schedule_report(up);
 }
@@ -588,13 +555,37 @@ void upstream_view_select_sessionless(struct catalog_view *view, bool for_client
 	}
 }
 
-enum mcp_generation upstream_call_generation(const struct upstream *up, bool has_session)
+bool upstream_serves_sessionless_calls(const struct upstream *up)
+{
+	return !lacks_sessionless_list(up, true);
+}
+
+/* Return whether a call in 2026-07-28 might not match what a client with a session was told. */
+static bool depends_on_generation(const struct upstream *up, const struct catalog_entry *entry)
+{
+	const struct catalog_entry *older = NULL;
+	const struct catalog_entry *newer = NULL;
+
+	if (upstream_sessionless_lists(up) == NULL)
+		return false;
+	if (entry->kind != CATALOG_METHOD) {
+		older = catalog_find(up->catalog->entries, entry->kind, entry->name);
+		newer = catalog_find(up->catalog->sessionless_entries, entry->kind, entry->name);
+	}
+	if (older == NULL && newer == NULL)
+		return lacks_sessionless_list(up, false);
+	return older == NULL || newer == NULL ||
+	       json_equal(older->definition, newer->definition) != 1;
+}
+
+enum mcp_generation upstream_call_generation(const struct upstream *up,
+                                             const struct catalog_entry *entry, bool has_session)
 {
 	if (has_session)
-		return up->catalog->generations_differ ? MCP_GENERATION_SESSION
-		                                       : MCP_GENERATION_ANY;
-	return lacks_sessionless_list(up, true) ? MCP_GENERATION_SESSION
-	                                        : MCP_GENERATION_SESSIONLESS;
+		return depends_on_generation(up, entry) ? MCP_GENERATION_SESSION
+		                                        : MCP_GENERATION_ANY;
+	return upstream_serves_sessionless_calls(up) ? MCP_GENERATION_SESSIONLESS
+	                                             : MCP_GENERATION_SESSION;
 }
 
 void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text)
@@ -700,10 +691,53 @@ bool upstream_report_catalog(struct upstream *up, int64_t now_ms)
 {
 	const unsigned unknown = unknown_kinds(up->catalog->lists);
 
-	if (!up->catalog->report_pending || (unknown & 1U << CATALOG_TOOL) != 0 ||
+	if (!(up->catalog->report_pending || up->catalog->has_changed) ||
+	    (unknown & 1U << CATALOG_TOOL) != 0 ||
 	    (unknown != 0 && now_ms - up->catalog->changed_ms < REPORT_DELAY_MS))
 		return false;
+	if (up->catalog->report_pending)
+		log_entry_counts(up);
 	up->catalog->report_pending = false;
-	log_entry_counts(up);
+	up->catalog->has_changed = false;
 	return true;
+}
+
+static void describe_generation_differences(const struct upstream *up, json_t *lines)
+{
+	json_auto_t *notes = json_object();
+	const struct catalog_entry *tool;
+
+	if (!up->stateless_http ||
+	    !json_is_array(list_of(upstream_sessionless_lists(up), CATALOG_TOOL)))
+		return;
+	for (size_t i = 0; (tool = catalog_at(up->catalog->entries, CATALOG_TOOL, i)) != NULL;
+	     i++) {
+		if (depends_on_generation(up, tool))
+			list_notes_add(notes, tool->name, false,
+			               "defined differently in MCP 2026-07-28, so calls of earlier "
+			               "clients keep their version and cannot request input");
+	}
+	list_notes_format(notes, catalog_kind_name(CATALOG_TOOL), lines);
+}
+
+json_t *upstream_describe_lists(const struct upstream *up)
+{
+	const json_t *instructions = json_object_get(up->config->entry, "instructions");
+	json_t *lines = json_object();
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		list_notes_format(up->catalog->notes[false][kind], catalog_kind_name(kind), lines);
+		list_notes_format(up->catalog->notes[true][kind], catalog_kind_name(kind), lines);
+	}
+	describe_generation_differences(up, lines);
+	if (json_string_length(instructions) > 0)
+		(void)json_object_set_new(lines, "instructions: replaced as configured",
+		                          json_false());
+	else if (instructions != NULL && !json_is_true(instructions))
+		(void)json_object_set_new(lines, "instructions: omitted as configured",
+		                          json_false());
+	else if (json_get_bool(upstream_handshake(&up->provider), "instructionsTooLong"))
+		(void)json_object_set_new(
+		    lines, "instructions: omitted, because they exceed 16 KiB", json_true());
+	return lines;
 }

@@ -61,8 +61,15 @@ json_t *upstream_lists(const struct upstream *up);
 json_t *upstream_sessionless_lists(const struct upstream *up);
 /* Return whether the upstream's settings allow a companion (upstream/instance/companion.h). */
 bool upstream_allows_companion(const struct upstream *up);
-/* Return the generation for a call of a client with or without a session. */
-enum mcp_generation upstream_call_generation(const struct upstream *up, bool has_session);
+/* Return whether the calls of clients without a session may use 2026-07-28. */
+bool upstream_serves_sessionless_calls(const struct upstream *up);
+/* Return the generation for a call of entry by a client with or without a session. The definitions
+ * of other entries have no influence on it. */
+enum mcp_generation upstream_call_generation(const struct upstream *up,
+                                             const struct catalog_entry *entry, bool has_session);
+/* Return what the gateway has changed in the upstream's lists, and what clients may reject, as a
+ * new object in the form of list_notes_format(). Returns NULL if out of memory. */
+json_t *upstream_describe_lists(const struct upstream *up);
 /* Return whether the lookup of the lists that other nodes know has finished. */
 bool upstream_lists_are_synced(const struct upstream *up);
 /* Return whether requests should still wait for the upstream's unknown lists ("startupWait"). */

@@ -7,6 +7,7 @@
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
 #include "upstream/catalog/catalog.h"
+#include "upstream/catalog/client_limits.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/tool_set_status.h"
 #include "upstream/config/config.h"
@@ -18,7 +19,8 @@ struct catalog_conflicts {
 	bool stale; /* a catalog has changed since the last check */
 	int64_t checked_ms;
 	char example[UPSTREAM_REASON_MAX]; /* see upstream_set_name_conflict() */
-	json_t *tool_sets;                 /* see tool_sets_inspect(); owned */
+	json_t *status;                    /* see upstream_set_catalog_status(); owned */
+	const char *own_instructions;      /* borrowed; may be NULL */
 };
 
 /* The conflicts of one source of a view. */
@@ -35,7 +37,7 @@ struct catalog_conflicts *catalog_conflicts_new(void)
 void catalog_conflicts_free(struct catalog_conflicts *conflicts)
 {
 	if (conflicts != NULL)
-		json_decref(conflicts->tool_sets);
+		json_decref(conflicts->status);
 	free(conflicts);
 }
 
@@ -131,15 +133,13 @@ static void report_conflicts(struct upstream_set *set)
 	free(view.sources);
 }
 
-static void report_tool_sets(const struct upstream_set *set)
+static json_t *report_tool_sets(const struct upstream_set *set)
 {
 	struct catalog_conflicts *conflicts = set->conflicts;
-	json_t *all = tool_sets_inspect(set, conflicts->tool_sets);
+	json_t *all = tool_sets_inspect(set, json_object_get(conflicts->status, "tool_sets"));
 	const char *name;
 	json_t *status;
 
-	json_decref(conflicts->tool_sets);
-	conflicts->tool_sets = all;
 	json_object_foreach (all, name, status) {
 		if (json_get_int(status, "conflicts") > 0)
 			(void)snprintf(conflicts->example, sizeof conflicts->example,
@@ -147,11 +147,76 @@ static void report_tool_sets(const struct upstream_set *set)
 			               "upstreams` names it",
 			               name);
 	}
+	return all;
 }
 
-json_t *upstream_set_tool_set_status(const struct upstream_set *set)
+static bool array_contains(const json_t *array, const json_t *value)
 {
-	return set->conflicts->tool_sets;
+	for (size_t i = 0; i < json_array_size(array); i++) {
+		if (json_equal(json_array_get(array, i), value) == 1)
+			return true;
+	}
+	return false;
+}
+
+/* Return a new array of the notes about an upstream's lists, and log those that are new. */
+static json_t *report_list_notes(const struct upstream *up, const json_t *logged)
+{
+	json_auto_t *lines = upstream_describe_lists(up);
+	json_t *notes = json_array();
+	const char *line;
+	json_t *is_defect;
+
+	json_object_foreach (lines, line, is_defect) {
+		char text[2 * UPSTREAM_REASON_MAX];
+		json_t *note;
+
+		(void)snprintf(text, sizeof text, "%s", line);
+		upstream_redact(up->config, text, sizeof text);
+		note = json_text(text);
+		if (!array_contains(logged, note))
+			upstream_log(up->config,
+			             json_is_true(is_defect) ? UPSTREAM_LOG_WARNING
+			                                     : UPSTREAM_LOG_NOTICE,
+			             "%s", line);
+		(void)json_array_append_new(notes, note);
+	}
+	return notes;
+}
+
+void upstream_set_count_own_instructions(struct upstream_set *set, const char *text)
+{
+	set->conflicts->own_instructions = text;
+}
+
+json_t *upstream_set_check_client_limits(const struct upstream_set *set)
+{
+	const struct upstream_set *served = set->served != NULL ? set->served : set;
+
+	return client_limits_check(set, served->conflicts->own_instructions);
+}
+
+static void update_status(const struct upstream_set *set)
+{
+	json_auto_t *previous = set->conflicts->status;
+	const json_t *logged = json_object_get(previous, "list_notes");
+	json_t *notes = json_object();
+
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
+		const char *name = up->config->name;
+
+		if (!up->removed)
+			(void)json_object_set_new(
+			    notes, name, report_list_notes(up, json_object_get(logged, name)));
+	}
+	set->conflicts->status =
+	    json_pack("{s:o, s:o, s:o}", "tool_sets", report_tool_sets(set), "list_notes", notes,
+	              "client_limits", upstream_set_check_client_limits(set));
+}
+
+json_t *upstream_set_catalog_status(const struct upstream_set *set)
+{
+	return set->conflicts->status;
 }
 
 void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms)
@@ -163,5 +228,5 @@ void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms)
 	conflicts->stale = false;
 	conflicts->checked_ms = now_ms;
 	report_conflicts(set);
-	report_tool_sets(set);
+	update_status(set);
 }

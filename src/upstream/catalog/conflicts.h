@@ -1,4 +1,5 @@
-/* Reports the entries that several sources of /mcp or of a tool set have in common. */
+/* Reports the entries that several sources of /mcp or of a tool set have in common, along with
+ * the other findings that depend on the catalogs. */
 #ifndef UPSTREAM_CATALOG_CONFLICTS_H
 #define UPSTREAM_CATALOG_CONFLICTS_H
 
@@ -23,8 +24,18 @@ void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms);
  * Returns NULL if there is none. The text is valid until the next tick. */
 const char *upstream_set_name_conflict(const struct upstream_set *set);
 
-/* Return the latest result of tool_sets_inspect(), or NULL. It is borrowed until the next tick,
- * which may replace it but does not modify it. */
-json_t *upstream_set_tool_set_status(const struct upstream_set *set);
+/* Count the node's own instructions toward the client limits of /mcp. text may be NULL, and must
+ * remain valid while the set runs. */
+void upstream_set_count_own_instructions(struct upstream_set *set, const char *text);
+/* Return the result of client_limits_check() for the set in service, or for that of a trial. */
+json_t *upstream_set_check_client_limits(const struct upstream_set *set);
+
+/* Return the latest findings, or NULL. The object is borrowed until the next tick, which may
+ * replace it but does not modify it. It has:
+ *
+ *   "tool_sets"      the result of tool_sets_inspect()
+ *   "list_notes"     {UPSTREAM: [TEXT, ...]}, from upstream_describe_lists(), without secrets
+ *   "client_limits"  the result of client_limits_check() */
+json_t *upstream_set_catalog_status(const struct upstream_set *set);
 
 #endif

@@ -1,12 +1,15 @@
 #include "upstream/catalog/entries.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "mcp/definition.h"
+#include "mcp/schema_portable.h"
 #include "mcp/skill.h"
+#include "upstream/catalog/list_notes.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
 #include "upstream/core/state.h"
@@ -56,8 +59,49 @@ static const char *adapt_definition(const struct upstream *up, enum catalog_kind
 	return defect != NULL ? defect : schema_defect;
 }
 
+/* MCP 2025-11-25, "Tool Names". */
+static bool is_standard_tool_name(const char *name)
+{
+	while (isalnum((unsigned char)*name) || *name == '_' || *name == '-' || *name == '.')
+		name++;
+	return *name == '\0';
+}
+
+static void note_tool_compatibility(json_t *notes, const struct catalog_entry *tool)
+{
+	json_auto_t *adapted = tool->session_text.json.len == 0
+	                           ? NULL
+	                           : definition_for_session_clients(tool->definition);
+	AUTO_BUF change = buf_with_limit(SIZE_MAX);
+
+	if (list_notes_describe_difference(tool->definition, adapted, &change))
+		list_notes_add(notes, tool->name, false,
+		               "%s for clients of MCP 2025-11-25 and earlier", buf_text(&change));
+	if (!is_standard_tool_name(tool->name))
+		list_notes_add(notes, tool->name, true,
+		               "clients may rename or hide a tool whose name has characters other "
+		               "than A-Z, a-z, 0-9, _, - and the period; rename it in a tool set");
+	if (schema_has_unknown_type(json_object_get(tool->definition, "inputSchema")))
+		list_notes_add(notes, tool->name, true,
+		               "clients may hide a tool whose inputSchema has an unknown \"type\", "
+		               "such as \"int\" for \"integer\"; correct it in the server");
+}
+
+/* The result is compared with the listed item, so that no kind of change can go unreported. */
+static void note_changes(json_t *notes, json_t *item, const struct catalog_entry *entry,
+                         const char *defect)
+{
+	AUTO_BUF change = buf_with_limit(SIZE_MAX);
+
+	if (list_notes_describe_difference(item, entry->definition, &change))
+		list_notes_add(notes, entry->name, defect != NULL, "%s%s%s", buf_text(&change),
+		               defect == NULL ? "" : ", because ", defect == NULL ? "" : defect);
+	if (entry->kind == CATALOG_TOOL)
+		note_tool_compatibility(notes, entry);
+}
+
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
-                        json_t *item, bool is_own, unsigned *warnings)
+                        json_t *item, bool is_own, json_t *notes)
 {
 	struct catalog_entry_spec spec = {.kind = kind,
 	                                  .provider_validates = true,
@@ -68,8 +112,10 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 	const char *defect = NULL;
 	enum status st = ST_INVALID;
 
-	if (name != NULL && !upstream_allows(up->config, kind, name))
+	if (name != NULL && !upstream_allows(up->config, kind, name)) {
+		list_notes_add(notes, name, false, "omitted by a filter");
 		return;
+	}
 	if (name == NULL) {
 		(void)snprintf(reason, sizeof reason, "it has no %s", catalog_name_key(kind));
 	} else if (kind == CATALOG_SKILL && skill_check_entry(item) != NULL) {
@@ -82,12 +128,10 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		st = spec.definition == NULL ? ST_NOMEM : catalog_add(catalog, &spec, reason);
 		json_decref(spec.definition);
 	}
-	if ((st == ST_OK && defect == NULL) || warnings == NULL ||
-	    ++*warnings > UPSTREAM_WARNINGS_MAX)
-		return;
 	if (st != ST_OK)
-		defect = st == ST_INVALID || st == ST_EXISTS ? reason : status_text(st);
-	upstream_log(up->config, UPSTREAM_LOG_WARNING, "%s entry %.128s %s: %s",
-	             catalog_kind_name(kind), name == NULL ? "?" : name,
-	             st == ST_OK ? "repaired" : "omitted from the catalog", defect);
+		list_notes_add(notes, name == NULL ? "?" : name, true,
+		               "omitted from the catalog: %s",
+		               st == ST_INVALID || st == ST_EXISTS ? reason : status_text(st));
+	else if (notes != NULL)
+		note_changes(notes, item, catalog_find(catalog, kind, name), defect);
 }

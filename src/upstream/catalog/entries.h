@@ -17,16 +17,16 @@ struct upstream;
 /* The tool that returns the link for a login (upstream/instance/login.h). */
 #define UPSTREAM_CONNECT_TOOL "connect"
 
-enum { UPSTREAM_WARNINGS_MAX = 5 /* logged for one list, or for one upstream's conflicts */ };
+enum { UPSTREAM_WARNINGS_MAX = 5 /* logged for one upstream's conflicts */ };
 
 /* Return whether a definition, which may be NULL, is that of the gateway's own connect tool. */
 bool upstream_is_connect_tool(const json_t *definition);
 
-/* Filter and repair a borrowed item of one of the upstream's lists, and add it to catalog. Defects
- * are counted in *warnings and the first few are logged, unless warnings is NULL. is_own is true
+/* Filter and repair a borrowed item of one of the upstream's lists, and add it to catalog. Changes
+ * and defects are added to notes (upstream/catalog/list_notes.h), which may be NULL. is_own is true
  * for an item of the client's own list. If the upstream needs a login, any other tool loses its
  * readOnlyHint, which may hold only for another user. */
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
-                        json_t *item, bool is_own, unsigned *warnings);
+                        json_t *item, bool is_own, json_t *notes);
 
 #endif

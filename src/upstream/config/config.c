@@ -67,6 +67,7 @@ static json_t *without_display_texts(json_t *entry)
 
 	(void)json_object_del(copy, "title");
 	(void)json_object_del(copy, "description");
+	(void)json_object_del(copy, "instructions");
 	(void)json_object_del(copy, "secrets");
 	return copy;
 }

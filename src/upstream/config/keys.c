@@ -15,6 +15,8 @@
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
+enum { INSTRUCTIONS_MAX = 16 << 10 }; /* bytes */
+
 enum key_type {
 	KEY_CUSTOM, /* validated where it is read */
 	KEY_BOOLEAN,
@@ -24,6 +26,7 @@ enum key_type {
 	KEY_DENY_LIST,
 	KEY_ENTRY_FILTER, /* an allow list for prompts or resources */
 	KEY_SECONDS,
+	KEY_INSTRUCTIONS,
 	KEY_DISPLAY, /* for the account page; other programs' keys may resemble it */
 };
 
@@ -66,6 +69,7 @@ static const struct entry_key {
     {"state", KEY_CUSTOM},
     {"readOnly", KEY_PATTERNS},
     {"startupWait", KEY_SECONDS},
+    {"instructions", KEY_INSTRUCTIONS},
     {"prompts", KEY_ENTRY_FILTER},
     {"resources", KEY_ENTRY_FILTER},
     {"tools", KEY_ALLOW_LIST},
@@ -124,6 +128,9 @@ static enum status check_value(const struct entry_key *key, const json_t *value,
 	         (!json_is_number(value) || json_number_value(value) < 0 ||
 	          json_number_value(value) > 300))
 		expected = "a number of seconds from 0 to 300";
+	else if (key->type == KEY_INSTRUCTIONS && !json_is_boolean(value) &&
+	         (!json_is_string(value) || json_string_length(value) > INSTRUCTIONS_MAX))
+		expected = "a string of at most 16 KiB, or false to omit the server's instructions";
 	else if (key->type == KEY_DENY_LIST && !is_pattern_list(value, false))
 		expected = "an array of tool name patterns without \"!\", such as [\"delete_*\"]";
 	else

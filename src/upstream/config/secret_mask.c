@@ -41,7 +41,7 @@ static const struct {
     {ROLE_ENTRY, ROLE_MIXED, "@(command|args|url|serverUrl|httpUrl|transport|transportType)"},
     {ROLE_ENTRY, ROLE_OAUTH, "oauth"},
     {ROLE_ENTRY, ROLE_PUBLIC,
-     "@(title|description|secrets|cwd|sandbox|type|forwardHeaders|prefix|state|"
+     "@(title|description|instructions|secrets|cwd|sandbox|type|forwardHeaders|prefix|state|"
      "@(env|token|clientCert|clientKey)File|timeout|idleTimeout|startupWait|memory|maxProcesses|"
      "readOnly|prompts|resources|tools|*Tools|alwaysAllow|autoApprove)"},
     {ROLE_MIXED, ROLE_MIXED, "@(path|args)"}, /* Zed's "command" is an object */

@@ -457,7 +457,8 @@ static bool uses_sessionless_lists(const struct upstream_call *pending)
 
 	return json_is_object(mcp_client_discovery(inst->client)) &&
 	       (inst->sessionless_only ||
-	        upstream_call_generation(inst->upstream, pending->call->session != 0) ==
+	        upstream_call_generation(inst->upstream, pending->call->entry,
+	                                 pending->call->session != 0) ==
 	            MCP_GENERATION_SESSIONLESS);
 }
 
@@ -539,7 +540,7 @@ bool upstream_call_send(struct upstream_call *pending)
 	    .session_based = call->session != 0,
 	    .input_responses =
 	        call->session != 0 ? NULL : json_object_get(call->params, "inputResponses"),
-	    .generation = upstream_call_generation(up, call->session != 0),
+	    .generation = upstream_call_generation(up, call->entry, call->session != 0),
 	    .capabilities = call->client_capabilities,
 	};
 	struct mcp_http *http = transport_http_state(pending->instance->transport);

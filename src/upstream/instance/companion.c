@@ -62,5 +62,5 @@ bool companion_is_due(const struct upstream *up)
 bool companion_serves_calls(const struct upstream *up)
 {
 	return upstream_allows_companion(up) && is_recorded(up) &&
-	       upstream_call_generation(up, false) == MCP_GENERATION_SESSIONLESS;
+	       upstream_serves_sessionless_calls(up);
 }

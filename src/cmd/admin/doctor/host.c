@@ -534,12 +534,23 @@ void doctor_check_sandbox(struct doctor *d)
 		              "kernel does not limit their number of processes");
 }
 
+static void report_client_limits(struct doctor *d, const json_t *config)
+{
+	const json_t *warning;
+	size_t i;
+
+	json_array_foreach (json_object_get(config, "client_limits"), i, warning)
+		doctor_report(d, DOCTOR_WARNING, json_get_str(warning, "fix"), "client limit: %s",
+		              json_get_str(warning, "problem"));
+}
+
 void doctor_check_upstreams(struct doctor *d)
 {
 	json_auto_t *status = d->node_up ? remote_local_status(d->cli) : NULL;
 	const json_t *upstream;
 	size_t i;
 
+	report_client_limits(d, json_object_get(status, "upstream_config"));
 	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
 		if (json_get_str(upstream, "oauth_error")[0] != '\0')
 			doctor_report(d, DOCTOR_WARNING, json_get_str(upstream, "oauth_error"),

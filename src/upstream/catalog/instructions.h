@@ -1,0 +1,26 @@
+/* The MCP "instructions" that clients receive from upstreams during initialization. */
+#ifndef UPSTREAM_CATALOG_INSTRUCTIONS_H
+#define UPSTREAM_CATALOG_INSTRUCTIONS_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "lib/base/buf.h"
+
+struct provider;
+struct upstream_set;
+
+/* Return an upstream's instructions for a client of the given generation: those of its entry, or
+ * else its own. The string is borrowed. Returns NULL if there are none, or the entry omits them. */
+json_t *upstream_instructions(const struct provider *provider, bool sessionless);
+
+/* Append the upstreams' instructions to b, for the initialize result of /mcp (NULL) or a tool set.
+ * If there are several sources, each text gets a heading that names its upstream. is_visible is
+ * called with an upstream's name just before its text is appended, and can reject it. A tool set's
+ * own text replaces theirs, if one of them is visible. */
+void upstream_set_append_instructions(const struct upstream_set *set, const char *endpoint,
+                                      bool (*is_visible)(const void *arg, const char *name),
+                                      const void *arg, struct buf *b);
+
+#endif

@@ -1,0 +1,133 @@
+"""Client limits, and what the gateway changes in an upstream's lists: doc/concepts/catalog.md."""
+
+import json
+import pathlib
+
+import pytest
+
+import team
+from gateway import Gateway
+from http_upstream import Handler, HttpUpstream
+from lab import wait_until
+from team import admin
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+SESSION = "2025-11-25"
+TOKEN = "token-for-the-list-change-tests"
+
+
+class ListHandler(Handler):
+    """Serves both generations without sessions. A call returns the protocol version that it used."""
+
+    def do_POST(self):
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        version = self.headers.get("Mcp-Protocol-Version")
+        handshake = {"capabilities": {"tools": {}}, "instructions": self.server.instructions}
+        if "id" not in message:
+            self.respond(202)
+            return
+        self.answer(message, {"initialize": {"protocolVersion": SESSION, **handshake},
+                              "server/discover": {"supportedVersions": [team.SESSIONLESS], **handshake},
+                              "tools/list": {"tools": self.server.tools(version)},
+                              "tools/call": {"content": [{"type": "text", "text": version}]}}.get(message["method"], {}))
+
+
+@pytest.fixture(name="server")
+def server_fixture():
+    with HttpUpstream() as server:
+        server.RequestHandlerClass = ListHandler
+        server.instructions, server.tools = "", lambda _: [tool("t")]
+        yield server
+
+
+def tool(name, **members):
+    return {"name": name, "inputSchema": {"type": "object"}, **members}
+
+
+def gateway(server, *names, **settings):
+    lab = Gateway(**{name: {"url": server.url, **settings} for name in names})
+    lab.settings.update(ERLMCP_MCP_TOKEN=TOKEN)
+    return lab.serve(*names)
+
+
+def session(lab):
+    user = team.User(lab.nodes[0], "shared", TOKEN)
+    user.initialize()
+    return user
+
+
+def instructions(lab, path):
+    user = team.User(lab.nodes[0], "shared", TOKEN)
+    message = user.message("initialize", protocolVersion=SESSION, capabilities={}, clientInfo={"name": "test", "version": "1"})
+    return team.last_message(user.send("POST", message, path))["result"].get("instructions")
+
+
+def apply(lab, server, entries, **members):
+    path = pathlib.Path(lab.directory, "applied.json")
+    path.write_text(json.dumps({"mcpServers": {name: {"url": server.url, **entry} for name, entry in entries.items()}, **members}))
+    return admin(lab.nodes[0], "apply", "--servers", str(path))
+
+
+def report_with(lab, text):
+    wait_until(lambda: text in admin(lab.nodes[0], "upstreams"), 30, f"`upstreams` shows {text}")
+    return admin(lab.nodes[0], "upstreams")
+
+
+def test_instructions_over_the_limit(server):
+    """three commands name the instructions that a client would lose, until entries replace or omit them"""
+    server.instructions = "é" * 4096
+    loss = "Claude Code keeps 4096: it truncates those of a and drops those of b, c"
+    with gateway(server, "a") as lab:
+        assert "Claude Code" not in apply(lab, server, {"a": {}})
+        assert loss in apply(lab, server, {"a": {}, "b": {}, "c": {}})
+        report_with(lab, loss)
+        assert loss in " ".join(lab.nodes[0].run("erlmcp-admin", "doctor").stdout.split())
+
+        output = apply(lab, server, {"a": {"instructions": "Be brief."}, "b": {"instructions": False}, "c": {"instructions": ""}})
+        assert "Claude Code" not in output and "restart" not in output.lower()
+        assert "Claude Code" not in report_with(lab, "instructions: omitted as configured")
+        assert instructions(lab, "/mcp") == 'About "a", whose tools begin with "a_":\nBe brief.'
+        assert [instructions(lab, f"/mcp/{name}") for name in "abc"] == ["Be brief.", None, None]
+
+
+def test_tools_over_the_limits(server):
+    """the number of tools and the length of their names are checked on each endpoint"""
+    long_name = "n" * 49
+    server.tools = lambda _: [tool(f"t{i}") for i in range(69)] + [tool(long_name)]
+    sets = {"small": {"upstreams": {"a": {"tools": ["*"]}}}, "large": {"upstreams": dict.fromkeys(["a", "bb"], {"tools": ["*"]})}}
+    with gateway(server, "a") as lab:
+        for output in (apply(lab, server, {"a": {}, "bb": {}}, toolSets=sets), report_with(lab, "/mcp/large has 140")):
+            assert "140 tools (70 of a, 70 of bb): users must turn off 40 in Windsurf (limit 100) and 12 in VS Code" in output
+            assert output.count(f"shorten or reject: bb_{long_name};") == 2
+            assert "/mcp/small has" not in output
+
+
+def test_changes_are_reported_once(server):
+    """a repair removes only the faulty keyword, and each change or defect is shown, and logged once"""
+    output = {"type": "object", "properties": {"result": {"type": "string", "pattern": "a\\_"}}, "x-fastmcp-wrap-result": True}
+    server.instructions = "x" * 20000
+    server.tools = lambda _: [
+        tool("python", outputSchema=output), tool("titled", title=1), tool("a b"), tool("a/b"), tool("hidden"), tool("fine"),
+        tool("list", inputSchema={"type": "array"}), tool("int", inputSchema={"type": "object", "properties": {"n": {"type": "int"}}})]
+    notes = ["entry python: removed outputSchema.properties.result.pattern for clients of",
+             "entry titled: removed title, because title must be a string", "entries a b, a/b: clients may rename or hide",
+             "entry hidden: omitted by a filter", "entry list: omitted from the catalog", "entry int: clients may hide",
+             "instructions: omitted, because they exceed 16 KiB"]
+    with gateway(server, "a", disabledTools=["hidden"]) as lab:
+        listed = {item["name"]: item for item in session(lab).request("tools/list")["result"]["tools"]}["a_python"]["outputSchema"]
+        assert listed["properties"]["result"] == {"type": "string"} and listed["x-fastmcp-wrap-result"]
+        assert "fine" not in report_with(lab, notes[0])
+        apply(lab, server, {"a": {"disabledTools": ["hidden"], "readOnly": ["fine"]}})
+        report = report_with(lab, "entry fine: added annotations")
+        log = pathlib.Path(lab.log.path).read_text()
+        assert {note: (report.count(note), log.count(note)) for note in notes} == dict.fromkeys(notes, (1, 1))
+
+
+def test_each_tool_determines_its_own_generation(server):
+    """a tool that differs between generations does not keep the others from 2026-07-28, in which they can request input"""
+    server.tools = lambda version: [tool("same"), tool("other", outputSchema={"type": "object" if version == SESSION else "array"})]
+    with gateway(server, "a") as lab:
+        report_with(lab, "entry other: defined differently")
+        user = session(lab)
+        versions = [user.request("tools/call", name=name)["result"]["content"][0]["text"] for name in ("a_same", "a_other")]
+        assert versions == [team.SESSIONLESS, SESSION]
