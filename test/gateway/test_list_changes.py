@@ -123,6 +123,14 @@ def test_changes_are_reported_once(server):
         assert {note: (report.count(note), log.count(note)) for note in notes} == dict.fromkeys(notes, (1, 1))
 
 
+def test_truncated_list_is_reported(server):
+    """a list that exceeds the gateway's own limits is shown as truncated, and logged once"""
+    server.tools = lambda _: [tool(f"t{i:05}") for i in range(16385)]
+    with gateway(server, "a") as lab:
+        report_with(lab, "tools/list is truncated")
+        assert pathlib.Path(lab.log.path).read_text().count("tools/list is truncated") == 1
+
+
 def test_each_tool_determines_its_own_generation(server):
     """a tool that differs between generations does not keep the others from 2026-07-28, in which they can request input"""
     server.tools = lambda version: [tool("same"), tool("other", outputSchema={"type": "object" if version == SESSION else "array"})]

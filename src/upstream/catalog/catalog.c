@@ -28,6 +28,7 @@ struct upstream_catalog {
 	struct catalog *entries;              /* filtered and repaired, without prefix; owned */
 	struct catalog *sessionless_entries;  /* the same for upstream_sessionless_lists(); owned */
 	json_t *notes[2][CATALOG_KINDS];      /* about each of the two; see list_notes.h; owned */
+	json_t *omissions[2][CATALOG_KINDS];  /* why a list is incomplete, or NULL; owned */
 	bool has_changed;                     /* since upstream_report_catalog() returned true */
 	struct buf uri_prefix;                /* of its qualified URIs; NUL-terminated */
 	struct buf page_prefix;               /* the same for the pages of its apps */
@@ -75,6 +76,8 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_decref(catalog->notes[false][kind]);
 		json_decref(catalog->notes[true][kind]);
+		json_decref(catalog->omissions[false][kind]);
+		json_decref(catalog->omissions[true][kind]);
 	}
 	override_cache_clear(&catalog->override_cache);
 	catalog_entry_unref(catalog->unlisted);
@@ -311,6 +314,24 @@ void upstream_record_handshake(struct upstream *up, const json_t *result, bool h
 		(void)json_object_del(update, "handshake");
 	}
 	(void)upstream_update_lists(up, update, false);
+}
+
+bool upstream_record_omission(struct upstream *up, const json_t *lists, bool sessionless,
+                              const char *reason)
+{
+	bool has_list = false;
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		json_t **omission = &up->catalog->omissions[sessionless][kind];
+
+		if (list_of(lists, kind) == NULL || json_is_null(list_of(lists, kind)))
+			continue;
+		has_list = true;
+		up->catalog->has_changed |= *omission != NULL || reason[0] != '\0';
+		json_decref(*omission);
+		*omission = reason[0] == '\0' ? NULL : json_text(reason);
+	}
+	return has_list;
 }
 
 static size_t count_members(const json_t *lists)
@@ -726,10 +747,20 @@ json_t *upstream_describe_lists(const struct upstream *up)
 	json_t *lines = json_object();
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		list_notes_format(up->catalog->notes[false][kind], catalog_kind_name(kind), lines);
-		list_notes_format(up->catalog->notes[true][kind], catalog_kind_name(kind), lines);
+		for (size_t sessionless = 0; sessionless < 2; sessionless++) {
+			const char *omission =
+			    json_string_value(up->catalog->omissions[sessionless][kind]);
+
+			if (omission != NULL)
+				(void)json_object_set_new(lines, omission, json_true());
+			list_notes_format(up->catalog->notes[sessionless][kind],
+			                  catalog_kind_name(kind), lines);
+		}
 	}
 	describe_generation_differences(up, lines);
+	if (up->config->hides_descriptions)
+		(void)json_object_set_new(
+		    lines, "descriptions: not shared between users, as configured", json_false());
 	if (json_string_length(instructions) > 0)
 		(void)json_object_set_new(lines, "instructions: replaced as configured",
 		                          json_false());

@@ -41,6 +41,10 @@ bool upstream_sync_lists(struct upstream *up, json_t *lists);
 void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client);
 /* Record whether the upstream is dual. discovery is borrowed from mcp_client_discovery(). */
 void upstream_record_discovery(struct upstream *up, const json_t *discovery, bool has_client);
+/* Record why the borrowed lists that an instance has fetched are incomplete, or "" if they are
+ * complete, for upstream_describe_lists(). Returns false if none of them could be fetched. */
+bool upstream_record_omission(struct upstream *up, const json_t *lists, bool sessionless,
+                              const char *reason);
 /* Replace the lists with a copy of another upstream's, if it has any. Rebuild the catalog next. */
 void upstream_inherit_lists(struct upstream *up, const struct upstream *from);
 /* Rebuild the catalog from the known lists after a configuration change, and refetch them. */

@@ -933,7 +933,9 @@ static void handle_lists(struct instance *inst, const struct mcp_client_event *e
 
 	if (lists == NULL)
 		return;
-	if (event->reason[0] != '\0' && inst->role != INSTANCE_ASSIGNED && lists == event->value)
+	if (inst->role != INSTANCE_ASSIGNED && lists == event->value &&
+	    !upstream_record_omission(inst->upstream, lists, event->sessionless, event->reason) &&
+	    event->reason[0] != '\0')
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
 	if (!instance_is_private(inst))
 		upstream_record_lists(inst->upstream, lists, event->sessionless, event->reason);
