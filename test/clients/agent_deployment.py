@@ -145,6 +145,12 @@ class Deployment(Lab):
         for node in self.nodes:
             self.haproxy(f"set server nodes/node{node.host} state {'ready' if node in nodes else 'drain'}")
 
+    def wait_in_rotation(self, tool):
+        wait_until(lambda: os.path.exists(os.path.join(self.directory, "haproxy.sock")), WAIT_TIMEOUT_S, "HAProxy runs")
+        self.send_requests_to(self.nodes)
+        wait_until(lambda: [row["status"] for row in self.proxy_servers()].count("UP") == 3 and
+                   all(self.lists(node, tool) for node in self.nodes), WAIT_TIMEOUT_S, "all nodes are in rotation")
+
     def version_used_by(self, client):
         return self.proxy_log.grep(rf"{client.__name__}\|20")[-1].strip("{}").partition("|")[2]
 
@@ -159,10 +165,7 @@ class Deployment(Lab):
             if not node.running():
                 node.start()
         self.wait_fully_connected()
-        wait_until(lambda: os.path.exists(os.path.join(self.directory, "haproxy.sock")), WAIT_TIMEOUT_S, "HAProxy runs")
-        self.send_requests_to(self.nodes)
-        wait_until(lambda: [row["status"] for row in self.proxy_servers()].count("UP") == 3 and
-                   all(self.lists(node, "everything_echo") for node in self.nodes), WAIT_TIMEOUT_S, "all nodes are in rotation")
+        self.wait_in_rotation("everything_echo")
         for client, kind in itertools.product(CLIENTS, TOOLS):
             agent = self.agents.get((client, kind))
             if agent is not None and not (agent.idle() and agent.find_tool(TOOLS[kind])):

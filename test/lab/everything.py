@@ -14,8 +14,10 @@ EVERYTHING = os.path.join(CLIENTS, "node_modules", "@modelcontextprotocol", "ser
 
 
 def normalize_list(answer):
-    """Sort a list result."""
+    """Sort a list result, and remove the declaration of the gateway's note (doc/reference/transparency.md)."""
     (_, entries), = answer["result"].items()
+    for entry in entries:
+        entry.get("outputSchema", {}).get("properties", {}).pop("erlmcpNote", None)
     return sorted(json.dumps(entry, sort_keys=True) for entry in entries)
 
 

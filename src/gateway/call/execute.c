@@ -20,6 +20,7 @@
 #include "gateway/placement/policy.h"
 #include "gateway/telemetry/telemetry.h"
 #include "lib/base/json_text.h"
+#include "mcp/note.h"
 #include "upstream/catalog.h"
 
 /* Per call and node. The instance stays if another call restarts it before it has been moved, so a
@@ -133,6 +134,17 @@ static const struct call_ops call_ops = {.complete = on_result,
                                          .reroute = on_reroute,
                                          .presence = get_presence};
 
+/* Nothing records when a sessionless client listed its tools, so assume that it was within a day.
+ */
+static bool may_have_old_schemas(const struct gateway_call *call)
+{
+	const int64_t day_us = INT64_C(86400) * 1000000;
+
+	if (call->client.sessionless)
+		return placement_policy_saw_old_peer(placement_policy_of(call->gateway), day_us);
+	return !json_get_bool(call_context_capabilities(call->request, false), NOTE_CAPABILITY);
+}
+
 void gateway_call_dispatch(struct gateway_call *call)
 {
 	const struct catalog_entry *entry = call->invocation.entry;
@@ -151,6 +163,7 @@ void gateway_call_dispatch(struct gateway_call *call)
 	    .context = call_context_get(call->request),
 	    .client_capabilities =
 	        call_context_capabilities(call->request, call->client.sessionless),
+	    .may_have_old_schemas = may_have_old_schemas(call),
 	    .ops = &call_ops};
 	if (!call->client.sessionless)
 		memcpy(&call->invocation.session, call->session.id.bytes,

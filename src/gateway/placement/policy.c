@@ -15,6 +15,9 @@
  * stops sealing results (gateway/core/sealing.h). */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
 
+/* The second entry of the list since release 0.6.0. No upstream can have this name. */
+#define NOTES_ENTRY "/"
+
 enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
 
 /* How suitable a node is for a new instance, from best to worst. */
@@ -43,7 +46,8 @@ struct placement_policy {
 	struct buf next_list; /* being collected for the next tick */
 	uint64_t version;     /* incremented when accepting or list changes */
 	struct peer peers[PEERS_MAX];
-	size_t next_victim; /* index of the next entry to consider for reuse */
+	int64_t old_peer_seen_us; /* when has_old_peer() was last true, or 0 */
+	size_t next_victim;       /* index of the next entry to consider for reuse */
 };
 
 enum status placement_policy_new(struct frontend *f, struct placement_policy **ret)
@@ -113,9 +117,13 @@ static struct peer *get_or_create_peer(struct placement_policy *policy, uint64_t
 static void send_advertisement(const struct placement_policy *policy, struct peer *peer)
 {
 	const uint8_t header[] = {PLACEMENT_ADVERTISEMENT, policy->accepting, 0, 0, 0};
+	AUTO_BUF start = buf_with_limit(SIZE_MAX);
 
-	if (frontend_peer_send(policy->frontend, peer->process,
-	                       (struct bytes_view){header, sizeof header},
+	buf_bytes(&start, header, sizeof header);
+	buf_u8(&start, 0);
+	buf_text16(&start, NOTES_ENTRY);
+	if (buf_status(&start) == ST_OK &&
+	    frontend_peer_send(policy->frontend, peer->process, buf_view(&start),
 	                       buf_view(&policy->list)) == ST_OK)
 		peer->sent_version = policy->version;
 }
@@ -147,6 +155,39 @@ void placement_policy_add_upstream(struct placement_policy *policy, const struct
 	buf_text16(&policy->next_list, name_of(provider));
 }
 
+/* Return the capacity field of an upstream in an advertised list, or NULL if it is not listed. */
+static uint8_t *find_capacity(const struct buf *list, const char *name)
+{
+	struct cursor c = cursor_of(list->base, list->len);
+	const uint8_t *capacity;
+	const uint8_t *listed;
+	uint16_t len;
+
+	while (cursor_bytes(&c, 1, &capacity) == ST_OK && cursor_u16(&c, &len) == ST_OK &&
+	       cursor_bytes(&c, len, &listed) == ST_OK) {
+		if (len == strlen(name) && memcmp(listed, name, len) == 0)
+			return list->base + (capacity - list->base);
+	}
+	return NULL;
+}
+
+static bool has_old_peer(const struct placement_policy *policy)
+{
+	for (const struct peer *peer = policy->peers; peer < policy->peers + PEERS_MAX; peer++) {
+		if (peer->advertised && find_capacity(&peer->list, NOTES_ENTRY) == NULL &&
+		    is_serving(policy, peer->process))
+			return true;
+	}
+	return false;
+}
+
+bool placement_policy_saw_old_peer(const struct placement_policy *policy, int64_t within_us)
+{
+	return has_old_peer(policy) ||
+	       (policy->old_peer_seen_us != 0 &&
+	        frontend_now_us(policy->frontend) - policy->old_peer_seen_us < within_us);
+}
+
 void placement_policy_tick(struct placement_policy *policy)
 {
 	const struct buf next = policy->next_list;
@@ -159,6 +200,8 @@ void placement_policy_tick(struct placement_policy *policy)
 		policy->version++;
 	}
 	buf_reset(&policy->next_list);
+	if (has_old_peer(policy))
+		policy->old_peer_seen_us = frontend_now_us(policy->frontend);
 	update_peers(policy);
 }
 
@@ -204,22 +247,6 @@ void placement_policy_on_reset(struct placement_policy *policy, uint64_t process
 }
 
 /* --- Choosing a node ------------------------------------------------------------------------- */
-
-/* Return the capacity field of an upstream in an advertised list, or NULL if it is not listed. */
-static uint8_t *find_capacity(const struct buf *list, const char *name)
-{
-	struct cursor c = cursor_of(list->base, list->len);
-	const uint8_t *capacity;
-	const uint8_t *listed;
-	uint16_t len;
-
-	while (cursor_bytes(&c, 1, &capacity) == ST_OK && cursor_u16(&c, &len) == ST_OK &&
-	       cursor_bytes(&c, len, &listed) == ST_OK) {
-		if (len == strlen(name) && memcmp(listed, name, len) == 0)
-			return list->base + (capacity - list->base);
-	}
-	return NULL;
-}
 
 /* Advertise a change of one upstream's capacity without waiting for the next tick. */
 static void advertise_capacity(struct placement_policy *policy, const char *name, uint8_t capacity)

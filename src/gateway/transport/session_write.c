@@ -15,9 +15,12 @@
 #include "gateway/core/state.h"
 #include "gateway/placement/instance_record.h"
 #include "gateway/placement/outbox.h"
+#include "gateway/placement/placement.h"
+#include "gateway/placement/policy.h"
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/request.h"
 #include "lib/base/json_text.h"
+#include "mcp/note.h"
 
 struct session_write {
 	struct state_write call;
@@ -176,6 +179,22 @@ static void put_client_info(struct buf *b, json_t *info)
 	rpc_put_value(b, minimal);
 }
 
+/* Serialize the capabilities in an initialize request for storage, with NOTE_CAPABILITY if it
+ * applies and fits. */
+static void put_capabilities(struct buf *b, const struct mcp_request *request)
+{
+	json_t *declared = json_object_get(request->message.params, "capabilities");
+	json_auto_t *marked = json_copy(declared);
+
+	if (!placement_policy_saw_old_peer(placement_policy_of(request->gateway), 0))
+		(void)json_object_set_new(marked, NOTE_CAPABILITY, json_true());
+	rpc_put_value(b, marked);
+	if (b->len > SESSION_CAPABILITIES_MAX) {
+		buf_reset(b);
+		rpc_put_value(b, declared);
+	}
+}
+
 static void create_session(struct session_write *w, const struct rpc_message *message,
                            enum mcp_version version, const char *principal)
 {
@@ -188,7 +207,7 @@ static void create_session(struct session_write *w, const struct rpc_message *me
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
 	json_decref(result);
-	rpc_put_value(&capabilities, json_object_get(message->params, "capabilities"));
+	put_capabilities(&capabilities, w->request);
 	put_client_info(&info, json_object_get(message->params, "clientInfo"));
 	state_create(frontend_state(w->gateway->frontend), &w->call,
 	             &(struct session_attrs){
@@ -319,8 +338,7 @@ static void initialize_legacy_session(struct mcp_request *request)
 	if (w != NULL) {
 		buf_reset(&w->result);
 		rpc_put_value(&w->result, result);
-		rpc_put_value(&capabilities,
-		              json_object_get(request->message.params, "capabilities"));
+		put_capabilities(&capabilities, request);
 		state_put(frontend_state(request->gateway->frontend), &w->call, &key,
 		          buf_view(&capabilities));
 	}

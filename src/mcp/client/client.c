@@ -15,6 +15,7 @@
 #include "mcp/client/malformed.h"
 #include "mcp/footprint.h"
 #include "mcp/jsonrpc.h"
+#include "mcp/note.h"
 
 /* A message waiting to be sent. It owns everything that `message` points to. */
 struct queued_message {
@@ -991,6 +992,7 @@ json_t *mcp_client_capabilities(const struct mcp_client_config *config, const js
 	    json_is_object(declared) ? json_deep_copy(declared) : capabilities_default(scope);
 	if (!config->roots)
 		(void)json_object_del(capabilities, "roots");
+	(void)json_object_del(capabilities, NOTE_CAPABILITY);
 	/* The server cannot ask for tasks of its own, and each call declares the extension. */
 	(void)json_object_del(capabilities, "tasks");
 	(void)json_object_del(json_object_get(capabilities, "extensions"), MCP_META("tasks"));

@@ -7,6 +7,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "mcp/definition.h"
+#include "mcp/note.h"
 #include "mcp/schema_portable.h"
 #include "mcp/skill.h"
 #include "upstream/catalog/list_notes.h"
@@ -48,6 +49,8 @@ static const char *adapt_definition(const struct upstream *up, enum catalog_kind
 	}
 	if (kind == CATALOG_TOOL) {
 		schema_defect = definition_repair_input_schema(definition);
+		if (!upstream_config_is_shared(up->config))
+			note_declare(definition);
 		if (patterns_match(json_object_get(up->config->entry, "readOnly"),
 		                   json_string_value(key)))
 			mark_read_only(definition);

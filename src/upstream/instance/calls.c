@@ -11,7 +11,9 @@
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
+#include "mcp/definition.h"
 #include "mcp/footprint.h"
+#include "mcp/note.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
 #include "upstream/catalog/catalog.h"
@@ -33,6 +35,8 @@
 
 /* Longest delay of a result. Clients respond to roots/list immediately or not at all. */
 enum { HOLD_MS = 2000 };
+
+enum { NOTE_MAX = 512 }; /* bytes in a note to the model */
 
 /* Withdrawal of input requests. */
 enum {
@@ -223,38 +227,79 @@ void upstream_call_relocate(struct upstream_call *pending, const char *reason)
 	abort_call(pending, reason, REROUTE_MOVED);
 }
 
-/* Return a new reference to the result. If its input request was withdrawn, or once after a
- * stateful upstream was restarted, it has a notice appended to its content. */
-static json_t *with_notice(struct instance *inst, const struct call *call, json_t *result)
+static bool uses_sessionless_lists(const struct upstream_call *pending)
 {
-	json_t *content =
-	    (inst->state_lost || call->input_withdrawn) && call->entry->kind == CATALOG_TOOL
-	        ? payload_member(result, "content")
-	        : NULL;
-	json_t *items = payload_expand(content, 1);
+	const struct instance *inst = pending->instance;
 
-	json_decref(content);
-	if (!json_is_array(items)) {
-		json_decref(items);
-		return json_incref(result);
-	}
-	if (call->input_withdrawn) {
-		(void)json_array_append_new(items, json_pack("{s:s, s:s}", "type", "text", "text",
-		                                             "Note: " WITHDRAWN_REASON "."));
-		return payload_patched(result, json_pack("{s:o}", "content", items));
-	}
+	return json_is_object(mcp_client_discovery(inst->client)) &&
+	       (inst->sessionless_only ||
+	        upstream_call_generation(inst->upstream, pending->call->entry,
+	                                 pending->call->session != 0) ==
+	            MCP_GENERATION_SESSIONLESS);
+}
+
+/* Return a new reference. A forwarded call's entry has the catalog's definition, or none. */
+static json_t *tool_definition(const struct upstream_call *pending)
+{
+	const json_t *all = pending->instance->lists.overrides;
+	const json_t *lists =
+	    uses_sessionless_lists(pending) ? json_object_get(all, "modern") : all;
+	json_t *own = json_object_get(json_object_get(lists, "tools"), pending->call->entry->name);
+
+	return payload_is_object(own) ? payload_expand(own, PAYLOAD_DEPTH_MAX)
+	                              : json_incref(pending->call->entry->definition);
+}
+
+/* Return the room for a note in the definition that this release lists to the call's client. */
+static enum note_room room_for_note(const struct upstream_call *pending)
+{
+	json_auto_t *definition = tool_definition(pending);
+	json_auto_t *listed = pending->call->session != 0
+	                          ? definition_for_session_clients(definition)
+	                          : json_incref(definition);
+	const enum note_room room = listed == NULL ? NOTE_ROOM_NONE : note_find_room(listed);
+
+	/* The note was declared only if there was room before any keywords were removed. */
+	return room == NOTE_ROOM_DECLARED ? note_find_room(definition) : room;
+}
+
+/* Write the note about the instance's lost state, followed by advice, and count it as delivered. */
+static void take_restart_note(struct instance *inst, const char *advice, char ret[NOTE_MAX])
+{
+	(void)snprintf(ret, NOTE_MAX,
+	               "Note: the server \"%.128s\" was restarted since your last call. Its "
+	               "in-memory state was lost.%s%s",
+	               inst->upstream->config->name,
+	               inst->home_lost ? " If it has moved to another node, the files in its home "
+	                                 "directory stayed behind."
+	                               : "",
+	               advice);
 	inst->state_lost = false;
-	(void)json_array_append_new(
-	    items,
-	    json_pack("{s:s, s:o}", "type", "text", "text",
-	              json_sprintf("Note: the server \"%s\" was restarted since your last "
-	                           "call. Its in-memory state was lost.%s",
-	                           inst->upstream->config->name,
-	                           inst->home_lost ? " If it has moved to another node, the files "
-	                                             "in its home directory stayed behind."
-	                                           : "")));
 	inst->home_lost = false;
-	return payload_patched(result, json_pack("{s:o}", "content", items));
+}
+
+/* Return a new reference to the result. It has a note if its input request was withdrawn, and once
+ * after a stateful upstream was restarted. The gateway may discard a result of the first kind, so
+ * that one does not report the restart. */
+static json_t *with_note(const struct upstream_call *pending, json_t *result)
+{
+	const struct call *call = pending->call;
+	char note[NOTE_MAX] = "Note: " WITHDRAWN_REASON ".";
+	enum note_room room;
+	json_t *noted;
+
+	if ((!pending->instance->state_lost && !call->input_withdrawn) ||
+	    call->entry->kind != CATALOG_TOOL || !note_fits_result(result))
+		return json_incref(result);
+	if (!call->input_withdrawn)
+		take_restart_note(pending->instance, "", note);
+	room = room_for_note(pending);
+	noted = call->may_have_old_schemas && room != NOTE_ROOM_OPEN ? note_add_text(result, note)
+	                                                             : note_add(result, note, room);
+	if (noted != NULL)
+		return noted;
+	pending->instance->state_lost |= !call->input_withdrawn; /* for a smaller result */
+	return json_incref(result);
 }
 
 void upstream_call_finish(struct upstream_call *pending)
@@ -301,7 +346,7 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 	inst->backoff.failures = 0;
 	if (!lacks_input(pending))
 		upstream_count_result(inst->upstream, pending->call, result);
-	pending->result = with_notice(inst, pending->call, qualified);
+	pending->result = with_note(pending, qualified);
 	pending->held_since_ms = upstream_set_now_ms(inst->upstream->set);
 	if (pending->result == NULL || !must_hold_result(pending) ||
 	    !instance_has_room(inst, footprint_of(pending->result)))
@@ -451,29 +496,6 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 		buf_printf(b, "tracestate: %s\n", call->context.tracestate);
 }
 
-static bool uses_sessionless_lists(const struct upstream_call *pending)
-{
-	const struct instance *inst = pending->instance;
-
-	return json_is_object(mcp_client_discovery(inst->client)) &&
-	       (inst->sessionless_only ||
-	        upstream_call_generation(inst->upstream, pending->call->entry,
-	                                 pending->call->session != 0) ==
-	            MCP_GENERATION_SESSIONLESS);
-}
-
-/* Return a new reference. A forwarded call's entry has the catalog's definition, or none. */
-static json_t *tool_definition(const struct upstream_call *pending)
-{
-	const json_t *all = pending->instance->lists.overrides;
-	const json_t *lists =
-	    uses_sessionless_lists(pending) ? json_object_get(all, "modern") : all;
-	json_t *own = json_object_get(json_object_get(lists, "tools"), pending->call->entry->name);
-
-	return payload_is_object(own) ? payload_expand(own, PAYLOAD_DEPTH_MAX)
-	                              : json_incref(pending->call->entry->definition);
-}
-
 /* Return whether the call was accepted as repeatable, but its user's own list does not confirm
  * that. The entry node may have used the list of "discovery", or that of an earlier credential. */
 static bool is_misclassified(const struct upstream_call *pending)
@@ -528,6 +550,13 @@ static bool waits_for_settling(const struct upstream_call *pending)
 	       now_ms - pending->started_us / 1000 < LOST_INPUT_MS;
 }
 
+/* Return whether the model must learn of a restart, and the call's result could not tell it. */
+static bool cannot_report_restart(const struct upstream_call *pending)
+{
+	return pending->instance->state_lost && pending->call->entry->kind == CATALOG_TOOL &&
+	       !pending->call->may_have_old_schemas && room_for_note(pending) == NOTE_ROOM_NONE;
+}
+
 bool upstream_call_send(struct upstream_call *pending)
 {
 	const struct call *call = pending->call;
@@ -550,10 +579,11 @@ bool upstream_call_send(struct upstream_call *pending)
 	pending->request_id = 0;
 	pending->is_task = false;
 	upstream_call_note_activity(pending);
-	pending->not_executed =
-	    !instance_is_running(pending->instance) || pending->awaits_restart ||
-	    remote_session_holds_call(pending->instance) || waits_for_settling(pending) ||
-	    waits_for_definition(pending) || is_misclassified(pending);
+	pending->not_executed = !instance_is_running(pending->instance) ||
+	                        pending->awaits_restart ||
+	                        remote_session_holds_call(pending->instance) ||
+	                        waits_for_settling(pending) || waits_for_definition(pending) ||
+	                        is_misclassified(pending) || cannot_report_restart(pending);
 	pending->instance->remote.has_waiting |=
 	    pending->not_executed && instance_is_running(pending->instance);
 	if (pending->not_executed)
@@ -603,6 +633,22 @@ static bool reject_misclassified(struct upstream_call *pending)
 	return true;
 }
 
+/* Returns false during the handshake, which may show that there was no state to lose. */
+static bool reject_after_restart(struct upstream_call *pending)
+{
+	struct call *call = pending->call;
+	char note[NOTE_MAX];
+
+	if (!instance_is_ready(pending->instance))
+		return false;
+	take_restart_note(
+	    pending->instance,
+	    " This call did not run. Restore any state that it needs, then repeat it.", note);
+	upstream_call_free(pending);
+	provider_result_send(call, (struct bytes_view){NULL, 0}, note);
+	return true;
+}
+
 /* A handshake has its own timeout. */
 bool instance_resolve_waiting_call(struct instance *inst)
 {
@@ -617,6 +663,8 @@ bool instance_resolve_waiting_call(struct instance *inst)
 			return false;
 		if (is_misclassified(pending))
 			return reject_misclassified(pending);
+		if (cannot_report_restart(pending))
+			return reject_after_restart(pending);
 		if (!upstream_call_send(pending))
 			upstream_call_abort(pending, status_text(ST_NOMEM));
 	} else if (instance_is_released(inst)) {
