@@ -50,6 +50,8 @@ static void on_progress(void *arg, unsigned done, unsigned total)
 {
 	const struct server_call *call = arg;
 
+	if (call->number % 3 == 0) /* a keepalive, which the client must still see increase */
+		done = 0;
 	if (call->token != NULL)
 		send_message(call->output,
 		             json_pack("{s:s, s:{s:O, s:i, s:i, s:o}}", "method",

@@ -41,6 +41,10 @@ def call(request):
     for number in range(arguments.get("progress", 0)):
         send(method="notifications/progress", params={"progressToken": request["params"]["_meta"]["progressToken"],
                                                       "progress": number + 1})
+    for number, value in enumerate(arguments.get("keepalives", [])):
+        send(method="notifications/progress", params={"progressToken": request["params"]["_meta"]["progressToken"],
+                                                      "progress": value, "message": str(number)})
+        time.sleep(0.2)
     time.sleep(arguments.get("ms", 0) / 1000)
     send(id=request["id"], result={"content": [{"type": "text", "text": arguments["tag"].ljust(arguments.get("bytes", 0))}]})
 

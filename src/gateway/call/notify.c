@@ -1,5 +1,6 @@
 #include "gateway/call/notify.h"
 
+#include <math.h>
 #include <string.h>
 
 #include "gateway/call/forwarded.h"
@@ -11,16 +12,57 @@
 
 enum { NO_PROGRESS = -1 }; /* the progress value of a log message */
 
-/* Send a notification to all subscribers, except those that have already seen at least this much
- * progress. */
+/* Progress must increase (MCP 2025-11-25, "Progress"), but servers repeat a value as a keepalive.
+ * Return the value that such a notification gets. The step is too small to display, and leaves room
+ * for thousands of values from send_bare_keepalive(). */
+static double keepalive_value(double previous)
+{
+	return previous < 0 ? 0 : previous + fmax(1e-9, previous * 1e-12);
+}
+
+/* Send a progress notification without its message, and with the least value that is new to s. */
+static void send_bare_keepalive(struct subscriber *s, struct bytes_view text)
+{
+	json_auto_t *notification = rpc_parse_trusted(text.at, text.len, NULL);
+	json_t *token = json_object_get(json_object_get(notification, "params"), "progressToken");
+	json_t *total = json_object_get(json_object_get(notification, "params"), "total");
+	const double progress = nextafter(s->progress, INFINITY);
+	json_t *params = json_pack("{s:O, s:f, s:O*}", "progressToken", token, "progress", progress,
+	                           "total", total);
+	AUTO_BUF bare = buf_with_limit(SIZE_MAX);
+
+	if (params == NULL)
+		return;
+	rpc_put_request(&bare, NULL, "notifications/progress", params);
+	if (buf_status(&bare) != ST_OK)
+		return;
+	s->progress = progress;
+	s->ops->send(s, buf_view(&bare), true);
+}
+
+/* A call that restarts after a failover reports progress that the client has already seen. That is
+ * not sent again, but its keepalives must still restart the client's timeout. */
+static void send_progress(struct subscriber *s, double progress, struct bytes_view text)
+{
+	const bool is_keepalive =
+	    progress > s->reported_progress && progress <= keepalive_value(s->reported_progress);
+
+	s->reported_progress = progress;
+	if (progress > s->progress) {
+		s->progress = progress;
+		s->ops->send(s, text, true);
+	} else if (is_keepalive) {
+		send_bare_keepalive(s, text);
+	}
+}
+
 static void notify_subscribers(struct gateway_call *call, double progress, struct bytes_view text)
 {
 	QUEUE_EACH (struct subscriber, s, &call->subscribers, link) {
-		if (progress >= 0 && progress <= s->progress)
-			continue;
 		if (progress >= 0)
-			s->progress = progress;
-		s->ops->send(s, text, progress >= 0);
+			send_progress(s, progress, text);
+		else
+			s->ops->send(s, text, false);
 	}
 }
 
@@ -111,13 +153,24 @@ static void notify_task_progress(struct gateway_call *call, json_t *params)
 	task_notify(call, "notifications/progress", params);
 }
 
+/* Store the progress of params in *ret, after raising it above previous if necessary. Returns false
+ * if it is not a number or cannot be raised. */
+static bool make_increasing(json_t *params, double previous, double *ret)
+{
+	if (!payload_number(json_object_get(params, "progress"), ret))
+		return false;
+	if (*ret >= 0 && *ret > previous)
+		return true;
+	*ret = keepalive_value(previous);
+	return json_object_set_new(params, "progress", json_real(*ret)) == 0;
+}
+
 bool gateway_call_progress(struct gateway_call *call, json_t *params)
 {
 	json_t *token = progress_token(call);
 	double done;
 
-	if (token == NULL || !payload_number(json_object_get(params, "progress"), &done) ||
-	    done < 0 || done <= call->progress) {
+	if (token == NULL || !make_increasing(params, call->progress, &done)) {
 		json_decref(params);
 		return false;
 	}

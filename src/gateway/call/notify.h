@@ -13,7 +13,8 @@ void gateway_call_send_notifications(struct gateway_call *call, struct bytes_vie
 /* The following functions return true if a notification is buffered until the call has a journal,
  * which the caller must then start. */
 
-/* Emit notifications/progress if the progress has increased. Takes ownership of params. */
+/* Emit notifications/progress. A value that does not increase is raised slightly above the previous
+ * one. Takes ownership of params. */
 CHECKED bool gateway_call_progress(struct gateway_call *call, json_t *params);
 
 /* Emit notifications/message, unless its level is unknown or below the client's log level. Takes
