@@ -61,8 +61,10 @@ struct http_transfer {
 	enum cookie_access cookie_access;
 	const struct http_guard *guard; /* NULL if there is none, or its proxy checks addresses */
 	bool client_chose_url;
-	bool address_refused; /* the guard has refused an address */
-	bool socket_opened;   /* the guard has allowed one */
+	bool uses_guard_proxy;
+	const char *missing_proxy; /* the unset setting that would give it a proxy, or NULL */
+	bool address_refused;      /* the guard has refused an address */
+	bool socket_opened;        /* the guard has allowed one */
 	bool has_timeout;
 	bool at_most_once;
 	bool was_resent; /* see resend_on_new_connection() */
@@ -165,8 +167,44 @@ static const char *certificate_failure_text(const struct http_transfer *t)
 	             "certificate required; for an upstream, set \"clientCertFile\"";
 }
 
-/* NULL if the transfer succeeded. */
-static const char *failure_text(const struct http_transfer *t)
+/* Return the value of a proxy variable, or "". As in libcurl, the lowercase name comes first. */
+static const char *proxy_variable(const char *lowercase, const char *uppercase)
+{
+	const char *value = getenv(lowercase);
+
+	if (value == NULL || value[0] == '\0')
+		value = getenv(uppercase);
+	return value == NULL ? "" : value;
+}
+
+static bool environment_has_proxy(void)
+{
+	return proxy_variable("https_proxy", "HTTPS_PROXY")[0] != '\0' ||
+	       proxy_variable("all_proxy", "ALL_PROXY")[0] != '\0';
+}
+
+/* If a proxy setting may fix the failure, name it in t->error. */
+static void add_proxy_advice(struct http_transfer *t)
+{
+	enum { CAUSE_MAX = 120 };
+	const long tunnel_status = get_info_long(t, CURLINFO_HTTP_CONNECTCODE);
+	const size_t len = strnlen(t->error, CAUSE_MAX);
+
+	if (len == 0)
+		return;
+	if (tunnel_status >= 400 && tunnel_status != 407)
+		(void)snprintf(t->error + len, sizeof t->error - len,
+		               "; if the host is internal, add it to NO_PROXY%s",
+		               t->uses_guard_proxy ? " and its address to fetch_allowed_networks"
+		                                   : "");
+	else if (t->missing_proxy != NULL && get_info_long(t, CURLINFO_REQUEST_SIZE) == 0 &&
+	         (t->result == CURLE_COULDNT_RESOLVE_HOST || environment_has_proxy()))
+		(void)snprintf(t->error + len, sizeof t->error - len,
+		               "; if the host needs a proxy, set %s", t->missing_proxy);
+}
+
+/* NULL if the transfer succeeded. Call it only once. */
+static const char *failure_text(struct http_transfer *t)
 {
 	if (t->result == CURLE_OK)
 		return NULL;
@@ -183,6 +221,7 @@ static const char *failure_text(const struct http_transfer *t)
 	 * request. */
 	if (t->result == CURLE_SEND_FAIL_REWIND)
 		return "the connection was closed before a response arrived";
+	add_proxy_advice(t);
 	return t->error[0] != '\0' ? t->error : curl_easy_strerror(t->result);
 }
 
@@ -485,22 +524,60 @@ static struct curl_slist *build_header_list(const char *headers, struct buf *coo
 	return list;
 }
 
-/* Return true if url has a loopback host. Such requests bypass any proxy set in the environment. */
-static bool is_loopback_url(const char *url)
+/* An element of NO_PROXY is an address, a CIDR range, or a domain that includes its subdomains. */
+static bool host_matches(const char *host, const char *element)
+{
+	const char *domain = element + (element[0] == '.');
+	size_t domain_len = strlen(domain);
+	size_t len = strlen(host);
+	struct address_ranges range;
+	union address address;
+
+	if (address_parse_forwarded(host, len, &address))
+		return address_ranges_parse(element, &range) &&
+		       address_ranges_contain(&range, &address);
+	len -= len > 0 && host[len - 1] == '.';
+	domain_len -= domain_len > 0 && domain[domain_len - 1] == '.';
+	return domain_len > 0 && len >= domain_len &&
+	       strncasecmp(host + len - domain_len, domain, domain_len) == 0 &&
+	       (len == domain_len || host[len - domain_len - 1] == '.');
+}
+
+/* libcurl applies the same rules, but does not say in time whether a socket leads to the proxy or
+ * to the server, which the guard must know. */
+static bool is_in_no_proxy(const char *host)
+{
+	static const char separators[] = ", \t";
+	const char *at = proxy_variable("no_proxy", "NO_PROXY");
+	bool found = strcmp(at, "*") == 0;
+
+	while (!found && *at != '\0') {
+		const size_t len = strcspn(at, separators);
+		char *element = strndup(at, len);
+
+		found = element != NULL && host_matches(host, element);
+		free(element);
+		at += len + strspn(at + len, separators);
+	}
+	return found;
+}
+
+/* Return true if the host of url is a loopback host or is listed in NO_PROXY. */
+static bool bypasses_proxy(const char *url)
 {
 	CURLU *parts = curl_url();
 	char *host = NULL;
-	bool loopback = false;
+	bool bypasses = false;
 	union address address;
 
 	if (parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
 	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK)
-		loopback = strcmp(host, "localhost") == 0 ||
+		bypasses = strcmp(host, "localhost") == 0 ||
 		           (address_parse(host, 0, &address) && address_is_loopback(&address)) ||
-		           strcmp(host, "[::1]") == 0;
+		           strcmp(host, "[::1]") == 0 || is_in_no_proxy(host);
 	curl_free(host);
 	curl_url_cleanup(parts);
-	return loopback;
+	return bypasses;
 }
 
 /* Set the POST body. An at-most-once request on a shared connection uses read and seek callbacks,
@@ -649,8 +726,12 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTDATA, t);
 	if (uses_tls(q))
 		set_certificate_options(t, q);
-	if (is_loopback_url(q->url))
+	if (bypasses_proxy(q->url))
 		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
+	else if (q->guard != NULL && q->guard->proxy == NULL)
+		t->missing_proxy = "fetch_proxy, because this request ignores HTTPS_PROXY";
+	else if (q->guard == NULL && uses_tls(q) && !environment_has_proxy())
+		t->missing_proxy = "HTTPS_PROXY";
 }
 
 /* Returns false if the guard is not in effect, for lack of memory. */
@@ -663,7 +744,8 @@ static bool set_guard_options(struct http_transfer *t, const struct http_client_
 	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, 0L);
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT, 1L);
 	(void)curl_easy_setopt(e, CURLOPT_FORBID_REUSE, 1L);
-	if (q->guard->proxy != NULL && !is_loopback_url(q->url))
+	t->uses_guard_proxy = q->guard->proxy != NULL && !bypasses_proxy(q->url);
+	if (t->uses_guard_proxy)
 		return curl_easy_setopt(e, CURLOPT_PROXY, q->guard->proxy) == CURLE_OK &&
 		       curl_easy_setopt(e, CURLOPT_NOPROXY, "") == CURLE_OK;
 	t->guard = q->guard;

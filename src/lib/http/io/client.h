@@ -69,7 +69,7 @@ struct http_client_config {
 struct http_guard {
 	struct address_ranges allowed; /* internal addresses that may be reached nevertheless */
 	/* URL of a proxy that is trusted to check the addresses instead, or NULL. It is not used
-	 * for loopback URLs. */
+	 * for loopback URLs or the hosts in NO_PROXY. */
 	const char *proxy;
 };
 

@@ -14,7 +14,7 @@ static const struct config_key keys[] = {
 	  .help = "Comma-separated internal addresses and CIDR ranges that URLs in the OAuth metadata of clients and upstreams may reach. Default: none." },
 	{ .name = "fetch_proxy", .type = CONFIG_STRING, .offset = offsetof(struct fetch_settings, proxy),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_FETCH_PROXY", .secret = true,
-	  .help = "Proxy for those URLs, which ignore HTTPS_PROXY. The proxy must then refuse internal addresses itself. Default: none." },
+	  .help = "Proxy for those URLs, which ignore HTTPS_PROXY. The proxy must then refuse internal addresses itself. Hosts in NO_PROXY are reached directly, subject to fetch_allowed_networks. Default: none." },
 	{0},
 };
 /* clang-format on */

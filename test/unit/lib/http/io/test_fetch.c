@@ -15,8 +15,8 @@ static void on_done(struct http_fetch *fetch)
 	http_fetch_close(fetch);
 }
 
-/* The namespace has no network, so every fetch fails. Returns whether the guard caused that. */
-static bool is_refused(const char *url, const char *allowed, const char *proxy)
+/* The namespace has no network, so every fetch fails. Returns whether the error has text. */
+static bool fails_with(const char *text, const char *url, const char *allowed, const char *proxy)
 {
 	struct http_guard guard = {.proxy = proxy};
 	const struct http_client_request request = {
@@ -35,7 +35,12 @@ static bool is_refused(const char *url, const char *allowed, const char *proxy)
 	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	assert_false(fetch.sent);
-	return strstr(fetch.failure, "fetch_allowed_networks") != NULL;
+	return strstr(fetch.failure, text) != NULL;
+}
+
+static bool is_refused(const char *url, const char *allowed, const char *proxy)
+{
+	return fails_with("fetch_allowed_networks", url, allowed, proxy);
 }
 
 TEST(internal_addresses_are_refused_however_they_are_spelled)
@@ -83,14 +88,42 @@ TEST(only_a_configured_proxy_replaces_the_guard)
 	assert_true(is_refused("http://127.0.0.1/", "", "http://10.0.0.2:3128"));
 }
 
+TEST(hosts_in_no_proxy_are_reached_directly_under_the_guard)
+{
+	static const char proxy[] = "http://10.0.0.2:3128";
+
+	assert_int_equal(setenv("no_proxy", "10.1.0.0/16, .corp.localhost,,0.1,fd00::/8", 1), 0);
+	assert_true(is_refused("http://10.1.2.3/", "", proxy));
+	assert_true(is_refused("http://[fd00::1]/", "", proxy));
+	assert_true(is_refused("http://a.CORP.localhost/", "", proxy));
+	assert_false(is_refused("http://10.1.2.3/", "10.1.0.0/16", proxy));
+	assert_false(is_refused("http://notcorp.localhost/", "", proxy));
+	assert_false(is_refused("http://10.2.0.1/", "", proxy));
+	assert_int_equal(setenv("no_proxy", "*", 1), 0);
+	assert_true(is_refused("http://169.254.169.254/", "", proxy));
+	assert_int_equal(unsetenv("no_proxy"), 0);
+}
+
+TEST(failure_names_the_missing_proxy_setting)
+{
+	assert_int_equal(setenv("https_proxy", "http://10.0.0.2:3128", 1), 0);
+	assert_true(fails_with("fetch_proxy", "https://172.32.0.1/", "", NULL));
+	assert_false(fails_with("fetch_proxy", "https://172.32.0.1/", "", "http://10.0.0.2:3128"));
+	assert_false(fails_with("fetch_proxy", "https://127.0.0.1/", "127.0.0.1", NULL));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(internal_addresses_are_refused_however_they_are_spelled),
 	    cmocka_unit_test(public_and_allowed_addresses_are_not_refused),
 	    cmocka_unit_test(only_a_configured_proxy_replaces_the_guard),
+	    cmocka_unit_test(hosts_in_no_proxy_are_reached_directly_under_the_guard),
+	    cmocka_unit_test(failure_names_the_missing_proxy_setting),
 	};
 
+	(void)unsetenv("no_proxy");
+	(void)unsetenv("NO_PROXY");
 	/* Not skip(), which some versions of cmocka report as a failure. */
 	if (unshare(CLONE_NEWNET) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) != 0) {
 		puts("1..0 # SKIP needs a network namespace: run as root (sudo), or in a container "
