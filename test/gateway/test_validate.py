@@ -287,3 +287,26 @@ def test_previous_examples():
 
         for option, text in examples:
             assert problems("erlmcp", option, text) <= problems(str(tree / "build/src/cmd/erlmcp"), option, text), text
+
+
+def validate_file(lab, document, *options, name="imported.json"):
+    return lab.nodes[0].run("erlmcp", "validate", "--config", write(lab, name, json.dumps(document)), *options)
+
+
+def test_nested_restrictions():
+    """a restriction that would be ignored is an error at any depth, inside an entry or outside"""
+    block = {"toolFilter": {"mode": "block", "list": ["write"]}}
+    entry = {"url": "http://127.0.0.1:1/mcp"}
+    with Gateway() as lab:
+        for keys in ({"options": block}, {"auth": block}, {"oauth": block}, {"_meta": block}, {"options": {"enabled": False}},
+                     {"middleware": [[{"action": "deny"}]]}, {"options": {"authTokens": ["a"]}}, {"forbidden": ["write"]}):
+            result = validate_file(lab, {"mcpServers": {"a": entry | keys}})
+            assert result.returncode == 78 and "looks like a restriction" in result.stdout, keys
+        for keys in (block, {"mcpProxy": {"options": block}}, {"mcp": {"disabled_tools": ["write"]}},
+                     {"projects": {"/src": {"disabledMcpServers": ["a"]}}}):
+            result = validate_file(lab, {"mcpServers": {"a": entry}, **keys})
+            assert result.returncode == 78 and "would not be enforced" in result.stdout, keys
+        harmless = {"tools": ["read"], "options": {"logEnabled": False, "disabled": False, "retryPolicy": "always"}}
+        result = validate_file(lab, {"mcp": {"servers": {"a": entry | harmless}}, "files.exclude": {"tools": True},
+                                     "projects": {"/src": {"allowedTools": []}}, "_old": block})
+        assert result.returncode == 0, result.stdout

@@ -11,6 +11,7 @@
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
 #include "upstream/config/config.h"
+#include "upstream/config/tool_sets.h"
 #include "upstream/core/options.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -139,6 +140,15 @@ static enum status check_value(const struct entry_key *key, const json_t *value,
 	return ST_INVALID;
 }
 
+static const char unenforced_restriction[] =
+    "looks like a restriction that would not be enforced; remove it, and use \"tools\" to allow "
+    "tools or \"disabledTools\" to deny them";
+
+static bool is_comment_key(const char *name)
+{
+	return strspn(name, "_$/#") > 0;
+}
+
 /* Comments, and client settings that only resemble a typo or a restriction. */
 static bool is_harmless_key(const char *name, const json_t *value)
 {
@@ -156,22 +166,102 @@ static bool is_harmless_key(const char *name, const json_t *value)
 		if (strcmp(harmless[i], name) == 0)
 			return true;
 	}
-	return strspn(name, "_$/#") > 0;
+	return is_comment_key(name);
+}
+
+static bool matches_any_case(const char *pattern, const char *text)
+{
+	return text != NULL && fnmatch(pattern, text, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
+static bool has_restrictive_word(const char *text)
+{
+	static const char *const words[] = {
+	    "tool",    "allow",   "deny",      "denied",    "block",     "include",
+	    "exclude", "disable", "filter",    "whitelist", "blacklist", "permission",
+	    "sandbox", "roots",   "hide",      "hidden",    "restrict",  "forbid",
+	    "permit",  "banned",  "guardrail", "rbac"};
+
+	for (size_t i = 0; i < COUNT(words); i++) {
+		if (strcasestr(text, words[i]) != NULL)
+			return true;
+	}
+	return matches_any_case(
+	    "@(acl?(s)|policy|policies|rules|reject?(ed)|expose?(d)|authz|"
+	    "auth?([_-])tokens|read?([_-])only|access?([_-])?(control|groups|policy))",
+	    text);
 }
 
 static bool resembles_restriction(const char *name, const json_t *value)
 {
-	static const char *const words[] = {"tool",    "allow",     "deny",      "denied",
-	                                    "block",   "include",   "exclude",   "disable",
-	                                    "filter",  "whitelist", "blacklist", "permission",
-	                                    "sandbox", "roots",     "hide"};
-
 	/* A number is a timeout or a size, as in "tool_timeout_sec". */
-	for (size_t i = 0; i < COUNT(words) && !json_is_number(value); i++) {
-		if (strcasestr(name, words[i]) != NULL)
-			return true;
+	return !json_is_number(value) && has_restrictive_word(name);
+}
+
+/* Inside an ignored value, the keys that erlmcp would otherwise enforce are ignored too. Lists of
+ * plugins and rules name the restriction in a value, as in {"action": "deny"}. */
+static bool is_nested_restriction(const char *name, const json_t *value)
+{
+	if (is_harmless_key(name, value) || json_is_null(value))
+		return false;
+	if (matches_any_case("@(enabled|?(is)active)", name))
+		return !json_is_true(value);
+	if (matches_any_case("@(disabled|hidden|read?([_-])only)", name))
+		return !json_is_false(value);
+	if (matches_any_case("@(prompts|resources)", name))
+		return json_is_array(value) || json_is_false(value);
+	if (matches_any_case("@(type|kind|mode|action|effect|default|status)", name))
+		return json_is_string(value) && has_restrictive_word(json_string_value(value));
+	return resembles_restriction(name, value);
+}
+
+/* A narrower test, for places that hold many unrelated settings, such as "files.exclude". */
+static bool is_tool_filter(const char *name, const json_t *value)
+{
+	return json_array_size(value) + json_object_size(value) + json_string_length(value) > 0 &&
+	       matches_any_case(
+	           "?(*.|mcp|global|default)?([_-])@("
+	           "tool?(s)?([_-])@(filter|allow|deny|block|whitelist|blacklist|polic|restrict)*|"
+	           "@(allow|disallow|deny|denied|block|include|exclude|enable|disable|hidden|"
+	           "forbidden)"
+	           "?(d|ed)?([_-])tools)",
+	           name);
+}
+
+/* Return the first key at any depth of value that satisfies test, or NULL. The member
+ * skipped, which may be NULL, is not searched.
+ * NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
+static const char *find_nested_key(json_t *value, const json_t *skipped,
+                                   bool (*test)(const char *name, const json_t *value))
+{
+	const char *found = NULL;
+	const char *name;
+	json_t *member;
+
+	for (size_t i = 0; found == NULL && i < json_array_size(value); i++)
+		found = find_nested_key(json_array_get(value, i), skipped, test);
+	json_object_foreach (value, name, member) {
+		if (found == NULL && member != skipped)
+			found = test(name, member) ? name : find_nested_key(member, skipped, test);
 	}
-	return false;
+	return found;
+}
+
+/* key is NULL if name is unknown. Of the known keys, only "oauth" ignores arbitrary members. */
+static enum status check_nested_keys(const struct entry_key *key, const char *name, json_t *value,
+                                     char *reason)
+{
+	const char *nested = NULL;
+
+	if (strcmp(name, "oauth") == 0 || strcmp(name, "_meta") == 0)
+		nested = find_nested_key(value, json_object_get(value, "params"), is_tool_filter);
+	else if (key == NULL && !is_comment_key(name) && !resembles_restriction(name, value))
+		nested = find_nested_key(value, NULL, is_nested_restriction);
+	if (nested == NULL)
+		return ST_OK;
+	(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"%.64s\" in \"%.64s\" %s", nested, name,
+	               unenforced_restriction);
+	return ST_INVALID;
 }
 
 static enum status check_unknown_key(const struct upstream_config *config, const char *name,
@@ -190,11 +280,8 @@ static enum status check_unknown_key(const struct upstream_config *config, const
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "unknown key \"%.64s\" (did you mean \"%s\"?)", name, nearest);
 	else
-		(void)snprintf(
-		    reason, UPSTREAM_REASON_MAX,
-		    "unknown key \"%.64s\" looks like a restriction that would not be enforced; "
-		    "remove it, and use \"tools\" to allow tools or \"disabledTools\" to deny them",
-		    name);
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "unknown key \"%.64s\" %s", name,
+		               unenforced_restriction);
 	return ST_INVALID;
 }
 
@@ -237,9 +324,11 @@ enum status upstream_check_keys(const struct upstream_config *config, const json
 
 	json_object_foreach (config->entry, name, value) {
 		const struct entry_key *key = find_entry_key(name);
-		const enum status st = key != NULL ? check_value(key, value, reason)
-		                                   : check_unknown_key(config, name, value, reason);
+		enum status st = check_nested_keys(key, name, value, reason);
 
+		if (st == ST_OK)
+			st = key != NULL ? check_value(key, value, reason)
+			                 : check_unknown_key(config, name, value, reason);
 		if (st != ST_OK)
 			return st;
 		log_if_unused(config, name, value, url);
@@ -368,13 +457,29 @@ bool upstream_config_is_server_list(const char *name, const char *member)
 	return false;
 }
 
-const char *upstream_config_find_global_filter(json_t *file)
+/* Lists of server names are enforced only at the top level. Zed's agent profiles select tools in a
+ * nested "context_servers". */
+static bool is_nested_global_filter(const char *name, const json_t *value)
+{
+	for (size_t i = 0; i < COUNT(client_filters); i++) {
+		if (json_array_size(filter_list(&client_filters[i], name, value)) > 0)
+			return true;
+	}
+	return is_tool_filter(name, value) ||
+	       (json_array_size(value) + json_object_size(value) > 0 &&
+	        (is_global_filter(name, value) || strcmp(name, "context_servers") == 0));
+}
+
+const char *upstream_config_find_global_filter(json_t *file, const json_t *entries)
 {
 	const char *name;
 	json_t *value;
 
 	json_object_foreach (file, name, value) {
-		if (is_global_filter(name, value))
+		if (value == entries || strcmp(name, TOOL_SETS_KEY) == 0 || is_comment_key(name))
+			continue;
+		if (is_global_filter(name, value) || is_tool_filter(name, value) ||
+		    find_nested_key(value, entries, is_nested_global_filter) != NULL)
 			return name;
 	}
 	return NULL;

@@ -2,7 +2,7 @@
  *
  * The file is often shared with an MCP client, so unknown keys cannot all be errors. But ignoring a
  * restriction would expose what the operator meant to hide. A key is therefore ignored only if it
- * resembles neither a known key nor a restriction. */
+ * resembles neither a known key nor a restriction, and holds no restriction at any depth. */
 #ifndef UPSTREAM_CONFIG_KEYS_H
 #define UPSTREAM_CONFIG_KEYS_H
 
@@ -29,9 +29,10 @@ bool upstream_config_is_server_list(const char *name, const char *member);
 /* Return the top-level key whose list of server names excludes this server, borrowed from file, or
  * NULL. upstream_config_find_global_filter() must have returned NULL. */
 const char *upstream_config_find_excluder(json_t *file, const char *server);
-/* Search the top level of a parsed configuration file for a filter that cannot be enforced. Returns
- * its key, borrowed from file, or NULL if there is none. */
-const char *upstream_config_find_global_filter(json_t *file);
+/* Search a parsed configuration file, outside its object of server entries, for a filter that
+ * cannot be enforced. Returns the top-level key that holds it, borrowed from file, or NULL if there
+ * is none. */
+const char *upstream_config_find_global_filter(json_t *file, const json_t *entries);
 
 /* Return whether the upstream's filters allow the unprefixed name or URI of an entry. */
 bool upstream_allows(const struct upstream_config *config, enum catalog_kind kind,

@@ -77,7 +77,8 @@ static void describe_missing_entries(const char *path, json_t *file,
 enum status upstream_config_check_top_level(const char *path, json_t *file,
                                             char reason[UPSTREAM_REASON_MAX])
 {
-	const char *filter = upstream_config_find_global_filter(file);
+	const char *filter =
+	    upstream_config_find_global_filter(file, upstream_config_entries(file));
 	const json_t *tool_sets = json_object_get(file, TOOL_SETS_KEY);
 	const size_t first = next_used_layout(file, 0);
 	const size_t second = next_used_layout(file, first + 1);
