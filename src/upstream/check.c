@@ -118,20 +118,30 @@ static void check_package_version(const struct upstream_set *set,
                                   const struct upstream_config *config)
 {
 	struct package_command command;
+	const bool is_shared = package_recipe_applies(config, set->options.local, &command);
 	bool may_have_token;
 
-	if (!package_recipe_applies(config, set->options.local, &command))
+	if (config->sandbox == NULL || set->options.local ||
+	    json_is_false(json_object_get(config->entry, "install")) ||
+	    !package_command_parse(config->argv, &command))
 		return;
+	if (config->cwd != NULL && json_object_get(config->entry, "cwd") == NULL)
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "a project's file implies \"cwd\", so each user installs a copy of the "
+		    "package; copy the file to a path such as /etc/erlmcp/mcp.json, or set "
+		    "\"install\" to false");
 	may_have_token = strstr(command.requirement, "://") != NULL;
 	/* To npm, a version with fewer than three parts is a range. */
 	if (fnmatch(command.manager == PACKAGE_NPM ? "?*@+([0-9]).+([0-9]).[0-9]*"
 	                                           : "*@(@|==)[0-9]*([!*])",
 	            command.requirement, FNM_EXTMATCH) != 0)
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "%.128s has no exact version, and each node keeps the one that it installs "
-		    "first; pin a version, or update it with `erlmcp-admin upstreams update`",
-		    may_have_token ? "its package" : command.requirement);
+		upstream_log(config, UPSTREAM_LOG_WARNING, "%.128s has no exact version, %s",
+		             may_have_token ? "its package" : command.requirement,
+		             is_shared
+		                 ? "and each node keeps the one that it installs first; pin a "
+		                   "version, or update it with `erlmcp-admin upstreams update`"
+		                 : "so users and nodes may run different ones; pin a version");
 }
 
 enum status upstream_check_entry(struct upstream_set *set, const char *name, json_t *entry,

@@ -310,3 +310,20 @@ def test_nested_restrictions():
         result = validate_file(lab, {"mcp": {"servers": {"a": entry | harmless}}, "files.exclude": {"tools": True},
                                      "projects": {"/src": {"allowedTools": []}}, "_old": block})
         assert result.returncode == 0, result.stdout
+
+
+def test_empty_variable_in_header():
+    """the error for "Bearer " without a token points to the variable"""
+    with Gateway() as lab:
+        entry = {"url": "http://127.0.0.1:1/mcp", "headers": {"Authorization": "Bearer ${LAB_NOT_SET:-}"}}
+        assert "a variable in it is empty" in validate_file(lab, {"mcpServers": {"a": entry}}).stdout
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock")
+def test_packages_in_project_file():
+    """a project's file gets the warning about versions too, and one about its implied directory"""
+    document = {"mcpServers": {"a": {"command": "npx", "args": ["-y", "example"], "sandbox": True}}}
+    with Gateway() as lab:
+        for name, is_project in ("plain.json", False), (".mcp.json", True):
+            output = validate_file(lab, document, name=name).stdout
+            assert "no exact version" in output and ('implies "cwd"' in output) == is_project, output

@@ -15,6 +15,7 @@
 #include "upstream/config/sandbox.h"
 #include "upstream/config/user_values.h"
 #include "upstream/config/variables.h"
+#include "upstream/core/options.h"
 
 const json_t *upstream_config_url(const json_t *entry)
 {
@@ -65,6 +66,14 @@ static enum status append_header(struct upstream_config *config, struct buf *b, 
 	if (valid_name && user_values_has_reference(config, json_object_get(headers, name)))
 		return user_values_add(config, name, json_object_get(headers, name), reason);
 	st = read_string(config, headers, name, &value, reason);
+	if (st == ST_OK && value[0] != '\0' &&
+	    (value[0] == ' ' || value[strlen(value) - 1] == ' ')) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "the value of HTTP header %.200s begins or ends with a space; check "
+		               "whether a variable in it is empty, or remove the space",
+		               name);
+		st = ST_INVALID;
+	}
 	if (st == ST_OK && (!valid_name || !mcp_header_value_is_safe(value)))
 		st = upstream_config_error(reason, "invalid name or value for HTTP header ", name);
 	if (st == ST_OK && !secrets_add(&config->secrets, name, value, false))

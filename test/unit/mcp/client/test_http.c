@@ -607,7 +607,8 @@ TEST(transport_falls_back_to_legacy_sse)
 	feed_body(&s, 1, "data: http://a@b/messages\n\n");
 	assert_string_equal(
 	    drain_trace(&s),
-	    "< ends SSE endpoint event is invalid or points to a different origin\n");
+	    "< ends SSE endpoint event points to http://b instead of the origin http://a; "
+	    "correct \"url\" or the server's public URL\n");
 	fixture_close(&s);
 }
 
