@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "config/config.h"
+
 static const struct sign_in_settings *current;
 static char base_url[OAUTH_SETTING_MAX];
 
@@ -31,4 +33,16 @@ bool sign_in_has_provider(void)
 int64_t sign_in_login_max_age_ms(void)
 {
 	return current->login_max_age_ms;
+}
+
+const char *sign_in_claim_mismatch(const struct node_config *config,
+                                   const struct sign_in_settings *settings)
+{
+	if (settings->issuer[0] == '\0' || config_get_text(config, "oauth_issuer")[0] == '\0' ||
+	    strcmp(config_get_text(config, "oauth_user_claim"), settings->user_claim) == 0)
+		return NULL;
+	return "JWTs and sign-in take the user's name from different claims, and callers with a "
+	       "JWT "
+	       "cannot connect accounts or use personal tokens unless the names are equal; set "
+	       "oauth_user_claim and oidc_user_claim to the same claim";
 }

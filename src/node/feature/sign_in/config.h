@@ -21,4 +21,11 @@ bool sign_in_has_provider(void);
 /* Return the age in milliseconds at which a login that cannot be rechecked must end. */
 int64_t sign_in_login_max_age_ms(void);
 
+struct node_config;
+
+/* Return static text that names the settings to change if JWTs and sign-in are both on and take the
+ * user's name from different claims, or else NULL. It also works before sign_in_configure(). */
+const char *sign_in_claim_mismatch(const struct node_config *config,
+                                   const struct sign_in_settings *settings);
+
 #endif

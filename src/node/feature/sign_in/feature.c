@@ -105,10 +105,14 @@ static void validate_sign_in(json_t *list, const struct node_config *config, con
 	struct config_problems problems = {list, "account_url", NULL, "see doc/guides/sign-in.md"};
 	struct oauth_options_parser parser = {.warn = add_warning, .arg = &problems};
 	const char *problem = find_problem(config, settings);
+	const char *mismatch = sign_in_claim_mismatch(config, settings);
 	json_auto_t *options = NULL;
 
 	if (problem != NULL)
 		config_problems_add(&problems, PROBLEM_ERROR, 0, problem);
+	problems.setting = "oauth_user_claim";
+	if (mismatch != NULL)
+		add_warning(&problems, mismatch);
 	problems.setting = "oidc_options";
 	if (oidc_options_parse(settings, &parser, &options) == ST_INVALID)
 		config_problems_add(&problems, PROBLEM_ERROR, 0, parser.error);

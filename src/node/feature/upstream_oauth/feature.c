@@ -13,6 +13,7 @@
 #include "mcp/jsonrpc.h"
 #include "node/feature/list.h"
 #include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/sign_in.h"
 #include "node/feature/upstream_oauth/attempt.h"
 #include "node/feature/upstream_oauth/link.h"
@@ -58,6 +59,19 @@ static bool find_upstream(struct frontend *f, struct connect_request *request, c
 	return request->login != NULL;
 }
 
+static void reject_foreign_link(struct frontend *f, const struct connect_request *request)
+{
+	const char *mismatch = sign_in_claim_mismatch(
+	    feature_context(&upstream_oauth_feature)->host->config, sign_in_settings());
+	char cause[512];
+
+	(void)snprintf(
+	    cause, sizeof cause,
+	    "the link is incomplete or was made for another user than the one who is signed in%s%s",
+	    mismatch == NULL ? "" : ". For the operator: ", mismatch == NULL ? "" : mismatch);
+	connect_reject(f, request, 403, cause);
+}
+
 static void serve_link(struct frontend *f, uint64_t connection, const struct http_request *http)
 {
 	struct connect_request request = {connection, &http->head, NULL, NULL};
@@ -78,10 +92,7 @@ static void serve_link(struct frontend *f, uint64_t connection, const struct htt
 	        &(struct connect_link){request.session->caller.identity.user, name, scope}, tag))
 		connect_begin(attempts_of_node(), &request, scope);
 	else
-		connect_reject(
-		    f, &request, 403,
-		    "the link is incomplete or was made for another user than the one who "
-		    "is signed in");
+		reject_foreign_link(f, &request);
 }
 
 /* Signing in at this point would start another session, to which the attempt does not belong. */
