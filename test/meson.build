@@ -77,7 +77,7 @@ python_tests = [
     'http_requests', 'http_sessions', 'isolation', 'mcp', 'moves', 'notes', 'notices', 'pipeline', 'placement',
     'principal_limits', 'prompts', 'random_faults', 'restart', 'retention', 'retries', 'stdio', 'tables', 'tasks',
     'telemetry', 'tool_sets', 'trials', 'upstream_logs', 'user_faults', 'user_tools', 'validate',
-    'list_changes', 'revision_effects', 'show', 'validate_upgrade', 'withdrawal']],
+    'keepalives', 'list_changes', 'revision_effects', 'show', 'validate_upgrade', 'withdrawal']],
   ['auth', 'area-gateway', parallel, ['access_rules', 'account', 'authorization', 'company_credentials',
     'connection_providers', 'connection_settings', 'connections', 'grants',
     'hosted_servers', 'identity_providers', 'keys', 'logins',

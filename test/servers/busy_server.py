@@ -3,7 +3,8 @@
 `write` (unannotated) and `read` (read-only) take `ms` milliseconds and return their `tag`, padded with
 spaces to `bytes`. `write` first appends the tag to $LAB/effects.txt. No call ends while $LAB/hold
 exists. `update` reports all subscribed resources as updated, `rounds` times at ten rounds per second.
-A call first sends `progress` notifications. With $RECORD, $LAB/subscriptions.txt gets a line for
+A call first sends `progress` notifications, and one for each value in `keepalives`, five per second.
+With $RECORD, $LAB/subscriptions.txt gets a line for
 each change of subscriptions or roots. $ALIAS names another tool that works like `read`.
 """
 
