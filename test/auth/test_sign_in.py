@@ -14,7 +14,7 @@ from audit import Audited
 from cookie_browser import CookieBrowser
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
-from oauth_servers import with_query
+from oauth_servers import ProtectedUpstream, with_query
 from sign_in_cluster import CLIENT_SECRET, SignInCluster, write_private
 
 SESSION = "__Host-erlmcp-session"
@@ -275,3 +275,16 @@ def test_name_of_key_holder():
         entra = {"email_verified": None, "groups": None, "hasgroups": True, "roles": ["sre"]}
         assert_rejected(*attempt(lab, "admin", **entra), "holder of an API key")
         assert signed_in(attempt(lab, "listed", **entra)[0]) and signed_in(attempt(lab, "newcomer", **entra)[0])
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_different_user_claims():
+    """validate and the page for another user's link name the settings that give one person two names"""
+    advice = "oauth_user_claim and oidc_user_claim"
+    with ProtectedUpstream() as upstream, Cluster(1, notes={"url": upstream.url}) as lab:
+        lab.settings.update(ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp")
+        node = lab.serve().nodes[0]
+        assert advice in node.run("erlmcp", "validate").stdout
+        assert advice not in node.run("erlmcp", "validate", "--oauth-user-claim", "email").stdout
+        browser = attempt(lab, "alice")[0]
+        wait_until(lambda: advice in browser.open("/connect?upstream=notes&for=other").text, 30, "the page has the advice")
