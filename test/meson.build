@@ -101,7 +101,7 @@ python_tests = [
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_upgrade', 'alerts', 'release', 'scale', 'prometheus']],
   ['deploy', 'area-deploy', serial, ['archive', 'cgroups', 'package', 'systemd', 'systemd_pid1']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
-  ['clients', 'area-clients', serial, ['failover', 'onboarding', 'state_loss']],
+  ['clients', 'area-clients', serial, ['differential', 'failover', 'onboarding', 'state_loss']],
   ['popular', 'area-popular', serial, ['servers']],
   ['runbook', 'area-operations', parallel, ['executable']],
   ['runbook', 'unit', parallel, ['scripts', 'outputs', 'specification']],
