@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import time
 
 import pytest
 
@@ -26,6 +27,8 @@ class ListHandler(Handler):
         if "id" not in message:
             self.respond(202)
             return
+        if message["method"] == "tools/list" and version == SESSION:
+            time.sleep(0.3)  # the other generation's list must not end a trial
         self.answer(message, {"initialize": {"protocolVersion": SESSION, **handshake},
                               "server/discover": {"supportedVersions": [team.SESSIONLESS], **handshake},
                               "tools/list": {"tools": self.server.tools(version)},

@@ -213,7 +213,10 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
 	if (!instance_is_private(inst)) {
-		up->has_listed = up->has_listed || json_is_array(tools);
+		/* A trial ends here, and its report needs more than a dual upstream's second list.
+		 */
+		if (json_is_array(tools) && !(sessionless && up->set->served != NULL))
+			up->has_listed = true;
 		if (instance_has_all_lists(inst) && inst->role != INSTANCE_COMPANION)
 			up->lists_fetched = true;
 	}
