@@ -42,14 +42,15 @@ def progress_of(client, node, values):
     raise AssertionError("the stream has no response")
 
 
-def test_keepalives(lab):
+@pytest.mark.parametrize("reported", [[0] * 20, list(range(20))], ids=["constant", "counter"])
+def test_keepalives(lab, reported):
     """every notification arrives with a higher value; after a failover, keepalives go on and no message repeats"""
     client = RoamingClient(lab)
     values = [params["progress"] for params in progress_of(client, 0, [-1, 0, 0, 5, 5, 2, 6])]
     assert values == sorted(set(values)) == pytest.approx([0, 0, 0, 5, 5, 5, 6], abs=1e-6)
 
     received = []
-    for params in progress_of(client, 1, [0] * 20):
+    for params in progress_of(client, 1, reported):
         received.append(params)
         if params.get("message") == "11":
             lab.nodes[0].process.kill()

@@ -168,7 +168,8 @@ class Call(Record):
 
     def receive(self, message):
         if message.get("method") == "notifications/progress":
-            self.progress.add(message["params"]["message"])
+            if "message" in message["params"]:  # the keepalives of a restarted call have none
+                self.progress.add(message["params"]["message"])
         elif message.get("method") == "elicitation/create":
             self.note(f"asked {message['params']['message']} as {message['id']}")
             self.questions.add(message["params"]["message"])

@@ -41,17 +41,13 @@ static void send_bare_keepalive(struct subscriber *s, struct bytes_view text)
 }
 
 /* A call that restarts after a failover reports progress that the client has already seen. That is
- * not sent again, but its keepalives must still restart the client's timeout. */
+ * not sent again, but each notification must still restart the client's timeout. */
 static void send_progress(struct subscriber *s, double progress, struct bytes_view text)
 {
-	const bool is_keepalive =
-	    progress > s->reported_progress && progress <= keepalive_value(s->reported_progress);
-
-	s->reported_progress = progress;
 	if (progress > s->progress) {
 		s->progress = progress;
 		s->ops->send(s, text, true);
-	} else if (is_keepalive) {
+	} else {
 		send_bare_keepalive(s, text);
 	}
 }

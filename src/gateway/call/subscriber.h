@@ -106,8 +106,6 @@ struct subscriber {
 	uint64_t event;
 	double progress; /* negative if none */
 
-	double reported_progress; /* the call's latest value; below progress after a restart */
-
 	/* Private to the call: */
 	struct gateway_call *call; /* NULL unless it is subscribed */
 	struct queue link;
