@@ -81,6 +81,19 @@ static bool has_any_keyword(const json_t *schema, const char *const *keywords)
 	return *keywords != NULL;
 }
 
+/* Return whether the mere presence of a note can change whether a value matches schema. */
+static bool depends_on_note(const json_t *schema)
+{
+	const json_t *name;
+	size_t i;
+
+	json_array_foreach (json_object_get(schema, "required"), i, name) {
+		if (json_is_str(name, NOTE_MEMBER))
+			return true;
+	}
+	return json_object_get(json_object_get(schema, "dependentRequired"), NOTE_MEMBER) != NULL;
+}
+
 /* Return the room that one schema leaves, regardless of its branches. */
 static enum note_room room_in_subschema(const json_t *schema, bool is_root)
 {
@@ -93,7 +106,9 @@ static enum note_room room_in_subschema(const json_t *schema, bool is_root)
 	const json_t *type = json_object_get(schema, "type");
 	const json_t *properties = json_object_get(schema, "properties");
 
-	if (has_any_keyword(schema, obstacles) ||
+	if (!is_root && json_is_str(type, "null")) /* no object matches, with or without a note */
+		return NOTE_ROOM_OPEN;
+	if (has_any_keyword(schema, obstacles) || depends_on_note(schema) ||
 	    (!is_root && has_any_keyword(schema, branch_obstacles)) ||
 	    (type != NULL && !json_is_str(type, "object")) ||
 	    (properties != NULL && !json_is_object(properties)) ||

@@ -29,12 +29,15 @@ DECLARED = {
     "all": {"allOf": [CLOSED, CLOSED]},
     "any": {"anyOf": [{"additionalProperties": False}, CLOSED]},
     "one": {"oneOf": [{"additionalProperties": False}, CLOSED]},
+    "optional": {"anyOf": [CLOSED, {"type": "null"}]},
     "unevaluated": {"allOf": [COUNT], "unevaluatedProperties": False}}
 NO_ROOM = {
     "size": {"maxProperties": 1},
     "names": {"propertyNames": {"maxLength": 5}},
     "patterns": {"patternProperties": {"e": {"type": "number"}}},
     "branch": {"allOf": [CLOSED, {"maxProperties": 1}]},
+    "dependent": {"dependentRequired": {"erlmcpNote": ["other"]}},
+    "ambiguous": {"oneOf": [COUNT, {"required": ["erlmcpNote"]}]},
     "taken": {"properties": {"erlmcpNote": {"type": "number"}}}}
 SCHEMAS = {name: {"type": "object", **schema} for name, schema in {**OPEN, **DECLARED, **NO_ROOM}.items()}
 VALIDATE = """const Ajv = require("ajv/dist/2020");
