@@ -100,11 +100,12 @@ bool http_response_is_valid(const struct http_response *response)
 }
 
 /* Append the headers that follow the framing header, and the empty line that ends them. */
-static void append_headers(struct buf *b, const struct http_response *response, bool keep_alive)
+static void append_headers(struct buf *b, const struct http_response *response, bool is_stream,
+                           bool keep_alive)
 {
 	/* Health results and statistics are only valid momentarily, so proxies must not cache
-	 * them. */
-	buf_printf(b, "Cache-Control: no-store\r\n");
+	 * them. A proxy that compresses a stream delays its events (RFC 9111, 5.2.2.6). */
+	buf_printf(b, "Cache-Control: no-store%s\r\n", is_stream ? ", no-transform" : "");
 	if (response->request_id != NULL)
 		buf_printf(b, "X-Request-Id: %s\r\n", response->request_id);
 	for (const struct http_field *f = response->headers; f != NULL && f->name != NULL; f++)
@@ -129,7 +130,7 @@ void http_encode_response(struct buf *b, const struct http_response *response, b
 	append_status(b, response, response->content_type);
 	if (!bodiless)
 		buf_printf(b, "Content-Length: %zu\r\n", response->len);
-	append_headers(b, response, keep_alive);
+	append_headers(b, response, false, keep_alive);
 	if (!omit_body && !bodiless)
 		buf_bytes(b, response->body, response->len);
 }
@@ -142,7 +143,7 @@ void http_encode_stream_head(struct buf *b, const struct http_response *response
 	                                             : "text/event-stream");
 	if (chunked)
 		buf_printf(b, "Transfer-Encoding: chunked\r\n");
-	append_headers(b, response, keep_alive);
+	append_headers(b, response, true, keep_alive);
 }
 
 void http_encode_chunk(struct buf *b, const void *bytes, size_t len)

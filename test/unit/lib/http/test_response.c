@@ -14,7 +14,7 @@ static void begin_stream(struct conn_fixture *s, const char *request)
 }
 
 #define STREAM_HEAD          "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n"
-#define STREAM_EXTRA_HEADERS "Cache-Control: no-store\r\nMcp-Session-Id: 7\r\n"
+#define STREAM_EXTRA_HEADERS "Cache-Control: no-store, no-transform\r\nMcp-Session-Id: 7\r\n"
 
 TEST(stream_is_chunked_and_connection_is_reusable)
 {
