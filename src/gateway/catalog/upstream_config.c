@@ -122,11 +122,13 @@ void upstream_config_tick(struct gateway *gw)
 	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct upstream_config_watch *w = gw->upstream_config;
 
-	if (now_us - w->checked_us < CHECK_INTERVAL_US || frontend_is_loading(gw->frontend))
+	if (frontend_is_loading(gw->frontend))
+		return;
+	report_catalog_status(gw);
+	if (now_us - w->checked_us < CHECK_INTERVAL_US)
 		return;
 	w->checked_us = now_us;
 	update_report(gw);
-	report_catalog_status(gw);
 }
 
 const uint8_t *upstream_config_digest(const struct gateway *gw)

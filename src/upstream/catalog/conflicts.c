@@ -13,11 +13,13 @@
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 
-enum { CHECK_INTERVAL_MS = 1000 };
+/* Checks are limited to one per interval on average. A burst is allowed, because upstreams list
+ * their entries one after another when a node starts or a revision is applied. */
+enum { CHECK_INTERVAL_MS = 1000, CHECK_BURST_MS = 5 * CHECK_INTERVAL_MS };
 
 struct catalog_conflicts {
-	bool stale; /* a catalog has changed since the last check */
-	int64_t checked_ms;
+	bool stale;                        /* a catalog has changed since the last check */
+	int64_t charged_until_ms;          /* each check moves it ahead by one interval */
 	char example[UPSTREAM_REASON_MAX]; /* see upstream_set_name_conflict() */
 	json_t *status;                    /* see upstream_set_catalog_status(); owned */
 	const char *own_instructions;      /* borrowed; may be NULL */
@@ -223,10 +225,12 @@ void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms)
 {
 	struct catalog_conflicts *conflicts = set->conflicts;
 
-	if (!conflicts->stale || now_ms - conflicts->checked_ms < CHECK_INTERVAL_MS)
+	if (!conflicts->stale || conflicts->charged_until_ms - now_ms > CHECK_BURST_MS)
 		return;
 	conflicts->stale = false;
-	conflicts->checked_ms = now_ms;
+	if (conflicts->charged_until_ms < now_ms)
+		conflicts->charged_until_ms = now_ms;
+	conflicts->charged_until_ms += CHECK_INTERVAL_MS;
 	report_conflicts(set);
 	update_status(set);
 }

@@ -16,8 +16,8 @@ struct catalog_conflicts *catalog_conflicts_new(void);
 void catalog_conflicts_free(struct catalog_conflicts *conflicts);
 /* Record that a catalog or the order of the upstreams has changed. */
 void catalog_conflicts_invalidate(struct catalog_conflicts *conflicts);
-/* After a change, and at most once per second, update upstream.conflicts and log new conflicts.
- * now_ms is monotonic time. */
+/* After a change, and at most once per second on average, update upstream.conflicts and log new
+ * conflicts. now_ms is monotonic time. */
 void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms);
 
 /* Describe one tool or prompt that is omitted from an endpoint because another source has its name.
