@@ -29,7 +29,7 @@ from recovery import files_of
 from sign_in_cluster import SignInCluster
 from store import State
 
-PREVIOUS, CURRENT, NEXT = 2, 2, 3  # the newest state version of each release
+PREVIOUS, CURRENT, NEXT = 2, 3, 4  # the newest state version of each release
 HOLD = "ERLMCP_STATE_VERSION_MAX"
 RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 

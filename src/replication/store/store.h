@@ -317,6 +317,9 @@ enum {
 	STATE_VERSION_NONE = 0,
 	STATE_VERSION_FIRST = 1,
 	STATE_VERSION_LIFETIMES = 2, /* release 0.5.0; adds struct lifetime */
+	/* Release 0.6.0. The format is unchanged, but a revision may restrict access with settings
+	 * that older releases would ignore (gateway/revision/requirements.h). */
+	STATE_VERSION_TOOL_CONTROL = 3,
 };
 
 /* The newest format version of the replicated state that this release supports. */
