@@ -1,5 +1,6 @@
 # JSON-RPC, MCP messages, JSON Schema and the catalog.
-mcp_src = files('apps.c', 'capabilities.c', 'catalog.c', 'catalog_view.c', 'definition.c',
+mcp_src = files('ambiguity.c', 'apps.c', 'capabilities.c', 'case_fold.c',
+  'catalog.c', 'catalog_view.c', 'definition.c',
   'footprint.c', 'headers.c', 'jsonrpc.c', 'note.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
   'resume_token.c', 'schema.c', 'schema_portable.c', 'schema_rules.c', 'server_url.c', 'skill.c',
   'selection.c', 'sse.c', 'sse_parser.c', 'uri_template.c')

@@ -3,25 +3,10 @@
 #include <string.h>
 
 #include "lib/base/utf8.h"
+#include "mcp/case_fold.h"
 #include "mcp/protocol.h"
 
 enum { FOLDED_MAX = 64 }; /* longer than every reserved key */
-
-/* Map a code point to the lowercase ASCII letter that some case folding equates it with. */
-static uint32_t fold_character(uint32_t code)
-{
-	switch (code) {
-	case 0x130: /* I with dot above */
-	case 0x131: /* dotless i */
-		return 'i';
-	case 0x17f: /* long s */
-		return 's';
-	case 0x212a: /* Kelvin sign */
-		return 'k';
-	default:
-		return code >= 'A' && code <= 'Z' ? code | 0x20 : code;
-	}
-}
 
 /* Write the start of key in a form that is equal for all keys that a parser may confuse. */
 static void fold_key(const char *key, char ret[FOLDED_MAX])
@@ -34,7 +19,7 @@ static void fold_key(const char *key, char ret[FOLDED_MAX])
 
 	while (len < FOLDED_MAX - 1 && (width = utf8_read(at, (size_t)(end - at), &code)) != 0) {
 		at += width;
-		code = fold_character(code);
+		code = case_fold(code);
 		if (code != '_' && code != '-')
 			ret[len++] = (char)(code < 0x80 ? code : '?');
 	}

@@ -105,8 +105,6 @@ static bool is_string_array(const json_t *list)
 	return json_is_array(list);
 }
 
-static json_t *resolve_ref(const struct schema *s, const char *ref);
-
 static enum status compile_keyword(struct schema *s, const char *keyword, json_t *operand,
                                    unsigned depth, char *reason)
 {
@@ -115,7 +113,8 @@ static enum status compile_keyword(struct schema *s, const char *keyword, json_t
 	if (strcmp(keyword, "pattern") == 0 && json_is_string(operand))
 		return add_pattern(s, json_string_value(operand), reason);
 	if (strcmp(keyword, "$ref") == 0 &&
-	    (!json_is_string(operand) || resolve_ref(s, json_string_value(operand)) == NULL)) {
+	    (!json_is_string(operand) ||
+	     schema_resolve_ref(s->document, json_string_value(operand)) == NULL)) {
 		(void)snprintf(reason, SCHEMA_REASON_MAX,
 		               "cannot resolve $ref \"%.200s\" in this schema",
 		               json_is_string(operand) ? json_string_value(operand) : "");
@@ -215,9 +214,9 @@ static json_t *resolve_pointer_token(json_t *value, const char *step, size_t len
 	return json_object_get(value, key);
 }
 
-static json_t *resolve_ref(const struct schema *s, const char *ref)
+json_t *schema_resolve_ref(json_t *document, const char *ref)
 {
-	json_t *target = s->document;
+	json_t *target = document;
 	const char *at = ref + 1;
 
 	if (ref[0] != '#')
@@ -235,7 +234,7 @@ static json_t *resolve_ref(const struct schema *s, const char *ref)
 
 json_t *validator_resolve_ref(const struct validator *v, const char *ref)
 {
-	return resolve_ref(v->schema, ref);
+	return schema_resolve_ref(v->schema->document, ref);
 }
 
 bool validator_charge(struct validator *v, size_t work)

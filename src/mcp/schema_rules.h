@@ -1,5 +1,5 @@
-/* JSON Schema keywords: how each is validated and which subschemas it contains. Private to schema.c
- * and schema_rules.c. */
+/* JSON Schema keywords: how each is validated and which subschemas it contains. Private to this
+ * module. */
 #ifndef MCP_SCHEMA_RULES_H
 #define MCP_SCHEMA_RULES_H
 
@@ -80,5 +80,7 @@ bool validator_match_pattern(struct validator *v, const char *pattern, const cha
 /* Resolve a local $ref, such as "#/$defs/name". Returns the borrowed subschema, or NULL if it does
  * not exist. */
 json_t *validator_resolve_ref(const struct validator *v, const char *ref);
+/* Like validator_resolve_ref(), in a schema document that has not been compiled. */
+json_t *schema_resolve_ref(json_t *document, const char *ref);
 
 #endif
