@@ -9,6 +9,7 @@
 #include "config/config.h"
 #include "gateway/access/rules.h"
 #include "gateway/revision/checks.h"
+#include "gateway/revision/requirements.h"
 #include "gateway/revision/store.h"
 #include "lib/control/server.h"
 #include "lib/os/regular_file.h"
@@ -87,7 +88,7 @@ static const char *fetch_export(const char *data_dir, struct buf *ret)
 }
 
 static const char *fetch_revision(const struct node_config *config, uint64_t *ret_number,
-                                  json_t *ret_parts[REVISION_PARTS])
+                                  uint32_t *ret_state_version, json_t *ret_parts[REVISION_PARTS])
 {
 	AUTO_BUF exported = buf_with_limit(SIZE_MAX);
 	const char *cause = fetch_export(config->data_dir, &exported);
@@ -97,6 +98,7 @@ static const char *fetch_revision(const struct node_config *config, uint64_t *re
 
 	if (cause != NULL)
 		return cause;
+	*ret_state_version = revision_exported_state_version(buf_view(&exported));
 	st =
 	    key_file_read(config_get_text(config, "secrets_key_file"), &key_text, &keyring, &cause);
 	st = revision_import(buf_view(&exported), st == ST_OK ? &keyring : NULL, ret_number,
@@ -138,6 +140,20 @@ static void check_rules(json_t *list, const struct node_config *config, const ch
 		                    json_string_value(json_array_get(warnings, i)));
 }
 
+/* label is the file or revision that document comes from. */
+static void check_requirements(json_t *list, enum revision_part part, const char *label,
+                               const json_t *document, uint32_t state_version)
+{
+	const struct config_problems problems = {
+	    list, part == REVISION_SERVERS ? "mcp_servers_file" : "mcp_rules_file", label,
+	    "see doc/operations/upgrading.md"};
+	char error[REQUIREMENT_ERROR_MAX];
+
+	if (state_version != STATE_VERSION_NONE &&
+	    !revision_requirements_met(part, document, state_version, error))
+		config_problems_add(&problems, PROBLEM_ERROR, 0, error);
+}
+
 static bool may_be_member(const char *data_dir)
 {
 	struct parse_error fault;
@@ -154,17 +170,25 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 	    .list = list, .suggestion = "run this command on a running member, as the node's user"};
 	json_t *parts[REVISION_PARTS] = {NULL, NULL};
 	uint64_t number = 0;
-	const char *cause = fetch_revision(config, &number, parts);
+	uint32_t state_version = STATE_VERSION_NONE;
+	const char *cause = fetch_revision(config, &number, &state_version, parts);
 	const bool servers_differ = !json_equal(parts[REVISION_SERVERS], files[REVISION_SERVERS]);
 	char text[CONFIG_MESSAGE_MAX];
 
+	check_requirements(list, REVISION_SERVERS, config->mcp_servers_file,
+	                   files[REVISION_SERVERS], state_version);
+	check_requirements(list, REVISION_RULES, config_get_text(config, "mcp_rules_file"),
+	                   files[REVISION_RULES], state_version);
 	if (cause != NULL) {
 		(void)snprintf(text, sizeof text, "cannot check the revision in force: %s", cause);
 		config_problems_add(&problems, PROBLEM_WARNING, 0, text);
 	} else if (number > 0) {
 		(void)snprintf(text, sizeof text, "revision %" PRIu64, number);
-		if (servers_differ && !json_is_null(parts[REVISION_SERVERS]))
+		if (servers_differ && !json_is_null(parts[REVISION_SERVERS])) {
 			config_check_servers(list, config, parts[REVISION_SERVERS], text, true);
+			check_requirements(list, REVISION_SERVERS, text, parts[REVISION_SERVERS],
+			                   state_version);
+		}
 		if (servers_differ || !json_equal(parts[REVISION_RULES], files[REVISION_RULES]))
 			check_rules(list, config, text, parts, false);
 	}

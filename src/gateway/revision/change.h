@@ -58,7 +58,7 @@ enum revision_change_outcome {
 	CHANGE_REJECTED,    /* a check or trial failed */
 	CHANGE_CONFLICT,    /* another change came first */
 	CHANGE_UNAVAILABLE, /* there is no quorum, or this node is busy or stopping: try again */
-	CHANGE_UNSUPPORTED, /* the cluster's state version has no revisions */
+	CHANGE_UNSUPPORTED, /* the cluster's state version is too low for it */
 	CHANGE_UNKNOWN,     /* it may have been committed, or may still be */
 };
 

@@ -192,7 +192,8 @@ static bool read_field(struct cursor *in, struct bytes_view *ret)
 	return cursor_bytes(in, len, &ret->at) == ST_OK;
 }
 
-/* An export has the head and then the stored bytes of each current part, as fields. */
+/* An export has the head and then the stored bytes of each current part, as fields, and ends with
+ * the u32 state version. */
 enum status revision_export(const struct store *state, struct buf *ret)
 {
 	struct revision_store copy = {.mirror.table = &revisions_table};
@@ -215,6 +216,7 @@ enum status revision_export(const struct store *state, struct buf *ret)
 		append_chunks(&copy, find_part(head, newest_entry(head), part, name), &bytes);
 		append_field(ret, buf_view(&bytes));
 	}
+	buf_u32(ret, store_version(state));
 	st = copy.mirror.lost ? ST_NOMEM : buf_status(ret);
 	table_mirror_close(&copy.mirror);
 	return st;
@@ -240,6 +242,19 @@ enum status revision_import(struct bytes_view exported, const struct keyring *ke
 			         : ST_MALFORMED;
 	}
 	return st;
+}
+
+uint32_t revision_exported_state_version(struct bytes_view exported)
+{
+	struct cursor in = cursor_of(exported.at, exported.len);
+	struct bytes_view field;
+	uint32_t version;
+
+	for (size_t i = 0; i < 1 + REVISION_PARTS; i++) {
+		if (!read_field(&in, &field))
+			return STATE_VERSION_NONE;
+	}
+	return cursor_u32(&in, &version) == ST_OK ? version : STATE_VERSION_NONE;
 }
 
 struct revision revision_current(const struct gateway *gw)

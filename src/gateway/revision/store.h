@@ -86,6 +86,10 @@ CHECKED enum status revision_export(const struct store *state, struct buf *ret);
 CHECKED enum status revision_import(struct bytes_view exported, const struct keyring *keyring,
                                     uint64_t *ret_number, json_t *ret_parts[REVISION_PARTS]);
 
+/* Return the cluster's state version from the result of revision_export(), or STATE_VERSION_NONE if
+ * that is malformed. Any thread may call it. */
+uint32_t revision_exported_state_version(struct bytes_view exported);
+
 /* Store a new reference to a part of a recent revision in *ret. Returns ST_OK, ST_NOT_FOUND if the
  * history lacks that revision, ST_UNSUPPORTED if this node lacks the secrets key, ST_MALFORMED or
  * ST_NOMEM. */
