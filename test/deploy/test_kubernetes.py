@@ -203,6 +203,7 @@ esac
     ({"allowLockout": True}, "ready ready ready", [0], True, "--allow-lockout"),
     ({"forceApply": True}, "outdated outdated down", [0], True, "--force"),
     ({"settings": {"ERLMCP_STATE_VERSION_MAX": 1}}, "ready ready ready", [3], True, "no revisions"),
+    ({"settings": {"ERLMCP_STATE_VERSION_MAX": 2}}, "ready ready ready", [3, 3, 3], False, "state version is too low"),
     ({"awaitRestore": True}, "empty empty empty", [], True, "await a restore"),
     ({"awaitRestore": True}, "ready empty empty", [], False, "did not finish"),
     ({}, "empty empty empty", [], False, "did not finish")])

@@ -9,7 +9,7 @@ CONFIG=${APPLY_DIRECTORY:-/etc/erlmcp}
 # or a withdrawal, so such a member must not block it.
 GRACE_SECONDS=${APPLY_GRACE_SECONDS:-60}
 EXIT_UNAVAILABLE=2
-EXIT_NO_REVISIONS=3
+EXIT_UNSUPPORTED=3
 EXIT_UNKNOWN=4
 EXIT_CONFLICT=5
 
@@ -125,16 +125,20 @@ has_own_files || echo "Waiting, because the ConfigMap has other files than this 
 wait_for_rollout
 deadline=$(($(now) + GRACE_SECONDS))
 while :; do
+	cause="the cluster did not confirm the change. Check erlmcp-admin status"
 	for pod in $(pods_that_are ready) $(pods_that_are 'unready|outdated'); do
 		apply_through "$pod"
 		case $? in
 		0) exit 0 ;;
-		"$EXIT_NO_REVISIONS") [ "$APPLY_STATE_VERSION_MAX" != 1 ] || exit_without_revisions "ERLMCP_STATE_VERSION_MAX is 1" ;;
+		"$EXIT_UNSUPPORTED") # Unless it is pinned, the state version rises shortly after the rollout.
+			[ "$APPLY_STATE_VERSION_MAX" != 1 ] || exit_without_revisions "ERLMCP_STATE_VERSION_MAX is 1"
+			cause="the cluster's state version is too low for the servers or rules. Remove ERLMCP_STATE_VERSION_MAX or the setting named above"
+			;;
 		"$EXIT_UNAVAILABLE" | "$EXIT_UNKNOWN" | "$EXIT_CONFLICT") ;;
 		*) fail "the servers and rules were rejected, and nothing was changed. Correct the values and upgrade again" ;;
 		esac
 		sleep 2
 	done
-	[ "$(now)" -lt "$deadline" ] || fail "the cluster did not confirm the change. Check erlmcp-admin status, and upgrade again"
+	[ "$(now)" -lt "$deadline" ] || fail "$cause, and upgrade again"
 	members=$(describe_members)
 done
