@@ -5,6 +5,7 @@ test_inc = include_directories('support', '.')
 subdir('channel')
 
 subdir('unit/auth/authorization_server')
+subdir('unit/auth/identity')
 subdir('unit/auth/oauth_client')
 subdir('unit/auth/resource_server')
 subdir('unit/auth/sign_in')
@@ -81,7 +82,7 @@ python_tests = [
   ['auth', 'area-gateway', parallel, ['access_rules', 'account', 'authorization', 'company_credentials',
     'connection_providers', 'connection_settings', 'connections', 'grants',
     'hosted_servers', 'identity_providers', 'keys', 'logins',
-    'oauth', 'offboarding', 'personal_tokens', 'secrets', 'sign_in', 'user_values', 'users']],
+    'oauth', 'offboarding', 'personal_tokens', 'secrets', 'sign_in', 'signed_identity', 'user_values', 'users']],
   ['sandbox', 'area-gateway', parallel, ['packages', 'sandbox', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
     'sandbox_stopping', 'sandbox_supervisor', 'sandbox_trust']],
   ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'tls']],

@@ -14,11 +14,13 @@
 #include "lib/net/tls.h"
 #include "node/feature/feature.h"
 #include "node/feature/problems.h"
+#include "node/feature/signed_identity/issuer.h"
 #include "node/identity_file.h"
 #include "node/sandbox_options.h"
 #include "upstream/check.h"
 #include "upstream/document.h"
 #include "upstream/provider/jsonc.h"
+#include "upstream/signed_identity.h"
 
 enum { SYS_CONFIG_LINES_MAX = 100000 };
 
@@ -281,6 +283,8 @@ void config_check_servers(json_t *list, const struct node_config *c, json_t *doc
 		config_problems_add_for_file(&u.problems, message);
 	if (document == NULL)
 		check_literals(&u, c);
+	if (signed_identity_issuer(c) == NULL && upstream_document_needs_signing(u.entry.value))
+		config_problems_add(&u.problems, PROBLEM_ERROR, 0, IDENTITY_TOKEN_SETTINGS_MESSAGE);
 	json_decref(u.entry.value);
 	if (u.set != NULL) {
 		check_upstream_entries(&u, true);

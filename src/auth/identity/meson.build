@@ -1,5 +1,6 @@
 # User identities and API keys, without I/O.
-identity_src = files('allow_list.c', 'api_key.c', 'browser_session.c', 'tables.c', 'user.c')
+identity_src = files('allow_list.c', 'api_key.c', 'browser_session.c', 'signer.c', 'tables.c',
+  'user.c')
 identity_deps = [base_dep, table_dep, vault_dep, crypto_dep]
 identity_lib = static_library('erlmcp_identity', identity_src, dependencies: identity_deps,
   kwargs: module_args)

@@ -6,9 +6,11 @@
 
 #include <openssl/evp.h>
 
+#include "auth/identity/signer.h"
 #include "auth/identity/user.h"
 #include "lib/base/buf.h"
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 
 #define NUMERIC_DATE_MAX 253402300799.0 /* the end of the year 9999, in seconds */
 
@@ -36,6 +38,9 @@ static const char *check_header(const struct resource_server_settings *s, const 
 		return "the token uses an unsupported header extension such as crit";
 	if (kid != NULL && !json_is_string(kid))
 		return "the kid header of the token is not a string";
+	/* Otherwise, a setting that trusts these keys would let an upstream act as its callers. */
+	if (text_starts_with(json_get_str(header, "kid"), IDENTITY_KEY_ID_PREFIX))
+		return "erlmcp issued the token for an upstream, and never accepts such tokens";
 	return NULL;
 }
 

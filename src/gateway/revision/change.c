@@ -27,6 +27,7 @@
 #include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
 #include "upstream/reload.h"
+#include "upstream/signed_identity.h"
 #include "upstream/trial.h"
 
 enum {
@@ -149,6 +150,9 @@ static void start_check(struct gateway *gw, struct check *check,
 		fail_check(check, REVISION_RULES, error);
 	} else if (rules != NULL && with_trial && sign_in_error != NULL) {
 		fail_check(check, REVISION_RULES, sign_in_error);
+	} else if (servers != NULL && with_trial && upstream_document_needs_signing(servers) &&
+	           !upstream_set_can_sign(gw->config.upstreams)) {
+		fail_check(check, REVISION_SERVERS, IDENTITY_TOKEN_SETTINGS_MESSAGE);
 	} else if (servers != NULL && !with_trial &&
 	           upstream_document_check(servers, reason) != ST_OK) {
 		fail_check(check, REVISION_SERVERS, reason);

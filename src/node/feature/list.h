@@ -25,6 +25,7 @@
 	X(logins)               \
 	X(registered_clients)   \
 	X(upstream_oauth)       \
+	X(signed_identity)      \
 	X(revisions)            \
 	X(audit)                \
 	X(debugging)            \

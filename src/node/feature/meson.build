@@ -49,6 +49,7 @@ feature_src = files(
   'sign_in/recheck.c',
   'sign_in/session.c',
   'sign_in/sign_in.c',
+  'signed_identity/issuer.c',
   'telemetry/feature.c',
   'upstream_oauth/attempt.c',
   'upstream_oauth/clients.c',

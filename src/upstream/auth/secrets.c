@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "auth/identity/signer.h"
 #include "lib/base/buf.h"
 #include "lib/base/text.h"
 #include "mcp/payload.h"
@@ -192,14 +193,29 @@ static bool is_empty(struct secret_set secrets)
 	       secrets.transient == NULL && !hides_session_id(secrets);
 }
 
+/* Return the length of the JWT at text, of which len bytes are available. */
+static size_t jwt_length(const char *text, size_t len)
+{
+	size_t n = 0;
+
+	while (n < len && (isalnum((unsigned char)text[n]) || text[n] == '-' || text[n] == '_' ||
+	                   text[n] == '.'))
+		n++;
+	return n;
+}
+
+/* Every request has a new identity token, so their common prefix stands for all of them. */
 static bool mark_literal(const char *secret, const char *text, size_t len, uint8_t *mask)
 {
+	const bool is_prefix = strcmp(secret, IDENTITY_TOKEN_PREFIX) == 0;
 	const size_t n = strlen(secret);
 	bool found = false;
+	size_t marked;
 
 	for (const char *at = text; (at = memmem(at, (size_t)(text + len - at), secret, n)) != NULL;
-	     at += n) {
-		memset(mask + (at - text), 1, n);
+	     at += marked) {
+		marked = is_prefix ? jwt_length(at, (size_t)(text + len - at)) : n;
+		memset(mask + (at - text), 1, marked);
 		found = true;
 	}
 	return found;

@@ -1,7 +1,7 @@
 /* A recorded value is an array of parts. A string is literal text, true stands for the user name,
- * {"secret": NAME} for a secret that the user has stored, and {"dir": DIR} for the user's file.
- * Parts are concatenated and never expanded again, so neither a name nor a secret can introduce a
- * reference.
+ * false for an identity token, {"secret": NAME} for a secret that the user has stored, and
+ * {"dir": DIR} for the user's file. Parts are concatenated and never expanded again, so neither a
+ * name nor a secret can introduce a reference.
  */
 #include "upstream/config/user_values.h"
 
@@ -13,6 +13,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "auth/identity/signer.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "mcp/headers.h"
@@ -68,6 +69,10 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 		*ret = json_true();
 		return ST_OK;
 	}
+	if (len == strlen(USER_JWT_REFERENCE) && memcmp(text, USER_JWT_REFERENCE, len) == 0) {
+		*ret = json_false();
+		return ST_OK;
+	}
 	(void)sscanf(text, "${user:secret%n:%32[A-Za-z0-9_-]%n", &end, secret, &end);
 	if ((size_t)end == len - 1) {
 		if (!config->needs_secret)
@@ -81,7 +86,7 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 	if (len <= prefix + 1 || memcmp(text, file_reference, prefix) != 0)
 		return upstream_config_error(
 		    reason,
-		    "a per-user variable must be ${user:name}, "
+		    "a per-user variable must be ${user:name}, ${user:jwt}, "
 		    "${user:secret}, ${user:file:DIRECTORY} or ${user:secret:NAME} with up to 32 "
 		    "letters, digits, - or _",
 		    "");
@@ -89,6 +94,65 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 	if (st == ST_OK && (*ret = json_pack("{s:o}", "dir", dir)) == NULL)
 		st = ST_NOMEM;
 	return st;
+}
+
+bool user_values_is_signed(const json_t *parts)
+{
+	for (size_t i = 0; i < json_array_size(parts); i++) {
+		if (json_is_false(json_array_get(parts, i)))
+			return true;
+	}
+	return false;
+}
+
+void user_values_write_signed(const json_t *parts, struct bytes_view token, struct buf *out)
+{
+	for (size_t i = 0; i < json_array_size(parts); i++) {
+		const char *literal = json_string_value(json_array_get(parts, i));
+
+		if (literal != NULL)
+			buf_printf(out, "%s", literal);
+		else
+			buf_bytes(out, token.at, token.len);
+	}
+}
+
+bool user_values_hide_tokens(const struct upstream_config *config, json_t **secrets)
+{
+	const char *name;
+	json_t *parts;
+
+	json_object_foreach (config->user_templates, name, parts) {
+		if (user_values_is_signed(parts))
+			return secrets_add(secrets, "token", IDENTITY_TOKEN_PREFIX, true);
+	}
+	return true;
+}
+
+static enum status check_signed_header(struct upstream_config *config, const char *name,
+                                       const json_t *parts, char *reason)
+{
+	AUTO_BUF example = buf_with_limit(VARIABLE_BYTES_MAX);
+	size_t n_references = 0;
+
+	if (config->url == NULL)
+		return upstream_config_error(
+		    reason,
+		    "${user:jwt} expires within minutes, so it works only in the \"headers\" of an "
+		    "HTTP upstream; use ${user:name} in ",
+		    name);
+	for (size_t i = 0; i < json_array_size(parts); i++)
+		n_references += !json_is_string(json_array_get(parts, i));
+	if (n_references > 1)
+		return upstream_config_error(reason,
+		                             "${user:jwt} must be the only ${user:...} in its "
+		                             "header; move the others out of ",
+		                             name);
+	user_values_write_signed(parts, text_view(IDENTITY_TOKEN_PREFIX), &example);
+	if (buf_text(&example) == NULL || !mcp_header_value_is_safe(buf_text(&example)))
+		return upstream_config_error(reason, "invalid name or value for HTTP header ",
+		                             name);
+	return user_values_hide_tokens(config, &config->secrets) ? ST_OK : ST_NOMEM;
 }
 
 enum status user_values_add(struct upstream_config *config, const char *name, const json_t *value,
@@ -117,6 +181,8 @@ enum status user_values_add(struct upstream_config *config, const char *name, co
 			st = ST_NOMEM;
 		text += len;
 	}
+	if (st == ST_OK && user_values_is_signed(parts))
+		st = check_signed_header(config, name, parts, reason);
 	return st;
 }
 
@@ -439,14 +505,19 @@ json_t *user_values_compute(struct upstream_config *config, const char *user, co
 	bool ok = true;
 	const char *name;
 	json_t *unused;
+	json_t *parts;
 
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
 	json_object_foreach (json_object_get(config->wanted_secrets, "fields"), name, unused)
 		ok = ok && remember_secret(config, json_opt_str(stored, name), secrets);
-	json_object_foreach (config->user_templates, name, unused)
-		ok = ok && json_object_set_new(
-		               values, name,
-		               compute_value(config, name, user, stored, secrets, reason)) == 0;
+	json_object_foreach (config->user_templates, name, parts) {
+		if (user_values_is_signed(parts))
+			ok = ok && user_values_hide_tokens(config, secrets);
+		else
+			ok = ok && json_object_set_new(values, name,
+			                               compute_value(config, name, user, stored,
+			                                             secrets, reason)) == 0;
+	}
 	if (!ok)
 		json_decref(values);
 	return ok ? values : NULL;

@@ -12,9 +12,24 @@
 
 #include <jansson.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/status.h"
 
 struct upstream_config;
+
+/* Stands for an identity token. Its header has no fixed value, so user_values_compute() omits it.
+ */
+#define USER_JWT_REFERENCE "${user:jwt}"
+
+/* Return whether parts, a member of upstream_config.user_templates, has ${user:jwt}. */
+bool user_values_is_signed(const json_t *parts);
+
+/* If the upstream uses ${user:jwt}, add all identity tokens to *secrets (see secrets_add()).
+ * Returns false if out of memory. */
+CHECKED bool user_values_hide_tokens(const struct upstream_config *config, json_t **secrets);
+
+/* Append the value of signed parts to out, with token in the place of ${user:jwt}. */
+void user_values_write_signed(const json_t *parts, struct bytes_view token, struct buf *out);
 
 /* Return whether value, a member of "env" or "headers", refers to the caller. */
 bool user_values_has_reference(const struct upstream_config *config, const json_t *value);

@@ -10,6 +10,7 @@
 
 #include "lib/base/queue.h"
 #include "upstream/core/backoff.h"
+#include "upstream/core/identity_token.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/options.h"
 #include "upstream/provider/provider.h"
@@ -53,7 +54,8 @@ struct upstream_set {
 	/* See instance/login.h. By upstream name, logins has the challenge of one that needs a
 	 * login, or false if it no longer does. It is owned. */
 	json_t *logins;
-	upstream_link_cb write_link; /* NULL unless users can connect accounts */
+	upstream_link_cb write_link;     /* NULL unless users can connect accounts */
+	identity_token_cb sign_identity; /* NULL if this node cannot sign */
 
 	/* By principal, the latest name of each user who has called an upstream here. A
 	 * subscription starts an instance without naming its user. Owned; may be NULL. */
@@ -139,8 +141,9 @@ struct instance_owner {
 	const struct affinity_key *key; /* NULL for a spare or shared instance */
 	const char *principal;
 	json_t *user_values; /* variables or headers to start it with, as {NAME: VALUE} */
-	json_t *secrets; /* the secrets in those values, and in earlier ones; see secrets_add() */
-	json_t *token;   /* {"Authorization": VALUE} for needs_login; changes in place */
+	json_t *secrets;  /* the secrets in those values, and in earlier ones; see secrets_add() */
+	json_t *token;    /* {"Authorization": VALUE} for needs_login; changes in place */
+	json_t *identity; /* of the latest caller, from user_identity_encode() */
 	struct package_access package;
 };
 

@@ -592,6 +592,9 @@ bool upstream_call_send(struct upstream_call *pending)
 	if (http != NULL && call->entry->kind == CATALOG_TOOL)
 		mcp_http_assume_tool(http, definition);
 	write_call_headers(&headers, up, call);
+	if (http != NULL)
+		transport_http_add_caller(pending->instance->transport,
+		                          call->context.caller.encoded, &headers);
 	if (buf_status(&headers) == ST_OK) {
 		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
 		request.params = build_upstream_params(up, call);

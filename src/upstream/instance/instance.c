@@ -14,6 +14,7 @@
 #include "upstream/auth/secrets.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
+#include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/advice.h"
 #include "upstream/diagnostics/health.h"
@@ -623,7 +624,9 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	client.redact_arg = inst;
 	client.resume_after_id = remote_session_start(inst);
 	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
-	st = mcp_client_new(&client, now_ms, &inst->client);
+	st = user_values_hide_tokens(up->config, &inst->secrets)
+	         ? mcp_client_new(&client, now_ms, &inst->client)
+	         : ST_NOMEM;
 	if (st == ST_OK)
 		st = up->config->url != NULL
 		         ? transport_open_http(up, owner, remote_session_get(inst), &ops,

@@ -17,6 +17,7 @@ struct instance_owner instance_get_owner(const struct instance *inst)
 	const struct upstream_config *config = inst->upstream->config;
 	struct instance_owner owner = {.key = inst->role == INSTANCE_ASSIGNED ? &inst->owner : NULL,
 	                               .principal = inst->principal,
+	                               .identity = inst->identity,
 	                               .token = inst->token};
 
 	if (config->user_templates != NULL)

@@ -10,6 +10,7 @@
 #include "lib/http/io/pool.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/config/config.h"
+#include "upstream/transport/signed_headers.h"
 
 enum { SESSION_DELETE_TIMEOUT_MS = 1000 /* short, because an undeleted session expires anyway */ };
 
@@ -27,6 +28,7 @@ struct http_transport {
 	json_t *user_secrets;      /* reference to instance_owner.secrets, or NULL */
 	json_t *cookies;           /* reference to mcp_http_session.cookies, or NULL */
 	json_t *transient_secrets; /* see struct secret_set; owned */
+	struct signed_headers signed_headers;
 	struct mcp_http *protocol;
 	struct buf headers;          /* the credentials, as header lines */
 	struct budget_holder memory; /* see mcp_http_buffered() */
@@ -141,15 +143,30 @@ static enum cookie_access cookie_access(const struct http_transport *http,
 	           : COOKIES_READ;
 }
 
-/* Send a request. http->headers already holds the credentials. The request's own headers can be
- * as large as a tool's arguments, so they are not kept there. */
+/* Write all headers of a request to out. http->headers already holds the credentials. The request's
+ * own headers can be as large as a tool's arguments, so they are not kept there. Returns NULL, or a
+ * static description of the failure. */
+static const char *write_request_headers(const struct http_transport *http,
+                                         const struct mcp_http_action *action, struct buf *out)
+{
+	const char *failure;
+
+	buf_bytes(out, http->headers.base, http->headers.len);
+	failure = signed_headers_write(&http->signed_headers, action->headers, out);
+	if (buf_text(out) == NULL || buf_status(&http->headers) != ST_OK)
+		return status_text(ST_NOMEM);
+	return failure;
+}
+
 static void send_request(struct http_transport *http, const struct mcp_http_action *action)
 {
 	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
-	struct http_client_request req = {
+	const char *failure = write_request_headers(http, action, &headers);
+	const struct http_client_request req = {
 	    .id = action->http_id,
 	    .method = action->method,
 	    .url = action->url,
+	    .headers = buf_text(&headers),
 	    .body = action->text,
 	    .at_most_once = action->no_retry,
 	    .client_pem = credentials_client_pem(http->credentials),
@@ -158,14 +175,10 @@ static void send_request(struct http_transport *http, const struct mcp_http_acti
 	};
 
 	http->last_id = action->http_id;
-	buf_bytes(&headers, http->headers.base, http->headers.len);
-	buf_printf(&headers, "%s", action->headers);
-	req.headers = buf_text(&headers);
-	if (req.headers != NULL && buf_status(&http->headers) == ST_OK)
+	if (failure == NULL)
 		http_pool_send(&http->user, &req);
 	else
-		mcp_http_on_complete(http->protocol, now_ms(http), action->http_id,
-		                     status_text(ST_NOMEM), false);
+		mcp_http_on_complete(http->protocol, now_ms(http), action->http_id, failure, false);
 }
 
 static void fail_transport(struct http_transport *http, const char *reason, uint64_t unexecuted_id)
@@ -265,6 +278,7 @@ static void http_transport_free(struct http_transport *http)
 	json_decref(http->sent_token);
 	json_decref(http->cookies);
 	json_decref(http->transient_secrets);
+	signed_headers_close(&http->signed_headers);
 	buf_close(&http->headers);
 	free(http);
 }
@@ -322,12 +336,14 @@ static bool http_transport_has_state(const struct transport *transport)
 static json_t *build_delete_request(struct http_transport *http)
 {
 	struct mcp_http_action action;
+	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
 
-	if (buf_text(&http->headers) == NULL || !mcp_http_delete_session(http->protocol, &action))
+	if (!mcp_http_delete_session(http->protocol, &action) ||
+	    write_request_headers(http, &action, &headers) != NULL)
 		return NULL;
-	return json_pack("{s:O*, s:I, s:s, s:s+, s:o?}", "cookies", http->cookies, "id",
+	return json_pack("{s:O*, s:I, s:s, s:s, s:o?}", "cookies", http->cookies, "id",
 	                 (json_int_t)action.http_id, "url", action.url, "headers",
-	                 buf_text(&http->headers), action.headers, "pem",
+	                 buf_text(&headers), "pem",
 	                 json_string_nocheck(credentials_client_pem(http->credentials)));
 }
 
@@ -363,6 +379,12 @@ struct mcp_http *transport_http_state(const struct transport *transport)
 	return transport != NULL && transport->type->close == http_transport_close
 	           ? ((const struct http_transport *)transport)->protocol
 	           : NULL;
+}
+
+void transport_http_add_caller(struct transport *transport, json_t *identity, struct buf *lines)
+{
+	signed_headers_add_caller(&((struct http_transport *)transport)->signed_headers, identity,
+	                          lines);
 }
 
 void transport_http_resume(struct transport *transport)
@@ -414,13 +436,12 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		st = http_pool_open(up->set->loop, &up->set->http);
 	if (st == ST_OK) {
 		const struct credentials_config *auth = credentials_config(up->config->credentials);
-		const struct mcp_http_config config = {
+		struct mcp_http_config config = {
 		    .url = up->config->url,
 		    .kind = up->config->kind,
 		    .session = session,
 		    .redact = redact,
 		    .redact_arg = http,
-		    .anonymous = is_anonymous(auth, owner),
 		    .renews_token =
 		        auth->token_file != NULL || auth->oauth != NULL || owner.token != NULL,
 		    .http_id_base = http_pool_attach(up->set->http, &http->user, &user)};
@@ -437,7 +458,11 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .user_secrets = json_incref(owner.secrets)};
 		buf_init(&http->headers, SIZE_MAX);
 		queue_init(&http->user.ready_link);
-		st = mcp_http_new(&config, now_ms(http), &http->protocol);
+		st = signed_headers_open(&http->signed_headers, up, owner);
+		config.anonymous =
+		    is_anonymous(auth, owner) && http->signed_headers.templates == NULL;
+		if (st == ST_OK)
+			st = mcp_http_new(&config, now_ms(http), &http->protocol);
 	}
 	if (st == ST_OK) {
 		http->cookies = json_incref(session.cookies);
@@ -449,6 +474,7 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		json_decref(http->user_headers);
 		json_decref(http->user_secrets);
 		json_decref(http->user_token);
+		signed_headers_close(&http->signed_headers);
 	}
 	free(http);
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));

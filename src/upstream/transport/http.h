@@ -27,6 +27,9 @@ struct mcp_http *transport_http_state(const struct transport *transport);
 /* Let requests start again after transport_ops.on_token_rejected, by the next tick. transport may
  * be NULL. */
 void transport_http_resume(struct transport *transport);
+/* Call signed_headers_add_caller() for an HTTP transport, with the header lines of a call. */
+void transport_http_add_caller(struct transport *transport, json_t *identity, struct buf *lines);
+
 /* Return the upstream's common secrets, personal (instance_owner.secrets) and the session ID of
  * transport, which may be of any type or NULL. They are borrowed. */
 struct secret_set transport_secrets(const struct upstream *up, json_t *personal,

@@ -151,6 +151,7 @@ static void test_headers_and_claims(void **state)
 	    {"{'typ':'application/AT+JWT'}", "{'scope':null}", NULL},
 	    {"{'kid':null}", "{}", NULL},
 	    {"{'kid':7}", "{}", "kid header"},
+	    {"{'kid':'erlmcp-user-AAAAAAAA'}", "{}", "never accepts"},
 	    {"{'crit':['exp']}", "{}", "crit"},
 	    {"{'b64':false}", "{}", "crit"},
 	    {"{}", "{'iss':'https://idp.example/realm/'}", "iss claim"},
