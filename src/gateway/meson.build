@@ -1,6 +1,7 @@
 # The MCP endpoint. tools/lint/layers.txt has the order of its parts.
 gateway_src = files(
   'access/access.c',
+  'access/argument_warnings.c',
   'access/lost_access.c',
   'access/query.c',
   'access/rules.c',

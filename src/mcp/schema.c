@@ -27,6 +27,7 @@ struct pattern {
 
 struct schema {
 	json_t *document;
+	bool strict; /* see schema_new_strict() */
 	struct pattern patterns[SCHEMA_PATTERNS_MAX];
 	size_t n_patterns;
 	pcre2_match_context *limits;
@@ -48,8 +49,8 @@ static enum status add_pattern(struct schema *s, const char *text, char *reason)
 		return ST_INVALID;
 	}
 	code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED,
-	                     PCRE2_UTF | PCRE2_UCP | PCRE2_DOLLAR_ENDONLY | PCRE2_ALT_BSUX |
-	                         PCRE2_AUTO_CALLOUT,
+	                     PCRE2_UTF | (s->strict ? 0 : PCRE2_UCP) | PCRE2_DOLLAR_ENDONLY |
+	                         PCRE2_ALT_BSUX | PCRE2_AUTO_CALLOUT,
 	                     &error, &at, NULL);
 	if (code == NULL) {
 		(void)pcre2_get_error_message(error, pcre_error, sizeof pcre_error);
@@ -157,7 +158,8 @@ static enum status compile_schema(struct schema *s, json_t *schema, unsigned dep
 
 /* NOLINTEND(misc-no-recursion) */
 
-enum status schema_new(json_t *document, struct schema **ret, char reason[SCHEMA_REASON_MAX])
+static enum status compile_document(json_t *document, bool strict, struct schema **ret,
+                                    char reason[SCHEMA_REASON_MAX])
 {
 	struct schema *s = calloc(1, sizeof *s);
 	enum status st = ST_NOMEM;
@@ -166,6 +168,7 @@ enum status schema_new(json_t *document, struct schema **ret, char reason[SCHEMA
 	if (s == NULL)
 		return st;
 	s->document = json_incref(document);
+	s->strict = strict;
 	s->limits = pcre2_match_context_create(NULL);
 	s->match = pcre2_match_data_create(1, NULL);
 	if (s->limits != NULL && s->match != NULL) {
@@ -177,6 +180,16 @@ enum status schema_new(json_t *document, struct schema **ret, char reason[SCHEMA
 	else
 		schema_free(s);
 	return st;
+}
+
+enum status schema_new(json_t *document, struct schema **ret, char reason[SCHEMA_REASON_MAX])
+{
+	return compile_document(document, false, ret, reason);
+}
+
+enum status schema_new_strict(json_t *document, struct schema **ret, char reason[SCHEMA_REASON_MAX])
+{
+	return compile_document(document, true, ret, reason);
 }
 
 void schema_free(struct schema *s)
@@ -246,11 +259,38 @@ bool validator_charge(struct validator *v, size_t work)
 	return !v->exhausted;
 }
 
+/* Fail the whole validation, so that "not" cannot turn the failure into success. */
+static bool refuse(struct validator *v, const struct value_path *path, const char *problem,
+                   const char *detail)
+{
+	const unsigned quiet = v->quiet;
+
+	v->quiet = 0;
+	(void)validator_fail(v, path, "%s %.200s", problem, detail);
+	v->quiet = quiet;
+	v->refused = v->exhausted = true;
+	return false;
+}
+
+/* Engines disagree on which of these "." matches, and a lookahead does not see past them. */
+static bool has_line_break(const char *text, size_t len)
+{
+	static const char *const breaks[] = {"\n", "\r", "\xc2\x85", "\xe2\x80\xa8",
+	                                     "\xe2\x80\xa9"};
+
+	for (size_t i = 0; i < sizeof breaks / sizeof breaks[0]; i++) {
+		if (memmem(text, len, breaks[i], strlen(breaks[i])) != NULL)
+			return true;
+	}
+	return false;
+}
+
 struct match_progress {
 	struct validator *validator;
 	const char *pattern;
 	size_t position;         /* in the subject, charged up to here by the previous callout */
 	uint32_t backreferences; /* nonzero if the pattern has any */
+	bool refuses_dot;
 };
 
 /* The n of a pattern item that ends in {n}, {n,} or {n,m}, otherwise 0. A repeated group counts as
@@ -278,6 +318,11 @@ static int charge_pattern_item(pcre2_callout_block *block, void *arg)
 	const size_t prepaid = repeats < remaining ? repeats : remaining;
 	size_t work = WORK_PER_PATTERN_ITEM + prepaid;
 
+	if (p->refuses_dot && p->pattern[block->pattern_position] == '.') {
+		(void)refuse(p->validator, NULL, "a value with a line break cannot match",
+		             p->pattern);
+		return PCRE2_ERROR_CALLOUT;
+	}
 	if (block->current_position > p->position)
 		work += block->current_position - p->position;
 	p->position = block->current_position + prepaid;
@@ -298,6 +343,7 @@ static bool match_pattern(struct validator *v, const struct pattern *pattern, co
 
 	if (!validator_charge(v, SCHEMA_WORK_PER_VALUE + len))
 		return false;
+	progress.refuses_dot = s->strict && has_line_break(text, len);
 	(void)pcre2_pattern_info(code, PCRE2_INFO_BACKREFMAX, &progress.backreferences);
 	(void)pcre2_set_callout(s->limits, charge_pattern_item, &progress);
 	result = pcre2_match(code, (PCRE2_SPTR)text, len, 0, 0, s->match, s->limits);
@@ -373,6 +419,45 @@ bool validator_step(struct validator *v)
 	return !v->exhausted;
 }
 
+/* JSON Schema skips a keyword for values of other types, but many servers convert "9" to 9, or
+ * ["a"] to "a". */
+static bool check_implied_type(struct validator *v, const struct value_path *path,
+                               const json_t *schema, const json_t *value)
+{
+	static const struct {
+		json_type type;
+		const char *description;
+		const char *keywords[8];
+	} types[] = {
+	    {JSON_STRING, "a string", {"pattern", "minLength", "maxLength"}},
+	    {JSON_REAL,
+	     "a number",
+	     {"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"}},
+	    {JSON_ARRAY,
+	     "an array",
+	     {"items", "prefixItems", "contains", "minItems", "maxItems", "uniqueItems"}},
+	    {JSON_OBJECT,
+	     "an object",
+	     {"properties", "required", "additionalProperties", "minProperties", "maxProperties",
+	      "dependentRequired", "dependentSchemas"}},
+	};
+	const json_type type = json_is_integer(value) ? JSON_REAL : json_typeof(value);
+	const char *expected = NULL;
+
+	if (json_object_size(schema) == 0 || json_object_get(schema, "type") != NULL)
+		return true;
+	for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+		for (const char *const *keyword = types[i].keywords; *keyword != NULL; keyword++) {
+			if (json_object_get(schema, *keyword) == NULL)
+				continue;
+			if (types[i].type == type)
+				return true;
+			expected = types[i].description;
+		}
+	}
+	return expected == NULL || refuse(v, path, "must be", expected);
+}
+
 bool validator_check(struct validator *v, const struct value_path *path, json_t *schema,
                      json_t *value)
 {
@@ -384,6 +469,8 @@ bool validator_check(struct validator *v, const struct value_path *path, json_t 
 		return false;
 	if (json_is_false(schema))
 		return validator_fail(v, path, "is not allowed");
+	if (v->schema->strict && !check_implied_type(v, path, schema, value))
+		return false;
 	v->depth++;
 	json_object_foreach (schema, keyword, operand) {
 		const struct schema_rule *rule = schema_rule_find(keyword);
@@ -427,7 +514,7 @@ bool schema_validate(struct schema *s, json_t *value, char reason[SCHEMA_REASON_
 
 	reason[0] = '\0';
 	valid = validator_check(&v, &root, s->document, value);
-	if (v.exhausted)
+	if (v.exhausted && !v.refused)
 		(void)snprintf(reason, SCHEMA_REASON_MAX,
 		               "schema validation exceeded its work limit");
 	return valid && !v.exhausted;

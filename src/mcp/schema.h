@@ -28,6 +28,12 @@ enum {
  * schema_free(). Returns ST_INVALID or ST_NOMEM on failure, with a message in reason. */
 CHECKED enum status schema_new(json_t *document, struct schema **ret,
                                char reason[SCHEMA_REASON_MAX]);
+/* Like schema_new(), for a schema that decides access and has passed schema_lint(). In patterns,
+ * \d, \s and \w match only ASCII. Two kinds of values fail the whole validation, even under "not":
+ * one that a subschema without "type" would skip because of its type, such as "9" for "maximum",
+ * and a string with a line break that is matched against ".". */
+CHECKED enum status schema_new_strict(json_t *document, struct schema **ret,
+                                      char reason[SCHEMA_REASON_MAX]);
 /* Free a compiled schema. Accepts NULL. */
 void schema_free(struct schema *s);
 

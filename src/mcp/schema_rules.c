@@ -129,9 +129,17 @@ static bool validate_enum(struct validator *v, const struct value_path *path, js
 static bool validate_const(struct validator *v, const struct value_path *path, json_t *operand,
                            json_t *schema, json_t *value)
 {
+	char *text;
+
 	(void)schema;
-	return is_equal(v, operand, value) ||
-	       validator_fail(v, path, "must equal the schema's const value");
+	if (is_equal(v, operand, value))
+		return true;
+	if (v->quiet > 0)
+		return false;
+	text = json_dumps(operand, JSON_COMPACT | JSON_ENCODE_ANY);
+	(void)validator_fail(v, path, "must equal %.200s", text == NULL ? "the const value" : text);
+	free(text);
+	return false;
 }
 
 /* --- Numbers ------------------------------------------------------------------------------ */

@@ -25,6 +25,7 @@ struct validator {
 	unsigned depth;
 	size_t work_left; /* see validator_charge() */
 	bool exhausted;   /* a limit was reached: the whole validation fails */
+	bool refused;     /* exhausted was set by a strict schema, which has written the reason */
 	unsigned quiet;   /* if nonzero, suppress error messages (e.g. inside anyOf) */
 	char *reason;     /* error message buffer of SCHEMA_REASON_MAX bytes */
 };

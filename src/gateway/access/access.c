@@ -152,10 +152,16 @@ static const char *find_prefix(const struct gateway *gw, const char *upstream)
 bool access_allows(const struct gateway *gw, const struct caller *caller,
                    const struct access_target *target)
 {
+	return access_check(gw, caller, target, NULL);
+}
+
+bool access_check(const struct gateway *gw, const struct caller *caller,
+                  const struct access_target *target, struct buf *ret)
+{
 	struct access_target prefixed = *target;
 
 	prefixed.prefix = access_has_rules(gw) ? find_prefix(gw, target->upstream) : NULL;
-	return access_rules_allow(gw->access->rules, caller, &prefixed);
+	return access_rules_check(gw->access->rules, caller, &prefixed, ret);
 }
 
 static bool allows_in_view(const struct catalog_access *access, const struct catalog_source *source,

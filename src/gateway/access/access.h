@@ -48,6 +48,9 @@ bool access_has_rules(const struct gateway *gw);
 /* Return whether the caller may use the target. target->prefix is ignored, and looked up. */
 bool access_allows(const struct gateway *gw, const struct caller *caller,
                    const struct access_target *target);
+/* Like access_allows(), with the text of access_rules_check() in ret. */
+bool access_check(const struct gateway *gw, const struct caller *caller,
+                  const struct access_target *target, struct buf *ret);
 /* Make a catalog view follow the rules for the caller, which must outlive it. */
 void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
                           struct catalog_access *ret);

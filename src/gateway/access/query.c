@@ -8,15 +8,26 @@
 #include "gateway/access/rules.h"
 #include "gateway/core/state.h"
 #include "lib/base/json_text.h"
+#include "mcp/payload.h"
 #include "upstream/catalog.h"
 
 static bool explain_route(const struct gateway *gw, const struct caller *caller,
-                          enum catalog_kind kind, const struct catalog_route *route, struct buf *b)
+                          enum catalog_kind kind, const struct catalog_route *route,
+                          const char *arguments, struct buf *b)
 {
+	json_auto_t *opaque =
+	    arguments == NULL
+	        ? NULL
+	        : payload_new((struct bytes_view){(const uint8_t *)arguments, strlen(arguments)});
 	const struct access_target target = {
 	    kind, route->source->name, route->name,
-	    route->source->provider == NULL ? "" : upstream_prefix(route->source->provider)};
+	    route->source->provider == NULL ? "" : upstream_prefix(route->source->provider),
+	    opaque};
 
+	if (arguments != NULL && opaque == NULL) {
+		buf_printf(b, "  the arguments are not valid JSON\n");
+		return false;
+	}
 	if (target.upstream == NULL)
 		buf_printf(b, "  it is served by the node itself (\"" ACCESS_OWN_PROVIDERS "\")\n");
 	else
@@ -52,7 +63,8 @@ static bool explain(const struct gateway *gw, const json_t *query, struct buf *b
 		}
 	}
 	if (route.source != NULL)
-		allowed = explain_route(gw, &caller, (enum catalog_kind)kind, &route, b);
+		allowed = explain_route(gw, &caller, (enum catalog_kind)kind, &route,
+		                        json_opt_str(query, "arguments"), b);
 	else if (route.ambiguous)
 		buf_printf(
 		    b, "  the apps of several upstreams could mean it. Give it as it is listed\n");

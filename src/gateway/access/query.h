@@ -12,8 +12,9 @@ struct gateway;
 /* Return whether the rules in force allow what text describes, and append the explanation to b.
  *
  * text is a JSON object with "principal", "identity" (auth/identity/user.h; optional), "kind" (an
- * enum catalog_kind) and "name", as clients of /mcp see it. The answer to {"groups_of": USER} is
- * instead a JSON array of the groups that the rules file gives USER. HTTP thread only. */
+ * enum catalog_kind) and "name", as clients of /mcp see it. The optional "arguments" is a string of
+ * JSON text. The answer to {"groups_of": USER} is instead a JSON array of the groups that the rules
+ * file gives USER. HTTP thread only. */
 bool access_query_answer(const struct gateway *gw, const char *text, struct buf *b);
 
 #endif

@@ -9,9 +9,17 @@
 
 #include "auth/identity/allow_list.h"
 #include "auth/identity/caller.h"
+#include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
 #include "lib/base/text.h"
+#include "mcp/ambiguity.h"
+#include "mcp/schema.h"
+#include "mcp/schema_lint.h"
+
+enum { VIOLATIONS_TEXT_MAX = 1024 }; /* a denial that is this long names no further constraints */
+
+_Static_assert((int)AMBIGUITY_REASON_MAX <= (int)SCHEMA_REASON_MAX, "one buffer holds either");
 
 enum rule_key {
 	KEY_NAME,
@@ -25,12 +33,13 @@ enum rule_key {
 	KEY_PROMPTS,
 	KEY_RESOURCES,
 	KEY_OPERATOR,
+	KEY_ARGUMENTS,
 	RULE_KEYS
 };
 
 static const struct {
 	const char *name;
-	enum { TYPE_TEXT, TYPE_FLAG, TYPE_NAMES, TYPE_PATTERNS } type;
+	enum { TYPE_TEXT, TYPE_FLAG, TYPE_NAMES, TYPE_PATTERNS, TYPE_SCHEMA } type;
 } rule_keys[RULE_KEYS] = {
     [KEY_NAME] = {"name", TYPE_TEXT},
     [KEY_USERS] = {"users", TYPE_PATTERNS},
@@ -43,12 +52,15 @@ static const struct {
     [KEY_PROMPTS] = {"prompts", TYPE_PATTERNS},
     [KEY_RESOURCES] = {"resources", TYPE_PATTERNS},
     [KEY_OPERATOR] = {"operator", TYPE_FLAG},
+    [KEY_ARGUMENTS] = {"arguments", TYPE_SCHEMA},
 };
 
 struct rule {
 	const json_t *values[RULE_KEYS];   /* borrowed from the file; NULL if absent or false */
 	const json_t *local_groups;        /* the file's top-level "groups", or NULL */
 	const struct caller *selected_for; /* see access_rules_select(); only compared */
+	json_t *arguments;                 /* the schema in the file, or NULL */
+	struct schema *schema;             /* compiled from it; owned unless selected_for is set */
 };
 
 struct access_rules {
@@ -130,12 +142,19 @@ static bool parse_member(struct rule *rule, const char *name, const json_t *valu
 		if (nearest != NULL)
 			return invalid(error, "unknown key \"%.64s\": did you mean \"%s\"?", name,
 			               nearest);
-		return invalid(error,
-		               "unknown key \"%.64s\": expected name, users, groups, scopes, "
-		               "anonymous, token, upstreams, tools, prompts, resources or operator",
-		               name);
+		return invalid(
+		    error,
+		    "unknown key \"%.64s\": expected name, users, groups, scopes, "
+		    "anonymous, token, upstreams, tools, arguments, prompts, resources or operator",
+		    name);
 	}
 	rule->values[key] = json_is_false(value) ? NULL : value;
+	if (rule_keys[key].type == TYPE_SCHEMA)
+		return json_is_object(value) ||
+		       invalid(error,
+		               "\"%s\" must be a JSON Schema of the form {\"properties\": {...}, "
+		               "\"required\": [...]}",
+		               name);
 	if (rule_keys[key].type == TYPE_FLAG)
 		return json_is_boolean(value) ||
 		       invalid(error, "\"%s\" must be true or false", name);
@@ -152,6 +171,30 @@ static bool has_any(const struct rule *rule, enum rule_key first, enum rule_key 
 			return true;
 	}
 	return false;
+}
+
+static bool compile_arguments(struct rule *rule, char error[ACCESS_ERROR_MAX])
+{
+	const json_t *tools = rule->values[KEY_TOOLS];
+	char reason[SCHEMA_REASON_MAX];
+
+	if (tools == NULL)
+		return invalid(error,
+		               "\"arguments\" needs \"tools\": list the tools that take them");
+	if (has_any(rule, KEY_PROMPTS, KEY_OPERATOR))
+		return invalid(error, "\"arguments\" restricts only tools: move \"prompts\", "
+		                      "\"resources\" and \"operator\" to a rule of their own");
+	for (size_t i = 0; i < json_array_size(tools); i++) {
+		if (text_starts_with(json_string_value(json_array_get(tools, i)), "erlmcp_") &&
+		    patterns_match(rule->values[KEY_UPSTREAMS], ACCESS_OWN_PROVIDERS))
+			return invalid(error,
+			               "\"arguments\" cannot restrict the admin tools, which the "
+			               "operator role grants: remove them from \"tools\"");
+	}
+	if (!schema_lint(rule->arguments, NULL, reason) ||
+	    schema_new_strict(rule->arguments, &rule->schema, reason) != ST_OK)
+		return invalid(error, "\"arguments\": %s", reason);
+	return true;
 }
 
 static bool parse_rule(struct rule *rule, json_t *object, char error[ACCESS_ERROR_MAX])
@@ -176,7 +219,8 @@ static bool parse_rule(struct rule *rule, json_t *object, char error[ACCESS_ERRO
 		return invalid(
 		    error, "\"upstreams\" is missing: list upstream names, \"" ACCESS_OWN_PROVIDERS
 		           "\" for the node's own tools, or \"*\" for all");
-	return true;
+	rule->arguments = json_object_get(object, "arguments");
+	return rule->arguments == NULL || compile_arguments(rule, error);
 }
 
 static bool check_groups(json_t *groups, char error[ACCESS_ERROR_MAX])
@@ -264,8 +308,13 @@ enum status access_rules_parse(json_t *file, struct access_rules **ret,
 
 void access_rules_free(struct access_rules *rules)
 {
-	if (rules != NULL)
-		json_decref(rules->file);
+	if (rules == NULL)
+		return;
+	for (size_t i = 0; i < rules->n; i++) {
+		if (rules->rules[i].selected_for == NULL)
+			schema_free(rules->rules[i].schema);
+	}
+	json_decref(rules->file);
 	free(rules);
 }
 
@@ -442,15 +491,10 @@ static bool matches_name(const json_t *patterns, const struct access_target *t)
 	return patterns_match_uri(patterns, t->name);
 }
 
-static enum verdict match_rule(const struct rule *rule, const struct caller *caller,
-                               const struct access_target *t)
+static enum verdict match_target(const struct rule *rule, const struct access_target *t)
 {
 	const json_t *patterns = rule->values[key_of_kind(t->kind)];
-	const enum verdict verdict =
-	    rule->selected_for == caller ? GRANTED : match_caller(rule, caller);
 
-	if (verdict != GRANTED)
-		return verdict;
 	if (!names_upstream(rule, t->upstream))
 		return OTHER_UPSTREAM;
 	if (!has_any(rule, KEY_TOOLS, KEY_RESOURCES))
@@ -463,7 +507,69 @@ static enum verdict match_rule(const struct rule *rule, const struct caller *cal
 		           : OTHER_KIND;
 	if (patterns == NULL)
 		return OTHER_KIND;
+	/* Access to all tools admits unlisted spellings of a name, which another rule's exclusion
+	 * would miss and thus grant with any arguments. */
+	if (t->name == NULL && rule->schema != NULL)
+		return OTHER_NAME;
 	return matches_name(patterns, t) ? GRANTED : OTHER_NAME;
+}
+
+bool access_rules_cover(const struct access_rules *rules, size_t index,
+                        const struct access_target *target)
+{
+	return match_target(&rules->rules[index], target) == GRANTED;
+}
+
+/* Test everything but the arguments. */
+static enum verdict match_rule(const struct rule *rule, const struct caller *caller,
+                               const struct access_target *t)
+{
+	const enum verdict verdict =
+	    rule->selected_for == caller ? GRANTED : match_caller(rule, caller);
+
+	return verdict == GRANTED ? match_target(rule, t) : verdict;
+}
+
+/* Return whether the target's arguments satisfy a rule's schema, or else append the reason to ret,
+ * which may be NULL. *decoded starts as NULL and keeps the arguments for the next rule; the caller
+ * releases it. It stays NULL if they are ambiguous. */
+static bool match_arguments(const struct rule *rule, const struct access_target *t,
+                            json_t **decoded, struct buf *ret)
+{
+	char reason[SCHEMA_REASON_MAX];
+
+	if (*decoded == NULL)
+		*decoded = ambiguity_decode(t->arguments, reason);
+	if (*decoded != NULL && schema_validate(rule->schema, *decoded, reason) &&
+	    ambiguity_check_names(*decoded, rule->arguments, reason))
+		return true;
+	if (ret != NULL)
+		utf8_append_sanitized(ret,
+		                      (struct bytes_view){(const uint8_t *)reason, strlen(reason)});
+	return false;
+}
+
+/* Return the index of the first rule whose "arguments" grant the target, or rules->n. */
+static size_t find_constrained_grant(const struct access_rules *rules, const struct caller *caller,
+                                     const struct access_target *t, struct buf *violations)
+{
+	json_auto_t *decoded = NULL;
+
+	for (size_t i = 0; i < rules->n; i++) {
+		const struct rule *rule = &rules->rules[i];
+
+		if (rule->schema == NULL || match_rule(rule, caller, t) != GRANTED)
+			continue;
+		if (violations != NULL && violations->len >= VIOLATIONS_TEXT_MAX)
+			violations = NULL;
+		if (violations != NULL && violations->len > 0)
+			buf_printf(violations, "; or ");
+		if (t->arguments == NULL || match_arguments(rule, t, &decoded, violations))
+			return i;
+		if (decoded == NULL)
+			break;
+	}
+	return rules->n;
 }
 
 /* Return whether the target is an admin tool or part of the skill that holds the runbooks. */
@@ -475,36 +581,42 @@ static bool needs_operator(const struct access_target *t)
 }
 
 /* Return the index of the first rule that grants the target or, if it is NULL, the operator role.
- * Returns rules->n if there is none. */
+ * Rules without "arguments" come first. Returns rules->n if there is none. */
 static size_t find_grant(const struct access_rules *rules, const struct caller *caller,
-                         const struct access_target *t)
+                         const struct access_target *t, struct buf *violations)
 {
 	for (size_t i = 0; i < rules->n; i++) {
 		const struct rule *rule = &rules->rules[i];
 
 		if (t == NULL ? rule->values[KEY_OPERATOR] != NULL &&
 		                    match_caller(rule, caller) == GRANTED
-		              : match_rule(rule, caller, t) == GRANTED)
+		              : rule->schema == NULL && match_rule(rule, caller, t) == GRANTED)
 			return i;
 	}
-	return rules->n;
+	return t == NULL ? rules->n : find_constrained_grant(rules, caller, t, violations);
 }
 
 bool access_rules_is_operator(const struct access_rules *rules, const struct caller *caller)
 {
 	if (rules == NULL)
 		return caller->principal != NULL && !caller_is_user(caller);
-	return find_grant(rules, caller, NULL) < rules->n;
+	return find_grant(rules, caller, NULL, NULL) < rules->n;
 }
 
 bool access_rules_allow(const struct access_rules *rules, const struct caller *caller,
                         const struct access_target *target)
 {
+	return access_rules_check(rules, caller, target, NULL);
+}
+
+bool access_rules_check(const struct access_rules *rules, const struct caller *caller,
+                        const struct access_target *target, struct buf *ret)
+{
 	if (needs_operator(target))
 		return access_rules_is_operator(rules, caller);
 	if (rules == NULL)
 		return true;
-	return find_grant(rules, caller, target) < rules->n;
+	return find_grant(rules, caller, target, ret) < rules->n;
 }
 
 bool access_rules_allow_some(const struct access_rules *rules, const struct caller *caller,
@@ -547,6 +659,15 @@ static void explain_name(const json_t *patterns, const struct access_target *t, 
 		               : "");
 }
 
+static void explain_arguments(const struct rule *rule, const struct access_target *t, struct buf *b)
+{
+	json_auto_t *decoded = NULL;
+
+	buf_printf(b, " rejects the arguments: ");
+	(void)match_arguments(rule, t, &decoded, b);
+	buf_printf(b, "\n");
+}
+
 static void explain_denial(const struct access_rules *rules, const struct caller *caller,
                            const struct access_target *t, struct buf *b)
 {
@@ -564,6 +685,8 @@ static void explain_denial(const struct access_rules *rules, const struct caller
 		else if (verdict == OTHER_UPSTREAM)
 			buf_printf(b, " does not cover \"%s\"\n",
 			           t->upstream == NULL ? ACCESS_OWN_PROVIDERS : t->upstream);
+		else if (verdict == GRANTED)
+			explain_arguments(&rules->rules[i], t, b);
 		else if (verdict == OTHER_KIND)
 			buf_printf(b, " grants no %s\n", key_name(key_of_kind(t->kind)));
 		else
@@ -579,16 +702,22 @@ static void explain_denial(const struct access_rules *rules, const struct caller
 bool access_rules_explain(const struct access_rules *rules, const struct caller *caller,
                           const struct access_target *target, struct buf *ret)
 {
-	const bool allowed = access_rules_allow(rules, caller, target);
 	const bool admin = needs_operator(target);
+	const size_t grant =
+	    rules == NULL ? 0 : find_grant(rules, caller, admin ? NULL : target, NULL);
+	const bool allowed =
+	    rules == NULL ? access_rules_allow(rules, caller, target) : grant < rules->n;
 
 	if (rules == NULL) {
 		buf_printf(ret, "  no rules are configured (mcp_rules_file), so %s\n",
 		           admin ? "only anonymous callers and the shared token are operators"
 		                 : "every accepted client may use it");
 	} else if (allowed) {
-		put_rule_label(ret, rules, find_grant(rules, caller, admin ? NULL : target));
-		buf_printf(ret, " grants %s\n", admin ? "the operator role" : "it");
+		put_rule_label(ret, rules, grant);
+		buf_printf(ret, " grants %s%s\n", admin ? "the operator role" : "it",
+		           rules->rules[grant].schema != NULL && target->arguments == NULL
+		               ? ", but only with some arguments: check them with --arguments"
+		               : "");
 	} else if (admin) {
 		buf_printf(ret, "  it needs the operator role, and no rule for this caller has "
 		                "\"operator\": true\n");

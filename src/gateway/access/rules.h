@@ -35,6 +35,10 @@ struct access_target {
 	const char *upstream; /* NULL for the node's own providers */
 	const char *name;     /* the upstream's own name or URI; NULL means all of this kind */
 	const char *prefix;   /* of the upstream's names on /mcp, for exclusions; may be NULL */
+	/* The arguments of a tool call, which may be opaque, or JSON null if it has none. NULL
+	 * checks the tool alone, as for a list or a call whose arguments are no longer available.
+	 */
+	const json_t *arguments;
 };
 
 /* Validate a parsed rules file and add a reference to it. Returns ST_INVALID with the rule, the
@@ -56,17 +60,27 @@ const json_t *access_rules_document(const struct access_rules *rules);
 bool access_rules_apply_to(const struct access_rules *rules, size_t index,
                            const struct caller *caller);
 
+/* Return whether the rule with this index names the target, whatever the caller and arguments. */
+bool access_rules_cover(const struct access_rules *rules, size_t index,
+                        const struct access_target *target);
+
 /* In the following functions, rules is NULL if none are configured. Every caller may then use
  * everything but the admin tools, and the callers without an identity are operators. */
 
 /* Return a copy with only the rules for the caller, which makes many decisions about that caller
- * faster and is invalid for any other. Returns NULL if rules is NULL or memory runs out. */
+ * faster and is invalid for any other. It must not outlive rules. Returns NULL if rules is NULL or
+ * memory runs out. */
 struct access_rules *access_rules_select(const struct access_rules *rules,
                                          const struct caller *caller);
 
 /* Return whether the caller may use the target. */
 bool access_rules_allow(const struct access_rules *rules, const struct caller *caller,
                         const struct access_target *target);
+
+/* Like access_rules_allow(). After a denial, ret has a UTF-8 text for the caller that names the
+ * constraints that the arguments violate, if any. ret must be empty, or NULL. */
+bool access_rules_check(const struct access_rules *rules, const struct caller *caller,
+                        const struct access_target *target, struct buf *ret);
 
 /* Return whether any rule for the caller names the upstream, which is NULL for the node's own
  * providers. */

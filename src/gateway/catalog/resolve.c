@@ -333,11 +333,17 @@ struct access_target catalog_access_target(const json_t *root)
 	const struct call_route route = call_route_get(root);
 	const struct target t =
 	    target_of(json_opt_str(root, "method"), json_object_get(root, "params"));
+	const json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
+	struct access_target target = {.kind = t.kind,
+	                               .name = json_string_value(t.name),
+	                               .arguments = arguments != NULL ? arguments : json_null()};
 
-	if (route.upstream == NULL)
-		return (struct access_target){.kind = t.kind, .name = json_string_value(t.name)};
-	return (struct access_target){
-	    .kind = routed_kind(&t, &route), .upstream = route.upstream, .name = route.target};
+	if (route.upstream != NULL) {
+		target.kind = routed_kind(&t, &route);
+		target.upstream = route.upstream;
+		target.name = route.target;
+	}
+	return target;
 }
 
 /* --- Resolution ------------------------------------------------------------------------------ */
@@ -461,7 +467,7 @@ const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json
 	const struct call_context context = call_context_get(root);
 	const struct catalog_client client = {.endpoint = context.endpoint,
 	                                      .caller = &context.caller};
-	const struct access_target target = catalog_access_target(root);
+	struct access_target target = catalog_access_target(root);
 	const struct call_route route = call_route_get(root);
 	struct resolution result =
 	    failure(RPC_INVALID_PARAMS, "the upstream is not configured on this node, or its "
@@ -474,6 +480,14 @@ const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json
 		result.entry = follow_route(gw, root, &route);
 	else
 		result.denied = true;
+	/* resolve() checks only the name. */
+	if (route.upstream == NULL && result.entry != NULL && target.kind == CATALOG_TOOL &&
+	    !result.denied) {
+		target.name = name;
+		if (provider_is_upstream(result.entry->provider))
+			target.upstream = upstream_name(result.entry->provider);
+		result.denied = !access_allows(gw, client.caller, &target);
+	}
 	if (result.denied)
 		result = failure(RPC_REJECTED, ACCESS_OWNER_DENIED_MESSAGE);
 	*ret_code = result.entry == NULL ? result.code : 0;

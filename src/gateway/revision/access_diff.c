@@ -46,6 +46,7 @@ struct side {
 	uint16_t own[ACCESS_RULES_MAX]; /* the indexes of its rules */
 	size_t n_own;
 	bool is_operator;
+	bool has_arguments;            /* one of its rules has "arguments" */
 	struct access_rules *selected; /* see access_rules_select(); made on first use */
 	struct buf exclusive;          /* what only this side grants it, each item after ", " */
 };
@@ -308,7 +309,7 @@ static bool side_allows(struct side *side, const struct caller *caller,
 		side->selected = access_rules_select(side->input.rules, caller);
 	return access_rules_allow(
 	    side->selected != NULL ? side->selected : side->input.rules, caller,
-	    &(struct access_target){kind, source->name, name, source->prefix});
+	    &(struct access_target){kind, source->name, name, source->prefix, NULL});
 }
 
 /* A server can have resources that it does not list, and other lists for each connected user. */
@@ -320,8 +321,39 @@ static bool is_list_complete(const struct catalog_source *source, enum catalog_k
 	       tool != NULL && !upstream_is_connect_tool(tool->definition);
 }
 
+/* Record a grant. For each label, grants has true if the arguments are free, or else an array with
+ * the texts of the schemas that allow a call. schema is NULL if the rule has no "arguments". */
+static void add_grant(json_t *grants, const char *label, const json_t *schema, size_t *work)
+{
+	char *text = json_dumps(schema, JSON_SORT_KEYS);
+
+	if (text == NULL) {
+		(void)json_object_set_new(grants, label, json_true());
+		return;
+	}
+	if (json_object_get(grants, label) == NULL)
+		(void)json_object_set_new(grants, label, json_array());
+	(void)json_array_append_new(json_object_get(grants, label), json_string(text));
+	*work += strlen(text);
+	free(text);
+}
+
+/* Record the grants of a target that the selected caller may use. */
+static void add_grants_of(const struct side *side, const struct access_target *target,
+                          const char *label, json_t *grants, size_t *work)
+{
+	for (size_t i = 0; side->has_arguments && i < side->n_own; i++) {
+		const json_t *rule = json_array_get(side->list, side->own[i]);
+
+		if (access_rules_cover(side->input.rules, side->own[i], target))
+			add_grant(grants, label, json_object_get(rule, "arguments"), work);
+	}
+	if (json_object_get(grants, label) == NULL)
+		add_grant(grants, label, NULL, work);
+}
+
 /* Where the names are not all known, the rules' patterns stand for them. */
-static void add_patterns(const struct side *side, const char *server, json_t *grants)
+static void add_patterns(const struct side *side, const char *server, json_t *grants, size_t *work)
 {
 	const struct catalog_source *source = find_source(side, server);
 
@@ -338,18 +370,18 @@ static void add_patterns(const struct side *side, const char *server, json_t *gr
 			buf_printf(&text, "%s ", kinds[k].rule_key);
 			append_json(patterns, &text);
 			buf_printf(&text, " of %s", server);
-			(void)json_array_append_new(grants, json_text(text_of(&text)));
+			add_grant(grants, text_of(&text), json_object_get(rule, "arguments"), work);
 		}
 	}
 }
 
-/* Return a new array that names the entries of a server that the caller may use, or all of them if
- * caller is NULL. */
+/* Return a new object, as for add_grant(), with the entries of a server that the caller may use, or
+ * all of them if caller is NULL. */
 static json_t *list_entries(struct side *side, const struct caller *caller, const char *server,
                             size_t *work)
 {
 	const struct catalog_source *source = find_source(side, server);
-	json_t *names = json_array();
+	json_t *names = json_object();
 
 	for (size_t k = 0; source != NULL && k < N_KINDS; k++) {
 		const enum catalog_kind kind = kinds[k].kind;
@@ -358,22 +390,53 @@ static json_t *list_entries(struct side *side, const struct caller *caller, cons
 		const struct catalog_entry *entry;
 
 		for (size_t i = 0; (entry = catalog_at(source->catalog, kind, i)) != NULL; i++) {
+			const struct access_target target = {kind, source->name, entry->name,
+			                                     source->prefix, NULL};
+			json_auto_t *label = NULL;
+
 			*work += WORK_PER_ENTRY + side->n_own;
-			if (caller == NULL || side_allows(side, caller, source, kind, entry->name))
-				(void)json_array_append_new(
-				    names,
-				    json_sprintf("%s%s%s", kinds[k].label, prefix, entry->name));
+			if (caller != NULL && !side_allows(side, caller, source, kind, entry->name))
+				continue;
+			label = json_sprintf("%s%s%s", kinds[k].label, prefix, entry->name);
+			add_grants_of(side, &target, json_string_value(label), names, work);
 		}
 	}
 	return names;
 }
 
+/* Return a new array that describes what grants allows and except may not. Schemas are compared as
+ * text, so a changed one is both a gain and a loss. */
+static json_t *subtract_grants(json_t *grants, const json_t *except)
+{
+	json_t *rest = json_array();
+	const char *label;
+	json_t *own;
+
+	json_object_foreach (grants, label, own) {
+		const json_t *other = json_object_get(except, label);
+		json_auto_t *schemas = NULL;
+
+		if (json_is_true(other))
+			continue;
+		if (json_is_true(own))
+			(void)json_array_append_new(
+			    rest, json_sprintf("%s%s", label,
+			                       other != NULL ? " with any arguments" : ""));
+		else
+			schemas = subtract_list(own, other);
+		for (size_t i = 0; i < json_array_size(schemas); i++)
+			(void)json_array_append_new(
+			    rest, json_sprintf("%s with arguments %s", label,
+			                       json_string_value(json_array_get(schemas, i))));
+	}
+	return rest;
+}
+
 /* Return a new string for side.exclusive. whole_server is NULL unless access to all of that server
  * is part of the difference. */
-static json_t *format_difference(const json_t *grants, const json_t *except,
-                                 const char *whole_server)
+static json_t *format_difference(json_t *grants, const json_t *except, const char *whole_server)
 {
-	json_auto_t *rest = subtract_list(grants, except);
+	json_auto_t *rest = subtract_grants(grants, except);
 	const size_t n = json_array_size(rest);
 	const size_t shown = whole_server != NULL && n > EXAMPLES_MAX ? EXAMPLES_MAX : n;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
@@ -401,8 +464,8 @@ static json_t *compute_result(struct comparison *diff, const struct caller *call
 	                                 CATALOG_METHOD, NULL);
 
 	if (!had_all && !has_all) {
-		add_patterns(&diff->before, server, before);
-		add_patterns(&diff->after, server, after);
+		add_patterns(&diff->before, server, before, &diff->work);
+		add_patterns(&diff->after, server, after, &diff->work);
 	}
 	return json_pack("[o, o]",
 	                 format_difference(before, after, had_all && !has_all ? server : NULL),
@@ -458,9 +521,13 @@ static void select_caller(struct side *side, const struct caller *caller)
 	side->is_operator =
 	    side->input.document != NULL && access_rules_is_operator(side->input.rules, caller);
 	side->n_own = 0;
+	side->has_arguments = false;
 	for (size_t i = 0; i < n; i++) {
-		if (access_rules_apply_to(side->input.rules, i, caller))
-			side->own[side->n_own++] = (uint16_t)i;
+		if (!access_rules_apply_to(side->input.rules, i, caller))
+			continue;
+		side->own[side->n_own++] = (uint16_t)i;
+		if (json_object_get(json_array_get(side->list, i), "arguments") != NULL)
+			side->has_arguments = true;
 	}
 }
 

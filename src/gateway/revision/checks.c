@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <string.h>
 
+#include "gateway/access/argument_warnings.h"
 #include "gateway/access/rules.h"
 #include "lib/base/spelling.h"
 #include "upstream/config/config.h"
@@ -87,5 +88,6 @@ json_t *revision_check_rules(const json_t *rules, json_t *servers)
 	for (size_t i = 0; servers != NULL && i < json_array_size(list); i++)
 		check_upstream_patterns(json_object_get(json_array_get(list, i), "upstreams"),
 		                        i + 1, servers, names, warnings);
+	argument_warnings_add(rules, names, warnings);
 	return warnings;
 }

@@ -54,15 +54,27 @@ static bool arguments_are_valid(const struct catalog_entry *entry, const json_t 
 	return valid;
 }
 
+void gateway_send_tool_error(struct response *response, json_t *id, const char *prefix,
+                             const char *reason)
+{
+	AUTO_BUF quoted = {0};
+	AUTO_BUF result = buf_with_limit(SIZE_MAX);
+	json_auto_t *tool_error = NULL;
+
+	tool_error = json_pack(
+	    "{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
+	    json_sprintf("%s%s", prefix, request_quote_id(response->request, &quoted, reason)),
+	    "isError", true);
+	rpc_put_value(&result, tool_error);
+	gateway_send_result(response, id, &result);
+}
+
 /* Invalid tool arguments are reported in a tool result, so that the model can correct them. */
 bool gateway_validate_arguments(struct response *response, const json_t *root,
                                 const struct catalog_entry *entry)
 {
 	const json_t *arguments = json_object_get(json_object_get(root, "params"), "arguments");
 	char reason[SCHEMA_REASON_MAX];
-	AUTO_BUF quoted = {0};
-	AUTO_BUF result = buf_with_limit(SIZE_MAX);
-	json_auto_t *tool_error = NULL;
 
 	if (entry->provider_validates || arguments_are_valid(entry, arguments, reason))
 		return true;
@@ -71,12 +83,8 @@ bool gateway_validate_arguments(struct response *response, const json_t *root,
 		                    reason);
 		return false;
 	}
-	tool_error = json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
-	                       json_sprintf("Invalid arguments: %s",
-	                                    request_quote_id(response->request, &quoted, reason)),
-	                       "isError", true);
-	rpc_put_value(&result, tool_error);
-	gateway_send_result(response, json_object_get(root, "id"), &result);
+	gateway_send_tool_error(response, json_object_get(root, "id"),
+	                        "Invalid arguments: ", reason);
 	return false;
 }
 

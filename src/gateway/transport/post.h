@@ -24,4 +24,9 @@ bool post_parse(struct mcp_request *request);
  * sending an error if it does not. */
 bool post_check_memory(struct mcp_request *request);
 
+/* Respond with a tool result that has isError set. Its text is prefix and reason, which must be
+ * UTF-8, followed by the request ID. */
+void gateway_send_tool_error(struct response *response, json_t *id, const char *prefix,
+                             const char *reason);
+
 #endif

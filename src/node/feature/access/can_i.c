@@ -9,6 +9,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "mcp/catalog.h"
+#include "mcp/payload.h"
 #include "node/cli/node_lines.h"
 #include "node/feature/audit/query.h"
 #include "telemetry/audit/line_filter.h"
@@ -22,6 +23,7 @@ struct question {
 	const char *groups;    /* comma-separated */
 	const char *scopes;
 	const char *tool_set;
+	const char *arguments; /* JSON text, passed on as written so that duplicate keys are seen */
 	const char *name;
 	enum catalog_kind kind;
 };
@@ -42,6 +44,10 @@ static bool parse_arguments(int argc, char **argv, struct question *q)
 			if (++i == argc)
 				return false;
 			q->tool_set = argv[i];
+		} else if (strcmp(argv[i], "--arguments") == 0) {
+			if (++i == argc)
+				return false;
+			q->arguments = argv[i];
 		} else if (strcmp(argv[i], "--prompt") == 0) {
 			q->kind = CATALOG_PROMPT;
 		} else if (strcmp(argv[i], "--resource") == 0) {
@@ -102,10 +108,10 @@ static void print_answer(const struct question *q, const struct user_identity *i
 static int ask(struct cli *c, const struct question *q, const struct user_identity *identity)
 {
 	json_auto_t *query =
-	    json_pack("{s:s, s:o*, s:i, s:s, s:s*}", "principal",
+	    json_pack("{s:s, s:o*, s:i, s:s, s:s*, s:s*}", "principal",
 	              q->principal == NULL ? "user" : q->principal, "identity",
 	              q->user == NULL ? NULL : user_identity_encode(identity), "kind", (int)q->kind,
-	              "name", q->name, "tool_set", q->tool_set);
+	              "name", q->name, "tool_set", q->tool_set, "arguments", q->arguments);
 	char *text = json_dumps(query, JSON_COMPACT);
 	const struct control_request request = {c->config.values.data_dir, "can-i",
 	                                        (const char *const[]){text}, 1, REQUEST_TIMEOUT_MS};
@@ -245,6 +251,13 @@ static int ask_for_user(struct cli *c, const struct question *q)
 	                                              : ask_for_each_key(c, q);
 }
 
+static bool is_json_object(const char *text)
+{
+	json_auto_t *value = payload_new((struct bytes_view){(const uint8_t *)text, strlen(text)});
+
+	return payload_is_object(value);
+}
+
 static int can_i_command(struct cli *c, int argc, char **argv)
 {
 	struct question q = {.kind = CATALOG_TOOL};
@@ -253,9 +266,16 @@ static int can_i_command(struct cli *c, int argc, char **argv)
 	if (!parse_arguments(argc, argv, &q)) {
 		(void)fprintf(stderr,
 		              "usage: %s can-i USER [--prompt|--resource] NAME [--groups A,B] "
-		              "[--scopes A,B] [--tool-set SET]\n"
+		              "[--scopes A,B] [--tool-set SET] [--arguments JSON]\n"
 		              "       %s can-i --anonymous|--token [--prompt|--resource] NAME\n",
 		              c->program, c->program);
+		return CLI_USAGE;
+	}
+	if (q.arguments != NULL && (q.kind != CATALOG_TOOL || !is_json_object(q.arguments))) {
+		(void)fprintf(stderr,
+		              "%s: can-i: --arguments needs a tool and a JSON object, such as "
+		              "'{\"repo\": \"docs\"}'\n",
+		              c->program);
 		return CLI_USAGE;
 	}
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
@@ -266,6 +286,7 @@ static int can_i_command(struct cli *c, int argc, char **argv)
 }
 
 static const struct cli_flag can_i_flags[] = {
+    {"--arguments", "JSON", "Check a call of the tool with these arguments."},
     {"--prompt", NULL, "NAME is a prompt."},
     {"--resource", NULL, "NAME is the URI of a resource."},
     {"--groups", "A,B", "Assume that the user is in these groups."},

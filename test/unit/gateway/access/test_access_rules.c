@@ -105,9 +105,9 @@ static void callers_are_matched(void **state)
 	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)snprintf(rule, sizeof rule, "{%s, 'upstreams': ['*']}", cases[i].keys);
-		assert_int_equal(
-		    allows(rule, cases[i].who, (struct access_target){CATALOG_TOOL, "u", "t", ""}),
-		    cases[i].allowed);
+		assert_int_equal(allows(rule, cases[i].who,
+		                        (struct access_target){CATALOG_TOOL, "u", "t", "", NULL}),
+		                 cases[i].allowed);
 	}
 }
 
@@ -124,22 +124,32 @@ static void targets_are_matched(void **state)
 	    "file:///pub/./secret/x", "file:///pub/sec%09ret/x"};
 
 	(void)state;
-	assert_true(allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "ls", "u_"}));
-	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, "v", "ls", "v_"}));
-	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, NULL, "ls", NULL}));
-	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "rm", "u_"}));
-	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "mv", "u_"}));
-	assert_false(allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", NULL, "u_"}));
-	assert_false(allows(rule, alice, (struct access_target){CATALOG_PROMPT, "u", "p", "u_"}));
-	assert_false(allows(rule, alice, (struct access_target){CATALOG_METHOD, "u", "x/y", "u_"}));
-	assert_false(allows(rule, alice,
-	                    (struct access_target){CATALOG_TEMPLATE, "u", "file:///pub/{x}", ""}));
-	assert_true(allows(rule, alice,
-	                   (struct access_target){CATALOG_RESOURCE, "u", "file:///pub/a%20b", ""}));
+	assert_true(
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "ls", "u_", NULL}));
+	assert_false(
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "v", "ls", "v_", NULL}));
+	assert_false(
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, NULL, "ls", NULL, NULL}));
+	assert_false(
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "rm", "u_", NULL}));
+	assert_false(
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "mv", "u_", NULL}));
+	assert_false(
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", NULL, "u_", NULL}));
+	assert_false(
+	    allows(rule, alice, (struct access_target){CATALOG_PROMPT, "u", "p", "u_", NULL}));
+	assert_false(
+	    allows(rule, alice, (struct access_target){CATALOG_METHOD, "u", "x/y", "u_", NULL}));
+	assert_false(
+	    allows(rule, alice,
+	           (struct access_target){CATALOG_TEMPLATE, "u", "file:///pub/{x}", "", NULL}));
+	assert_true(
+	    allows(rule, alice,
+	           (struct access_target){CATALOG_RESOURCE, "u", "file:///pub/a%20b", "", NULL}));
 	for (size_t i = 0; i < sizeof denied_uris / sizeof denied_uris[0]; i++)
-		assert_false(
-		    allows(rule, alice,
-		           (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i], ""}));
+		assert_false(allows(
+		    rule, alice,
+		    (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i], "", NULL}));
 }
 
 static void query_and_fragment_do_not_evade_patterns(void **state)
@@ -156,17 +166,19 @@ static void query_and_fragment_do_not_evade_patterns(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++)
-		assert_true(allows(rule, alice,
-		                   (struct access_target){CATALOG_RESOURCE, "u", allowed[i], ""}));
+		assert_true(
+		    allows(rule, alice,
+		           (struct access_target){CATALOG_RESOURCE, "u", allowed[i], "", NULL}));
 	for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++)
-		assert_false(allows(rule, alice,
-		                    (struct access_target){CATALOG_RESOURCE, "u", denied[i], ""}));
+		assert_false(
+		    allows(rule, alice,
+		           (struct access_target){CATALOG_RESOURCE, "u", denied[i], "", NULL}));
 }
 
 static void admin_tools_need_the_operator_role(void **state)
 {
-	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL};
-	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL};
+	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL};
+	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL, NULL};
 
 	(void)state;
 	assert_true(allows(NULL, "anonymous", status));
