@@ -232,6 +232,39 @@ static void file_defines_groups(void **state)
 	json_decref(json_pack("[ooooo]", bad, file, identity, expected, groups));
 }
 
+static void arguments_must_satisfy_one_rule(void **state)
+{
+	static const char rules[] = "{'users': ['*'], 'upstreams': ['u'], 'tools': ['*'],"
+	                            " 'arguments': {'properties': {'n': {'maximum': 1}}}},"
+	                            "{'groups': ['dev'], 'upstreams': ['u'], 'tools': ['push'],"
+	                            " 'arguments': {'properties': {'n': {'const': 7}}}},"
+	                            "{'users': ['*'], 'upstreams': ['u'], 'tools': ['log']}";
+	static const struct {
+		const char *tool;
+		const char *arguments; /* empty if they are not available */
+		bool allowed;
+	} cases[] = {
+	    {"push", "{'n': 1}", true},
+	    {"push", "{'n': 7}", true},
+	    {"push", "{'n': 2}", false},
+	    {"pull", "{'n': 7}", false},
+	    {"push", "{'n': '2'}", false},
+	    {"push", "{'N': 2}", false},
+	    {"log", "{'n': 2, 'N': 3}", true},
+	    {"push", "", true},
+	    {NULL, "", false},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		json_auto_t *arguments = load("", cases[i].arguments);
+		const struct access_target target = {CATALOG_TOOL, "u", cases[i].tool, "",
+		                                     arguments};
+
+		assert_int_equal(allows(rules, alice, target), cases[i].allowed);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -241,6 +274,7 @@ int main(void)
 	    cmocka_unit_test(targets_are_matched),
 	    cmocka_unit_test(query_and_fragment_do_not_evade_patterns),
 	    cmocka_unit_test(admin_tools_need_the_operator_role),
+	    cmocka_unit_test(arguments_must_satisfy_one_rule),
 	    cmocka_unit_test(digest_depends_on_content_only),
 	};
 

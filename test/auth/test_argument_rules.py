@@ -1,0 +1,224 @@
+"""Rules on arguments: doc/guides/argument-rules.md."""
+
+import json
+import pathlib
+
+import pytest
+
+import team
+from audit import Audited
+from catalog import messages, upstream
+from gateway import ERLMCP, NO_REVISION, REJECTED, Gateway
+from lab import wait_until
+from mcp import CLIENTS, NODE, Client
+
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
+FILESYSTEM = f"{CLIENTS}/node_modules/@modelcontextprotocol/server-filesystem/dist/index.js"
+TASKS = {"io.modelcontextprotocol/clientCapabilities": {"extensions": {"io.modelcontextprotocol/tasks": {}}}}
+JOB = {"description": "Waits for a file.", "inputSchema": {"type": "object"}, "execution": {"taskSupport": "optional"},
+       "command": ["sh", "-c", "echo '{\"progress\": 1}' >&2; until [ -e go ]; do sleep 0.05; done; echo payload"]}
+DENIED = "Access denied for these arguments: "
+DOCS, PROD = {"repo": "docs"}, {"repo": "prod"}
+FREE = {"users": ["bob"], "upstreams": ["*"], "tools": ["push", "job", "peek"]}
+
+
+def confined(**properties):
+    return {**FREE, "arguments": {"properties": properties, "required": list(properties)}}
+
+
+ONLY_DOCS = confined(repo={"const": "docs"})
+
+
+class Cluster(Audited, Gateway):
+    def write(self, name, **document):
+        path = pathlib.Path(self.directory, name)
+        path.write_text(json.dumps(document), encoding="utf-8")
+        return str(path)
+
+    def apply(self, *rules, option="--force"):
+        return self.nodes[0].run("erlmcp-admin", "apply", option, "--rules", self.write("new.json", rules=rules))
+
+    def enforce(self, *rules):
+        done = self.apply(*rules)
+        assert done.returncode == 0, done
+
+    def preview(self, *rules):
+        done = self.apply(*rules, option="--dry-run")
+        return done.stdout + done.stderr
+
+
+@pytest.fixture(name="lab")
+def serve_one_node():
+    with Cluster(git=upstream("git", ["push", "log"], {"state": "cluster"})).enable_audit() as lab:
+        tools = {"job": JOB, "peek": {**JOB, "annotations": {"readOnlyHint": True}}}
+        lab.settings.update(team.SETTINGS, ERLMCP_MCP_TOOLS_FILE=lab.write("tools.json", tools=tools))
+        lab.serve("git").enforce(ONLY_DOCS)
+        yield lab
+
+
+def text_of(response):
+    return response["error"]["message"] if "error" in response else response["result"]["content"][0]["text"]
+
+
+def check_confined(call):
+    assert json.loads(call(DOCS))["tool"] == "push"
+    assert call(PROD).startswith(DENIED + '/repo: must equal "docs" (request ID')
+    assert call(None).startswith(DENIED + "repo is missing")
+    assert "only in case" in call({**DOCS, "Repo": "prod"})
+
+
+def test_every_transport_checks_arguments(lab):
+    """every protocol version, endpoint and transport lists the tool and confines its calls"""
+    node = lab.nodes[0]
+    key = team.create_key(node, "bob")
+    for version in None, "2025-03-26", "2025-06-18", "2025-11-25":
+        bob = team.User(node, "bob", key)
+        if version:
+            bob.initialize(version)
+        assert "git_push" in [tool["name"] for tool in bob.request("tools/list")["result"]["tools"]]
+        check_confined(lambda arguments: text_of(bob.request("tools/call", name="git_push", arguments=arguments)))
+        assert DENIED in text_of(bob.request("tools/call", name="git_push", Arguments=DOCS))
+        assert DENIED in text_of(bob.request("tools/call", name="job", arguments=PROD, task={}, _meta=TASKS))
+    assert "these arguments" in lab.wait_record(user="bob", tool="push", outcome="forbidden")["reason"]
+
+    bob = team.User(node, "bob", key)
+    with bob.send("GET", path="/sse") as stream:
+        path = "/" + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
+
+        def over_sse(method, **params):
+            assert bob.send("POST", bob.message(method, **params), path).status == 202
+            return next(message for message in messages(stream) if "id" in message)
+        over_sse("initialize", protocolVersion="2024-11-05", capabilities={})
+        check_confined(lambda arguments: text_of(over_sse("tools/call", name="git_push", arguments=arguments)))
+
+    def in_batch(arguments, name="push", method="tools/call"):
+        response = team.last_message(bob.send("POST", [bob.message(method, name=name, arguments=arguments)], "/mcp/git"))
+        return text_of(response[0] if isinstance(response, list) else response)
+    hello = bob.message("initialize", protocolVersion="2025-03-26", capabilities={})
+    bob.headers["Mcp-Session-Id"] = bob.send("POST", hello, "/mcp/git").getheader("Mcp-Session-Id")
+    lab.enforce({**ONLY_DOCS, "tools": ["*"]}, {**FREE, "tools": ["!push"]})
+    check_confined(in_batch)
+    assert "Unknown tool" in in_batch(PROD, name="PUSH")
+    assert "Method not found" in in_batch(PROD, method="Tools/Call")
+
+
+def test_evasions_are_denied(lab):
+    """a value or key that a server could read differently does not satisfy a constraint"""
+    bob = team.User(lab.nodes[0], "bob")
+    lab.enforce({**FREE, "arguments": {"properties": {
+        "repo": {"pattern": r"^team-\d+$"}, "path": {"not": {"pattern": "^.*secret"}}, "count": {"maximum": 5},
+        "skip_checks": False}}})
+    assert DENIED not in bob.call("git_push", repo="team-1", path="a", count=5, message="two\nlines")
+    for arguments, reason in [
+            ({"repo": "team-1\n"}, "must match"), ({"repo": "team-\u0661"}, "must match"),
+            ({"repo": ["prod"]}, "/repo: must be a string"), ({"count": "9"}, "/count: must be a number"),
+            ({"path": "a\n/../secret"}, "line break"), ({"REPO": "prod"}, 'read as "repo"'),
+            ({"\u017fkipChecks": True}, 'read as "skip_checks"'), ({"path": "a\0"}, "NUL"),
+            ({"a" + "\xe9" * 99: 1, "A" + "\xe9" * 99: 2}, "only in case")]:
+        assert reason in bob.call("git_push", **arguments), arguments
+
+
+def test_current_rules_govern_earlier_calls(lab):
+    """retries, resumptions and task results are checked with the arguments that are still available"""
+    sessionless = team.User(lab.nodes[0], "bob")
+    bob = team.User(lab.nodes[0], "bob", sessionless.key).initialize()
+    undelivered = bob.message("tools/call", name="job", arguments=DOCS, _meta={"progressToken": 2})
+    with bob.send("POST", undelivered) as response:
+        assert next(messages(response))["method"] == "notifications/progress"
+    task = sessionless.request("tools/call", name="peek", arguments=DOCS, _meta=TASKS)["result"]["taskId"]
+    events = []
+    for padding in 0, 2000:  # with and without room for a restart ID
+        with bob.post("tools/call", name="peek", arguments=DOCS, _meta={"progressToken": 1, "x": "x" * padding}) as response:
+            events.append(next(line for line in response if line.startswith(b"id: "))[4:].strip().decode())
+    pathlib.Path(lab.directory, "go").touch()
+
+    def results():
+        return [str(sessionless.request("tasks/get", taskId=task, _meta=TASKS)),
+                *(bob.send("GET", headers={"Last-Event-ID": event}).read().decode() for event in events)]
+    wait_until(lambda: all("payload" in result for result in results()), 60)
+    lab.enforce(confined(repo={"const": "site"}))
+    for result in results():
+        assert "Access denied" in result or "task not found" in result, result
+    assert "may have taken effect" in text_of(team.last_message(bob.send("POST", undelivered)))
+
+
+def test_apply_rejects_constraints_without_effect(lab):
+    """apply names the keyword that would be ignored, and the fix"""
+    for rule, fix in [
+            (confined(repo={"format": "uri"}), '"format" is not enforced'),
+            (confined(repo={"anyOf": [{"patern": "a"}]}), 'did you mean "pattern"'),
+            (confined(repo="docs"), '{"const": VALUE}'), (confined(n={"maximum": "5"}), "must be a number"),
+            (confined(n={"then": False}), 'add "if"'), (confined(n={"$ref": "#/required"}), "#/$defs/NAME"),
+            (confined(n={"pattern": "("}), "parenthesis"), (confined(n={"propertyNames": {}}), "case of a key"),
+            ({**FREE, "arguments": DOCS}, 'under "properties"'), ({**FREE, "arguments": False}, "must be a JSON Schema"),
+            ({"users": ["bob"], "upstreams": ["git"], "arguments": {}}, 'needs "tools"'),
+            ({**ONLY_DOCS, "tools": ["erlmcp_status"]}, "admin tools"), ({**ONLY_DOCS, "prompts": ["*"]}, "rule of their own")]:
+        done = lab.apply(rule)
+        assert done.returncode == REJECTED and fix in done.stdout + done.stderr, done
+
+
+def test_preview_warnings_and_can_i(lab):
+    """operators see what a constraint allows before and after they apply it"""
+    loosened = lab.preview(confined(repo={"pattern": "^(docs|site)$"}), {**FREE, "users": ["eve"]}, {**FREE, "tools": ["log"]})
+    assert 'git_push with arguments {"properties": {"repo": {"pattern"' in loosened.split("gains")[1].split("\n")[0]
+    assert "warning" not in loosened.lower()
+    freed = lab.preview(FREE)
+    assert "gains git_push with any arguments" in freed and "loses" not in freed
+    assert "not anchored" in lab.preview(confined(repo={"pattern": "^docs|site$"}))
+    assert '"repo" is not in "required"' in lab.preview({**FREE, "arguments": {"properties": {"repo": {"const": "docs"}}}})
+    assert 'rule 1: rule 2 grants "push"' in lab.preview(ONLY_DOCS, {"users": ["*"], "upstreams": ["git"]})
+    assert 'rule 2 grants "p*h"' in lab.preview({**ONLY_DOCS, "tools": ["p*"]}, {**FREE, "tools": ["*h"]})
+    for arguments, code, text in [(None, 0, "only with some arguments"), ('{"repo": "docs"}', 0, "grants it\n"),
+                                  ('{"repo": "prod"}', 1, 'rejects the arguments: /repo: must equal "docs"'),
+                                  ('{"repo": "prod", "repo": "docs"}', 1, "duplicate")]:
+        done = lab.nodes[0].run("erlmcp-admin", "can-i", "bob", "git_push", "--groups", "a", "--scopes", "b",
+                                *(["--arguments", arguments] if arguments else []))
+        assert done.returncode == code and text in done.stdout, done
+    lab.enforce(FREE)
+    tightened = lab.preview(ONLY_DOCS)
+    assert "loses git_push with any arguments" in tightened and "gains" not in tightened
+
+
+def test_owner_checks_arguments():
+    """the owner denies arguments that only the entry node's rules allow"""
+    with Cluster(3, git=upstream("git", ["push"], {"state": "cluster", **NO_REVISION})) as lab:
+        lab.settings.update(team.SETTINGS)
+        for i, node in enumerate(lab.nodes):
+            node.settings["ERLMCP_MCP_RULES_FILE"] = lab.write(f"rules{i}.json", rules=[confined(repo={"const": i})])
+        key = team.create_key(lab.serve("git").nodes[0], "bob")
+        texts = [text_of(team.User(node, "bob", key).request("tools/call", name="git_push", arguments={"repo": i}))
+                 for i, node in enumerate(lab.nodes)]
+        assert sum("the node that would execute" in text for text in texts) == 2, texts
+
+
+def test_tool_stays_in_one_repository(tmp_path):
+    """with the official client and filesystem server, a rule confines writes before and after a node is killed"""
+    for repository in "docs", "prod":
+        (tmp_path / repository).mkdir()
+    with Cluster(3, files={"command": NODE, "args": [FILESYSTEM, str(tmp_path)], "startupWait": 60}) as lab:
+        rule = {"anonymous": True, "upstreams": ["files"], "tools": ["write_file"]}
+        schema = confined(path={"pattern": rf"^{tmp_path}/docs(/\w[\w.-]*)+$"})["arguments"]
+        lab.serve("files").enforce({**rule, "arguments": schema})
+        client = Client("v1", ERLMCP, "stdio", "--connect", lab.url)
+
+        def write(path):
+            return client.text(client.call("files_write_file", path=f"{tmp_path}/{path}", content="x"))
+
+        def check(name):
+            for path in f"prod/{name}", f"docs/../prod/{name}":
+                assert DENIED + "/path: must match" in write(path)
+            wait_until(lambda: write(f"docs/{name}") and (tmp_path / "docs" / name).exists(), 60)
+            assert not list((tmp_path / "prod").iterdir())
+        try:
+            assert client.tools() == ["files_write_file"]
+            check("before")
+            for i, node in enumerate(lab.nodes):
+                node.kill9()
+                check(f"after{i}")
+                node.start()
+                lab.wait_serving()
+            lab.enforce(rule)
+            wait_until(lambda: write("docs/../prod/control") and (tmp_path / "prod" / "control").exists(), 60)
+        finally:
+            client.process.kill()
