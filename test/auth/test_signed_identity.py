@@ -6,6 +6,7 @@ import http.client
 import json
 import os
 import pathlib
+import subprocess
 
 import pytest
 
@@ -54,6 +55,11 @@ def whoami(user, upstream="mcp"):
     return json.loads(text)
 
 
+def whoami_with_official_client(user):
+    url = f"http://{user.node.lab.fabric.address(user.node.host)}:{PORT}/mcp/mcp"
+    return json.loads(subprocess.check_output([NODE, "one_call.mjs", url, user.key, "whoami"], cwd=CLIENTS, env={}, timeout=60))
+
+
 def ask_server(lab, path, token=""):
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", lab.port, timeout=30)) as connection:
         connection.request("GET", path, headers={"Authorization": f"Bearer {token}"})
@@ -97,6 +103,21 @@ def test_each_call_names_its_caller(lab, upstream):
     assert bob.send("POST", batch).read().count(rb'\"sub\":\"bob\"') == 2
 
 
+def test_task_keeps_its_groups(lab):
+    """the polls of a task have the groups of its call, although the user has since called with others"""
+    def polls():
+        return json.loads(ask_server(lab, "/polls")[1])
+
+    frank = team.User(lab.nodes[0], "frank", groups="dev").initialize()
+    task = frank.request("tools/call", name="mcp_endless", arguments={}, task={})["result"]["task"]
+    wait_until(polls, 30, "the task is polled")
+    assert whoami(team.User(lab.nodes[1], "frank", groups="ops"))["groups"] == ["ops"]
+    earlier = len(polls())
+    wait_until(lambda: len(polls()) > earlier + 1, 30, "the task is polled again")
+    frank.request("tasks/cancel", taskId=task["taskId"])
+    assert set(polls()) == {"dev"}
+
+
 def test_tokens_stay_with_their_upstream(lab):
     """a token is redacted from errors, lists and logs, and neither erlmcp nor another upstream accepts it"""
     dave = team.User(lab.nodes[0], "dave")
@@ -117,8 +138,8 @@ def test_failover_and_rotation(lab):
     first = whoami(erin)
 
     def signing_key():
-        claims = whoami(erin)
-        assert (claims["sub"], claims["sessionId"]) == ("erin", first["sessionId"])
+        for claims in whoami(erin), whoami_with_official_client(erin):
+            assert (claims["sub"], claims["sessionId"]) == ("erin", first["sessionId"])
         return claims["kid"]
 
     team.admin(lab.nodes[0], "secrets-key", "rotate", lab.key_file)
