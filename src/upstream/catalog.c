@@ -63,6 +63,9 @@ const char *upstream_prefix(const struct provider *provider)
 
 bool upstream_has_filter(const struct provider *provider, enum catalog_kind kind)
 {
+	/* Like a filter, a policy could be evaded by a name that only the upstream recognizes. */
+	if (((const struct upstream *)provider)->config->policy != NULL)
+		return true;
 	return upstream_config_has_filter(((const struct upstream *)provider)->config, kind);
 }
 

@@ -116,6 +116,8 @@ CASES = {
                            {"instance": "a:8080", "reason": "queue_full"}),
     "ErlmcpStateFull": ({f'erlmcp_alarm_active{{{A}, alarm="state_full"}}': "0 1x40"}, "1m", "2m",
                         {"instance": "a:8080", "alarm": "state_full"}),
+    "ErlmcpPolicyHookFailing": ({f'erlmcp_alarm_active{{{A}, alarm="policy_hook"}}': "0 1x40"}, "1m", "2m",
+                                {"instance": "a:8080", "alarm": "policy_hook"}),
     "ErlmcpUpstreamsInvalid": ({f'erlmcp_alarm_active{{{A}, alarm="upstreams_invalid"}}': "0 1x40"}, "1m", "2m",
                                {"instance": "a:8080", "alarm": "upstreams_invalid"}),
     "ErlmcpUpstreamsDiffer": ({f'erlmcp_alarm_active{{{A}, alarm="upstreams_differ"}}': "0 1x40"}, "5m", "6m",

@@ -418,6 +418,17 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#rejected-writes
           escalation: network engineer, 1 hour
 
+      - alert: ErlmcpPolicyHookFailing
+        expr: erlmcp_alarm_active{alarm="policy_hook"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A policy engine returns no decisions"
+          description: "{{ $labels.instance }} has denied calls because their policy engine failed. Run `erlmcp-admin status` there for the upstream and the cause."
+          runbook: doc/runbooks/RB-011-failing-upstream.md#failing-policy-hook
+          escalation: network engineer, 1 hour
+
       - alert: ErlmcpUpstreamsInvalid
         expr: erlmcp_alarm_active{alarm="upstreams_invalid"} == 1
         for: 1m

@@ -8,6 +8,7 @@
 #include "gateway/call/forward.h"
 #include "gateway/call/inspect.h"
 #include "gateway/call/journal_cache.h"
+#include "gateway/call/policy_query.h"
 #include "gateway/call/record.h"
 #include "gateway/call/relay.h"
 #include "gateway/core/session.h"
@@ -85,6 +86,7 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 	if (call->dispatched_us != 0)
 		end_span(call);
 	placement_lookup_cancel(&call->lookup);
+	policy_query_cancel(&call->policy_query);
 	gateway_call_clear_input(call);
 	if (next != CALL_BEGINNING && next != CALL_RUNNING) {
 		placement_leave(call->admission);
@@ -114,11 +116,12 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 void gateway_call_enter(struct gateway_call *call, enum call_state next)
 {
 	const bool running = call->state == CALL_RUNNING;
+	const bool at_provider = running && call->policy_query == NULL;
 
 	if (running && next != CALL_COMPLETING && next != CALL_ROUTING)
 		gateway_call_record_interruption(call, next);
 	gateway_call_set_state(call, next);
-	if (running)
+	if (at_provider)
 		call->invocation.entry->provider->cancel(call->invocation.entry->provider,
 		                                         &call->invocation);
 }

@@ -35,7 +35,10 @@
 #include "telemetry/audit/call_record.h"
 
 struct audit_entry;
+struct http_pool;
 struct placement;
+struct policy_query;
+struct uv_loop_s;
 
 enum {
 	/* The client of a read-only call that runs longer than this gets a way to resume it. */
@@ -53,7 +56,7 @@ enum call_state {
 	CALL_FORWARDED,  /* sent to the owner, which the journal does not name yet */
 	CALL_BEGINNING,  /* waiting to learn whether its BEGIN event won and it may dispatch */
 	CALL_CLAIMING,   /* waiting to learn whether its CLAIM event won */
-	CALL_RUNNING,    /* the provider holds a pointer to the call */
+	CALL_RUNNING,    /* the provider, or else policy_query, holds a pointer to the call */
 	CALL_COMPLETING, /* has a response, which is not confirmed yet */
 	CALL_FOLLOWING,  /* another execution is responsible; reading its journal */
 	CALL_DONE,       /* nothing is left to do */
@@ -176,6 +179,9 @@ struct gateway_call {
 	json_t *input_error;       /* first error among the client's responses, or NULL; owned */
 	uint32_t inputs_completed; /* journaled input requests already completed */
 
+	/* Set while a RUNNING call waits for a permit to start or to deliver its result; owned. */
+	struct policy_query *policy_query;
+
 	struct call_audit audit;
 	struct call_waits waits;
 
@@ -206,6 +212,11 @@ struct call_table {
 	uint64_t last_relay_id;
 	int64_t last_tick_us;
 	int64_t no_room_us; /* when the store last had no room, while that is an alarm; else 0 */
+
+	/* For policy_hook.c */
+	struct uv_loop_s *loop;
+	struct http_pool *policy_pool; /* NULL until first needed */
+	int64_t policy_failed_us;      /* the last failure, while that is an alarm; else 0 */
 };
 
 /* Return the gateway call in which the provider call c is embedded. */

@@ -17,11 +17,13 @@
 #include "gateway/call/listeners.h"
 #include "gateway/call/outcome.h"
 #include "gateway/call/peer.h"
+#include "gateway/call/policy_hook.h"
 #include "gateway/call/relay.h"
 #include "gateway/call/result_cache.h"
 #include "gateway/call/route.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "lib/http/io/pool.h"
 
 /* --- Clients --------------------------------------------------------------------------------- */
 
@@ -170,6 +172,7 @@ enum status calls_open(struct gateway *gw, struct uv_loop_s *loop)
 	queue_init(&table->result_cache.results);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
 		queue_init(&table->by_stream[i]);
+	table->loop = loop;
 	gw->calls = table;
 	return ST_OK;
 }
@@ -220,6 +223,7 @@ void calls_tick(struct gateway *gw)
 	continue_waiting_calls(gw);
 	result_cache_expire(gw, now_us - (int64_t)JOURNAL_RETENTION_MS * 1000);
 	journal_check_room(gw, now_us);
+	policy_hook_tick(gw, now_us);
 }
 
 size_t calls_in_flight(const struct gateway *gw)
@@ -246,6 +250,8 @@ static void close_call(struct gateway_call *call, void *arg)
 void calls_close(struct gateway *gw)
 {
 	gateway_call_for_each(gw, close_call, NULL);
+	http_pool_close(gw->calls->policy_pool);
+	gw->calls->policy_pool = NULL;
 	backlog_clear(gw);
 	result_cache_expire(gw, INT64_MAX);
 	timer_queue_close(gw->calls->timers);

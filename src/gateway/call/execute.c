@@ -9,6 +9,7 @@
 #include "gateway/call/listeners.h"
 #include "gateway/call/notify.h"
 #include "gateway/call/outcome.h"
+#include "gateway/call/policy_hook.h"
 #include "gateway/call/record.h"
 #include "gateway/call/route.h"
 #include "gateway/call/timeout.h"
@@ -27,13 +28,32 @@
  * call can see several failed starts. From the second one on, the backoff delay prevents that. */
 enum { REROUTES_MAX = 4 };
 
+static void on_result_decision(struct gateway_call *call, const char *denial)
+{
+	if (denial != NULL)
+		gateway_call_block_result(call, denial);
+	else
+		gateway_call_complete(call);
+}
+
+/* Until the decision, the call stays in CALL_RUNNING, in which nothing reads its response. */
+static void check_response(struct gateway_call *call)
+{
+	if (!policy_hook_checks_result(call)) {
+		gateway_call_complete(call);
+		return;
+	}
+	gateway_call_clear_input(call);
+	policy_hook_ask(call, buf_view(&call->response), on_result_decision);
+}
+
 static void on_result(struct call *c, struct bytes_view result)
 {
 	struct gateway_call *call = gateway_call_of(c);
 
 	buf_reset(&call->response);
 	rpc_put_result(&call->response, call->id, result);
-	gateway_call_complete(call);
+	check_response(call);
 }
 
 static void on_fail(struct call *c, json_t *error)
@@ -43,7 +63,7 @@ static void on_fail(struct call *c, json_t *error)
 	buf_reset(&call->response);
 	rpc_put_error_object(&call->response, call->id, error);
 	json_decref(error);
-	gateway_call_complete(call);
+	check_response(call);
 }
 
 static void on_progress(struct call *c, json_t *params)
@@ -145,6 +165,31 @@ static bool may_have_old_schemas(const struct gateway_call *call)
 	return !json_get_bool(call_context_capabilities(call->request, false), NOTE_CAPABILITY);
 }
 
+static void start_provider(struct gateway_call *call)
+{
+	struct provider *provider = call->invocation.entry->provider;
+
+	call->dispatched_us = client_span_start(call->gateway, &call->invocation);
+	provider->start(provider, &call->invocation);
+}
+
+/* The instance may have left this node while the engine was deciding. */
+static void on_call_decision(struct gateway_call *call, const char *denial)
+{
+	if (denial != NULL) {
+		gateway_call_deny(call, denial);
+	} else if (call->admission == NULL ||
+	           placement_is_attached(call->admission, call->owner.epoch)) {
+		start_provider(call);
+	} else if (!on_reroute(&call->invocation, REROUTE_MOVED)) {
+		gateway_call_set_state(call, CALL_ROUTING);
+		call->undispatched = true;
+		gateway_call_fail(call, RPC_REJECTED,
+		                  "this attempt was not executed: its upstream kept moving between "
+		                  "nodes. Retry later");
+	}
+}
+
 void gateway_call_dispatch(struct gateway_call *call)
 {
 	const struct catalog_entry *entry = call->invocation.entry;
@@ -168,6 +213,8 @@ void gateway_call_dispatch(struct gateway_call *call)
 	if (!call->client.sessionless)
 		memcpy(&call->invocation.session, call->session.id.bytes,
 		       sizeof call->invocation.session);
-	call->dispatched_us = client_span_start(call->gateway, &call->invocation);
-	entry->provider->start(entry->provider, &call->invocation);
+	if (policy_hook_checks_call(call))
+		policy_hook_ask(call, (struct bytes_view){NULL, 0}, on_call_decision);
+	else
+		start_provider(call);
 }

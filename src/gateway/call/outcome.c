@@ -12,6 +12,7 @@
 #include "gateway/call/relay.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/core/state.h"
+#include "lib/base/json_text.h"
 #include "replication/store/limits.h"
 
 void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text)
@@ -158,6 +159,46 @@ void gateway_call_respond_tool_error(struct gateway_call *call, const char *text
 {
 	set_tool_error(call, text);
 	gateway_call_respond(call, 0, buf_view(&call->response));
+}
+
+/* The reason may quote arguments, so it is stored like a provider's response, which is sealed. */
+static void complete_by_policy(struct gateway_call *call, enum call_outcome outcome,
+                               const char *summary, const char *reason)
+{
+	json_auto_t *full = NULL;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
+	const char *message;
+
+	buf_printf(&text, "%s: %s", summary, reason);
+	if (buf_text(&text) != NULL)
+		full = json_text(buf_text(&text));
+	message = full != NULL ? json_string_value(full) : summary;
+	gateway_call_record(call, outcome, message);
+	buf_reset(&call->response);
+	if (call->invocation.entry->kind == CATALOG_TOOL)
+		gateway_call_put_tool_error(call, message, &call->response);
+	else
+		rpc_put_error(&call->response, call->id, RPC_REJECTED,
+		              gateway_call_quote_id(call, &quoted, message), NULL);
+	gateway_call_complete(call);
+}
+
+/* An earlier attempt of a read-only call may have run. */
+void gateway_call_deny(struct gateway_call *call, const char *reason)
+{
+	call->undispatched = true;
+	call->audit.denial = CALL_OUTCOME_FORBIDDEN;
+	complete_by_policy(
+	    call, CALL_OUTCOME_FORBIDDEN,
+	    call->retryable ? "Denied by policy" : "Denied by policy, and not executed", reason);
+}
+
+/* In the audit log, "forbidden" means that a call was not executed. */
+void gateway_call_block_result(struct gateway_call *call, const char *reason)
+{
+	complete_by_policy(call, CALL_OUTCOME_TOOL_ERROR,
+	                   "The call ran, but its result was blocked by policy", reason);
 }
 
 /* --- Cancellation ---------------------------------------------------------------------------- */

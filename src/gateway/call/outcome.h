@@ -34,6 +34,14 @@ void gateway_call_put_tool_error(const struct gateway_call *call, const char *me
 /* Like gateway_call_respond(), with an unjournaled tool result that has isError set. */
 void gateway_call_respond_tool_error(struct gateway_call *call, const char *text);
 
+/* End a call in state CALL_RUNNING, which its provider has not seen, because its policy denies it.
+ * reason is borrowed UTF-8. */
+void gateway_call_deny(struct gateway_call *call, const char *reason);
+
+/* Like gateway_call_complete(), but replace the response with an error, because the call's policy
+ * blocks it. reason is borrowed UTF-8. */
+void gateway_call_block_result(struct gateway_call *call, const char *reason);
+
 /* Cancel a call on behalf of its client, recording that in the journal if there is one. */
 void gateway_call_cancel_by_client(struct gateway_call *call);
 

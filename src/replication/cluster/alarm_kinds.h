@@ -92,6 +92,8 @@
 	X(SECRETS_KEY, "secrets_key", "missing or wrong secrets key")                 \
 	/* The replicated state has no room for a call or its result. */              \
 	X(STATE_FULL, "state_full", "replicated state full")                          \
+	/* The policy engine of an upstream has recently returned no decision. */     \
+	X(POLICY_HOOK, "policy_hook", "policy hook is failing")                       \
 	/* The HTTP thread has stopped processing events. */                          \
 	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")                        \
 	/* The members' replicated states have diverged. */                           \

@@ -9,6 +9,7 @@
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/file.h"
+#include "upstream/config/policy.h"
 #include "upstream/core/state.h"
 
 void upstream_config_free(struct upstream_config *config)
@@ -30,6 +31,11 @@ void upstream_config_free(struct upstream_config *config)
 	json_decref(config->discovery_values);
 	json_decref(config->sandbox);
 	json_decref(config->login);
+	if (config->policy != NULL) {
+		free(config->policy->url);
+		free(config->policy->headers);
+		free(config->policy);
+	}
 	free(config->cwd);
 	free(config->url);
 	credentials_unref(config->credentials);

@@ -15,6 +15,7 @@
 
 struct credentials;
 struct upstream_file;
+struct upstream_policy;
 
 enum {
 	UPSTREAM_NAME_MAX = 128,        /* bytes */
@@ -52,6 +53,8 @@ struct upstream_config {
 	/* The secrets of all users and of "discovery". Only for text that no client sees: a client
 	 * could test guesses by having them echoed. */
 	json_t *personal_secrets;
+
+	struct upstream_policy *policy; /* NULL if the entry has none */
 
 	/* For stdio. */
 	char *argv[UPSTREAM_ARGS_MAX + 1];

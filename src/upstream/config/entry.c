@@ -13,6 +13,7 @@
 #include "upstream/config/http.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/policy.h"
 #include "upstream/config/registries.h"
 #include "upstream/config/sandbox.h"
 #include "upstream/config/stdio.h"
@@ -324,6 +325,8 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 		st = read_process_limits(config, reason);
 	if (st == ST_OK)
 		st = upstream_read_sandbox_config(config, reason);
+	if (st == ST_OK)
+		st = upstream_read_policy_config(config, reason);
 	if (st == ST_OK)
 		st = is_partial ? ST_NOT_FOUND : registries_inherit(config);
 	return st;

@@ -62,6 +62,7 @@ static const struct entry_key {
     {"expand", KEY_BOOLEAN},
     {"forwardHeaders", KEY_CUSTOM},
     {"forwardRoots", KEY_BOOLEAN},
+    {"policy", KEY_CUSTOM},
     {"prefix", KEY_CUSTOM},
     {"timeout", KEY_CUSTOM},
     {"memory", KEY_CUSTOM},
@@ -406,6 +407,8 @@ static bool is_global_filter(const char *name, const json_t *value)
 		        : json_array_size(list) > 0)
 			return true;
 	}
+	if (strcmp(name, "policy") == 0) /* a hook belongs in an entry */
+		return json_object_get(value, "url") != NULL;
 	return strcmp(name, "permissions") == 0 &&
 	       may_deny_mcp_tools(json_object_get(value, "deny"));
 }

@@ -7,10 +7,11 @@ enum status literals_collect(const json_t *entry, json_t **secrets)
 {
 	const bool expands = !json_is_false(json_object_get(entry, "expand"));
 	json_auto_t *pending =
-	    json_pack("[O?, O?, O?, O?, O?]", json_object_get(entry, "env"),
+	    json_pack("[O?, O?, O?, O?, O?, O?]", json_object_get(entry, "env"),
 	              json_object_get(json_object_get(entry, "command"), "env"),
 	              json_object_get(entry, "headers"), json_object_get(entry, "oauth"),
-	              json_object_get(entry, "discovery"));
+	              json_object_get(entry, "discovery"),
+	              json_object_get(json_object_get(entry, "policy"), "headers"));
 	bool ok = pending != NULL && secret_mask_collect(entry, secrets);
 	bool found = false;
 

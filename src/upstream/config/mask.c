@@ -56,7 +56,7 @@ static void mask_members(json_t *object)
 
 json_t *upstream_mask_entry(json_t *entry)
 {
-	static const char *const maps[] = {"env", "headers", "oauth", "discovery"};
+	static const char *const maps[] = {"env", "headers", "oauth", "discovery", "policy"};
 	static const char *const texts[] = {"command", "url", "serverUrl", "httpUrl"};
 	const json_t *args = json_object_get(entry, "args");
 	json_t *masked = json_deep_copy(entry);
@@ -68,6 +68,7 @@ json_t *upstream_mask_entry(json_t *entry)
 		mask_members(json_object_get(masked, maps[i]));
 	mask_members(json_object_get(json_object_get(masked, "oauth"), "params"));
 	mask_members(json_object_get(json_object_get(masked, "oauth"), "tokenParams"));
+	mask_members(json_object_get(json_object_get(masked, "policy"), "headers"));
 	for (i = 0; i < sizeof texts / sizeof texts[0]; i++) {
 		value = json_object_get(entry, texts[i]);
 		if (value != NULL)

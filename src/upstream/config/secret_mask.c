@@ -23,6 +23,7 @@ enum role {
 	ROLE_ENTRIES,
 	ROLE_ENTRY,
 	ROLE_OAUTH,
+	ROLE_POLICY,
 	ROLE_INPUT,
 };
 
@@ -47,6 +48,9 @@ static const struct {
     {ROLE_MIXED, ROLE_MIXED, "@(path|args)"}, /* Zed's "command" is an object */
     {ROLE_OAUTH, ROLE_MIXED, "@(issuer|*Url|resource|audience)"},
     {ROLE_OAUTH, ROLE_PUBLIC, "@(clientId|authMethod|scope|scopes)"},
+    {ROLE_ENTRY, ROLE_POLICY, "policy"},
+    {ROLE_POLICY, ROLE_MIXED, "url"},
+    {ROLE_POLICY, ROLE_PUBLIC, "@(timeout|results)"},
 };
 
 /* --- Masking --------------------------------------------------------------------------------- */
@@ -285,6 +289,18 @@ static bool is_same(const json_t *one, const json_t *other)
 	return one == other || json_equal(one, other) == 1;
 }
 
+/* Return whether a masked header of "policy", or an input, would go to another policy engine. */
+static bool redirects_policy_secret(const json_t *before, const json_t *after, bool inputs_changed)
+{
+	const json_t *old_url = json_object_get(json_object_get(before, "policy"), "url");
+	const json_t *policy = json_object_get(after, "policy");
+
+	return policy != NULL &&
+	       (json_object_get(policy, "headers") != NULL || may_contain(policy, "${input:")) &&
+	       (!is_same(old_url, json_object_get(policy, "url")) ||
+	        (inputs_changed && may_contain(old_url, "${input:")));
+}
+
 /* Return a key that decides who receives the secrets of an entry and has changed, or NULL. */
 static const char *find_changed_recipient(const json_t *before, const json_t *after,
                                           bool inputs_changed)
@@ -317,7 +333,7 @@ static const char *find_changed_recipient(const json_t *before, const json_t *af
 		if (!is_same(old, proposed) || (inputs_changed && may_contain(old, "${input:")))
 			return key;
 	}
-	return NULL;
+	return redirects_policy_secret(before, after, inputs_changed) ? "policy" : NULL;
 }
 
 /* Return whether an entry refers to an input that has a mask, unless `except` also refers to it. */

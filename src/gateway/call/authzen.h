@@ -1,0 +1,30 @@
+/* The messages of the policy hook: the Access Evaluation API of OpenID AuthZEN 1.0, with the
+ * properties in doc/reference/policy-hook.md. Performs no I/O. */
+#ifndef GATEWAY_CALL_AUTHZEN_H
+#define GATEWAY_CALL_AUTHZEN_H
+
+#include "lib/base/buf.h"
+#include "lib/base/cursor.h"
+#include "mcp/ambiguity.h"
+
+struct call;
+
+/* Size of the reason for a denial, including the NUL. */
+enum { AUTHZEN_REASON_SIZE = AMBIGUITY_REASON_MAX };
+
+/* What a response to an evaluation request says. */
+enum authzen_decision { AUTHZEN_MALFORMED, AUTHZEN_DENY, AUTHZEN_PERMIT };
+
+/* Append to body the evaluation request for a call to an upstream. target is the upstream's own
+ * name or URI for what is called. response is the call's JSON-RPC response, or empty to ask whether
+ * it may start. Returns false with a message in reason if the upstream could read the arguments
+ * differently from the engine, or if memory runs out. */
+CHECKED bool authzen_put_request(struct buf *body, const struct call *call, const char *target,
+                                 struct bytes_view response, char reason[AUTHZEN_REASON_SIZE]);
+
+/* Decode the body of a response. For AUTHZEN_DENY, reason receives the engine's explanation or a
+ * default, as UTF-8 that is truncated to fit. */
+enum authzen_decision authzen_parse_response(struct bytes_view body,
+                                             char reason[AUTHZEN_REASON_SIZE]);
+
+#endif

@@ -1,0 +1,135 @@
+#include "gateway/call/policy_hook.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "gateway/call/authzen.h"
+#include "gateway/call/policy_query.h"
+#include "upstream/catalog.h"
+#include "upstream/config/config.h"
+#include "upstream/config/policy.h"
+#include "upstream/core/state.h"
+
+enum {
+	RESPONSE_BYTES_MAX = 64 << 10,
+	ALARM_US = 120000000, /* how long the alarm outlasts the latest failure */
+};
+
+/* The cause may name internal hosts, so only the alarm has it. */
+#define NO_DECISION_MESSAGE                                                                        \
+	"the policy engine returned no decision. An operator must check the policy_hook alarm in " \
+	"`erlmcp-admin status`"
+
+static const struct upstream_config *upstream_config_of(const struct gateway_call *call)
+{
+	return ((const struct upstream *)call->invocation.entry->provider)->config;
+}
+
+bool policy_hook_checks_call(const struct gateway_call *call)
+{
+	return provider_is_upstream(call->invocation.entry->provider) &&
+	       upstream_config_of(call)->policy != NULL;
+}
+
+/* The gateway's own errors say whether the call ran. Blocking one would claim that it did. */
+bool policy_hook_checks_result(const struct gateway_call *call)
+{
+	return policy_hook_checks_call(call) && upstream_config_of(call)->policy->checks_results &&
+	       !call->invocation.failed && !call->invocation.limited;
+}
+
+static void raise_alarm(const struct gateway_call *call, const char *cause)
+{
+	struct gateway *gw = call->gateway;
+	char detail[FRONTEND_LOG_MAX];
+
+	(void)snprintf(
+	    detail, sizeof detail,
+	    "calls to %.64s are denied: %.256s. Check the engine at the \"url\" in its \"policy\"",
+	    upstream_config_of(call)->name, cause);
+	upstream_redact(upstream_config_of(call), detail, sizeof detail);
+	gw->calls->policy_failed_us = frontend_now_us(gw->frontend);
+	frontend_set_alarm(gw->frontend, ALARM_POLICY_HOOK, detail);
+}
+
+void policy_hook_tick(struct gateway *gw, int64_t now_us)
+{
+	if (gw->calls->policy_failed_us == 0 || now_us - gw->calls->policy_failed_us < ALARM_US)
+		return;
+	gw->calls->policy_failed_us = 0;
+	frontend_set_alarm(gw->frontend, ALARM_POLICY_HOOK, NULL);
+}
+
+static void report_decision(struct gateway_call *call, policy_decision_cb on_decision,
+                            const char *denial)
+{
+	gateway_call_ref(call);
+	policy_query_cancel(&call->policy_query);
+	on_decision(call, denial);
+	gateway_call_unref(call);
+}
+
+static void on_engine_response(struct http_fetch *fetch)
+{
+	const struct policy_query *query = CONTAINER_OF(fetch, struct policy_query, fetch);
+	enum authzen_decision decision = AUTHZEN_MALFORMED;
+	char reason[AUTHZEN_REASON_SIZE];
+
+	if (fetch->failure[0] == '\0' && fetch->code == 200)
+		decision = authzen_parse_response(buf_view(&fetch->body), reason);
+	if (decision != AUTHZEN_MALFORMED) {
+		report_decision(query->call, query->on_decision,
+		                decision == AUTHZEN_PERMIT ? NULL : reason);
+		return;
+	}
+	(void)snprintf(reason, sizeof reason, "the engine returned HTTP status %u%s", fetch->code,
+	               fetch->code == 200 ? " without a boolean \"decision\"" : "");
+	raise_alarm(query->call, fetch->failure[0] != '\0' ? fetch->failure : reason);
+	report_decision(query->call, query->on_decision, NO_DECISION_MESSAGE);
+}
+
+static enum status send_query(struct policy_query *query, struct bytes_view body)
+{
+	const struct upstream_policy *policy = upstream_config_of(query->call)->policy;
+	const char *request_id = query->call->invocation.context.request_id;
+	struct call_table *calls = query->call->gateway->calls;
+	struct http_client_request request = {
+	    .method = "POST", .url = policy->url, .body = body, .timeout_ms = policy->timeout_ms};
+	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&headers, "%sContent-Type: application/json\n", policy->headers);
+	if (request_id != NULL)
+		buf_printf(&headers, "X-Request-ID: %s\n", request_id);
+	request.headers = buf_text(&headers);
+	if (request.headers == NULL || (calls->policy_pool == NULL &&
+	                                http_pool_open(calls->loop, &calls->policy_pool) != ST_OK))
+		return ST_NOMEM;
+	return http_fetch_start(&query->fetch, calls->policy_pool, &request, RESPONSE_BYTES_MAX,
+	                        on_engine_response);
+}
+
+void policy_hook_ask(struct gateway_call *call, struct bytes_view response,
+                     policy_decision_cb on_decision)
+{
+	const char *routed = call_route_get(call->request).target;
+	AUTO_BUF body = buf_with_limit(SIZE_MAX);
+	char reason[AUTHZEN_REASON_SIZE];
+	struct policy_query *query;
+
+	if (!authzen_put_request(&body, &call->invocation,
+	                         routed != NULL ? routed : call->invocation.entry->name, response,
+	                         reason)) {
+		report_decision(call, on_decision, reason);
+		return;
+	}
+	query = call->policy_query = malloc(sizeof *query);
+	if (query != NULL) {
+		*query = (struct policy_query){.call = call, .on_decision = on_decision};
+		retained_charge_bytes(&query->retained, call->gateway, body.len + response.len);
+		retained_assign(&query->retained, call->retained.account, false);
+	}
+	if (query == NULL || send_query(query, buf_view(&body)) != ST_OK) {
+		raise_alarm(call, status_text(ST_NOMEM));
+		report_decision(call, on_decision, NO_DECISION_MESSAGE);
+	}
+}

@@ -1,0 +1,29 @@
+/* Asks the policy engine of an upstream about a call or its result, and raises ALARM_POLICY_HOOK.
+ * execute.c acts on the answer. See doc/internals/decisions/0037-policy-hook.md. HTTP thread only.
+ */
+#ifndef GATEWAY_CALL_POLICY_HOOK_H
+#define GATEWAY_CALL_POLICY_HOOK_H
+
+#include "gateway/call/call.h"
+
+/* Receives a decision, while a reference to the call is held. denial is NULL for a permit, and
+ * otherwise the borrowed reason for the client. */
+typedef void (*policy_decision_cb)(struct gateway_call *call, const char *denial);
+
+/* Return whether the call needs a permit to start. It must have a catalog entry. */
+bool policy_hook_checks_call(const struct gateway_call *call);
+
+/* Return whether the response that the call's provider has produced needs a permit. */
+bool policy_hook_checks_result(const struct gateway_call *call);
+
+/* Ask for one of these permits, for a call in state CALL_RUNNING that its provider does not hold.
+ * response is the JSON-RPC response to decide on, or empty for the call itself. on_decision runs
+ * once, possibly before this returns, unless the query is canceled. Any failure is a denial. */
+void policy_hook_ask(struct gateway_call *call, struct bytes_view response,
+                     policy_decision_cb on_decision);
+
+/* Clear the alarm once no query has failed for a while. now_us is monotonic time. Called on every
+ * gateway tick. */
+void policy_hook_tick(struct gateway *gw, int64_t now_us);
+
+#endif
