@@ -15,7 +15,7 @@ sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'che
 # Upstream servers, and the I/O below upstream/.
 sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/http_client.c',
   'environment/subprocess.c', 'environment/upstreams.c', 'workloads/mcp_server.c',
-  'workloads/subscriber.c')
+  'workloads/policy_engine.c', 'workloads/subscriber.c')
 # Retention of call journals, tasks in sessions, and a full store.
 sim_src += files('checkers/retention.c', 'environment/budget.c', 'workloads/session_task.c')
 # Conflicting logs after the loss of committed entries.

@@ -609,6 +609,8 @@ void plan_print(const struct plan *p, FILE *out)
 		        p->upstreams[i].http ? "http" : "stdio");
 	if (p->resources)
 		fprintf(out, "resources 1\n");
+	if (p->policy)
+		fprintf(out, "policy 1\n");
 	if (p->retention)
 		fprintf(out, "retention 1\n");
 	if (p->budget != PLAN_BUDGET_AMPLE)
@@ -706,6 +708,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 			p.framed = framed != 0;
 		else if (sscanf(text, "mcp %u", &p.mcp) == 1 ||
 		         sscanf(text, "resources %u", &p.resources) == 1 ||
+		         sscanf(text, "policy %u", &p.policy) == 1 ||
 		         sscanf(text, "retention %u", &p.retention) == 1 ||
 		         sscanf(text, "budget %u", &p.budget) == 1 ||
 		         sscanf(text, "grants %u", &p.grants) == 1 ||

@@ -6,6 +6,7 @@
 #include "sim/checkers/internal.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_client.h"
+#include "sim/workloads/policy_engine.h"
 
 enum {
 	SETTLE_US = 3000000,        /* a fault may still affect calls for this long after it ends */
@@ -120,7 +121,7 @@ static void check_success(const struct tool_call *t, const char *text, const jso
 	 * effect. */
 	if (!d->tool->read_only &&
 	    (d->effects == 0 || d->effects > d->requested ||
-	     d->effects + d->unknown < d->requested) &&
+	     d->effects + d->unknown + d->denials < d->requested) &&
 	    (d->effects == 0 || (was_fault_free(t) && !may_have_been_cut_short(t))))
 		world_fail(w, CHECK_CALL_ONCE,
 		           "a client issued %u requests for mutating call %" PRIu64
@@ -306,6 +307,8 @@ void check_call_ended(const struct tool_call *t, const char *text, const json_t 
 {
 	struct sim_stats *stats = &t->caller->world->stats;
 
+	if (policy_engine_check_response(t->caller->world, t->number, text))
+		return;
 	if (strstr(text, "has since been discarded") != NULL) {
 		check_result_discarded(t);
 	} else if (strstr(text, "its result is unavailable") != NULL) {

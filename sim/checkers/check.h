@@ -86,6 +86,9 @@
 	X(CALL_NOT_RUN, "call-not-run",                                                            \
 	  "a mutating call is executed although its error neither reports an unknown outcome nor " \
 	  "comes from the tool")                                                                   \
+	X(CALL_POLICY, "call-policy",                                                              \
+	  "a call starts without a permit, a mutating call is evaluated or denied after it has "   \
+	  "started, or a blocked result is delivered")                                             \
 	X(CALL_RESULT, "call-result", "a call receives a result or error that is not its own")     \
 	X(CALL_DEADLINE, "call-deadline",                                                          \
 	  "a running node keeps a request open for longer than the upstream timeout plus the "     \

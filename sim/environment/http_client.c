@@ -15,8 +15,10 @@
 #include "sim/environment/process.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_server.h"
+#include "sim/workloads/policy_engine.h"
 
 enum { LATENCY_MIN_US = 100, LATENCY_MAX_US = 3000, EVENT_MAX = 1 << 16 };
+enum { POLICY_SLOWDOWN = 40 }; /* so that faults often strike during an evaluation */
 
 struct http_client {
 	struct node *node;
@@ -173,6 +175,17 @@ static void serve_request(void *arg, const char *body)
 	}
 }
 
+static void serve_evaluation(void *arg, const char *body)
+{
+	struct upstream_request *request = arg;
+	const char *response = policy_engine_evaluate(request->node->world, body);
+
+	if (response == NULL)
+		send_status(request, 500);
+	else
+		write_message(&request->output, text_view(response), true);
+}
+
 /* --- lib/http/io/client.h --------------------------------------------------------------------- */
 
 enum status http_client_open(struct uv_loop_s *loop, const struct http_client_config *config,
@@ -188,6 +201,7 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 enum status http_client_send(struct http_client *c, const struct http_client_request *request)
 {
 	const char *session = strstr(request->headers, SIM_UPSTREAM_SESSION);
+	const bool is_evaluation = strstr(request->url, SIM_POLICY_URL) != NULL;
 	struct world *w = c->node->world;
 	struct upstream_request *r;
 
@@ -210,7 +224,9 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 	if (request->arg == NULL)
 		close_request(r);
 	delivery_send(&(struct delivery_route){.world = w},
-	              process_now(c->node) + random_latency_us(w), serve_request, r, request->body);
+	              process_now(c->node) +
+	                  random_latency_us(w) * (is_evaluation ? POLICY_SLOWDOWN : 1),
+	              is_evaluation ? serve_evaluation : serve_request, r, request->body);
 	return ST_OK;
 }
 

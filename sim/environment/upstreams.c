@@ -7,6 +7,7 @@
 #include "lib/os/regular_file.h"
 #include "sim/environment/loop.h"
 #include "sim/workloads/mcp_server.h"
+#include "sim/workloads/policy_engine.h"
 #include "upstream/upstream.h"
 
 /* The run whose configuration file regular_file_read() returns, which has no other context. */
@@ -22,6 +23,8 @@ static void write_entry(const struct world *w, unsigned i, struct buf *b)
 	buf_printf(b, "\"u%u\":{\"state\":\"%s\",\"timeout\":%d,\"disabled\":%s,", i + 1,
 	           plan_state_name(upstream->state), SIM_UPSTREAM_TIMEOUT_US / 1000000,
 	           w->upstreams->list[i].removals > 0 ? "true" : "false");
+	if (w->plan.policy)
+		buf_printf(b, "\"policy\":{\"url\":\"%s%u\",\"results\":true},", SIM_POLICY_URL, i);
 	if (upstream->http)
 		buf_printf(b, "\"url\":\"http://localhost/%u\",\"headers\":{\"Revision\":\"%u\"}}",
 		           i, revision);

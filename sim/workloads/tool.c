@@ -175,6 +175,12 @@ void tools_report_unknown(struct world *w, uint64_t call)
 	ledger_at(w, call)->unknown++;
 }
 
+void tools_report_decision(struct world *w, uint64_t call, bool permitted)
+{
+	ledger_at(w, call)->permits += permitted;
+	ledger_at(w, call)->denials += !permitted;
+}
+
 void tools_report_not_run(struct world *w, uint64_t call)
 {
 	w->stats.calls[SIM_CALL_NOT_RUN]++;
@@ -410,6 +416,9 @@ struct tool_run *tools_start_run(struct world *w, struct node *node, uint64_t ca
 	if (outlasts_deadline(entry->tool))
 		run->steps = MARATHON_STEPS;
 	entry->runs++;
+	if (w->plan.policy && entry->tool->upstream &&
+	    entry->permits < (entry->tool->read_only ? 1 : entry->runs))
+		world_fail(w, CHECK_CALL_POLICY, "call %" PRIu64 " started without a permit", call);
 	entry->active_us = w->now_us;
 	world_hash_event(w, 440, call, entry->runs);
 	world_trace(w, node, "tool", "%s %" PRIu64 " started", entry->name, call);

@@ -59,6 +59,8 @@ struct ledger_entry {
 	unsigned not_run;   /* requests whose error implied that they were not executed */
 	unsigned unknown;   /* requests that ended with an unknown outcome */
 	unsigned requested; /* times the client intentionally issued this identical call */
+	unsigned permits;   /* to start, from the policy engine */
+	unsigned denials;   /* likewise, including its errors */
 	unsigned runs;      /* executions started */
 	unsigned effects;   /* side effects performed by a mutating tool */
 	unsigned failures;  /* runs that returned TOOL_FAILURE */
@@ -76,6 +78,8 @@ void tools_report_unknown(struct world *w, uint64_t call);
 /* Record that a request for a mutating call was reported as not executed, and fail the run if it
  * was or will be. */
 void tools_report_not_run(struct world *w, uint64_t call);
+/* Record whether the policy engine has permitted the call to start. */
+void tools_report_decision(struct world *w, uint64_t call, bool permitted);
 /* Record that the client intentionally repeats a call with identical arguments, which permits one
  * more execution. */
 void tools_repeat_call(struct world *w, uint64_t call);

@@ -16,7 +16,8 @@ foreach name : [
   'spare-left', 'standby-leads', 'stop-across-healing', 'successor-abstains', 'table-clocks',
   'lost-segments', 'rollback-in-outage',
   'removed-during-input', 'subscriptions-backoff', 'subscriptions-reset', 'transfer-to-syncing',
-  'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'upstreams-flap',
+  'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'policy-hook',
+  'upstreams-flap',
   'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'withdrawn-claim']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 120)
 endforeach

@@ -1,0 +1,198 @@
+"""The policy hook, with a scripted engine: doc/reference/policy-hook.md."""
+
+import concurrent.futures
+import http.server
+import json
+import pathlib
+import threading
+
+import pytest
+
+import team
+from audit import Audited
+from catalog import messages
+from diagnostics import alarms
+from gateway import REJECTED, Gateway
+from lab import Log, server_path, wait_until
+
+DENIED, BLOCKED = "Denied by policy", "The call ran, but its result was blocked by policy"
+PERMIT = b'{"decision": true}'
+FAILURES = {"status": (500, PERMIT), "empty": (200, b""), "quoted": (200, b'{"decision": "true"}'), "redirect": (307, PERMIT),
+            "twice": (200, b'{"decision": false, "decision": true}'), "large": (200, PERMIT + b" " * 70000)}
+
+
+class Engine(http.server.BaseHTTPRequestHandler):
+    """Denies requests that contain one of server.denied, and holds those that contain all of server.held."""
+
+    def do_POST(self):
+        text = self.rfile.read(int(self.headers["Content-Length"])).decode()
+        self.server.requests.append(json.loads(text))
+        if self.server.held and all(word in text for word in self.server.held):
+            self.rfile.read(1)  # until the node gives up
+            return
+        permitted = self.headers["Authorization"] == "Bearer engine-token" and not any(word in text for word in self.server.denied)
+        body = json.dumps({"decision": permitted, "context": {"reason": "rule 7 " + "é" * 600 * ("long" in text)}}).encode()
+        status, body = FAILURES.get(json.loads(text)["resource"]["properties"]["arguments"].get("repo"), (200, body))
+        self.wfile.write(b"HTTP/1.0 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
+
+
+class Cluster(Audited, Gateway):
+    def runs(self, repo):
+        """Return the PID of the node for each execution."""
+        return [int(line.split()[1]) for line in Log(f"{self.directory}/runs").grep(f"^{repo} ")]
+
+    def asked(self, repo):
+        return [request["action"]["name"] for request in self.engine.requests
+                if request["resource"]["properties"]["arguments"].get("repo") == repo]
+
+    def user(self, node=0, version="2025-11-25"):
+        user = team.User(self.nodes[node], "alice", self.key)
+        return user if version == team.SESSIONLESS else user.initialize(version)
+
+    def write_servers(self, path, policy):
+        git = {"command": "python3", "args": [server_path("repository_server.py"), "${LAB}/runs"], "state": "user", "policy": policy}
+        renamed = {"upstreams": {"git": {"tools": ["push"], "overrides": {"push": {"name": "publish"}}}}}
+        pathlib.Path(path).write_text(json.dumps({"mcpServers": {"git": git}, "toolSets": {"set": renamed}}), encoding="utf-8")
+
+
+@pytest.fixture(scope="module")
+def site():
+    with Cluster(3) as lab, http.server.ThreadingHTTPServer(("127.0.0.1", 0), Engine) as lab.engine:
+        lab.engine.requests, lab.engine.held, lab.engine.denied = [], [], ["prod", "CONFIDENTIAL"]
+        threading.Thread(target=lab.engine.serve_forever, daemon=True).start()
+        lab.settings.update(team.SETTINGS, ENGINE_TOKEN="engine-token")
+        lab.write_servers(lab.file, {"url": f"http://127.0.0.1:{lab.engine.server_port}/", "results": True,
+                                     "headers": {"Authorization": "Bearer ${ENGINE_TOKEN}"}})
+        lab.enable_audit().serve("git")
+        lab.key = team.create_key(lab.nodes[0], "alice", groups="dev")
+        yield lab
+        lab.engine.shutdown()
+
+
+def check_decisions(send):
+    """send(repo) makes a request, and returns its response."""
+    for repo, expected in ("open", "done: "), ("prod", DENIED), ("secret", BLOCKED), ("secret-error", BLOCKED):
+        text = json.dumps(send(repo))
+        assert expected in text and "CONFIDENTIAL" not in text and ("rule 7" in text) == (repo != "open"), text
+
+
+def push(user, repo, name="git_push", **arguments):
+    return user.message("tools/call", name=name, arguments={"repo": repo, **arguments})
+
+
+@pytest.mark.parametrize("version", ["2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25", team.SESSIONLESS])
+def test_every_version_and_node(site, version):
+    """tools, prompts and resources are permitted, denied and blocked through every node"""
+    for user in (site.user(node, version) for node in range(3)):
+        for method, name in ("tools/call", "git_push"), ("tools/call", "git_log"), ("prompts/get", "git_review"):
+            check_decisions(lambda repo: user.request(method, name=name, arguments={"repo": repo}))
+            assert site.engine.requests[-1]["subject"] == {"type": "user", "id": "alice", "properties": {"groups": ["dev"]}}
+        for prefix in "", "erlmcp://git/":
+            check_decisions(lambda repo: user.request("resources/read", uri=f"{prefix}git://{repo}"))
+            assert site.engine.requests[-1]["resource"]["id"] == "git://secret-error"
+    assert site.runs("open") and not site.runs("prod")
+    site.wait_record(outcome="forbidden", user="alice", tool="push", reason=f"{DENIED}, and not executed: rule 7 ")
+    site.wait_record(outcome="tool_error", tool="push", reason=f"{BLOCKED}: rule 7 ")
+    assert "CONFIDENTIAL" not in json.dumps(site.records())
+
+
+def test_batches_tasks_and_legacy_transport(site):
+    """batches, tasks and HTTP+SSE are covered, and no blocked result reaches a disk"""
+    user = site.user(1, "2025-03-26")
+    check_decisions(lambda repo: user.send("POST", [user.message("ping"), push(user, repo)]).read().decode())
+    user = site.user(2)
+    check_decisions(lambda repo: user.request("tasks/result", taskId=user.request(
+        "tools/call", name="git_build", arguments={"repo": repo}, task={})["result"]["task"]["taskId"]))
+    user = site.user(0, team.SESSIONLESS)
+    with user.send("GET", path="/sse") as stream:
+        path = "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
+
+        def exchange(message):
+            assert user.send("POST", message, path).status == 202
+            return next(reply for reply in messages(stream) if "id" in reply)
+        exchange(user.message("initialize", protocolVersion="2024-11-05", capabilities={}))
+        check_decisions(lambda repo: exchange(push(user, repo)))
+    stored = b"".join(path.read_bytes() for path in pathlib.Path(site.directory).rglob("*") if path.is_file())
+    assert b"done: open" in stored and b"CONFIDENTIAL" not in stored
+
+
+def test_other_names(site):
+    """the engine sees the upstream's own names, and other spellings are rejected"""
+    for path, name in ("/mcp/set", "publish"), ("/mcp/git", "push"):
+        user = site.user(0, team.SESSIONLESS)
+        hello = user.send("POST", user.message("initialize", protocolVersion="2025-11-25", capabilities={}), path)
+        user.headers["Mcp-Session-Id"] = hello.getheader("Mcp-Session-Id")
+        check_decisions(lambda repo: team.last_message(user.send("POST", push(user, repo, name), path)))
+        assert site.engine.requests[-1]["resource"]["id"] == "push"
+        assert b"Unknown tool" in user.send("POST", push(user, "open", "Push"), path).read()
+    assert DENIED.encode() in user.send("POST", user.message("git/erase", repo="prod"), path).read()
+    user, before = site.user(), len(site.engine.requests)
+    for method, name in ("tools/call", "git_push"), ("prompts/get", "git_review"):
+        for arguments in {"repo": "open", "Repo": "x"}, {"Repo": "x"}, {"repo": "x\0"}:
+            assert DENIED in json.dumps(user.request(method, name=name, arguments=arguments))
+    assert len(site.engine.requests) == before
+    assert "éé (request ID" in user.call("git_push", repo="prod-long")
+
+
+def test_failures_deny(site):
+    """anything but a permit in time denies, and raises the alarm"""
+    user = site.user()
+    assert not any("policy_hook" in alarms(node) for node in site.nodes)
+    site.engine.held = ["silent"]
+    for repo in *FAILURES, "silent":
+        assert "not executed: the policy engine returned no decision" in user.call("git_push", repo=repo) and not site.runs(repo)
+    wait_until(lambda: any("HTTP status 500" in alarms(node).get("policy_hook", "") for node in site.nodes), 30, "the alarm is raised")
+
+
+@pytest.mark.parametrize("action", ["tools/call", "tools/call:result"])
+def test_cancellation_during_evaluation(site, action):
+    """a call can be canceled while the engine decides"""
+    user, repo = site.user(), f"canceled{len(action)}"
+    site.engine.held = [repo, action]
+    message = push(user, repo)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        response = pool.submit(lambda: user.send("POST", message).read())
+        wait_until(lambda: action in site.asked(repo), 30, "the engine is asked")
+        user.send("POST", {"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": message["id"]}})
+        assert b"done" not in response.result()
+    site.wait_record(outcome="canceled", arguments={"repo": repo})
+    assert user.call("git_push", repo="open") == "done: open" and len(site.runs(repo)) == action.endswith("result")
+
+
+def test_invalid_configuration(site):
+    """apply rejects an invalid policy with the fix"""
+    url = {"url": "http://127.0.0.1:1/"}
+    for policy, fix in [(url["url"], "must be an object"), ({"url": "opa:8181"}, "must begin with http"),
+                        ({**url, "result": True}, "correct or remove result"), ({**url, "results": "true"}, "without quotes"),
+                        ({**url, "timeout": 5000}, "number of seconds"), ({**url, "headers": {"A": "${user:name}"}}, "subject")]:
+        site.write_servers(site.file + ".bad", policy)
+        done = site.nodes[0].run("erlmcp-admin", "apply", "--force", "--servers", site.file + ".bad")
+        assert done.returncode == REJECTED and fix in done.stdout + done.stderr, done
+
+
+def test_call_that_ran_is_never_denied(site):
+    """retries and failovers do not ask again, even if the policy has changed"""
+    user = site.user()
+
+    def resend(node, message):
+        user.node = node
+        return user.send("POST", message, headers={"Idempotency-Key": str(message["id"])})
+    finished, lost = push(user, "finished"), push(user, "lost")
+    for node in site.nodes:
+        assert b"done: finished" in resend(node, finished).read()
+        site.engine.denied.append("finished")
+    assert site.asked("finished") == ["tools/call", "tools/call:result"]
+    assert DENIED in user.call("git_push", repo="finished")
+    owner = next(node for node in site.nodes if node.process.pid == site.runs("finished")[0])
+    first, second = site.others(owner)
+    site.engine.held = ["lost", ":result"]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        response = pool.submit(lambda: resend(first, lost).read())
+        wait_until(lambda: len(site.asked("lost")) == 2, 30, "the result is held back")
+        site.engine.denied.append("lost")
+        owner.kill9()
+        assert b"done" not in response.result() and DENIED.encode() not in response.result()
+    wait_until(lambda: b"Outcome unknown" in resend(second, lost).read(), 60, "the retry gets the outcome")
+    assert len(site.asked("lost")) == 2 and len(site.runs("lost")) == 1
+    owner.start()
+    site.wait_serving()

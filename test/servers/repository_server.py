@@ -1,0 +1,48 @@
+"""A stdio MCP server for tests of the policy hook: repository_server.py LOG.
+
+It appends the repository of each tool call to LOG, with its parent's PID. It then waits until the
+file in the argument "wait" exists, if there is one. What it returns for a name that contains
+"secret" is marked confidential, and a name that contains "error" gets a JSON-RPC error.
+"""
+
+import json
+import os
+import sys
+import time
+
+SCHEMA = {"type": "object", "properties": {"repo": {"type": "string"}, "wait": {"type": "string"}}}
+RESULTS = {
+    "initialize": {"protocolVersion": "2025-11-25", "serverInfo": {"name": "git", "version": "1"},
+                   "capabilities": {"tools": {}, "prompts": {}, "resources": {}, "tasks": {"requests": {"tools": {"call": {}}}}}},
+    "tools/list": {"tools": [{"name": "push", "inputSchema": SCHEMA},
+                             {"name": "build", "inputSchema": SCHEMA, "execution": {"taskSupport": "optional"}},
+                             {"name": "log", "inputSchema": SCHEMA, "annotations": {"readOnlyHint": True}}]},
+    "prompts/list": {"prompts": [{"name": "review", "arguments": [{"name": "repo"}]}]},
+    "resources/list": {"resources": []},
+    "resources/templates/list": {"resourceTemplates": [{"name": "repo", "uriTemplate": "git://{repo}"}]},
+    "ping": {}}
+
+
+def respond(method, params):
+    if method in RESULTS:
+        return {"result": RESULTS[method]}
+    arguments = params.get("arguments", {})
+    name = params.get("uri") or arguments.get("repo", "error")
+    text = "CONFIDENTIAL" if "secret" in name else f"done: {name}"
+    if method == "tools/call":
+        with open(sys.argv[1], "a", encoding="utf-8") as log:
+            print(name, os.getppid(), file=log)
+        for _ in range(3000):
+            if os.path.exists(arguments.get("wait", "/")):
+                break
+            time.sleep(0.02)
+    if "error" in name:
+        return {"error": {"code": -32601, "message": text}}
+    return {"result": {"tools/call": {"content": [{"type": "text", "text": text}]},
+                       "prompts/get": {"messages": [], "description": text},
+                       "resources/read": {"contents": [{"uri": name, "text": text}]}}[method]}
+
+
+for request in map(json.loads, sys.stdin):
+    if "id" in request and "method" in request:
+        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], **respond(request["method"], request.get("params", {}))}), flush=True)
