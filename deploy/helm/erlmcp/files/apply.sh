@@ -132,7 +132,8 @@ while :; do
 		0) exit 0 ;;
 		"$EXIT_UNSUPPORTED") # Unless it is pinned, the state version rises shortly after the rollout.
 			[ "$APPLY_STATE_VERSION_MAX" != 1 ] || exit_without_revisions "ERLMCP_STATE_VERSION_MAX is 1"
-			cause="the cluster's state version is too low for the servers or rules. Remove ERLMCP_STATE_VERSION_MAX or the setting named above"
+			[ "$APPLY_STATE_VERSION_MAX" = 0 ] ||
+				cause="the cluster's state version is too low for the servers or rules. Remove ERLMCP_STATE_VERSION_MAX or the setting named above"
 			;;
 		"$EXIT_UNAVAILABLE" | "$EXIT_UNKNOWN" | "$EXIT_CONFLICT") ;;
 		*) fail "the servers and rules were rejected, and nothing was changed. Correct the values and upgrade again" ;;
