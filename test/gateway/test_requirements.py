@@ -56,6 +56,7 @@ def test_refused_beside_0_5_0():
                 output = admin(new, "apply", *change, *options, code=UNSUPPORTED)
                 assert f"{setting} {NEEDS}" in output and "upgrade every member to 0.6.0" in output
         assert NEEDS in admin(old, "apply", *distrust, code=REJECTED)
+        assert "arguments" in admin(old, "apply", "--force", "--rules", lab.save({"rules": [rule]}), code=REJECTED)
         for node in new, old:
             check_invalid(node, "--mcp-servers-file", distrust[1])
         assert history(new) == [1] and not has_alarm(new)
