@@ -134,6 +134,27 @@ def test_other_names(site):
     assert "éé (request ID" in user.call("git_push", repo="prod-long")
 
 
+def test_tool_of_one_user(site):
+    """spellings are checked against the user's own definition, which only the entry node reads"""
+    site.user().call("git_push", repo="enable")
+    for user in map(site.user, range(3)):
+        wait_until(lambda: "git_own" in json.dumps(user.request("tools/list")), 30, "the tool is listed")
+        assert user.call("git_own", repo="open") == "done: open"
+        assert DENIED in json.dumps(user.request("tools/call", name="git_own", arguments={"Repo": "x"}))
+
+
+def test_blocked_errors_stay_out_of_diagnostics(site):
+    """the status of a failing upstream does not quote errors that the policy may block"""
+    for user in site.user(), team.User(site.nodes[0], "bob"), team.User(site.nodes[0], "carol"):
+        for _ in range(10):
+            assert BLOCKED in user.call("git_push", repo="secret-error")
+
+    def statuses():
+        return json.dumps([node.status() for node in site.nodes])
+    wait_until(lambda: "error -32603" in statuses(), 30, "the failures are reported")
+    assert "CONFIDENTIAL" not in statuses()
+
+
 def test_failures_deny(site):
     """anything but a permit in time denies, and raises the alarm"""
     user = site.user()

@@ -24,6 +24,9 @@ RESULTS = {
 
 
 def respond(method, params):
+    if params.get("arguments") == {"repo": "enable"}:  # a tool that only this client has
+        RESULTS["tools/list"]["tools"].append({"name": "own", "inputSchema": SCHEMA})
+        print(json.dumps({"jsonrpc": "2.0", "method": "notifications/tools/list_changed"}), flush=True)
     if method in RESULTS:
         return {"result": RESULTS[method]}
     arguments = params.get("arguments", {})
@@ -37,7 +40,7 @@ def respond(method, params):
                 break
             time.sleep(0.02)
     if "error" in name:
-        return {"error": {"code": -32601, "message": text}}
+        return {"error": {"code": -32603 if "secret" in name else -32601, "message": text}}
     return {"result": {"tools/call": {"content": [{"type": "text", "text": text}]},
                        "prompts/get": {"messages": [], "description": text},
                        "resources/read": {"contents": [{"uri": name, "text": text}]}}[method]}

@@ -57,7 +57,7 @@ static json_t *decode_params(const struct call *call, char reason[AUTHZEN_REASON
 }
 
 /* The gateway cannot know which arguments a policy reads, so it protects all declared ones. */
-static json_t *decode_arguments(const struct call *call, char reason[AUTHZEN_REASON_SIZE])
+json_t *authzen_decode_arguments(const struct call *call, char reason[AUTHZEN_REASON_SIZE])
 {
 	json_auto_t *arguments = NULL;
 	json_auto_t *schema = NULL;
@@ -108,7 +108,7 @@ bool authzen_put_request(struct buf *body, const struct call *call, const char *
 
 	(void)snprintf(reason, AUTHZEN_REASON_SIZE, "%s", status_text(ST_NOMEM));
 	properties = json_pack("{s:s, s:o}", "upstream", upstream_name(call->entry->provider),
-	                       "arguments", decode_arguments(call, reason));
+	                       "arguments", authzen_decode_arguments(call, reason));
 	if (properties == NULL || (response.len > 0 && !add_outcome(properties, response)))
 		return false;
 	/* Cerbos omits the outputs of its rules, and thus the reason, unless they are requested. */

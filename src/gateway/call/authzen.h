@@ -15,6 +15,11 @@ enum { AUTHZEN_REASON_SIZE = AMBIGUITY_REASON_MAX };
 /* What a response to an evaluation request says. */
 enum authzen_decision { AUTHZEN_MALFORMED, AUTHZEN_DENY, AUTHZEN_PERMIT };
 
+/* Return the arguments that the engine would receive for a call, of which only the entry, method
+ * and params are read. Returns a new reference, or NULL with a message in reason if they are
+ * ambiguous. If memory runs out, reason may be left unchanged. */
+json_t *authzen_decode_arguments(const struct call *call, char reason[AUTHZEN_REASON_SIZE]);
+
 /* Append to body the evaluation request for a call to an upstream. target is the upstream's own
  * name or URI for what is called. response is the call's JSON-RPC response, or empty to ask whether
  * it may start. Returns false with a message in reason if the upstream could read the arguments

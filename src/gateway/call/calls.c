@@ -29,8 +29,11 @@
 
 bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct call_params *params)
 {
-	struct gateway_call *call = gateway_call_new(gw, params->session);
+	struct gateway_call *call;
 
+	if (!policy_hook_prepare_request(params->request, params->entry))
+		return false;
+	call = gateway_call_new(gw, params->session);
 	if (call == NULL)
 		return false;
 	gateway_call_ref(call);

@@ -5,6 +5,7 @@
 
 #include "gateway/call/authzen.h"
 #include "gateway/call/policy_query.h"
+#include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/policy.h"
@@ -14,6 +15,9 @@ enum {
 	RESPONSE_BYTES_MAX = 64 << 10,
 	ALARM_US = 120000000, /* how long the alarm outlasts the latest failure */
 };
+
+/* The member of a request's context that says why its arguments are ambiguous. */
+#define AMBIGUITY_KEY "ambiguity"
 
 /* The cause may name internal hosts, so only the alarm has it. */
 #define NO_DECISION_MESSAGE                                                                        \
@@ -25,10 +29,33 @@ static const struct upstream_config *upstream_config_of(const struct gateway_cal
 	return ((const struct upstream *)call->invocation.entry->provider)->config;
 }
 
+static bool has_policy(const struct provider *provider)
+{
+	return provider_is_upstream(provider) &&
+	       ((const struct upstream *)provider)->config->policy != NULL;
+}
+
+bool policy_hook_prepare_request(json_t *request, const struct catalog_entry *entry)
+{
+	char reason[AUTHZEN_REASON_SIZE];
+	json_auto_t *arguments = NULL;
+
+	if (!has_policy(entry->provider))
+		return true;
+	(void)snprintf(reason, sizeof reason, "%s", status_text(ST_NOMEM));
+	arguments =
+	    authzen_decode_arguments(&(struct call){.entry = entry,
+	                                            .method = json_get_str(request, "method"),
+	                                            .params = json_object_get(request, "params")},
+	                             reason);
+	return arguments != NULL ||
+	       json_object_set_new(json_object_get(request, GATEWAY_CONTEXT_KEY), AMBIGUITY_KEY,
+	                           json_text(reason)) == 0;
+}
+
 bool policy_hook_checks_call(const struct gateway_call *call)
 {
-	return provider_is_upstream(call->invocation.entry->provider) &&
-	       upstream_config_of(call)->policy != NULL;
+	return has_policy(call->invocation.entry->provider);
 }
 
 /* The gateway's own errors say whether the call ran. Blocking one would claim that it did. */
@@ -111,11 +138,17 @@ static enum status send_query(struct policy_query *query, struct bytes_view body
 void policy_hook_ask(struct gateway_call *call, struct bytes_view response,
                      policy_decision_cb on_decision)
 {
+	const char *ambiguity =
+	    json_opt_str(json_object_get(call->request, GATEWAY_CONTEXT_KEY), AMBIGUITY_KEY);
 	const char *routed = call_route_get(call->request).target;
 	AUTO_BUF body = buf_with_limit(SIZE_MAX);
 	char reason[AUTHZEN_REASON_SIZE];
 	struct policy_query *query;
 
+	if (ambiguity != NULL) {
+		report_decision(call, on_decision, ambiguity);
+		return;
+	}
 	if (!authzen_put_request(&body, &call->invocation,
 	                         routed != NULL ? routed : call->invocation.entry->name, response,
 	                         reason)) {

@@ -9,6 +9,7 @@
 #include "mcp/protocol.h"
 #include "telemetry/metrics/upstream_stats.h"
 #include "upstream/config/config.h"
+#include "upstream/config/policy.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/call_window.h"
 #include "upstream/diagnostics/failure_sources.h"
@@ -93,7 +94,10 @@ void upstream_count_result(struct upstream *up, const struct call *call, const j
 void upstream_count_error(struct upstream *up, const struct call *call, const json_t *error)
 {
 	json_auto_t *code = payload_member(error, "code");
-	json_auto_t *message = payload_member(error, "message");
+	const struct upstream_policy *policy = up->config->policy;
+	json_auto_t *message = policy != NULL && policy->checks_results
+	                           ? json_string("(not kept, because the policy may block it)")
+	                           : payload_member(error, "message");
 	char reason[256];
 
 	if (!rpc_code_blames_request(json_integer_value(code))) {
