@@ -18,8 +18,8 @@
 #include "node/identity_file.h"
 #include "node/sandbox_options.h"
 #include "upstream/check.h"
+#include "upstream/config/pins.h"
 #include "upstream/document.h"
-#include "upstream/provider/jsonc.h"
 #include "upstream/signed_identity.h"
 
 enum { SYS_CONFIG_LINES_MAX = 100000 };
@@ -278,7 +278,7 @@ void config_check_servers(json_t *list, const struct node_config *c, json_t *doc
 	u.entry.path = top;
 	u.entry.value = document != NULL
 	                    ? json_incref(document)
-	                    : jsonc_load_file(c->mcp_servers_file, unused, sizeof unused);
+	                    : pins_load_servers_file(c->mcp_servers_file, unused, sizeof unused);
 	if (u.set == NULL || upstream_check_file(u.set, !has_error(list, before), message) != ST_OK)
 		config_problems_add_for_file(&u.problems, message);
 	if (document == NULL)

@@ -19,6 +19,7 @@
 #include "node/identity_file.h"
 #include "replication/store/archive.h"
 #include "replication/store/store.h"
+#include "upstream/config/pins.h"
 #include "upstream/provider/jsonc.h"
 
 enum {
@@ -201,7 +202,8 @@ uint64_t revision_check_node(json_t *list, const struct node_config *config, boo
 {
 	const char *rules_file = config_get_text(config, "mcp_rules_file");
 	char unused[CONFIG_MESSAGE_MAX];
-	json_auto_t *servers = jsonc_load_file(config->mcp_servers_file, unused, sizeof unused);
+	json_auto_t *servers =
+	    pins_load_servers_file(config->mcp_servers_file, unused, sizeof unused);
 	json_auto_t *rules = jsonc_load_file(rules_file, unused, sizeof unused);
 	json_t *const files[REVISION_PARTS] = {servers, rules};
 

@@ -12,6 +12,7 @@
 #include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/api/erlang_registry.h"
+#include "node/feature/pins/feature.h"
 #include "node/feature/revisions/feature.h"
 #include "node/feature/sign_in/monitor.h"
 #include "node/feature/telemetry/feature.h"
@@ -234,6 +235,7 @@ const struct frontend_handler node_frontend_handlers[FRONTEND_REQUEST_TYPES] = {
     [TO_FRONTEND_REVISION] = {revisions_on_request, sizeof(struct api_caller)},
     [TO_FRONTEND_UPDATE_UPSTREAM] = {gateway_on_update_request,
                                      sizeof(struct upstream_update_request)},
+    [TO_FRONTEND_DEFINITIONS] = {pins_on_definitions_request, 0},
     [TO_FRONTEND_PROBE_SIGN_IN] = {idp_monitor_on_probe_request, 0},
     [TO_FRONTEND_LOG_LEVEL] = {gateway_on_log_level, sizeof(enum log_level)},
     [TO_FRONTEND_LIST_CALLS] = {calls_on_list_request, 0},

@@ -217,6 +217,8 @@ void upstream_free(struct upstream *up)
 	queue_remove(&up->link);
 	upstream_config_free(up->config);
 	upstream_catalog_free(up->catalog);
+	json_decref(up->mismatches);
+	json_decref(up->logged_hints);
 	free(up->account);
 	free(up->health);
 	free(up->output);

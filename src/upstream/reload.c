@@ -12,6 +12,7 @@
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
+#include "upstream/config/pins.h"
 #include "upstream/core/state.h"
 #include "upstream/document.h"
 #include "upstream/instance/assignment.h"
@@ -296,6 +297,9 @@ static void reuse_trial(struct upstream *up)
 		up->has_started = true;
 		lists = json_deep_copy(upstream_lists(tested));
 		(void)upstream_update_lists(up, lists, false);
+		if (pins_of(up->config->entry) !=
+		    NULL) /* forget the previous version's mismatches */
+			upstream_rebuild_catalog(up);
 		return;
 	}
 }
@@ -307,6 +311,8 @@ static void update_in_place(struct upstream *old, struct upstream *up)
 		return;
 	report_change(old, "change_upstream");
 	SWAP(old->config->entry, up->config->entry);
+	if (pins_of(old->config->entry) != NULL)
+		upstream_rebuild_catalog(old);
 	(void)json_object_set(old->config->wanted_secrets, "fields",
 	                      json_object_get(up->config->wanted_secrets, "fields"));
 }

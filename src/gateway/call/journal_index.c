@@ -78,6 +78,19 @@ bool journal_awaits_delivery(struct ipc_session session, struct bytes_view id)
 	return false;
 }
 
+bool journal_has_unsettled_mutation(struct ipc_session session)
+{
+	struct journal_event begin;
+	struct ipc_stream s;
+
+	while (ipc_next_stream(&session, &s)) {
+		if (journal_event_decode(s.first, &begin) == ST_OK && begin.type == JOURNAL_BEGIN &&
+		    !begin.retryable && !is_settled(&s))
+			return true;
+	}
+	return false;
+}
+
 static bool has_stream(struct ipc_session session, uint32_t stream)
 {
 	struct ipc_stream s;

@@ -33,4 +33,7 @@ bool journal_awaits_delivery(struct ipc_session session, struct bytes_view id);
 bool journal_select_stream(struct ipc_session session, uint64_t digest, bool has_key,
                            uint32_t *ret);
 
+/* Return whether the session has a mutating call that was neither delivered nor canceled. */
+bool journal_has_unsettled_mutation(struct ipc_session session);
+
 #endif

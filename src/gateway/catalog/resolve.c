@@ -430,6 +430,18 @@ struct resolution catalog_resolve_for(const struct gateway *gw, const struct cat
 	return result;
 }
 
+void catalog_make_mutating(struct resolution *result, json_t *root)
+{
+	const struct catalog_entry *tool = catalog_entry_ref(result->entry);
+	struct call_route route = call_route_get(root);
+
+	route.read_only = false;
+	result->entry = upstream_reclassify_tool(tool, false);
+	catalog_entry_unref(tool);
+	if (result->entry == NULL || !call_route_set(root, &route))
+		*result = failure(RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
+}
+
 static bool is_sessionless(const json_t *root)
 {
 	const json_t *meta = json_object_get(json_object_get(root, "params"), "_meta");

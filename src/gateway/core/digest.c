@@ -1,5 +1,6 @@
 #include "gateway/core/digest.h"
 
+#include <assert.h>
 #include <string.h>
 
 #include <openssl/evp.h>
@@ -39,6 +40,22 @@ uint64_t gateway_principal_digest(const struct gateway *gw, const char *principa
 	json_auto_t *value = json_pack("{s:s}", "principal", principal);
 
 	return gateway_name_digest(gw, value);
+}
+
+struct session_id gateway_marker_id(const struct gateway *gw, const struct session_id *session,
+                                    uint64_t digest)
+{
+	char text[SESSION_ID_STR_SIZE];
+	uint64_t halves[2] = {digest};
+	json_auto_t *scope = NULL;
+	struct session_id id;
+
+	session_id_format(session, text);
+	scope = json_pack("{s:s}", "marker", text);
+	assert(scope != NULL); /* with a wrong ID, a call could run twice */
+	halves[1] = gateway_json_digest(gw, scope);
+	memcpy(id.bytes, halves, sizeof halves);
+	return id;
 }
 
 struct affinity_key gateway_affinity_key(const struct provider *p, const struct mcp_session *s,

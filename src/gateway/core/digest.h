@@ -9,6 +9,7 @@
 #include "upstream/provider/provider.h"
 
 struct gateway;
+struct session_id;
 struct mcp_session;
 
 /* Return a keyed digest of a JSON value (HMAC-SHA256, truncated to 64 bits). It is the same on all
@@ -28,5 +29,11 @@ uint64_t gateway_principal_digest(const struct gateway *gw, const char *principa
  * not used, because the client controls it. */
 struct affinity_key gateway_affinity_key(const struct provider *p, const struct mcp_session *s,
                                          uint64_t principal);
+
+/* Return the ID of a dispatch marker: the empty session which records that a mutating call with an
+ * Idempotency-Key has begun in a client's session. digest is gateway_json_digest() of the request.
+ */
+struct session_id gateway_marker_id(const struct gateway *gw, const struct session_id *session,
+                                    uint64_t digest);
 
 #endif

@@ -17,6 +17,7 @@ struct comparison {
 	enum revision_part part;
 	struct buf path; /* printable */
 	struct buf *out;
+	size_t json_flags; /* for printed values */
 };
 
 static void print_line(struct comparison *comparison, char sign, const char *text)
@@ -34,7 +35,7 @@ static void print_line(struct comparison *comparison, char sign, const char *tex
 
 static void print_value(struct comparison *comparison, char sign, const json_t *value)
 {
-	char *text = json_dumps(value, JSON_ENCODE_ANY);
+	char *text = json_dumps(value, JSON_ENCODE_ANY | comparison->json_flags);
 
 	if (value != NULL)
 		print_line(comparison, sign, text);
@@ -165,7 +166,7 @@ static void compare_servers(struct comparison *comparison, json_t *before, json_
 
 void revision_difference(enum revision_part part, json_t *before, json_t *after, struct buf *ret)
 {
-	struct comparison comparison = {part, buf_with_limit(SIZE_MAX), ret};
+	struct comparison comparison = {part, buf_with_limit(SIZE_MAX), ret, 0};
 
 	/* A servers file that was given as the rules by mistake has secrets too. */
 	if (part == REVISION_SERVERS || upstream_config_entries(after) != NULL)
@@ -173,5 +174,15 @@ void revision_difference(enum revision_part part, json_t *before, json_t *after,
 	else
 		compare_values(&comparison, (struct version){before, before},
 		               (struct version){after, after});
+	buf_close(&comparison.path);
+}
+
+void revision_value_difference(json_t *before, json_t *after, struct buf *ret)
+{
+	struct comparison comparison = {REVISION_RULES, buf_with_limit(SIZE_MAX), ret,
+	                                JSON_ENSURE_ASCII};
+
+	compare_values(&comparison, (struct version){before, before},
+	               (struct version){after, after});
 	buf_close(&comparison.path);
 }

@@ -14,4 +14,8 @@ struct buf;
  * by buf_status(). */
 void revision_difference(enum revision_part part, json_t *before, json_t *after, struct buf *ret);
 
+/* The same for any two values, of which either may be NULL. Nothing is masked, and values are
+ * printed in ASCII, which reveals invisible characters. */
+void revision_value_difference(json_t *before, json_t *after, struct buf *ret);
+
 #endif

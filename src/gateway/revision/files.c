@@ -15,8 +15,8 @@
 #include "gateway/revision/requirements.h"
 #include "lib/os/file_watch.h"
 #include "lib/os/regular_file.h"
+#include "upstream/config/pins.h"
 #include "upstream/document.h"
-#include "upstream/provider/jsonc.h"
 #include "upstream/reload.h"
 
 enum {
@@ -74,7 +74,7 @@ static void read_file(struct watched_file *file)
 
 	file->error[0] = '\0';
 	file->digest = 0;
-	file->document = jsonc_load_file(file->path, file->error, sizeof file->error);
+	file->document = pins_load_servers_file(file->path, file->error, sizeof file->error);
 	file->followed = file->followed && upstream_document_equal(previous, file->document);
 	file->missing =
 	    file->document == NULL && regular_file_read(file->path, &probe, &cause) == ST_NOT_FOUND;

@@ -8,8 +8,8 @@
 #include "gateway/core/state.h"
 #include "gateway/revision/difference.h"
 #include "lib/base/json_text.h"
+#include "upstream/config/pins.h"
 #include "upstream/config/secret_mask.h"
-#include "upstream/provider/jsonc.h"
 #include "upstream/reload.h"
 
 /* A label names a document or, if that could not be read, gives the reason. */
@@ -122,7 +122,7 @@ static json_t *read_second_operand(const struct gateway *gw, const json_t *reque
 {
 	if (compares_own_files(request)) {
 		(void)snprintf(label, LABEL_SIZE, "%s", own_path(gw, part));
-		return jsonc_load_file(own_path(gw, part), label, LABEL_SIZE);
+		return pins_load_servers_file(own_path(gw, part), label, LABEL_SIZE);
 	}
 	if (!names_parts(request))
 		return read_labeled(gw, get_number(gw, request, "other"), part, label);

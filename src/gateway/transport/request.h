@@ -239,10 +239,13 @@ struct mcp_request {
 	int64_t tools_due_us; /* end of the wait for the user's tools; 0 before it, -1 after it */
 	struct buf user_keys;
 	struct ipc_session user; /* points into user_keys */
-	bool confirming;         /* the read only confirms the credential */
-	struct queue park_link;  /* in transport.parked, or unlinked */
-	bool was_parked;         /* it is or has been in that queue */
-	bool read;               /* a quorum has confirmed the read */
+	/* Whether a call with the same Idempotency-Key was dispatched as mutating. It is read only
+	 * if the tool is now read-only. */
+	enum { MARKER_UNREAD, MARKER_READING, MARKER_ABSENT, MARKER_FOUND } marker_state;
+	bool confirming;        /* the read only confirms the credential */
+	struct queue park_link; /* in transport.parked, or unlinked */
+	bool was_parked;        /* it is or has been in that queue */
+	bool read;              /* a quorum has confirmed the read */
 	const struct ipc_session
 	    *stored; /* what it returned, or NULL if there is no such session */
 

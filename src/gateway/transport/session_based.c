@@ -131,7 +131,8 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
 
 	response->task = session_tasks_requested(request) ? TASKS_CREATE : TASKS_NONE;
 	journal_evict(request->gateway, &request->session, response->principal, request->stored);
-	if (!request->entry->read_only &&
+	/* The tool may have become read-only since the call that this request repeats. */
+	if ((!request->entry->read_only || journal_has_unsettled_mutation(*request->stored)) &&
 	    journal_select_stream(*request->stored,
 	                          gateway_json_digest(request->gateway, request->root), has_key,
 	                          &position.stream)) {
@@ -139,7 +140,7 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
 		                     json_object_get(request->root, "id"));
 		return false;
 	}
-	*ret_stream = position.stream;
+	*ret_stream = request->entry->read_only ? 0 : position.stream;
 	return true;
 }
 

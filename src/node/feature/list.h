@@ -27,6 +27,7 @@
 	X(upstream_oauth)       \
 	X(signed_identity)      \
 	X(revisions)            \
+	X(pins)                 \
 	X(audit)                \
 	X(debugging)            \
 	X(readiness)

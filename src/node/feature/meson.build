@@ -30,6 +30,8 @@ feature_src = files(
   'limits/feature.c',
   'mcp/feature.c',
   'mcp/operator_tools.c',
+  'pins/command.c',
+  'pins/feature.c',
   'problems.c',
   'readiness/key_rotation.c',
   'readiness/prerequisites.c',

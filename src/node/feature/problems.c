@@ -7,6 +7,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "lib/os/regular_file.h"
+#include "upstream/config/pins.h"
 #include "upstream/provider/jsonc.h"
 
 enum {
@@ -262,8 +263,8 @@ void config_problems_add_for_file(const struct config_problems *p, const char *m
 {
 	char error[CONFIG_MESSAGE_MAX] = "";
 	json_auto_t *top = json_array();
-	const struct config_entry file = {.path = top,
-	                                  .value = jsonc_load_file(p->file, error, sizeof error)};
+	const struct config_entry file = {
+	    .path = top, .value = pins_load_servers_file(p->file, error, sizeof error)};
 	struct config_problems with_fix = *p;
 
 	if (file.value == NULL)

@@ -62,6 +62,8 @@
 	X(UPSTREAM_FAILING, "upstream_failing", "upstream calls failing")             \
 	/* A tool or prompt is omitted from /mcp because another has its name. */     \
 	X(NAME_CONFLICT, "name_conflict", "tool or prompt name conflict")             \
+	/* An upstream lists a definition that is not among its pins. */              \
+	X(PIN_MISMATCH, "pin_mismatch", "definitions differ from their pins")         \
 	/* The access rules file cannot be loaded. */                                 \
 	X(RULES_INVALID, "rules_invalid", "invalid access rules")                     \
 	/* Another node enforces different access rules. */                           \

@@ -120,6 +120,8 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	*notes = json_object();
 	json_array_foreach (list, i, item)
 		upstream_add_entry(up, entries, kind, item, false, *notes);
+	if (kind == CATALOG_TOOL)
+		upstream_log_trusted_hints(up, entries);
 	if (kind == CATALOG_TOOL && !sessionless)
 		upstream_warn_unmatched_filters(up->config, list);
 	if (before + catalog_count(entries, kind) > 0)
@@ -233,8 +235,10 @@ static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_c
 	changed = merge_generation(up, update, false, ret_entries_changed);
 	changed = merge_sessionless(up, json_object_get(update, "modern"), ret_entries_changed) ||
 	          changed;
-	if (changed)
+	if (changed) {
 		up->catalog->has_changed = true;
+		up->pins_reviewed = false;
+	}
 	return changed;
 }
 
@@ -373,6 +377,8 @@ void upstream_inherit_lists(struct upstream *up, const struct upstream *from)
 void upstream_rebuild_catalog(struct upstream *up)
 {
 	up->lists_fetched = false;
+	up->pins_reviewed = false;
+	(void)json_object_clear(up->mismatches);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = list_of(up->catalog->lists, kind);
 

@@ -6,11 +6,13 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
+#include "lib/base/printable.h"
 #include "mcp/definition.h"
 #include "mcp/note.h"
 #include "mcp/schema_portable.h"
 #include "mcp/skill.h"
 #include "upstream/catalog/list_notes.h"
+#include "upstream/catalog/mismatches.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
 #include "upstream/core/state.h"
@@ -21,6 +23,79 @@ bool upstream_is_connect_tool(const json_t *definition)
 
 	return name != NULL && strcmp(name, UPSTREAM_CONNECT_TOOL) == 0 &&
 	       json_object_get(json_object_get(definition, "_meta"), "erlmcp/connect") != NULL;
+}
+
+json_t *upstream_connect_tool_new(const struct upstream *up)
+{
+	return json_pack(
+	    "{s:s, s:o, s:{s:s}, s:{s:b}, s:{s:b}}", "name", UPSTREAM_CONNECT_TOOL, "description",
+	    json_sprintf("Get the link at which the user connects their account at %s. "
+	                 "Its tools appear afterward.",
+	                 up->config->name),
+	    "inputSchema", "type", "object", "annotations", "readOnlyHint", true, "_meta",
+	    "erlmcp/connect", true);
+}
+
+bool upstream_is_own_connect_tool(const struct upstream *up, const json_t *definition)
+{
+	json_auto_t *own = up->config->needs_login && upstream_is_connect_tool(definition)
+	                       ? upstream_connect_tool_new(up)
+	                       : NULL;
+
+	return json_equal(own, definition) == 1;
+}
+
+bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, json_t *item)
+{
+	if (kind == CATALOG_PROMPT)
+		return mismatches_check(up, PIN_PROMPT, item);
+	return kind == CATALOG_TOOL && !upstream_is_own_connect_tool(up, item) &&
+	       mismatches_check(up, PIN_TOOL, item);
+}
+
+static bool is_declared_read_only(const struct upstream *up, const char *name)
+{
+	return patterns_match(json_object_get(up->config->entry, "readOnly"), name);
+}
+
+void upstream_log_trusted_hints(struct upstream *up, const struct catalog *catalog)
+{
+	enum { NAMES_MAX = 10, REMEMBERED_MAX = 4096 };
+	AUTO_BUF names = buf_with_limit(SIZE_MAX);
+	const struct catalog_entry *tool;
+	size_t n = 0;
+
+	if (pins_of(up->config->entry) != NULL || up->set->served != NULL)
+		return;
+	if (up->logged_hints == NULL)
+		up->logged_hints = json_object();
+	for (size_t i = 0; (tool = catalog_at(catalog, CATALOG_TOOL, i)) != NULL; i++) {
+		if (!tool->read_only || is_declared_read_only(up, tool->name) ||
+		    upstream_is_own_connect_tool(up, tool->definition) ||
+		    json_object_get(up->logged_hints, tool->name) != NULL)
+			continue;
+		if (json_object_size(up->logged_hints) < REMEMBERED_MAX)
+			(void)json_object_set_new(up->logged_hints, tool->name, json_true());
+		if (++n <= NAMES_MAX) {
+			buf_printf(&names, "%s", n > 1 ? ", " : "");
+			printable_text(&names, tool->name);
+		}
+	}
+	if (n > NAMES_MAX)
+		buf_printf(&names, " and %zu more", n - NAMES_MAX);
+	if (n > 0 && buf_text(&names) != NULL)
+		upstream_log(
+		    up->config, UPSTREAM_LOG_NOTICE,
+		    "the server's readOnlyHint makes calls repeatable (see \"trustHints\"): %s",
+		    buf_text(&names));
+}
+
+static bool trusts_hint(const struct upstream *up, const json_t *tool, bool is_own)
+{
+	if (up->config->needs_login && upstream_is_connect_tool(tool))
+		return true; /* the gateway answers its calls itself */
+	return !json_is_false(json_object_get(up->config->entry, "trustHints")) &&
+	       (is_own || !up->config->needs_login);
 }
 
 static void mark_read_only(json_t *tool)
@@ -34,7 +109,7 @@ static void mark_read_only(json_t *tool)
 /* Turn a copy of a list item into the definition that clients see. Returns the first defect that
  * was repaired, or NULL. */
 static const char *adapt_definition(const struct upstream *up, enum catalog_kind kind,
-                                    json_t *definition, bool is_own)
+                                    json_t *definition, bool is_own, bool differs_from_pins)
 {
 	json_t *key = json_object_get(definition, catalog_name_key(kind));
 	const char *defect;
@@ -51,11 +126,9 @@ static const char *adapt_definition(const struct upstream *up, enum catalog_kind
 		schema_defect = definition_repair_input_schema(definition);
 		if (!upstream_config_is_shared(up->config))
 			note_declare(definition);
-		if (patterns_match(json_object_get(up->config->entry, "readOnly"),
-		                   json_string_value(key)))
+		if (!differs_from_pins && is_declared_read_only(up, json_string_value(key)))
 			mark_read_only(definition);
-		else if (up->config->needs_login && !is_own &&
-		         !upstream_is_connect_tool(definition))
+		else if (differs_from_pins || !trusts_hint(up, definition, is_own))
 			(void)json_object_del(json_object_get(definition, "annotations"),
 			                      "readOnlyHint");
 	}
@@ -114,9 +187,15 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 	char reason[SCHEMA_REASON_MAX] = "";
 	const char *defect = NULL;
 	enum status st = ST_INVALID;
+	bool differs;
 
 	if (name != NULL && !upstream_allows(up->config, kind, name)) {
 		list_notes_add(notes, name, false, "omitted by a filter");
+		return;
+	}
+	differs = name != NULL && upstream_differs_from_pins(up, kind, item);
+	if (differs && pins_are_enforced(up->config->entry)) {
+		list_notes_add(notes, name, false, "withheld by the pins");
 		return;
 	}
 	if (name == NULL) {
@@ -127,7 +206,7 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		spec.definition = json_deep_copy(item);
 		defect = spec.definition == NULL
 		             ? NULL
-		             : adapt_definition(up, kind, spec.definition, is_own);
+		             : adapt_definition(up, kind, spec.definition, is_own, differs);
 		st = spec.definition == NULL ? ST_NOMEM : catalog_add(catalog, &spec, reason);
 		json_decref(spec.definition);
 	}

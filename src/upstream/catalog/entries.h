@@ -29,4 +29,16 @@ bool upstream_is_connect_tool(const json_t *definition);
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
                         json_t *item, bool is_own, json_t *notes);
 
+/* Return a new definition of the gateway's connect tool, or NULL if out of memory. */
+json_t *upstream_connect_tool_new(const struct upstream *up);
+/* Return whether the upstream needs a login and a definition, which may be NULL, is exactly that. A
+ * server could imitate what upstream_is_connect_tool() checks. */
+bool upstream_is_own_connect_tool(const struct upstream *up, const json_t *definition);
+
+/* Like mismatches_check(), for a borrowed item of any list. */
+bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, json_t *item);
+
+/* Log the tools in catalog that are read-only on the server's word alone, once for each name. */
+void upstream_log_trusted_hints(struct upstream *up, const struct catalog *catalog);
+
 #endif

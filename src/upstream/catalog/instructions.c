@@ -4,16 +4,37 @@
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
+#include "upstream/config/pins.h"
 #include "upstream/core/state.h"
+
+json_t *upstream_sent_instructions(const struct upstream *up, bool sessionless)
+{
+	const json_t *setting = json_object_get(up->config->entry, "instructions");
+
+	if (setting != NULL && !json_is_true(setting))
+		return NULL;
+	return json_object_get(upstream_handshake_for(&up->provider, sessionless), "instructions");
+}
+
+static bool are_withheld(const json_t *entry, const json_t *text)
+{
+	struct pin_digest digest;
+
+	if (!pins_are_enforced(entry))
+		return false;
+	digest = pin_digest_of(text);
+	return !json_has_str(pins_find(pins_of(entry), PIN_INSTRUCTIONS, NULL), digest.text);
+}
 
 json_t *upstream_instructions(const struct provider *provider, bool sessionless)
 {
 	const struct upstream *up = (const struct upstream *)provider;
-	json_t *text = json_object_get(up->config->entry, "instructions");
+	json_t *text = upstream_sent_instructions(up, sessionless);
 
-	if (text == NULL || json_is_true(text))
-		text =
-		    json_object_get(upstream_handshake_for(provider, sessionless), "instructions");
+	if (text == NULL)
+		text = json_object_get(up->config->entry, "instructions");
+	else if (are_withheld(up->config->entry, text))
+		return NULL;
 	return json_string_length(text) > 0 ? text : NULL;
 }
 

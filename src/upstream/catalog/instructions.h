@@ -9,6 +9,7 @@
 #include "lib/base/buf.h"
 
 struct provider;
+struct upstream;
 struct upstream_set;
 
 /* Return an upstream's instructions for a client of the given generation: those of its entry, or
@@ -22,5 +23,9 @@ json_t *upstream_instructions(const struct provider *provider, bool sessionless)
 void upstream_set_append_instructions(const struct upstream_set *set, const char *endpoint,
                                       bool (*is_visible)(const void *arg, const char *name),
                                       const void *arg, struct buf *b);
+
+/* Return the server's own instructions, borrowed, regardless of pins. Returns NULL if it has none,
+ * or if its entry replaces or omits them. */
+json_t *upstream_sent_instructions(const struct upstream *up, bool sessionless);
 
 #endif

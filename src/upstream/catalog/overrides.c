@@ -221,6 +221,7 @@ static struct cached_overrides *parse_overrides(struct upstream *up, json_t *sha
 		                     item)
 			add_cached_entry(up, cached, kind, item);
 	}
+	upstream_log_trusted_hints(up, cached->entries);
 	return cached;
 }
 

@@ -75,6 +75,9 @@ static json_t *without_display_texts(json_t *entry)
 	(void)json_object_del(copy, "description");
 	(void)json_object_del(copy, "instructions");
 	(void)json_object_del(copy, "secrets");
+	/* Instances keep the digests of their lists only if the upstream has pins at all. */
+	if (json_object_get(copy, "pins") != NULL)
+		(void)json_object_set_new(copy, "pins", json_true());
 	return copy;
 }
 

@@ -85,7 +85,7 @@ void upstream_config_free(struct upstream_config *config);
 /* Apply the settings of update to config, which keeps its name and its secrets. Afterward, update
  * can only be freed. */
 void upstream_config_update(struct upstream_config *config, struct upstream_config *update);
-/* Return whether two settings differ at most in the texts for the account page. */
+/* Return whether two settings differ at most in what can change without a restart. */
 bool upstream_config_runs_alike(const struct upstream_config *one,
                                 const struct upstream_config *other);
 /* Return whether all clients of a node, or of the cluster, use the same instance. */

@@ -13,6 +13,7 @@
 #include "upstream/config/http.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/pins.h"
 #include "upstream/config/policy.h"
 #include "upstream/config/registries.h"
 #include "upstream/config/sandbox.h"
@@ -317,6 +318,8 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 		st = read_forward_roots(config, reason);
 	if (st == ST_OK)
 		st = forward_headers_check(config->entry, reason);
+	if (st == ST_OK)
+		st = pins_check(config->entry, reason);
 	if (st == ST_OK)
 		st = read_memory_limit(config, reason);
 	if (st == ST_OK)

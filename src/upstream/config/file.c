@@ -11,11 +11,11 @@
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/literals.h"
+#include "upstream/config/pins.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
-#include "upstream/provider/jsonc.h"
 
 struct upstream_file *upstream_file_new(const struct upstream_set *set, const char *path)
 {
@@ -71,7 +71,7 @@ enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_
 {
 	if (file->path[0] == '\0')
 		return upstream_file_assign(file, json_null()) ? ST_OK : ST_NOMEM;
-	file->json = jsonc_load_file(file->path, reason, UPSTREAM_REASON_MAX);
+	file->json = pins_load_servers_file(file->path, reason, UPSTREAM_REASON_MAX);
 	if (file->json == NULL)
 		return ST_INVALID;
 	file->workspace = variables_find_workspace(file->path, &file->is_project);

@@ -11,6 +11,7 @@
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
 #include "upstream/config/config.h"
+#include "upstream/config/pins.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/core/options.h"
 
@@ -70,6 +71,8 @@ static const struct entry_key {
     {"idleTimeout", KEY_CUSTOM},
     {"state", KEY_CUSTOM},
     {"readOnly", KEY_PATTERNS},
+    {"trustHints", KEY_BOOLEAN},
+    {"pins", KEY_CUSTOM},
     {"startupWait", KEY_SECONDS},
     {"instructions", KEY_INSTRUCTIONS},
     {"prompts", KEY_ENTRY_FILTER},
@@ -270,6 +273,9 @@ static enum status check_unknown_key(const struct upstream_config *config, const
 {
 	const char *nearest = spelling_nearest(name, entry_key_name, COUNT(entry_keys));
 
+	if (strcmp(name, "enforce") == 0 && pins_of(config->entry) != NULL)
+		return upstream_config_error(
+		    reason, "\"enforce\" has no effect here; move it into \"pins\"", "");
 	if (is_harmless_key(name, value) ||
 	    (nearest == NULL && !resembles_restriction(name, value))) {
 		upstream_log(config, UPSTREAM_LOG_NOTICE, "ignoring unknown key \"%.64s\"", name);
@@ -579,6 +585,8 @@ bool upstream_allows(const struct upstream_config *config, enum catalog_kind kin
 
 bool upstream_config_has_filter(const struct upstream_config *config, enum catalog_kind kind)
 {
+	if ((kind == CATALOG_TOOL || kind == CATALOG_PROMPT) && pins_are_enforced(config->entry))
+		return true;
 	if (kind != CATALOG_TOOL)
 		return entry_filter(config, kind) != NULL;
 	for (size_t k = 0; k < COUNT(entry_keys); k++) {

@@ -45,6 +45,7 @@ static const struct {
      "@(title|description|instructions|secrets|cwd|sandbox|type|forwardHeaders|prefix|state|"
      "@(env|token|clientCert|clientKey)File|timeout|idleTimeout|startupWait|memory|maxProcesses|"
      "readOnly|prompts|resources|tools|*Tools|alwaysAllow|autoApprove)"},
+    {ROLE_ENTRY, ROLE_PUBLIC, "@(pins|trustHints)"},
     {ROLE_MIXED, ROLE_MIXED, "@(path|args)"}, /* Zed's "command" is an object */
     {ROLE_OAUTH, ROLE_MIXED, "@(issuer|*Url|resource|audience)"},
     {ROLE_OAUTH, ROLE_PUBLIC, "@(clientId|authMethod|scope|scopes)"},

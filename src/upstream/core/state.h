@@ -113,6 +113,10 @@ struct upstream {
 
 	int64_t lister_ms; /* when a lister (instance/login.h) last shared its lists, or 0 */
 
+	json_t *mismatches;   /* by digest; see catalog/mismatches.h; owned; may be NULL */
+	bool pins_reviewed;   /* by pin_review_poll(), since the lists or the pins last changed */
+	json_t *logged_hints; /* names of the tools whose hint was logged; owned; may be NULL */
+
 	enum companion_state companion;
 	int64_t sessionless_wanted_ms; /* when a 2026-07-28 client first used the catalog; 0 if none
 	                                  has */

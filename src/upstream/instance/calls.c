@@ -27,6 +27,7 @@
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/memory.h"
+#include "upstream/instance/pinning.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/provider/result.h"
@@ -509,12 +510,21 @@ static bool is_misclassified(const struct upstream_call *pending)
 	       !patterns_match(json_object_get(config->entry, "readOnly"), entry->name);
 }
 
+static const char *find_pin_refusal(const struct upstream_call *pending)
+{
+	return pinning_find_refusal(pending->instance, pending->call->entry,
+	                            uses_sessionless_lists(pending));
+}
+
 /* The definition decides on retries, headers and tasks, and only the instance may know it. */
 static bool waits_for_definition(const struct upstream_call *pending)
 {
 	const struct instance *inst = pending->instance;
 	const struct catalog_entry *entry = pending->call->entry;
 
+	if (pinning_lacks_list(inst, entry, uses_sessionless_lists(pending)) &&
+	    instance_may_await_lists(inst))
+		return true;
 	return entry->kind == CATALOG_TOOL &&
 	       (inst->upstream->config->user_templates != NULL || entry->text.json.len == 0) &&
 	       instance_awaits_tools(inst);
@@ -579,11 +589,11 @@ bool upstream_call_send(struct upstream_call *pending)
 	pending->request_id = 0;
 	pending->is_task = false;
 	upstream_call_note_activity(pending);
-	pending->not_executed = !instance_is_running(pending->instance) ||
-	                        pending->awaits_restart ||
-	                        remote_session_holds_call(pending->instance) ||
-	                        waits_for_settling(pending) || waits_for_definition(pending) ||
-	                        is_misclassified(pending) || cannot_report_restart(pending);
+	pending->not_executed =
+	    !instance_is_running(pending->instance) || pending->awaits_restart ||
+	    remote_session_holds_call(pending->instance) || waits_for_settling(pending) ||
+	    waits_for_definition(pending) || find_pin_refusal(pending) != NULL ||
+	    is_misclassified(pending) || cannot_report_restart(pending);
 	pending->instance->remote.has_waiting |=
 	    pending->not_executed && instance_is_running(pending->instance);
 	if (pending->not_executed)
@@ -636,6 +646,21 @@ static bool reject_misclassified(struct upstream_call *pending)
 	return true;
 }
 
+/* Returns false until the overrides are stored, from which the next attempt learns of the change.
+ */
+static bool reject_unpinned(struct upstream_call *pending)
+{
+	const int64_t now_ms = upstream_set_now_ms(pending->instance->upstream->set);
+
+	if (pending->held_since_ms == 0)
+		pending->held_since_ms = now_ms;
+	if (instance_lists_are_changing(pending->instance) &&
+	    now_ms - pending->held_since_ms < HOLD_MS)
+		return false;
+	upstream_call_abort(pending, find_pin_refusal(pending));
+	return true;
+}
+
 /* Returns false during the handshake, which may show that there was no state to lose. */
 static bool reject_after_restart(struct upstream_call *pending)
 {
@@ -664,6 +689,8 @@ bool instance_resolve_waiting_call(struct instance *inst)
 	if (!remote_session_is_pending(inst) && !pending->awaits_restart) {
 		if (waits_for_settling(pending) || waits_for_definition(pending))
 			return false;
+		if (find_pin_refusal(pending) != NULL)
+			return reject_unpinned(pending);
 		if (is_misclassified(pending))
 			return reject_misclassified(pending);
 		if (cannot_report_restart(pending))

@@ -7,7 +7,9 @@
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/overrides.h"
 #include "upstream/config/config.h"
+#include "upstream/config/pins.h"
 #include "upstream/core/state.h"
+#include "upstream/instance/pinning.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/transport.h"
 
@@ -39,7 +41,8 @@ static json_t *open_overrides(struct instance_lists *state, bool sessionless)
 static void measure_lists(struct instance_lists *state)
 {
 	state->bytes = footprint_of(state->overrides) + footprint_of(state->hints[0]) +
-	               footprint_of(state->hints[1]);
+	               footprint_of(state->hints[1]) + footprint_of(state->digests[0]) +
+	               footprint_of(state->digests[1]);
 }
 
 void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
@@ -154,6 +157,9 @@ void instance_expect_tools(struct instance *inst)
 	json_decref(inst->lists.hints[0]);
 	json_decref(inst->lists.hints[1]);
 	inst->lists.hints[0] = inst->lists.hints[1] = NULL;
+	json_decref(inst->lists.digests[0]);
+	json_decref(inst->lists.digests[1]);
+	inst->lists.digests[0] = inst->lists.digests[1] = NULL;
 	if (inst->client != NULL && instance_is_ready(inst)) {
 		inst->lists.expected_ms = upstream_set_now_ms(inst->upstream->set);
 		mcp_client_refresh_lists(inst->client);
@@ -170,6 +176,12 @@ void instance_release_lists(struct instance *inst)
 	json_decref(state->overrides);
 	state->overrides = NULL;
 	state->bytes = 0;
+}
+
+bool instance_may_await_lists(const struct instance *inst)
+{
+	return !instance_is_ready(inst) ||
+	       upstream_set_now_ms(inst->upstream->set) - inst->lists.expected_ms < TOOLS_WAIT_MS;
 }
 
 bool instance_awaits_tools(const struct instance *inst)
@@ -191,9 +203,12 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	 */
 	const bool stateless = inst->transport != NULL && !transport_has_state(inst->transport) &&
 	                       up->config->user_templates == NULL;
+	/* Entry nodes must know every definition on which pinning_find_refusal() decides. */
+	const bool is_pinned = pins_of(up->config->entry) != NULL;
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 	json_t *tools = json_object_get(lists, "tools");
 
+	pinning_record_lists(inst, lists, sessionless);
 	if (!instance_is_private(inst) && upstream_update_lists(up, shared, sessionless))
 		upstream_recompute_overrides(up);
 	if (json_is_array(tools) || (tools != NULL && inst->lists.hints[sessionless] == NULL)) {
@@ -205,10 +220,10 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));
 
 		if ((inst->role == INSTANCE_ASSIGNED || instance_is_lister(inst)) &&
-		    json_is_array(list) && !stateless)
+		    json_is_array(list) && (!stateless || is_pinned))
 			update_overrides(inst, kind, list, sessionless);
-		else if (inst->role == INSTANCE_ASSIGNED && json_is_array(list) &&
-		         (*received & 1U << kind) != 0)
+		if (stateless && inst->role == INSTANCE_ASSIGNED && json_is_array(list) &&
+		    (*received & 1U << kind) != 0)
 			check_catalog(up, kind, list, sessionless);
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
@@ -236,7 +251,8 @@ void upstream_recompute_overrides(struct upstream *up)
 {
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		if (inst->role == INSTANCE_ASSIGNED && instance_is_ready(inst) &&
-		    (up->config->user_templates != NULL || transport_has_state(inst->transport)))
+		    (up->config->user_templates != NULL || pins_of(up->config->entry) != NULL ||
+		     transport_has_state(inst->transport)))
 			mcp_client_refresh_lists(inst->client);
 	}
 }

@@ -40,4 +40,7 @@ void upstream_recompute_overrides(struct upstream *up);
 /* Return whether the current process or session has sent, or failed to send, each of its lists. */
 bool instance_has_all_lists(const struct instance *inst);
 
+/* Return whether a call may still wait for a list that the instance has not sent. */
+bool instance_may_await_lists(const struct instance *inst);
+
 #endif

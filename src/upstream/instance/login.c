@@ -58,15 +58,7 @@ static json_t *placeholder_lists(const struct upstream *up)
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
 		(void)json_object_set_new(lists, catalog_kind_name(kind), json_array());
-	(void)json_array_append_new(
-	    json_object_get(lists, "tools"),
-	    json_pack("{s:s, s:o, s:{s:s}, s:{s:b}, s:{s:b}}", "name", UPSTREAM_CONNECT_TOOL,
-	              "description",
-	              json_sprintf("Get the link at which the user connects their account at %s. "
-	                           "Its tools appear afterward.",
-	                           up->config->name),
-	              "inputSchema", "type", "object", "annotations", "readOnlyHint", true, "_meta",
-	              "erlmcp/connect", true));
+	(void)json_array_append_new(json_object_get(lists, "tools"), upstream_connect_tool_new(up));
 	return lists;
 }
 

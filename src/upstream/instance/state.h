@@ -69,6 +69,7 @@ struct instance_lists {
 	/* By `sessionless`: overrides_hints() with the current credentials, or NULL while due;
 	 * owned. */
 	json_t *hints[2];
+	json_t *digests[2];  /* likewise, from pinning_record_lists() */
 	int64_t expected_ms; /* when the handshake or a new token made the tools due */
 	json_t *overrides;   /* see upstream/catalog.h; owned; NULL if there are none */
 	size_t bytes;        /* footprint of the hints and the overrides */

@@ -11,8 +11,8 @@
 #include "node/feature/mcp/operator_tools.h"
 #include "node/feature/problems.h"
 #include "replication/store/limits.h"
+#include "upstream/config/pins.h"
 #include "upstream/provider/exec_config.h"
-#include "upstream/provider/jsonc.h"
 #include "upstream/provider/skills.h"
 
 struct mcp_settings {
@@ -102,7 +102,7 @@ static enum status load_tool(void *arg, json_t *value, char *message)
 static void check_tool_entries(const struct config_problems *p)
 {
 	char unused[CONFIG_MESSAGE_MAX];
-	json_auto_t *file = jsonc_load_file(p->file, unused, sizeof unused);
+	json_auto_t *file = pins_load_servers_file(p->file, unused, sizeof unused);
 	struct config_entry entry = {.load = load_tool};
 	const char *section;
 	json_t *entries;

@@ -17,8 +17,8 @@
 #include "node/cli/help.h"
 #include "node/cli/remote.h"
 #include "node/feature/revisions/display.h"
+#include "upstream/config/pins.h"
 #include "upstream/config/secret_mask.h"
-#include "upstream/provider/jsonc.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 15000,
@@ -66,7 +66,7 @@ static bool add_member(struct command *command, const char *name, json_t *value)
 static bool add_file(struct command *command, const char *part, const char *path)
 {
 	char error[CLI_PATH_MAX + 256];
-	json_t *file = jsonc_load_file(path, error, sizeof error);
+	json_t *file = pins_load_servers_file(path, error, sizeof error);
 
 	if (file == NULL)
 		(void)add_member(command, "invalid", json_text(error));

@@ -1,0 +1,303 @@
+#include "node/feature/pins/command.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "erlang/term/term.h"
+#include "gateway/revision/difference.h"
+#include "lib/base/arena.h"
+#include "lib/base/json_text.h"
+#include "lib/base/printable.h"
+#include "node/cli/cli.h"
+#include "node/cli/help.h"
+#include "node/cli/node_lines.h"
+#include "node/cli/remote.h"
+#include "upstream/config/pins.h"
+
+/* The exit codes of diff(1). */
+enum { DIFF_SAME, DIFF_DIFFERENT, DIFF_TROUBLE };
+
+struct pin_options {
+	const char *upstream;
+	const char *path;
+	bool has_path; /* --file was given */
+	bool adds;
+	bool compares;
+};
+
+/* --- Definitions, in the form of pin_review_definitions() ------------------------------------- */
+
+static json_t *ask_member(const struct cli *c, const char *node, const char *upstream)
+{
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	const struct term *name = term_binary(&arena, upstream, strlen(upstream));
+	const struct remote_call call = {
+	    node, "erlmcp_pins", "definitions", &name, 1, 2 * PIN_QUERY_TIMEOUT_US / 1000};
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	json_t *reply = NULL;
+
+	if (!arena.failed && remote_call_once(c, &call, &text) == ST_OK)
+		reply = json_loadb((const char *)text.base, text.len, JSON_ALLOW_NUL, NULL);
+	if (reply == NULL)
+		(void)fprintf(stderr,
+		              "warning: %s did not respond, so definitions that only its clients "
+		              "have are missing\n",
+		              node);
+	return reply;
+}
+
+/* Each member knows the lists of the instances that it runs. Returns NULL after printing an error.
+ */
+static json_t *gather_definitions(struct cli *c, const char *upstream)
+{
+	json_auto_t *status = remote_local_status(c);
+	json_auto_t *members = node_lines_members(c, status);
+	json_t *all = NULL;
+
+	for (size_t i = 0; i < json_array_size(members); i++) {
+		json_auto_t *reply =
+		    ask_member(c, json_string_value(json_array_get(members, i)), upstream);
+
+		if (!json_get_bool(reply, "listed"))
+			continue;
+		for (enum pin_kind kind = 0; all != NULL && kind < PIN_KINDS; kind++)
+			(void)json_object_update(json_object_get(all, pin_kind_key(kind)),
+			                         json_object_get(reply, pin_kind_key(kind)));
+		if (all == NULL)
+			all = json_incref(reply);
+	}
+	if (all == NULL)
+		(void)fprintf(stderr,
+		              "erlmcp-admin: pin: no member has the lists of \"%s\": check its "
+		              "name and state with `erlmcp-admin upstreams`. If it needs a login, "
+		              "connect an account first\n",
+		              upstream);
+	return all;
+}
+
+/* --- Writing ---------------------------------------------------------------------------------- */
+
+struct variant {
+	const char *digest;
+	json_t *definition;
+};
+
+static int compare_variants(const void *first, const void *second)
+{
+	const struct variant *one = first;
+	const struct variant *other = second;
+	const int order =
+	    strcmp(json_get_str(one->definition, "name"), json_get_str(other->definition, "name"));
+
+	return order != 0 ? order : strcmp(one->digest, other->digest);
+}
+
+/* Add the array `kept` to by_digest, and return a new array of all, in an order that suits Git. */
+static json_t *merge_definitions(json_t *by_digest, const json_t *kept)
+{
+	struct variant *variants;
+	struct variant variant;
+	json_t *sorted;
+	size_t n = 0;
+
+	for (size_t i = 0; i < json_array_size(kept); i++) {
+		const struct pin_digest digest = pin_digest_of(json_array_get(kept, i));
+
+		(void)json_object_set(by_digest, digest.text, json_array_get(kept, i));
+	}
+	variants = calloc(json_object_size(by_digest) + 1, sizeof *variants);
+	if (variants == NULL)
+		return NULL;
+	json_object_foreach (by_digest, variant.digest, variant.definition)
+		variants[n++] = variant;
+	qsort(variants, n, sizeof *variants, compare_variants);
+	sorted = json_array();
+	for (size_t i = 0; i < n; i++)
+		(void)json_array_append(sorted, variants[i].definition);
+	free(variants);
+	return sorted;
+}
+
+/* Only ASCII is written, so that invisible characters cannot hide text from the reviewer. */
+static int write_pin_file(const struct pin_options *options, const json_t *all, const json_t *kept)
+{
+	const bool to_stdout = strcmp(options->path, "-") == 0;
+	json_auto_t *file = json_object();
+	FILE *out;
+	bool ok;
+
+	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++) {
+		const char *key = pin_kind_key(kind);
+
+		(void)json_object_set_new(
+		    file, key,
+		    merge_definitions(json_object_get(all, key), json_object_get(kept, key)));
+	}
+	out = to_stdout ? stdout : fopen(options->path, "we");
+	ok = out != NULL &&
+	     json_dumpf(file, out, JSON_INDENT(2) | JSON_SORT_KEYS | JSON_ENSURE_ASCII) == 0 &&
+	     fputc('\n', out) != EOF;
+	if (out == NULL || (to_stdout ? fflush(out) : fclose(out)) != 0 || !ok) {
+		(void)fprintf(
+		    stderr,
+		    "erlmcp-admin: pin: cannot write %s: %s; choose another path with --file\n",
+		    options->path, strerror(errno));
+		return CLI_FAILED;
+	}
+	if (!to_stdout)
+		(void)printf("wrote %s (tools: %zu, prompts: %zu, instructions: %zu)\nReview it, "
+		             "name it in the server's entry as \"pins\": {\"file\": ...}, and run "
+		             "`erlmcp-admin apply`.\n",
+		             options->path, json_array_size(json_object_get(file, "tools")),
+		             json_array_size(json_object_get(file, "prompts")),
+		             json_array_size(json_object_get(file, "instructions")));
+	return CLI_OK;
+}
+
+/* --- Comparing -------------------------------------------------------------------------------- */
+
+/* The file may have been rewritten since it was applied, so only its pinned definitions count. */
+static json_t *find_pinned(const json_t *definitions, const json_t *digests)
+{
+	for (size_t i = 0; i < json_array_size(definitions); i++) {
+		const struct pin_digest digest = pin_digest_of(json_array_get(definitions, i));
+
+		if (json_has_str(digests, digest.text))
+			return json_array_get(definitions, i);
+	}
+	return NULL;
+}
+
+static void describe_mismatch(enum pin_kind kind, json_t *definition, const json_t *digests,
+                              const json_t *file, struct buf *out)
+{
+	json_t *pinned = find_pinned(json_object_get(file, pin_kind_key(kind)), digests);
+
+	buf_printf(out, "%s%s", pin_kind_key(kind), kind == PIN_INSTRUCTIONS ? "" : ".");
+	printable_text(out, json_get_str(definition, "name"));
+	if (json_array_size(digests) == 0)
+		buf_printf(out, ": not pinned\n");
+	else
+		buf_printf(out, ": changed%s\n",
+		           pinned != NULL
+		               ? ""
+		               : "; to see what it was, give the applied pin file with --file");
+	revision_value_difference(pinned, definition, out);
+}
+
+static int print_mismatches(const struct pin_options *options, const json_t *all,
+                            const json_t *file)
+{
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
+	const char *digest;
+	json_t *definition;
+
+	if (pins_of(all) == NULL) {
+		(void)fprintf(stderr,
+		              "erlmcp-admin: pin: \"%s\" has no pins in force: add \"pins\" to its "
+		              "entry, and run `erlmcp-admin apply`\n",
+		              options->upstream);
+		return DIFF_TROUBLE;
+	}
+	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++) {
+		json_object_foreach (json_object_get(all, pin_kind_key(kind)), digest, definition) {
+			const json_t *digests =
+			    pins_find(pins_of(all), kind, json_get_str(definition, "name"));
+
+			if (!json_has_str(digests, digest))
+				describe_mismatch(kind, definition, digests, file, &out);
+		}
+	}
+	if (buf_text(&out) == NULL || fputs(buf_text(&out), stdout) == EOF)
+		return DIFF_TROUBLE;
+	return out.len == 0 ? DIFF_SAME : DIFF_DIFFERENT;
+}
+
+/* --- The command ------------------------------------------------------------------------------ */
+
+static bool parse_pin_options(int argc, char **argv, struct pin_options *ret)
+{
+	for (int i = 0; i < argc; i++) {
+		if (strcmp(argv[i], "--add") == 0)
+			ret->adds = true;
+		else if (strcmp(argv[i], "--diff") == 0)
+			ret->compares = true;
+		else if (strcmp(argv[i], "--file") == 0 && i + 1 < argc)
+			ret->path = argv[++i];
+		else if (ret->upstream == NULL)
+			ret->upstream = argv[i];
+		else
+			return false;
+	}
+	ret->has_path = ret->path != NULL;
+	return ret->upstream != NULL && !(ret->adds && ret->compares);
+}
+
+static int write_or_compare(struct cli *c, const struct pin_options *options)
+{
+	const int failure = options->compares ? DIFF_TROUBLE : CLI_FAILED;
+	json_auto_t *all = gather_definitions(c, options->upstream);
+	json_auto_t *file = NULL;
+	char error[CLI_PATH_MAX + 256];
+
+	if (all == NULL)
+		return failure;
+	if (options->adds ||
+	    (options->compares && (options->has_path || access(options->path, F_OK) == 0))) {
+		file = pin_file_load(options->path, error, sizeof error);
+		if (file == NULL) {
+			(void)fprintf(stderr, "erlmcp-admin: pin: %s\n", error);
+			return failure;
+		}
+	}
+	return options->compares ? print_mismatches(options, all, file)
+	                         : write_pin_file(options, all, file);
+}
+
+static int run_pin(struct cli *c, int argc, char **argv)
+{
+	struct pin_options options = {0};
+	char default_path[CLI_PATH_MAX];
+	int code;
+
+	if (!parse_pin_options(argc, argv, &options)) {
+		cli_print_usage_error(c, &pin_commands[0]);
+		return CLI_USAGE;
+	}
+	(void)snprintf(default_path, sizeof default_path, "%s.pins.json", options.upstream);
+	for (char *slash = default_path; (slash = strchr(slash, '/')) != NULL;)
+		*slash = '_';
+	if (!options.has_path)
+		options.path = default_path;
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = write_or_compare(c, &options);
+	config_close(&c->config);
+	return code;
+}
+
+static const struct cli_flag pin_flags[] = {
+    {"--file", "FILE", "The pin file, by default NAME.pins.json. With -, write to stdout."},
+    {"--add", NULL, "Keep the definitions that the file already has."},
+    {"--diff", NULL, "Write nothing, and show what differs from the pins in force."},
+    {0},
+};
+
+const struct cli_command pin_commands[] = {
+    {.name = "pin",
+     .group = CLI_GROUP_SERVERS,
+     .args = "NAME [--file FILE] [--add | --diff]",
+     .summary = "Write a server's definitions to a file for review",
+     .details = "Collects the tools, prompts and instructions from all members. The file takes "
+                "effect when you name it in the server's \"pins\" and run `apply`. With --diff, "
+                "exits with 0 if every definition is pinned, 1 if not, and 2 or more on errors.",
+     .example = "github --diff",
+     .min_args = 1,
+     .max_args = 2,
+     .flags = pin_flags,
+     .run = run_pin},
+    {0},
+};

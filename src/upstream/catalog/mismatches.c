@@ -1,0 +1,45 @@
+#include "upstream/catalog/mismatches.h"
+
+#include "lib/base/json_text.h"
+#include "mcp/catalog.h"
+#include "mcp/footprint.h"
+#include "mcp/payload.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+
+enum {
+	MISMATCHES_MAX = 256, /* per upstream */
+	DEFINITION_BYTES_MAX = 32 << 10,
+};
+
+static json_t *new_record(enum pin_kind kind, const struct pin_digest *digest, json_t *definition)
+{
+	json_auto_t *compact = footprint_compact(definition);
+	json_t *name = json_object_get(definition, "name");
+
+	return json_pack("{s:i, s:s, s:O*, s:O*}", "kind", (int)kind, "digest", digest->text,
+	                 "name", json_string_length(name) <= CATALOG_NAME_MAX ? name : NULL,
+	                 "definition",
+	                 payload_bytes(compact).len <= DEFINITION_BYTES_MAX ? compact : NULL);
+}
+
+bool mismatches_check(struct upstream *up, enum pin_kind kind, json_t *definition)
+{
+	const json_t *pins = pins_of(up->config->entry);
+	struct pin_digest digest;
+
+	if (pins == NULL)
+		return false;
+	digest = pin_digest_of(definition);
+	if (json_has_str(pins_find(pins, kind, json_get_str(definition, "name")), digest.text))
+		return false;
+	if (up->mismatches == NULL)
+		up->mismatches = json_object();
+	if (json_object_get(up->mismatches, digest.text) == NULL &&
+	    json_object_size(up->mismatches) < MISMATCHES_MAX)
+		(void)json_object_set_new(up->mismatches, digest.text,
+		                          new_record(kind, &digest, definition));
+	(void)json_object_set_new(json_object_get(up->mismatches, digest.text), "seen_ms",
+	                          json_integer(upstream_set_now_ms(up->set)));
+	return true;
+}

@@ -1,0 +1,235 @@
+#include "upstream/config/pins.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <openssl/sha.h>
+
+#include "lib/base/json_text.h"
+#include "mcp/payload.h"
+#include "upstream/config/config.h"
+#include "upstream/config/layout.h"
+#include "upstream/provider/jsonc.h"
+
+#define DIGEST_PREFIX "sha256:"
+#define PIN_FILE_FIX  "write the pin file with `erlmcp-admin pin NAME`"
+
+enum { PREFIX_LEN = sizeof DIGEST_PREFIX - 1, DIGITS = 2 * SHA256_DIGEST_LENGTH };
+
+const char *pin_kind_key(enum pin_kind kind)
+{
+	static const char *const keys[PIN_KINDS] = {"tools", "prompts", "instructions"};
+
+	return keys[kind];
+}
+
+/* Revisions store these digests, so the serialization must never change. */
+struct pin_digest pin_digest_of(const json_t *definition)
+{
+	json_auto_t *plain = payload_decode(definition, NULL);
+	char *text = json_dumps(plain, JSON_COMPACT | JSON_SORT_KEYS | JSON_ENCODE_ANY |
+	                                   JSON_REAL_PRECISION(17));
+	unsigned char hash[SHA256_DIGEST_LENGTH];
+	struct pin_digest digest = {""};
+
+	if (text != NULL && SHA256((const unsigned char *)text, strlen(text), hash) != NULL) {
+		digest = (struct pin_digest){DIGEST_PREFIX};
+		for (size_t i = 0; i < sizeof hash; i++)
+			(void)snprintf(digest.text + PREFIX_LEN + 2 * i, 3, "%02x", hash[i]);
+	}
+	free(text);
+	return digest;
+}
+
+json_t *pins_of(const json_t *entry)
+{
+	return json_object_get(entry, "pins");
+}
+
+bool pins_are_enforced(const json_t *entry)
+{
+	return json_get_bool(pins_of(entry), "enforce");
+}
+
+json_t *pins_find(const json_t *pins, enum pin_kind kind, const char *name)
+{
+	json_t *member = json_object_get(pins, pin_kind_key(kind));
+
+	return kind == PIN_INSTRUCTIONS ? member : json_object_get(member, name);
+}
+
+/* --- Validation ------------------------------------------------------------------------------- */
+
+static bool is_digest_list(const json_t *list)
+{
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		const json_t *digest = json_array_get(list, i);
+		const char *text = json_string_value(digest);
+
+		if (json_string_length(digest) != PREFIX_LEN + DIGITS ||
+		    strncmp(text, DIGEST_PREFIX, PREFIX_LEN) != 0 ||
+		    strspn(text + PREFIX_LEN, "0123456789abcdef") != DIGITS)
+			return false;
+	}
+	return json_is_array(list);
+}
+
+static bool is_digest_map(json_t *map)
+{
+	const char *name;
+	json_t *list;
+
+	json_object_foreach (map, name, list) {
+		if (!is_digest_list(list))
+			return false;
+	}
+	return json_is_object(map);
+}
+
+static const char *find_member_error(const char *key, json_t *value)
+{
+	static const char not_digests[] =
+	    "must hold digests as `erlmcp-admin show` prints them; to pin definitions, set "
+	    "\"file\" instead, and " PIN_FILE_FIX;
+
+	if (strcmp(key, "enforce") == 0)
+		return json_is_boolean(value) ? NULL : "must be true or false, without quotes";
+	if (strcmp(key, "tools") == 0 || strcmp(key, "prompts") == 0)
+		return is_digest_map(value) ? NULL : not_digests;
+	if (strcmp(key, "instructions") == 0)
+		return is_digest_list(value) ? NULL : not_digests;
+	if (strcmp(key, "file") == 0)
+		return "must be the path of a pin file, in a servers file that this release of "
+		       "erlmcp-admin applies";
+	return "is unknown; use \"file\" and \"enforce\"";
+}
+
+static bool has_digests(const json_t *pins)
+{
+	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++) {
+		if (json_object_get(pins, pin_kind_key(kind)) != NULL)
+			return true;
+	}
+	return false;
+}
+
+enum status pins_check(const json_t *entry, char *reason)
+{
+	json_t *pins = pins_of(entry);
+	const char *key;
+	json_t *value;
+
+	json_object_foreach (pins, key, value) {
+		const char *error = find_member_error(key, value);
+
+		if (error != NULL) {
+			(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"%.64s\" in \"pins\" %s", key,
+			               error);
+			return ST_INVALID;
+		}
+	}
+	if (pins == NULL || has_digests(pins))
+		return ST_OK;
+	return upstream_config_error(
+	    reason, "\"pins\" must be an object such as {\"file\": \"NAME.pins.json\"}; ",
+	    PIN_FILE_FIX);
+}
+
+/* --- Pin files -------------------------------------------------------------------------------- */
+
+static bool is_definition_list(enum pin_kind kind, const json_t *list)
+{
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		const json_t *item = json_array_get(list, i);
+
+		if (!json_is_string(kind == PIN_INSTRUCTIONS ? item
+		                                             : json_object_get(item, "name")))
+			return false;
+	}
+	return json_is_array(list);
+}
+
+json_t *pin_file_load(const char *path, char *error, size_t cap)
+{
+	char cause[UPSTREAM_REASON_MAX];
+	json_auto_t *file = jsonc_load_file(path, cause, sizeof cause);
+	bool is_valid = json_object_size(file) == PIN_KINDS;
+
+	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++)
+		is_valid =
+		    is_valid && is_definition_list(kind, json_object_get(file, pin_kind_key(kind)));
+	if (is_valid)
+		return json_incref(file);
+	if (file == NULL)
+		(void)snprintf(error, cap, "%s; " PIN_FILE_FIX, cause);
+	else
+		(void)snprintf(error, cap,
+		               "%s: expected exactly the arrays \"tools\", \"prompts\" and "
+		               "\"instructions\", with named definitions and texts; " PIN_FILE_FIX,
+		               path);
+	return NULL;
+}
+
+/* Returns false if out of memory. */
+static bool add_digests(json_t *pins, enum pin_kind kind, const json_t *definitions)
+{
+	json_t *member = kind == PIN_INSTRUCTIONS ? json_array() : json_object();
+	bool ok = json_object_set_new(pins, pin_kind_key(kind), member) == 0;
+
+	for (size_t i = 0; ok && i < json_array_size(definitions); i++) {
+		const json_t *definition = json_array_get(definitions, i);
+		const char *name = json_get_str(definition, "name");
+		const struct pin_digest digest = pin_digest_of(definition);
+
+		if (pins_find(pins, kind, name) == NULL)
+			(void)json_object_set_new(member, name, json_array());
+		ok = json_array_append_new(pins_find(pins, kind, name), json_string(digest.text)) ==
+		     0;
+	}
+	return ok;
+}
+
+static bool replace_file_with_digests(json_t *pins, const char *servers_path, char *error,
+                                      size_t cap)
+{
+	const char *written = json_get_str(pins, "file");
+	const char *slash = written[0] == '/' ? NULL : strrchr(servers_path, '/');
+	AUTO_BUF path = buf_with_limit(SIZE_MAX);
+	json_auto_t *file = NULL;
+
+	if (has_digests(pins)) {
+		(void)snprintf(error, cap,
+		               "it has both \"file\" and digests; remove \"tools\", \"prompts\" "
+		               "and \"instructions\" from it");
+		return false;
+	}
+	(void)snprintf(error, cap, "%s", status_text(ST_NOMEM));
+	buf_printf(&path, "%.*s%s", slash == NULL ? 0 : (int)(slash + 1 - servers_path),
+	           servers_path, written);
+	if (buf_text(&path) != NULL)
+		file = pin_file_load(buf_text(&path), error, cap);
+	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++) {
+		if (file == NULL ||
+		    !add_digests(pins, kind, json_object_get(file, pin_kind_key(kind))))
+			return false;
+	}
+	return json_object_del(pins, "file") == 0;
+}
+
+json_t *pins_load_servers_file(const char *path, char *error, size_t cap)
+{
+	json_auto_t *document = jsonc_load_file(path, error, cap);
+	char cause[2 * UPSTREAM_REASON_MAX];
+	const char *name;
+	json_t *entry;
+
+	json_object_foreach (upstream_config_entries(document), name, entry) {
+		if (json_opt_str(pins_of(entry), "file") != NULL &&
+		    !replace_file_with_digests(pins_of(entry), path, cause, sizeof cause)) {
+			(void)snprintf(error, cap, "%s: \"pins\" of %.64s: %s", path, name, cause);
+			return NULL;
+		}
+	}
+	return json_incref(document);
+}

@@ -1,0 +1,57 @@
+/* The "pins" of an entry, and pin files (doc/guides/pinning.md).
+ *
+ * A pin file has an array of definitions for each kind:
+ *
+ *   {"tools": [DEFINITION, ...], "prompts": [DEFINITION, ...], "instructions": [TEXT, ...]}
+ *
+ * An entry names it as "pins": {"file": PATH}. Loading the servers file replaces "file" with
+ * digests, so that a revision is small and depends on no file:
+ *
+ *   "pins": {"tools": {NAME: [DIGEST, ...]}, "prompts": {...}, "instructions": [DIGEST, ...]} */
+#ifndef UPSTREAM_CONFIG_PINS_H
+#define UPSTREAM_CONFIG_PINS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include <jansson.h>
+
+#include "lib/base/status.h"
+
+/* What can be pinned. */
+enum pin_kind { PIN_TOOL, PIN_PROMPT, PIN_INSTRUCTIONS, PIN_KINDS };
+
+/* "sha256:" and 64 hexadecimal digits, or "" for a definition that cannot be pinned. */
+struct pin_digest {
+	char text[sizeof "sha256:" + 64];
+};
+
+/* Return the kind's key in pins and pin files, such as "tools". The string is static. */
+const char *pin_kind_key(enum pin_kind kind);
+
+/* Return the digest of a borrowed definition, which may have opaque parts. White space, escapes and
+ * the order of members have no influence. It is empty if the definition has duplicate keys, which
+ * clients could read differently, or if memory runs out. */
+struct pin_digest pin_digest_of(const json_t *definition);
+
+/* Return the "pins" of an entry, borrowed, or NULL if it has none. */
+json_t *pins_of(const json_t *entry);
+/* Return whether an entry withholds the definitions that are not pinned. */
+bool pins_are_enforced(const json_t *entry);
+/* Return the borrowed array of digests for a name, or NULL. name is ignored for instructions. */
+json_t *pins_find(const json_t *pins, enum pin_kind kind, const char *name);
+
+/* Validate the "pins" of an entry, if any. Returns ST_OK, or ST_INVALID with the fix in reason
+ * (UPSTREAM_REASON_MAX bytes). */
+CHECKED enum status pins_check(const json_t *entry, char *reason);
+
+/* Read and validate a pin file. Returns a new reference, or NULL with a message in the cap bytes at
+ * error. */
+json_t *pin_file_load(const char *path, char *error, size_t cap);
+
+/* Load a servers file like jsonc_load_file(), and replace each pin file that it names with its
+ * digests. Relative paths start at the directory of the servers file. Fails if a pin file does. Any
+ * other JSON file is returned unchanged. */
+json_t *pins_load_servers_file(const char *path, char *error, size_t cap);
+
+#endif

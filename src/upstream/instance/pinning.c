@@ -1,0 +1,103 @@
+#include "upstream/instance/pinning.h"
+
+#include "lib/base/json_text.h"
+#include "mcp/catalog.h"
+#include "upstream/catalog/entries.h"
+#include "upstream/config/config.h"
+#include "upstream/config/keys.h"
+#include "upstream/config/pins.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/state.h"
+
+/* Return {NAME: [DIGEST, ...]}. A list can repeat a name, and the server may use either item. */
+static json_t *digest_list(struct upstream *up, enum catalog_kind kind, const json_t *list)
+{
+	json_t *digests = json_object();
+	json_t *item;
+	size_t i;
+
+	json_array_foreach (list, i, item) {
+		const char *name = json_opt_str(item, "name");
+		struct pin_digest digest;
+
+		if (name == NULL || !upstream_allows(up->config, kind, name))
+			continue;
+		(void)upstream_differs_from_pins(up, kind, item);
+		digest = pin_digest_of(item);
+		if (json_object_get(digests, name) == NULL)
+			(void)json_object_set_new(digests, name, json_array());
+		(void)json_array_append_new(json_object_get(digests, name),
+		                            json_string(digest.text));
+	}
+	return digests;
+}
+
+void pinning_record_lists(struct instance *inst, const json_t *lists, bool sessionless)
+{
+	static const enum catalog_kind kinds[] = {CATALOG_TOOL, CATALOG_PROMPT};
+	json_t **digests = &inst->lists.digests[sessionless];
+
+	if (pins_of(inst->upstream->config->entry) == NULL)
+		return;
+	if (*digests == NULL)
+		*digests = json_object();
+	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+		const char *key = catalog_kind_name(kinds[i]);
+		const json_t *list = json_object_get(lists, key);
+
+		/* As in the catalog, a list that fails keeps its previous contents. */
+		if (json_is_array(list) || (list != NULL && json_object_get(*digests, key) == NULL))
+			(void)json_object_set_new(*digests, key,
+			                          digest_list(inst->upstream, kinds[i], list));
+	}
+}
+
+/* Without "enforce", pins only decide whether a tool is read-only. */
+static bool depends_on_pins(const struct instance *inst, const struct catalog_entry *entry)
+{
+	const json_t *settings = inst->upstream->config->entry;
+
+	if (pins_are_enforced(settings))
+		return entry->kind == CATALOG_TOOL || entry->kind == CATALOG_PROMPT;
+	return pins_of(settings) != NULL && entry->kind == CATALOG_TOOL && entry->read_only;
+}
+
+static const json_t *listed_digests(const struct instance *inst, enum catalog_kind kind,
+                                    bool sessionless)
+{
+	return json_object_get(inst->lists.digests[sessionless], catalog_kind_name(kind));
+}
+
+bool pinning_lacks_list(const struct instance *inst, const struct catalog_entry *entry,
+                        bool sessionless)
+{
+	return depends_on_pins(inst, entry) &&
+	       listed_digests(inst, entry->kind, sessionless) == NULL;
+}
+
+const char *pinning_find_refusal(const struct instance *inst, const struct catalog_entry *entry,
+                                 bool sessionless)
+{
+	const json_t *settings = inst->upstream->config->entry;
+	const json_t *listed;
+	const json_t *pinned;
+
+	if (!depends_on_pins(inst, entry))
+		return NULL;
+	listed = json_object_get(listed_digests(inst, entry->kind, sessionless), entry->name);
+	pinned = pins_find(pins_of(settings), entry->kind == CATALOG_TOOL ? PIN_TOOL : PIN_PROMPT,
+	                   entry->name);
+	if (json_array_size(listed) == 0 && pins_are_enforced(settings))
+		return "the server has not listed this definition, so it cannot be compared with "
+		       "its pins. The call did not run";
+	for (size_t i = 0; i < json_array_size(listed); i++) {
+		if (json_has_str(pinned, json_string_value(json_array_get(listed, i))))
+			continue;
+		return pins_are_enforced(settings)
+		           ? "the definition differs from its pins, and is withheld until an "
+		             "operator has reviewed it. The call did not run"
+		           : "the tool differs from its pins, and no longer counts as read-only. "
+		             "The call did not run; send it again";
+	}
+	return NULL;
+}

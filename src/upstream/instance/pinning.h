@@ -1,0 +1,27 @@
+/* Applies an upstream's pins to the instance that executes a call. The entry node has checked the
+ * lists that it knew, but this instance may have started since, with another version of the server.
+ * HTTP thread only. */
+#ifndef UPSTREAM_INSTANCE_PINNING_H
+#define UPSTREAM_INSTANCE_PINNING_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+struct catalog_entry;
+struct instance;
+
+/* If the upstream has pins, keep the digests of the tools and prompts in the borrowed lists that
+ * the instance has sent, and record any mismatches. sessionless selects the generation. */
+void pinning_record_lists(struct instance *inst, const json_t *lists, bool sessionless);
+
+/* Return whether a call of entry depends on a list that the instance has yet to send. */
+bool pinning_lacks_list(const struct instance *inst, const struct catalog_entry *entry,
+                        bool sessionless);
+
+/* Return why the instance must not receive a call of entry, as a static message for the client, or
+ * NULL if it may. */
+const char *pinning_find_refusal(const struct instance *inst, const struct catalog_entry *entry,
+                                 bool sessionless);
+
+#endif
