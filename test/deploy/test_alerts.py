@@ -146,6 +146,7 @@ CASES = {
     "ErlmcpNetworkInterferes": (alarm("large_packets_lost", A), "1m", "2m",
                                 {"instance": "a:8080", "alarm": "large_packets_lost"}),
     "ErlmcpAccessRulesInvalid": (alarm("rules_invalid", A), "1m", "2m", {"instance": "a:8080", "alarm": "rules_invalid"}),
+    "ErlmcpPinMismatch": (alarm("pin_mismatch", A), "1m", "2m", {"instance": "a:8080", "alarm": "pin_mismatch"}),
     "ErlmcpEditNotApplied": (alarm("edit_not_applied", A), "5m", "6m", {"instance": "a:8080", "alarm": "edit_not_applied"}),
     "ErlmcpAccessRulesDiffer": (alarm("rules_differ", A, B), "5m", "6m", {}),
     "ErlmcpSignInFailing": (alarm("sign_in", A, B), "5m", "6m", {}),

@@ -14,6 +14,7 @@ cookie:
 
 # The "mcpServers" object of doc/guides/upstream-servers.md.
 upstreams: {}
+pins: {}
 tools: {}
 secrets:
   env: []

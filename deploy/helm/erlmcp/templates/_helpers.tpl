@@ -175,6 +175,9 @@ no pod: the quorum is a majority of the Raft voters. */}}
 {{/* The files in /etc/erlmcp, as the data of a ConfigMap. */}}
 {{- define "erlmcp.files" -}}
 mcp.json: | {{- dict "mcpServers" .Values.upstreams | toPrettyJson | nindent 2 }}
+{{- range $name, $text := .Values.pins }}
+{{ $name }}.pins.json: {{ toJson $text }}
+{{- end }}
 {{- with .Values.tools }}
 tools.json: | {{- toPrettyJson . | nindent 2 }}
 {{- end }}

@@ -390,6 +390,16 @@ groups:
           description: "{{ $labels.instance }} has not applied its upstream file, and may serve no MCP requests after a restart. Run `erlmcp validate` there."
           runbook: doc/runbooks/RB-011-failing-upstream.md#invalid-configuration
           escalation: network engineer, 1 hour
+      - alert: ErlmcpPinMismatch
+        expr: erlmcp_alarm_active{alarm="pin_mismatch"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An upstream's definitions differ from their pins"
+          description: "{{ $labels.instance }} has seen definitions that nobody has reviewed. `erlmcp-admin status` names the upstream."
+          runbook: doc/runbooks/RB-011-failing-upstream.md#changed-definitions
+          escalation: the upstream's owner, 15 minutes
       - alert: ErlmcpEditNotApplied
         expr: erlmcp_alarm_active{alarm="edit_not_applied"} == 1
         for: 5m
