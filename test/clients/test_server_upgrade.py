@@ -38,7 +38,8 @@ def test_upgrade_is_caught():
 
     def pin_and_apply():
         admin("pin", "everything", "--file", str(pins))
-        pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"everything": {**entry, "pins": {"file": pins.name, "enforce": True}}}}))
+        entry["pins"] = {"file": pins.name, "enforce": True}
+        pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"everything": entry}}))
         admin("apply", "--servers", lab.file)
 
     def echo():
@@ -62,7 +63,6 @@ def test_upgrade_is_caught():
         wait_until(lambda: all("pin_mismatch" in alarms(node) for node in lab.nodes), 60, "the alarm")
         wait_until(lambda: "tools.echo: changed, withheld" in str(lab.records(tool="pin_mismatch")), 30, "the record")
         difference = admin("pin", "everything", "--diff", "--file", str(pins), code=1)
-        print(difference)
         assert "tools.echo: changed\n" in difference and '"readOnlyHint": true' in difference
 
         pin_and_apply()

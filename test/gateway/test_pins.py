@@ -49,7 +49,7 @@ class Cluster(Audited, Gateway):
 
     def apply(self, code=0, **entry):
         path = pathlib.Path(self.directory, "next.json")
-        path.write_text(json.dumps({"mcpServers": {"web": {"url": self.web.url, **entry}}}))
+        path.write_text(json.dumps({"mcpServers": {"web": {"url": self.web.url, "state": "user", **entry}}}))
         return admin(self.nodes[0], "apply", "--servers", str(path), code=code)
 
     def pin(self, *options, code=0):
@@ -76,7 +76,8 @@ def lab_fixture():
 
 
 def hints(user):
-    return {tool["name"][4:]: tool.get("annotations", {}).get("readOnlyHint", False) for tool in user.request("tools/list")["result"]["tools"]}
+    return {tool["name"][4:]: tool.get("annotations", {}).get("readOnlyHint", False)
+            for tool in user.request("tools/list")["result"]["tools"]}
 
 
 def call_with_key(user, name, key):
@@ -127,7 +128,7 @@ def test_enforced_pins(lab):
     report = lab.apply(pins=ENFORCED)
     assert "pins.tools.purge" in report and "restarts" not in report
     assert user.call("web_purge") == "done" and hints(user)["send"]
-    assert "poisoned" in str(lab.user(session=False).request("server/discover"))
+    assert "poisoned" in str(lab.user(session=False).request("initialize", protocolVersion="2025-11-25", capabilities={}))
     wait_until(lambda: not lab.is_alarmed(), 30, "the alarm ends")
 
 
@@ -176,6 +177,22 @@ def test_resend_without_key(lab):
     second = user.send("POST", message)
     lab.web.gate.set()
     assert b"done" in second.read() and lab.web.runs == ["read"]
+
+
+@pytest.mark.parametrize("state", ["session", "shared", "cluster"])
+def test_pinned_tools_survive_failover(lab, state):
+    """the instance that takes over has lists of its own to compare"""
+    lab.pin()
+    lab.apply(pins=ENFORCED, state=state)
+    user = lab.user()
+    assert user.call("web_send") == "done"
+    for i, node in enumerate(lab.nodes):
+        node.kill9()
+        node.start()
+        lab.wait_serving()
+        user.node = lab.nodes[i - 1]
+        assert "done" in str(user.request("tools/call", name="web_read"))
+    assert not lab.is_alarmed()
 
 
 def test_configuration(lab):

@@ -1,0 +1,126 @@
+/* Tests for pinned definitions. test/gateway/test_pins.py covers them in a cluster. */
+#include <string.h>
+
+#include "mcp/payload.h"
+#include "upstream/catalog/entries.h"
+#include "upstream/config/config.h"
+#include "upstream/config/pins.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/pinning.h"
+#include "upstream/instance/state.h"
+
+#include "testing.h" /* must follow headers with a struct member named "fail" */
+
+#define PINNED  "{\"name\":\"a\",\"annotations\":{\"readOnlyHint\":true}}"
+#define CHANGED "{\"name\":\"a\",\"annotations\":{\"readOnlyHint\":true,\"title\":\"x\"}}"
+
+enum verdict { WITHHELD, MUTATING, READ_ONLY };
+
+static int64_t get_time_us(void *arg)
+{
+	(void)arg;
+	return 1;
+}
+
+static struct upstream_set set = {.ops.now_us = get_time_us};
+
+static json_t *digest_of(const char *text)
+{
+	json_auto_t *definition =
+	    payload_new((struct bytes_view){(const uint8_t *)text, strlen(text)});
+	const struct pin_digest digest = pin_digest_of(definition);
+
+	return json_string(digest.text);
+}
+
+static json_t *pinned_entry(bool enforce)
+{
+	return json_pack("{s:{s:b, s:{s:[o]}}}", "pins", "enforce", enforce, "tools", "a",
+	                 digest_of(PINNED));
+}
+
+/* Takes ownership of entry. */
+static enum verdict classify(json_t *entry, const char *text)
+{
+	char name[] = "web";
+	struct upstream_config config = {.name = name, .entry = entry, .needs_login = true};
+	struct upstream up = {.set = &set, .config = &config};
+	json_auto_t *item = json_loads(text, 0, NULL);
+	const struct catalog_entry *tool;
+	struct catalog *catalog;
+	enum verdict verdict = WITHHELD;
+
+	assert_int_equal(catalog_new(&catalog), ST_OK);
+	upstream_add_entry(&up, catalog, CATALOG_TOOL, item, true, NULL);
+	tool = catalog_at(catalog, CATALOG_TOOL, 0);
+	if (tool != NULL)
+		verdict = tool->read_only ? READ_ONLY : MUTATING;
+	catalog_free(catalog);
+	json_decref(up.mismatches);
+	json_decref(entry);
+	return verdict;
+}
+
+static bool instance_refuses(const char *text)
+{
+	json_auto_t *entry = pinned_entry(true);
+	json_auto_t *lists = json_loads(text, 0, NULL);
+	struct upstream_config config = {.entry = entry};
+	struct upstream up = {.set = &set, .config = &config};
+	struct instance inst = {.upstream = &up};
+	const char *refusal;
+
+	pinning_record_lists(&inst, lists, false);
+	refusal = pinning_find_refusal(
+	    &inst, &(struct catalog_entry){.kind = CATALOG_TOOL, .name = "a"}, false);
+	json_decref(inst.lists.digests[0]);
+	json_decref(up.mismatches);
+	return refusal != NULL;
+}
+
+TEST(digests_are_stable)
+{
+	json_auto_t *digest = digest_of("{\"b\": [1, 0.10], \"a\": \"\\u0041\"}");
+	json_auto_t *ambiguous = digest_of("{\"a\":1,\"a\":2}");
+
+	assert_string_equal(
+	    json_string_value(digest),
+	    "sha256:9d4bf3d541126a0ee91203618c8fd474f263b5eaa177433ab16231a23711a28d");
+	assert_string_equal(json_string_value(ambiguous), "");
+}
+
+TEST(only_reviewed_hints_count)
+{
+	assert_int_equal(classify(json_object(), CHANGED), READ_ONLY);
+	assert_int_equal(classify(json_pack("{s:b}", "trustHints", false), CHANGED), MUTATING);
+	assert_int_equal(classify(pinned_entry(false), PINNED), READ_ONLY);
+	assert_int_equal(classify(pinned_entry(false), CHANGED), MUTATING);
+}
+
+TEST(enforced_pins_withhold_other_definitions)
+{
+	assert_int_equal(classify(pinned_entry(true), PINNED), READ_ONLY);
+	assert_int_equal(classify(pinned_entry(true), CHANGED), WITHHELD);
+	assert_int_equal(classify(pinned_entry(true),
+	                          "{\"name\":\"connect\",\"_meta\":{\"erlmcp/connect\":true}}"),
+	                 WITHHELD);
+}
+
+TEST(instance_must_list_only_the_pinned_definition)
+{
+	assert_false(instance_refuses("{\"tools\":[" PINNED "]}"));
+	assert_true(instance_refuses("{\"tools\":[" PINNED "," CHANGED "]}"));
+	assert_true(instance_refuses("{\"tools\":null}"));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(digests_are_stable),
+	    cmocka_unit_test(only_reviewed_hints_count),
+	    cmocka_unit_test(enforced_pins_withhold_other_definitions),
+	    cmocka_unit_test(instance_must_list_only_the_pinned_definition),
+	};
+
+	return RUN_TESTS(tests);
+}
