@@ -636,20 +636,6 @@ static void handle_payload(struct mcp_http *h, struct http_message *m, struct by
 	}
 }
 
-/* Append only the scheme, host and port of url, because its other parts may hold credentials. */
-static void append_origin(struct buf *b, const char *url)
-{
-	const size_t len = url_origin_length(url);
-	const size_t scheme_len = strcspn(url, ":") + strlen("://");
-	const char *user_end = memrchr(url, '@', len);
-	const size_t host = user_end == NULL ? scheme_len : (size_t)(user_end - url) + 1;
-
-	if (len == 0)
-		buf_printf(b, "an invalid URL");
-	else
-		buf_printf(b, "%.*s%.*s", (int)scheme_len, url, (int)(len - host), url + host);
-}
-
 /* Handle the first event of a legacy SSE stream, which holds the URL to POST messages to (MCP
  * 2024-11-05: "the server MUST send an endpoint event"). */
 static void handle_endpoint_event(struct mcp_http *h, struct bytes_view text)
@@ -661,11 +647,7 @@ static void handle_endpoint_event(struct mcp_http *h, struct bytes_view text)
 		memcpy(url, text.at, text.len);
 	if (url_resolve_same_origin(h->url, url, h->endpoint))
 		return;
-	buf_printf(&reason, "SSE endpoint event points to ");
-	append_origin(&reason, url);
-	buf_printf(&reason, " instead of the origin ");
-	append_origin(&reason, h->url);
-	buf_printf(&reason, "; correct \"url\" or the server's public URL");
+	http_error_describe_endpoint(url, h->url, &reason);
 	mcp_http_fail(h, NULL, buf_text(&reason) == NULL ? "out of memory" : buf_text(&reason));
 }
 

@@ -7,6 +7,7 @@
 #include "lib/base/printable.h"
 #include "mcp/client/internal.h"
 #include "mcp/jsonrpc.h"
+#include "mcp/server_url.h"
 
 #define WHITESPACE      " \t\r\n"
 #define CREDENTIAL_KEYS "\"headers\", \"tokenFile\" or \"oauth\""
@@ -142,4 +143,27 @@ bool http_error_leaves_outcome_unknown(unsigned code, const json_t *body, bool h
 		return false;
 	return started || (has_id && !has_error) ||
 	       (code / 100 != 4 && !http_error_redirects_request(code));
+}
+
+/* Append only the scheme, host and port of url, because its other parts may hold credentials. */
+static void append_origin(struct buf *b, const char *url)
+{
+	const size_t len = url_origin_length(url);
+	const size_t scheme_len = strcspn(url, ":") + strlen("://");
+	const char *user_end = memrchr(url, '@', len);
+	const size_t host = user_end == NULL ? scheme_len : (size_t)(user_end - url) + 1;
+
+	if (len == 0)
+		buf_printf(b, "an invalid URL");
+	else
+		buf_printf(b, "%.*s%.*s", (int)scheme_len, url, (int)(len - host), url + host);
+}
+
+void http_error_describe_endpoint(const char *endpoint, const char *url, struct buf *ret)
+{
+	buf_printf(ret, "SSE endpoint event points to ");
+	append_origin(ret, endpoint);
+	buf_printf(ret, " instead of the origin ");
+	append_origin(ret, url);
+	buf_printf(ret, "; correct \"url\" or the server's public URL");
 }

@@ -6,6 +6,7 @@
 
 #include <jansson.h>
 
+#include "lib/base/buf.h"
 #include "lib/base/cursor.h"
 #include "mcp/client/http.h"
 
@@ -35,6 +36,9 @@ void http_error_describe_expiry(const struct http_error_redactor *redactor, unsi
 /* Describe an HTTP status with a redacted excerpt of the server's message. */
 void http_error_quote(const struct http_error_redactor *redactor, unsigned code,
                       const char *message, char ret[MCP_HTTP_REASON_MAX]);
+
+/* Append the error for a legacy SSE endpoint whose origin is not that of the server's url. */
+void http_error_describe_endpoint(const char *endpoint, const char *url, struct buf *ret);
 
 /* Whether a response body, which may be malformed, carries the JSON-RPC ID `id`. Such a response
  * may come from the tool, whatever its status and text. Returns false if `id` is NULL. */
