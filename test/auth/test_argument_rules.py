@@ -147,7 +147,7 @@ def test_apply_rejects_constraints_without_effect(lab):
     """apply names the keyword that would be ignored, and the fix"""
     for rule, fix in [
             (confined(repo={"format": "uri"}), '"format" is not enforced'),
-            (confined(repo={"anyOf": [{"patern": "a"}]}), 'did you mean "pattern"'),
+            (confined(repo={"anyOf": [{"patterm": "a"}]}), 'did you mean "pattern"'),
             (confined(repo="docs"), '{"const": VALUE}'), (confined(n={"maximum": "5"}), "must be a number"),
             (confined(n={"then": False}), 'add "if"'), (confined(n={"$ref": "#/required"}), "#/$defs/NAME"),
             (confined(n={"pattern": "("}), "parenthesis"), (confined(n={"propertyNames": {}}), "case of a key"),

@@ -76,7 +76,7 @@ def test_lockout_of_sign_in():
         for name in "ann", "bob", "eve":
             lab.sign_in(name)
         wait_active(lab, 3)
-        assert "3 could not sign in" in apply(lab, only("*"), signIn=["domain:exmaple.com"], code=1)
+        assert "3 could not sign in" in apply(lab, only("*"), signIn=["domain:example.con"], code=1)
         assert "locks out" not in apply(lab, only("*"), signIn=["group:all"], groups={"all": ["*@example.com"]})
         assert "3 could not sign in" in apply(lab, only("*"), signIn=["group:all"], code=1)
         output = apply(lab, only("*"), "--dry-run")

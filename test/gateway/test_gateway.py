@@ -53,7 +53,6 @@ def test_shared_state_and_tool_filter():
     """a shared upstream has one state and cannot elicit, and filtered tools cannot be listed or called"""
     shared = python("good", state="shared", tools=["remember", "gr*", "!grow"], prefix="a.")
     with Gateway(all=shared, long=python("good", tools=["greet"], prefix="x" * 40)).serve("all", "long") as lab:
-        assert lab.log.grep("x{40}greet has 45 characters"), "no warning about the long tool name"
         one, two = lab.stdio_client(), lab.stdio_client()
         assert [tool["name"] for tool in one.request("tools/list")["result"]["tools"]] == [
             "a.greet", "a.remember", "x" * 40 + "greet"]

@@ -141,7 +141,7 @@ def test_memory_of_a_stopping_instance():
     with Gateway() as lab:
         top, entry = sandboxed(lab)
         rewrite(lab, a=entry(idleTimeout=1, sandbox={"write": [str(top / "work")]}))
-        lab.settings["ERLMCP_UPSTREAM_MEMORY_MAX"] = "64M"
+        lab.settings["ERLMCP_UPSTREAM_MEMORY_MAX"] = "160M"  # sanitizers enlarge the launcher
         node = lab.serve("a").nodes[0]
 
         def gets_sigterm(name, mib):
@@ -152,4 +152,4 @@ def test_memory_of_a_stopping_instance():
 
         # A busy host may take no sample within the grace period, or not run the handler.
         assert any(gets_sigterm(f"small{i}", 1) for i in range(10))
-        assert not all(gets_sigterm(f"large{i}", 80) for i in range(10))
+        assert not all(gets_sigterm(f"large{i}", 200) for i in range(10))
