@@ -157,6 +157,9 @@ static bool check_keys(struct checker *c, json_t *value)
 	json_object_foreach (value, key, child) {
 		const char *folded = fold_key(c, key, false);
 
+		/* In JavaScript, Object.assign() makes its members appear as those of the copy. */
+		if (strcmp(key, "__proto__") == 0)
+			return reject(c, "the key \"__proto__\" can hide other keys: remove it");
 		if (json_object_get(seen, folded) != NULL)
 			return reject(c,
 			              "the key \"%.100s\" differs from another only in case: send "

@@ -19,6 +19,7 @@ enum { AMBIGUITY_REASON_MAX = 512 };
  * has any of these at any depth (compare RFC 7493, 2):
  *
  * - keys of one object that are equal, or differ only in case
+ * - the key "__proto__"
  * - a NUL or an unpaired surrogate, in a key or a string
  * - a number beyond +-(2^53 - 1), or with digits that a double loses */
 json_t *ambiguity_decode(const json_t *arguments, char reason[AMBIGUITY_REASON_MAX]);

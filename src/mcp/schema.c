@@ -8,6 +8,7 @@
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <pcre2.h>
 
+#include "lib/base/utf8.h"
 #include "mcp/schema_rules.h"
 
 /* One unit of work is roughly the cost of scanning one byte. The budget grows with the size of the
@@ -285,6 +286,40 @@ static bool has_line_break(const char *text, size_t len)
 	return false;
 }
 
+/* Return whether text has a character that \s matches in JavaScript or Python, but not here. */
+static bool has_unicode_space(const char *text, size_t len)
+{
+	uint32_t code;
+	size_t width;
+
+	for (; (width = utf8_read((const uint8_t *)text, len, &code)) != 0; text += width) {
+		len -= width;
+		if ((code >= 0x1c && code <= 0x1f) || code == 0x85 || code == 0xa0 ||
+		    code == 0x1680 || (code >= 0x2000 && code <= 0x200a) || code == 0x2028 ||
+		    code == 0x2029 || code == 0x202f || code == 0x205f || code == 0x3000 ||
+		    code == 0xfeff)
+			return true;
+	}
+	return false;
+}
+
+/* Return whether pattern has \s or \S, other than in [\s\S]. A callout cannot tell, because PCRE2
+ * skips the positions at which no match can start. */
+static bool distinguishes_spaces(const char *pattern)
+{
+	static const char any[] = "[\\s\\S]";
+
+	for (const char *at = pattern; *at != '\0'; at++) {
+		if (strncmp(at, any, strlen(any)) == 0)
+			at += strlen(any) - 1;
+		else if (at[0] == '\\' && (at[1] == 's' || at[1] == 'S'))
+			return true;
+		else if (at[0] == '\\' && at[1] != '\0')
+			at++;
+	}
+	return false;
+}
+
 struct match_progress {
 	struct validator *validator;
 	const char *pattern;
@@ -343,6 +378,8 @@ static bool match_pattern(struct validator *v, const struct pattern *pattern, co
 
 	if (!validator_charge(v, SCHEMA_WORK_PER_VALUE + len))
 		return false;
+	if (s->strict && has_unicode_space(text, len) && distinguishes_spaces(pattern->text))
+		return refuse(v, NULL, "a value with a Unicode space cannot match", pattern->text);
 	progress.refuses_dot = s->strict && has_line_break(text, len);
 	(void)pcre2_pattern_info(code, PCRE2_INFO_BACKREFMAX, &progress.backreferences);
 	(void)pcre2_set_callout(s->limits, charge_pattern_item, &progress);

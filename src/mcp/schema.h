@@ -29,9 +29,10 @@ enum {
 CHECKED enum status schema_new(json_t *document, struct schema **ret,
                                char reason[SCHEMA_REASON_MAX]);
 /* Like schema_new(), for a schema that decides access and has passed schema_lint(). In patterns,
- * \d, \s and \w match only ASCII. Two kinds of values fail the whole validation, even under "not":
+ * \d, \s and \w match only ASCII. These values fail the whole validation, even under "not":
  * one that a subschema without "type" would skip because of its type, such as "9" for "maximum",
- * and a string with a line break that is matched against ".". */
+ * a string with a line break that is matched against ".", and one with a Unicode space if the
+ * pattern has \s or \S outside [\s\S]. */
 CHECKED enum status schema_new_strict(json_t *document, struct schema **ret,
                                       char reason[SCHEMA_REASON_MAX]);
 /* Free a compiled schema. Accepts NULL. */

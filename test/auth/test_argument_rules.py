@@ -119,6 +119,17 @@ def test_evasions_are_denied(lab):
         assert reason in bob.call("git_push", **arguments), arguments
 
 
+def test_prototypes_and_unicode_spaces_are_denied(lab):
+    """a call cannot hide a property in a prototype, or a second word behind a Unicode space"""
+    bob = team.User(lab.nodes[0], "bob")
+    lab.enforce({**FREE, "arguments": {"properties": {
+        "force": False, "ref": {"pattern": r"^\S+$"}, "tag": {"not": {"pattern": r"\s"}}, "text": {"pattern": r"^[\s\S]*$"}}}})
+    assert DENIED not in bob.call("git_push", ref="caf\xe9", tag="v1", text="a\xa0b")
+    evasions = [{"__proto__": {"force": True}}, {"options": [{"__proto__": {}}]}]
+    evasions += [{key: f"main{space}--force"} for key in ("ref", "tag") for space in " \x1f\x85\xa0\u2003\u2028\ufeff"]
+    assert [arguments for arguments in evasions if DENIED not in bob.call("git_push", **arguments)] == []
+
+
 def test_current_rules_govern_earlier_calls(lab):
     """retries, resumptions and task results are checked with the arguments that are still available"""
     sessionless = team.User(lab.nodes[0], "bob")
