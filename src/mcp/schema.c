@@ -541,16 +541,30 @@ static size_t value_size(json_t *value)
 
 /* NOLINTEND(misc-no-recursion) */
 
-bool schema_validate(struct schema *s, json_t *value, char reason[SCHEMA_REASON_MAX])
+size_t schema_work_limit(json_t *value)
 {
 	const size_t work = WORK_BASE + WORK_PER_BYTE * value_size(value);
-	struct validator v = {
-	    .schema = s, .reason = reason, .work_left = work < WORK_MAX ? work : WORK_MAX};
+
+	return work < WORK_MAX ? work : WORK_MAX;
+}
+
+bool schema_validate(struct schema *s, json_t *value, char reason[SCHEMA_REASON_MAX])
+{
+	size_t work_left = schema_work_limit(value);
+
+	return schema_validate_within(s, value, &work_left, reason);
+}
+
+bool schema_validate_within(struct schema *s, json_t *value, size_t *work_left,
+                            char reason[SCHEMA_REASON_MAX])
+{
+	struct validator v = {.schema = s, .reason = reason, .work_left = *work_left};
 	const struct value_path root = {.parent = NULL};
 	bool valid;
 
 	reason[0] = '\0';
 	valid = validator_check(&v, &root, s->document, value);
+	*work_left = v.exhausted && !v.refused ? 0 : v.work_left;
 	if (v.exhausted && !v.refused)
 		(void)snprintf(reason, SCHEMA_REASON_MAX,
 		               "schema validation exceeded its work limit");

@@ -45,4 +45,11 @@ void schema_free(struct schema *s);
  * All keywords and patterns share one work budget. A value that exhausts it is invalid. */
 bool schema_validate(struct schema *s, json_t *value, char reason[SCHEMA_REASON_MAX]);
 
+/* Return the work that schema_validate() allows for value, roughly in bytes scanned. */
+size_t schema_work_limit(json_t *value);
+/* Like schema_validate(), for several schemas that share one limit. *work_left starts as the result
+ * of schema_work_limit() and is reduced by the work done. It becomes 0 if any limit is reached. */
+bool schema_validate_within(struct schema *s, json_t *value, size_t *work_left,
+                            char reason[SCHEMA_REASON_MAX]);
+
 #endif

@@ -130,6 +130,15 @@ def test_prototypes_and_unicode_spaces_are_denied(lab):
     assert [arguments for arguments in evasions if DENIED not in bob.call("git_push", **arguments)] == []
 
 
+def test_rules_share_one_work_limit(lab):
+    """many rules for a tool do not multiply the work that one call can cause"""
+    bob = team.User(lab.nodes[0], "bob")
+    lab.enforce(*[confined(path={"pattern": r"^(/\w[\w.-]*)+$"}, repo={"const": i}) for i in range(40)])
+    assert DENIED not in bob.call("git_push", path="/a", repo=39, content="x" * 500000)
+    for path in "/a" * 400000, "/" + "a" * 800000:  # too much for one rule, and only for all together
+        assert bob.call("git_push", path=path, repo=39).count("work limit") == 1
+
+
 def test_current_rules_govern_earlier_calls(lab):
     """retries, resumptions and task results are checked with the arguments that are still available"""
     sessionless = team.User(lab.nodes[0], "bob")

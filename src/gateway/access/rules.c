@@ -532,15 +532,18 @@ static enum verdict match_rule(const struct rule *rule, const struct caller *cal
 
 /* Return whether the target's arguments satisfy a rule's schema, or else append the reason to ret,
  * which may be NULL. *decoded starts as NULL and keeps the arguments for the next rule; the caller
- * releases it. It stays NULL if they are ambiguous. */
+ * releases it. It stays NULL if they are ambiguous. *work_left starts as 0 and is shared likewise,
+ * so that many rules do not multiply the time for which one call occupies the HTTP thread. */
 static bool match_arguments(const struct rule *rule, const struct access_target *t,
-                            json_t **decoded, struct buf *ret)
+                            json_t **decoded, size_t *work_left, struct buf *ret)
 {
 	char reason[SCHEMA_REASON_MAX];
 
-	if (*decoded == NULL)
+	if (*decoded == NULL) {
 		*decoded = ambiguity_decode(t->arguments, reason);
-	if (*decoded != NULL && schema_validate(rule->schema, *decoded, reason) &&
+		*work_left = *decoded != NULL ? schema_work_limit(*decoded) : 0;
+	}
+	if (*decoded != NULL && schema_validate_within(rule->schema, *decoded, work_left, reason) &&
 	    ambiguity_check_names(*decoded, rule->arguments, reason))
 		return true;
 	if (ret != NULL)
@@ -554,6 +557,7 @@ static size_t find_constrained_grant(const struct access_rules *rules, const str
                                      const struct access_target *t, struct buf *violations)
 {
 	json_auto_t *decoded = NULL;
+	size_t work_left = 0;
 
 	for (size_t i = 0; i < rules->n; i++) {
 		const struct rule *rule = &rules->rules[i];
@@ -564,9 +568,10 @@ static size_t find_constrained_grant(const struct access_rules *rules, const str
 			violations = NULL;
 		if (violations != NULL && violations->len > 0)
 			buf_printf(violations, "; or ");
-		if (t->arguments == NULL || match_arguments(rule, t, &decoded, violations))
+		if (t->arguments == NULL ||
+		    match_arguments(rule, t, &decoded, &work_left, violations))
 			return i;
-		if (decoded == NULL)
+		if (work_left == 0)
 			break;
 	}
 	return rules->n;
@@ -662,9 +667,11 @@ static void explain_name(const json_t *patterns, const struct access_target *t, 
 static void explain_arguments(const struct rule *rule, const struct access_target *t, struct buf *b)
 {
 	json_auto_t *decoded = NULL;
+	size_t work_left = 0;
 
 	buf_printf(b, " rejects the arguments: ");
-	(void)match_arguments(rule, t, &decoded, b);
+	if (match_arguments(rule, t, &decoded, &work_left, b))
+		buf_printf(b, "earlier rules have used up the work limit");
 	buf_printf(b, "\n");
 }
 
