@@ -13,6 +13,7 @@ from audit import Audited
 from catalog import messages
 from diagnostics import alarms
 from gateway import REJECTED, Gateway
+from http_upstream import Handler, HttpUpstream
 from lab import Log, server_path, wait_until
 
 DENIED, BLOCKED = "Denied by policy", "The call ran, but its result was blocked by policy"
@@ -217,3 +218,37 @@ def test_call_that_ran_is_never_denied(site):
     assert len(site.asked("lost")) == 2 and len(site.runs("lost")) == 1
     owner.start()
     site.wait_serving()
+
+
+class TwoRoundHandler(Handler):
+    """A 2026-07-28 server that starts each call, asks for another round, and rejects that with HTTP 429."""
+
+    def do_POST(self):
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        if message["method"] == "server/discover":
+            self.answer(message, {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}})
+        elif message["method"] == "tools/list":
+            self.answer(message, {"tools": [{"name": "push", "inputSchema": {"type": "object"}}]})
+        elif message["method"] != "tools/call":
+            self.respond(400, {"jsonrpc": "2.0", "id": message.get("id"), "error": {"code": -32601, "message": "unknown method"}})
+        elif "requestState" in message["params"] or message["params"]["arguments"]["repo"] == "busy":
+            self.respond(429)
+        else:
+            self.server.starts += 1
+            self.answer(message, {"resultType": "input_required", "requestState": "started"})
+
+
+def test_rejected_input_round(site):
+    """a call has begun even if its second round is rejected, so it cannot be routed and evaluated again"""
+    with HttpUpstream() as web:
+        web.RequestHandlerClass, web.starts = TwoRoundHandler, 0
+        servers = json.loads(pathlib.Path(site.file).read_text(encoding="utf-8"))
+        servers["mcpServers"]["web"] = {"url": web.url, "policy": servers["mcpServers"]["git"]["policy"]}
+        pathlib.Path(site.file + ".web").write_text(json.dumps(servers), encoding="utf-8")
+        done = site.nodes[0].run("erlmcp-admin", "apply", "--servers", site.file + ".web")
+        assert done.returncode == 0, done
+        user = site.user()
+        rejected = user.call("web_push", repo="busy")
+        assert "429" in rejected and "Outcome unknown" not in rejected
+        assert "Outcome unknown" in user.call("web_push", repo="rounds")
+        assert web.starts == 1 and site.asked("rounds") == ["tools/call"]

@@ -630,7 +630,10 @@ void mcp_client_fail_request(struct mcp_client *c, int64_t now_ms, uint64_t id, 
 	} else {
 		e = client_emit_event(c, CLIENT_EV_REQUEST_LOST, NULL);
 		e->request = r->handle;
-		e->not_executed = not_executed && r->task.id == NULL;
+		/* The transport knows only this message, but an earlier round may have had effects.
+		 */
+		e->not_executed =
+		    not_executed && r->task.id == NULL && (r->read_only || r->input_rounds == 0);
 		(void)snprintf(e->reason, sizeof e->reason, "%s", reason);
 		client_free_request(c, r);
 	}
