@@ -28,6 +28,7 @@ class ChangingHandler(Handler):
             result = {"tools": [{"name": name, "inputSchema": {"type": "object"}, **rest} for name, rest in self.server.tools.items()]}
         elif "capabilities" in result:
             result = {**result, "capabilities": {"tools": {}, "prompts": {}}, "instructions": self.server.text}
+            result["serverInfo"].update(title=self.server.text, description=self.server.text)
         super().answer(message, result, **headers)
 
     def call(self, message):

@@ -52,7 +52,8 @@ static json_t *describe_upstream(const struct provider *upstream, enum mcp_versi
 	const json_t *capabilities = json_object_get(handshake, "capabilities");
 	json_t *instructions =
 	    upstream == NULL ? NULL : upstream_instructions(upstream, v > MCP_2025_11_25);
-	json_t *info = json_object_get(handshake, "serverInfo");
+	json_auto_t *info =
+	    upstream == NULL ? NULL : upstream_server_info(upstream, v > MCP_2025_11_25);
 	json_t *result = mcp_handshake_result(v, NULL, false);
 
 	if (json_is_object(capabilities))

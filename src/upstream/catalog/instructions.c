@@ -38,6 +38,17 @@ json_t *upstream_instructions(const struct provider *provider, bool sessionless)
 	return json_string_length(text) > 0 ? text : NULL;
 }
 
+json_t *upstream_server_info(const struct provider *provider, bool sessionless)
+{
+	const struct upstream *up = (const struct upstream *)provider;
+	json_t *info = json_object_get(upstream_handshake_for(provider, sessionless), "serverInfo");
+
+	if (!pins_are_enforced(up->config->entry))
+		return json_incref(info);
+	return json_pack("{s:O, s:O}", "name", json_object_get(info, "name"), "version",
+	                 json_object_get(info, "version"));
+}
+
 void upstream_set_append_instructions(const struct upstream_set *set, const char *endpoint,
                                       bool (*is_visible)(const void *arg, const char *name),
                                       const void *arg, struct buf *b)

@@ -16,6 +16,10 @@ struct upstream_set;
  * else its own. The string is borrowed. Returns NULL if there are none, or the entry omits them. */
 json_t *upstream_instructions(const struct provider *provider, bool sessionless);
 
+/* Return a new reference to the upstream's serverInfo for a client of the given generation, or NULL
+ * if it is unknown. Pins do not cover it, so enforcing them leaves only the name and version. */
+json_t *upstream_server_info(const struct provider *provider, bool sessionless);
+
 /* Append the upstreams' instructions to b, for the initialize result of /mcp (NULL) or a tool set.
  * If there are several sources, each text gets a heading that names its upstream. is_visible is
  * called with an upstream's name just before its text is appended, and can reject it. A tool set's
