@@ -196,6 +196,17 @@ def test_pinned_tools_survive_failover(lab, state):
     assert not lab.is_alarmed()
 
 
+@pytest.mark.parametrize("state", ["shared", "cluster"])
+def test_call_waits_for_lists(lab, state):
+    """a call that has waited for the lists of a new upstream session is then sent"""
+    lab.pin()
+    lab.apply(pins=ENFORCED, state=state)
+    user = lab.user()
+    assert user.call("web_send") == "done"
+    lab.web.sessions.clear()
+    assert "done" in str(user.request("tools/call", name="web_read"))
+
+
 def test_configuration(lab):
     """apply rejects invalid pins with the fix, and valid ones survive show and apply without their file"""
     assert "erlmcp-admin pin NAME" in lab.apply(pins=ENFORCED, code=REJECTED)

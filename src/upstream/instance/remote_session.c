@@ -465,6 +465,9 @@ bool remote_session_is_pending(const struct instance *inst)
 {
 	const struct remote_session *remote = &inst->remote;
 
+	/* A node's shared session is never recorded, so its phase does not advance. */
+	if (inst->upstream->config->scope == UPSTREAM_SCOPE_NODE)
+		return false;
 	return (http_of(inst) != NULL || remote->record != NULL) &&
 	       (remote->phase != REMOTE_SESSION_OPEN || remote->unsaved);
 }
