@@ -17,6 +17,7 @@ from mcp import PORT
 FOLDER = os.path.join(TOP, "deploy", "balancers")
 CONFIGURATIONS = ("haproxy", "haproxy-tls", "compose", "chart", "nginx")
 BALANCER_PORT = 18080 + os.getpid() % 1000
+METRICS_OFFSET = 1000  # HAProxy's exporter listens this far above the clients' port
 START = {
     "haproxy": lambda path: ["haproxy", "-db", "-f", path],
     # Override the paths that default to those of the system's nginx.
@@ -72,10 +73,11 @@ def read_configuration(lab, name, folder):
 def configure(lab, name, port, folder=FOLDER, log_format="%ts %ST %rc"):
     """Write a configuration with the lab's addresses and return its path.
 
-    HAProxy logs each request to its standard output.
+    HAProxy logs each request to its standard output. If log_format is None, it logs as shipped.
     """
     text = read_configuration(lab, name, folder).replace("parse-resolv-conf", "nameserver unused 127.0.0.1:53")
     text = re.sub(r"(bind|listen) :?(8080|8443)", rf"\1 127.0.0.1:{port}", text)
+    text = text.replace("bind :8405", f"bind 127.0.0.1:{port + METRICS_OFFSET}")
     text = text.replace("abns@erlmcp-route", f"abns@erlmcp-route-{os.getpid()}")
     for number, node in enumerate(lab.nodes, 1):
         text = text.replace(f"172.28.0.1{number}:{PORT}", f"{lab.fabric.address(node.host)}:{PORT}")
@@ -83,7 +85,8 @@ def configure(lab, name, port, folder=FOLDER, log_format="%ts %ST %rc"):
         paths = "".join(f"{kind}_temp_path {lab.directory}/{kind};"
                         for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         text = text.replace("http {", "http {\n\taccess_log off;" + paths)
-    else:
+    elif log_format:
+        text = re.sub(r"(?m)^\s+(log |log-format |option dontlog).*\n", "", text)
         text = text.replace("\nfrontend mcp\n", f'\nfrontend mcp\n\tlog stdout format raw local0\n\tlog-format "{log_format}"\n')
     path = os.path.join(lab.directory, name)
     with open(path, "w", encoding="utf-8") as file:
@@ -92,15 +95,15 @@ def configure(lab, name, port, folder=FOLDER, log_format="%ts %ST %rc"):
 
 
 @contextlib.contextmanager
-def balanced(lab, name="haproxy", folder=FOLDER):
-    """Run the load balancer and yield its MCP URL."""
+def balanced(lab, name="haproxy", folder=FOLDER, **options):
+    """Run the load balancer and yield its MCP URL. The options are those of configure()."""
     program = "nginx" if name == "nginx" else "haproxy"
     if not shutil.which(program):
         raise SkipTest(f"{program} is not installed: make deps-system")
     origin = f"{'https' if name == 'haproxy-tls' else 'http'}://127.0.0.1:{BALANCER_PORT}"
     with open(log(lab).path, "wb") as output, subprocess.Popen(
-            START[program](configure(lab, name, BALANCER_PORT, folder)), stdin=subprocess.DEVNULL, stdout=output,
-            stderr=output) as process:
+            START[program](configure(lab, name, BALANCER_PORT, folder, **options)), stdin=subprocess.DEVNULL,
+            stdout=output, stderr=output) as process:
         try:
             wait_until(lambda: subprocess.run(["curl", "-skf", f"{origin}/readyz"], check=False,
                                               stdout=subprocess.DEVNULL).returncode == 0, 30, f"{name} serves")

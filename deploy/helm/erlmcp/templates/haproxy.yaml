@@ -64,6 +64,8 @@ spec:
               containerPort: 8080
             - name: probes
               containerPort: 8081
+            - name: metrics
+              containerPort: 8405
           # The proxy stays ready without a quorum, so that clients receive the members' explanation.
           readinessProbe:
             httpGet:
