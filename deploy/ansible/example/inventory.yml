@@ -1,0 +1,15 @@
+# deploy/ansible/roles/erlmcp/defaults/main.yml describes all variables.
+all:
+  vars:
+    erlmcp_public_name: mcp.example.com
+    erlmcp_package: erlmcp_0.6.0_amd64.deb
+  children:
+    erlmcp:
+      hosts:
+        node1.example.com:
+        node2.example.com:
+        node3.example.com:
+    # HAProxy runs on every node. To give it its own hosts, list them here instead.
+    erlmcp_balancers:
+      children:
+        erlmcp:

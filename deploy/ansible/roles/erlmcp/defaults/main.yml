@@ -1,0 +1,46 @@
+# Set these in your inventory. Paths are on your machine, and relative to the inventory's directory.
+
+# Required: the host name in the URL that clients use. It leads to the load balancers.
+erlmcp_public_name: ""
+erlmcp_public_port: 443
+# Required: erlmcp's Debian package (.deb), or its archive (.tar.gz) for other distributions.
+erlmcp_package: ""
+# "distribution", "none", or the path of a binary archive of Node.js.
+erlmcp_nodejs: distribution
+
+erlmcp_servers_file: servers.json
+erlmcp_rules_file: rules.json
+# The playbook records here which revision it last applied. Commit it with the two files.
+erlmcp_revision_file: revision.json
+# Holds cookie, secrets.key, ca.pem, ca.key, and NAME.pem and NAME.key for each host.
+erlmcp_secrets_dir: secrets
+
+# The certificate chain and key that clients see. By default, the cluster's CA issues them.
+erlmcp_public_certificate: ""
+erlmcp_public_key: ""
+
+# Environment variables of the nodes: any setting, and the variables that your servers file uses.
+# They override the playbook's own, which are in ../vars/main.yml.
+erlmcp_settings: {}
+# Further files that settings or servers refer to. They are installed in /etc/erlmcp.
+erlmcp_extra_files: []
+
+# For each host: its node name. The other hosts must reach it under the part after the @.
+# erlmcp_node_name: erlmcp@INVENTORY_HOSTNAME
+
+# How long to wait for `may-stop`, and for a node to become ready.
+erlmcp_wait_seconds: 300
+
+# Pass the following with -e, for one run.
+
+# Create a cluster and its secrets, provided that all hosts are empty.
+erlmcp_bootstrap: false
+# Install and configure empty hosts without starting them, so that you can restore a backup.
+erlmcp_await_restore: false
+# Replace this revision, although the playbook did not apply it.
+erlmcp_if_revision: ""
+# Accept rules that lock out most of the active users.
+erlmcp_allow_lockout: false
+
+# Saves round trips, and keeps secrets out of the hosts' temporary files.
+ansible_pipelining: true
