@@ -1,5 +1,6 @@
 """${user:jwt}, verified by a server of the official SDK with jose. See doc/guides/signed-identity.md."""
 
+import base64
 import concurrent.futures
 import contextlib
 import http.client
@@ -176,3 +177,15 @@ def test_invalid_entries(lab):
                        ({**web, "headers": {"X-Who": "${user:jwt}\nX-Other: 1"}}, "invalid name or value"),
                        ({**web, "headers": {"X-Who": "${user:jwt}"}, "forwardHeaders": ["x-who"]}, "also sets it")]:
         assert fix in apply_error(lab, entry)
+
+
+def test_audience_has_no_credentials(lab):
+    """whoever sees a token does not learn the password or the query of the upstream's URL"""
+    with HttpUpstream() as web:
+        entry = {"url": web.url.replace("//", "//name:password@") + "?key=a@secret", "headers": {"X-Who": "${user:jwt}"}}
+        servers = json.loads(pathlib.Path(lab.file).read_text(encoding="utf-8"))
+        servers["mcpServers"]["web"] = entry
+        team.admin(lab.nodes[0], "apply", "--servers", write_private(lab.file + ".web", json.dumps(servers)))
+        assert team.User(lab.nodes[0], "gina").initialize().call("web_remember", word="a") == "a"
+        claims = [json.loads(base64.urlsafe_b64decode(headers["X-Who"].split(".")[1] + "==")) for _, headers in web.received]
+        assert {claim["aud"] for claim in claims} == {web.url}

@@ -10,6 +10,23 @@
 
 #define CALLER_HEADER ":caller: "
 
+/* Return a copy of a valid URL without the parts that can hold credentials, or NULL if out of
+ * memory. Anyone who sees a token can read its claims, even after it has expired. */
+static char *audience_of(const char *url)
+{
+	char *audience = strndup(url, strcspn(url, "?#"));
+	char *authority = audience == NULL ? NULL : strstr(audience, "://");
+	const char *at;
+
+	if (authority == NULL)
+		return audience;
+	authority += strlen("://");
+	at = memrchr(authority, '@', strcspn(authority, "/"));
+	if (at != NULL)
+		memmove(authority, at + 1, strlen(at + 1) + 1);
+	return audience;
+}
+
 enum status signed_headers_open(struct signed_headers *headers, const struct upstream *up,
                                 struct instance_owner owner)
 {
@@ -33,7 +50,7 @@ enum status signed_headers_open(struct signed_headers *headers, const struct ups
 		headers->identity =
 		    owner.identity != NULL ? json_incref(owner.identity) : json_null();
 	headers->sign = up->set->sign_identity;
-	headers->audience = strdup(up->config->url);
+	headers->audience = audience_of(up->config->url);
 	return headers->audience != NULL ? ST_OK : ST_NOMEM;
 }
 
