@@ -252,3 +252,28 @@ def test_rejected_input_round(site):
         assert "429" in rejected and "Outcome unknown" not in rejected
         assert "Outcome unknown" in user.call("web_push", repo="rounds")
         assert web.starts == 1 and site.asked("rounds") == ["tools/call"]
+
+
+def test_masked_secrets_stay_with_their_recipient():
+    """show masks the engine's headers, and no sequence of edits sends a masked value to another engine"""
+    with HttpUpstream() as web, Gateway(web={"url": web.url}).serve("web") as lab:
+        def apply(document):
+            pathlib.Path(lab.file + ".new").write_text(json.dumps(document), encoding="utf-8")
+            done = lab.nodes[0].run("erlmcp-admin", "apply", "--servers", lab.file + ".new")
+            assert "hunter" not in done.stdout + done.stderr
+            return "applied" if done.returncode == 0 else " ".join((done.stdout + done.stderr).split())
+
+        def edit(**policy):
+            shown = json.loads(lab.nodes[0].run("erlmcp-admin", "show", "--servers").stdout)
+            assert "hunter" not in str(shown)
+            shown["mcpServers"]["web"]["policy"] = policy
+            return apply(shown)
+
+        engine, other, kept = "http://127.0.0.1:9/engine", "http://127.0.0.1:9/other", {"X-A": "<masked>"}
+        entry = {"url": web.url, "headers": {"X-B": "${input:key}"}, "policy": {"url": engine, "headers": {"X-A": "hunter-engine"}}}
+        assert apply({"inputs": [{"id": "key", "default": "hunter-upstream"}], "mcpServers": {"web": entry}}) == "applied"
+        assert edit(url=engine, headers=kept, timeout=2) == "applied"
+        assert "cannot keep masked" in edit(url=other, headers=kept)
+        assert "cannot keep masked" in edit(url=other + "/${input:key}")
+        assert edit(url=other) == "applied"
+        assert "cannot keep masked" in edit(url=other, headers={"X-A": "${input:key}"})

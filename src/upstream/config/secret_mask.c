@@ -293,11 +293,16 @@ static bool is_same(const json_t *one, const json_t *other)
 /* Return whether a masked header of "policy", or an input, would go to another policy engine. */
 static bool redirects_policy_secret(const json_t *before, const json_t *after, bool inputs_changed)
 {
-	const json_t *old_url = json_object_get(json_object_get(before, "policy"), "url");
+	const json_t *old_policy = json_object_get(before, "policy");
+	const json_t *old_url = json_object_get(old_policy, "url");
 	const json_t *policy = json_object_get(after, "policy");
+	const json_t *headers = json_object_get(policy, "headers");
 
-	return policy != NULL &&
-	       (json_object_get(policy, "headers") != NULL || may_contain(policy, "${input:")) &&
+	/* An earlier edit may have named the engine, while it received no secrets. */
+	if (may_contain(headers, "${input:") &&
+	    !is_same(json_object_get(old_policy, "headers"), headers))
+		return true;
+	return policy != NULL && (headers != NULL || may_contain(policy, "${input:")) &&
 	       (!is_same(old_url, json_object_get(policy, "url")) ||
 	        (inputs_changed && may_contain(old_url, "${input:")));
 }
