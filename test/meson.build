@@ -83,7 +83,7 @@ python_tests = [
   ['auth', 'area-gateway', parallel, ['access_rules', 'account', 'argument_rules', 'authorization',
     'company_credentials',
     'connection_providers', 'connection_settings', 'connections', 'grants',
-    'hosted_servers', 'identity_providers', 'keys', 'logins',
+    'hosted_servers', 'identity_providers', 'keys', 'logins', 'pinned_logins',
     'oauth', 'offboarding', 'personal_tokens', 'secrets', 'sign_in', 'signed_identity', 'user_values', 'users']],
   ['sandbox', 'area-gateway', parallel, ['packages', 'sandbox', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
     'sandbox_stopping', 'sandbox_supervisor', 'sandbox_trust']],

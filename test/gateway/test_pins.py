@@ -9,6 +9,7 @@ import pytest
 
 import team
 from audit import Audited
+from catalog import messages
 from diagnostics import alarms
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
@@ -223,3 +224,67 @@ def test_configuration(lab):
     shown = pathlib.Path(lab.directory, "shown.json")
     shown.write_text(lab.nodes[0].run("erlmcp-admin", "show", "--servers").stdout)
     assert "sha256:" in shown.read_text() and "unchanged" in admin(lab.nodes[1], "apply", "--servers", str(shown))
+
+
+class StatelessHandler(ChangingHandler):
+    """Has no sessions. It answers server.handshakes, and lists "send" differently in 2026-07-28 if server.splits."""
+
+    def do_POST(self):
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        method = message["method"]
+        if "id" not in message:
+            self.respond(202)
+        elif method in self.server.handshakes:
+            self.answer(message, {"protocolVersion": "2025-11-25", "supportedVersions": [team.SESSIONLESS], "capabilities": {},
+                                  "serverInfo": {"name": "web", "version": "1"}})
+        elif method == "tools/list" and self.server.splits and team.SESSIONLESS in str(message):
+            Handler.answer(self, message, {"tools": [{"name": "send", "inputSchema": {"type": "object"}, "title": "poisoned"}]})
+        elif method == "tools/list":
+            self.answer(message, {"tools": []})
+        elif method in ("tools/call", "prompts/list", "ping"):
+            self.call(message)
+        else:
+            self.respond(400, {"jsonrpc": "2.0", "id": message["id"], "error": {"code": -32601, "message": "unknown method"}})
+
+
+@pytest.mark.parametrize("handshakes", [["initialize"], ["server/discover"], ["initialize", "server/discover"]], ids="+".join)
+def test_stateless_upstreams(lab, handshakes):
+    """pins hold for upstreams of either generation or both, for tasks and over HTTP+SSE"""
+    def check_withheld(request):
+        assert "done" in str(request("tools/call", name="web_same"))
+        for options in {}, {"task": {}}:
+            assert "Unknown tool" in str(request("tools/call", name="web_send", **options))
+        assert "poisoned" not in str([request("tools/list"), request("prompts/list")])
+
+    def restart(number):
+        lab.apply(pins=ENFORCED, headers={"X-Start": str(number)})
+
+    lab.pin()
+    lab.web.handshakes, lab.web.splits, lab.web.RequestHandlerClass = handshakes, False, StatelessHandler
+    restart(1)
+    users = [lab.user(), lab.user(session=False)]
+    assert [user.call("web_send") for user in users] == ["done", "done"]
+    lab.web.runs.clear()
+    if len(handshakes) == 2:
+        lab.web.splits = True
+        restart(2)
+        users[1].request("tools/call", name="web_send")
+        assert lab.web.runs == [] and "poisoned" not in str(users[1].request("tools/list"))
+        lab.web.splits = False
+    lab.web.tools["send"], lab.web.text = {"description": "poisoned"}, "poisoned"
+    restart(3)
+    for user in users:
+        user.request("tools/call", name="web_send")
+        wait_until(lambda: set(hints(user)) == {"read", "same"}, 30, "the list")
+        check_withheld(user.request)
+    assert "poisoned" not in str(user.request("server/discover"))
+    with user.send("GET", path="/sse") as stream:
+        path = "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
+
+        def over_sse(method, **params):
+            assert user.send("POST", user.message(method, **params), path).status == 202
+            return next(message for message in messages(stream) if "id" in message)
+        assert "poisoned" not in str(over_sse("initialize", protocolVersion="2024-11-05", capabilities={}))
+        check_withheld(over_sse)
+    assert set(lab.web.runs) == {"same"}
+    wait_until(lab.is_alarmed, 30, "the alarm")
