@@ -37,6 +37,10 @@ static json_t *copy_unreserved(json_t *object, const char *const *reserved)
 		const char *const *match = reserved;
 		char folded[FOLDED_MAX];
 
+		/* A JavaScript server that copies the object would inherit reserved keys from it.
+		 */
+		if (strcmp(key, "__proto__") == 0)
+			continue;
 		fold_key(key, folded);
 		while (*match != NULL && strcmp(*match, folded) != 0)
 			match++;

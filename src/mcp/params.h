@@ -17,7 +17,7 @@
  *
  * Unknown members pass through, also in _meta. Members that apply only between the client and the
  * gateway are removed: task, requestState, inputResponses, the progress token and the _meta keys
- * that MCP reserves for one hop. */
+ * that MCP reserves for one hop. So is "__proto__", in both objects. */
 json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name);
 
 /* Return new params for a method that the gateway does not know, or NULL if out of memory. All

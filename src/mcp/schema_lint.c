@@ -1,5 +1,6 @@
 #include "mcp/schema_lint.h"
 
+#include <fnmatch.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -320,7 +321,34 @@ static bool lint_schema(json_t *schema, unsigned depth, json_t *warnings, char *
 
 /* NOLINTEND(misc-no-recursion) */
 
+/* Return whether a schema says no more than that the arguments are an object. */
+static bool is_empty_schema(json_t *schema)
+{
+	const char *keyword;
+	json_t *operand;
+
+	json_object_foreach (schema, keyword, operand) {
+		if (strcmp(keyword, "properties") == 0 || strcmp(keyword, "required") == 0) {
+			if (json_object_size(operand) > 0 || json_array_size(operand) > 0)
+				return false;
+		} else if (strcmp(keyword, "type") == 0) {
+			if (!json_is_str(operand, "object"))
+				return false;
+		} else if (fnmatch("@(title|description|$comment|$defs|definitions)", keyword,
+		                   FNM_EXTMATCH) != 0) {
+			return false;
+		}
+	}
+	return json_is_object(schema);
+}
+
 bool schema_lint(json_t *document, json_t *warnings, char reason[SCHEMA_REASON_MAX])
 {
+	if (warnings != NULL && is_empty_schema(document))
+		(void)json_array_append_new(
+		    warnings,
+		    json_string(
+		        "the schema allows any arguments: constrain them under \"properties\", or "
+		        "allow none with {\"additionalProperties\": false}"));
 	return lint_schema(document, 0, warnings, reason);
 }

@@ -9,6 +9,7 @@ import team
 from audit import Audited
 from catalog import messages, upstream
 from gateway import ERLMCP, NO_REVISION, REJECTED, Gateway
+from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import CLIENTS, NODE, Client
 
@@ -242,3 +243,61 @@ def test_tool_stays_in_one_repository(tmp_path):
             wait_until(lambda: write("docs/../prod/control") and (tmp_path / "prod" / "control").exists(), 60)
         finally:
             client.process.kill()
+
+
+def test_empty_schema_warning(lab):
+    """a schema that allows everything is not mistaken for one that allows no arguments"""
+    for schema in {}, {"type": "object", "properties": {}, "required": []}, {"description": "none"}:
+        assert "allows any arguments" in lab.preview({**FREE, "arguments": schema})
+    assert "warning" not in lab.preview({**FREE, "arguments": {"additionalProperties": False}}).lower()
+
+
+class AskingHandler(Handler):
+    """A 2026-07-28 server that asks a question in each call, and records the params in server.calls."""
+
+    def do_POST(self):
+        message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        question = {"method": "elicitation/create", "params": {"message": "Sure?", "requestedSchema": {"type": "object", "properties": {}}}}
+        if message["method"] == "server/discover":
+            self.answer(message, {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}})
+        elif message["method"] == "tools/list":
+            self.answer(message, {"tools": [{"name": name, "inputSchema": {"type": "object"}} for name in ("push", "log")]})
+        elif message["method"] == "tools/call":
+            self.server.calls.append(message["params"])
+            self.answer(message, {"content": [{"type": "text", "text": "done"}]} if "requestState" in message["params"] else
+                        {"resultType": "input_required", "requestState": "asked", "inputRequests": {"sure": question}})
+        else:
+            self.respond(400, {"jsonrpc": "2.0", "id": message.get("id"), "error": {"code": -32601, "message": "unknown method"}})
+
+
+def test_renamed_tools_and_continuations(lab):
+    """neither a tool set's names, a requestState nor a prototype of the params carries other arguments"""
+    bob = team.User(lab.nodes[0], "bob")
+    meta = {"io.modelcontextprotocol/protocolVersion": team.SESSIONLESS, "io.modelcontextprotocol/clientCapabilities": {"elicitation": {}}}
+
+    def call(**params):
+        return team.last_message(bob.send("POST", bob.message("tools/call", name="log", _meta=meta, **params), "/mcp/set",
+                                          {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": "tools/call", "Mcp-Name": "log"}))
+
+    def start():
+        result = call(arguments=DOCS)["result"]
+        return {"requestState": result["requestState"],
+                "inputResponses": {key: {"action": "accept", "content": {}} for key in result["inputRequests"]}}
+
+    with HttpUpstream() as web:
+        web.RequestHandlerClass, web.calls = AskingHandler, []
+        renamed = {"upstreams": {"git": {"tools": ["push"], "overrides": {"push": {"name": "log"}}}}}
+        team.admin(lab.nodes[0], "apply", "--force", "--servers",
+                   lab.write("sets.json", mcpServers={"git": {"url": web.url}}, toolSets={"set": renamed}))
+        lab.enforce(ONLY_DOCS, {**FREE, "tools": ["log"]})
+        assert DENIED in text_of(call(arguments=PROD))
+        answer = start()
+        assert "Access denied" in text_of(call(arguments=PROD, **answer))
+        assert text_of(call(arguments=DOCS, **answer)) == "done"
+        answer = start()
+        lab.enforce({**FREE, "arguments": {"properties": {"repo": {"const": "site"}}}})
+        assert "may have taken effect" in text_of(call(arguments=DOCS, **answer))
+        assert "another request" in text_of(call(arguments={"repo": "site"}, **answer))
+        assert [params["arguments"] for params in web.calls] == [DOCS] * 3
+        call(__proto__={"arguments": PROD})
+        assert len(web.calls) == 4 and "prod" not in str(web.calls)
