@@ -16,7 +16,7 @@ x-node: &node
   environment:
     ERLMCP_SEED_NODES: erlmcp@erlmcp-1,erlmcp@erlmcp-2,erlmcp@erlmcp-3
     # The servers of the first start. Change them with `erlmcp-admin apply`.
-    ERLMCP_MCP_SERVERS_FILE: /opt/example/mcp.json
+    ERLMCP_MCP_SERVERS_FILE: /opt/example/servers.json
     # Clients appear remote behind the proxy. The list of hosts keeps web pages out (DNS rebinding).
     ERLMCP_MCP_ALLOW_ANONYMOUS: "true"
     ERLMCP_MCP_ALLOWED_HOSTS: localhost

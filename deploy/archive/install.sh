@@ -2,8 +2,9 @@
 # Installs or upgrades the systemd service from the unpacked archive that contains this script.
 #
 # The layout is that of the Debian package. Settings and data are kept, and the service is neither
-# started nor restarted. To uninstall, disable it and remove /opt/erlmcp, and the files named
-# *erlmcp* in /usr/bin, /usr/share/doc, /usr/local/lib/systemd and /usr/local/share.
+# started nor restarted. To uninstall, disable it and erlmcp-backup.timer, and remove /opt/erlmcp
+# and the files named *erlmcp* in /usr/bin, /usr/share/doc, /usr/local/lib/systemd and
+# /usr/local/share.
 set -eu
 umask 022
 PATH=$PATH:/usr/sbin:/sbin
@@ -55,6 +56,10 @@ install_settings() {
 	for file in etc/vm.args etc/sys.config share/erlmcp/erlmcp.env; do
 		[ -e "/etc/erlmcp/${file##*/}" ] || install -m 644 "$file" /etc/erlmcp/
 	done
+	# Up to 0.5.0, erlmcp-mcp-servers.conf named mcp.json. The link makes either version of it work.
+	if [ -e /etc/erlmcp/mcp.json ] && [ ! -e /etc/erlmcp/servers.json ] && [ ! -L /etc/erlmcp/servers.json ]; then
+		ln -s mcp.json /etc/erlmcp/servers.json
+	fi
 	[ -L "$prefix/etc" ] || ln -s /etc/erlmcp "$prefix/etc"
 	[ -L "$prefix/data" ] || ln -s /var/lib/erlmcp "$prefix/data"
 	[ -L "$prefix/log" ] || ln -s /var/log/erlmcp "$prefix/log"
@@ -66,7 +71,7 @@ install_service() {
 	install -d -o erlmcp -g erlmcp -m 750 /var/lib/erlmcp /var/log/erlmcp
 	chown root:erlmcp /etc/erlmcp/erlmcp.env
 	chmod 640 /etc/erlmcp/erlmcp.env
-	install -D -m 644 share/erlmcp/erlmcp.service "$units/erlmcp.service"
+	install -D -m 644 -t "$units" share/erlmcp/*.service share/erlmcp/*.timer
 	# With SELinux, a copy has the label of its directory instead of the one for its path.
 	! command -v restorecon >/dev/null || restorecon -R "$prefix" "$units"
 	[ ! -d /run/systemd/system ] || systemctl daemon-reload

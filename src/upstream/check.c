@@ -129,7 +129,7 @@ static void check_package_version(const struct upstream_set *set,
 		upstream_log(
 		    config, UPSTREAM_LOG_WARNING,
 		    "a project's file implies \"cwd\", so each user installs a copy of the "
-		    "package; copy the file to a path such as /etc/erlmcp/mcp.json, or set "
+		    "package; copy the file to a path such as /etc/erlmcp/servers.json, or set "
 		    "\"install\" to false");
 	may_have_token = strstr(command.requirement, "://") != NULL;
 	/* To npm, a version with fewer than three parts is a range. */

@@ -64,7 +64,7 @@ def serve_packages(boxes):
 
 
 def servers_config(boxes):
-    """Return an mcp.json with one upstream that npx fetches."""
+    """Return an servers.json with one upstream that npx fetches."""
     server = {"command": "npx", "args": ["-y", "hello-mcp"], "env": {"npm_config_registry": boxes.registry}}
     return json.dumps({"mcpServers": {"from_npm": server}})
 
@@ -80,7 +80,7 @@ def test_up(boxes):
     directory = tempfile.mkdtemp(prefix="erlmcp-servers-")
     atexit.register(shutil.rmtree, directory)
     os.chmod(directory, 0o755)
-    path = os.path.join(directory, "mcp.json")
+    path = os.path.join(directory, "servers.json")
     with open(path, "w", encoding="utf-8") as file:
         file.write('{"mcpServers": {}}')
     boxes.settings["MCP_SERVERS"] = directory
@@ -90,7 +90,7 @@ def test_up(boxes):
     with open(path + ".new", "w", encoding="utf-8") as file:
         file.write(servers_config(boxes))
     os.rename(path + ".new", path)
-    boxes.expect("docker exec mcp1 erlmcp-admin apply --servers /etc/erlmcp/mcp.json")
+    boxes.expect("docker exec mcp1 erlmcp-admin apply --servers /etc/erlmcp/servers.json")
     wait_for_tool(boxes, *NAMES)
 
 

@@ -80,6 +80,10 @@ CASES = {
     "ErlmcpDiskAlmostFull": ({f"erlmcp_data_disk_free_bytes{{{A}}}": "50 5x40",
                               f"erlmcp_data_disk_size_bytes{{{A}}}": "100x41"}, "5m", "6m",
                              {"instance": "a:8080"}),
+    # A never saves a backup, and restarts while the alert is pending. B saves one after an hour.
+    "ErlmcpBackupTooOld": ({f"erlmcp_last_backup_timestamp_seconds{{{A}}}": "0x750 stale _x8 0x50",
+                            f"erlmcp_last_backup_timestamp_seconds{{{B}}}": "0x240 3600x570"}, "194m", "197m",
+                           {"instance": "a:8080"}),
     "ErlmcpSlowDisk": ({f'erlmcp_disk_write_seconds_bucket{{{A}, le="0.25"}}': "0+90x60",
                         f'erlmcp_disk_write_seconds_bucket{{{A}, le="1"}}': "0+100x60",
                         f'erlmcp_disk_write_seconds_bucket{{{A}, le="+Inf"}}': "0+100x60"},

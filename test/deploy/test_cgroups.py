@@ -87,7 +87,7 @@ def await_log(machine, pattern):
 def start(machine, override="", **servers):
     """Start a new node with further unit settings, and with further upstreams besides "a"."""
     servers = shlex.quote(json.dumps({"mcpServers": {"a": HOSTILE, **servers}}))
-    machine.run(f"systemctl stop erlmcp; rm -rf /var/lib/erlmcp {LOG}; echo {servers} >/etc/erlmcp/mcp.json; "
+    machine.run(f"systemctl stop erlmcp; rm -rf /var/lib/erlmcp {LOG}; echo {servers} >/etc/erlmcp/servers.json; "
                 f"printf '%s\\n' [Service] {override} >{DROP_INS}/variant.conf; systemctl daemon-reload; "
                 f"systemctl start erlmcp || {{ cat {LOG}; false; }}")
     await_log(machine, "MCP server a: 1 tool")

@@ -90,8 +90,7 @@ exec env -i container=erlmcp PATH=/usr/sbin:/usr/bin:/sbin:/bin \
     /lib/systemd/systemd --system --unit=scenario.target --show-status=0
 """
 
-# The watchdog timeout is shortened to speed up the test. Everything else is as installed.
-LIFECYCLE_SCRIPT = r"""
+SHELL_HELPERS = r"""
 set -E
 trap 'systemctl status erlmcp || true; journalctl -q -o cat -n 20' ERR
 await() { # a condition
@@ -106,7 +105,9 @@ serving() { erlmcp-admin cluster status; }
 property() { systemctl show erlmcp -p "$1" --value; }
 restarts() { [ "$(property NRestarts)" -ge "$1" ]; }
 report() { echo "$1: $(property ActiveState) $(property ExecMainStatus)"; }
-
+"""
+# The watchdog timeout is shortened to speed up the test. Everything else is as installed.
+LIFECYCLE_SCRIPT = SHELL_HELPERS + r"""
 mkdir -p /etc/systemd/system/erlmcp.service.d
 printf '[Service]\nWatchdogSec=5\n' >/etc/systemd/system/erlmcp.service.d/short.conf
 cat >>/etc/erlmcp/erlmcp.env <<END
@@ -155,7 +156,7 @@ report misconfigured
 
 sed -i /never/d /etc/erlmcp/erlmcp.env
 cp /scenario/erlmcp-mcp-servers.conf /etc/systemd/system/erlmcp.service.d
-cat >/etc/erlmcp/mcp.json <<'END'
+cat >/etc/erlmcp/servers.json <<'END'
 {"mcpServers": {"probe": {"command": "sh", "args": ["-c",
   "cat /etc/erlmcp/erlmcp.env /var/lib/erlmcp/written; kill -URG $PPID; touch ~/file && echo at $HOME >&2; sleep 600"]}}}
 END
@@ -163,7 +164,7 @@ cat >/etc/systemd/system/erlmcp.service.d/doctor.conf <<'END'
 [Service]
 ExecStartPre=-/bin/sh -c 'for _ in 1 2 3; do /opt/erlmcp/bin/erlmcp-admin doctor --json | grep -o "in the sandbox [^}]*" && break; done'
 END
-chmod 644 /etc/erlmcp/mcp.json /var/lib/erlmcp/written
+chmod 644 /etc/erlmcp/servers.json /var/lib/erlmcp/written
 systemctl daemon-reload
 systemctl enable --now erlmcp
 await "journalctl -q -u erlmcp -o cat | grep 'probe: .*: at '"
@@ -213,6 +214,47 @@ for action in --remove --purge; do
     dpkg --no-triggers $action erlmcp
 done
 sh -e /scenario/install
+"""
+BACKUP_SCRIPT = SHELL_HELPERS + r"""
+metric() { curl -s http://127.0.0.1:8080/metrics | awk '/^erlmcp_last_backup_/ { printf "%.0f", $2 }'; }
+backups=/var/backups/erlmcp
+printf '%s\n' ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=secret BACKUP_KEEP=2 >>/etc/erlmcp/erlmcp.env
+cmp /etc/erlmcp/mcp.json /etc/erlmcp/servers.json
+
+echo "a backup of a stopped node fails, and is reported as 0"
+systemctl start erlmcp-backup && false
+test "$(property ActiveState)" = inactive
+systemctl start erlmcp
+await serving
+await '[ "$(metric)" = 0 ]'
+erlmcp eval 'erlmcp_session:create(#{client => me}).'
+
+echo "the timer saves a backup, and its time survives a restart"
+mkdir /etc/systemd/system/erlmcp-backup.timer.d
+printf '[Timer]\nOnCalendar=\nOnActiveSec=1\nRandomizedDelaySec=0\nAccuracySec=1\n' >/etc/systemd/system/erlmcp-backup.timer.d/soon.conf
+systemctl daemon-reload
+systemctl enable --now erlmcp-backup.timer
+await "ls $backups/*.backup && systemctl show erlmcp-backup | grep -x ActiveState=inactive"
+first=$(ls $backups/*.backup)
+test "$(stat -c %a $backups "$first" | xargs)" = "700 600"
+cp -p "$first" /tmp/from-timer
+systemctl restart erlmcp
+await serving
+await '[ "$(metric)" -ge "$(stat -c %Y "$first")" ]'
+
+echo "retention spares other clusters, and the new backup after the clock was set back"
+rm "$first"
+touch $backups/{2001,2998,2999}0101T000000Z-"${first##*-}" $backups/20000101T000000Z-0123456789abcdef.backup
+systemctl start erlmcp-backup
+test "$(ls -A $backups | cut -c 1-4 | xargs)" = "2000 $(date -u +%Y) 2999"
+
+echo "the timer's backup restores"
+systemctl stop erlmcp
+rm -r /var/lib/erlmcp/*
+systemctl start erlmcp-backup && false
+runuser -u erlmcp erlmcp-admin restore /tmp/from-timer
+systemctl start erlmcp
+await '[ "$(erlmcp eval "erlmcp_session:count().")" = 1 ]'
 """
 # How to build and install each artifact, the end of its script, and the output of that.
 ARTIFACTS = {"package": (package, "dpkg --no-triggers -i /scenario/artifact", PURGE_SCRIPT, ("purged: inactive", "not enabled")),
@@ -282,6 +324,15 @@ def test_lifecycle(artifact):
     lines = iter(text.splitlines())
     for wanted in EXPECTED + last_lines:
         assert any(wanted in line for line in lines), f"no {wanted!r} (in this order) in:\n{text}"
+
+
+@pytest.mark.parametrize("artifact", ARTIFACTS)
+def test_backup_timer(artifact):
+    """on a host with the servers file of 0.5.0: scheduled backups, their metric, retention and a restore"""
+    build, install, _, _ = ARTIFACTS[artifact]
+    old_file = "mkdir -p /etc/erlmcp; echo '{}' >/etc/erlmcp/mcp.json\n"
+    code, text = run_scenario({"artifact": build}, old_file + install, BACKUP_SCRIPT)
+    assert code == 0, text
 
 
 def test_switching_artifacts():

@@ -48,7 +48,7 @@ scp() { cp "$1" "$team/new" && mv "$team/new" "$team/secrets/$1"; }
 eventually() { for i in $(seq 600); do eval "$1" >/dev/null && return; sleep 0.1; done; eval "$1"; }
 """
 EDIT = """call 2 "$key" notes_echo '{}' | expect 'Unknown tool'
-sed -i 's/"tickets"/"notes"/; s/${user:secret}/none/' mcp.json
+sed -i 's/"tickets"/"notes"/; s/${user:secret}/none/' servers.json
 sed -i 's/"demo"$/"demo", "notes"/' rules.json
 """
 RELOADED = """for n in 1 2 3; do eventually "call $n $key notes_echo '{\\"message\\": \\"hello\\"}' | grep 'Echo: hello'"; done

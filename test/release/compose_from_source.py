@@ -216,12 +216,12 @@ def test_npx_and_uvx(laptop):
     gateway = re.search(r'(?i)"gateway": "([0-9.]+)"', laptop.run("docker network inspect erlmcp-example"))[1]
     (laptop.checkout / "wheels").mkdir()
     write_wheel(laptop.checkout / "wheels", "probe", "1.0", PROBE)
-    servers = json.loads((laptop.checkout / "deploy/docker/example/mcp.json").read_text())
+    servers = json.loads((laptop.checkout / "deploy/docker/example/servers.json").read_text())
     servers["mcpServers"].update(
         npm={"command": "npx", "args": ["-y", "hello-mcp"], "env": {"npm_config_registry": f"http://{gateway}:4873/"}},
         wheel={"command": "uvx", "args": ["probe"], "env": {"UV_OFFLINE": "1", "UV_FIND_LINKS": "/tmp/wheels"},
                "sandbox": {"read": ["/tmp/wheels"]}})
-    (laptop.checkout / "mcp.json").write_text(json.dumps(servers))
+    (laptop.checkout / "servers.json").write_text(json.dumps(servers))
     for node in NODES:
         laptop.run(f"tar -c wheels | docker exec -i {node} tar -x -C /tmp")
     with subprocess.Popen([sys.executable, f"{TOP}/test/containers/registry.py", "4873"]) as registry:

@@ -5,6 +5,8 @@ Commands run on the node's host. Every rejection must state the cause and the fi
 
 import os
 import re
+import shutil
+import subprocess
 import threading
 
 import pytest
@@ -473,3 +475,26 @@ def test_all_damaged(cluster):
         code, output = admin(node, "cluster", "bootstrap", "--members",
                              ",".join(n.name for n in cluster.nodes))
         assert code == 1 and "after log corruption" in output, output
+
+
+def test_scheduled_backup_needs_quorum(cluster, tmp_path):
+    """without a quorum, the timer's script neither deletes the last good backup nor reports a new one"""
+    (tmp_path / "bin").symlink_to(os.path.abspath(os.path.join(os.environ["LAB_BUILD"], "src", "cmd")))
+    for name in "scripts", "backups":
+        (tmp_path / name).mkdir()
+    script = shutil.copy(os.path.join(TOP, "scripts", "scheduled-backup.sh"), tmp_path / "scripts")
+    node, *others = cluster.nodes
+    env = {"PATH": os.defpath, "ERLMCP_DATA_DIR": node.data, "BACKUP_DIRECTORY": tmp_path / "backups", "BACKUP_KEEP": "1"}
+
+    def back_up():
+        return subprocess.run([script], env=env, capture_output=True, text=True, check=False, timeout=60)
+
+    def saved():
+        return os.listdir(tmp_path / "backups"), os.path.getmtime(os.path.join(node.data, "last-backup"))
+    wait_until(lambda: back_up().returncode == 0, 60, "a backup")
+    before = saved()
+    for other in others:
+        other.kill()
+    done = back_up()
+    assert done.returncode == 1 and "has no quorum" in done.stderr, done
+    assert saved() == before and len(before[0]) == 1

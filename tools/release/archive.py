@@ -27,7 +27,8 @@ LIBRARIES = "lib/erlmcp"
 DOCUMENTS = "share/doc/erlmcp"
 FILES = {"": ("LICENSE", "deploy/archive/install.sh"),
          DOCUMENTS: ("CHANGELOG.md", "SECURITY.md", "THIRD_PARTY.md", "deploy/systemd/*.conf"),
-         "share/erlmcp": ("deploy/systemd/erlmcp.service", "deploy/debian/erlmcp.env", "deploy/debian/with-settings")}
+         "share/erlmcp": ("deploy/systemd/*.service", "deploy/systemd/*.timer",
+                          "deploy/debian/erlmcp.env", "deploy/debian/with-settings")}
 SOURCES = """\
 The libraries in {libraries} are unmodified files from the packages in packages.txt, of
 {system}. You may replace them with your own builds. Their licenses are in

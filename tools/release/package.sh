@@ -29,7 +29,7 @@ stage_files() {
 	for program in erlmcp erlmcp-admin; do
 		install -m 755 deploy/debian/with-settings "$root/usr/bin/$program"
 	done
-	install -m 644 deploy/systemd/erlmcp.service "$root/usr/lib/systemd/system/"
+	install -m 644 deploy/systemd/*.service deploy/systemd/*.timer "$root/usr/lib/systemd/system/"
 	install -m 640 deploy/debian/erlmcp.env "$root/etc/erlmcp/"
 	mv "$root"/opt/erlmcp/etc/* "$root/etc/erlmcp/"
 	rmdir "$root/opt/erlmcp/etc"

@@ -2,11 +2,11 @@
 #
 # Variables, read from the environment or from .env in this directory:
 #   ERLANG_COOKIE   the cluster's secret (required)
-#   MCP_SERVERS     directory containing mcp.json, which lists the upstreams (./servers)
+#   MCP_SERVERS     directory containing servers.json, which lists the upstreams (./servers)
 #   ERLMCP_VERSION  tag of the image (latest)
 #
-# An edit of mcp.json takes effect when you apply it:
-#   docker exec mcp1 erlmcp-admin apply --servers /etc/erlmcp/mcp.json
+# An edit of servers.json takes effect when you apply it:
+#   docker exec mcp1 erlmcp-admin apply --servers /etc/erlmcp/servers.json
 #
 # HTTP is published on loopback only, one port per node (8080 to 8082): /mcp, /health, /metrics.
 
@@ -24,7 +24,7 @@ x-environment: &environment
   ERLMCP_SEED_NODES: erlmcp@mcp1,erlmcp@mcp2,erlmcp@mcp3
   # Connections through a published port appear remote, even when they come from this host.
   ERLMCP_MCP_ALLOW_ANONYMOUS: "true"
-  ERLMCP_MCP_SERVERS_FILE: /etc/erlmcp/mcp.json
+  ERLMCP_MCP_SERVERS_FILE: /etc/erlmcp/servers.json
 
 services:
   mcp1:

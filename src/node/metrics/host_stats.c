@@ -181,6 +181,7 @@ static void measure_disk_usage(void *arg)
 	struct disk_stats *d = arg;
 	char path[PATH_TEXT_MAX];
 	struct statvfs fs;
+	struct stat stamp;
 
 	d->failed = statvfs(d->dir, &fs) != 0;
 	if (d->failed)
@@ -191,6 +192,9 @@ static void measure_disk_usage(void *arg)
 	d->log_bytes = directory_bytes(path);
 	(void)snprintf(path, sizeof path, "%s/raft/state", d->dir);
 	d->state_bytes = directory_bytes(path);
+	/* scripts/scheduled-backup.sh maintains this file. */
+	(void)snprintf(path, sizeof path, "%s/last-backup", d->dir);
+	d->last_backup_s = stat(path, &stamp) == 0 ? (double)stamp.st_mtime : (double)NAN;
 }
 
 static void on_disk_usage_measured(void *arg)
@@ -221,6 +225,7 @@ void host_stats_collect_disk(struct metrics_view *v, struct disk_stats *d, struc
 		v->state_disk_bytes = d->state_bytes;
 		v->data_disk_free_bytes = d->free_bytes;
 		v->data_disk_size_bytes = d->size_bytes;
+		v->last_backup_timestamp_seconds = d->last_backup_s;
 	}
 	host_stats_refresh_disk(d, loop, now_us);
 }

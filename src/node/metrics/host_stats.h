@@ -29,6 +29,7 @@ struct disk_stats {
 	double state_bytes;
 	double free_bytes;
 	double size_bytes;
+	double last_backup_s; /* Unix time; 0 if no scheduled backup succeeded, NAN if none ran */
 };
 
 /* Return true if the main thread, which runs the node's event loop, is in uninterruptible disk

@@ -115,6 +115,7 @@ struct metrics_view {
 	double snapshot_step_seconds;
 	double data_disk_free_bytes;
 	double data_disk_size_bytes;
+	double last_backup_timestamp_seconds;
 	double sessions;
 	double state_index;
 	double results_discarded;

@@ -339,6 +339,16 @@ groups:
           description: "{{ $labels.instance }} has {{ $value | humanizePercentage }} free disk space. Writes are rejected when the disk is full."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md
           escalation: network engineer, 15 minutes
+      - alert: ErlmcpBackupTooOld
+        expr: time() - last_over_time(erlmcp_last_backup_timestamp_seconds[10m]) > 3 * 3600
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A host has no recent backup"
+          description: "{{ $labels.instance }} has saved no backup in the last three hours. `journalctl -u erlmcp-backup` shows the cause."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#failing-backups
+          escalation: on-call engineer
       - alert: ErlmcpSlowDisk
         expr: >-
           histogram_quantile(0.99, rate(erlmcp_disk_write_seconds_bucket[5m])) > 0.25
