@@ -101,7 +101,7 @@ python_tests = [
     'status', 'team_guide', 'upgrade', 'debugging', 'crashes']],
   ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'demo', 'differential_browser',
     'isolation_browser', 'metrics']],
-  ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_upgrade', 'alerts', 'release', 'scale', 'prometheus']],
+  ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_platform', 'chart_upgrade', 'alerts', 'release', 'scale', 'prometheus']],
   ['deploy', 'area-deploy', serial, ['archive', 'cgroups', 'package', 'systemd', 'systemd_pid1']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
   ['clients', 'area-clients', serial, ['differential', 'failover', 'onboarding', 'policy_engines', 'server_upgrade', 'state_loss']],

@@ -26,6 +26,13 @@ REFERENCE = """# Helm values
 These are the values of the chart in `deploy/helm/erlmcp`. Helm rejects unknown keys and invalid
 values. [Kubernetes](../operations/kubernetes.md) shows how to use them.
 """
+WORKLOADS = """
+## Values of each workload
+
+At the top level, these values configure the members. Under `haproxy`, `backup` and `apply`, they
+configure the proxies, the backup pod and the Job that applies upstreams and rules.
+[Meeting platform requirements](../operations/kubernetes-platform.md) has examples.
+"""
 
 
 def read(*path):
@@ -44,10 +51,10 @@ def versioned_chart():
     return re.sub(r"(?m)^appVersion: .*", f'appVersion: "{version}"', text)
 
 
-def reference():
-    """Return the values reference: one list item for each value that has a description."""
+def value_list(properties, defaults):
+    """Return one list item for each value that has a description."""
     lines = []
-    pending = [("", json.loads(read(CHART, "values.schema.json")), yaml.safe_load(read(CHART, "values.yaml")))]
+    pending = [("", {"properties": properties}, defaults)]
     while pending:
         name, schema, default = pending.pop()
         if "description" in schema:
@@ -60,7 +67,12 @@ def reference():
             continue
         pending += [(f"{name}.{key}".lstrip("."), inner, (default or {}).get(key))
                     for key, inner in reversed(schema.get("properties", {}).items())]
-    return REFERENCE + "\n" + "\n".join(lines) + "\n"
+    return "\n" + "\n".join(lines) + "\n"
+
+
+def reference():
+    schema, defaults = json.loads(read(CHART, "values.schema.json")), yaml.safe_load(read(CHART, "values.yaml"))
+    return REFERENCE + value_list(schema["properties"], defaults) + WORKLOADS + value_list(schema["definitions"], defaults)
 
 
 def main():

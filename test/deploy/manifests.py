@@ -7,10 +7,11 @@ import kubernetes.client as models
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 DEPTH_MAX = 40
-MODELS = {kind: "V1" + kind for kind in ("ConfigMap", "Deployment", "Job", "Namespace", "NetworkPolicy", "PodDisruptionBudget",
-                                         "Role", "RoleBinding", "Secret", "Service", "ServiceAccount", "StatefulSet")}
+MODELS = {kind: "V1" + kind for kind in ("ConfigMap", "Deployment", "Ingress", "Job", "Namespace", "NetworkPolicy",
+                                         "PodDisruptionBudget", "Role", "RoleBinding", "Secret", "Service",
+                                         "ServiceAccount", "StatefulSet")}
 # Fields that are newer than the schemas of Debian 12.
-NEWER_FIELDS = {"podFailurePolicy", "unhealthyPodEvictionPolicy"}
+NEWER_FIELDS = {"podFailurePolicy", "restartPolicy", "unhealthyPodEvictionPolicy"}
 SIMPLE = {"str": str, "int": int, "bool": bool, "float": (int, float), "datetime": str}
 
 

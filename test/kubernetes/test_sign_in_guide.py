@@ -111,7 +111,7 @@ def install(site, operator):
     operator.run(private_ca + helm)
     values.update(yaml.safe_load(*guides.blocks(GUIDE, "yaml", "Exposing the Service")))
     operator.write("values.yaml", values)
-    operator.run(helm.replace(" --wait", "") + "".join(guides.blocks(GUIDE, "sh", "Exposing the Service")))
+    operator.run(helm.replace(" --wait", ""))
     operator.release.kubectl("patch", "service", "erlmcp", "--subresource=status", "--type=merge", "-p",
                              json.dumps({"status": {"loadBalancer": {"ingress": [{"ip": EXTERNAL_ADDRESS}]}}}))
     return values

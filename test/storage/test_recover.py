@@ -494,7 +494,7 @@ def test_scheduled_backup_needs_quorum(cluster, tmp_path):
     wait_until(lambda: back_up().returncode == 0, 60, "a backup")
     before = saved()
     for other in others:
-        other.kill()
+        other.stop(timeout=60)
     done = back_up()
     assert done.returncode == 1 and "has no quorum" in done.stderr, done
     assert saved() == before and len(before[0]) == 1

@@ -6,6 +6,7 @@ clusterDomain: cluster.local
 image:
   repository: erlmcp
   tag: ""
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -77,9 +78,28 @@ antiAffinity: required
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+commonLabels: {}
+commonAnnotations: {}
+platformAssignsUser: false
+
+# For all pods. The same keys under haproxy, backup and apply override single fields.
+podSecurityContext: {}
+containerSecurityContext: {}
+
+# For the members. haproxy, backup and apply accept the same keys for their own pods.
+podLabels: {}
 podAnnotations: {}
+serviceAccount: {}
+affinity: {}
+topologySpreadConstraints: []
+extraEnv: []
+initContainers: []
+extraContainers: []
 extraVolumes: []
 extraVolumeMounts: []
+
+# The Job that applies upstreams and rules.
+apply: {}
 
 service:
   type: ClusterIP
@@ -88,12 +108,20 @@ service:
   annotations: {}
   headlessName: ""
 
+ingress:
+  enabled: false
+  host: ""
+  className: ""
+  tlsSecretName: ""
+  annotations: {}
+
 haproxy:
   enabled: true
   replicas: 2
   image:
     repository: ""
     tag: ""
+    digest: ""
   maxConnections: 4000
   watcher: true
   check:

@@ -31,84 +31,37 @@ the pod, so that rendered manifests never refer to the pods of another namespace
 {{- if or .Values.auth.apiKeys .Values.auth.tokenSecret .Values.auth.oauth.issuer .Values.settings.ERLMCP_ACCOUNT_URL .Values.settings.ERLMCP_OIDC_ISSUER }}true{{ end -}}
 {{- end }}
 
-{{/* An object's metadata. The argument is a list of the root context and the object's name. */}}
+{{/* Combine a list of maps as YAML. A key in a later map replaces the whole earlier value. */}}
+{{- define "erlmcp.overlay" -}}
+{{- $result := dict -}}
+{{- range . -}}
+{{- range $key, $value := . }}{{ $_ := set $result $key $value }}{{ end -}}
+{{- end -}}
+{{- toYaml $result -}}
+{{- end }}
+
+{{/* The labels of all objects and pods. */}}
+{{- define "erlmcp.labels" -}}
+{{- $standard := dict "app.kubernetes.io/name" "erlmcp" "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/managed-by" .Release.Service -}}
+{{- include "erlmcp.overlay" (list $standard .Values.commonLabels) -}}
+{{- end }}
+
+{{/* An object's metadata. The argument is a list of the root context, the object's name and,
+optionally, a map with its own `labels` and `annotations`. */}}
 {{- define "erlmcp.metadata" -}}
 {{- $root := first . -}}
+{{- $own := index (append . dict) 2 -}}
+{{- $labels := dict
+  "app" (include "erlmcp.name" $root)
+  "app.kubernetes.io/version" (include "erlmcp.tag" $root | splitList "@" | first | trunc 63 | trimAll "-_.")
+  "helm.sh/chart" (print $root.Chart.Name "-" $root.Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_.") -}}
 metadata:
-  name: {{ last . }}
+  name: {{ index . 1 }}
   namespace: {{ $root.Release.Namespace | quote }}
-  labels:
-    app: {{ include "erlmcp.name" $root }}
-{{- end }}
-
-{{/* Pod settings that members and proxies share. A key `account` in the context overrides the service account. */}}
-{{- define "erlmcp.pod" -}}
-serviceAccountName: {{ .account | default (include "erlmcp.name" .) }}
-automountServiceAccountToken: false
-enableServiceLinks: false
-{{- with .Values.image.pullSecrets }}
-imagePullSecrets:
-  {{- range . }}
-  - name: {{ . | quote }}
+  {{- if or $root.Values.commonAnnotations $own.annotations }}
+  annotations: {{- include "erlmcp.overlay" (list $root.Values.commonAnnotations $own.annotations) | nindent 4 }}
   {{- end }}
-{{- end }}
-{{- with .Values.nodeSelector }}
-nodeSelector: {{- toYaml . | nindent 2 }}
-{{- end }}
-{{- with .Values.tolerations }}
-tolerations: {{- toYaml . | nindent 2 }}
-{{- end }}
-{{- with .Values.priorityClassName }}
-priorityClassName: {{ . | quote }}
-{{- end }}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile:
-    type: RuntimeDefault
-  # Allow ping, which the runbooks use, without capabilities.
-  sysctls:
-    - name: net.ipv4.ping_group_range
-      value: "0 2147483647"
-{{- end }}
-
-{{- define "erlmcp.containerSecurity" -}}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities:
-    drop: ["ALL"]
-{{- end }}
-
-{{/* Spread pods over hosts and zones. The argument is a list of their app label and the mode. */}}
-{{- define "erlmcp.spread" -}}
-affinity:
-  podAntiAffinity:
-    {{- if eq (last .) "required" }}
-    requiredDuringSchedulingIgnoredDuringExecution:
-      - topologyKey: kubernetes.io/hostname
-        labelSelector:
-          matchLabels:
-            app: {{ first . }}
-    {{- else }}
-    preferredDuringSchedulingIgnoredDuringExecution:
-      - weight: 100
-        podAffinityTerm:
-          topologyKey: kubernetes.io/hostname
-          labelSelector:
-            matchLabels:
-              app: {{ first . }}
-    {{- end }}
-topologySpreadConstraints:
-  - maxSkew: 1
-    topologyKey: topology.kubernetes.io/zone
-    whenUnsatisfiable: ScheduleAnyway
-    labelSelector:
-      matchLabels:
-        app: {{ first . }}
+  labels: {{- include "erlmcp.overlay" (list $labels (include "erlmcp.labels" $root | fromYaml) $own.labels) | nindent 4 }}
 {{- end }}
 
 {{/* The members' environment as a JSON object. It does not depend on `replicas`, so scaling restarts
@@ -124,7 +77,7 @@ no pod: the quorum is a majority of the Raft voters. */}}
 {{- fail "tls.http and tls.cluster need tls.secretName" -}}
 {{- else if and .Values.tls.secretName (not (or .Values.tls.http .Values.tls.cluster)) -}}
 {{- fail "tls.secretName alone encrypts nothing: set tls.http, tls.cluster or both" -}}
-{{- else if not (or (dig "allowAnonymous" (eq .Values.service.type "ClusterIP") $auth) (include "erlmcp.authenticates" .)) -}}
+{{- else if not (or (dig "allowAnonymous" (and (eq .Values.service.type "ClusterIP") (not (.Values.ingress).enabled)) $auth) (include "erlmcp.authenticates" .)) -}}
 {{- fail "no kind of credential is configured: set auth.apiKeys, auth.tokenSecret, auth.oauth or settings.ERLMCP_ACCOUNT_URL, or set auth.allowAnonymous to true" -}}
 {{- else if and $auth.groups (not (hasKey $auth "rules")) -}}
 {{- fail "auth.groups alone restricts nobody: set auth.rules" -}}
@@ -133,6 +86,8 @@ no pod: the quorum is a majority of the Raft voters. */}}
 {{- else if ne (empty $auth.oauth.issuer) (empty $auth.oauth.resource) -}}
 {{- fail "set both auth.oauth.issuer and auth.oauth.resource" -}}
 {{- end -}}
+{{- $hosts := append ($auth.allowedHosts | default list) (include "erlmcp.host" .) -}}
+{{- if (.Values.ingress).enabled }}{{ $hosts = append $hosts .Values.ingress.host | uniq }}{{ end -}}
 {{- $owned := dict
   "ERLMCP_SEED_NODES" (join "," $seeds)
   "ERLMCP_DIST_LISTEN_MIN" "9100"
@@ -146,7 +101,7 @@ no pod: the quorum is a majority of the Raft voters. */}}
   "ERLMCP_MCP_RULES_FILE" (ternary "/etc/erlmcp/rules.json" "" (hasKey $auth "rules"))
   "ERLMCP_MCP_ALLOW_ANONYMOUS" (ternary "true" "" (empty (include "erlmcp.authenticates" .)))
   "ERLMCP_MCP_API_KEYS" (ternary "true" "" $auth.apiKeys)
-  "ERLMCP_MCP_ALLOWED_HOSTS" (ternary "" (join "," (append $auth.allowedHosts (include "erlmcp.host" .))) (empty $auth.allowedHosts))
+  "ERLMCP_MCP_ALLOWED_HOSTS" (ternary "" (join "," $hosts) (empty $auth.allowedHosts))
   "ERLMCP_OAUTH_ISSUER" $auth.oauth.issuer
   "ERLMCP_OAUTH_RESOURCE" $auth.oauth.resource
   "ERLMCP_HTTP_TLS_CERT_FILE" (ternary (print $tls "/tls.crt") "" .Values.tls.http)

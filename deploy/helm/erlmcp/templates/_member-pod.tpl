@@ -7,22 +7,22 @@
 {{- define "erlmcp.memberPod" -}}
 {{- $name := include "erlmcp.name" . -}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.http -}}
-metadata:
-  labels:
-    app: {{ $name }}
-  {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/path" "/metrics" "prometheus.io/scheme" (lower $scheme) }}
-  {{- with .Values.tools }}
-  {{- $_ := set $annotations "checksum/tools" (toJson . | sha256sum) }}
-  {{- end }}
-  annotations: {{- mergeOverwrite $annotations .Values.podAnnotations | toYaml | nindent 4 }}
+{{- $workload := list . "members" -}}
+{{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/path" "/metrics" "prometheus.io/scheme" (lower $scheme) -}}
+{{- with .Values.tools -}}
+{{- $_ := set $annotations "checksum/tools" (toJson . | sha256sum) -}}
+{{- end -}}
+{{ include "erlmcp.podMetadata" (append $workload $annotations) }}
 spec:
-  {{- include "erlmcp.pod" . | nindent 2 }}
-  {{- include "erlmcp.spread" (list $name .Values.antiAffinity) | nindent 2 }}
+  {{- include "erlmcp.pod" $workload | nindent 2 }}
   # Up to 33 s to wait for the other members, drain_timeout, and time to exit.
   terminationGracePeriodSeconds: {{ add .Values.drainTimeoutSeconds 50 }}
+  {{- with include "erlmcp.extraContainers" (append $workload "initContainers") }}
+  initContainers: {{- . | nindent 4 }}
+  {{- end }}
   containers:
     - name: erlmcp
-      image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
+      image: {{ include "erlmcp.image" $workload | quote }}
       imagePullPolicy: {{ .Values.image.pullPolicy }}
       # tini reaps the orphaned children of upstream processes.
       command: ["/usr/bin/tini", "--", "/bin/sh", "/etc/erlmcp-scripts/member.sh", "run"]
@@ -56,6 +56,7 @@ spec:
         - name: {{ $variable }}
           value: {{ $value | quote }}
         {{- end }}
+        {{- include "erlmcp.extraEnv" $workload | nindent 8 }}
       {{- if or .Values.secrets.env (not .Values.cookie.existingSecret) }}
       envFrom:
         {{- range .Values.secrets.env }}
@@ -99,7 +100,7 @@ spec:
         # No member is ready while leadership changes, and that must not empty the Service.
         failureThreshold: 3
       resources: {{- toYaml .Values.resources | nindent 8 }}
-      {{- include "erlmcp.containerSecurity" . | nindent 6 }}
+      {{- include "erlmcp.containerSecurity" $workload | nindent 6 }}
       volumeMounts:
         # The node uses a private subdirectory, because the volume's root is group-writable.
         - name: data
@@ -124,9 +125,8 @@ spec:
           mountPath: /run/secrets/erlmcp/{{ $secret }}
           readOnly: true
         {{- end }}
-        {{- with .Values.extraVolumeMounts }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "erlmcp.extra" (append $workload "extraVolumeMounts") | nindent 8 }}
+    {{- include "erlmcp.extraContainers" (append $workload "extraContainers") | nindent 4 }}
   volumes:
     - name: tmp
       emptyDir: {}
@@ -152,7 +152,5 @@ spec:
         secretName: {{ $secret | quote }}
         defaultMode: 288 # 0440
     {{- end }}
-    {{- with .Values.extraVolumes }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "erlmcp.extra" (append $workload "extraVolumes") | nindent 4 }}
 {{- end }}

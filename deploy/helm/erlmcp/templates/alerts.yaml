@@ -6,10 +6,7 @@
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-{{ include "erlmcp.metadata" (list $ $resource) }}
-    {{- with $.Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+{{ include "erlmcp.metadata" (list $ $resource (dict "labels" $.Values.monitoring.labels)) }}
 spec: {{- $.Files.Get (print "files/rules/" $file) | trim | nindent 2 }}
 {{- if eq $file "erlmcp.yml" }}
     - name: erlmcp-release

@@ -1,5 +1,6 @@
 {{- $members := include "erlmcp.name" . }}
 {{- $name := print $members "-apply" }}
+{{- $workload := list . "apply" }}
 {{- $timeout := mul .Values.replicas (add .Values.drainTimeoutSeconds .Values.minReadySeconds 600) }}
 {{- /* Helm replaces a hook, but `kubectl apply` neither changes a Job nor runs it again. A checksum
 would not do as the suffix, because a change that is reverted must run again too.
@@ -12,19 +13,15 @@ old Job, but the change that they revert was never applied. */}}
 # Puts the servers and rules in force. The members' files only seed the first revision.
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: {{ $name }}{{ $suffix }}
-  namespace: {{ .Release.Namespace | quote }}
-  labels:
-    app: {{ $name }}
-  annotations:
-    # An installation can find an earlier revision on the volumes.
-    helm.sh/hook: post-install,post-upgrade,post-rollback
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed,hook-succeeded
-    # PostSync would not run while a member is unready.
-    argocd.argoproj.io/hook: Sync
-    argocd.argoproj.io/hook-delete-policy: BeforeHookCreation,HookSucceeded
+{{- /* An installation can find an earlier revision on the volumes, so it runs the hook too. Argo CD's
+PostSync would not run while a member is unready. */}}
+{{- $hook := dict
+  "helm.sh/hook" "post-install,post-upgrade,post-rollback"
+  "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
+  "helm.sh/hook-output-log-policy" "hook-failed,hook-succeeded"
+  "argocd.argoproj.io/hook" "Sync"
+  "argocd.argoproj.io/hook-delete-policy" "BeforeHookCreation,HookSucceeded" }}
+{{ include "erlmcp.metadata" (list . (print $name $suffix) (dict "labels" (dict "app" $name) "annotations" $hook)) }}
 spec:
   backoffLimit: 0
   podFailurePolicy:
@@ -35,29 +32,30 @@ spec:
   activeDeadlineSeconds: {{ mul $timeout 2 }}
   ttlSecondsAfterFinished: {{ $retentionSeconds }}
   template:
-    metadata:
-      labels:
-        app: {{ $name }}
-      annotations:
-        kubectl.kubernetes.io/default-container: apply
+    {{- include "erlmcp.podMetadata" (append $workload dict) | nindent 4 }}
     spec:
-      {{- include "erlmcp.pod" . | nindent 6 }}
+      {{- include "erlmcp.pod" $workload | nindent 6 }}
       restartPolicy: Never
-      {{- if not (or .Release.IsUpgrade .Values.forceApply) }}
-      # A container of its own, because the kubelet updates the volumes when a container exits.
+      {{- $delays := not (or .Release.IsUpgrade .Values.forceApply) }}
+      {{- if or $delays (.Values.apply).initContainers (.Values.apply).extraContainers }}
       initContainers:
+        {{- include "erlmcp.extraContainers" (append $workload "initContainers") | nindent 8 }}
+        {{- include "erlmcp.extraContainers" (append $workload "extraContainers") | nindent 8 }}
+        {{- if $delays }}
+        # A container of its own, because the kubelet updates the volumes when a container exits.
         - name: delay
-          image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
+          image: {{ include "erlmcp.image" $workload | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: ["/usr/bin/tini", "--", "sleep", "{{ add $retentionSeconds 10 }}"]
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 256Mi}
-          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+          {{- include "erlmcp.containerSecurity" $workload | nindent 10 }}
+        {{- end }}
       {{- end }}
       containers:
         - name: apply
-          image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
+          image: {{ include "erlmcp.image" $workload | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: ["/usr/bin/tini", "--", "/bin/sh", "/etc/erlmcp-scripts/apply.sh"]
           terminationMessagePolicy: FallbackToLogsOnError
@@ -78,13 +76,14 @@ spec:
             - name: APPLY_{{ $variable }}
               value: {{ $value | quote }}
             {{- end }}
+            {{- include "erlmcp.extraEnv" $workload | nindent 12 }}
           {{- if not .Values.cookie.existingSecret }}
           envFrom: {{- include "erlmcp.cookieSources" . | nindent 12 }}
           {{- end }}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 256Mi}
-          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+          {{- include "erlmcp.containerSecurity" $workload | nindent 10 }}
           volumeMounts:
             - name: config
               mountPath: /etc/erlmcp
@@ -97,6 +96,7 @@ spec:
               mountPath: /run/secrets/erlmcp-tls
               readOnly: true
             {{- end }}
+            {{- include "erlmcp.extra" (append $workload "extraVolumeMounts") | nindent 12 }}
       volumes:
         - name: config
           configMap:
@@ -112,6 +112,7 @@ spec:
             secretName: {{ .Values.tls.secretName | quote }}
             defaultMode: 288 # 0440
         {{- end }}
+        {{- include "erlmcp.extra" (append $workload "extraVolumes") | nindent 8 }}
 {{- if .Values.networkPolicy.enabled }}
 ---
 {{ include "erlmcp.clientPolicies" (list . $name list) }}

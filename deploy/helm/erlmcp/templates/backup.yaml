@@ -1,6 +1,7 @@
 {{- if (.Values.backup).enabled }}
 {{- $members := include "erlmcp.name" . }}
 {{- $name := print $members "-backup" }}
+{{- $workload := list . "backup" }}
 {{- $backup := .Values.backup }}
 {{- /* `helm upgrade --reuse-values` omits the defaults of values that an older chart lacked. */}}
 {{- range list "intervalMinutes" "keep" "size" }}
@@ -17,12 +18,8 @@ data:
 # Unlike a CronJob, a running pod lets operators copy backups out, and reports its own failures.
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace | quote }}
-  # A restore deletes the StatefulSet and the claims that have the members' label.
-  labels:
-    app: {{ $name }}
+# A restore deletes the StatefulSet and the claims that have the members' label.
+{{ include "erlmcp.metadata" (list . $name (dict "labels" (dict "app" $name))) }}
 spec:
   serviceName: {{ $name }}
   replicas: 1
@@ -31,19 +28,16 @@ spec:
     matchLabels:
       app: {{ $name }}
   template:
-    metadata:
-      labels:
-        app: {{ $name }}
-      annotations:
-        checksum/script: {{ sha256sum $script }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "8080"
-        prometheus.io/path: /metrics.txt
+    {{- $annotations := dict "checksum/script" (sha256sum $script) "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/path" "/metrics.txt" }}
+    {{- include "erlmcp.podMetadata" (append $workload $annotations) | nindent 4 }}
     spec:
-      {{- include "erlmcp.pod" . | nindent 6 }}
+      {{- include "erlmcp.pod" $workload | nindent 6 }}
+      {{- with include "erlmcp.extraContainers" (append $workload "initContainers") }}
+      initContainers: {{- . | nindent 8 }}
+      {{- end }}
       containers:
         - name: backup
-          image: "{{ .Values.image.repository }}:{{ include "erlmcp.tag" . }}"
+          image: {{ include "erlmcp.image" $workload | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: ["/usr/bin/tini", "--", "/bin/sh", "/etc/erlmcp-scripts/backup.sh", "run"]
           env:
@@ -54,11 +48,12 @@ spec:
               value: {{ $interval | quote }}
             - name: BACKUP_KEEP
               value: {{ int $backup.keep | quote }}
+            {{- include "erlmcp.extraEnv" $workload | nindent 12 }}
           ports:
             - name: metrics
               containerPort: 8080
           resources: {{- toYaml $backup.resources | nindent 12 }}
-          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+          {{- include "erlmcp.containerSecurity" $workload | nindent 10 }}
           volumeMounts:
             - name: backups
               mountPath: /backups
@@ -75,6 +70,8 @@ spec:
               mountPath: /run/secrets/erlmcp-tls
               readOnly: true
             {{- end }}
+            {{- include "erlmcp.extra" (append $workload "extraVolumeMounts") | nindent 12 }}
+        {{- include "erlmcp.extraContainers" (append $workload "extraContainers") | nindent 8 }}
       volumes:
         - name: tmp
           emptyDir: {}
@@ -99,6 +96,7 @@ spec:
             secretName: {{ .Values.tls.secretName | quote }}
             defaultMode: 288 # 0440
         {{- end }}
+        {{- include "erlmcp.extra" (append $workload "extraVolumes") | nindent 8 }}
   # Helm does not own this claim, so `helm uninstall` keeps it.
   volumeClaimTemplates:
     - metadata:
@@ -119,10 +117,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-{{ include "erlmcp.metadata" (list . $name) }}
-    {{- with .Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+{{ include "erlmcp.metadata" (list . $name (dict "labels" .Values.monitoring.labels)) }}
 spec:
   selector:
     matchLabels:
@@ -135,10 +130,7 @@ spec:
 {{- $pod := printf "{namespace=%q, pod=\"%s-0\"}" .Release.Namespace $name }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-{{ include "erlmcp.metadata" (list . $name) }}
-    {{- with .Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+{{ include "erlmcp.metadata" (list . $name (dict "labels" .Values.monitoring.labels)) }}
 spec:
   groups:
     - name: erlmcp-backup

@@ -2,11 +2,6 @@
 {{- $name := printf "%s-haproxy" (include "erlmcp.name" .) }}
 # Only the watcher's container receives a token. The names of a Deployment's pods are not known in
 # advance, so the role cannot be limited to them.
-apiVersion: v1
-kind: ServiceAccount
-{{ include "erlmcp.metadata" (list . $name) }}
-automountServiceAccountToken: false
----
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 {{ include "erlmcp.metadata" (list . $name) }}
@@ -19,5 +14,5 @@ kind: RoleBinding
 {{ include "erlmcp.metadata" (list . $name) }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects:
-  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ .Release.Namespace | quote }}}
+  - {kind: ServiceAccount, name: {{ include "erlmcp.account" (list . "haproxy") | quote }}, namespace: {{ .Release.Namespace | quote }}}
 {{- end }}

@@ -1,8 +1,7 @@
 {{- if .Values.haproxy.enabled }}
 {{- $name := printf "%s-haproxy" (include "erlmcp.name" .) }}
+{{- $workload := list . "haproxy" }}
 {{- $config := tpl (.Files.Get "files/haproxy.cfg") . | trim }}
-{{- $image := .Values.haproxy.image }}
-{{- $image = printf "%s:%s" ($image.repository | default .Values.image.repository) ($image.tag | default (printf "%s-haproxy" (include "erlmcp.tag" . | trimSuffix "-nodejs"))) }}
 {{- $watcher := .Values.haproxy.watcher | default false }}
 apiVersion: v1
 kind: ConfigMap
@@ -29,20 +28,18 @@ spec:
     matchLabels:
       app: {{ $name }}
   template:
-    metadata:
-      labels:
-        app: {{ $name }}
-      annotations:
-        checksum/config: {{ sha256sum $config | quote }}
-        kubectl.kubernetes.io/default-container: haproxy
+    {{- $annotations := dict "checksum/config" (sha256sum $config) }}
+    {{- include "erlmcp.podMetadata" (append $workload $annotations) | nindent 4 }}
     spec:
-      {{- include "erlmcp.pod" (merge (dict "account" (ternary $name "" $watcher)) .) | nindent 6 }}
-      {{- include "erlmcp.spread" (list $name "preferred") | nindent 6 }}
+      {{- include "erlmcp.pod" $workload | nindent 6 }}
       # The preStop hook, hard-stop-after, and time to exit.
       terminationGracePeriodSeconds: {{ add .Values.drainTimeoutSeconds 25 }}
+      {{- with include "erlmcp.extraContainers" (append $workload "initContainers") }}
+      initContainers: {{- . | nindent 8 }}
+      {{- end }}
       containers:
         - name: haproxy
-          image: {{ $image | quote }}
+          image: {{ include "erlmcp.image" $workload | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: ["/bin/sh", "/etc/erlmcp-haproxy/haproxy.sh"]
           # Accept connections until the Service has dropped this pod.
@@ -59,6 +56,7 @@ spec:
               value: {{ include "erlmcp.domain" . }}
             - name: DIRECT_SERVICE
               value: {{ include "erlmcp.name" . }}-direct.$(POD_NAMESPACE).svc.{{ .Values.clusterDomain }}
+            {{- include "erlmcp.extraEnv" $workload | nindent 12 }}
           ports:
             - name: http
               containerPort: 8080
@@ -81,7 +79,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           resources: {{- toYaml .Values.haproxy.resources | nindent 12 }}
-          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+          {{- include "erlmcp.containerSecurity" $workload | nindent 10 }}
           volumeMounts:
             - name: config
               mountPath: /etc/erlmcp-haproxy
@@ -91,9 +89,10 @@ spec:
               mountPath: /run/secrets/erlmcp-tls
               readOnly: true
             {{- end }}
+            {{- include "erlmcp.extra" (append $workload "extraVolumeMounts") | nindent 12 }}
         {{- if $watcher }}
         - name: watcher
-          image: {{ $image | quote }}
+          image: {{ include "erlmcp.image" $workload | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: ["/bin/sh", "/etc/erlmcp-haproxy/watcher.sh"]
           env:
@@ -114,7 +113,7 @@ spec:
           resources:
             requests: {cpu: 20m, memory: 32Mi}
             limits: {memory: 128Mi}
-          {{- include "erlmcp.containerSecurity" . | nindent 10 }}
+          {{- include "erlmcp.containerSecurity" $workload | nindent 10 }}
           volumeMounts:
             - name: config
               mountPath: /etc/erlmcp-haproxy
@@ -123,6 +122,7 @@ spec:
               mountPath: /run/secrets/kubernetes-api
               readOnly: true
         {{- end }}
+        {{- include "erlmcp.extraContainers" (append $workload "extraContainers") | nindent 8 }}
       volumes:
         {{- if $watcher }}
         - name: kubernetes-api
@@ -144,6 +144,7 @@ spec:
               - {key: tls.crt, path: tls.crt}
               - {key: tls.key, path: tls.crt.key} # where HAProxy looks for it
         {{- end }}
+        {{- include "erlmcp.extra" (append $workload "extraVolumes") | nindent 8 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

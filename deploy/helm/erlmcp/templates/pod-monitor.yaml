@@ -2,10 +2,7 @@
 # Scrape all pods, including unready ones: a fenced node's metrics are needed for diagnosis.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-{{ include "erlmcp.metadata" (list . (include "erlmcp.name" .)) }}
-    {{- with .Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+{{ include "erlmcp.metadata" (list . (include "erlmcp.name" .) (dict "labels" .Values.monitoring.labels)) }}
 spec:
   selector:
     matchLabels:

@@ -1,5 +1,19 @@
-# The members do not use the Kubernetes API.
+{{- $created := list }}
+{{- range $key := list "members" "haproxy" "backup" "apply" }}
+{{- $workload := list $ $key }}
+{{- $own := include "erlmcp.workloadValues" $workload | fromJson }}
+{{- $account := $own.serviceAccount | default dict }}
+{{- if and (dig "enabled" true $own) (include "erlmcp.hasAccount" $workload) (dig "create" true $account) }}
+{{- $name := include "erlmcp.account" $workload }}
+{{- if has $name $created }}
+{{- fail (printf "two workloads create the service account %s: set %s.serviceAccount.create to false" $name $key) }}
+{{- end }}
+{{- $created = append $created $name }}
+---
+# Only the proxies' watcher uses the Kubernetes API, and it mounts its own token.
 apiVersion: v1
 kind: ServiceAccount
-{{ include "erlmcp.metadata" (list . (include "erlmcp.name" .)) }}
+{{ include "erlmcp.metadata" (list $ $name (pick $account "annotations")) }}
 automountServiceAccountToken: false
+{{- end }}
+{{- end }}

@@ -18,10 +18,7 @@ spec:
 # The endpoint for clients.
 apiVersion: v1
 kind: Service
-{{ include "erlmcp.metadata" (list . $name) }}
-  {{- with .Values.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
-  {{- end }}
+{{ include "erlmcp.metadata" (list . $name (dict "annotations" .Values.service.annotations)) }}
 spec:
   type: {{ .Values.service.type }}
   {{- with .Values.service.loadBalancerSourceRanges }}

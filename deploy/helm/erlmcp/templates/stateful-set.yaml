@@ -14,9 +14,7 @@
 {{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
-{{ include "erlmcp.metadata" (list . $name) }}
-  annotations:
-    checksum/pod: {{ $checksum | quote }}
+{{ include "erlmcp.metadata" (list . $name (dict "annotations" (dict "checksum/pod" $checksum))) }}
 spec:
   serviceName: {{ include "erlmcp.headless" . }}
   replicas: {{ .Values.replicas }}

@@ -1,0 +1,130 @@
+"""Tests the chart's values for platform requirements, without a cluster."""
+
+import functools
+import pathlib
+
+import pytest
+import yaml
+
+from host import previous_tree
+from lab import TOP
+from test_kubernetes import assert_valid, chart, environment, find_object, helm_template
+
+PLATFORM = yaml.safe_load(pathlib.Path(TOP, "test/kubernetes/platform-values.yaml").read_text(encoding="utf-8"))
+BACKUP = {"backup": {"enabled": True}}
+WORKLOADS = ("members", "haproxy", "backup", "apply")
+MARK = "example.com/workload"
+
+
+@functools.cache
+def platform_chart():
+    return chart({**PLATFORM, "monitoring": {"enabled": True}, "auth": {"apiKeys": True, "allowedHosts": ["a.example"]}})
+
+
+def pods(objects):
+    """Return the pod template of each workload."""
+    templates = [one["spec"]["template"] for one in objects if "template" in one.get("spec", {})]
+    found = {one["metadata"]["labels"]["app.kubernetes.io/component"]: one for one in templates}
+    assert set(found) == set(WORKLOADS)
+    return found
+
+
+def containers(pod):
+    return pod["spec"]["containers"] + pod["spec"].get("initContainers", [])
+
+
+def test_common_metadata():
+    """all objects are valid, and they and their pods have the standard and common metadata"""
+    assert_valid(platform_chart())
+    labels = {**PLATFORM["commonLabels"], "app.kubernetes.io/name": "erlmcp", "app.kubernetes.io/instance": "gw"}
+    for one in [*platform_chart(), *pods(platform_chart()).values()]:
+        assert labels.items() <= one["metadata"]["labels"].items()
+        assert PLATFORM["commonAnnotations"].items() <= one["metadata"]["annotations"].items()
+
+
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_workload_values(workload):
+    """each workload receives its own values"""
+    own, pod = PLATFORM.get(workload, PLATFORM), pods(platform_chart())[workload]
+    metadata, spec, main = pod["metadata"], pod["spec"], containers(pod)[0]
+    account = find_object("ServiceAccount", spec["serviceAccountName"], platform_chart())
+    assert metadata["labels"][MARK] == metadata["annotations"][MARK] == account["metadata"]["annotations"][MARK] == workload
+    assert metadata["annotations"]["kubectl.kubernetes.io/default-container"] == main["name"]
+    assert [one["value"] for one in main["env"] if one["name"] == "WORKLOAD"] == [workload]
+    assert own["extraVolumes"][0] in spec["volumes"] and own["extraVolumeMounts"][0] in main["volumeMounts"]
+    assert spec["affinity"]["nodeAffinity"] == own["affinity"]["nodeAffinity"]
+    selector = {"matchLabels": {"app": metadata["labels"]["app"]}}
+    assert spec["topologySpreadConstraints"] == [{**own["topologySpreadConstraints"][0], "labelSelector": selector}]
+    assert {**PLATFORM["podSecurityContext"], **own["podSecurityContext"]}.items() <= spec["securityContext"].items()
+    security = {"readOnlyRootFilesystem": True, "privileged": False, **own["containerSecurityContext"]}
+    assert all(security.items() <= one["securityContext"].items() for one in containers(pod))
+    assert spec["initContainers"][0]["name"] == "prepare"
+    field, policy = ("initContainers", "Always") if workload == "apply" else ("containers", None)
+    assert [one.get("restartPolicy") for one in spec[field] if one["name"] == "sidecar"] == [policy]
+
+
+def test_immutable_fields():
+    """no value changes a selector or another immutable field of the previous release"""
+    done = helm_template(BACKUP, directory=previous_tree() / "deploy/helm/erlmcp")
+    assert done.returncode == 0, done.stderr
+    for old in yaml.safe_load_all(done.stdout):
+        if old and "spec" in old and old["kind"] != "Job":
+            new = find_object(old["kind"], old["metadata"]["name"], platform_chart())
+            assert new["metadata"]["labels"]["app"] == old["metadata"]["labels"]["app"]
+            for field in "selector", "podSelector", "serviceName", "podManagementPolicy", "volumeClaimTemplates", "clusterIP":
+                assert new["spec"].get(field) == old["spec"].get(field)
+
+
+@pytest.mark.parametrize("assigns, expected", [(False, 10001), (True, None)])
+def test_user_ids(assigns, expected):
+    """a platform that assigns IDs receives none, and root stays forbidden"""
+    for pod in pods(chart({**BACKUP, "platformAssignsUser": assigns})).values():
+        context = pod["spec"]["securityContext"]
+        assert {context.get(key) for key in ("runAsUser", "runAsGroup", "fsGroup")} == {expected} and context["runAsNonRoot"]
+
+
+def test_digests():
+    """the two digests pin every container"""
+    node, proxy = "sha256:" + "a" * 64, "sha256:" + "b" * 64
+    objects = chart({**BACKUP, "image": {"tag": "1", "digest": node}, "haproxy": {"image": {"digest": proxy}}})
+    for workload, pod in pods(objects).items():
+        expected = f"erlmcp:1-haproxy@{proxy}" if workload == "haproxy" else f"erlmcp:1@{node}"
+        assert {one["image"] for one in containers(pod)} == {expected}
+
+
+def test_affinity_keeps_members_apart():
+    """a custom anti-affinity rule does not replace the chart's"""
+    field = "requiredDuringSchedulingIgnoredDuringExecution"
+    pod = pods(chart({**BACKUP, "affinity": {"podAntiAffinity": {field: [{"topologyKey": "rack"}]}}}))["members"]
+    assert [one["topologyKey"] for one in pod["spec"]["affinity"]["podAntiAffinity"][field]] == ["kubernetes.io/hostname", "rack"]
+
+
+def test_existing_accounts():
+    """existing accounts are used but not created, and only that of the proxies has a role"""
+    objects = chart({**BACKUP, "serviceAccount": {"create": False, "name": "ours"},
+                     "haproxy": {"serviceAccount": {"create": False, "name": "proxy"}}})
+    assert "ServiceAccount" not in {one["kind"] for one in objects}
+    assert [pods(objects)[one]["spec"]["serviceAccountName"] for one in WORKLOADS] == ["ours", "proxy", "ours", "ours"]
+    assert [one["name"] for one in find_object("RoleBinding", "gw-erlmcp-haproxy", objects)["subjects"]] == ["proxy"]
+
+
+def test_ingress():
+    """the Ingress leads to the client Service, and the members accept its host name"""
+    spec = find_object("Ingress", "gw-erlmcp", platform_chart())["spec"]
+    assert spec["tls"] == [{"hosts": ["mcp.example.com"], "secretName": "public-tls"}]
+    assert spec["rules"][0]["http"]["paths"][0]["backend"]["service"] == {"name": "gw-erlmcp", "port": {"name": "http"}}
+    assert "mcp.example.com" in environment(find_object("StatefulSet", "gw-erlmcp", platform_chart()))["ERLMCP_MCP_ALLOWED_HOSTS"]
+
+
+@pytest.mark.parametrize("values, message", [
+    ({"commonLabels": {"app": "other"}}, "app"),
+    ({"haproxy": {"podLabels": {"app": "other"}}}, "app"),
+    ({"image": {"digest": "latest"}}, "digest"),
+    ({"extraEnv": [{"name": "ERLMCP_QUORUM_SIZE", "value": "1"}]}, "extraEnv cannot set"),
+    ({"apply": {"serviceAccount": {"name": "gw-erlmcp"}}}, "two workloads create"),
+    ({"ingress": {"enabled": True, "host": "mcp.example.com"}}, "no kind of credential"),
+    ({"ingress": {"enabled": True}, "auth": {"apiKeys": True}}, "needs ingress.host")])
+def test_rejected_values(values, message):
+    """values that would break or expose the cluster are rejected"""
+    done = helm_template(values)
+    assert done.returncode != 0 and message in done.stderr, done.stderr
