@@ -1,11 +1,14 @@
 """Tests the chart's values for platform requirements, without a cluster."""
 
 import functools
+import os
 import pathlib
+import subprocess
 
 import pytest
 import yaml
 
+from debian_package import overlay_skip_reason
 from host import previous_tree
 from lab import TOP
 from test_kubernetes import assert_valid, chart, environment, find_object, helm_template
@@ -128,3 +131,18 @@ def test_rejected_values(values, message):
     """values that would break or expose the cluster are rejected"""
     done = helm_template(values)
     assert done.returncode != 0 and message in done.stderr, done.stderr
+
+
+def test_doctor_as_assigned_user(tmp_path):
+    """doctor accepts the image's read-only log directory, although another user owns it"""
+    if reason := overlay_skip_reason():
+        pytest.skip(reason)
+    (tmp_path / "log").mkdir(mode=0o750)
+    os.chown(tmp_path / "log", 10001, 10001)
+    script = 'mount --bind -o ro "$ERLMCP_LOG_DIR" "$ERLMCP_LOG_DIR" && setpriv --bounding-set=-all --inh-caps=-all "$0" doctor --json'
+    env = {"PATH": os.defpath, "ERLANG_COOKIE": "secret", "ERLMCP_NODE_NAME": "erlmcp@127.0.0.1",
+           "ERLMCP_DATA_DIR": tmp_path / "data", "ERLMCP_LOG_DIR": tmp_path / "log"}
+    admin = os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp-admin")
+    done = subprocess.run(["unshare", "--mount", "--net", "sh", "-c", script, admin], env=env,
+                          capture_output=True, text=True, check=False, timeout=120)
+    assert "log is read-only" in done.stdout, done.stdout + done.stderr

@@ -135,6 +135,7 @@ void doctor_check_cookie(struct doctor *d)
 static void check_directory(struct doctor *d, const char *kind, const char *path)
 {
 	const bool is_data = strcmp(kind, "data") == 0;
+	struct statvfs fs;
 	struct stat st;
 
 	if (stat(path, &st) != 0 && errno == ENOENT) {
@@ -143,7 +144,9 @@ static void check_directory(struct doctor *d, const char *kind, const char *path
 		    d->node_up ? "the %s directory %s does not exist and is not needed by this node"
 		               : "the %s directory %s will be created on first start",
 		    kind, path);
-	} else if (access(path, R_OK | W_OK | X_OK) != 0 && errno == EROFS && !is_data) {
+	} else if (!is_data && statvfs(path, &fs) == 0 && (fs.f_flag & ST_RDONLY) != 0) {
+		/* access() would report EACCES if a container runs as another user than its
+		 * image's. */
 		doctor_report(d, DOCTOR_OK, NULL,
 		              "%s is read-only: a node in the foreground logs to standard output",
 		              path);
