@@ -7,6 +7,11 @@ global:
 rule_files:
   - rules/*.yml
 
+alerting:
+  alertmanagers:
+    - static_configs:
+        - targets: [localhost:9093]
+
 scrape_configs:
   - job_name: erlmcp
     static_configs:
@@ -14,3 +19,11 @@ scrape_configs:
           - host1.example.com:8080
           - host2.example.com:8080
           - host3.example.com:8080
+
+  # Every host that runs HAProxy. Delete this job if you use another load balancer.
+  - job_name: erlmcp-haproxy
+    static_configs:
+      - targets:
+          - host1.example.com:8405
+          - host2.example.com:8405
+          - host3.example.com:8405

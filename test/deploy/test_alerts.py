@@ -26,6 +26,15 @@ def alarm(label, *nodes):
     return {f'erlmcp_alarm_active{{{node}, alarm="{label}"}}': "0 1x80" for node in nodes}
 
 
+def proxy(target, values):
+    return {f'haproxy_frontend_status{{{target}, proxy="mcp"}}': values}
+
+
+def responses(errors, successes, frontend="mcp"):
+    return {f'haproxy_frontend_http_responses_total{{{A}, proxy="{frontend}", code="{code}"}}': values
+            for code, values in (("5xx", errors), ("2xx", successes))}
+
+
 # alert: (series sampled every 15 s, time when not yet firing, time when firing, expected labels)
 CASES = {
     "ErlangNodeDown": ({f'erlang_up{{{A}, node="b"}}': "1 0x20"}, "45s", "2m",
@@ -39,6 +48,13 @@ CASES = {
     "ErlmcpNoNodeServing": ({f"erlmcp_serving{{{A}}}": "1 0x20", f"erlmcp_serving{{{B}}}": "1 1 0x20"},
                            "15s", "1m", {}),
     "ErlmcpNoNodeRunning": ({f"erlmcp_serving{{{A}}}": "1 stale", 'erlmcp_serving{job="other"}': "1x20"}, "1m", "2m", {}),
+    "ErlmcpNoProxyRunning": ({'up{job="erlmcp-haproxy"}': "0x20"}, "45s", "2m", {"job": "erlmcp-haproxy"}),
+    "ErlmcpProxyDown": ({f"up{{{A}}}": "1 0x40", **proxy(A, "1 stale"), **proxy(B, "1x41")}, "5m", "6m", {"instance": "a:8080"}),
+    "ErlmcpProxyErrors": (responses("0+10x40", "0+90x40"), "3m", "4m", {}),
+    # B is isolated. A misses a scrape and is briefly unready.
+    "ErlmcpMemberMissing": ({f'erlang_up{{{A}, node="b"}}': "1 0x60 stale 0x80", f"erlmcp_serving{{{A}}}": "1x61 stale 0 1x79",
+                             f'erlang_up{{{B}, node="a"}}': "1 0x140", f'erlang_up{{{B}, node="b"}}': "1x141",
+                             f"erlmcp_serving{{{B}}}": "1 0x140"}, "30m", "32m", {"node": "b"}),
     "ErlmcpAllAccessDenied": (alarm("access_denied", A, B), "30s", "1m", {}),
     "ErlmcpClusterIdChanged": ({f'erlmcp_cluster_info{{{A}, cluster_id="1"}}': "1 stale",
                                 f'erlmcp_cluster_info{{{B}, cluster_id="2"}}': "_x40 1x40"}, "10m", "20m", {"cluster_id": "2"}),
@@ -173,6 +189,10 @@ INCIDENTS = {
     "held back": ({**A_NOT_READY, **alarm("held_back", A), **alarm("access_denied", A)}, ["ErlmcpNodeHeldBack"]),
     "bootstrap and new pod": ({f"erlmcp_cluster_info{{{A}}}": "1 stale", f'erlmcp_cluster_info{{{A}, cluster_id="1"}}': "_ 1x9 stale",
                                f'erlmcp_cluster_info{{{B}, cluster_id="1"}}': "_x20 1x60"}, []),
+    "empty replacement": ({f"erlmcp_cluster_info{{{A}}}": "1x80", f'erlmcp_cluster_info{{{B}, cluster_id="1"}}': "1x80"}, []),
+    "burst of errors": (responses("0x10 100 200x70", "0+10x82"), []),
+    "rare errors": (responses("0+1x80", "0+99x80"), []),
+    "errors that a retry hides": ({**responses("0+50x80", "0+50x80", "route"), **responses("0x80", "0+50x80")}, []),
     "drain": ({**A_NOT_READY, f"erlmcp_draining{{{A}}}": "0 1x80"}, []),
     # Each node in turn drains for a minute, is down for 15 s and then loads for a minute.
     "rollout": ({f"erlmcp_serving{{{A}}}": "1 0x3 stale 0x3 1x71", f"erlmcp_draining{{{A}}}": "0 1x3 stale 0x75",
@@ -299,17 +319,18 @@ def test_one_alert_per_incident(directory, tmp_path):
 
 
 def test_release_without_pods(tmp_path):
-    """the chart's alert fires for a release that has no pod, although other releases serve"""
+    """the chart's alerts fire for a release that has no member and no proxy, although other releases serve"""
     resource, = [one for one in chart({"name": "erlmcp", "monitoring": {"enabled": True}}) if one["metadata"]["name"] == "erlmcp-alerts"]
     own = resource["metadata"]["namespace"]
-    pods = {(own, "erlmcp-0"): "_x5 1x5 stale", (own, "erlmcp-test-0"): "1x20", ("other", "erlmcp-0"): "1x20"}
+    pods = {(own, "erlmcp"): "_x5 1x5 stale", (own, "erlmcp-test"): "1x20", ("other", "erlmcp"): "1x20"}
     (tmp_path / "rules.yml").write_text(yaml.safe_dump(resource["spec"]))
     (tmp_path / "tests.yml").write_text(yaml.safe_dump({"rule_files": ["rules.yml"], "tests": [{
         "interval": "1m",
-        "input_series": [{"series": f'erlmcp_serving{{namespace="{namespace}", pod="{pod}"}}', "values": values}
-                         for (namespace, pod), values in pods.items()],
+        "input_series": [{"series": series, "values": values} for (namespace, pod), values in pods.items() for series in (
+            f'erlmcp_serving{{namespace="{namespace}", pod="{pod}-0"}}',
+            f'haproxy_frontend_status{{proxy="mcp", namespace="{namespace}", pod="{pod}-haproxy-5d-x7"}}')],
         "promql_expr_test": [{"expr": 'count(ALERTS{alertstate="firing", severity="critical"}) or vector(0)', "eval_time": time,
-                              "exp_samples": [{"labels": "{}", "value": count}]} for time, count in (("3m", 1), ("8m", 0), ("15m", 1))]}]}))
+                              "exp_samples": [{"labels": "{}", "value": count}]} for time, count in (("3m", 2), ("8m", 0), ("15m", 2))]}]}))
     done = promtool("test", "rules", str(tmp_path / "tests.yml"))
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -344,8 +365,9 @@ def test_metrics():
     with open(METRICS, encoding="utf-8") as file:
         known = set(re.findall(r"^- `([a-z_]+)`", file.read(), re.M))
     assert len(known) > 50, known
+    known |= {"haproxy_frontend_status", "haproxy_frontend_http_responses_total"}  # see test_paging.py
     for name, rule in rules().items():
-        used = set(re.findall(r"\b(?:erlang|erlmcp|node)_[a-z_]+", rule["expr"]))
+        used = set(re.findall(r"\b(?:erlang|erlmcp|haproxy|node)_[a-z_]+", rule["expr"]))
         unknown = {one for one in used if one not in known
                    and re.sub("_(bucket|sum|count)$", "", one) not in known}
         assert used and not unknown, (name, unknown)

@@ -22,6 +22,19 @@ spec: {{- $.Files.Get (print "files/rules/" $file) | trim | nindent 2 }}
             description: "No pod of {{ $name }} in {{ $.Release.Namespace }} exists or can be scraped."
             runbook: doc/runbooks/RB-007-full-cluster-outage.md#diagnosis
             escalation: engineering lead, 2 minutes
+        {{- if $.Values.haproxy.enabled }}
+        - alert: ErlmcpNoProxyRunning
+          expr: absent(haproxy_frontend_status{proxy="mcp", namespace="{{ $.Release.Namespace }}", pod=~"{{ $name }}-haproxy-.+"})
+          for: 1m
+          labels:
+            severity: critical
+            job: {{ $.Release.Namespace }}/{{ $name }}-haproxy
+          annotations:
+            summary: "No proxy is running"
+            description: "No pod of {{ $name }}-haproxy in {{ $.Release.Namespace }} exists or can be scraped. Clients probably cannot connect."
+            runbook: doc/runbooks/INCIDENT_RESPONSE.md#proxies-are-down
+            escalation: engineering lead, 2 minutes
+        {{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

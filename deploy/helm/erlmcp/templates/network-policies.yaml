@@ -167,6 +167,21 @@ spec:
       ports:
         - {protocol: TCP, port: 8080}
     {{- include "erlmcp.dnsRule" . | nindent 4 }}
+{{- with $policy.prometheus }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "erlmcp.metadata" (list $ (print $name "-haproxy-prometheus")) }}
+spec:
+  podSelector:
+    matchLabels:
+      app: {{ $name }}-haproxy
+  policyTypes: [Ingress]
+  ingress:
+    - from: {{- toYaml . | nindent 8 }}
+      ports:
+        - {protocol: TCP, port: 8405}
+{{- end }}
 {{- if .Values.haproxy.watcher }}
 ---
 # The watchers check the other proxies, and report a lost one to the API server.

@@ -21,4 +21,22 @@ spec:
             name: {{ .Values.tls.secretName | quote }}
             key: ca.crt
       {{- end }}
+{{- if .Values.haproxy.enabled }}
+{{- $proxy := print (include "erlmcp.name" .) "-haproxy" }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+{{ include "erlmcp.metadata" (list . $proxy) }}
+    {{- with .Values.monitoring.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  selector:
+    matchLabels:
+      app: {{ $proxy }}
+  podMetricsEndpoints:
+    - port: metrics
+      path: /metrics
+      interval: 15s
+{{- end }}
 {{- end }}

@@ -83,6 +83,20 @@ groups:
           description: "{{ $labels.instance }} is fenced; nodes in the majority continue to serve."
           runbook: doc/runbooks/RB-008-minority-partition-handling.md
           escalation: network engineer
+      # Only nodes that serve are asked, because an isolated one reports all others as missing. The
+      # ranges keep an election or a failed scrape from restarting the 30 minutes.
+      - alert: ErlmcpMemberMissing
+        expr: >-
+          max by (job, node) (last_over_time(erlang_up[1m])
+          and on (job, instance) max_over_time(erlmcp_serving[1m]) == 1) == 0
+        for: 30m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A member has been missing for 30 minutes"
+          description: "{{ $labels.job }} serves without {{ $labels.node }}. Start or replace it before another member fails."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#a-member-is-missing
+          escalation: network engineer, 15 minutes
       - alert: ErlmcpNodeRefused
         expr: max by (job, alarm) (erlmcp_alarm_active{alarm=~"wrong_cookie|duplicate_name"} == 1)
         for: 30s
@@ -296,9 +310,10 @@ groups:
           description: "{{ $labels.instance }} is fenced until it has resynced from the leader."
           runbook: doc/runbooks/RB-009-store-failover.md#resyncing-a-member
           escalation: CTO, immediately
+      # An empty node has no ID until it has joined.
       - alert: ErlmcpTwoClusters
         expr: >-
-          count by (job) (count by (job, cluster_id) (erlmcp_cluster_info)) > 1
+          count by (job) (count by (job, cluster_id) (erlmcp_cluster_info{cluster_id!=""})) > 1
           or max by (job) (erlmcp_alarm_active{alarm="foreign_cluster"} == 1)
         for: 1m
         labels:
@@ -512,6 +527,36 @@ groups:
           description: "{{ $labels.instance }} still uses its previous certificate, and would fail to restart. See the node's alarm for details."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: network engineer, 1 hour
+  # A target is a proxy if it has reported the frontend mcp within a day, or is in the job erlmcp-haproxy.
+  - name: erlmcp-proxies
+    rules:
+      - alert: ErlmcpProxyDown
+        expr: >-
+          up == 0
+          and on (job, instance) (last_over_time(haproxy_frontend_status{proxy="mcp"}[1d]) or up{job="erlmcp-haproxy"})
+          and on (job) haproxy_frontend_status{proxy="mcp"}
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "One of the proxies is down"
+          description: "The HAProxy at {{ $labels.instance }} cannot be scraped. Another one is running."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#proxies-are-down
+          escalation: network engineer, 1 hour
+      # The frontend counts what clients receive, after retries and including HAProxy's own errors.
+      # `for` exceeds the range, so that a short burst does not page.
+      - alert: ErlmcpProxyErrors
+        expr: >-
+          (sum by (job) (increase(haproxy_frontend_http_responses_total{proxy="mcp", code="5xx"}[2m])) >= 3)
+          / sum by (job) (increase(haproxy_frontend_http_responses_total{proxy="mcp"}[2m])) > 0.05
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Clients are receiving server errors"
+          description: "{{ $value | humanizePercentage }} of the responses of {{ $labels.job }} have a 5xx status."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#proxies-return-errors
+          escalation: engineering lead, 2 minutes
   - name: erlmcp-calls
     rules:
       - alert: ErlmcpRolloutHeld
