@@ -8,13 +8,11 @@ import json
 import pytest
 import yaml
 
-from alerting import Alerting
+from alerting import MEMBER_STOPPED, Alerting
 from cluster import WAIT_S, wait_for
 from policies import matches
 from release import CHART
 from scenarios import no_failed_call
-
-MEMBER_STOPPED = {"SplitBrainDetected", "ErlangNodeDown"}
 
 
 def monitoring_objects(release, kind):

@@ -17,6 +17,7 @@ import fabric
 
 SHIPPED = pathlib.Path(__file__).resolve().parents[2] / "deploy" / "prometheus"
 PROMETHEUS, ALERTMANAGER, WEBHOOK_PORT = "127.0.0.1:9090", "127.0.0.1:9093", 9099
+MEMBER_STOPPED = {"SplitBrainDetected", "ErlangNodeDown"}  # the critical alerts of RB-010
 
 
 class Alerting(contextlib.ExitStack):
