@@ -85,6 +85,11 @@ def keep_old_pods(release, count):
                     json.dumps({"spec": {"updateStrategy": {"rollingUpdate": {"partition": count}}}}))
 
 
+def state_versions(release):
+    reports = (release.execute(pod, "erlmcp", "eval", "erlmcp_cluster_sync:get_sync_status().").stdout for pod in release.pods())
+    return [int(re.search(r"state_version => (\d+)", report)[1]) for report in reports]
+
+
 def ready_images(release):
     return [is_ready(pod) and pod["spec"]["containers"][0]["image"] for _, pod in sorted(release.pods().items())]
 
@@ -150,6 +155,7 @@ def test_helm_upgrade(site, start_script, reuse):
             finally:
                 keep_old_pods(release, 0)
                 upgrade.result()
+        wait_for(lambda: state_versions(release) == [3] * 3, "the state version is raised")
         check_served(0)
     failed = clients.check("upgrade") + colleagues.failed()
     assert outcomes(alice) == ["done"] * 2 and outcomes(blocked) == [403] * 2
