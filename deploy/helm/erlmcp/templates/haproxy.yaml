@@ -28,7 +28,7 @@ spec:
     matchLabels:
       app: {{ $name }}
   template:
-    {{- $annotations := dict "checksum/config" (sha256sum $config) }}
+    {{- $annotations := dict "checksum/config" (sha256sum $config) "prometheus.io/scrape" "true" "prometheus.io/port" "8405" }}
     {{- include "erlmcp.podMetadata" (append $workload $annotations) | nindent 4 }}
     spec:
       {{- include "erlmcp.pod" $workload | nindent 6 }}

@@ -26,10 +26,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-{{ include "erlmcp.metadata" (list . $proxy) }}
-    {{- with .Values.monitoring.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+{{ include "erlmcp.metadata" (list . $proxy (dict "labels" .Values.monitoring.labels)) }}
 spec:
   selector:
     matchLabels:
