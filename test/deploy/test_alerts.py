@@ -6,7 +6,6 @@ import re
 import shutil
 import subprocess
 import sys
-import tempfile
 
 import pytest
 import yaml
@@ -244,22 +243,17 @@ def test_rules():
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_alert_timing():
+def test_alert_timing(tmp_path):
     """each alert fires only after its condition has held for the configured duration"""
     alerts = rules()
     assert set(CASES) == set(alerts), set(CASES) ^ set(alerts)
-    with tempfile.TemporaryDirectory(prefix="erlmcp-alerts-") as directory:
-        plain = os.path.join(directory, "rules.yml")
-        groups = [{"name": "all", "rules": [
-            {**rule, "annotations": {key: value for key, value in rule["annotations"].items()
-                                     if key != "description"}} for rule in alerts.values()]}]
-        with open(plain, "w", encoding="utf-8") as file:
-            yaml.safe_dump({"groups": groups}, file)
-        tests = os.path.join(directory, "tests.yml")
-        with open(tests, "w", encoding="utf-8") as file:
-            yaml.safe_dump({"rule_files": [plain], "evaluation_interval": "15s", "tests":
-                            [case_of(name, rule) for name, rule in alerts.items()]}, file)
-        done = promtool("test", "rules", tests)
+    # One file per rule, because promtool evaluates all rules of a file in each of its cases.
+    for name, rule in alerts.items():
+        del rule["annotations"]["description"]
+        (tmp_path / f"{name}.rules").write_text(yaml.safe_dump({"groups": [{"name": name, "rules": [rule]}]}))
+        (tmp_path / f"{name}.yml").write_text(yaml.safe_dump({
+            "rule_files": [f"{name}.rules"], "evaluation_interval": "15s", "tests": [case_of(name, rule)]}))
+    done = promtool("test", "rules", *tmp_path.glob("*.yml"))
     assert done.returncode == 0, done.stdout + done.stderr
 
 
