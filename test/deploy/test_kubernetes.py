@@ -354,7 +354,8 @@ def test_ports():
     assert allowed("erlmcp", "ingress") == between | {("erlmcp-apply", "TCP", port) for _, _, port in between} | {
         (source, "TCP", http) for source in ("erlmcp-client", "erlmcp-haproxy", "monitoring,app.kubernetes.io/name")}
     probes, api = ("erlmcp-haproxy", "TCP", 8081), {("anybody", "TCP", port) for port in (443, 6443)}
-    assert allowed("erlmcp-haproxy", "ingress") == {("erlmcp-client", "TCP", http), probes}
+    metrics = ("monitoring,app.kubernetes.io/name", "TCP", 8405)
+    assert allowed("erlmcp-haproxy", "ingress") == {("erlmcp-client", "TCP", http), probes, metrics}
     assert allowed("erlmcp-haproxy", "egress") == dns | api | {("erlmcp", "TCP", http), probes}
 
 
