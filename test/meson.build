@@ -136,7 +136,7 @@ foreach group : python_tests
       suites += members.contains(group[0] / name) ? [suite] : []
     endforeach
     test(group[0] / name, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
-      suite: suites, env: lab_env, timeout: name == 'cgroups' ? 1200 : 400, # it emulates a machine
+      suite: suites, env: lab_env, timeout: name in ['ansible', 'cgroups'] ? 1200 : 400, # they boot machines
       is_parallel: group[2], priority: priority)
   endforeach
 endforeach

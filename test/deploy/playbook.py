@@ -13,7 +13,7 @@ from lab import TOP
 ANSIBLE = pathlib.Path(TOP, "deploy", "ansible")
 URL = "https://mcp.example.com"
 # The hosts have no network from which npx could install the example's server.
-SERVER = {"command": "python3", "args": ["/etc/erlmcp/server.py"]}
+SERVER = {"command": "python3", "args": ["/etc/erlmcp/server.py"], "state": "user"}
 META = {"io.modelcontextprotocol/protocolVersion": "2026-07-28", "io.modelcontextprotocol/clientCapabilities": {}}
 
 

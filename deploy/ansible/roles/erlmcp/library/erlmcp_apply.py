@@ -9,7 +9,9 @@ bootstrap, and it is empty for an adopted cluster. Returns the new `record`.
 import base64
 import hashlib
 import json
+import os
 import re
+import tempfile
 import time
 from pathlib import Path
 
@@ -29,7 +31,7 @@ class AdminError(Exception):
 
 
 def admin(module, *arguments, check=True):
-    code, output, errors = module.run_command(["/usr/bin/erlmcp-admin", *arguments], cwd=module.tmpdir)
+    code, output, errors = module.run_command(["/usr/bin/erlmcp-admin", *arguments])
     if check and code != 0:
         raise AdminError(code, output + errors)
     return output if code == 0 else output + errors
@@ -73,11 +75,9 @@ def apply(module, checksum):
             "record": {"revision": int(number), "time_ms": read_history(module)[int(number)]["time_ms"], "checksum": checksum}}
 
 
-def main():
-    module = AnsibleModule({"files": {"type": "dict", "no_log": True}, "record": {"type": "dict"}, "if_revision": {},
-                            "allow_lockout": {"type": "bool"}})
+def stage_and_apply(module):
     for name, content in module.params["files"].items():
-        path = Path(module.tmpdir, name)
+        path = Path(name)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(base64.b64decode(content))
     checksum = hashlib.sha256(json.dumps(module.params["files"], sort_keys=True).encode()).hexdigest()
@@ -88,6 +88,14 @@ def main():
             if error.code not in RETRIED_EXIT_CODES or attempt == ATTEMPTS:
                 module.fail_json(msg=f"Cannot apply the servers and rules:\n{error}")
         time.sleep(2)
+
+
+def main():
+    module = AnsibleModule({"files": {"type": "dict", "no_log": True}, "record": {"type": "dict"}, "if_revision": {},
+                            "allow_lockout": {"type": "bool"}})
+    with tempfile.TemporaryDirectory() as directory:
+        os.chdir(directory)
+        stage_and_apply(module)
 
 
 if __name__ == "__main__":

@@ -32,10 +32,10 @@
 
 - name: Show how to connect
   ansible.builtin.debug:
-    msg:
-      - "URL: {{ erlmcp_url }}/mcp"
-      - "CA certificate: {{ 'that of your own certificate' if erlmcp_public_certificate else erlmcp_plan.secrets ~ '/ca.pem' }}"
-      - "{{ create_key if erlmcp_node_settings.ERLMCP_MCP_API_KEYS | bool else 'Sign in: ' ~ erlmcp_url }}"
+    msg: |-
+      URL: {{ erlmcp_url }}/mcp
+      CA certificate: {{ 'that of your own certificate' if erlmcp_public_certificate else erlmcp_plan.secrets ~ '/ca.pem' }}
+      {{ create_key if erlmcp_node_settings.ERLMCP_MCP_API_KEYS | bool else 'Sign in: ' ~ erlmcp_url }}
   vars:
     create_key: >-
       Create a key: ssh {{ ansible_user ~ '@' if ansible_user | default('') else '' }}{{ ansible_host | default(inventory_hostname) }}
