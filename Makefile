@@ -95,7 +95,7 @@ test-system: deps-system ## all system tests, or only AREA="gateway cluster ..."
 	@$(if $(call selected,containers deploy operations),tools/deps/container.sh)
 	@$(if $(call selected,containers deploy),tools/deps/kubernetes.sh)
 	@$(if $(call selected,gateway operations clients),tools/deps/browser.sh)
-	@$(if $(call selected,deploy),tools/deps/glibc.sh)
+	@$(if $(call selected,deploy),tools/deps/ensure.sh tools/deps/packages-deploy.txt && tools/deps/glibc.sh)
 	@$(if $(call selected,clients),tools/deps/node.sh test/clients)
 	@$(if $(call selected,popular),tools/deps/ensure.sh tools/deps/packages-popular.txt && tools/deps/node.sh test/popular)
 	@$(if $(call selected,gateway cluster operations deploy containers),$(old_releases))

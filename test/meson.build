@@ -120,7 +120,7 @@ longest = ['gateway/random_faults', 'runbook/executable', 'storage/files', 'oper
 # What `make test-ci` runs, on the release build unless a file needs hold points. Its budget is about
 # eight minutes on two cores, so remove a file when you add one.
 ci = {
-  'ci': ['runbook/executable', 'cluster/cluster', 'cluster/members', 'storage/recover', 'operations/status',
+  'ci': ['runbook/executable', 'cluster/cluster', 'cluster/members', 'operations/status',
     'deploy/alerts', 'auth/access_rules', 'gateway/audit', 'auth/authorization', 'auth/connections',
     'gateway/forwarding', 'gateway/gateway_config', 'gateway/gateway_nodes', 'auth/grants', 'gateway/isolation',
     'auth/keys', 'auth/logins', 'gateway/mcp', 'auth/oauth', 'auth/offboarding', 'gateway/pipeline',
