@@ -11,8 +11,6 @@ import itertools
 import json
 import pathlib
 import re
-import subprocess
-import threading
 import time
 
 import pytest
@@ -25,7 +23,7 @@ from host import KERNEL_ABI, previous_release, previous_tree
 from http_upstream import Handler, HttpUpstream
 from identity_provider import AuthRouter, Script
 from lab import WAIT_TIMEOUT_S, wait_until
-from mcp import CLIENTS, NODE
+from official_clients import OfficialClients
 from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, SignInCluster
 from signed_in_load import TOKEN_LIFETIME_S, SignedInLoad
 from stalls import premise
@@ -53,42 +51,6 @@ class WriteHandler(Handler):
         self.server.effects.append(arguments["tag"])
         time.sleep(arguments["ms"] / 1000)
         self.answer(message, {"content": [{"type": "text", "text": arguments["tag"]}]})
-
-
-class OfficialClients:
-    """Runs tagged_load.mjs within a `with` block."""
-
-    def __init__(self, url, upstreams, keys):
-        self.events = []
-        self.process = subprocess.Popen([NODE, "tagged_load.mjs", url, ",".join(upstreams), *keys], cwd=CLIENTS,
-                                        text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        self.reader = threading.Thread(target=self.read)
-        self.reader.start()
-
-    def read(self):
-        for line in self.process.stdout:
-            self.events.append(json.loads(line))
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.process.stdin.close()
-        try:
-            self.process.wait(WAIT_TIMEOUT_S)
-        finally:
-            self.process.kill()
-            self.reader.join()
-
-    def calls(self, since=0):
-        return [event for event in self.events[since:] if "tag" in event]
-
-    def wait_served(self):
-        """Wait until every worker has ended another call."""
-        wait_until(lambda: {"connected": True} in self.events or self.process.poll(), WAIT_TIMEOUT_S, "all have connected")
-        assert self.process.poll() is None, "a client could not connect"
-        since, workers = len(self.events), {event["worker"] for event in self.events if "worker" in event}
-        wait_until(lambda: {call["worker"] for call in self.calls(since)} == workers, WAIT_TIMEOUT_S, "all have called")
 
 
 def start_previous(lab, *upstreams):

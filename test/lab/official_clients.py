@@ -1,0 +1,44 @@
+"""Load from the official TypeScript clients, which never retry a call."""
+
+import json
+import subprocess
+import threading
+
+from lab import WAIT_TIMEOUT_S, wait_until
+from mcp import CLIENTS, NODE
+
+
+class OfficialClients:
+    """Runs tagged_load.mjs within a `with` block. `prefix` is a command that runs it elsewhere, such as nsenter."""
+
+    def __init__(self, url, upstreams, keys, prefix=()):
+        self.events = []
+        self.process = subprocess.Popen([*prefix, NODE, f"{CLIENTS}/tagged_load.mjs", url, ",".join(upstreams), *keys],
+                                        text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.reader = threading.Thread(target=self.read)
+        self.reader.start()
+
+    def read(self):
+        for line in self.process.stdout:
+            self.events.append(json.loads(line))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.stdin.close()
+        try:
+            self.process.wait(WAIT_TIMEOUT_S)
+        finally:
+            self.process.kill()
+            self.reader.join()
+
+    def calls(self, since=0):
+        return [event for event in self.events[since:] if "tag" in event]
+
+    def wait_served(self):
+        """Wait until every worker has ended another call."""
+        wait_until(lambda: {"connected": True} in self.events or self.process.poll(), WAIT_TIMEOUT_S, "all have connected")
+        assert self.process.poll() is None, "a client could not connect"
+        since, workers = len(self.events), {event["worker"] for event in self.events if "worker" in event}
+        wait_until(lambda: {call["worker"] for call in self.calls(since)} == workers, WAIT_TIMEOUT_S, "all have called")
