@@ -104,6 +104,9 @@ def issue_certificates(directory, hosts, public_name):
     due = [f"{host},{public_name}" for host in sorted(hosts)
            if not (directory / f"{host}.key").exists() or expires_within(directory / f"{host}.pem", RENEWAL_SECONDS)]
     if due:
+        key = directory / "ca.key"
+        require(not key.exists() or not key.read_bytes().startswith(b"$ANSIBLE_VAULT"),
+                f"Cannot issue certificates: {key} is encrypted. Run `ansible-vault decrypt` on it and on the .pem files for this run.")
         result = subprocess.run([MAKE_CERTIFICATES, directory, *due], capture_output=True, text=True)
         require(result.returncode == 0, f"Cannot issue certificates: {result.stderr}")
     return bool(due)

@@ -1,3 +1,18 @@
+# Ansible's own error for a bad template would print all of the settings, with Vault's values decrypted.
+- name: Evaluate the settings
+  ansible.builtin.assert:
+    that: erlmcp_settings | combine({}) | to_json | length > 0
+  no_log: true
+  ignore_errors: true
+  register: erlmcp_evaluation
+
+- name: Report settings that cannot be evaluated
+  ansible.builtin.fail:
+    msg: >-
+      Cannot evaluate erlmcp_settings. Check its templates for undefined variables, and supply the Vault
+      password if it needs one. The details are hidden because they can contain secrets.
+  when: erlmcp_evaluation is failed
+
 - name: Inspect the hosts
   erlmcp_inspect:
     nodes: "{{ erlmcp_nodes.values() | list }}"

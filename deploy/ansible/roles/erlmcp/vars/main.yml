@@ -42,6 +42,6 @@ erlmcp_node_files:
   - {dest: /etc/erlmcp/erlmcp.env, content: "{{ erlmcp_join_settings | combine(erlmcp_node_settings) | erlmcp_environment }}"}
   - {dest: /etc/erlmcp/secrets.key, src: "{{ erlmcp_plan.secrets }}/secrets.key"}
   - {dest: /etc/erlmcp/tls/ca.pem, src: "{{ erlmcp_plan.secrets }}/ca.pem", mode: "0644"}
-  - {dest: /etc/erlmcp/tls/node.pem, src: "{{ erlmcp_plan.secrets }}/{{ erlmcp_host }}.pem", mode: "0644"}
+  - {dest: /etc/erlmcp/tls/node.pem, src: "{{ erlmcp_plan.secrets }}/{{ erlmcp_host }}.pem"}
   - {dest: /etc/erlmcp/tls/node.key, src: "{{ erlmcp_plan.secrets }}/{{ erlmcp_host }}.key"}
   - {dest: /etc/systemd/system/erlmcp.service.d/mcp-servers.conf, src: "{{ erlmcp_drop_in }}", mode: "0644"}
