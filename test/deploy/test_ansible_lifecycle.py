@@ -80,6 +80,11 @@ class Lifecycle(Deployment):
             assert max(path.read_text().splitlines(), key=len) not in logs, path
             assert base64.b64encode(path.read_bytes()).decode() not in logs, path
 
+    def mistype_setting(self):
+        self.variables["erlmcp_settings"] = {"TOKEN": "confidential", "OTHER": "{{ misspelled }}"}
+        assert "confidential" not in self.play("-vvv", fails="Cannot evaluate erlmcp_settings")
+        del self.variables["erlmcp_settings"]
+
     def bootstrap(self):
         self.prepare(1, 2, 3)
         self.write("servers.json", {"mcpServers": {state: {**SERVER, "state": state} for state in STATES}})
@@ -144,6 +149,7 @@ def test_lifecycle(tmp_path):
     with SystemdHosts(3) as hosts:
         cluster = Lifecycle(hosts, old)
         cluster.bootstrap()
+        cluster.mistype_setting()
         cluster.upgrade(new)
         cluster.replace_host()
         cluster.restore()
