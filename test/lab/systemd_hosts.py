@@ -78,7 +78,7 @@ ln -s /proc/self/fd dev/fd
 echo "node$2" >etc/hostname
 cp "$1/hosts" "$1/key" "$1/key.pub" etc/
 chroot . useradd --create-home --password '*' ann
-echo 'ann ALL=(ALL) NOPASSWD: ALL' >etc/sudoers
+echo 'root,ann ALL=(ALL) NOPASSWD: ALL' >etc/sudoers
 rm -rf usr/lib/systemd/system-generators etc/systemd/system etc/systemd/system-generators
 find usr/lib/systemd/system -name '*.wants' -prune -exec rm -rf {} +
 mkdir etc/systemd/system
