@@ -51,7 +51,7 @@ def test_every_balancer_serves_calls_with_a_key(site):
     for number in (1, 2, 3):
         assert "Hello from node" in site.call(key, "--resolve", f"mcp.example.com:443:192.0.2.{number}")
     assert site.call("wrong", "-w", "%{http_code}").endswith("401")
-    records = "\n".join(site.on_all("grep demo_hello /var/log/erlmcp/audit.jsonl || true"))
+    records = "\n".join(site.on_all("grep hello /var/log/erlmcp/audit.jsonl || true"))
     assert '"user":"ann"' in records and "192.0.2.254" in records
     assert "haproxy_frontend_http_responses_total" in site.hosts.run("curl", "-sS", "node1:8405/metrics").stdout
     site.on_all("systemctl is-active erlmcp-backup.timer; for unit in erlmcp haproxy; do systemctl is-enabled $unit; done")
