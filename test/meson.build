@@ -103,7 +103,7 @@ python_tests = [
     'isolation_browser', 'metrics']],
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_platform', 'chart_upgrade', 'alerts', 'release', 'scale', 'paging',
     'prometheus']],
-  ['deploy', 'area-deploy', serial, ['archive', 'cgroups', 'package', 'systemd', 'systemd_pid1']],
+  ['deploy', 'area-deploy', serial, ['ansible', 'archive', 'cgroups', 'package', 'systemd', 'systemd_pid1']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
   ['clients', 'area-clients', serial, ['differential', 'failover', 'onboarding', 'policy_engines', 'server_upgrade', 'state_loss']],
   ['popular', 'area-popular', serial, ['servers']],
