@@ -283,8 +283,9 @@ static void check_gateway_error(const struct tool_call *t, const char *text)
 {
 	struct world *w = t->caller->world;
 	const bool unknown = strstr(text, "Outcome unknown") != NULL;
-	const bool may_have_run =
-	    unknown || strstr(text, "continues may have taken effect") != NULL;
+	const bool may_have_run = unknown ||
+	                          strstr(text, "continues may have taken effect") != NULL ||
+	                          strstr(text, "is withheld. It may have taken effect") != NULL;
 
 	if (!may_have_run && !called_tool(t)->read_only && !t->resent && t->conn.attempts == 1)
 		tools_report_not_run(w, t->number);
