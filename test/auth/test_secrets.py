@@ -2,6 +2,7 @@
 
 import base64
 import concurrent.futures
+import contextlib
 import json
 import os
 import pathlib
@@ -324,7 +325,11 @@ def state_of(lab):
     backup.unlink(missing_ok=True)
     team.admin(lab.nodes[0], "backup", str(backup))
     files = [path for node in lab.nodes for path in pathlib.Path(node.data, "raft").rglob("*") if path.is_file()]
-    return b"".join(path.read_bytes() for path in (backup, *files))
+    state = backup.read_bytes()
+    for path in files:
+        with contextlib.suppress(FileNotFoundError):  # the nodes rename temporary files
+            state += path.read_bytes()
+    return state
 
 
 def wait_for_version(lab, version):
