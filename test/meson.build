@@ -109,7 +109,7 @@ python_tests = [
   ['popular', 'area-popular', serial, ['servers']],
   ['runbook', 'area-operations', parallel, ['executable']],
   ['runbook', 'unit', parallel, ['scripts', 'outputs', 'specification']],
-  ['harness', 'unit', parallel, ['load', 'tagged', 'matrix_report']],
+  ['harness', 'unit', parallel, ['guides', 'load', 'tagged', 'matrix_report']],
 ]
 if get_option('b_sanitize') == 'address,undefined'
   python_tests += [['harness', 'harness', parallel, ['harness', 'lab', 'sanitizers']]]

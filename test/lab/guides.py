@@ -1,19 +1,84 @@
-"""Turns the shell blocks of a guide into a script that checks their output."""
+"""Runs the commands of a guide, and compares their output with what the page shows.
+
+An `sh` block has commands that must succeed. A `console` block has commands that start with "$ ",
+each followed by its standard output and standard error, which outputs.py compares.
+"""
 
 import pathlib
 import re
 import shlex
 
+import literate
+import outputs
+
 DOC = pathlib.Path(__file__).resolve().parents[2] / "doc"
 EXPECT = """expect() { output=$(cat); echo "$output"; case $output in *"$1"*) ;; *) echo "MISSING: $1"; return 1 ;; esac; }\n"""
 
 
-def blocks(page, language, heading=None):
-    """Return the code blocks of a page below doc/, or of one of its sections."""
+def section(page, heading=None):
+    """Return the text of a page below doc/, or of one of its second-level sections."""
     text = (DOC / page).read_text("utf-8")
-    if heading:
-        text = text.split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    return re.findall(rf"```{language}\n(.*?)```", text, re.DOTALL)
+    return text.split(f"\n## {heading}\n")[1].split("\n## ")[0] if heading else text
+
+
+def blocks(page, language, heading=None):
+    """Return the code blocks of a page or of a section."""
+    return re.findall(rf"```{language}\n(.*?)```", section(page, heading), re.DOTALL)
+
+
+def exchanges(console):
+    """Return [(command, output)] for a console block."""
+    found = []
+    for part in re.split(r"^\$ ", console, flags=re.MULTILINE)[1:]:
+        lines = part.splitlines(keepends=True)
+        length = next(n for n in range(1, len(lines) + 1) if literate.is_complete("".join(lines[:n])))
+        found.append(("".join(lines[:length]).rstrip("\n"), "".join(lines[length:])))
+    return found
+
+
+class Transcript:
+    """Turns guides into one or more shell scripts, and then checks what those printed.
+
+    `variable` lists (pattern, replacement) for the values that differ between two correct runs, in
+    addition to outputs.VARIABLE.
+    """
+
+    def __init__(self, variable=()):
+        self.variable = variable
+        self.expected = []
+
+    def script(self, page, heading=None, before=None, skip=()):
+        """Return the commands of a page or of a section, for `bash -e`.
+
+        `before` maps the start of a block to the commands that precede it: what the page leaves to
+        the reader, such as editing a file. Blocks that start with one of `skip` are left out.
+        """
+        before, script = dict(before or {}), ""
+        for language, block in re.findall(r"```(sh|console)\n(.*?)```", section(page, heading), re.DOTALL):
+            commands = block.removeprefix("$ ")
+            if not commands.startswith(tuple(skip)):
+                script += "".join(before.pop(start) for start in list(before) if commands.startswith(start))
+                script += block if language == "sh" else "".join(self.record(*one) for one in exchanges(block))
+        assert not before, f"no block of {page} starts with {list(before)}"
+        return script
+
+    def record(self, command, shown):
+        """Return a script that marks the command's output. A command that shows output may fail."""
+        number = len(self.expected)
+        self.expected.append((command, shown))
+        run = f"{{ {command}\n}} 2>&1"
+        return f"echo '--- begin {number}'\n{run}{' || true' if shown.strip() else ''}\necho; echo '--- end {number}'\n"
+
+    def check(self, printed):
+        """Fail unless every command of a console block has run, and printed what its page shows."""
+        found = dict(re.findall(r"--- begin (\d+)\n(.*?)--- end \1\n", printed, re.DOTALL))
+        problems = []
+        for number, (command, shown) in enumerate(self.expected):
+            output = found.get(str(number))
+            problem = "it did not run" if output is None else outputs.difference(shown, output, variable=self.variable)
+            if problem:
+                problems.append(f"{command}: {problem}")
+        assert not problems, "\n".join(problems)
 
 
 def with_checks(script):

@@ -66,9 +66,12 @@ def pattern_of(words):
     return r"\s*" + "".join(re.escape(word) + ("\\s*" if word.endswith(",") else "\\s+") for word in words)[:-3]
 
 
-def difference(shown, printed, compare_leader=False):
-    """Describe the first place where the printed output differs from the shown one, or return None."""
-    rules = VARIABLE if compare_leader else VARIABLE + LEADERSHIP
+def difference(shown, printed, compare_leader=False, variable=()):
+    """Describe the first place where the printed output differs from the shown one, or return None.
+
+    `variable` has further rules in the form of VARIABLE, which are applied first.
+    """
+    rules = [*variable, *VARIABLE, *([] if compare_leader else LEADERSHIP)]
     printed = normalize(printed, rules)
     parts = [words_of(normalize(part, rules)) for part in OMITTED.split(shown)]
     position = 0
