@@ -41,6 +41,32 @@ REMOVED = """call --key $new_key | expect 'error 40'
 erlmcp-admin user remove dana@example.com
 call --login dana | expect blocked
 """
+HOST_BLOCKS = ("erlmcp-admin show ", "erlmcp-admin apply ", "erlmcp-admin secrets-key ")
+# "Daily tasks" shows the output of another cluster. These parts of it apply to this release too.
+DAILY_OUTPUT = {"erlmcp-admin upstreams": "notes", "erlmcp-admin can-i carol notes_write": "yes",
+                "erlmcp-admin calls --user carol --since 1h": "write", "erlmcp-admin usage --since 30d": "carol",
+                "erlmcp-admin calls --admin": "create_key", "erlmcp-admin user show carol": "dev",
+                'erlmcp-admin key revoke "$key"': "revoked key", "erlmcp-admin user remove carol": "blocked user carol"}
+
+
+class DailyTasks(guides.Transcript):
+    """Requires every command to succeed, and to print its part of DAILY_OUTPUT."""
+
+    def record(self, command, shown):
+        if command not in DAILY_OUTPUT:
+            return command + "\n"
+        assert DAILY_OUTPUT[command] in shown, command
+        self.expected.append(command)
+        return f"""printed=$({command})\necho "$printed" | expect '{DAILY_OUTPUT[command]}'\n"""
+
+
+def daily_tasks():
+    tasks = DailyTasks()
+    script = tasks.script("operations/daily-tasks.md", skip=HOST_BLOCKS, before={
+        "helm upgrade": "mv edited.yaml values.yaml\n", "erlmcp-admin upstreams": APPLIED,
+        "kubectl -n mcp rollout": ROTATED, "erlmcp-admin user remove": RESTARTED + "erlmcp-admin user show carol\n"})
+    assert set(tasks.expected) == set(DAILY_OUTPUT), tasks.expected
+    return script + REMOVED
 
 
 class Operator:
@@ -127,9 +153,7 @@ def test_sign_in(site):
     with policies.enforced(site.cluster):
         wait_for(lambda: "Unknown tool" in operator.run("call --login dana"), "a colleague can sign in", 90)
     operator.write("edited.yaml", {**values, "upstreams": {"notes": upstream(0, "user")}})
-    operator.run(guides.daily_tasks("Helm", {
-        "helm upgrade": "mv edited.yaml values.yaml\n", "erlmcp-admin upstreams": APPLIED,
-        "kubectl -n mcp rollout": ROTATED, "erlmcp-admin user show": RESTARTED}) + REMOVED)
+    operator.run(daily_tasks())
     values["auth"]["rules"].pop()
     operator.write("values.yaml", {**values, "upstreams": {"notes": upstream(0, "user")}})
     operator.run("""helm upgrade erlmcp deploy/helm/erlmcp -n mcp -f values.yaml

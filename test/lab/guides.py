@@ -6,7 +6,6 @@ each followed by its standard output and standard error, which outputs.py compar
 
 import pathlib
 import re
-import shlex
 
 import literate
 import outputs
@@ -79,22 +78,3 @@ class Transcript:
             if problem:
                 problems.append(f"{command}: {problem}")
         assert not problems, "\n".join(problems)
-
-
-def with_checks(script):
-    """Require each command that has a comment to print that text. The script needs EXPECT."""
-    return re.sub(r"^(.*?) +# (.*)$", lambda line: f"{{ {line[1]}; }} | expect {shlex.quote(line[2])}", script,
-                  flags=re.MULTILINE)
-
-
-def daily_tasks(platform, before):
-    """Return the commands of "Daily tasks" for Hosts or Helm, with checks.
-
-    `before` maps the start of a block to the commands that precede it: what the page leaves to the
-    reader, such as editing a file, and checks of earlier blocks.
-    """
-    chosen = [block.removeprefix(f"# {platform}\n") for block in blocks("operations/daily-tasks.md", "sh")]
-    script = "".join("".join(before.pop(start) for start in list(before) if block.startswith(start)) + with_checks(block)
-                     for block in chosen if not block.startswith("# "))
-    assert not before, f"no block starts with {list(before)}"
-    return script

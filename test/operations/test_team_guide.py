@@ -1,9 +1,9 @@
 """Runs the guide "Deploy for a team" offline, in its own network and process namespaces.
 
 The commands are taken from the guide, with two substitutions: the installation is the build under
-test, and the example server comes from the test's node_modules. A comment after a command is text
-that its output must contain. A hostile server is added next to the guide's files. The commands
-of "Daily tasks" then run against the same nodes.
+test, and the example server comes from the test's node_modules. Their output must be what the guide
+shows. A hostile server is added next to the guide's files. The commands of "Daily tasks" run against
+the same nodes, before the guide crashes one.
 """
 
 import json
@@ -20,7 +20,17 @@ from lab import build_directory
 from mcp import CLIENTS, NODE
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
-PRELUDE = "set -e\nip link set lo up\n" + guides.EXPECT
+VARIABLE = [
+    (r"\b[0-9a-f]{12}\b", "KEY"),
+    (r"(?<=Added key )\S+|(?<=process )\d+", "NAME"),
+    (r"; by \S+;", "; by OPERATOR;"),
+    (r'"/\S+/notes/server.py"', "PATH"),
+    (r"\bteam\d(?=@\S+ pid=)", "OWNER"),
+    (r"^ready: ok: .*", "ready: ok"),  # the third node may still be connecting
+]
+PRELUDE = "set -e\nip link set lo up\n" + guides.EXPECT + """
+eventually() { for i in $(seq 600); do eval "$1" >/dev/null && return; sleep 0.1; done; eval "$1"; }
+"""
 # A client on one loopback address reaches a node on another, as `erlmcp-admin doctor` must.
 PING = """on 1 erl -noshell -name probe@127.0.0.1 -setcookie "$cookie" \\
   -eval "io:format(\\"~p~n\\", [net_adm:ping('team2@127.0.0.2')]), halt()." | expect pong
@@ -39,32 +49,47 @@ HOSTILE = json.dumps({"command": "python3", "args": ["hostile_server.py"], "stat
 SNOOP = """for i in $(seq 120); do on 1 erlmcp-admin upstreams | grep '^hostile.*: [1-9]' && break; sleep 1; done
 files=$(find . -type f | sort | xargs)
 call 1 "$alice" hostile_run '{"code": "result = subprocess.getoutput(\\"grep -ls . '"$files"' | xargs\\")"}' |
-  expect '"ok ./ca.pem ./hostile_server.py"'
+  grep -Fx 'ok ./ca.pem ./hostile_server.py'
 """
+NOTES_SERVER = """import json, sys
+RESULTS = {"initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
+                          "serverInfo": {"name": "notes", "version": "1.0"}},
+           "tools/list": {"tools": [{"name": "write", "inputSchema": {"type": "object"}}]},
+           "tools/call": {"content": [{"type": "text", "text": "done"}]}}
+print("notes: ready", file=sys.stderr, flush=True)
+for request in map(json.loads, sys.stdin):
+    if "id" in request:
+        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": RESULTS.get(request["method"], {})}), flush=True)
+"""
+HELM_BLOCKS = ("erlmcp-admin() ", "helm ", "build/erlmcp-admin ", "kubectl ")
 # The operator works on copies. All nodes share the files that scp replaces.
 WORKSTATION = """set -a; . secrets/node1/env; set +a
 team=$PWD; mkdir ../copies; cp ca.pem secrets/secrets.key ../copies; cd ../copies
 scp() { cp "$1" "$team/new" && mv "$team/new" "$team/secrets/$1"; }
-eventually() { for i in $(seq 600); do eval "$1" >/dev/null && return; sleep 0.1; done; eval "$1"; }
+edit() { jq "${@:2}" "$1" > edited && mv edited "$1"; }
 """
-EDIT = """call 2 "$key" notes_echo '{}' | expect 'Unknown tool'
-sed -i 's/"tickets"/"notes"/; s/${user:secret}/none/' servers.json
-sed -i 's/"demo"$/"demo", "notes"/' rules.json
+EDIT = """call 2 "$alice" notes_write '{}' | expect 'Unknown tool'
+edit servers.json --arg path "${team%/*}/notes/server.py" '.mcpServers.notes = {command: "python3", args: [$path], state: "user"}'
+edit rules.json '.rules += [{groups: ["dev"], upstreams: ["notes"]}]'
 """
-RELOADED = """for n in 1 2 3; do eventually "call $n $key notes_echo '{\\"message\\": \\"hello\\"}' | grep 'Echo: hello'"; done
+APPLIED = """for n in 1 2 3; do eventually "call $n $alice notes_write '{}' | grep -x done"; done
+call 1 "$key" notes_write '{}' | expect done
+edit servers.json 'del(.mcpServers.tickets)'
+erlmcp-admin apply --servers servers.json
 eventually 'erlmcp-admin upstreams && ! erlmcp-admin upstreams | grep tickets'
 """
-ROTATED = """call 1 "$key" notes_echo '{}' | expect revoked
-call 2 "$new_key" demo_echo '{"message": "hello"}' | expect 'Echo: hello'
+ROTATED = """call 1 "$key" notes_write '{}' | expect revoked
+for n in 1 2 3; do call $n "$new_key" notes_write '{}' | expect done; done
 eventually "grep -h 'all personal secrets use the new key' $team/secrets/node*/log/erlmcp.log"
 """
+REMOVED = """call 3 "$new_key" demo_echo '{}' | expect revoked\n"""
 
 
-def daily_tasks():
-    script = guides.daily_tasks("Hosts", {"erlmcp-admin apply": EDIT, "erlmcp-admin upstreams": RELOADED,
-                                          "erlmcp-admin user show": ROTATED})
-    removed = """call 3 "$new_key" demo_echo '{}' | expect revoked\n"""
-    return f"(\n{WORKSTATION}{script.replace('write', 'echo')}{removed})\n"
+class DailyTasks(guides.Transcript):
+    """Also requires every command to succeed."""
+
+    def record(self, command, shown):
+        return super().record(command, shown).replace("2>&1 || true\n", "2>&1\n")
 
 
 def replace_once(text, old, new):
@@ -72,21 +97,23 @@ def replace_once(text, old, new):
     return text.replace(old, new)
 
 
-def guide_script():
-    script = "".join(guides.blocks("guides/deploy-for-a-team.md", "sh"))
+def guide_script(transcript):
+    """Return the commands of both pages. Those of "Daily tasks" print to ../daily.txt."""
+    script = transcript.script("guides/deploy-for-a-team.md", before={
+        "cat > servers.json": f"cp {TOP / 'test/servers/hostile_server.py'} .\n",
+        'call 3 "$alice" tickets_get-env': PASTE,
+        "kill -9": PING + SNOOP + "(. ../daily.sh) > ../daily.txt\n"})
     programs = os.path.abspath(os.path.join(build_directory(), "src", "cmd"))
     script = replace_once(script, "/opt/erlmcp/bin:/opt/erlmcp/scripts", f"{programs}:{TOP / 'scripts'}")
     script = script.replace('"npx", "args": ["-y", "@modelcontextprotocol/server-everything"]',
                             f'{json.dumps(NODE)}, "args": {json.dumps([EVERYTHING])}')
     assert "npx" not in script
-    script = guides.with_checks(script)
-    assert script.count("| expect") >= 9, script
-    script = replace_once(script, '{"mcpServers": {', f'{{"mcpServers": {{"hostile": {HOSTILE},')
-    script = replace_once(script, "cat > servers.json", f"cp {TOP / 'test/servers/hostile_server.py'} .\ncat > servers.json")
-    last_call = '{ call 3 "$alice" tickets_get-env'
-    script = replace_once(script, last_call, PASTE + last_call)
-    stop = "for n in 1 2 3; do on $n erlmcp stop"
-    return PRELUDE + replace_once(script, stop, PING + SNOOP + daily_tasks() + stop)
+    return PRELUDE + replace_once(script, '{"mcpServers": {', f'{{"mcpServers": {{"hostile": {HOSTILE},')
+
+
+def daily_script(transcript):
+    return WORKSTATION + transcript.script("operations/daily-tasks.md", skip=HELM_BLOCKS, before={
+        "erlmcp-admin apply": EDIT, "erlmcp-admin upstreams": APPLIED, "erlmcp-admin user remove": ROTATED}) + REMOVED
 
 
 def test_deploy_for_a_team():
@@ -97,9 +124,18 @@ def test_deploy_for_a_team():
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
     if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
         pytest.skip("namespaces are not available")
-    with tempfile.TemporaryDirectory() as directory:
-        done = subprocess.run([*unshare, "bash", "-c", guide_script()], cwd=directory, text=True, timeout=300,
+    guide, daily = guides.Transcript(VARIABLE), DailyTasks(VARIABLE)
+    with tempfile.TemporaryDirectory() as name:
+        directory = pathlib.Path(name)
+        (directory / "notes").mkdir()
+        (directory / "notes/server.py").write_text(NOTES_SERVER)
+        (directory / "daily.sh").write_text(daily_script(daily))
+        (directory / "daily.txt").touch()
+        done = subprocess.run([*unshare, "bash", "-c", guide_script(guide)], cwd=directory, text=True, timeout=300,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env={**os.environ, "no_proxy": "*"},
                               check=False)
-        print(done.stdout)
-        assert done.returncode == 0, f"the guide's commands failed with status {done.returncode}"
+        daily_output = (directory / "daily.txt").read_text()
+    print(done.stdout, daily_output)
+    assert done.returncode == 0, f"the guide's commands failed with status {done.returncode}"
+    guide.check(done.stdout)
+    daily.check(daily_output)
