@@ -1,5 +1,5 @@
 /* Limits on the time that a call spends outside its provider ("Deadlines" in
- * doc/guides/timeouts-and-retries.md).
+ * doc/reference/timeouts.md).
  *
  * A provider enforces the timeout of a running call, and the failure detector reports lost owners.
  * This file covers the remaining waits, in which every node may look healthy. It samples the state

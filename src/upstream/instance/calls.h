@@ -53,7 +53,7 @@ void upstream_call_note_activity(struct upstream_call *pending);
 void upstream_call_abandon(const struct upstream_call *pending);
 /* Account for the time that calls wait for input, and withdraw an input request that no client
  * attends to if it holds up another call ("Unanswered input requests" in
- * doc/guides/timeouts-and-retries.md). Call it on every tick of a running instance, and process the
+ * doc/reference/timeouts.md). Call it on every tick of a running instance, and process the
  * instance's events afterward. */
 void instance_watch_input(struct instance *inst, int64_t now_ms);
 
