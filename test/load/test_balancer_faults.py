@@ -1,7 +1,7 @@
 """Each supplied load balancer configuration under steady traffic, while each node fails in turn.
 
 Calls start every 50 ms and take up to a second, so each fault meets calls before, during and after
-their dispatch. With -s, the cases print the figures of doc/guides/load-balancers.md.
+their dispatch. With -s, the cases print the results that doc/guides/load-balancers.md reports.
 """
 
 import collections
@@ -17,6 +17,7 @@ import pytest
 
 import balancers
 import fabric
+from curl import WRITE
 from lab import WAIT_TIMEOUT_S, Log, wait_until
 from mcp import CLIENTS, NODE, PORT
 from rolling import Cluster
@@ -181,6 +182,34 @@ def test_stopping_proxy_serves_open_connections():
             assert proxy.wait(WAIT_TIMEOUT_S) == 0
         finally:
             proxy.kill()
+
+
+@pytest.mark.parametrize("name", [name for name in balancers.CONFIGURATIONS if name != "nginx"])
+def test_listening_stream_is_last_on_its_connection(name):
+    """a client cannot start a call on a listening stream's connection, which a stopping HAProxy may be about to cut"""
+    def response_headers(*arguments):
+        common = ["-H", "Content-Type: application/json", "-H", "Accept: application/json, text/event-stream"]
+        with subprocess.Popen(["curl", "-skN", "--http1.1", "-m", str(WAIT_TIMEOUT_S), "-D", "-", "-o", os.devnull,
+                               *common, *arguments, url], stdout=subprocess.PIPE) as curl:
+            assert b" 200 " in curl.stdout.readline()
+            headers = http.client.parse_headers(curl.stdout)
+            curl.kill()
+        return headers
+
+    def post(method, params, *arguments):
+        return response_headers("-d", json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}), *arguments)
+
+    with cluster(**RELAXED_TIMEOUTS) as lab, balancers.balanced(lab, name) as url:
+        opened = post("initialize", {"protocolVersion": "2025-11-25", "capabilities": {},
+                                     "clientInfo": {"name": "test", "version": "1"}})
+        session = ["-H", f"Mcp-Session-Id: {opened['Mcp-Session-Id']}", "-H", "Mcp-Protocol-Version: 2025-11-25"]
+        call = post("tools/call", {"name": "write", "arguments": {"line": "once"}}, *session)
+        stream = response_headers(*session)
+        subscription = post("subscriptions/listen", {"_meta": json.loads(WRITE)["params"]["_meta"],
+                                                     "notifications": {"toolsListChanged": True}},
+                            "-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: subscriptions/listen")
+        assert [(one.get_content_type(), one["Connection"]) for one in (call, stream, subscription)] == [
+            ("text/event-stream", None), ("text/event-stream", "close"), ("text/event-stream", "close")]
 
 
 def test_haproxy_stops_gracefully():
