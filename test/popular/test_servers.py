@@ -1,7 +1,7 @@
 """Popular servers in the default sandbox, started by npx as their READMEs say.
 
 A server either works, or `erlmcp-admin upstreams` names a setting with which it does. With --write,
-the results replace the table in doc/guides/sandbox.md.
+the results replace the table in doc/reference/sandbox.md.
 """
 
 import json
@@ -16,7 +16,7 @@ import popular_site
 from lab import TOP, server_path, wait_until
 from popular_site import API, POSTGRES_PORT, REGISTRY_PORT, SSH_PORT, VERSIONS, require
 
-GUIDE = pathlib.Path(TOP, "doc", "guides", "sandbox.md")
+REFERENCE = pathlib.Path(TOP, "doc", "reference", "sandbox.md")
 TABLE = re.compile(r"^\| Server \| Version \|.*\n(\|.*\n)+", re.M)
 OFFICIAL = "@modelcontextprotocol/server-"
 PAGE = "data:text/html,<title>found</title>"
@@ -148,10 +148,10 @@ def test_puppeteer(site):
 
 
 def test_git_over_ssh(site):
-    """the guide's recipe clones from a real sshd"""
+    """the reference's recipe clones from a real sshd"""
     url, key, known_host = site.start_git_host()
     work = site.directory("work")
-    recipe = json.loads("{" + re.search(r'```json\n("env": \{"GIT_SSH_COMMAND.*?)```', GUIDE.read_text("utf-8"), re.S)[1]
+    recipe = json.loads("{" + re.search(r'```json\n("env": \{"GIT_SSH_COMMAND.*?)```', REFERENCE.read_text("utf-8"), re.S)[1]
                         .replace("/srv/keys/deploy", str(key)).replace("/srv/repositories", str(work)) + "}")
     check(site, "@cyanheads/git-mcp-server", ("git_clone", {"url": url, "path": f"{work}/clone"}), "commitHash",
           [("For SSH, a known host", "/etc/ssh/ssh_known_hosts", lambda: (site.top / "ssh/ssh_known_hosts").write_text(known_host)),
@@ -177,14 +177,14 @@ def test_java(site, options):
 
 
 def test_table(pytestconfig):
-    """the guide has the table of these results"""
+    """the reference has the table of these results"""
     if set(outcomes) != set(VERSIONS):
         pytest.skip("not all servers have passed")
     table = "| Server | Version | Needs |\n|---|---|---|\n" + "".join(
         f"| `{package.removeprefix('@modelcontextprotocol/')}` | {VERSIONS[package]} | {' and '.join(needed) or 'Nothing'} |\n"
         for package, needed in outcomes.items())
-    text = GUIDE.read_text("utf-8")
+    text = REFERENCE.read_text("utf-8")
     if pytestconfig.getoption("write"):
-        GUIDE.write_text(TABLE.sub(table, text), "utf-8")
+        REFERENCE.write_text(TABLE.sub(table, text), "utf-8")
     else:
         assert TABLE.search(text).group() == table, f"run this file with --write; the results are:\n{table}"

@@ -12,7 +12,7 @@ from gateway import Gateway, rewrite
 from host import KERNEL_ABI
 from lab import TOP, server_path, wait_until
 
-GUIDE = pathlib.Path(TOP, "doc", "guides", "sandbox.md")
+REFERENCE = pathlib.Path(TOP, "doc", "reference", "sandbox.md")
 HOSTILE = {"command": "python3", "args": [server_path("hostile_server.py")], "state": "user"}
 POOL = "import concurrent.futures as f\nwith f.ProcessPoolExecutor(1) as pool: result = pool.submit(abs, -7).result()"
 
@@ -31,8 +31,9 @@ def report(node):
 
 
 def test_process_pools():
-    """Python's process pools work with the grant that `upstreams` and the guide name, and both say that it is shared"""
-    recipe = json.loads("{" + re.search(r"### Python's process pools.*?```json\n(.*?)```", GUIDE.read_text("utf-8"), re.S)[1] + "}")
+    """Python's process pools work with the grant that `upstreams` and the reference name, and both say that it is shared"""
+    text = REFERENCE.read_text("utf-8")
+    recipe = json.loads("{" + re.search(r"### Process pools in Python.*?```json\n(.*?)```", text, re.S)[1] + "}")
     with cluster(1, a=HOSTILE) as lab:
         node = lab.serve("a").nodes[0]
         assert team.User(node, "alice").call("a_run", code=POOL).startswith("denied")

@@ -1,5 +1,5 @@
 /* What the processes of upstreams may use: the limits that delay a start, and each user's quotas of
- * the kernel resources that they share with the node ("Quotas" in doc/guides/sandbox.md). pool.h
+ * the kernel resources that they share with the node ("Quotas" in doc/reference/sandbox.md). pool.h
  * enforces both. */
 #ifndef UPSTREAM_PROCESS_QUOTAS_H
 #define UPSTREAM_PROCESS_QUOTAS_H

@@ -1,4 +1,4 @@
-/* Which destinations a sandboxed process may reach (doc/guides/sandbox.md). Performs no I/O. All
+/* Which destinations a sandboxed process may reach (doc/reference/sandbox.md). Performs no I/O. All
  * addresses are normalized as in lib/base/address.h. */
 #ifndef UPSTREAM_SANDBOX_NETWORK_H
 #define UPSTREAM_SANDBOX_NETWORK_H
