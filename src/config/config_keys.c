@@ -122,7 +122,7 @@ static const struct config_key core_keys[] = {
 	  .help = "File that lists the upstream MCP servers exposed at /mcp, in the \"mcpServers\" format of desktop clients (doc/guides/upstream-servers.md). Short option: --config. A new node fails to start if it cannot read the file. Once the cluster has a revision, edits need `erlmcp-admin apply` (doc/operations/revisions.md). Default: none." },
 	{ .name = "upstream_processes_max", .type = CONFIG_INT, .offset = FIELD(upstream_processes_max),
 	  .min = 1, .max = 16384, .default_value = "1024", .env = "ERLMCP_UPSTREAM_PROCESSES_MAX", .unit = "processes",
-	  .help = "Maximum number of stdio upstream processes on this node, not counting their children. At the limit, idle processes are evicted and then calls are rejected (doc/guides/upstream-servers.md)." },
+	  .help = "Maximum number of stdio upstream processes on this node, not counting their children. At the limit, idle processes are evicted and then calls are rejected (doc/operations/sizing.md)." },
 	{ .name = "upstream_principal_processes_max", .type = CONFIG_INT, .offset = FIELD(upstream_principal_processes_max),
 	  .min = 0, .max = 16384, .default_value = "0", .env = "ERLMCP_UPSTREAM_PRINCIPAL_PROCESSES_MAX", .unit = "processes",
 	  .help = "Maximum number of stdio upstream processes of one principal on this node. 0 gives each user half of upstream_processes_max, of upstream_memory_max and of each upstream's maxProcesses, and no limit for anonymous clients and holders of mcp_token (doc/guides/limits.md)." },

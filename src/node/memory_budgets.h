@@ -1,4 +1,4 @@
-/* The node's memory budgets (doc/operations/memory.md). */
+/* The node's memory budgets (doc/reference/limits.md). */
 #ifndef NODE_MEMORY_BUDGETS_H
 #define NODE_MEMORY_BUDGETS_H
 
