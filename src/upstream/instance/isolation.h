@@ -1,5 +1,5 @@
 /* Client isolation: which clients may use an upstream, and which client receives a request or log
- * message from an instance that serves several. See "Client isolation" in
+ * message from an instance that serves several. See "Instances and client isolation" in
  * doc/concepts/isolation.md. */
 #ifndef UPSTREAM_INSTANCE_ISOLATION_H
 #define UPSTREAM_INSTANCE_ISOLATION_H
