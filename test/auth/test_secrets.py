@@ -1,4 +1,4 @@
-"""Personal secrets, the key file, upstreams' cookies and stored calls. See doc/guides/sign-in.md."""
+"""Personal secrets, the key file, upstreams' cookies and stored calls. See doc/guides/secrets-key.md."""
 
 import base64
 import concurrent.futures

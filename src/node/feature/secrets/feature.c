@@ -1,4 +1,4 @@
-/* The key file and personal secrets (doc/guides/sign-in.md). */
+/* The key file and personal secrets (doc/guides/secrets-key.md, doc/reference/sign-in.md). */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -27,7 +27,7 @@ struct secrets_settings {
 static const struct config_key keys[] = {
 	{ .name = "secrets_key_file", .type = CONFIG_STRING, .offset = offsetof(struct secrets_settings, key_file),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_SECRETS_KEY_FILE",
-	  .help = "File with the keys that encrypt stored arguments and results, personal secrets, logins and upstreams' cookies (doc/guides/sign-in.md). Must be the same on all members and outside data_dir, and is reloaded when it changes. Default: none." },
+	  .help = "File with the keys that encrypt stored arguments and results, personal secrets, logins and upstreams' cookies (doc/guides/secrets-key.md). Must be the same on all members and outside data_dir, and is reloaded when it changes. Default: none." },
 	{0},
 };
 /* clang-format on */
