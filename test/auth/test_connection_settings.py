@@ -1,4 +1,4 @@
-"""Connections end with the settings that allowed them, or by command. See doc/guides/sign-in.md."""
+"""Connections end with the settings that allowed them, or by command. See doc/guides/connected-accounts.md."""
 
 import json
 import pathlib

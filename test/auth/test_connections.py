@@ -1,4 +1,4 @@
-"""Connecting users' own accounts at upstreams that need a login. See doc/guides/sign-in.md."""
+"""Connecting users' own accounts at upstreams that need a login. See doc/guides/connected-accounts.md."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-/* The routes at which users connect their accounts at upstreams (doc/guides/sign-in.md). */
+/* The routes at which users connect accounts at upstreams (doc/guides/connected-accounts.md). */
 #include <stdio.h>
 #include <string.h>
 
