@@ -41,8 +41,8 @@ def site():
 @pytest.mark.parametrize("program", CLIENTS)
 def test_commands(site, program, section):
     """the documented commands connect the client"""
-    block, = guides.blocks("guides/connecting.md", "sh", section)
-    command = re.search(rf"^{program} .*", block, re.MULTILINE)[0].replace(" erlmcp", " team")  # the agents' name for it
+    commands = "".join(guides.blocks("guides/connecting.md", "sh", section))
+    command = re.search(rf"^{program} .*", commands, re.MULTILINE)[0].replace(" erlmcp", " team")  # the agents' name for it
     with contextlib.closing(CLIENTS[program](site.directory, "https://unused.invalid", {})) as agent:
         executable = shlex.join(agent.command[:2 if program == "gemini" else 1])
         agent.write_file(f"bin/{program}", f'#!/bin/sh\nexec {executable} "$@"\n')

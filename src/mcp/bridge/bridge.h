@@ -6,7 +6,7 @@
  *   mcp/client/http.c  sessions, SSE resumption and retries, shared with HTTP upstreams
  *
  * The bridge is a sans-I/O state machine: the caller passes in events and the time, and executes
- * the actions returned by bridge_next_action(). See doc/guides/stdio-clients.md and the "stdio" and
+ * the actions returned by bridge_next_action(). See doc/reference/stdio.md and the "stdio" and
  * "Streamable HTTP" transports of MCP 2025-11-25 and 2026-07-28. */
 #ifndef MCP_BRIDGE_BRIDGE_H
 #define MCP_BRIDGE_BRIDGE_H
