@@ -1,4 +1,4 @@
-"""Named secrets, and what a change of an upstream's entry does to people's tokens. See doc/reference/sign-in.md."""
+"""Named secrets, and what a change of an upstream's entry does to people's tokens. See doc/reference/servers.md."""
 
 import pathlib
 
