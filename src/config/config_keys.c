@@ -119,7 +119,7 @@ static const struct config_key core_keys[] = {
 	  .help = "Memory budget for parsed MCP requests until their calls end. Further requests are rejected without being executed, large ones first. 0 selects 1/16 of the node's cgroup limit or physical memory, up to 1G. Values below 32M are raised to 32M." },
 	{ .name = "mcp_servers_file", .type = CONFIG_STRING, .offset = FIELD(mcp_servers_file),
 	  .max = CONFIG_PATH_MAX, .env = "ERLMCP_MCP_SERVERS_FILE",
-	  .help = "File that lists the upstream MCP servers exposed at /mcp, in the \"mcpServers\" format of desktop clients (doc/guides/upstream-servers.md). Short option: --config. A new node fails to start if it cannot read the file. Once the cluster has a revision, edits need `erlmcp-admin apply` (doc/operations/revisions.md). Default: none." },
+	  .help = "File that lists the upstream MCP servers exposed at /mcp, in the \"mcpServers\" format of desktop clients (doc/reference/servers.md). Short option: --config. A new node fails to start if it cannot read the file. Once the cluster has a revision, edits need `erlmcp-admin apply` (doc/operations/revisions.md). Default: none." },
 	{ .name = "upstream_processes_max", .type = CONFIG_INT, .offset = FIELD(upstream_processes_max),
 	  .min = 1, .max = 16384, .default_value = "1024", .env = "ERLMCP_UPSTREAM_PROCESSES_MAX", .unit = "processes",
 	  .help = "Maximum number of stdio upstream processes on this node, not counting their children. At the limit, idle processes are evicted and then calls are rejected (doc/operations/sizing.md)." },

@@ -258,7 +258,7 @@ void config_check_servers(json_t *list, const struct node_config *c, json_t *doc
 	    online && is_set(c, "account_url") &&
 	    address_ranges_parse(config_get_text(c, "fetch_allowed_networks"), &guard.allowed);
 	struct checked_file u = {
-	    .problems = {list, "mcp_servers_file", label, "see doc/guides/upstream-servers.md"},
+	    .problems = {list, "mcp_servers_file", label, "see doc/reference/servers.md"},
 	    .entry = {.load = load_upstream, .arg = &u},
 	    .logged = json_object(),
 	    .guard = checks_logins ? &guard : NULL};

@@ -1,6 +1,6 @@
 /* Loads the upstream configuration file into a set, and applies its changes while the node runs.
  * Upstreams whose entries are unchanged keep running. See "Reloading" in
- * doc/guides/upstream-servers.md. */
+ * doc/reference/servers.md. */
 #ifndef UPSTREAM_RELOAD_H
 #define UPSTREAM_RELOAD_H
 

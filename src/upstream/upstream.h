@@ -1,5 +1,5 @@
 /* Upstreams: unmodified MCP servers behind the gateway, reached over stdio or HTTP. They are
- * configured in the "mcpServers" format of desktop clients; see doc/guides/upstream-servers.md.
+ * configured in the "mcpServers" format of desktop clients; see doc/reference/servers.md.
  *
  * An upstream's tools, prompts and resources enter the catalog as soon as it lists them. By
  * default, each client session gets its own instance on its first call, so that clients never share

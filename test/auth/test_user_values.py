@@ -1,4 +1,4 @@
-"""Per-user values in an upstream's env and headers. See doc/guides/per-user-credentials.md."""
+"""Per-user values in an upstream's env and headers. See doc/reference/servers.md."""
 
 import pathlib
 import tempfile

@@ -1,4 +1,4 @@
-"""The containers of `docker run` upstreams end with their instance: doc/guides/upstream-servers.md."""
+"""The containers of `docker run` upstreams end with their instance: doc/reference/servers.md."""
 
 import os
 import shutil

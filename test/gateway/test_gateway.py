@@ -1,4 +1,4 @@
-"""Unmodified stdio upstreams behind the gateway. See doc/guides/upstream-servers.md."""
+"""Unmodified stdio upstreams behind the gateway. See doc/reference/servers.md."""
 
 import glob
 import json

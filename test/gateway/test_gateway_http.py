@@ -1,4 +1,4 @@
-"""HTTP upstreams and reloading of the servers file. See doc/guides/upstream-servers.md."""
+"""HTTP upstreams and reloading of the servers file. See doc/reference/servers.md."""
 
 import contextlib
 import os

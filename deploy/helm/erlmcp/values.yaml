@@ -13,7 +13,7 @@ image:
 cookie:
   existingSecret: ""
 
-# The "mcpServers" object of doc/guides/upstream-servers.md.
+# The "mcpServers" object of doc/reference/servers.md.
 upstreams: {}
 pins: {}
 tools: {}

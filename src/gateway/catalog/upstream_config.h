@@ -1,5 +1,5 @@
 /* Reports the state of the upstream configuration to the node, and raises ALARM_UPSTREAMS_INVALID.
- * See "Reloading" in doc/guides/upstream-servers.md. HTTP thread only. */
+ * See "Reloading" in doc/reference/servers.md. HTTP thread only. */
 #ifndef GATEWAY_CATALOG_UPSTREAM_CONFIG_H
 #define GATEWAY_CATALOG_UPSTREAM_CONFIG_H
 

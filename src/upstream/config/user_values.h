@@ -1,7 +1,7 @@
 /* Per-user values in an upstream's "env" or "headers", so that each person uses their own upstream
  * account. ${user:name} is the caller's user name, ${user:secret:NAME} is a secret that the caller
  * has stored, and ${user:file:DIR} is the content of the caller's file in DIR. See
- * doc/guides/per-user-credentials.md.
+ * doc/reference/servers.md.
  *
  * On failure, these functions write a message to reason (UPSTREAM_REASON_MAX bytes). It never
  * contains a secret. */

@@ -1,5 +1,5 @@
 /* Variables in the upstream configuration file, in the syntax of the MCP clients that share it. See
- * "Variables" in doc/guides/upstream-servers.md.
+ * "Variables" in doc/reference/servers.md.
  *
  * On failure, these functions write a message to reason (UPSTREAM_REASON_MAX bytes). It never
  * contains a variable's value. */
