@@ -1,4 +1,4 @@
-"""MCP Apps on /mcp: doc/concepts/catalog.md."""
+"""MCP Apps on /mcp: doc/reference/catalog.md."""
 
 import json
 import os
