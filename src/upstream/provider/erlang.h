@@ -1,5 +1,5 @@
 /* Provider that exposes functions on Erlang/OTP nodes as tools, resources and prompts. See
- * doc/guides/custom-tools.md.
+ * doc/reference/custom-tools.md.
  *
  * It opens its own distribution connections on the caller's event loop, so that traffic from those
  * nodes, including large results, never delays the loop that maintains cluster membership. */
