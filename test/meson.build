@@ -98,7 +98,7 @@ python_tests = [
   ['storage', 'area-storage', parallel, ['conflicts', 'files', 'lost_entries', 'recover', 'recovery_crashes', 'snapshots']],
   ['storage', 'area-storage', serial, ['disks', 'power']],
   ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'held_back', 'rejections', 'rollout', 'runbooks', 'skills',
-    'control_guides', 'status', 'team_guide', 'upgrade', 'debugging', 'crashes']],
+    'control_guides', 'status', 'team_guide', 'add_a_server', 'upgrade', 'debugging', 'crashes']],
   ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'demo', 'differential_browser',
     'isolation_browser', 'metrics']],
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_platform', 'chart_upgrade', 'alerts', 'release', 'scale', 'paging',
