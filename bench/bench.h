@@ -3,7 +3,11 @@
  *
  * Each client has one outstanding request. Several clients can share a connection if the protocol
  * multiplexes requests (HTTP/2 streams for etcd, tags for erlmcp). A struct protocol encodes
- * requests and parses responses; everything else is in load.c. */
+ * requests and parses responses; everything else is in load.c.
+ *
+ * Without a rate, a client sends its next request as soon as it has a response. With a rate,
+ * requests are due on a fixed schedule and are timed from then, even if no client was free to send
+ * them. Otherwise a stalled server would delay only one measured request per client. */
 #ifndef BENCH_BENCH_H
 #define BENCH_BENCH_H
 
@@ -52,9 +56,9 @@ struct load_client {
 	unsigned index;      /* index among the clients of its connection */
 	unsigned setup_step; /* number of setup steps completed */
 	enum op op;          /* operation in progress */
-	uint64_t sent_ns;    /* time of the request's first attempt */
+	uint64_t since_ns;   /* start of the latency: the first attempt, or due_ns with a rate */
 	unsigned retries;    /* failed attempts of the current request */
-	uint64_t due_ns;     /* when its queued request is sent */
+	uint64_t due_ns;     /* when its queued or outstanding request should be sent */
 };
 
 /* An error message and the number of requests that failed with it. */
@@ -65,7 +69,7 @@ struct error_count {
 
 /* Record written to the --trace file for each response, in host byte order. */
 struct trace_record {
-	uint64_t sent_ns; /* time of the first attempt (CLOCK_REALTIME) */
+	uint64_t since_ns; /* start of the latency (CLOCK_REALTIME) */
 	uint32_t latency_us;
 	uint32_t op_flags; /* enum op, plus 256 if the request failed */
 };
@@ -179,8 +183,8 @@ struct load {
 	struct load_client **queue; /* clients that wait to send: a ring buffer ordered by due_ns */
 	unsigned queue_head;
 	unsigned queue_len;
-	uint64_t next_due_ns; /* with options.rate: time of the next request that is not queued */
-	void *trace;          /* FILE pointer of the trace file, or NULL */
+	uint64_t next_due_ns;    /* with options.rate: due time of the first unassigned request */
+	void *trace;             /* FILE pointer of the trace file, or NULL */
 	uint64_t wall_offset_ns; /* CLOCK_REALTIME minus now_ns() */
 	struct histogram reads;
 	struct histogram writes;

@@ -33,7 +33,7 @@ NODE_MODULES = os.path.join(TOP, "bench", "mcp", "node_modules")
 MCP_PORT = 8080
 UPSTREAM_PORT = 8000
 NODES = 3
-CELL_TIMEOUT_S = 45  # in addition to the warm-up and the measurement
+CELL_TIMEOUT_S = 45  # in addition to twice the warm-up and the measurement
 MIN_REQUESTS = 15  # per warm-up and measurement; with more clients than this, one for each
 INSTANT_S = 1.5  # per cell
 TYPICAL_S = {"read": 10, "write": 30}
@@ -185,10 +185,11 @@ def run_cell(system, program, cell, seconds):
         if sessions == 1:  # One session per node, so that the result covers every owner.
             sessions = NODES
             arguments.append("--take-turns")
+    timeout = 2 * (seconds + warm_up) + CELL_TIMEOUT_S  # a system that cannot sustain the rate has a backlog to serve
     try:
-        done = load(system, program, sessions, *arguments, timeout=seconds + warm_up + CELL_TIMEOUT_S)
+        done = load(system, program, sessions, *arguments, timeout=timeout)
     except subprocess.TimeoutExpired:
-        return {"failure": f"not finished after {CELL_TIMEOUT_S} s"}
+        return {"failure": f"not finished after {timeout:.0f} s"}
     except RuntimeError as failure:
         return {"failure": str(failure).rpartition("erlmcp-bench: ")[2]}
     if done["read"]["n"] == 0:

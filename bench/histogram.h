@@ -1,11 +1,12 @@
-/* Log-linear latency histogram. Percentiles are accurate to within 1.6%. */
+/* Log-linear latency histogram. Percentiles are accurate to within 0.025%: at 150 ms, a bucket is
+ * 33 microseconds wide, which resolves a gateway's overhead on top of a slow tool. */
 #ifndef BENCH_HISTOGRAM_H
 #define BENCH_HISTOGRAM_H
 
 #include <stdint.h>
 
 enum {
-	HISTOGRAM_SUB_BITS = 6, /* 64 buckets for each power of two */
+	HISTOGRAM_SUB_BITS = 12, /* 4,096 buckets for each power of two */
 	HISTOGRAM_BUCKETS = (64 - HISTOGRAM_SUB_BITS + 1) << HISTOGRAM_SUB_BITS,
 };
 

@@ -56,7 +56,7 @@ static double process_cpu_s(void)
 	       (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1e6;
 }
 
-static void issue_request(struct load_client *s, uint64_t now)
+static void issue_request(struct load_client *s, uint64_t since_ns)
 {
 	struct load *l = s->connection->load;
 
@@ -70,7 +70,7 @@ static void issue_request(struct load_client *s, uint64_t now)
 		s->op = OP_CREATE;
 	else
 		s->op = prng_next(&l->prng) % 100 < l->options.read_percent ? OP_READ : OP_WRITE;
-	s->sent_ns = now;
+	s->since_ns = since_ns;
 	s->retries = 0;
 	l->options.protocol->encode_request(s->connection, s);
 	if (buf_status(&s->connection->out) != ST_OK)
@@ -87,7 +87,8 @@ static void enqueue(struct load_client *s, uint64_t due_ns)
 	l->queue[(l->queue_head + l->queue_len++) % l->options.clients] = s;
 }
 
-/* Issue the client's next request, or queue it for the next free slot of options.rate. */
+/* Issue the client's next request or, with options.rate, assign it the next one of the schedule.
+ * That request is overdue if all clients were busy at its time. */
 static void issue_in_turn(struct load_client *s, uint64_t now)
 {
 	struct load *l = s->connection->load;
@@ -96,9 +97,8 @@ static void issue_in_turn(struct load_client *s, uint64_t now)
 		issue_request(s, now);
 		return;
 	}
-	l->next_due_ns =
-	    (l->next_due_ns > now ? l->next_due_ns : now) + 1000000000U / l->options.rate;
 	enqueue(s, l->next_due_ns);
+	l->next_due_ns += 1000000000U / l->options.rate;
 }
 
 /* Start the workload on all clients at once, after all have completed their setup. */
@@ -109,6 +109,7 @@ static void start_workload(struct load *l)
 	unsigned k;
 
 	l->started = true;
+	l->next_due_ns = now;
 	l->start_ns = now + (uint64_t)(l->options.warm_up_s * 1e9);
 	l->end_ns = l->start_ns + (uint64_t)(l->options.seconds * 1e9);
 	for (i = 0; i < (l->options.take_turns ? 1 : l->options.connections); i++) {
@@ -152,8 +153,8 @@ static void write_trace_record(struct load *l, const struct load_client *s, uint
                                bool failed)
 {
 	const struct trace_record t = {
-	    .sent_ns = l->wall_offset_ns + s->sent_ns,
-	    .latency_us = (uint32_t)((now - s->sent_ns) / 1000),
+	    .since_ns = l->wall_offset_ns + s->since_ns,
+	    .latency_us = (uint32_t)((now - s->since_ns) / 1000),
 	    .op_flags = (uint32_t)s->op | (failed ? 256U : 0U),
 	};
 
@@ -169,6 +170,19 @@ static void close_window(struct load *l, uint64_t now)
 	usage_read(&l->options, &l->after);
 }
 
+/* Return true if a request that was due within the measurement window is queued or outstanding, or
+ * has just completed. Closing the window then would omit the slowest requests. */
+static bool has_backlog(const struct load *l)
+{
+	for (unsigned i = 0; l->options.rate > 0 && i < l->options.connections; i++) {
+		for (unsigned k = 0; k < l->clients_per_conn; k++) {
+			if (l->connections[i].clients[k].due_ns < l->end_ns)
+				return true;
+		}
+	}
+	return false;
+}
+
 /* Open or close the measurement window. It opens with the first response after the warm-up. */
 static void update_window(struct load *l, uint64_t now)
 {
@@ -180,7 +194,7 @@ static void update_window(struct load *l, uint64_t now)
 		l->client_cpu_s = -process_cpu_s();
 	}
 	if (l->measuring && !l->ended && l->options.requests == 0 && now >= l->end_ns &&
-	    l->reads.n + l->writes.n + l->errors >= l->options.min_requests)
+	    l->reads.n + l->writes.n + l->errors >= l->options.min_requests && !has_backlog(l))
 		close_window(l, now);
 }
 
@@ -195,7 +209,7 @@ static void record_response(struct load *l, const struct load_client *s, const c
 	if (error != NULL)
 		count_error(l, error);
 	else
-		histogram_add(s->op == OP_READ ? &l->reads : &l->writes, now - s->sent_ns);
+		histogram_add(s->op == OP_READ ? &l->reads : &l->writes, now - s->since_ns);
 	if (l->options.requests > 0 &&
 	    l->reads.n + l->writes.n + (l->options.retry ? 0 : l->errors) >= l->options.requests)
 		close_window(l, now);
@@ -431,9 +445,9 @@ static void open_connection(struct load *l, unsigned i)
 	flush_output(c);
 }
 
-/* Send the queued requests that are due. Returns the milliseconds until the next one, or
- * the stall timeout if none is queued. */
-static int send_due_requests(struct load *l)
+/* Send the queued requests that are due. Returns the nanoseconds until the next one, or 0 if none
+ * is queued. */
+static uint64_t send_due_requests(struct load *l)
 {
 	const uint64_t now = now_ns();
 
@@ -441,7 +455,7 @@ static int send_due_requests(struct load *l)
 		struct load_client *s = l->queue[l->queue_head];
 
 		if (s->due_ns > now)
-			return (int)((s->due_ns - now) / 1000000U) + 1;
+			return s->due_ns - now;
 		l->queue_head = (l->queue_head + 1) % l->options.clients;
 		l->queue_len--;
 		if (s->connection->fd < 0)
@@ -449,27 +463,32 @@ static int send_due_requests(struct load *l)
 		if (s->connection->fd < 0)
 			continue;
 		if (l->options.rate > 0)
-			issue_request(s, now);
+			issue_request(s, s->due_ns);
 		else
 			l->options.protocol->encode_request(s->connection, s);
 		flush_output(s->connection);
 	}
-	return STALL_S * 1000;
+	return 0;
 }
 
 static void run_loop_once(struct load *l)
 {
 	struct epoll_event events[EVENTS_MAX];
-	int wait_ms;
+	struct timespec timeout = {.tv_sec = STALL_S};
+	uint64_t wait_ns;
 	int n;
 	int i;
 
 	if (!l->started && l->n_ready == l->options.connections &&
 	    l->n_set_up == l->options.clients)
 		start_workload(l);
-	wait_ms = send_due_requests(l);
-	n = epoll_wait(l->epoll, events, EVENTS_MAX, wait_ms);
-	if (n == 0 && wait_ms == STALL_S * 1000)
+	wait_ns = send_due_requests(l);
+	if (wait_ns > 0)
+		timeout = (struct timespec){.tv_sec = (time_t)(wait_ns / 1000000000U),
+		                            .tv_nsec = (long)(wait_ns % 1000000000U)};
+	/* epoll_wait() would round up to a millisecond, and sending late counts as latency. */
+	n = epoll_pwait2(l->epoll, events, EVENTS_MAX, &timeout, NULL);
+	if (n == 0 && wait_ns == 0)
 		die("no response from the server for %d s", STALL_S);
 	for (i = 0; i < n; i++) {
 		struct connection *c = events[i].data.ptr;

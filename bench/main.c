@@ -17,7 +17,7 @@ static const char usage[] =
     "  --clients N      concurrent clients, each with one outstanding request (1)\n"
     "  --connections N  TCP connections; must divide --clients (one per client)\n"
     "  --take-turns     only one of the clients has an outstanding request at a time\n"
-    "  --rate N         send N evenly spaced requests per second, as far as clients are idle\n"
+    "  --rate N         N evenly spaced requests per second, each timed from when it is due\n"
     "  --tls CA_FILE    connect with TLS and trust this CA\n"
     "  --token TOKEN    mcp: send this bearer token\n"
     "  --reads N        percentage of requests that are reads (0)\n"

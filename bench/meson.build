@@ -1,4 +1,4 @@
-# The load generator. It requires libnghttp2, which `make bench` installs.
+# The load generator. It requires libnghttp2, which `make bench` and `make test` install.
 nghttp2_dep = dependency('libnghttp2', required: get_option('bench'))
 if nghttp2_dep.found()
   bench_exe = executable('erlmcp-bench', 'main.c', 'load.c', 'erlmcp.c', 'redis.c', 'etcd.c', 'mcp.c',
