@@ -143,13 +143,6 @@ class Report:
                       *self.cell_lines("instant")]
         return "\n".join(lines)
 
-    def summary_lines(self):
-        """Median latency of one client with a stdio upstream."""
-        columns = list(itertools.product(TOOLS, SIZES))
-        rows = [[PATHS[path].title, *(ms(self.median(Cell("stdio", path, tool, size, 1), "p50_us")) for tool, size in columns)]
-                for path in PATHS if path != "baseline" and "stdio" in PATHS[path].transports]
-        return table(["p50 ms", *(f"{TOOLS[tool].capitalize()}, {SIZE_TITLES[size]}" for tool, size in columns)], rows)
-
     # Plot: one row per upstream transport and tool, one column per measure.
 
     def panel(self, column, row, transport, tool):
@@ -195,6 +188,5 @@ class Report:
         if self.measured("typical"):
             replace_block(page + ".md", "typical", "\n".join(self.typical_lines()))
         if self.measured("instant"):
-            replace_block(os.path.join(doc, "guides", "upstream-servers.md"), "latency", "\n".join(self.summary_lines()))
             with open(page + ".svg", "w", encoding="utf-8") as file:
                 file.write(self.svg())

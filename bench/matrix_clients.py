@@ -1,4 +1,4 @@
-"""Asynchronous HTTP and MCP clients for the partition matrix."""
+"""Asynchronous HTTP and MCP clients for the partition matrix and measure_deployment.py."""
 
 import asyncio
 import contextlib
@@ -16,18 +16,19 @@ BROKEN = (OSError, EOFError, ValueError, IndexError)  # a connection was lost in
 
 
 class Http:
-    """Keep-alive connections to one server. Concurrent requests use separate connections."""
+    """Keep-alive connections to one server. Concurrent requests use separate connections. tls is an SSLContext."""
 
-    def __init__(self, address, port):
+    def __init__(self, address, port, tls=None):
         self.address = address
         self.port = port
+        self.tls = tls
         self.idle = []
 
     async def request(self, method, path, headers, body, content):
         """Return (status, headers) and append the body to `content`, even if it is interrupted."""
         while self.idle and self.idle[-1][0].at_eof():
             self.idle.pop()[1].close()
-        reader, writer = self.idle.pop() if self.idle else await asyncio.open_connection(self.address, self.port)
+        reader, writer = self.idle.pop() if self.idle else await asyncio.open_connection(self.address, self.port, ssl=self.tls)
         headers = {"Host": f"{self.address}:{self.port}", "Content-Length": len(body), **headers}
         try:
             writer.write((f"{method} {path} HTTP/1.1\r\n" + "".join(f"{k}: {v}\r\n" for k, v in headers.items())

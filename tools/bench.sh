@@ -3,6 +3,7 @@
 #   tools/bench.sh [options]                    compare with etcd and Redis (bench/compare.py)
 #   tools/bench.sh sessions|nodes [options]     measure scaling (bench/scale.py)
 #   tools/bench.sh mcp [options]                compare with other gateways (bench/compare_gateways.py)
+#   tools/bench.sh deployment [options]         the recommended deployment (bench/measure_deployment.py)
 #   tools/bench.sh users [options]              measure the cost of a new user (bench/users.py)
 #   tools/bench.sh signed-in [options]          measure the cost of many users (bench/signed_in.py)
 #   tools/bench.sh streams [STREAMS [SECONDS]]  measure the cost of event streams (bench/streams.c)
@@ -42,6 +43,10 @@ mcp)
 	tools/deps/node.sh bench/mcp
 	shift
 	exec python3 bench/compare_gateways.py --build "$build/release" --out "$build/bench" "$@"
+	;;
+deployment)
+	shift
+	exec python3 -B bench/measure_deployment.py --build "$build/release" --out "$build/bench" "$@"
 	;;
 sessions | nodes) exec python3 bench/scale.py --build "$build/release" --out "$build/bench" "$@" ;;
 *) exec python3 bench/compare.py --build "$build/release" --out "$build/bench" "$@" ;;
