@@ -54,6 +54,8 @@ SYSTEMS = {
     "zones_tuned": System(f"{DELAY_MS} ms, multi-zone", "#cc79a7", ["leader", "loss"], multi_zone_settings(2 * DELAY_MS),
                           delayed=True),
 }
+NETWORKS = {"erlmcp": "Local, default", "zones": f"{2 * DELAY_MS} ms round trip, default",
+            "zones_tuned": f"{2 * DELAY_MS} ms round trip, multi-zone"}
 
 
 class Cell(collections.namedtuple("Cell", "shape system nodes")):
@@ -158,15 +160,30 @@ class Report:
         return ["### RB-010 targets", ""] + table(["Metric", "Target", "Measured", "Met"], [
             [*row[:3], "yes" if row[3] else "**no**"] for row in rows])
 
+    def totals(self):
+        """The trials that targets() covers, which include the slow networks that times() omits."""
+        def row(title, results):
+            return [title, *(number(max(values(results, name), default=None)) or "-" for name in TIMES),
+                    "{} of {}".format(*recovered(results)), *(audited(results, name) for name in ("writes", "lost", "duplicated"))]
+
+        partitions = [result for result in self.erlmcp if result["shape"] in PARTITIONS]
+        if not partitions:
+            return []
+        groups = {title: [result for result in partitions if result["system"] == system] for system, title in NETWORKS.items()}
+        return ["### Totals and maxima", "", "Times are the longest of any trial, in milliseconds.", ""] + table(
+            ["Network and timeouts", *TIMES.values(), "Recovered", "Writes", "Lost", "Duplicated"],
+            [*(row(title, results) for title, results in groups.items() if results), row("**All partitions**", partitions)])
+
     def times(self):
-        return ["### Times", "", "Milliseconds, median / maximum, with default settings.", ""] + table(
+        return ["### Times", "", "Milliseconds, median / maximum, on a local network with default timeouts.", ""] + table(
             ["Shape", "Nodes", *TIMES.values(), "Recovered", "Lost", "Duplicated"],
             [[SHAPES[result["shape"]], str(result["nodes"]), *(spread(result, name) for name in TIMES),
               "{} of {}".format(*recovered([result])), audited([result], "lost"), audited([result], "duplicated")]
              for result in self.select(lambda cell: cell.system == "erlmcp")])
 
     def safety(self):
-        text = (f"The clusters acknowledged {audited(self.erlmcp, 'writes')} writes, and the upstream recorded "
+        text = (f"In all {recovered(self.erlmcp)[1]} trials of erlmcp, including any with packet loss instead of a partition, "
+                f"the clusters acknowledged {audited(self.erlmcp, 'writes')} writes, and the upstream recorded "
                 f"{audited(self.erlmcp, 'effects')} side effects. Lost: {audited(self.erlmcp, 'lost')}. Duplicated: "
                 f"{audited(self.erlmcp, 'duplicated')}. Stale reads: {audited(self.erlmcp, 'stale')}. Linearizable "
                 f"histories: {audited(self.erlmcp, 'linearizable')} of {audited(self.erlmcp, 'histories')}.")
@@ -234,7 +251,7 @@ class Report:
 
     def markdown(self, detailed=True):
         """The results. The documentation has the short form, without the detailed tables."""
-        lines = (self.targets() + ["![Every trial's times, by shape and system](partition-report.svg)", ""]
+        lines = (self.targets() + self.totals() + ["![Every trial's times, by shape and system](partition-report.svg)", ""]
                  + self.times() + self.safety())
         if detailed:
             lines += (self.comparison("Comparison with etcd",

@@ -31,6 +31,16 @@ def test_table_and_plot():
     assert len(ElementTree.fromstring(report.svg()).findall(".//{*}circle")) == 12
 
 
+def test_totals():
+    """the published totals contain the maxima of the targets, also from slow networks, and omit etcd and packet loss"""
+    text = Report([result([trial(1), trial(2)]), result([trial(4, recover=905)], system="zones_tuned"),
+                   result([trial(7)], system="etcd"), result([trial(8)], system="zones", shape="loss")]).markdown(detailed=False)
+    assert "400 ms at most" in text and "905 ms at most" in text, text
+    assert "| Local, default | 200 | 280 | 350 | 90 | 2 of 2 | 5 | 0 | 0 |" in text, text
+    assert "| 60 ms round trip, multi-zone | 400 | 280 | 350 | 905 | 1 of 1 | 5 | 0 | 0 |" in text, text
+    assert "| **All partitions** | 400 | 280 | 350 | 905 | 3 of 3 | 10 | 0 | 0 |" in text, text
+
+
 def test_failed_trial():
     """a trial without detection or recovery misses the targets and is listed"""
     report = Report([result([trial(1), trial(2, detect=None, recover=None, problems=["no recovery"])], audit=None)])
