@@ -47,8 +47,8 @@ old_releases = for release in "" 0.4.0 0.3.0; do RELEASE=$$release tools/release
 export BUILD CROSS_ROOT JOBS
 
 .PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-system \
-	test-kubernetes test-fresh test-arm64 test-release pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
-	install image engine package dist release release-assets publish format clean
+	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
+	bench-deployment install image engine package dist release release-assets publish format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
@@ -96,6 +96,7 @@ test-system: deps-system ## all system tests, or only AREA="gateway cluster ..."
 	@$(if $(call selected,containers deploy),tools/deps/kubernetes.sh)
 	@$(if $(call selected,gateway operations clients),tools/deps/browser.sh)
 	@$(if $(call selected,deploy),tools/deps/ensure.sh tools/deps/packages-deploy.txt && tools/deps/glibc.sh)
+	@$(if $(call selected,operations),tools/deps/ensure.sh tools/deps/packages-docs.txt)
 	@$(if $(call selected,clients),tools/deps/node.sh test/clients)
 	@$(if $(call selected,popular),tools/deps/ensure.sh tools/deps/packages-popular.txt && tools/deps/node.sh test/popular)
 	@$(if $(call selected,gateway cluster operations deploy containers),$(old_releases))
@@ -123,6 +124,11 @@ test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, al
 	@tools/deps/container.sh
 	@$(old_releases)
 	@tools/test.sh release
+
+docs: ## build the documentation site in build/site; fails on a broken link
+	@tools/deps/ensure.sh tools/deps/packages-docs.txt
+	@PYTHONDONTWRITEBYTECODE=1 /usr/bin/python3 -m mkdocs build -f tools/site/mkdocs.yml -d "$$(realpath -m "$(BUILD)/site")"
+	@echo 'To read it: python3 -m http.server --bind 127.0.0.1 --directory "$(BUILD)/site"'
 
 pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)
 	@tools/deps/browser.sh
@@ -154,6 +160,9 @@ bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (35 minutes
 
 bench-mcp: ## against other gateways: build/bench/gateways.md (root; OPTIONS=--quick or --help)
 	@tools/bench.sh mcp $(OPTIONS)
+
+bench-deployment: ## added latency and leader failures with TLS, keys and HAProxy (root, 6 minutes; OPTIONS=--help)
+	@tools/bench.sh deployment $(OPTIONS)
 
 sim: build ## simulate SEEDS=200 clusters in virtual time and summarize the injected faults
 	@"$(BUILD)/release/sim/sim" --seeds "$(SEEDS)" --jobs "$(JOBS)" --table
@@ -209,6 +218,6 @@ format: deps-lint ## format all C files and scripts
 
 clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
-		"$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" \
+		"$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" "$(BUILD)/site" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \
 		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix" "$(BUILD)/arm64"

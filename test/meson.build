@@ -98,9 +98,9 @@ python_tests = [
   ['storage', 'area-storage', parallel, ['conflicts', 'files', 'lost_entries', 'recover', 'recovery_crashes', 'snapshots']],
   ['storage', 'area-storage', serial, ['disks', 'power']],
   ['operations', 'area-operations', parallel, ['incident', 'dashboard', 'held_back', 'rejections', 'rollout', 'runbooks', 'skills',
-    'control_guides', 'status', 'team_guide', 'add_a_server', 'upgrade', 'debugging', 'crashes']],
+    'control_guides', 'recovery_guide', 'status', 'team_guide', 'add_a_server', 'upgrade', 'debugging', 'crashes']],
   ['operations', 'area-operations', serial, ['account_browser', 'apps_browser', 'demo', 'differential_browser',
-    'isolation_browser', 'metrics']],
+    'isolation_browser', 'metrics', 'site']],
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_platform', 'chart_upgrade', 'alerts', 'release', 'scale', 'paging',
     'prometheus']],
   ['deploy', 'area-deploy', serial, ['ansible', 'archive', 'cgroups', 'package', 'systemd', 'systemd_pid1']],
@@ -109,7 +109,7 @@ python_tests = [
   ['popular', 'area-popular', serial, ['servers']],
   ['runbook', 'area-operations', parallel, ['executable']],
   ['runbook', 'unit', parallel, ['scripts', 'outputs', 'specification']],
-  ['harness', 'unit', parallel, ['guides', 'load', 'tagged', 'matrix_report']],
+  ['harness', 'unit', parallel, ['guides', 'load', 'load_generator', 'tagged', 'matrix_report', 'deployment_bench']],
 ]
 if get_option('b_sanitize') == 'address,undefined'
   python_tests += [['harness', 'harness', parallel, ['harness', 'lab', 'sanitizers']]]
