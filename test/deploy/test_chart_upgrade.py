@@ -43,8 +43,9 @@ def test_reused_values(tmp_path):
 
 
 def test_documented_values(tmp_path):
-    """the values in the previous release's Kubernetes guide still work"""
-    examples = re.findall(r"```yaml\n(.*?)```", (previous_tree() / "doc/operations/kubernetes.md").read_text(), re.S)
+    """the values in the previous release's Kubernetes guides still work"""
+    examples = [text for page in previous_tree().glob("doc/operations/kubernetes*.md")
+                for text in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.S)]
     assert examples
     for number, text in enumerate(examples):
         (tmp_path / f"{number}.yaml").write_text(text)

@@ -3,11 +3,22 @@
 import contextlib
 import re
 
+import guides
 from cluster import TOP, WAIT_S, wait_for
 from release import Clients
 from stalls import premise
 
-GUIDE = TOP / "doc" / "operations" / "kubernetes.md"
+PAGES = [*sorted((guides.DOC / "operations").glob("kubernetes*.md")), guides.DOC / "operations" / "upgrading.md"]
+
+
+def guide_script(heading):
+    """Return all commands under a heading, which exactly one of PAGES has, without the output that it shows."""
+    section, = (section for page in PAGES for section in re.findall(
+        rf"^#+ {re.escape(heading)}\n(.*?)(?=^##+ |\Z)", page.read_text("utf-8"), re.MULTILINE | re.DOTALL))
+    script = "".join(block if language == "sh" else "".join(f"{command}\n" for command, _ in guides.exchanges(block))
+                     for language, block in re.findall(r"```(sh|console)\n(.*?)```", section, re.DOTALL))
+    assert script, f"there are no commands under {heading}"
+    return script
 
 
 def wait_for_doctor(release, pod="erlmcp-0"):
@@ -20,12 +31,11 @@ def wait_for_doctor(release, pod="erlmcp-0"):
 
 
 def follow_guide(release, heading):
-    """Run the first shell block under a heading of the guide, for this release's namespace.
+    """Run the commands under a heading of the guides, for this release's namespace.
 
     Returns the new working directory of the commands, and their output.
     """
-    section = GUIDE.read_text().split(f"\n## {heading}\n")[1]
-    script = re.sub(r"\bmcp\b", release.namespace, section.split("```sh\n")[1].split("```")[0])
+    script = re.sub(r"\bmcp\b", release.namespace, guide_script(heading))
     directory = release.cluster.directory / f"{release.namespace}-{heading.replace(' ', '-')}"
     directory.mkdir()
     for name in "scripts", "deploy":

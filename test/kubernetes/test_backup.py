@@ -16,7 +16,7 @@ import team
 from cluster import TOP, WAIT_S, wait_for
 from cookie_browser import CookieBrowser
 from release import CHART, HAS_LANDLOCK, IN_CLIENT_POD, Release, image_values, upstream
-from scenarios import GUIDE
+from scenarios import guide_script
 from sign_in_cluster import new_key_line
 
 SAVER = "erlmcp-backup-0"
@@ -66,10 +66,9 @@ class Deployment(Release):
             "settings": {**self.settings, "ERLMCP_ACCOUNT_URL": self.public_url,
                          "ERLMCP_SECRETS_KEY_FILE": "/run/secrets/erlmcp/erlmcp-key/secrets.key"}}))
 
-    def follow(self, heading, block=0, file=""):
-        """Run a shell block of the guide, and return its output."""
-        script = GUIDE.read_text().split(f"\n## {heading}\n")[1].split("```sh\n")[block + 1].split("```")[0]
-        script = re.sub(r"\bmcp\b", self.namespace, script).replace("FILE", file)
+    def follow(self, heading, file=""):
+        """Run the commands under a heading of the guides, and return its output."""
+        script = re.sub(r"\bmcp\b", self.namespace, guide_script(heading)).replace("FILE", file)
         return self.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", self.directory).stdout
 
     def upgrade(self):
@@ -117,7 +116,7 @@ class Deployment(Release):
                                 self.namespace, pod, path, check=False)
 
     def restore(self):
-        output = self.follow("Restoring a backup", 1)
+        output = self.follow("Restoring a backup")
         assert "can revive revoked API keys" in output and "cluster join" not in output, output
         return self.cluster_id()
 
@@ -208,7 +207,7 @@ def test_all_volumes_lost(source):
     assert source.cluster_id() != lost and "alice" not in source.admin("key", "list")
     for _ in range(3):
         source.back_up()
-    assert good in source.follow("Restoring a backup", file=good)
+    assert good in source.follow("Choosing a backup", file=good)
     large = source.directory / "large.backup"  # exceeds the buffers between kubectl and the pod
     large.write_bytes(bytes(16 << 20))
     assert "belongs to a cluster" in source.try_restore("erlmcp-0", large).stderr

@@ -9,7 +9,7 @@ import images
 from cluster import TOP, WAIT_S
 from host import previous_tree
 from release import Clients, Release, image_values, upstream
-from scenarios import GUIDE, wait_for_doctor
+from scenarios import guide_script, wait_for_doctor
 from stalls import premise
 
 UPSTREAMS = {"v1": upstream(0), "v2": upstream(0, "shared")}
@@ -49,8 +49,7 @@ def test_migration(site, tmp_path):
     (tmp_path / "values.yaml").write_text(json.dumps({
         "image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")}, "upstreams": UPSTREAMS,
         "settings": {**site.settings, **PINNED}}))
-    section = GUIDE.read_text().split("\n## Migrating from the plain manifests\n")[1]
-    script = section.split("```sh\n")[1].split("```")[0].replace("erlmcp-prod", release.namespace)
+    script = guide_script("Migrating from the plain manifests").replace("erlmcp-prod", release.namespace)
     # The v1 clients never open a second session, so they are served only if theirs survives.
     with Clients(site.cluster, "load", release.proxied) as clients:
         clients.wait_served()

@@ -11,7 +11,7 @@ import pytest
 
 from cluster import TOP, wait_for
 from release import Release
-from scenarios import GUIDE
+from scenarios import guide_script
 
 REGISTRY = "localhost:5000"
 
@@ -53,8 +53,7 @@ def test_push_and_install(site):
     (directory / "Makefile").write_text(f"dist:\n\t{TOP}/tools/release/dist.sh {build} $(CURDIR)/build/dist\n")
 
     def follow(heading):
-        script = GUIDE.read_text().split(f"\n## {heading}\n")[1].split("```sh\n")[1].split("```")[0]
-        script = re.sub(r"\bmcp\b", release.namespace, script).replace("REGISTRY", REGISTRY)
+        script = re.sub(r"\bmcp\b", release.namespace, guide_script(heading)).replace("REGISTRY", REGISTRY)
         cluster.run("env", "-C", directory, f"SSL_CERT_FILE={directory}/tls/ca.pem", "bash", "-ec", script)
 
     def images():

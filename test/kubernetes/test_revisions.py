@@ -112,7 +112,7 @@ def test_typo_in_rules(release):
         release.values["podAnnotations"] = {"restarted": "once"}
         assert "rule 2: unknown key" in release.rejected(**rules(DEV, TYPO))
     assert not before & release.pod_ids()
-    assert "rule 2: unknown key" in follow_guide(release, "Changing upstreams and rules")[1]
+    assert "rule 2: unknown key" in follow_guide(release, "A rejected change")[1]
 
 
 def test_mistyped_version(release):

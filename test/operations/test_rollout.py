@@ -1,4 +1,4 @@
-"""A node that cannot start an upstream that the others run. See "A bad rollout" in doc/operations/kubernetes.md."""
+"""A node that cannot start an upstream that the others run. See "A bad rollout" in doc/operations/kubernetes-changes.md."""
 
 import collections
 import json

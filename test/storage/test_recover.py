@@ -138,7 +138,7 @@ def test_fetch_and_salvage(cluster):
     assert not files_of(survivor, prefix="export")
     expect_rejection(others[0], "already exists", "backup", "fetch", file, survivor.name)
     in_pod = survivor.shell(cluster.program("erlmcp-admin"), "restore", file, KUBERNETES_SERVICE_HOST="10.0.0.1")
-    assert "kubernetes.md" in in_pod.stderr and "erlmcp stop" not in in_pod.stderr, in_pod
+    assert "kubernetes-backups.md" in in_pod.stderr and "erlmcp stop" not in in_pod.stderr, in_pod
 
     for node in cluster.nodes:
         node.kill9()

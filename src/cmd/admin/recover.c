@@ -66,7 +66,7 @@ static int lock_data_dir(const struct cli *c, const char *data_dir)
 		    getenv("KUBERNETES_SERVICE_HOST") == NULL
 		        ? "stop it first, with `erlmcp stop`"
 		        : "in a pod, follow \"Restoring a backup\" or \"Losing volumes\" in "
-		          "doc/operations/kubernetes.md instead");
+		          "doc/operations/kubernetes-backups.md instead");
 		return -1;
 	}
 	if (lockfile_acquire(data_dir, c->program, &fd, error, sizeof error) == ST_OK)

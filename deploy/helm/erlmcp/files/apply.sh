@@ -87,7 +87,7 @@ wait_for_rollout() {
 		fi
 		has_own_files && rollout_is_over && return
 		[ "$(now)" -lt "$deadline" ] ||
-			fail "not applied: the rollout did not finish. See \"A bad rollout\" in doc/operations/kubernetes.md"
+			fail "not applied: the rollout did not finish. See \"A bad rollout\" in doc/operations/kubernetes-changes.md"
 		sleep 2
 	done
 }

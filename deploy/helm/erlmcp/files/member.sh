@@ -79,7 +79,7 @@ prevent_second_bootstrap() {
 }
 
 refuse_restore() { # cause
-	echo "member.sh: not restored: $1. See \"Restoring a backup\" in doc/operations/kubernetes.md" >&2
+	echo "member.sh: not restored: $1. See \"Restoring a backup\" in doc/operations/kubernetes-backups.md" >&2
 	exit 1
 }
 
