@@ -29,6 +29,13 @@ enum status identity_load(const char *dir, struct identity *ret, struct parse_er
 	return identity_decode(bytes, (size_t)n, ret, fault);
 }
 
+const char *identity_read_remedy(int error)
+{
+	return error == EACCES || error == EPERM
+	           ? "Make the node's user the owner of all its files, with `chown -R`"
+	           : "Check its disk and mount";
+}
+
 enum status identity_store(const char *dir, const struct identity *id)
 {
 	char path[IDENTITY_PATH_MAX];

@@ -10,6 +10,9 @@
  * with details in *fault. */
 CHECKED enum status identity_load(const char *dir, struct identity *ret, struct parse_error *fault);
 
+/* Return advice, as a static sentence, for the errno with which identity_load() returned ST_IO. */
+const char *identity_read_remedy(int error);
+
 /* Atomically replace dir/identity with id and sync it to disk. See atomic_file_replace() for the
  * errors. */
 CHECKED enum status identity_store(const char *dir, const struct identity *id);

@@ -241,12 +241,16 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 		         "start with an empty data directory",
 		         n->config->data_dir, fault.reason);
 		return false;
+	} else if (st == ST_IO) {
+		log_line(n->log, LOG_ERROR, "%s/identity: %s (%s). Keep the data directory. %s",
+		         n->config->data_dir, strerror(errno), fault.reason,
+		         identity_read_remedy(errno));
+		return false;
 	} else if (st != ST_OK) {
 		log_line(n->log, LOG_ERROR,
 		         "%s/identity: %s (%s). Restore it, or move the whole data "
 		         "directory aside to rejoin as a new member",
-		         n->config->data_dir, st == ST_IO ? strerror(errno) : status_text(st),
-		         fault.reason);
+		         n->config->data_dir, status_text(st), fault.reason);
 		return false;
 	}
 	if (!check_log_ownership(n, raft_dir, id))

@@ -110,6 +110,10 @@ enum status recovery_inspect(const char *data_dir, struct store *s, struct recov
 		return set_error(errmsg, st,
 		                 "%s/identity is missing: no node has used this data directory",
 		                 data_dir);
+	if (st == ST_IO)
+		return set_error(errmsg, st, "%s/identity: %s (%s). Keep the data directory. %s",
+		                 data_dir, strerror(errno), fault.reason,
+		                 identity_read_remedy(errno));
 	if (st != ST_OK)
 		return set_error(errmsg, st, "%s/identity: %s (offset %zu)", data_dir, fault.reason,
 		                 fault.offset);

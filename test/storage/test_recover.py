@@ -244,6 +244,35 @@ def test_bad_backups():
         expect_rejection(node, "cannot be created", "backup", "/nowhere/backup")
 
 
+NOBODY = 65534
+
+
+def test_data_directory_of_another_user():
+    """offline commands leave another user's data directory alone, and a node that cannot read its files keeps them"""
+    if os.geteuid() != 0:
+        pytest.skip("changing the owner of a file needs root")
+    with Cluster(1) as c:
+        node = c.nodes[0]
+        file = os.path.join(c.directory, "backup")
+        admin_ok(node, "backup", file)
+        node.stop(timeout=60)
+        subprocess.run(["chown", "-R", str(NOBODY), node.data], check=True)
+        for args in (("cluster", "recover"), ("cluster", "recover", "--yes"), ("backup", "salvage", file + "2")):
+            expect_rejection(node, "sudo -u nobody", *args)
+
+        subprocess.run(["chown", "-R", "0", node.data], check=True)
+        os.chown(os.path.join(node.data, "identity"), NOBODY, -1)
+        done = node.shell("setpriv", "--bounding-set=-dac_override,-dac_read_search", c.program("erlmcp"), "foreground")
+        output = done.stdout + done.stderr
+        assert done.returncode != 0 and "Permission denied" in output and "chown" in output and "aside" not in output, output
+
+        shutil.rmtree(node.data)
+        os.mkdir(node.data)
+        os.chown(node.data, NOBODY, -1)
+        expect_rejection(node, "sudo -u nobody", "restore", file)
+        assert not os.listdir(node.data)
+
+
 def test_recover(cluster):
     """the last of three members recovers as a new cluster and rejects the old members"""
     first, second, third = cluster.nodes

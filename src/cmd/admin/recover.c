@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <libgen.h>
 #include <limits.h>
+#include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -50,6 +51,36 @@ static int report_failure(const struct cli *c, const char *error)
 	return CLI_FAILED;
 }
 
+/* Return true if the node will be able to use files that this process creates in its data
+ * directory. Otherwise print an error.
+ *
+ * The node rewrites its identity at every start, so that file shows its user even in a directory
+ * that it writes through a group. Root proves nothing: it also owns Kubernetes volumes. */
+static bool check_data_dir_owner(const struct cli *c, const char *data_dir)
+{
+	char path[CONFIG_PATH_MAX + 16];
+	const struct passwd *owner;
+	struct stat info;
+	char user[64];
+
+	(void)snprintf(path, sizeof path, "%s/identity", data_dir);
+	if ((stat(path, &info) != 0 && stat(data_dir, &info) != 0) || info.st_uid == geteuid() ||
+	    info.st_uid == 0)
+		return true;
+	owner = getpwuid(info.st_uid);
+	if (owner != NULL)
+		(void)snprintf(user, sizeof user, "%s", owner->pw_name);
+	else
+		(void)snprintf(user, sizeof user, "'#%lu'", (unsigned long)info.st_uid);
+	(void)fprintf(
+	    stderr,
+	    "%s: the data directory %s belongs to another user, who could not read the "
+	    "files that this command writes. Nothing was changed. Repeat the command with "
+	    "`sudo -u %s`, or use chown if the node does not run as that user\n",
+	    c->program, data_dir, user);
+	return false;
+}
+
 /* Lock the data directory so that no node can run in it. Returns the lock's file descriptor, or
  * prints an error and returns -1. */
 static int lock_data_dir(const struct cli *c, const char *data_dir)
@@ -69,6 +100,8 @@ static int lock_data_dir(const struct cli *c, const char *data_dir)
 		          "doc/operations/kubernetes-backups.md instead");
 		return -1;
 	}
+	if (!check_data_dir_owner(c, data_dir))
+		return -1;
 	if (lockfile_acquire(data_dir, c->program, &fd, error, sizeof error) == ST_OK)
 		return fd;
 	(void)fprintf(stderr, "%s: %s\n", c->program, error);
@@ -443,8 +476,11 @@ static bool salvage_backup(const struct cli *c, int fd)
 	struct recovery_info info;
 	struct store *s = NULL;
 	AUTO_BUF bytes = buf_with_limit(SIZE_MAX);
-	enum status st = store_new(&s);
+	enum status st;
 
+	if (!check_data_dir_owner(c, c->config.values.data_dir)) /* the copy is made there */
+		return false;
+	st = store_new(&s);
 	if (st == ST_OK)
 		st = recovery_inspect(c->config.values.data_dir, s, &info, error);
 	if (st == ST_OK) {
