@@ -53,7 +53,7 @@ WAITS = {"ssh node1 sudo erlmcp-admin key list": "await node1 'node1: serving'\n
          "ssh node1 sudo erlmcp-admin cluster join": "await node1 '2 voters, quorum'; await node1 'node3 is reachable but'\n"}
 VARIABLE = [
     (r"\S+/raft\.aside-\d+", "OLD-LOG"),
-    (r"up to \d+ certainly|\d+ sessions and", "COUNT"),
+    (r"\d+ sessions and", "COUNT"),
     (r"^[0-9a-f]{12} (.*?) +\S+Z +\S+Z$", r"KEY \1"),
     (r"(^KEY .*\n)+", lambda keys: "".join(sorted(keys[0].splitlines(keepends=True)))),
 ]

@@ -273,6 +273,26 @@ def test_data_directory_of_another_user():
         assert not os.listdir(node.data)
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_recover_while_empty_nodes_run(cluster):
+    """recover asks to stop members that have lost their data, and lists each of them once"""
+    cluster.wait_put(1, 7)
+    first = cluster.leader()
+    lost, emptied = cluster.others(first)
+    # A leader that has not yet noticed the first loss adds the empty node as a standby.
+    lost.pause()
+    emptied.kill9()
+    emptied.wipe()
+    emptied.start()
+    emptied.wait_status()
+    cluster.pass_time(1.5)
+    lost.kill9()
+    first.kill9()
+    output = expect_rejection(first, "erlmcp-admin: cannot recover while a majority", "cluster", "recover")
+    assert [output.count(f"  {node.name} ") for node in cluster.nodes] == [1, 1, 1], output
+    assert "certainly committed" not in output, output
+
+
 def test_recover(cluster):
     """the last of three members recovers as a new cluster and rejects the old members"""
     first, second, third = cluster.nodes
@@ -282,8 +302,7 @@ def test_recover(cluster):
     fill(first, 100)
     expect_rejection(first, "a node is running in", "cluster", "recover")
     first.stop(timeout=60)
-    output = expect_rejection(first, "not needed: a majority of the voters is available", "cluster", "recover",
-                              "--yes")
+    output = expect_rejection(first, "Otherwise recovery is not needed", "cluster", "recover", "--yes")
     assert "2 of 3" in output or "3 of 3" in output, output
     second.kill9()
     third.kill9()

@@ -144,6 +144,16 @@ static enum status probe_members(const struct cli *c, const struct recovery_info
 	return ST_OK;
 }
 
+/* A voter that restarts empty is added again as a standby, before its old entry is removed. */
+static bool is_returning_voter(const struct offline_log_info *log, const struct offline_member *m)
+{
+	for (size_t i = 0; !m->voter && i < log->n_members; i++) {
+		if (log->members[i].voter && strcmp(log->members[i].name, m->name) == 0)
+			return true;
+	}
+	return false;
+}
+
 static void show_members(const struct recovery_info *r, const struct probe_result *s)
 {
 	(void)printf("members:\n");
@@ -153,6 +163,8 @@ static void show_members(const struct recovery_info *r, const struct probe_resul
 
 		if (m->id == r->identity.raft_id)
 			state = "this node";
+		else if (is_returning_voter(&r->log, m))
+			continue;
 		else if (s->up[i])
 			state = "responding: must rejoin after recovery";
 		(void)printf("  %-40s %-8s %s\n", m->name, m->voter ? "voter" : "standby", state);
@@ -165,9 +177,8 @@ static void show_members(const struct recovery_info *r, const struct probe_resul
  * leader can have the longest log and lack acknowledged writes. */
 static void show_last_entry(const struct offline_log_info *log)
 {
-	(void)printf("stored    up to index %" PRIu64 " in term %" PRIu64 "; up to %" PRIu64
-	             " certainly committed\n",
-	             log->last_index, log->last_term, log->snapshot_index);
+	(void)printf("stored    up to index %" PRIu64 " in term %" PRIu64 "\n", log->last_index,
+	             log->last_term);
 }
 
 static void show_log(const struct recovery_info *r, const struct store *s)
@@ -208,9 +219,10 @@ static const char *rejection_reason(const struct recovery_info *r, const struct 
 	if (s->voters == 1 && s->alive == 1)
 		return "recovery is not needed: this node is the only voter. Start it";
 	if (s->alive > s->voters / 2)
-		return "recovery is not needed: a majority of the voters is available. Start this "
-		       "node, then replace any lost member with `cluster replace`. If the members "
-		       "that respond have lost their data, stop them and repeat this command";
+		return "cannot recover while a majority of the voters is available. If the members "
+		       "that respond have lost their data, stop them and repeat this command. "
+		       "Otherwise recovery is not needed: start this node, then replace any lost "
+		       "member with `cluster replace`";
 	if (r->name[0] == '\0')
 		return "this node is not a member according to its Raft log: run `cluster recover` "
 		       "on a member";
