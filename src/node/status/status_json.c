@@ -255,6 +255,9 @@ static json_t *disagreements_json(const struct cluster_status *c, const struct r
 			const struct edge_status *forward = &c->edges[i][j];
 			const struct edge_status *reverse = &c->edges[j][i];
 
+			/* The last report of a dead member still shows it receiving heartbeats. */
+			if (m->dead || c->members[j].dead)
+				continue;
 			if (forward->known && reverse->known && forward->up != reverse->up)
 				append_message(list,
 				               "one-way partition: %s receives nothing from %s",

@@ -124,6 +124,18 @@ TEST(one_way_partition_is_listed_as_a_disagreement)
 	json_decref(j);
 }
 
+TEST(dead_member_is_not_a_one_way_partition)
+{
+	const struct status_extra extra = {.node = "erlmcp@a"};
+	json_t *j;
+
+	set_up();
+	cluster.members[2].dead = true;
+	j = render_status(&extra);
+	assert_int_equal(json_array_size(json_object_get(j, "disagreements")), 0);
+	json_decref(j);
+}
+
 TEST(invalid_utf8_is_replaced)
 {
 	const struct status_alarm alarm = {"wall_clock", "garbage from \xff\xfe", 1};
@@ -212,6 +224,7 @@ int main(void)
 	    cmocka_unit_test(summary_fields_come_first_at_top_level),
 	    cmocka_unit_test(members_carry_role_contact_and_lag),
 	    cmocka_unit_test(one_way_partition_is_listed_as_a_disagreement),
+	    cmocka_unit_test(dead_member_is_not_a_one_way_partition),
 	    cmocka_unit_test(invalid_utf8_is_replaced),
 	    cmocka_unit_test(members_include_their_self_reported_status),
 	    cmocka_unit_test(limits_show_usage_and_rejections),
