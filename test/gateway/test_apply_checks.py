@@ -120,6 +120,14 @@ def test_preview_of_lifted_exclusions():
         assert "were not compared" in apply(lab, [crowded], "--dry-run")
 
 
+def test_upstreams_after_apply():
+    """upstreams does not report a difference while the nodes load a new revision"""
+    with Gateway(3, notes=upstream("notes")).serve("notes") as lab:
+        for i in range(5):
+            apply(lab, [DEV], "--force", servers={"notes": {**upstream("notes"), "title": f"Notes {i}"}})
+            assert "differs" not in admin(lab, "upstreams")
+
+
 def test_exclusion_before_its_server():
     """an exclusion may precede its server, even if the name resembles another"""
     servers = {"postgres-ro": upstream("ro")}

@@ -13,7 +13,7 @@
 #include "node/cli/status.h"
 
 enum { REQUEST_TIMEOUT_MS = 3000, RESPONSE_MAX = 1 << 20, DURATION_TEXT_MAX = 32 };
-enum { DIGEST_TEXT_MAX = 32 };
+enum { CONFIG_POLL_MS = 250, CONFIG_WAIT_MS = 3000 };
 enum { UPDATE_POLL_MS = 250, UPDATE_POLLS = 15 * 60 * 4, UPDATE_SILENT_POLLS = 30 * 4 };
 
 /* --- Formatting ------------------------------------------------------------------------------ */
@@ -324,6 +324,61 @@ static json_t *query_config(struct cli *c, const char *node)
 	return config;
 }
 
+/* Return whether the digests in configs, which maps node names to configurations, differ. */
+static bool configs_differ(json_t *configs)
+{
+	const char *first = "";
+	const char *node;
+	json_t *config;
+
+	json_object_foreach (configs, node, config) {
+		const char *digest = json_get_str(config, "digest");
+
+		if (first[0] == '\0')
+			first = digest;
+		if (digest[0] != '\0' && strcmp(first, digest) != 0)
+			return true;
+	}
+	return false;
+}
+
+static bool has_revision(json_t *configs)
+{
+	const char *node;
+	json_t *config;
+
+	json_object_foreach (configs, node, config) {
+		if (json_get_int(config, "revision") > 0)
+			return true;
+	}
+	return false;
+}
+
+/* Return a new object with the configuration of each node that responds. Nodes report the digest of
+ * a new revision at different moments, so a difference is given time to disappear. */
+static json_t *query_configs(struct cli *c, json_t *by_node)
+{
+	json_t *configs = json_object();
+	const char *node;
+	json_t *list;
+
+	for (int waited_ms = 0;; waited_ms += CONFIG_POLL_MS) {
+		json_object_foreach (by_node, node, list) {
+			const bool responds = waited_ms == 0
+			                          ? !json_is_null(list)
+			                          : json_object_get(configs, node) != NULL;
+
+			if (responds &&
+			    json_object_set_new(configs, node, query_config(c, node)) != 0)
+				(void)json_object_del(configs, node);
+		}
+		if (waited_ms >= CONFIG_WAIT_MS || !has_revision(configs) ||
+		    !configs_differ(configs))
+			return configs;
+		(void)poll(NULL, 0, CONFIG_POLL_MS);
+	}
+}
+
 static void print_tool_set(struct buf *b, const char *name, const json_t *status)
 {
 	const json_t *warnings = json_object_get(status, "warnings");
@@ -403,14 +458,14 @@ static void print_findings(struct buf *b, json_t *findings)
 static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 {
 	json_auto_t *findings = json_object();
-	char first[DIGEST_TEXT_MAX] = "";
+	json_auto_t *configs = query_configs(c, by_node);
+	const bool differ = configs_differ(configs);
 	bool valid = true;
-	bool differ = false;
 	const char *node;
 	json_t *list;
 
 	json_object_foreach (by_node, node, list) {
-		json_auto_t *config = json_is_null(list) ? NULL : query_config(c, node);
+		json_t *config = json_object_get(configs, node);
 		const char *digest = json_get_str(config, "digest");
 
 		if (config == NULL)
@@ -430,15 +485,15 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 		}
 		print_tool_sets(b, json_object_get(config, "tool_sets"));
 		collect_findings(findings, config);
-		if (first[0] == '\0')
-			(void)snprintf(first, sizeof first, "%s", digest);
-		differ = differ || (digest[0] != '\0' && strcmp(first, digest) != 0);
 	}
 	if (!valid)
 		buf_printf(b, "Run `erlmcp validate` on that node for all errors.\n");
 	if (differ)
-		buf_printf(b, "The configuration differs between nodes. Install the same "
-		              "mcp_servers_file on all of them.\n");
+		buf_printf(b, "The configuration differs between nodes. %s\n",
+		           has_revision(configs)
+		               ? "If this lasts, check the revision and alarms of each with "
+		                 "`erlmcp-admin status`."
+		               : "Install the same mcp_servers_file on all of them.");
 	print_findings(b, findings);
 	return valid && !differ;
 }

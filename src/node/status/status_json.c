@@ -343,14 +343,15 @@ static json_t *drain_json(const struct status_extra *x)
 	                 uint_json(d->instances));
 }
 
-static json_t *upstream_config_json(const struct upstream_config_report *r, json_t *catalog_status)
+static json_t *upstream_config_json(const struct status_extra *x)
 {
-	json_t *config =
-	    json_pack("{s:b, s:s?, s:o, s:{}}", "loaded", !r->unloaded, "digest",
-	              r->digest[0] == '\0' ? NULL : r->digest, "error",
-	              r->error[0] == '\0' ? json_null() : json_text(r->error), "tool_sets");
+	const struct upstream_config_report *r = x->upstream_config;
+	json_t *config = json_pack(
+	    "{s:b, s:o, s:s?, s:o, s:{}}", "loaded", !r->unloaded, "revision",
+	    uint_json(x->revision), "digest", r->digest[0] == '\0' ? NULL : r->digest, "error",
+	    r->error[0] == '\0' ? json_null() : json_text(r->error), "tool_sets");
 
-	(void)json_object_update(config, catalog_status);
+	(void)json_object_update(config, x->catalog_status);
 	return config;
 }
 
@@ -396,8 +397,6 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 	if (x->files != NULL && x->files[0] != '\0')
 		(void)json_object_set_new(root, "files", json_text(x->files));
 	if (x->upstream_config != NULL)
-		(void)json_object_set_new(
-		    root, "upstream_config",
-		    upstream_config_json(x->upstream_config, x->catalog_status));
+		(void)json_object_set_new(root, "upstream_config", upstream_config_json(x));
 	json_write_line(b, root);
 }
