@@ -120,6 +120,17 @@ def test_preview_of_lifted_exclusions():
         assert "were not compared" in apply(lab, [crowded], "--dry-run")
 
 
+def test_exclusion_with_prefix():
+    """an exclusion hides and denies a tool whether or not it has the upstream's prefix"""
+    with Gateway(1, notes=upstream("notes")) as lab:
+        lab.settings.update(team.SETTINGS)
+        alice = team.User(lab.serve("notes").nodes[0], "alice", groups="dev").initialize()
+        for tools, allowed in ((["*"], True), (["!t"], False), (["!notes_t"], False), (["*", "!notes_t"], False)):
+            apply(lab, [{**DEV, "tools": tools}])
+            assert bool(alice.request("tools/list")["result"]["tools"]) == allowed, tools
+            assert ("result" in alice.request("tools/call", name="notes_t", arguments={})) == allowed, tools
+
+
 def test_upstreams_after_apply():
     """upstreams does not report a difference while the nodes load a new revision"""
     with Gateway(3, notes=upstream("notes")).serve("notes") as lab:
