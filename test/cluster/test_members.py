@@ -197,7 +197,7 @@ def test_minority_rejects_commands(cluster):
     cluster.wait_serving(*rest)
     output = cluster.expect_rejection(rest[0], f"after the removal of {rest[1].name}: 1 of 2 up, quorum is 2",
                                       "leave", rest[1].name)
-    assert "the cluster would stop serving" in output, output
+    assert "the cluster would stop serving" in output and output.count("refused:") == 1, output
     assert "2 of 3 voters are up, quorum is 2" in output, output
     # It can remove the isolated member.
     cluster.expect_success(rest[0], "leave", victim.name)

@@ -99,14 +99,16 @@ static void print_rejection(const char *reason)
 {
 	struct buf b;
 	const struct formatter p = {NULL, &b, false};
+	/* A failed quorum check gives its counts first, and then has the label itself. */
+	const char *label = strstr(reason, "; refused: ") == NULL ? "refused:" : "";
 
 	if (!isatty(STDERR_FILENO)) {
-		(void)fprintf(stderr, "refused: %s", reason);
+		(void)fprintf(stderr, "%s%s%s", label, label[0] == '\0' ? "" : " ", reason);
 		return;
 	}
 	buf_init(&b, REASON_MAX);
-	buf_printf(&b, "refused:");
-	format_wrapped(&p, reason, (int)strlen("refused:"), 1);
+	buf_printf(&b, "%s", label);
+	format_wrapped(&p, reason, (int)strlen(label), label[0] != '\0');
 	(void)fwrite(b.base, 1, b.len, stderr);
 	buf_close(&b);
 }
