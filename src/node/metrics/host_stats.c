@@ -186,15 +186,15 @@ static void measure_disk_usage(void *arg)
 	d->failed = statvfs(d->dir, &fs) != 0;
 	if (d->failed)
 		return;
-	d->free_bytes = (double)fs.f_bavail * (double)fs.f_frsize;
-	d->size_bytes = (double)fs.f_blocks * (double)fs.f_frsize;
+	d->measured.free_bytes = (double)fs.f_bavail * (double)fs.f_frsize;
+	d->measured.size_bytes = (double)fs.f_blocks * (double)fs.f_frsize;
 	(void)snprintf(path, sizeof path, "%s/raft", d->dir);
-	d->log_bytes = directory_bytes(path);
+	d->measured.log_bytes = directory_bytes(path);
 	(void)snprintf(path, sizeof path, "%s/raft/state", d->dir);
-	d->state_bytes = directory_bytes(path);
+	d->measured.state_bytes = directory_bytes(path);
 	/* scripts/scheduled-backup.sh maintains this file. */
 	(void)snprintf(path, sizeof path, "%s/last-backup", d->dir);
-	d->last_backup_s = stat(path, &stamp) == 0 ? (double)stamp.st_mtime : (double)NAN;
+	d->measured.last_backup_s = stat(path, &stamp) == 0 ? (double)stamp.st_mtime : (double)NAN;
 }
 
 static void on_disk_usage_measured(void *arg)
@@ -203,6 +203,14 @@ static void on_disk_usage_measured(void *arg)
 
 	d->refreshing = false;
 	d->valid = !d->failed;
+	d->usage = d->measured;
+}
+
+const struct disk_usage *host_stats_disk_usage(const struct disk_stats *d, int64_t now_us)
+{
+	const bool hung = d->refreshing && now_us - d->last_refresh_us >= DISK_STATS_REFRESH_US;
+
+	return d->valid && !hung ? &d->usage : NULL;
 }
 
 void host_stats_refresh_disk(struct disk_stats *d, struct loop *loop, int64_t now_us)
@@ -218,14 +226,16 @@ void host_stats_refresh_disk(struct disk_stats *d, struct loop *loop, int64_t no
 void host_stats_collect_disk(struct metrics_view *v, struct disk_stats *d, struct loop *loop,
                              int64_t now_us)
 {
+	const struct disk_usage *usage = host_stats_disk_usage(d, now_us);
+
 	if (d->dir == NULL)
 		return;
-	if (d->valid && !d->refreshing) {
-		v->log_bytes = d->log_bytes;
-		v->state_disk_bytes = d->state_bytes;
-		v->data_disk_free_bytes = d->free_bytes;
-		v->data_disk_size_bytes = d->size_bytes;
-		v->last_backup_timestamp_seconds = d->last_backup_s;
+	if (usage != NULL) {
+		v->log_bytes = usage->log_bytes;
+		v->state_disk_bytes = usage->state_bytes;
+		v->data_disk_free_bytes = usage->free_bytes;
+		v->data_disk_size_bytes = usage->size_bytes;
+		v->last_backup_timestamp_seconds = usage->last_backup_s;
 	}
 	host_stats_refresh_disk(d, loop, now_us);
 }

@@ -17,19 +17,25 @@ enum {
 	DISK_FILES_MAX = 100000,                  /* maximum files counted per directory */
 };
 
+/* One measurement of the data directory. */
+struct disk_usage {
+	double log_bytes;
+	double state_bytes;
+	double free_bytes;
+	double size_bytes;
+	double last_backup_s; /* Unix time; 0 if no scheduled backup succeeded, NAN if none ran */
+};
+
 /* Cached disk usage of the data directory, refreshed on a worker thread. */
 struct disk_stats {
 	const char *dir; /* data directory (borrowed); NULL disables collection */
 	bool refreshing; /* a refresh is running on a worker thread */
 	bool valid;      /* the last refresh succeeded */
 	int64_t last_refresh_us;
+	struct disk_usage usage; /* the result of the last refresh */
 	/* The worker thread owns the fields below while `refreshing` is set. */
 	bool failed;
-	double log_bytes;
-	double state_bytes;
-	double free_bytes;
-	double size_bytes;
-	double last_backup_s; /* Unix time; 0 if no scheduled backup succeeded, NAN if none ran */
+	struct disk_usage measured;
 };
 
 /* Return true if the main thread, which runs the node's event loop, is in uninterruptible disk
@@ -41,10 +47,14 @@ bool host_stats_in_disk_wait(void);
 void host_stats_collect_process(struct metrics_view *v, int64_t now_us, int64_t wall_ms);
 /* Add the receive error counter of each network interface in /proc/net/dev to v. */
 void host_stats_collect_network(struct metrics_view *v);
-/* Copy the cached disk usage to v, if it is valid and not being refreshed, and start a background
- * refresh if it is stale. Does not block. */
+/* Copy the cached disk usage to v, if there is any, and start a background refresh if it is stale.
+ * Does not block. */
 void host_stats_collect_disk(struct metrics_view *v, struct disk_stats *d, struct loop *loop,
                              int64_t now_us);
+
+/* Return the cached disk usage, which belongs to d. Returns NULL if no refresh has finished, the
+ * last one failed, or the current one has been running for DISK_STATS_REFRESH_US. */
+const struct disk_usage *host_stats_disk_usage(const struct disk_stats *d, int64_t now_us);
 
 /* Start refreshing the disk usage on a worker thread, unless a refresh is running or was started
  * within the last DISK_STATS_REFRESH_US. */

@@ -12,14 +12,14 @@ static uint64_t elapsed_ms(int64_t then_ms, int64_t now_ms)
 
 static void fill_disk_usage(struct node *n, struct member_report *r, int64_t now_us)
 {
-	const struct disk_stats *d = &n->disk;
+	const struct disk_usage *usage = host_stats_disk_usage(&n->disk, now_us);
 
 	host_stats_refresh_disk(&n->disk, n->loop, now_us);
 	r->disk_free = r->disk_size = REPORT_UNKNOWN;
-	if (!d->valid || d->refreshing)
+	if (usage == NULL)
 		return;
-	r->disk_free = (uint64_t)d->free_bytes;
-	r->disk_size = (uint64_t)d->size_bytes;
+	r->disk_free = (uint64_t)usage->free_bytes;
+	r->disk_size = (uint64_t)usage->size_bytes;
 }
 
 static void fill_alarms(const struct node *n, struct member_report *r)
