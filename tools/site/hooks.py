@@ -88,8 +88,10 @@ def on_page_markdown(markdown, page, config, files):
             log.warning("%s links to %s, which does not exist", page.file.src_path, match["path"])
             return text
         if not site_path(target):
-            source_url = config["extra"]["source_url"]
-            return f"[{text}]({source_url}/{target.relative_to(TOP)}{anchor})" if source_url else text
+            source_url, path = config["extra"]["source_url"], str(target.relative_to(TOP))
+            if source_url:
+                return f"[{text}]({source_url}/{path}{anchor})"
+            return f"`{path}`" if path.endswith(text.strip("`")) else f"{text} (`{path}`)"
         if target.is_dir():
             target = min(target.glob("*.md"), key=lambda page: (page.name != "README.md", page.name))
         return f"[{text}]({os.path.relpath(site_path(target), os.path.dirname(page.file.src_path) or '.')}{anchor})"

@@ -9,7 +9,7 @@ extra_css: [site.css]
 theme:
   name: material
   font: false
-  features: [navigation.tabs, navigation.top, search.highlight]
+  features: [navigation.tabs, navigation.sections, navigation.top, search.highlight]
   palette:
     - media: '(prefers-color-scheme: light)'
       scheme: default
@@ -27,5 +27,5 @@ markdown_extensions:
 
 extra:
   generator: false
-  # Where the repository's files can be browsed. Without it, links to them become plain text.
+  # Where the repository's files can be browsed. Without it, the site shows their paths.
   source_url: !ENV [SOURCE_URL, '']
