@@ -132,7 +132,8 @@ docs: ## build the documentation site in build/site; fails on a broken link
 
 pictures: deps-test build ## regenerate the documentation images in a browser (1 minute, root)
 	@tools/deps/browser.sh
-	@PICTURES="$(CURDIR)/doc/pictures" $(pytest) test/operations/test_dashboard.py -k "test_live or test_service"
+	@PICTURES="$(CURDIR)/doc/pictures" $(pytest) test/operations/test_dashboard.py test/operations/test_account_browser.py \
+		-k "test_live or test_service or color_schemes"
 
 drill: build ## CUTS=20 partitions and KILLS=0 leader kills under load, TLS=1 with TLS; writes build/drill.json
 	@python3 test/drills/drill.py --build "$(BUILD)/release" --cuts "$(CUTS)" --kills "$(KILLS)" --json "$(BUILD)/drill.json" \

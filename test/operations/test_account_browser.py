@@ -43,9 +43,9 @@ def tab_to(browser, selector):
     raise AssertionError(f"the keyboard does not reach {selector}")
 
 
-def save_screenshot(browser, name, full_page=True):
+def save_screenshot(browser, name):
     if "LAB_SCREENSHOTS" in os.environ:
-        browser.screenshot(os.path.join(os.environ["LAB_SCREENSHOTS"], name + ".webp"), full_page)
+        browser.screenshot(os.path.join(os.environ["LAB_SCREENSHOTS"], name + ".webp"))
 
 
 def click(browser, selector):
@@ -103,7 +103,8 @@ def test_keyboard_phone_and_color_schemes():
         browser.await_text("Signed in as alice")
         assert "Not connected" in browser.text()
         browser.size(800, 970)
-        save_screenshot(browser, "account", full_page=False)  # for doc/pictures
+        if "PICTURES" in os.environ:  # make pictures
+            browser.screenshot(os.path.join(os.environ["PICTURES"], "account.webp"), full_page=False)
         tab_to(browser, "[name='secret.login']")
         press(browser, "alice")
         tab_to(browser, "[name=secret]")

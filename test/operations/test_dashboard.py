@@ -210,6 +210,31 @@ def test_service():
         browser.close()
 
 
+def test_service_in_majority():
+    """during a partition, the dashboard of the majority shows the lost node, and that calls still succeed"""
+    with Loopback(3, notes=python("good", prefix="")) as lab:
+        node, _, lost = lab.nodes
+        lab.settings["ERLMCP_ELECTION_MS"] = "2000"  # the browser can starve the nodes
+        lab.serve("notes")
+        lab.wait_fully_connected()
+        browser = Browser(node)
+        browser.size(**DESKTOP)
+        browser.open(URL)
+        headline(browser, "All 3 nodes are serving")
+        call = mcp_client(node)
+        lab.isolate(lost)
+        headline(browser, "Degraded: serving without")
+        wait_until(lambda: re.search(r"unreachable for ([4-9]|\d\d)\S*\ss", browser.text("#members")), 30, "the partition lasts")
+        for number in range(40):
+            call("remember", word=str(number))
+        wait_until(lambda: re.search(r"min\s+40\s+Error rate, 5\smin\s+0%", browser.text("#service")), 30, "the calls are shown")
+        assert browser.text("#connectivity").count("✕") == 2 and browser.text("#connectivity").count("✓") == 2
+        browser.size(**DESKTOP, height=browser.run("return Math.ceil(document.querySelector('#members').closest('section')"
+                                                   ".getBoundingClientRect().bottom) + 10"))
+        save_screenshot(browser, "majority", full_page=False)
+        browser.close()
+
+
 def http_get(node, path="/", *fields):
     """Run curl on the node's host. Return the status code and headers."""
     done = node.shell("curl", "-s", "-o", "/dev/null", "-D", "-", *[word for field in fields for word in ("-H", field)],
