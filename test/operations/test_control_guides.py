@@ -104,7 +104,7 @@ def new_transcript():
 
 def test_access_control(transcript):
     """the first rules have the effects that the guide shows"""
-    script = transcript.script("guides/access-control.md", before={"erlmcp-admin apply": save("rules.json", rules())})
+    script = transcript.script("guides/access-control.md", before={"erlmcp-admin apply": save("new-rules.json", rules())})
     run(transcript, cluster(with_rules=False) + script + "call $dan git_delete_branch '{}' | expect 'Unknown tool'\n")
 
 
@@ -114,7 +114,7 @@ def test_argument_rules(transcript):
         pytest.skip("jq is not installed")
     page = "guides/argument-rules.md"
     denial = json.dumps(guides.blocks(page, "text")[0].strip())[1:-1]
-    run(transcript, cluster() + transcript.script(page, before={"erlmcp-admin apply": save("rules.json", example(page))})
+    run(transcript, cluster() + transcript.script(page, before={"erlmcp-admin apply": save("new-rules.json", example(page))})
         + """call $carol git_push '{"repo": "docs"}' | expect '"done"'\n"""
         + f"""call $carol git_push '{{"repo": "prod"}}' | expect {shlex.quote(denial)}\n""")
 
@@ -122,8 +122,8 @@ def test_argument_rules(transcript):
 def test_revisions(transcript):
     """changes by hand and from a script, and an edit that is not applied, print what the guide shows"""
     run(transcript, cluster() + transcript.script("operations/revisions.md", before={
-        "erlmcp-admin apply --rules rules.json\n": save("rules.json", rules()[:2]),
-        "erlmcp-admin diff": save("rules.json", [*rules()[:2], SUPPORT]),
+        "erlmcp-admin apply --rules new-rules.json\n": save("new-rules.json", rules()[:2]),
+        "erlmcp-admin diff": save("new-rules.json", [*rules()[:2], SUPPORT]),
         "erlmcp-admin status": save("../etc/rules.json", rules()[:1]) + "eventually 'erlmcp-admin status | grep ALARM'\n"}))
 
 
@@ -131,7 +131,7 @@ def test_undoing_a_change(transcript):
     """the history names the account that logged in, and both ways to undo a change keep the other changes"""
     mistake = [*rules()[:2], {"groups": ["contractors"], "upstreams": ["git"]}]
     script = transcript.script("operations/undoing-a-change.md", before={
-        "erlmcp-admin apply": save("rules.json", [*rules(), SUPPORT]), "erlmcp-admin rollback": apply_as("bob", mistake)})
+        "erlmcp-admin apply": save("new-rules.json", [*rules(), SUPPORT]), "erlmcp-admin rollback": apply_as("bob", mistake)})
     run(transcript, cluster() + apply_as("bob", mistake) + apply_as("ann", [*mistake, SUPPORT]) + script)
 
 
@@ -144,7 +144,7 @@ def test_policy_hook(transcript):
     push = """call $dan git_push '{"repo": "%s"}'\n"""
     run(transcript, cluster() + transcript.script(page, skip=["opa run", "cerbos server"], before={
         "curl": opa + "eventually 'curl --fail http://127.0.0.1:8181/health'\n",
-        "erlmcp-admin apply": save("servers.json", example(page)),
+        "erlmcp-admin apply": save("new-servers.json", example(page)),
         "erlmcp-admin calls": "".join(push % repo for repo in ("sandbox-1", "prod", "sandbox-secret"))
         + "eventually 'erlmcp-admin calls | grep blocked'\n",
         "erlmcp-admin status": "kill $opa; wait $opa || true\n" + push % "sandbox-1"
@@ -163,8 +163,8 @@ def test_pinning(transcript):
         return {"mcpServers": {"everything": {key: value for key, value in entry.items() if pinned or key != "pins"}}}
     echo = """call $dan everything_echo '{"message": "hello"}' | grep '%s'"""
     script = transcript.script(page, before={
-        "erlmcp-admin apply": save("servers.json", servers(VERSIONS[0])),
-        "erlmcp-admin status": save("servers.json", servers(VERSIONS[1])) + "erlmcp-admin apply --servers servers.json\n"
+        "erlmcp-admin apply": save("new-servers.json", servers(VERSIONS[0])),
+        "erlmcp-admin status": save("new-servers.json", servers(VERSIONS[1])) + "erlmcp-admin apply --servers new-servers.json\n"
         + f"eventually 'erlmcp-admin status | grep ALARM'\neventually {shlex.quote(echo % 'Unknown tool')}\n"})
     run(transcript, cluster(servers(VERSIONS[0], pinned=False), with_rules=False) + script
         + f"eventually {shlex.quote(echo % 'Echo: hello')}\n")
@@ -185,5 +185,5 @@ def test_validating(transcript):
     first, second = guides.blocks(page, "console", "Checking a file")
     script = "mount -t tmpfs none /srv; mkdir /srv/notes\n"
     for number, block in enumerate([first, second]):
-        script += save("servers.json", example(page, number)) + transcript.record(*guides.exchanges(block)[0])
+        script += save("new-servers.json", example(page, number)) + transcript.record(*guides.exchanges(block)[0])
     run(transcript, script + cluster() + transcript.script(page, "Checking the revision in force"))

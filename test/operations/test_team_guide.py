@@ -69,13 +69,13 @@ scp() { cp "$1" "$team/new" && mv "$team/new" "$team/secrets/$1"; }
 edit() { jq "${@:2}" "$1" > edited && mv edited "$1"; }
 """
 EDIT = """call 2 "$alice" notes_write '{}' | expect 'Unknown tool'
-edit servers.json --arg path "${team%/*}/notes/server.py" '.mcpServers.notes = {command: "python3", args: [$path], state: "user"}'
-edit rules.json '.rules += [{groups: ["dev"], upstreams: ["notes"]}]'
+edit new-servers.json --arg path "${team%/*}/notes/server.py" '.mcpServers.notes = {command: "python3", args: [$path], state: "user"}'
+edit new-rules.json '.rules += [{groups: ["dev"], upstreams: ["notes"]}]'
 """
 APPLIED = """for n in 1 2 3; do eventually "call $n $alice notes_write '{}' | grep -x done"; done
 call 1 "$key" notes_write '{}' | expect done
-edit servers.json 'del(.mcpServers.tickets)'
-erlmcp-admin apply --servers servers.json
+edit new-servers.json 'del(.mcpServers.tickets)'
+erlmcp-admin apply --servers new-servers.json
 eventually 'erlmcp-admin upstreams && ! erlmcp-admin upstreams | grep tickets'
 """
 ROTATED = """call 1 "$key" notes_write '{}' | expect revoked
