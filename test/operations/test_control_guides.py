@@ -115,8 +115,10 @@ def test_argument_rules(transcript):
     page = "guides/argument-rules.md"
     denial = json.dumps(guides.blocks(page, "text")[0].strip())[1:-1]
     run(transcript, cluster() + transcript.script(page, before={"erlmcp-admin apply": save("new-rules.json", example(page))})
-        + """call $carol git_push '{"repo": "docs"}' | expect '"done"'\n"""
-        + f"""call $carol git_push '{{"repo": "prod"}}' | expect {shlex.quote(denial)}\n""")
+        + """call $carol git_push '{"repo": "docs", "branch": "fix/typo"}' | expect '"done"'
+call $carol git_push '{"repo": "docs", "branch": "--repo=prod"}' | expect 'Access denied'
+call $carol git_push '{"repo": "docs", "branch": "main", "repository": "prod"}' | expect 'Access denied'\n"""
+        + f"""call $carol git_push '{{"repo": "prod", "branch": "main"}}' | expect {shlex.quote(denial)}\n""")
 
 
 def test_revisions(transcript):
@@ -185,5 +187,5 @@ def test_validating(transcript):
     first, second = guides.blocks(page, "console", "Checking a file")
     script = "mount -t tmpfs none /srv; mkdir /srv/notes\n"
     for number, block in enumerate([first, second]):
-        script += save("new-servers.json", example(page, number)) + transcript.record(*guides.exchanges(block)[0])
+        script += save("servers.json", example(page, number)) + transcript.record(*guides.exchanges(block)[0])
     run(transcript, script + cluster() + transcript.script(page, "Checking the revision in force"))
