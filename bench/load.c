@@ -2,6 +2,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -471,6 +472,19 @@ static uint64_t send_due_requests(struct load *l)
 	return 0;
 }
 
+/* Return the number of events. The timeout of epoll_wait() would be rounded up to a millisecond,
+ * and sending late counts as latency. epoll_pwait2() needs glibc 2.35. */
+static int wait_for_events(const struct load *l, struct epoll_event events[EVENTS_MAX],
+                           const struct timespec *timeout)
+{
+	int n = epoll_wait(l->epoll, events, EVENTS_MAX, 0);
+
+	if (n != 0)
+		return n;
+	n = ppoll(&(struct pollfd){.fd = l->epoll, .events = POLLIN}, 1, timeout, NULL);
+	return n > 0 ? epoll_wait(l->epoll, events, EVENTS_MAX, 0) : n;
+}
+
 static void run_loop_once(struct load *l)
 {
 	struct epoll_event events[EVENTS_MAX];
@@ -486,8 +500,9 @@ static void run_loop_once(struct load *l)
 	if (wait_ns > 0)
 		timeout = (struct timespec){.tv_sec = (time_t)(wait_ns / 1000000000U),
 		                            .tv_nsec = (long)(wait_ns % 1000000000U)};
-	/* epoll_wait() would round up to a millisecond, and sending late counts as latency. */
-	n = epoll_pwait2(l->epoll, events, EVENTS_MAX, &timeout, NULL);
+	n = wait_for_events(l, events, &timeout);
+	if (n < 0 && errno != EINTR)
+		die("cannot wait for responses: %s", strerror(errno));
 	if (n == 0 && wait_ns == 0)
 		die("no response from the server for %d s", STALL_S);
 	for (i = 0; i < n; i++) {
