@@ -85,7 +85,8 @@ def safety_lines(result):
     kinds = collections.Counter(kind for kind, _ in result["violations"])
     return paragraph(f"In the whole run, the upstream executed {number(result['executions'])} mutating calls for the gateway. "
                      f"Calls that ran twice: {kinds['duplicate']}. Calls that succeeded without running: {kinds['lost']}. "
-                     f"Calls that received another call's result: {kinds['wrong']}.")
+                     f"Calls that received another call's result: {kinds['wrong']}. "
+                     f"Calls that failed, other than with an unknown outcome, although they ran: {result['failed_but_ran']}.")
 
 
 def condition_lines(result):
@@ -107,4 +108,6 @@ def publish(result, page):
     calls = min(len(latencies(result["rounds"], "gateway", tool)) for tool in TOOLS)
     if calls < CALLS_MIN or len(result["trials"]) < TRIALS_MIN * len(FAULTS):
         sys.exit(f"bench: not published: a run needs {CALLS_MIN} calls of each tool and {TRIALS_MIN} trials of each fault")
+    if any(call["outcome"] != "ok" for each in result["rounds"] for path in each.values() for call in path):
+        sys.exit("bench: not published: calls failed without a fault, and quick failures would lower the latencies")
     replace_block(page, "deployment", markdown(result))

@@ -154,6 +154,7 @@ async def measure(lab, options):
     result["trials"] = [await measure_fault(lab, gateway, fault) for _ in range(options.trials) for fault in deployment_report.FAULTS]
     tokens = effects.read_text().split()
     result["executions"] = len(set(tokens) & {call.token for call in gateway.calls})
+    result["failed_but_ran"] = len(set(tokens) & {call.token for call in gateway.calls if call.outcome == "error"})
     result["violations"] = audit_calls(gateway.calls + direct.calls, tokens)
     return result
 

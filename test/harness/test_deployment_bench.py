@@ -79,7 +79,8 @@ def test_report():
     result = {"rounds": [{"direct": calls(150, 150.2, 151), "gateway": calls(151, 151.5, 160)}], "fenced": 0,
               "trials": [{"fault": fault, "calls": calls(152, 450, 650) + calls(9000, outcome="unknown") + calls(5, outcome="error")}
                          for fault in deployment_report.FAULTS],
-              "violations": [("duplicate", "")], "executions": 9, "date": "", "version": "1", "haproxy": "2", "load_average": 0,
+              "violations": [("duplicate", "")], "executions": 9, "failed_but_ran": 0,
+              "date": "", "version": "1", "haproxy": "2", "load_average": 0,
               "machine": {"cpus": 2, "cpu": "x", "file_system": "ext4"}, "users": 1, "rate": 1, "rules": 1, "seconds": 1,
               "fault_s": 12, "delay_ms": 150, "size": 4000}
     text = deployment_report.markdown(json.loads(json.dumps(result)))
@@ -87,4 +88,8 @@ def test_report():
     assert "| Killed | Mutating | 5 | 3 | 1 | 1 | 2 | 400 / 500 | 9,000 |" in text, text
     assert "| 3 | mutating: HTTP 503 |" in text and "ran twice: 1." in " ".join(text.split()), text
     with pytest.raises(SystemExit, match="not published"):
+        deployment_report.publish(result, "unused")
+    result["trials"] *= deployment_report.TRIALS_MIN
+    result["rounds"][0]["gateway"] += calls(*[1] * deployment_report.CALLS_MIN, outcome="error")
+    with pytest.raises(SystemExit, match="calls failed without a fault"):
         deployment_report.publish(result, "unused")
