@@ -28,7 +28,7 @@ $ seq 5 >&2
 def follow(monkeypatch, directory, page, **options):
     (directory / "guide.md").write_text(page)
     monkeypatch.setattr(guides, "DOC", directory)
-    transcript = guides.Transcript()
+    transcript = guides.Transcript(may_fail=["echo"])
     script = transcript.script("guide.md", **options)
     transcript.check(subprocess.run(["bash", "-ec", script], stdout=subprocess.PIPE, text=True, check=False).stdout)
 
@@ -44,9 +44,9 @@ def test_different_output(monkeypatch, tmp_path):
         follow(monkeypatch, tmp_path, PAGE, before={"greeting=": "name=dave\n"})
 
 
-@pytest.mark.parametrize("command", ["name=carol", "greeting=hello"])
-def test_silent_failure(monkeypatch, tmp_path, command):
-    """a command for which the guide shows no output must succeed"""
+@pytest.mark.parametrize("command", ["name=carol", "greeting=hello", "seq 5 >&2"])
+def test_failure(monkeypatch, tmp_path, command):
+    """a command must succeed, unless the test allows it to fail"""
     with pytest.raises(AssertionError, match="did not run"):
         follow(monkeypatch, tmp_path, PAGE.replace(command, "false"))
 

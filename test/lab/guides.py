@@ -39,11 +39,13 @@ class Transcript:
     """Turns guides into one or more shell scripts, and then checks what those printed.
 
     `variable` lists (pattern, replacement) for the values that differ between two correct runs, in
-    addition to outputs.VARIABLE.
+    addition to outputs.VARIABLE. Commands must succeed, unless they contain one of the words in
+    `may_fail`, such as "can-i", whose exit status is an answer.
     """
 
-    def __init__(self, variable=()):
+    def __init__(self, variable=(), may_fail=()):
         self.variable = variable
+        self.may_fail = set(may_fail)
         self.expected = []
 
     def script(self, page, heading=None, before=None, skip=()):
@@ -62,11 +64,11 @@ class Transcript:
         return script
 
     def record(self, command, shown):
-        """Return a script that marks the command's output. A command that shows output may fail."""
+        """Return a script that marks the command's output."""
         number = len(self.expected)
         self.expected.append((command, shown))
-        run = f"{{ {command}\n}} 2>&1"
-        return f"echo '--- begin {number}'\n{run}{' || true' if shown.strip() else ''}\necho; echo '--- end {number}'\n"
+        run = f"{{ {command}\n}} 2>&1" + (" || true" if self.may_fail & set(command.split()) else "")
+        return f"echo '--- begin {number}'\n{run}\necho; echo '--- end {number}'\n"
 
     def check(self, printed):
         """Fail unless every command of a console block has run, and printed what its page shows."""

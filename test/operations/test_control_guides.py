@@ -99,7 +99,7 @@ def run(transcript, script):
 
 @pytest.fixture(name="transcript")
 def new_transcript():
-    return guides.Transcript(VARIABLE)
+    return guides.Transcript(VARIABLE, may_fail=["can-i", "diff", "status", "validate"])
 
 
 def test_access_control(transcript):

@@ -65,7 +65,7 @@ def test_two_lost_disks(tmp_path):
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
     if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
         pytest.skip("namespaces are not available")
-    transcript = guides.Transcript(VARIABLE)
+    transcript = guides.Transcript(VARIABLE, may_fail=["status"])
     example = transcript.script("operations/recovery.md", "Recovering from quorum loss", before=WAITS)
     joined = "cluster join erlmcp@node3\n"
     example = example.replace(joined, joined + "await node1 'All members can reach'\n")

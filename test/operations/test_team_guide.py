@@ -85,13 +85,6 @@ eventually "grep -h 'all personal secrets use the new key' $team/secrets/node*/l
 REMOVED = """call 3 "$new_key" demo_echo '{}' | expect revoked\n"""
 
 
-class DailyTasks(guides.Transcript):
-    """Also requires every command to succeed."""
-
-    def record(self, command, shown):
-        return super().record(command, shown).replace("2>&1 || true\n", "2>&1\n")
-
-
 def replace_once(text, old, new):
     assert text.count(old) == 1, old
     return text.replace(old, new)
@@ -124,7 +117,7 @@ def test_deploy_for_a_team():
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
     if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
         pytest.skip("namespaces are not available")
-    guide, daily = guides.Transcript(VARIABLE), DailyTasks(VARIABLE)
+    guide, daily = guides.Transcript(VARIABLE, may_fail=["can-i"]), guides.Transcript(VARIABLE)
     with tempfile.TemporaryDirectory() as name:
         directory = pathlib.Path(name)
         (directory / "notes").mkdir()
