@@ -1,6 +1,7 @@
 """Retries never run a mutating call twice, and keep-alive clients leave a fenced node: doc/guides/timeouts-and-retries.md."""
 
 import collections
+import concurrent.futures
 import json
 import pathlib
 import socket
@@ -144,6 +145,22 @@ def test_resend_after_eviction():
             texts = [call("pay", filler) for _ in range(2)]
             assert payments.read_bytes() == b"paid\n", f"the call ran again after {filler} results"
             assert all("It was not run again" in text for text in texts), texts
+
+
+@pytest.mark.partitions
+def test_fenced_during_call():
+    """a client that is sent away from a running mutating call learns that the call may take effect"""
+    request = json.loads(WRITE)
+    request["params"]["arguments"]["gate"] = "open"
+    with Tools(mode="bridge") as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        node = lab.nodes[0]
+        response = pool.submit(curl_mcp, node, *WRITE_HEADERS, body=request)
+        assert lab.worker() is node
+        lab.isolate(node)
+        status, _, text = response.result()
+        lab.open_gate()
+        wait_until(lambda: lab.written() == ["kept"], 30, "the tool takes effect")
+        assert status == 503 and "fenced" in text and "may have taken effect" in text, text
 
 
 class Service(Balancer):

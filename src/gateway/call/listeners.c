@@ -1,5 +1,7 @@
 #include "gateway/call/listeners.h"
 
+#include <stdio.h>
+
 #include "gateway/call/forwarded.h"
 #include "gateway/call/record.h"
 #include "gateway/call/relay.h"
@@ -73,12 +75,19 @@ void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribe
 void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
                                     const char *message)
 {
+	char text[256];
+
 	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&
 	    !queue_empty(&call->subscribers))
 		gateway_call_record(call,
 		                    reason == ABORT_CANCELED ? CALL_OUTCOME_CANCELED
 		                                             : CALL_OUTCOME_UNAVAILABLE,
 		                    message);
+	/* Unless a proxy resends the request, the model reads this and may repeat the call. */
+	if (reason == ABORT_NODE_UNAVAILABLE && !call->retryable) {
+		(void)snprintf(text, sizeof text, "%s. " CALL_UNFINISHED_MESSAGE, message);
+		message = text;
+	}
 	gateway_call_abort_queue(call, &call->subscribers, reason, message);
 }
 
