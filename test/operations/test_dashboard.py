@@ -170,7 +170,7 @@ def test_service():
         browser.open(URL)
         headline(browser, "All 3 nodes are serving")
         assert browser.text("#endpoint") == URL + "mcp"
-        wait_until(lambda: re.search(r"MCP sessions\s+1$", browser.text("#service")), 30, "one client counts as one session")
+        wait_until(lambda: re.search(r"MCP sessions\s+1\b", browser.text("#service")), 30, "one client counts as one session")
 
         error = "connection to the index timed out after 30 s" if os.environ.get("PICTURES") else MARKUP
         ids = [call("query", error=error, secret="hunter2") for _ in range(6)]
