@@ -105,6 +105,8 @@ def check_minority(lab, node, before):
     code, text = get(node, "/readyz")
     assert code == 503 and text.startswith("not ready: no_majority: "), text
     wait_until(lambda: readiness_agrees(node, "no_majority"), 60, "all reports agree")
+    # A leader can step down before its lease ends, and has another remedy until then.
+    wait_until(lambda: "expired" in get(node, "/readyz")[1], 60, "the lease has expired")
     code, text = get(node, "/health")
     health = json.loads(text)
     assert code == 503 and health["reason"] == "no_majority" and health["live"], text
