@@ -232,6 +232,21 @@ static void __attribute__((format(printf, 2, 3))) append_message(json_t *list, c
 	(void)json_array_append_new(list, json_text(s));
 }
 
+static void append_one_way_partition(json_t *list, const struct cluster_status *c, size_t i,
+                                     size_t j)
+{
+	const struct edge_status *forward = &c->edges[i][j];
+	const struct edge_status *reverse = &c->edges[j][i];
+
+	/* The last report of a dead member still shows it receiving heartbeats. */
+	if (c->members[i].dead || c->members[j].dead)
+		return;
+	if (forward->known && reverse->known && forward->up != reverse->up)
+		append_message(list, "one-way partition: %s receives nothing from %s",
+		               c->members[forward->up ? i : j].name,
+		               c->members[forward->up ? j : i].name);
+}
+
 /* List contradictions between link state, heartbeats and membership, such as one-way partitions. */
 static json_t *disagreements_json(const struct cluster_status *c, const struct raft_view *raft)
 {
@@ -251,19 +266,8 @@ static json_t *disagreements_json(const struct cluster_status *c, const struct r
 			    list,
 			    "%s is reachable but not a member: `erlmcp-admin cluster join %s`",
 			    m->name, m->name);
-		for (size_t j = 0; j < i; j++) {
-			const struct edge_status *forward = &c->edges[i][j];
-			const struct edge_status *reverse = &c->edges[j][i];
-
-			/* The last report of a dead member still shows it receiving heartbeats. */
-			if (m->dead || c->members[j].dead)
-				continue;
-			if (forward->known && reverse->known && forward->up != reverse->up)
-				append_message(list,
-				               "one-way partition: %s receives nothing from %s",
-				               c->members[forward->up ? i : j].name,
-				               c->members[forward->up ? j : i].name);
-		}
+		for (size_t j = 0; j < i; j++)
+			append_one_way_partition(list, c, i, j);
 	}
 	return list;
 }

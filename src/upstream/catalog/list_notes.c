@@ -49,6 +49,20 @@ static void add_difference(struct differences *found, const char *verb, const ch
 		           path + (path[0] == '.'));
 }
 
+static void find_added_members(struct differences *found, const json_t *before, json_t *after,
+                               const char *path)
+{
+	char child_path[PATH_BYTES_MAX];
+	const char *key;
+	json_t *child;
+
+	json_object_foreach (after, key, child) {
+		if (json_object_get(before, key) == NULL &&
+		    snprintf(child_path, sizeof child_path, "%s.%s", path, key) > 0)
+			add_difference(found, "added", child_path);
+	}
+}
+
 /* NOLINTNEXTLINE(misc-no-recursion): the depth of every decoded tree is limited */
 static void find_differences(struct differences *found, json_t *before, json_t *after,
                              const char *path)
@@ -64,11 +78,7 @@ static void find_differences(struct differences *found, json_t *before, json_t *
 				find_differences(found, child, json_object_get(after, key),
 				                 child_path);
 		}
-		json_object_foreach (after, key, child) {
-			if (json_object_get(before, key) == NULL &&
-			    snprintf(child_path, sizeof child_path, "%s.%s", path, key) > 0)
-				add_difference(found, "added", child_path);
-		}
+		find_added_members(found, before, after, path);
 	} else if (json_array_size(before) > 0 &&
 	           json_array_size(before) == json_array_size(after)) {
 		json_array_foreach (before, i, child) {

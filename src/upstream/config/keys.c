@@ -116,6 +116,12 @@ static bool is_pattern_list(const json_t *list, bool allow_negation)
 	return json_is_array(list);
 }
 
+static bool is_number_between(const json_t *value, double min, double max)
+{
+	return json_is_number(value) && json_number_value(value) >= min &&
+	       json_number_value(value) <= max;
+}
+
 static enum status check_value(const struct entry_key *key, const json_t *value, char *reason)
 {
 	const char *expected;
@@ -129,9 +135,7 @@ static enum status check_value(const struct entry_key *key, const json_t *value,
 		expected = "an array of tool name patterns, such as [\"read_*\"]";
 	else if (key->type == KEY_ENTRY_FILTER && !is_pattern_list(value, true))
 		expected = "an array of name or URI patterns, such as [\"docs*\"]";
-	else if (key->type == KEY_SECONDS &&
-	         (!json_is_number(value) || json_number_value(value) < 0 ||
-	          json_number_value(value) > 300))
+	else if (key->type == KEY_SECONDS && !is_number_between(value, 0, 300))
 		expected = "a number of seconds from 0 to 300";
 	else if (key->type == KEY_INSTRUCTIONS && !json_is_boolean(value) &&
 	         (!json_is_string(value) || json_string_length(value) > INSTRUCTIONS_MAX))

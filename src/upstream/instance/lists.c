@@ -194,6 +194,17 @@ bool instance_awaits_tools(const struct instance *inst)
 	        upstream_set_now_ms(inst->upstream->set) - inst->lists.expected_ms < TOOLS_WAIT_MS);
 }
 
+static void note_lists_fetched(struct instance *inst, const json_t *tools, bool sessionless)
+{
+	struct upstream *up = inst->upstream;
+
+	/* A trial ends here, and its report needs more than a dual upstream's second list. */
+	if (json_is_array(tools) && !(sessionless && up->set->served != NULL))
+		up->has_listed = true;
+	if (instance_has_all_lists(inst) && inst->role != INSTANCE_COMPANION)
+		up->lists_fetched = true;
+}
+
 void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool sessionless)
 {
 	unsigned *received =
@@ -227,14 +238,8 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 			check_catalog(up, kind, list, sessionless);
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
-	if (!instance_is_private(inst)) {
-		/* A trial ends here, and its report needs more than a dual upstream's second list.
-		 */
-		if (json_is_array(tools) && !(sessionless && up->set->served != NULL))
-			up->has_listed = true;
-		if (instance_has_all_lists(inst) && inst->role != INSTANCE_COMPANION)
-			up->lists_fetched = true;
-	}
+	if (!instance_is_private(inst))
+		note_lists_fetched(inst, tools, sessionless);
 	measure_lists(&inst->lists);
 	instance_store_overrides(inst, now_ms);
 }

@@ -28,26 +28,30 @@ struct question {
 	enum catalog_kind kind;
 };
 
+/* Return the field for the value of an option, or NULL if it is not an option that takes one. */
+static const char **find_option_value(struct question *q, const char *option)
+{
+	if (strcmp(option, "--groups") == 0)
+		return &q->groups;
+	if (strcmp(option, "--scopes") == 0)
+		return &q->scopes;
+	if (strcmp(option, "--tool-set") == 0)
+		return &q->tool_set;
+	return strcmp(option, "--arguments") == 0 ? &q->arguments : NULL;
+}
+
 static bool parse_arguments(int argc, char **argv, struct question *q)
 {
 	const char *positional[3] = {NULL};
 	size_t n = 0;
 
 	for (int i = 0; i < argc && n < 3; i++) {
-		const bool groups = strcmp(argv[i], "--groups") == 0;
+		const char **value = find_option_value(q, argv[i]);
 
-		if (groups || strcmp(argv[i], "--scopes") == 0) {
+		if (value != NULL) {
 			if (++i == argc)
 				return false;
-			*(groups ? &q->groups : &q->scopes) = argv[i];
-		} else if (strcmp(argv[i], "--tool-set") == 0) {
-			if (++i == argc)
-				return false;
-			q->tool_set = argv[i];
-		} else if (strcmp(argv[i], "--arguments") == 0) {
-			if (++i == argc)
-				return false;
-			q->arguments = argv[i];
+			*value = argv[i];
 		} else if (strcmp(argv[i], "--prompt") == 0) {
 			q->kind = CATALOG_PROMPT;
 		} else if (strcmp(argv[i], "--resource") == 0) {

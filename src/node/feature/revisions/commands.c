@@ -93,12 +93,34 @@ static bool add_operand(struct command *command, const char *text)
 	       add_revision(command, is_second ? "other" : "target", text, 1);
 }
 
+/* Return the member of the request that an option sets to true, or NULL. */
+static const char *find_flag(const char *option)
+{
+	static const struct {
+		const char *option;
+		const char *member;
+	} flags[] = {
+	    {"--allow-lockout", "allow_lockout"},
+	    {"--check-all", "check_all"},
+	    {"--dry-run", "dry_run"},
+	    {"--force", "force"},
+	    {"--json", "json"},
+	};
+
+	for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+		if (strcmp(option, flags[i].option) == 0)
+			return flags[i].member;
+	}
+	return NULL;
+}
+
 static bool parse_arguments(struct command *command, int argc, char **argv)
 {
 	bool ok = true;
 
 	for (int i = 0; ok && i < argc; i++) {
 		const char *arg = argv[i];
+		const char *flag = find_flag(arg);
 
 		if (strcmp(arg, "--servers") == 0 || strcmp(arg, "--rules") == 0) {
 			ok = is_action(command, "show")
@@ -108,16 +130,10 @@ static bool parse_arguments(struct command *command, int argc, char **argv)
 			ok = ++i < argc && add_revision(command, "if_revision", argv[i], 0);
 		} else if (strcmp(arg, "--yes") == 0) {
 			command->assumes_yes = true;
-		} else if (strcmp(arg, "--check-all") == 0) {
-			ok = add_member(command, "check_all", json_true());
+		} else if (flag != NULL) {
+			ok = add_member(command, flag, json_true());
 		} else if (strcmp(arg, "--no-servers") == 0 || strcmp(arg, "--no-rules") == 0) {
 			ok = add_member(command, arg + strlen("--no-"), json_null());
-		} else if (strcmp(arg, "--force") == 0 || strcmp(arg, "--json") == 0) {
-			ok = add_member(command, arg + 2, json_true());
-		} else if (strcmp(arg, "--allow-lockout") == 0) {
-			ok = add_member(command, "allow_lockout", json_true());
-		} else if (strcmp(arg, "--dry-run") == 0) {
-			ok = add_member(command, "dry_run", json_true());
 		} else if (strcmp(arg, "--node") == 0 && ++i < argc) {
 			remote_node_name(command->cli, argv[i], command->node,
 			                 sizeof command->node);
