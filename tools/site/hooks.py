@@ -83,7 +83,7 @@ def on_page_markdown(markdown, page, config, files):
         if not match["path"]:
             return match[0]
         text, anchor = match["text"], match["anchor"] or ""
-        target = (pathlib.Path(page.file.abs_src_path).parent / match["path"]).resolve()
+        target = pathlib.Path(os.path.normpath(pathlib.Path(page.file.abs_src_path).parent / match["path"]))
         if not target.exists():
             log.warning("%s links to %s, which does not exist", page.file.src_path, match["path"])
             return text
