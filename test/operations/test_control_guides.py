@@ -99,7 +99,7 @@ def run(transcript, script):
 
 @pytest.fixture(name="transcript")
 def new_transcript():
-    return guides.Transcript(VARIABLE, may_fail=["can-i", "diff", "status", "validate"])
+    return guides.Transcript(VARIABLE, may_fail=["can-i", "diff", "--diff", "status", "validate"])
 
 
 def test_access_control(transcript):
