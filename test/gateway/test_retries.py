@@ -8,9 +8,10 @@ import socket
 
 import pytest
 
+import busy
 from balancer import Balancer
 from curl import WRITE, curl_mcp, open_session
-from gateway import ERLMCP, Gateway
+from gateway import ERLMCP, BridgedGateway, Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import PORT, Client, Tools
@@ -161,6 +162,33 @@ def test_fenced_during_call():
         lab.open_gate()
         wait_until(lambda: lab.written() == ["kept"], 30, "the tool takes effect")
         assert status == 503 and "fenced" in text and "may have taken effect" in text, text
+
+
+@pytest.mark.partitions
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_fenced_after_forwarding(role):
+    """so does a client whose node forwarded the call, but lost the owner and the majority before it saw the call begin"""
+    with BridgedGateway(3, busy=busy.upstream(prefix="")) as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+        lab.settings["ERLMCP_MCP_ALLOW_ANONYMOUS"] = "true"
+        leader = lab.serve("busy").leader()
+        owner, follower = lab.others(leader)
+        entry = leader if role == "leader" else follower
+        session = open_session(owner)
+
+        def send(node, method, **params):
+            return curl_mcp(node, *session, body={"jsonrpc": "2.0", "id": str(params), "method": method, "params": params})
+
+        for node in owner, entry:
+            wait_until(lambda node=node: "start" in send(node, "tools/call", name="read", arguments={"tag": "start"})[2],
+                       30, "the instance runs")
+        owner.pause()
+        response = pool.submit(send, entry, "tools/call", name="write", arguments={"tag": "late"})
+        for _ in range(3):
+            send(entry, "ping")
+        lab.cut([entry], lab.others(entry, owner))
+        owner.kill9()  # the entry node looks for a new owner before it is fenced
+        status, _, text = response.result()
+        assert status == 503 and "may have taken effect" in text, text
 
 
 class Service(Balancer):

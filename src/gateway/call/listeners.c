@@ -75,6 +75,9 @@ void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribe
 void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
                                     const char *message)
 {
+	/* An earlier attempt to forward the call may have reached its target. */
+	const bool may_have_started = reason == ABORT_NODE_UNAVAILABLE ||
+	                              (reason == ABORT_UNAVAILABLE && call->begin.after != 0);
 	char text[256];
 
 	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&
@@ -84,7 +87,7 @@ void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason
 		                                             : CALL_OUTCOME_UNAVAILABLE,
 		                    message);
 	/* Unless a proxy resends the request, the model reads this and may repeat the call. */
-	if (reason == ABORT_NODE_UNAVAILABLE && !call->retryable) {
+	if (may_have_started && !call->retryable) {
 		(void)snprintf(text, sizeof text, "%s. " CALL_UNFINISHED_MESSAGE, message);
 		message = text;
 	}

@@ -33,8 +33,8 @@ void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribe
                               enum abort_reason reason, const char *message);
 
 /* End the subscribers that wait for the call's result. Records a call that is done and that no node
- * has executed. With ABORT_NODE_UNAVAILABLE, the message of a mutating call is followed by
- * CALL_UNFINISHED_MESSAGE. */
+ * has executed. If the reason leaves the outcome of a mutating call open, the message is followed
+ * by CALL_UNFINISHED_MESSAGE. */
 void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
                                     const char *message);
 
