@@ -4,6 +4,7 @@ Commands run on the node's host. Every rejection must state the cause and the fi
 """
 
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -271,6 +272,15 @@ def test_data_directory_of_another_user():
         os.chown(node.data, NOBODY, -1)
         expect_rejection(node, "sudo -u nobody", "restore", file)
         assert not os.listdir(node.data)
+
+        # Links in the directory must not lead root to overwrite one of its own files.
+        contents = pathlib.Path(file).read_bytes()
+        for name in "identity", "lock":
+            os.symlink(file, os.path.join(node.data, name))
+        expect_rejection(node, "sudo -u nobody", "cluster", "recover")
+        os.chown(node.data, 0, -1)
+        expect_rejection(node, "symbolic link", "cluster", "recover")
+        assert pathlib.Path(file).read_bytes() == contents
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

@@ -55,8 +55,9 @@ static int report_failure(const struct cli *c, const char *error)
  * directory. Otherwise print an error.
  *
  * The node rewrites its identity at every start, so that file shows its user even in a directory
- * that it writes through a group. Only root is checked, because on storage that maps owners, such
- * as NFS, the node's own files appear to belong to someone else. */
+ * that it writes through a group. That user controls the symbolic links in the directory, so none
+ * is followed. Only root is checked, because on storage that maps owners, such as NFS, the node's
+ * own files appear to belong to someone else. */
 static bool check_data_dir_owner(const struct cli *c, const char *data_dir)
 {
 	char path[CONFIG_PATH_MAX + 16];
@@ -65,8 +66,9 @@ static bool check_data_dir_owner(const struct cli *c, const char *data_dir)
 	char user[64];
 
 	(void)snprintf(path, sizeof path, "%s/identity", data_dir);
-	if (geteuid() != 0 || (stat(path, &info) != 0 && stat(data_dir, &info) != 0) ||
-	    info.st_uid == 0)
+	if (geteuid() != 0 || stat(data_dir, &info) != 0)
+		return true;
+	if (info.st_uid == 0 && (lstat(path, &info) != 0 || info.st_uid == 0))
 		return true;
 	owner = getpwuid(info.st_uid);
 	if (owner != NULL)

@@ -22,7 +22,7 @@ static int open_lock(const char *dir, int flags)
 		errno = ENAMETOOLONG;
 		return -1;
 	}
-	return open(path, flags | O_CLOEXEC, 0640);
+	return open(path, flags | O_NOFOLLOW | O_CLOEXEC, 0640);
 }
 
 static enum status make_dirs(const char *dir)

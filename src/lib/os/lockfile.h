@@ -14,7 +14,7 @@
  * followed by the human-readable label. The lock is held until *ret_fd is closed.
  *
  * Returns ST_BUSY if another process holds the lock, or ST_IO if the directory cannot be created or
- * written. In both cases errmsg describes the error. */
+ * written, or if the lock file is a symbolic link. In both cases errmsg describes the error. */
 CHECKED enum status lockfile_acquire(const char *dir, const char *label, int *ret_fd, char *errmsg,
                                      size_t errmsg_cap);
 
