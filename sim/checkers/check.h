@@ -197,6 +197,10 @@ void check_on_append(struct node *node, raft_index index, const struct log_prefi
 /* Record a node's persisted vote and verify that it is the node's only vote in that term. */
 void check_on_vote(struct node *node, raft_term term, raft_id vote);
 
+/* Allow the node to vote again in the terms whose votes its rolled-back disk lacks. During an
+ * outage, nothing reveals that loss. Two leaders in one term remain a failure. */
+void check_on_votes_rolled_back(struct node *node);
+
 /* Run the periodic liveness and expiry checks. Called every SIM_NET_TICK_US. */
 void check_tick(struct world *w);
 /* Verify an event delivered to a stream reader. The reader saw that operation op appended the event

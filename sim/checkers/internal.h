@@ -58,6 +58,7 @@ struct vote {
 	uint64_t voter;
 	uint64_t term;
 	uint64_t candidate;
+	bool erased; /* by a rollback of the voter's disk */
 };
 
 /* The Raft IDs of a configuration's members, or of its voters only. */

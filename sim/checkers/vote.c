@@ -54,9 +54,22 @@ void check_on_vote(struct node *node, raft_term term, raft_id vote)
 
 	if (vote == 0 || v == NULL)
 		return;
-	if (v->voter != 0 && v->candidate != vote)
+	if (v->voter != 0 && !v->erased && v->candidate != vote)
 		world_fail(w, CHECK_VOTE, "%s voted twice in term %llu", node->name, term);
-	*v = (struct vote){voter, term, vote};
+	*v = (struct vote){.voter = voter, .term = term, .candidate = vote};
+}
+
+void check_on_votes_rolled_back(struct node *node)
+{
+	const struct disk_image *image = &node->disk.image;
+	const uint64_t first_erased_term = image->vote == 0 ? image->term : image->term + 1;
+
+	for (unsigned i = 0; i < VOTES_MAX; i++) {
+		struct vote *v = &node->world->checks->votes[i];
+
+		if (v->voter == image->identity.raft_id && v->term >= first_erased_term)
+			v->erased = true;
+	}
 }
 
 void vote_check_reported_once(struct node *node, uint64_t term)

@@ -159,6 +159,8 @@ static void damage_disk(struct world *w, struct node *node, const struct plan_fa
 		else
 			disk_copy(&node->backups[0], &node->disk);
 		check_on_disk_wiped(node, true);
+		if (f->kind == FAULT_ROLLBACK)
+			check_on_votes_rolled_back(node);
 	}
 	process_start_in(node, f->duration_us);
 }

@@ -140,6 +140,19 @@ static unsigned seed_peer_mask(const struct node *node)
 	return mask & ~(1U << node->index);
 }
 
+/* Return true if the node's seeds name other nodes, and all of them were removed from the cluster.
+ * Without its data, the node is then not admitted until an operator updates its seeds. */
+static bool has_outdated_seeds(const struct node *node)
+{
+	const unsigned mask = seed_peer_mask(node);
+
+	for (unsigned i = 0; i < node->world->n; i++) {
+		if ((mask >> i & 1) != 0 && !node->world->nodes[i].removed)
+			return false;
+	}
+	return mask != 0;
+}
+
 /* Return true if the node is limited to the first state version until its next restart, because it
  * runs an older release or an operator has pinned the version. */
 static bool is_version_pinned(const struct node *node)
@@ -184,6 +197,8 @@ void process_start(struct node *node)
 		return;
 	if (node->discard_data_dir)
 		wipe_data_dir(node);
+	if (!node->disk.image.has_identity && has_outdated_seeds(node))
+		process_seed_with_all_nodes(node);
 	node->generation++;
 	node->discard_data_dir = false;
 	node->link_mask = seed_peer_mask(node);
