@@ -495,7 +495,10 @@ class Lab:
         for node in self.nodes:
             print(node.summary())
         for node in self.nodes:
-            for line in node.log.text().splitlines()[-lines:]:
+            log = node.log.text().splitlines()
+            # A crash report is long, and its most important lines come first.
+            end = max((i for i, line in enumerate(log) if "erlmcp crashed: " in line), default=len(log))
+            for line in log[max(0, end - lines):]:
                 # Omit the date and the default level for brevity.
                 line = re.sub(r"^\d{4}-\d\d-\d\dT([0-9:.]+)Z (\[info\] )?", r"\1 ", line)
                 print(f"{node.host}: {line}")
