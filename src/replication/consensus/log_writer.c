@@ -286,9 +286,12 @@ static int writer_load(struct raft_io *io, raft_term *term, raft_id *vote,
 	struct log_writer *w = writer_from_io(io);
 	int rv = w->backend.load(io, term, vote, snapshot, start, entries, n);
 
-	if (rv == 0)
-		w->next_index = *start + *n;
-	return rv;
+	if (rv != 0)
+		return rv;
+	w->next_index = *start + *n;
+	/* Discarding a torn write leaves a message, and a failed snapshot does not replace it. */
+	(void)snprintf(io->errmsg, sizeof io->errmsg, "%s", raft_strerror(RAFT_IOERR));
+	return 0;
 }
 
 /* The backend completes the write in flight but must not receive further requests: an append
