@@ -268,8 +268,11 @@ static bool load_identity(struct node *n, const char *raft_dir, struct identity 
 static void on_storage_failed(void *arg, const char *reason)
 {
 	const struct core_event ev = {.type = CORE_EV_FATAL, .peer = "", .text = reason};
+	struct node *n = arg;
 
-	node_on_core_event(arg, &ev);
+	node_on_core_event(n, &ev);
+	if (n->closed)
+		node_abandon_storage();
 }
 
 /* Complete a recovery, restore or data reset that was interrupted by a crash. Returns false on

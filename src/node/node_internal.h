@@ -181,6 +181,10 @@ bool node_open_net(struct node *n);
  * node first drains for up to drain_timeout. A second call skips the wait. */
 void node_stop(struct node *n, int exit_code, const char *reason);
 
+/* Exit with EXIT_DISK without returning to the event loop, because a write failed while the storage
+ * was closing. This is as safe as a crash: nothing has been acknowledged since the close began. */
+_Noreturn void node_abandon_storage(void);
+
 /* Start draining without stopping, with a new deadline, or return to normal operation if draining
  * is false. Returns false, and does nothing, if the node is starting or stopping. */
 bool node_drain(struct node *n, bool draining);

@@ -13,6 +13,7 @@
 
 enum {
 	CLOSE_TIMEOUT_S = 2,           /* a healthy backend closes in milliseconds */
+	LOG_WAIT_S = 1,                /* lets the log's thread write the last lines */
 	TRANSFER_TIMEOUT_US = 1000000, /* longer than a transfer between healthy members takes */
 	EVAL_WAIT_US = 500000, /* lets `erlmcp eval "init:stop()."` reply, but bounds the wait */
 	FENCING_GRACE_US = 2000000, /* outlasts a stall or an election, but not a partition */
@@ -31,6 +32,12 @@ static void on_closed_noop(void *arg)
 static void on_close_timeout(int signum)
 {
 	(void)signum;
+	_exit(EXIT_DISK);
+}
+
+void node_abandon_storage(void)
+{
+	(void)sleep(LOG_WAIT_S);
 	_exit(EXIT_DISK);
 }
 

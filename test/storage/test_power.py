@@ -3,6 +3,7 @@
 import glob
 import os
 import random
+import signal
 
 import pytest
 
@@ -108,6 +109,27 @@ def test_write_errors(tmp_path):
             cluster.heal()
             assert_recovers(cluster, clients, members)
         assert_consistent(cluster)
+
+
+def test_write_error_while_stopping(tmp_path):
+    """a node also reports a write that fails after it has begun to close its log"""
+    with VolatileDisks() as cluster, Registers(cluster, tmp_path / "history.jsonl") as clients:
+        leader, victim = cluster.leader(), cluster.follower()
+        disk = cluster.disks[victim]
+        clients.wait_writes([victim])
+        disk.halt()
+        clients.wait_writes(cluster.others(victim))
+        mark = leader.log.mark()
+        victim.signal(signal.SIGTERM)
+        victim.signal(signal.SIGINT)  # skips draining
+        wait_until(lambda: leader.log.grep(f"{victim.name}' lost", mark), WAIT_TIMEOUT_S, "its links close")
+        disk.power_off()
+        assert victim.wait_exit() == os.EX_IOERR
+        assert victim.log.grep("FATAL: cannot write the log")
+        disk.detach()
+        disk.attach()
+        victim.start()
+        cluster.wait_serving()
 
 
 def test_ignored_flushes_are_detected(tmp_path):

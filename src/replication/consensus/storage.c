@@ -40,6 +40,7 @@ struct storage {
 	char dir[DIR_NAME_MAX + 1];
 	void (*failed_cb)(void *arg, const char *errmsg);
 	void *failed_arg;
+	bool failure_reported;
 	int64_t write_start_us;                    /* start time of the write in flight */
 	uint64_t writes;                           /* completed log writes */
 	void (*written_cb)(void *arg, int64_t us); /* optional */
@@ -95,9 +96,9 @@ static void report_failure(struct storage *s, const char *errmsg)
 {
 	atomic_store(&s->log.failed, true);
 	raft_uv_set_disk_retry(&s->log.io, NEVER_MS);
-	if (s->failed_cb != NULL)
+	if (s->failed_cb != NULL && (!s->failure_reported || s->log.closing))
 		s->failed_cb(s->failed_arg, errmsg);
-	s->failed_cb = NULL;
+	s->failure_reported = true;
 }
 
 /* If the disk is full, libraft deletes the new segment and retries. If the segment still exists,

@@ -17,8 +17,12 @@ struct storage;
 CHECKED enum status storage_open(struct uv_loop_s *loop, const char *dir, struct storage **ret,
                                  const char **errmsg);
 
-/* Set the callback for write failures that libraft would otherwise retry forever. It runs at most
- * once, on the event loop thread. The disk contents are then unknown, and the process must exit. */
+/* Set the callback for write failures that libraft would otherwise retry forever. It runs on the
+ * event loop thread, for the first failure. The disk contents are then unknown, and the process
+ * must exit.
+ *
+ * It also runs for any failure while the backend is closing, and must then not return: libraft
+ * would store the failed write in a timer that it is closing, and crash or never finish. */
 void storage_on_failure(struct storage *s, void (*failed_cb)(void *arg, const char *errmsg),
                         void *arg);
 
