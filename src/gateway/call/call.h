@@ -76,6 +76,7 @@ struct call_begin {
 	uint64_t after;      /* with id: log index that precedes all attempts */
 	bool stalled;        /* this node cannot write, and BEGIN may or may not be committed */
 	bool marker_pending; /* the dispatch marker is being created */
+	bool keyed_session;  /* sessionless, and its session's ID comes from an Idempotency-Key */
 	/* Reasons not to dispatch the call even if its BEGIN event wins: */
 	bool duplicate;    /* an earlier attempt may have executed it */
 	const char *error; /* static message of the JSON-RPC error to end it with, or NULL */

@@ -1,6 +1,7 @@
 #include "gateway/call/calls.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "gateway/call/authorize.h"
 #include "gateway/call/backlog.h"
@@ -29,6 +30,7 @@
 
 bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct call_params *params)
 {
+	static const struct session_id no_session;
 	struct gateway_call *call;
 
 	if (!policy_hook_prepare_request(params->request, params->entry))
@@ -45,6 +47,8 @@ bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct c
 	call->may_be_task = s->accepts_task;
 	call->is_task = s->starts_task;
 	call->undispatched = true;
+	call->begin.keyed_session = call->client.sessionless &&
+	                            memcmp(&call->session.id, &no_session, sizeof no_session) != 0;
 	call->owner = params->owner;
 	gateway_call_plan_journal(call, s);
 	if (gateway_call_needs_journal(call))
