@@ -440,6 +440,11 @@ void process_run_iteration(struct node *node)
 	world_set_wakeup(node, INT64_MAX);
 	if (node->state == PROCESS_DOWN || node->paused)
 		return;
+	/* A wakeup from the iteration that stalled must wait, or the node's clock would go back. */
+	if (process_is_stalled(node)) {
+		process_wake_at(node, node->stalled_until_us);
+		return;
+	}
 	flood_us = flood_accept_batch(node);
 	node->ahead_us += flood_us;
 	disk_run(&node->disk);
