@@ -1,5 +1,6 @@
 #include "upstream/config/file.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -96,6 +97,7 @@ static bool add_entry(struct upstream_file *file, const char *name, json_t *entr
 	                           : upstream_config_parse(file, name, entry, &config, cause);
 
 	if (st == ST_OK) {
+		assert(config != NULL);
 		queue_push(&file->configs, &config->link);
 		return true;
 	}

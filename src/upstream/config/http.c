@@ -59,13 +59,14 @@ static enum status append_header(struct upstream_config *config, struct buf *b, 
 {
 	static const char token_chars[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	                                  "0123456789!#$%&'*+-.^_`|~"; /* RFC 9110, 5.6.2 */
+	json_t *written = json_object_get(headers, name);
 	char *value = NULL;
 	const bool valid_name = name[0] != '\0' && name[strspn(name, token_chars)] == '\0';
 	enum status st;
 
-	if (valid_name && user_values_has_reference(config, json_object_get(headers, name)))
-		return user_values_add(config, name, json_object_get(headers, name), reason);
-	st = read_string(config, headers, name, &value, reason);
+	if (valid_name && user_values_has_reference(config, written))
+		return user_values_add(config, name, written, reason);
+	st = variables_expand(config, written, name, &value, reason);
 	if (st == ST_OK && value[0] != '\0' &&
 	    (value[0] == ' ' || value[strlen(value) - 1] == ' ')) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,

@@ -203,7 +203,7 @@ bool cgroup_tree_setup(uint64_t memory_budget)
 	char delegated[HOST_PATH_MAX];
 	const char *obstacle = find_delegated_cgroup(delegated);
 	struct host_limits host;
-	pthread_t sweeper;
+	pthread_t sweeper = 0;
 	uint64_t budget;
 	int error;
 
