@@ -64,12 +64,17 @@ def test_records():
         invalid, response = call(client, forged)
         assert response["error"]["message"].endswith(f"(request ID: {invalid})"), response
         assert lab.wait_record(request_id=invalid, outcome="invalid")["tool"] == forged.encode()[:256].decode() + "..."
-        read, _ = call(client, "read", name="two")
-        lab.wait_record(request_id=read, outcome="ok", mutating=False)
-        wait_until(lambda: read in Log(lab.path).text(), 30, "the moved file is replaced")
+        reads = []
+
+        def reaches_new_file():
+            """Records go to the moved file for as long as it has lines that are not yet synced."""
+            reads.append(call(client, "read", name="two")[0])
+            lab.wait_record(request_id=reads[-1], outcome="ok", mutating=False)
+            return reads[-1] in Log(lab.path).text()
+        wait_until(reaches_new_file, 30, "the moved file is replaced")
         lab.deny(1)
         lab.wait_record(outcome="unauthenticated")
-        assert len(lab.records()) == 5 and len(lab.records(tool="apply")) == 1, lab.records()
+        assert len(lab.records()) == 4 + len(reads) and len(lab.records(tool="apply")) == 1, lab.records()
 
         latest = sorted(lab.records(), key=lambda r: (r["time"], r["request_id"]))[-3:]
         listed = lab.calls("--limit", "3")["calls"]
@@ -78,7 +83,7 @@ def test_records():
         assert lab.calls("--request-id", invalid, "--outcome", "ok")["calls"] == []
         assert lab.calls("--since", "2999-01-01T00:00")["calls"] == []
         table = lab.nodes[0].run("erlmcp-admin", "calls").stdout
-        assert table.count("\n") == 6 and "\x1b" not in table and written in table, table
+        assert table.count("\n") == 5 + len(reads) and "\x1b" not in table and written in table, table
 
         def flood():
             for _ in range(50):
