@@ -17,9 +17,9 @@ import pytest
 
 import balancers
 import fabric
-from curl import WRITE
+from curl import CURL, WRITE
 from lab import WAIT_TIMEOUT_S, Log, wait_until
-from mcp import CLIENTS, NODE, PORT
+from mcp import CLIENTS, NODE, PORT, Tools
 from rolling import Cluster
 from stalls import RELAXED_TIMEOUTS, premise
 
@@ -229,3 +229,21 @@ def test_haproxy_stops_gracefully():
         wait_until(lambda: not listeners().strip(), WAIT_TIMEOUT_S, "HAProxy closes its listeners")
         connection.send(body)
         assert connection.getresponse().status == 200
+
+
+@pytest.mark.parametrize("name", FAULT_CASES)
+def test_resend_to_fenced_node(name):
+    """the model is warned if its call is running, and the proxy's last attempt reaches a node that is also fenced"""
+    request = json.loads(WRITE)
+    request["params"]["arguments"]["gate"] = "open"
+    headers = ["-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write"]
+    with (Tools(mode="bridge", **RELAXED_TIMEOUTS) as lab, lab.on_bridge(), balancers.balanced(lab, name) as url,
+          subprocess.Popen([*CURL, "-k", "-m", str(CALL_MAX_S), *headers, "-d", json.dumps(request), url],
+                           stdout=subprocess.PIPE, text=True) as curl):
+        lab.worker()
+        for node in lab.nodes[:2]:
+            lab.isolate(node)
+        text = curl.stdout.read()
+        lab.open_gate()
+        wait_until(lambda: lab.written() == ["kept"], WAIT_TIMEOUT_S, "the tool takes effect")
+        assert "may have taken effect" in text, text

@@ -82,8 +82,8 @@ static void send_unverifiable(struct mcp_request *request)
 
 	(void)snprintf(reason, sizeof reason,
 	               "cannot verify the credential: %s; this attempt was not executed: try "
-	               "another node",
-	               request->auth.reason);
+	               "another node%s",
+	               request->auth.reason, request_resend_warning(request));
 	request_put_error(request, &text, NULL, RPC_REJECTED, reason, NULL);
 	request_send_buf(request, 503, &(struct http_field){"Retry-After", "1"}, &text);
 }

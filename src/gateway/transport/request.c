@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
@@ -173,12 +174,25 @@ bool request_reject(struct mcp_request *request, unsigned http_status, int rpc_c
 	return false;
 }
 
+const char *request_resend_warning(const struct mcp_request *request)
+{
+	if (!request->has_idempotency_key || request->http_method != HTTP_METHOD_POST)
+		return "";
+	if (request->entry != NULL)
+		return request->entry->read_only ? "" : MCP_RESEND_WARNING;
+	/* The body may not have been parsed, or this node may not know the tool yet. */
+	if (request->message.method == NULL || strcmp(request->message.method, "tools/call") == 0)
+		return MCP_RESEND_WARNING;
+	return "";
+}
+
 void request_send_unavailable(struct mcp_request *request, const json_t *id, enum status st)
 {
-	char reason[160];
+	char reason[256];
 
-	(void)snprintf(reason, sizeof reason, "%s; this attempt was not executed: try another node",
-	               status_text(st));
+	(void)snprintf(reason, sizeof reason,
+	               "%s; this attempt was not executed: try another node%s", status_text(st),
+	               request_resend_warning(request));
 	request_send_error(request, 503, id, RPC_REJECTED, reason);
 }
 

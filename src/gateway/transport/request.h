@@ -343,6 +343,10 @@ void request_put_error(struct mcp_request *request, struct buf *text, const json
 void request_send_error(struct mcp_request *request, unsigned http_status, const json_t *id,
                         int rpc_code, const char *reason);
 
+/* Return MCP_RESEND_WARNING if the request could be a proxy's resend of a mutating call, and an
+ * empty string otherwise. */
+const char *request_resend_warning(const struct mcp_request *request);
+
 /* Send 503 with a JSON-RPC error that gives st as the cause, states that the request was not
  * executed and advises trying another node. */
 void request_send_unavailable(struct mcp_request *request, const json_t *id, enum status st);
