@@ -273,8 +273,10 @@ void node_stop(struct node *n, int exit_code, const char *reason)
 
 	if (n->closed)
 		return;
-	/* A failure during the drain determines the exit code. */
-	if (!repeated || (exit_code != EXIT_STOPPED && n->exit_code == EXIT_STOPPED))
+	/* A failure during the drain determines the exit code. A failed write also replaces other
+	 * failures, because close_all() must know that the storage will not close. */
+	if (!repeated ||
+	    (exit_code != n->exit_code && (n->exit_code == EXIT_STOPPED || exit_code == EXIT_DISK)))
 		announce_stop(n, exit_code, reason);
 	else if (!n->stop_now)
 		log_line(n->log, LOG_INFO, "Stopping immediately: %s", reason);
