@@ -282,6 +282,14 @@ def test_data_directory_of_another_user():
         expect_rejection(node, "symbolic link", "cluster", "recover")
         assert pathlib.Path(file).read_bytes() == contents
 
+        # The same user can place links in a directory of root's that it writes through a group.
+        shutil.rmtree(node.data)
+        os.mkdir(node.data)
+        os.chown(node.data, 0, NOBODY)
+        os.chmod(node.data, 0o770)
+        expect_rejection(node, "chmod go-w", "restore", file)
+        assert not os.listdir(node.data)
+
 
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_recover_while_empty_nodes_run(cluster):

@@ -51,6 +51,21 @@ static int report_failure(const struct cli *c, const char *error)
 	return CLI_FAILED;
 }
 
+/* Return true if only root can write a directory of root's with this mode. Otherwise print an
+ * error: another user could make root overwrite any file, by placing symbolic links there. */
+static bool check_root_only(const struct cli *c, const char *data_dir, mode_t mode)
+{
+	if ((mode & (S_IWGRP | S_IWOTH)) == 0)
+		return true;
+	(void)fprintf(
+	    stderr,
+	    "%s: other users can write the data directory %s, so it is not safe to change "
+	    "it as root. Nothing was changed. Repeat the command as the node's user, or "
+	    "use `chmod go-w` on the directory if the node runs as root\n",
+	    c->program, data_dir);
+	return false;
+}
+
 /* Return true if the node will be able to use files that this process creates in its data
  * directory. Otherwise print an error.
  *
@@ -64,12 +79,14 @@ static bool check_data_dir_owner(const struct cli *c, const char *data_dir)
 	const struct passwd *owner;
 	struct stat info;
 	char user[64];
+	mode_t mode;
 
 	(void)snprintf(path, sizeof path, "%s/identity", data_dir);
 	if (geteuid() != 0 || stat(data_dir, &info) != 0)
 		return true;
+	mode = info.st_mode;
 	if (info.st_uid == 0 && (lstat(path, &info) != 0 || info.st_uid == 0))
-		return true;
+		return check_root_only(c, data_dir, mode);
 	owner = getpwuid(info.st_uid);
 	if (owner != NULL)
 		(void)snprintf(user, sizeof user, "%s", owner->pw_name);
