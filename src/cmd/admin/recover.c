@@ -57,12 +57,12 @@ static bool check_root_only(const struct cli *c, const char *data_dir, mode_t mo
 {
 	if ((mode & (S_IWGRP | S_IWOTH)) == 0)
 		return true;
-	(void)fprintf(
-	    stderr,
-	    "%s: other users can write the data directory %s, so it is not safe to change "
-	    "it as root. Nothing was changed. Repeat the command as the node's user, or "
-	    "use `chmod go-w` on the directory if the node runs as root\n",
-	    c->program, data_dir);
+	(void)fprintf(stderr,
+	              "%s: other users can write the data directory %s, so it is not safe to "
+	              "change it as root. Nothing was changed. Repeat the command as the node's "
+	              "user. If the node runs as root, use `chmod go-w` on the directory, and "
+	              "remove any files and links that other users have created there\n",
+	              c->program, data_dir);
 	return false;
 }
 
