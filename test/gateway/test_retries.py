@@ -163,6 +163,14 @@ def test_fenced_during_call():
         wait_until(lambda: lab.written() == ["kept"], 30, "the tool takes effect")
         assert status == 503 and "fenced" in text and "may have taken effect" in text, text
 
+        # Only a tool call with a key can be a proxy's resend of that call.
+        key = ("-H", "Idempotency-Key: 1")
+        listing = {**request, "method": "tools/list"}
+        for headers, body, is_warned in [((*WRITE_HEADERS, *key), request, True), (WRITE_HEADERS, request, False),
+                                         ((*WRITE_HEADERS[:2], "-H", "Mcp-Method: tools/list", *key), listing, False)]:
+            status, _, text = curl_mcp(node, *headers, body=body)
+            assert status == 503 and ("may have taken effect" in text) == is_warned, text
+
 
 @pytest.mark.partitions
 @pytest.mark.parametrize("role", ["leader", "follower"])

@@ -34,6 +34,12 @@ static const unsigned transitions[CALL_STATES] = {
     [CALL_DONE] = TO(DONE),
 };
 
+bool gateway_call_is_keyed(const struct gateway_call *call)
+{
+	return call->begin.keyed_session ||
+	       json_object_get(call->request, MCP_IDEMPOTENCY_KEY) != NULL;
+}
+
 bool gateway_call_is_executor(const struct gateway_call *call)
 {
 	return (1U << call->state &

@@ -252,6 +252,8 @@ void gateway_call_clear_input(struct gateway_call *call);
 bool gateway_call_is_executor(const struct gateway_call *call);
 /* Return whether a local client or an entry node is waiting for the call's result. */
 bool gateway_call_has_listeners(const struct gateway_call *call);
+/* Return whether the call's request had an Idempotency-Key, so that a proxy may send it again. */
+bool gateway_call_is_keyed(const struct gateway_call *call);
 /* Return whether the call must have a journal before it is dispatched. */
 static inline bool gateway_call_needs_journal(const struct gateway_call *call)
 {

@@ -75,9 +75,10 @@ void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribe
 void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
                                     const char *message)
 {
-	/* An earlier attempt to forward the call may have reached its target. */
+	/* An earlier attempt by this node or by a proxy may have reached its target. */
 	const bool may_have_started = reason == ABORT_NODE_UNAVAILABLE ||
-	                              (reason == ABORT_UNAVAILABLE && call->begin.after != 0);
+	                              (reason == ABORT_UNAVAILABLE &&
+	                               (call->begin.after != 0 || gateway_call_is_keyed(call)));
 	char text[256];
 
 	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&

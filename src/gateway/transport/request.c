@@ -176,14 +176,12 @@ bool request_reject(struct mcp_request *request, unsigned http_status, int rpc_c
 
 const char *request_resend_warning(const struct mcp_request *request)
 {
-	if (!request->has_idempotency_key || request->http_method != HTTP_METHOD_POST)
-		return "";
-	if (request->entry != NULL)
-		return request->entry->read_only ? "" : MCP_RESEND_WARNING;
-	/* The body may not have been parsed, or this node may not know the tool yet. */
-	if (request->message.method == NULL || strcmp(request->message.method, "tools/call") == 0)
-		return MCP_RESEND_WARNING;
-	return "";
+	/* A tool that is read-only now may have been mutating at the first attempt. */
+	const bool may_be_call = request->method == NULL
+	                             ? request->http_method == HTTP_METHOD_POST
+	                             : strcmp(request->method->name, "tools/call") == 0;
+
+	return request->has_idempotency_key && may_be_call ? MCP_RESEND_WARNING : "";
 }
 
 void request_send_unavailable(struct mcp_request *request, const json_t *id, enum status st)

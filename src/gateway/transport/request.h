@@ -343,7 +343,7 @@ void request_put_error(struct mcp_request *request, struct buf *text, const json
 void request_send_error(struct mcp_request *request, unsigned http_status, const json_t *id,
                         int rpc_code, const char *reason);
 
-/* Return MCP_RESEND_WARNING if the request could be a proxy's resend of a mutating call, and an
+/* Return MCP_RESEND_WARNING if the request could be a proxy's resend of a tool call, and an
  * empty string otherwise. */
 const char *request_resend_warning(const struct mcp_request *request);
 

@@ -14,6 +14,7 @@
 #include <openssl/evp.h>
 
 #include "gateway/access/access.h"
+#include "gateway/call/listeners.h"
 #include "gateway/catalog/resolve.h"
 #include "gateway/catalog/subscribe.h"
 #include "gateway/core/digest.h"
@@ -287,6 +288,16 @@ struct pending_session_read {
 	struct resume_token token;
 };
 
+/* A request with a requestState continues a call that has already started. */
+static void reject_resumption(struct response *response, enum status st)
+{
+	char reason[256];
+
+	(void)snprintf(reason, sizeof reason, "%s%s", status_text(st),
+	               response->task == TASKS_NONE ? ". " CALL_UNFINISHED_MESSAGE : "");
+	response_send_error(response, 503, response->id, RPC_REJECTED, reason);
+}
+
 static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct pending_session_read *pending = CONTAINER_OF(a, struct pending_session_read, lookup);
@@ -303,8 +314,7 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 	response->gateway->process =
 	    reply->outcome == IPC_DONE ? reply->first : response->gateway->process;
 	if (reply->outcome == IPC_REJECTED)
-		response_send_error(response, 503, response->id, RPC_REJECTED,
-		                    status_text(reply->st));
+		reject_resumption(response, reply->st);
 	else if (s.next == 0)
 		response_send_error(response, 400, response->id, RPC_INVALID_PARAMS,
 		                    "the task or requestState has expired");
