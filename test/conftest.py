@@ -1,18 +1,18 @@
 """Fixtures and options of all Python tests. See doc/internals/testing.md."""
 
 import os
+import random
 
 import pytest
 
 import fabric
-import sanitizers
 import stalls
 from lab import THOROUGH, build_directory
 
 
 def pytest_addoption(parser, pluginmanager):
-    pluginmanager.import_plugin("stall_plugin")
-    pluginmanager.import_plugin("report_plugin")
+    for name in ("selection_plugin", "sanitizer_plugin", "stall_plugin", "report_plugin"):
+        pluginmanager.import_plugin(name)
     parser.addoption("--short", action="store_true", help="Kubernetes: only the cases marked short, on three nodes")
     parser.addoption("--relaxed", action="store_true", help="Kubernetes: longer timeouts (implied by --short)")
     parser.addoption("--write", action="store_true", help="clients, popular: rewrite the table of results in doc/")
@@ -27,8 +27,6 @@ def pytest_report_header():
 
 
 def pytest_collection_modifyitems(config, items):
-    if not THOROUGH:
-        items[:] = [item for item in items if not item.get_closest_marker("thorough")]
     if config.getoption("short"):
         items[:] = [item for item in items if item.get_closest_marker("short")]
 
@@ -39,17 +37,9 @@ def pytest_collection_finish(session):
 
 
 @pytest.fixture(autouse=True)
-def sanitizer_reports():
-    """Fail the test if a process that it started writes a sanitizer report."""
-    with sanitizers.checked():
-        yield
-
-
-@pytest.fixture(autouse=True, scope="module")
-def shared_sanitizer_reports():
-    """The same for a cluster that a file's tests share, which starts before any of them."""
-    with sanitizers.checked():
-        yield
+def fixed_seed(request):
+    """Make the same random choices in every run, except in the long forms."""
+    random.seed(None if THOROUGH else request.node.name)
 
 
 @pytest.fixture

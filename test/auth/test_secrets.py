@@ -14,7 +14,6 @@ import uuid
 import pytest
 
 import busy
-import sanitizers
 import team
 from diagnostics import alarms
 from gateway import Gateway, processes, rewrite
@@ -82,7 +81,7 @@ def servers(url):
 
 @pytest.fixture(name="lab", scope="module")
 def lab_fixture():
-    with sanitizers.checked(), HttpUpstream() as web, SignInCluster(3, provider=False, **servers(web.url)) as lab:
+    with HttpUpstream() as web, SignInCluster(3, provider=False, **servers(web.url)) as lab:
         web.RequestHandlerClass, web.cookies, web.holding, web.released = Balanced, {}, threading.Event(), threading.Event()
         lab.web, lab.pasted = web, []
         lab.settings.update(RELAXED_TIMEOUTS)
@@ -382,6 +381,7 @@ def test_control_without_key():
         assert readable_kinds(lab, team.create_key(node, "alice")) == KINDS
 
 
+@pytest.mark.needs("old release")
 def test_stored_calls_are_sealed():
     """beside 0.4.0, all that it can do without is encrypted; after the upgrade, everything is, without base64"""
     release = previous_release(version="0.4.0")

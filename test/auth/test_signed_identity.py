@@ -11,7 +11,6 @@ import subprocess
 
 import pytest
 
-import sanitizers
 import team
 from balancer import Balancer
 from gateway import Gateway, python, rewrite
@@ -32,7 +31,7 @@ UPSTREAMS = {"mcp": "http", "sessionless": "http", "sse": "sse"}
 def lab_fixture():
     if not os.path.exists(NODE):
         pytest.skip("the official packages are not installed: tools/deps/node.sh")
-    with sanitizers.checked(), SignInCluster(3, provider=False, good=python("good", state="shared")) as lab:
+    with SignInCluster(3, provider=False, good=python("good", state="shared")) as lab:
         rules = {"groups": {"admins": ["alice"]}, "rules": [{"users": ["*"], "upstreams": ["*"]}]}
         lab.settings.update(RELAXED_TIMEOUTS,
                             ERLMCP_MCP_RULES_FILE=write_private(os.path.join(lab.directory, "rules"), json.dumps(rules)))

@@ -322,7 +322,7 @@ def main():
     options = parser.parse_args()
     for seed in range(options.seed, options.seed + options.seeds):
         print(f"seed {seed}", flush=True)
-        with sanitizers.checked():
+        with sanitizers.collected() as reports, reports.checked(wait=True):
             run(seed, options.rounds, options.nodes, options.faults, options.keep)
 
 

@@ -11,7 +11,6 @@ import zlib
 
 import pytest
 
-import sanitizers
 from gateway import Gateway, rewrite
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
@@ -107,7 +106,7 @@ class Sticky(Handler):
 
 @pytest.fixture(name="lab", scope="module")
 def lab_fixture():
-    with sanitizers.checked(), contextlib.ExitStack() as stack, Gateway() as lab:
+    with contextlib.ExitStack() as stack, Gateway() as lab:
         lab.web = web = {name: stack.enter_context(Upstream(handler, secret=secret)) for name, handler, secret in (
             ("own", Forgetful, None), ("all", Forgetful, None), ("token", Forgetful, "hush"), ("lists", Forgetful, None),
             ("kept", Forgetful, None), ("login", Handler, "hush"),

@@ -29,6 +29,7 @@ import threading
 import time
 
 import fabric
+import sanitizers
 
 CPU_INTERVAL_S = 0.01
 CPU_STALL_S = 0.04  # a fifth of an election timeout
@@ -93,6 +94,7 @@ def probe_cpu(cpu):
 def probe():
     """Probe each CPU, and the file system that holds the data directories, until terminated."""
     fabric.die_with_parent()
+    sanitizers.remove_own_mark()
     with tempfile.TemporaryFile() as file:
         def sync():
             os.pwrite(file.fileno(), b"x", 0)

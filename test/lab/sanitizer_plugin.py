@@ -1,0 +1,37 @@
+"""Fail a test if a process that it started writes a sanitizer report (sanitizers.py)."""
+
+import os
+
+import pytest
+
+import sanitizers
+from lab import build_directory
+
+shared_fixtures = set()
+
+
+def is_sanitized():
+    program = os.path.join(build_directory(), "src", "cmd", "erlmcp")
+    return os.path.exists(program) and sanitizers.replaces_allocator(program)
+
+
+def pytest_collection_finish(session):
+    """Find our fixtures that outlive a test. Those of pytest and its plugins have no base ID."""
+    for item in session.items:
+        for name, definitions in item._fixtureinfo.name2fixturedefs.items():  # pytest has no public equivalent
+            if definitions[-1].scope != "function" and definitions[-1].baseid:
+                shared_fixtures.add(name)
+
+
+@pytest.fixture(autouse=True, scope="session")
+def all_sanitizer_reports():
+    with sanitizers.collected() as reports, reports.checked(wait=is_sanitized()):
+        yield reports
+
+
+@pytest.fixture(autouse=True)
+def sanitizer_reports(request, all_sanitizer_reports):
+    """A test may restart the nodes of a shared cluster, so its processes are then awaited after the last test."""
+    shares_processes = bool(shared_fixtures.intersection(request.fixturenames))
+    with all_sanitizer_reports.checked(wait=is_sanitized() and not shares_processes):
+        yield
