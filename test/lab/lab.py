@@ -38,6 +38,8 @@ import sanitizers
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 THOROUGH = bool(os.environ.get("LAB_THOROUGH"))  # selects the long forms of tests, for `make test-release`
 COOKIE = "lab-cookie"
+# tools/test.sh sets another port if a server on the host has taken the default.
+HTTP_PORT = int(os.environ.get("LAB_HTTP_PORT", 8080))
 POLL_S = 0.01
 POLL_MAX_S = 0.2
 POLL_BACKOFF = 0.05  # the polling interval, as a share of the time waited so far
@@ -226,6 +228,7 @@ class Node:
                 "ERLMCP_DIST_INTERFACE": self.lab.fabric.address(self.host),
                 "PATH": self.lab.programs + ":" + os.environ["PATH"],
                 "LAB_HOLD_POINTS": self.hold_points,
+                **({"ERLMCP_HTTP_PORT": str(HTTP_PORT)} if "LAB_HTTP_PORT" in os.environ else {}),
                 **self.lab.fabric.settings, **self.lab.settings, **self.settings}
 
     # Process lifecycle

@@ -12,14 +12,14 @@ import time
 from unittest import SkipTest
 
 from balancer import Balancer
-from lab import POLL_MAX_S, TOP, Lab, check_exits, unexpected_exits, wait_until
+from lab import HTTP_PORT, POLL_MAX_S, TOP, Lab, check_exits, unexpected_exits, wait_until
 from stalls import premise
 
 CLIENTS = os.path.join(TOP, "test", "sdk")
 NODE = next(iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*", "bin", "node"))), "")
 SUITE = os.path.join(CLIENTS, "node_modules", ".bin", "conformance")
 FIXTURES = os.path.join(CLIENTS, "fixtures.json")  # the catalog that the conformance suite expects
-PORT = 8080
+PORT = HTTP_PORT
 OFFER_SESSIONLESS = {"ERLMCP_MCP_PREFER_SESSIONS": "false"}  # for clients that are pinned to 2026-07-28
 CONFORMANCE_SETTINGS = {"2025-11-25": {}, "2026-07-28": OFFER_SESSIONLESS}
 TOOLS = {

@@ -2,9 +2,9 @@
 
 import json
 
-from lab import NoResponse
+from lab import HTTP_PORT, NoResponse
 
-PORT = 8080
+PORT = HTTP_PORT
 CURL_CANNOT_CONNECT = 7
 OPENMETRICS = "application/openmetrics-text;version=1.0.0"
 

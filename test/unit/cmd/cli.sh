@@ -16,14 +16,15 @@ cleanup() {
 trap cleanup EXIT
 trap 'exit 1' INT TERM
 
-# Reserve ten ports below the ephemeral range. A lock held until this script exits keeps
+# Reserve ten free ports below the ephemeral range. A lock held until this script exits keeps
 # concurrent runs from using the same ports.
-lock_dir=${TMPDIR:-/tmp}/erlmcp-cli-ports
+lock_dir=${TMPDIR:-/tmp}/erlmcp-cli-ports-$(id -u)
 mkdir -p "$lock_dir"
 port=
 for base_port in $(seq 30000 10 32750); do
 	exec 9>"$lock_dir/$base_port"
-	flock -n 9 && port=$base_port && break
+	flock -n 9 || continue
+	[ -z "$(ss -Hltn "sport >= $base_port and sport < $((base_port + 10))")" ] && port=$base_port && break
 done
 if [ -z "$port" ]; then
 	echo "Bail out! all ports of $lock_dir are taken"

@@ -6,13 +6,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/un.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "erlang/net/net.h"
+#include "lib/net/socket.h"
 #include "testing.h"
 
 enum { AWAIT_TIMEOUT_MS = 10000, NODES_MAX = 4 };
+/* Each fixture takes a block of ports below the ephemeral range. */
+enum { FIRST_PORT = 10000, BLOCK_PORTS = NODES_MAX + 1, PORT_BLOCKS = 4000 };
 
 /* The distribution layer of one test node, and the events that its callbacks have recorded. */
 struct node {
@@ -39,6 +43,7 @@ struct fixture {
 	const char *interface;       /* listen address */
 	const char *previous_cookie; /* of the nodes that start next, or NULL */
 	uint16_t base_port;          /* EPMD port; the listen ports follow it */
+	int port_lock;               /* a socket that keeps other fixtures from these ports */
 	struct node nodes[NODES_MAX];
 	bool expired;
 	unsigned closed;
@@ -204,9 +209,31 @@ static inline void on_timeout(uv_timer_t *timer)
 		assert_true(condition);                                                          \
 	} while (0)
 
+/* Take the block that starts at w->base_port, unless a fixture or another program uses it. */
+static inline bool try_ports(struct fixture *w)
+{
+	struct sockaddr_un name = {.sun_family = AF_UNIX};
+	bool is_free;
+	int fd;
+
+	/* An abstract name disappears with its socket. */
+	(void)snprintf(name.sun_path + 1, sizeof name.sun_path - 1, "erlmcp-test-ports-%u",
+	               w->base_port);
+	w->port_lock = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	is_free = bind(w->port_lock, (const struct sockaddr *)&name, sizeof name) == 0;
+	for (unsigned i = 0; is_free && i < BLOCK_PORTS; i++) {
+		is_free = net_socket_listen("", (uint16_t)(w->base_port + i), &fd) == ST_OK;
+		if (is_free)
+			close(fd);
+	}
+	if (!is_free)
+		close(w->port_lock);
+	return is_free;
+}
+
 static inline int fixture_open(void **state)
 {
-	static unsigned round;
+	static unsigned next_block;
 	struct fixture *w = calloc(1, sizeof *w);
 
 	if (w == NULL || uv_loop_init(&w->loop) != 0 || uv_timer_init(&w->loop, &w->timeout) != 0)
@@ -214,11 +241,13 @@ static inline int fixture_open(void **state)
 	w->timeout.data = w;
 	w->host = "127.0.0.1";
 	w->interface = w->host;
-	/* Use ports below the ephemeral range that differ between processes and consecutive
-	 * tests. */
-	w->base_port = (uint16_t)(10000 + (unsigned)getpid() % 2000 * 10 + round++ % 2 * 5);
 	*state = w;
-	return 0;
+	for (unsigned tries = 0; tries < PORT_BLOCKS; tries++) {
+		w->base_port = (uint16_t)(FIRST_PORT + next_block++ % PORT_BLOCKS * BLOCK_PORTS);
+		if (try_ports(w))
+			return 0;
+	}
+	return -1;
 }
 
 static inline int fixture_close(void **state)
@@ -233,6 +262,7 @@ static inline int fixture_close(void **state)
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	if (uv_loop_close(&w->loop) != 0)
 		return -1;
+	close(w->port_lock);
 	free(w);
 	return 0;
 }

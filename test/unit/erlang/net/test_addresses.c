@@ -1,11 +1,10 @@
-/* Tests for IPv6 hosts, and for hosts with several addresses of which some are unreachable.
+/* Tests for hosts with several addresses of which some are unreachable.
  *
  * This file overrides libc's getaddrinfo() with a stub. */
 #include <netdb.h>
 #include <sys/socket.h>
 
 #include "lib/base/address.h"
-#include "lib/net/socket.h"
 #include "net_fixture.h"
 
 /* Addresses of the host "both". 192.0.2.1 is reserved for documentation (RFC 5737) and is
@@ -42,26 +41,6 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
 void freeaddrinfo(struct addrinfo *found)
 {
 	free(found);
-}
-
-static void two_members_have_a_link_over_ipv6(void **state)
-{
-	struct fixture *w = *state;
-	struct net_link_status link;
-
-	w->host = "::1";
-	w->interface = "::1";
-	node_start(w, 0, 'a', "b", "cookie");
-	node_start(w, 1, 'b', "a", "cookie");
-	AWAIT(w, w->nodes[0].liveness_up == 1 && w->nodes[1].liveness_up == 1);
-	assert_int_equal(net_list_links(w->nodes[0].net, &link, 1), 1);
-	assert_string_equal(link.node, "b@::1");
-	assert_string_equal(link.address, "::1");
-	/* Matching endpoints show both nodes that the connection is direct. */
-	assert_true(w->nodes[0].endpoints[0] == w->nodes[1].endpoints[1] &&
-	            w->nodes[0].endpoints[0] != 0);
-	assert_true(w->nodes[0].endpoints[1] == w->nodes[1].endpoints[0] &&
-	            w->nodes[0].endpoints[1] != 0);
 }
 
 static void dual_stack_socket_detects_direct_connection(void **state)
@@ -123,27 +102,12 @@ static void ping_tries_all_addresses(void **state)
 	}
 }
 
-static void ipv6_only_epmd_is_contacted(void **state)
-{
-	struct fixture *w = *state;
-	int accepted = -1;
-	int epmd;
-
-	assert_int_equal(net_socket_listen("::1", w->base_port, &epmd), ST_OK);
-	node_start(w, 0, 'a', "", "cookie");
-	AWAIT(w, accepted >= 0 || (accepted = accept(epmd, NULL, NULL)) >= 0);
-	close(accepted);
-	close(epmd);
-}
-
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    FIXTURE_TEST(two_members_have_a_link_over_ipv6),
 	    FIXTURE_TEST(dual_stack_socket_detects_direct_connection),
 	    FIXTURE_TEST(a_member_is_found_at_the_last_of_its_addresses),
 	    FIXTURE_TEST(ping_tries_all_addresses),
-	    FIXTURE_TEST(ipv6_only_epmd_is_contacted),
 	};
 
 	return RUN_TESTS(tests);

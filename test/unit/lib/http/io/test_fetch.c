@@ -124,11 +124,8 @@ int main(void)
 
 	(void)unsetenv("no_proxy");
 	(void)unsetenv("NO_PROXY");
-	/* Not skip(), which some versions of cmocka report as a failure. */
-	if (unshare(CLONE_NEWNET) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) != 0) {
-		puts("1..0 # SKIP needs a network namespace: run as root (sudo), or in a container "
-		     "with --privileged");
-		return 0;
-	}
+	if (unshare(CLONE_NEWNET) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) != 0)
+		return skip_all_tests("needs a network namespace: run as root (sudo), or in a "
+		                      "container with --privileged");
 	return RUN_TESTS(tests);
 }
