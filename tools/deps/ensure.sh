@@ -52,12 +52,11 @@ choose() {
 	echo "$name"
 }
 
+# Run a command as root, with its output in $log. The prompts and errors of sudo stay visible.
 as_root() {
-	if [ "$(id -u)" = 0 ]; then
-		"$@"
-	else
-		sudo "$@"
-	fi
+	set -- sh -c 'exec "$@" </dev/null 2>&1' sh "$@"
+	[ "$(id -u)" = 0 ] || set -- sudo "$@"
+	"$@" >>"$log"
 }
 
 # Release 0.4.0 added these files. They stop updates of other backports, and can break APT.
@@ -81,8 +80,15 @@ if [ "$(id -u)" != 0 ] && ! command -v sudo >/dev/null; then
 fi
 
 echo "deps: installing these packages and their dependencies: $names"
+log=$(mktemp -t erlmcp-apt.XXXXXX)
+echo "deps: this can take a few minutes; APT's output is in $log meanwhile"
 # An unrelated source may be unreachable. The installation fails if a needed one is.
 as_root apt-get -q update || :
 packages=$(for alternatives in $wanted; do choose "$alternatives"; done)
 # shellcheck disable=SC2086 # a list of words
-as_root tools/deps/install-packages.sh $packages || fail "the installation failed. As root, run:" "apt-get install $names"
+if ! as_root tools/deps/install-packages.sh $packages; then
+	cat "$log" >&2
+	fail "the installation failed. As root, run:" "apt-get install $names"
+fi
+sed -n -e 's/^[0-9]* upgraded, [0-9]* newly installed/deps: &/' -e 's/^\(deps: .*installed\), .*/\1/' -e '/^deps: /p' "$log"
+rm "$log"

@@ -61,5 +61,8 @@ trap finish EXIT
 trap 'exit 130' INT TERM HUP PIPE
 deny_service_starts
 # NEEDRESTART_SUSPEND keeps Ubuntu from restarting the services that use an upgraded library.
-ERLMCP_INSTALLING=1 DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 \
-	apt-get -q install -y --no-install-recommends --no-remove "$@"
+# Nobody sees dpkg's questions, so it keeps edited configuration files. A new system often holds
+# dpkg's lock for its automatic updates.
+LC_ALL=C ERLMCP_INSTALLING=1 DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 \
+	apt-get -q install -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=600 \
+	-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"

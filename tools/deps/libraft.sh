@@ -34,6 +34,7 @@ else
 	prepare_apt "$(dpkg --print-architecture)" # Python may not be installed yet
 fi
 mkdir -p "$target"
+echo "deps: downloading libraft $version"
 
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release | tr -d '"')
 for edit in "" "s/([[:space:]])($codename|(old)*stable)([[:space:]]|\$)/\\1$codename-backports\\4/"; do

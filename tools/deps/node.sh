@@ -14,6 +14,7 @@ cd "$folder" || exit 1
 # Skip the download if the installed packages match the lock file. The packages run on the Node.js
 # among them, so npm's warnings about the version of its own do not apply.
 if ! cmp -s package-lock.json node_modules/.erlmcp-lock; then
+	echo "deps: installing the npm packages of $folder"
 	npm ci --no-audit --no-fund --ignore-scripts --loglevel=error >/dev/null &&
 		cp package-lock.json node_modules/.erlmcp-lock || echo "$skip" >&2
 fi
