@@ -16,6 +16,14 @@ if get_option('optimization') != '0' and get_option('b_sanitize') == 'none'
   add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: 'c')
 endif
 
+if get_option('b_sanitize') == 'address,undefined' and not get_option('b_pie')
+  # With vm.mmap_rnd_bits=32, a position-independent program can be loaded into AddressSanitizer's
+  # heap, and crashes at startup with GCC 12. Debian's compilers default to such programs.
+  add_project_link_arguments('-no-pie', language: 'c')
+  # Linking the hundreds of test programs takes a fifth of the time with LLD.
+  add_project_link_arguments(cc.get_supported_link_arguments('-fuse-ld=lld'), language: 'c')
+endif
+
 src_inc = include_directories('src')
 
 uv_dep = dependency('libuv', version: '>=1.44')

@@ -1,36 +1,45 @@
-#!/bin/sh
-# Configures (once) and builds one of the build directories: tools/build.sh release|asan|clang|tsan|fuzz|lint
+#!/usr/bin/env bash
+# Configures and builds one of the build directories that the Makefile lists: tools/build.sh KIND
 #
 # With WERROR=1, as in CI, a new build directory treats compiler warnings as errors.
-set -eu
+set -euo pipefail
 cd "$(dirname "$0")/.."
 kind=$1
-targets=
-hold_points=
 dir=${BUILD:-build}/$kind
+programs=(src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl)
+# -g1 keeps the line numbers in sanitizer reports, and builds faster than full debug information.
+sanitized=(-Dunit_tests=enabled -Dhold_points=true -Doptimization=1 -Ddebug=false -Dc_args=-g1)
+options=()
+targets=()
 
 case $kind in
-release | lint) set -- ;;
-# -g1 keeps the line numbers in sanitizer reports, and builds faster than full debug information.
-asan) set -- -Dunit_tests=enabled -Db_sanitize=address,undefined -Doptimization=1 -Ddebug=false -Dc_args=-g1 ;;
-clang) set -- -Dunit_tests=enabled ;;
-tsan) set -- -Dunit_tests=enabled -Db_sanitize=thread -Doptimization=1 -Ddebug=false -Dc_args=-g1 ;;
-fuzz)
-	set -- -Dfuzz=true -Db_sanitize=address,undefined -Db_lundef=false \
-		-Ddebug=false -Dc_args='-g1 -fsanitize=fuzzer-no-link'
+release) targets=("${programs[@]}" lab-programs sim/lin/lincheck sim/sim) ;;
+demo)
+	options=(-Dunit_tests=disabled -Dbench=disabled -Doptimization=0 -Ddebug=false)
+	targets=("${programs[@]}")
 	;;
+asan) options=("${sanitized[@]}" '-Db_sanitize=address,undefined' -Db_pie=false) ;;
+tsan)
+	options=("${sanitized[@]}" -Db_sanitize=thread)
+	targets=("${programs[@]}" test/lab/erlmcp-events test/lab/freeze test/unit/lib/os/test_loop_thread)
+	;;
+clang)
+	export CC=clang
+	options=(-Dunit_tests=enabled -Dhold_points=true)
+	;;
+fuzz)
+	export CC=clang
+	options=(-Dfuzz=true '-Db_sanitize=address,undefined' -Db_lundef=false -Ddebug=false
+		'-Dc_args=-g1 -fsanitize=fuzzer-no-link')
+	targets=(fuzzers)
+	;;
+lint) targets=(build.ninja) ;; # the linters need only the list of tests
 *)
 	echo "build: unknown kind $kind" >&2
 	exit 64
 	;;
 esac
-case $kind in
-asan | clang | tsan) hold_points=-Dhold_points=true ;;
-esac
-case $kind in
-clang | fuzz) export CC=clang ;;
-esac
-[ -z "${CROSS_ROOT:-}" ] || set -- "$@" --cross-file "$CROSS_ROOT/meson.ini"
+[ -z "${CROSS_ROOT:-}" ] || options+=(--cross-file "$CROSS_ROOT/meson.ini")
 
 for tool in meson ninja "${CC:-cc}"; do
 	command -v "$tool" >/dev/null || {
@@ -43,27 +52,43 @@ if [ "${CC:-}" = clang ] && command -v ccache >/dev/null; then
 	CC='ccache clang'
 fi
 
-setup_failed() {
-	tail -n 20 "$dir/setup.log" >&2
-	exit 1
+# Set the directory up, or give an existing one the current options.
+configure() {
+	if [ ! -e "$dir/build.ninja" ]; then
+		meson setup "$dir" "${options[@]}" ${WERROR:+--werror}
+	else
+		# Meson rejects an option that is newer than the directory until it has regenerated it.
+		ninja -C "$dir" build.ninja && meson setup --reconfigure "$dir" "${options[@]}"
+	fi
+}
+
+# Reduce Ninja's line for each file to one for each tenth of the work, and keep all other output.
+show_progress() {
+	local line tenths shown=-1
+	while IFS= read -r line; do
+		if [[ $line =~ ^\[([0-9]+)/([0-9]+)\] ]]; then
+			tenths=$((10 * BASH_REMATCH[1] / BASH_REMATCH[2]))
+			if ((tenths != shown && BASH_REMATCH[2] >= 10)); then
+				echo "build: compiling $dir, step ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]}"
+				shown=$tenths
+			fi
+		elif [[ $line != "ninja: Entering directory"* && $line != "ninja: no work to do." ]]; then
+			echo "$line"
+		fi
+	done
 }
 
 mkdir -p "$dir"
 tools/deps/libraft.sh
-if [ ! -e "$dir/build.ninja" ]; then
-	meson setup "$dir" "$@" ${hold_points:+"$hold_points"} ${WERROR:+--werror} >"$dir/setup.log" 2>&1 || setup_failed
-elif [ -n "$hold_points" ] && ! grep -q -e -DHOLD_POINTS "$dir/build.ninja"; then
-	# Meson rejects an option that is newer than the directory until it has regenerated it.
-	{ ninja -C "$dir" build.ninja && meson setup --reconfigure "$dir" "$hold_points"; } >"$dir/setup.log" 2>&1 || setup_failed
+if [ ! -e "$dir/build.ninja" ] || [ "$(cat "$dir/options" 2>/dev/null)" != "${options[*]}" ]; then
+	echo "build: configuring $dir"
+	configure >"$dir/setup.log" 2>&1 || {
+		tail -n 20 "$dir/setup.log" >&2
+		exit 1
+	}
+	echo "${options[*]}" >"$dir/options"
 fi
-case $kind in
-release) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl lab-programs sim/lin/lincheck sim/sim' ;;
-tsan) targets='src/cmd/erlmcp src/cmd/erlmcp-admin src/cmd/epmd src/cmd/erl test/lab/erlmcp-events test/lab/freeze test/unit/lib/os/test_loop_thread' ;;
-fuzz) targets=fuzzers ;;
-lint) targets=build.ninja ;; # the linters need only the list of tests
-esac
-# shellcheck disable=SC2086 # a list of words
-ninja -C "$dir" -j "${JOBS:-2}" --quiet $targets
+NINJA_STATUS='[%f/%t] ' ninja -C "$dir" -j "${JOBS:-2}" "${targets[@]}" | show_progress
 # Short paths for tools that are run manually.
 if [ "$kind" = release ]; then
 	ln -sfn release/sim/sim "${BUILD:-build}/sim"
