@@ -196,7 +196,7 @@ def test_only_trusted_urls_become_links():
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-@pytest.mark.parametrize("n_old", [0, 1])
+@pytest.mark.parametrize("n_old", [0, pytest.param(1, marks=pytest.mark.needs("old release"))])
 def test_search_for_failures_commits_no_revision(n_old):
     """release 0.5.0 uses one message type for the page's query and for reports about files"""
     with SignInCluster(3, provider=False) as lab:

@@ -86,6 +86,7 @@ def test_scope_and_issuer():
         alice.wait_connected()
 
 
+@pytest.mark.needs("old release")
 def test_connections_of_the_previous_release():
     """a connection made with 0.5.0 works until its scope is narrowed, and 0.5.0 can still refresh it"""
     with ProtectedUpstream() as notes, Cluster(1, notes) as lab:

@@ -55,6 +55,7 @@ def test_package_update():
             alice.expect(f"server@2.{version} me@one hush")
 
 
+@pytest.mark.needs("old release")
 def test_tokens_of_0_4_0(version="0.4.0"):
     """tokens that either release has stored, and nobody has used, survive updates during and after an upgrade"""
     with SignInCluster(3, provider=False) as lab:

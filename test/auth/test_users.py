@@ -177,6 +177,7 @@ def test_revocations_are_retried(lab):
     wait_until(lambda: lab.is_revoked("quinn") == lab.is_revoked("dora") == [True], 120, "both are revoked")
 
 
+@pytest.mark.needs("old release")
 @pytest.mark.parametrize("provider", [True, False], ids=["account", "key"])
 def test_capitalized_secrets_of_0_4_0(provider):
     """what was sealed for a capitalized address is readable with any spelling, until the user is removed"""
@@ -200,7 +201,7 @@ def test_capitalized_secrets_of_0_4_0(provider):
         assert lab.is_revoked(account) == [True]
 
 
-@pytest.mark.parametrize("upgraded", [False, True])
+@pytest.mark.parametrize("upgraded", [False, pytest.param(True, marks=pytest.mark.needs("old release"))])
 def test_refresh_tokens_stay_with_their_issuer(upgraded):
     """another provider never receives the refresh token of a login, which works again if the change is reverted"""
     with Cluster(1) as lab, OpenIdProvider() as new:
@@ -215,11 +216,13 @@ def test_refresh_tokens_stay_with_their_issuer(upgraded):
         client.refresh()
 
 
-def test_change_of_issuer():
+@pytest.mark.parametrize("upgraded", [False, pytest.param(True, marks=pytest.mark.needs("old release"))])
+def test_change_of_issuer(upgraded):
     """people keep their secrets after a change of the final slash or of the provider, and nobody else gets them"""
     with Cluster(1) as lab, OpenIdProvider() as new:
         old = lab.provider
-        lab.nodes[0].release = previous_release(version="0.4.0")
+        if upgraded:
+            lab.nodes[0].release = previous_release(version="0.4.0")
         lab.serve("tracker", "notes").store_secrets("alice")
         client = Client(lab, "alice").redeem()
         for account in ("rita", "leaver"):

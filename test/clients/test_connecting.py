@@ -20,6 +20,8 @@ from sign_in_deployment import PUBLIC_URL, deploy
 
 URL = PUBLIC_URL + "/mcp"
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 class Opencode(Agent):
     respond = None  # it is never prompted

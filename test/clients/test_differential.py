@@ -27,6 +27,8 @@ CLIENTS_WITH_ROOTS = (ClaudeCode, GeminiCli)
 # These also differ between two direct conversations: Codex's timings and Claude Code's file names.
 VARIABLE_TEXT = re.compile(rf"Wall time: [\d.]+ seconds|{HOME}/\.claude/projects/[\w/-]+")
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 @pytest.fixture(scope="module")
 def site():

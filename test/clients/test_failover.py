@@ -26,6 +26,8 @@ VICTIMS = {"entry": "Entry node", "owner": "Owner", "both": "Node with both role
 
 outcomes = {}  # for each row of the table, the outcomes by client and kind of call
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 @pytest.fixture(scope="module")
 def site():

@@ -15,6 +15,8 @@ from sign_in_deployment import PUBLIC_URL, deploy
 URL = PUBLIC_URL + "/mcp"
 numbers = itertools.count(1)
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 @pytest.fixture(scope="module", params=[pytest.param((OidcProvider, False), id="OidcProvider"),
                                         pytest.param((OidcProvider, True), id="AuthRouter"),

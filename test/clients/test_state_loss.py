@@ -2,12 +2,16 @@
 
 import re
 
+import pytest
+
 import real_servers
 from agent_deployment import HAPROXY_PORT, Deployment
 from agents import CLIENTS
 from lab import WAIT_TIMEOUT_S, wait_until
 
 THOUGHT = {"thought": "a", "thoughtNumber": 1, "totalThoughts": 9, "nextThoughtNeeded": True}
+
+pytestmark = pytest.mark.needs("third-party program")
 
 
 class ThinkingDeployment(Deployment):

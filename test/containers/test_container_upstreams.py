@@ -23,6 +23,8 @@ done
 """
 RUN = ["run", "-i", "--network=none", IMAGE, "/busybox", "sh", "-c", SERVER]
 
+pytestmark = pytest.mark.needs("container engine")
+
 
 @pytest.fixture(name="engine")
 def start_engine():

@@ -12,6 +12,8 @@ import subprocess
 import sys
 import tempfile
 
+import pytest
+
 from deployment import make_image
 from engine import TOP
 from fabric import die_with_parent
@@ -24,6 +26,8 @@ REGISTRY = os.path.join(TOP, "test", "containers", "registry.py")
 REGISTRY_PORT = 4873
 HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
            "Mcp-Protocol-Version": "2025-11-25"}
+
+pytestmark = pytest.mark.needs("container engine")
 
 
 class Client:

@@ -7,6 +7,8 @@ import os
 import re
 import tarfile
 
+import pytest
+
 from lab import wait_until
 
 COMPOSE_DIRECTORY = "rb-008"
@@ -14,6 +16,8 @@ NETWORK = "erlmcp-network"
 NAMES = ["erlmcp", "erlmcp-node2", "erlmcp-node3"]
 DETECT = "./scripts/runbooks/detect-and-shutdown-minority.sh"
 IMAGE_MAX = 40e6
+
+pytestmark = pytest.mark.needs("container engine")
 
 
 def test_image(boxes):

@@ -6,6 +6,8 @@ Where the runbook sleeps, the tests poll for the condition instead.
 import json
 import pathlib
 
+import pytest
+
 from engine import TOP
 from lab import wait_until
 
@@ -34,6 +36,8 @@ VM_ARGS = """\
 ## Monitoring
 -kernel net_setup intensely
 """
+
+pytestmark = pytest.mark.needs("container engine")
 
 
 def test_up(boxes):

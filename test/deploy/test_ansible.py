@@ -16,6 +16,8 @@ BOOTSTRAP = ("-e", "erlmcp_bootstrap=true")
 VERBOSE = ("-vvv", "--diff")
 OPERATORS = {"groups": ["sre"], "upstreams": ["*"], "operator": True}
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):

@@ -30,6 +30,8 @@ printf '[Timer]\nOnActiveSec=1\nRandomizedDelaySec=0\nAccuracySec=1\n' >/etc/sys
 rm -f /var/lib/man-db/auto-update
 """
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 def previous_package(directory):
     tree = previous_tree(installable=True)

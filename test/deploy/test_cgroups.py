@@ -47,6 +47,8 @@ while time.monotonic() < start + 2: sum(range(10000))
 result = (time.process_time() - used) / (time.monotonic() - start)"""
 OWN_CGROUP = "result = '/sys/fs/cgroup' + open('/proc/self/cgroup').read().strip()[3:]"
 
+pytestmark = pytest.mark.needs("virtual machine")
+
 
 def write_shared_files(shared):
     for name in "bin", "fake":

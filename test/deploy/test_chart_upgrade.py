@@ -15,6 +15,8 @@ from host import previous_tree
 CHART = os.path.join("deploy", "helm", "erlmcp")
 CREDENTIAL = {"auth": {"apiKeys": True}}
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 def render(chart, *values_files):
     tools = os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes")

@@ -260,6 +260,7 @@ def test_rules_file_without_effect():
         wait_alarm(node, "the revision has no rules")
 
 
+@pytest.mark.needs("old release")
 def test_upgrade_from_0_5_0():
     """validate warns a host that applies its edits, which only members of 0.5.0 keep doing"""
     def is_warned(node):

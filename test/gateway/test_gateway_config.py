@@ -255,6 +255,7 @@ CROSS_ORIGIN_CALL = """
 """
 
 
+@pytest.mark.needs("third-party program")
 def test_cors_in_a_browser():
     """an allowed origin can send Idempotency-Key and Mcp-Param-* and read a 401; others are blocked"""
     tool = {"command": ["echo", "region={{region}}"],

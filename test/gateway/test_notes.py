@@ -153,11 +153,12 @@ def test_causes(cause):
         assert result["thoughtHistoryLength"] == 1 and LOST in result["erlmcpNote"], result
 
 
+@pytest.mark.needs("old release")
 def test_lists_of_the_previous_release(web):
     """no call fails for a client that may have listed its tools at a 0.5.0 node, even after the upgrade"""
     with gateway(3, web={"url": web.url, "state": "user"}) as lab:
         new, _, old = lab.nodes
-        old.release = previous_release()
+        old.release = previous_release(version="0.5.0")
         lab.serve("web")
         lab.wait_fully_connected()
         key = team.create_key(new, "alice")

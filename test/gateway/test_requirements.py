@@ -36,6 +36,7 @@ def check_invalid(node, *options):
     assert done.returncode == os.EX_CONFIG and NEEDS in " ".join(done.stdout.split()), done
 
 
+@pytest.mark.needs("old release")
 def test_refused_beside_0_5_0():
     """restrictions are refused until the last member is upgraded, which then cannot return to 0.5.0"""
     lab = Cluster()
@@ -79,6 +80,7 @@ def test_refused_beside_0_5_0():
         assert old.wait_exit(90) == os.EX_CONFIG and old.log.grep("REFUSED: the cluster state has version 3")
 
 
+@pytest.mark.needs("old release")
 @pytest.mark.parametrize("position", [0, 1], ids=["old_member_adopts", "new_member_adopts"])
 def test_files_are_adopted_after_upgrade(position):
     """files with a restriction raise an alarm beside 0.5.0, and become a revision only without it"""

@@ -206,6 +206,7 @@ def test_confirmation():
             assert history(node) == [3, 2, 1]
 
 
+@pytest.mark.needs("old release")
 def test_mixed_cluster():
     """0.5.0 keeps the marks in the history, and receives no request that it would misread"""
     lab = Cluster()

@@ -215,6 +215,7 @@ def problems_of(lab, **settings):
     return [f"{problem['message']}; {problem['suggestion']}" for problem in json.loads(output)["problems"]]
 
 
+@pytest.mark.needs("old release")
 def test_former_settings():
     """one run names the replacement of every alias of release 0.3.0, wherever it is set"""
     reference = (previous_tree(version="0.3.0") / "doc/reference/configuration.md").read_text()

@@ -15,6 +15,8 @@ URL = "https://mcp.example.com/mcp"
 CLIENT = {"tokenUrl": "https://id.example.com/token", "clientId": "app", "clientSecret": "hush-hush"}
 ISSUER = {"issuer": "https://id.example.com"}
 
+pytestmark = pytest.mark.needs("old release")
+
 
 def oauth(**options):
     return {"url": URL, "oauth": {**CLIENT, **options}}

@@ -47,6 +47,7 @@ def needs_strace():
 
 def previous_release(*programs, version=""):
     """Return the path of the previous release's erlmcp, or that of `version`. The other named programs are built beside it."""
+    assert not (version and os.environ.get("LAB_CASES")), 'the test lacks @pytest.mark.needs("old release")'
     found = subprocess.run([os.path.join(TOP, "tools", "release", "release-before.sh"), *programs],
                            capture_output=True, text=True, check=False, env={**os.environ, "RELEASE": version})
     if found.returncode == 77:

@@ -17,6 +17,8 @@ TRACKER = {"title": "Issue tracker", "description": "Search and update issues. Y
            "env": {"WHO": "${user:secret:login}", "TOKEN": "${user:secret}"},
            "secrets": {"login": {"label": "User name"}, "token": {"label": "API token", "helpUrl": "https://tracker.example/tokens"}}}
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 class BridgedCluster(AccountCluster):
     """The browser runs on the node's host, where it is the server at public_url."""

@@ -22,6 +22,8 @@ PAGE = "ui://get-time/mcp-app.html"
 TOKEN = "secret"
 TOOL_SETS = {"desk": {"upstreams": {"impostor": {}, "clock": {"tools": ["get-time"], "overrides": {"get-time": {"name": "now"}}}}}}
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 def bundle_host():
     if not (shutil.which("chromium") and os.path.exists(EXAMPLE) and os.path.exists(NODE)):

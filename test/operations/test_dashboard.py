@@ -8,6 +8,8 @@ import os
 import pathlib
 import re
 
+import pytest
+
 import team
 from browser import PHONE, Browser
 from gateway import BridgedGateway, python
@@ -21,6 +23,8 @@ DESKTOP = {"width": 1180}
 TRIES = 5  # allows for a busy machine
 WORK = "[erlmcp_session:create(#{client => N}) || N <- lists:seq(1, 300)], ok."
 SCRIPTS = os.path.join(TOP, "src")
+
+pytestmark = pytest.mark.needs("third-party program")
 
 
 def headline(browser, expected):

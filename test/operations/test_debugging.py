@@ -166,6 +166,7 @@ def test_failed_members():
         assert lab.admin("log-level", "debug").returncode == 2
 
 
+@pytest.mark.needs("old release")
 def test_member_of_0_5_0():
     """both commands serve the upgraded members, and say that the other is too old"""
     with Cluster() as lab:

@@ -22,6 +22,8 @@ PAGE = ("data:text/html,<title>Test</title><h1></h1><input aria-label=Name>"
         "<script>document.querySelector('h1').textContent='Nice \\u{1f600}'.slice(0,6)</script>")
 VALUES = "() => ({cut: '\\u{1f600}'.slice(0, 1), nul: '\\0', big: 2 ** 70, long: 'x\\n'.repeat(100000)})"
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 def converse(client, calls):
     steps = {"tools/list": normalize_list(client.request("tools/list"))}

@@ -13,6 +13,8 @@ from mcp import NODE
 
 SECRET = "alice-private-page"
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 class Agent(subprocess.Popen):
     def __init__(self, url):

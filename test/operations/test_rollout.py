@@ -91,13 +91,14 @@ def wait_may_stop(asked, node, code, text=""):
     wait_until(matches, WAIT_TIMEOUT_S, f"may-stop {node} exits with {code}")
 
 
+@pytest.mark.needs("old release")
 @pytest.mark.parametrize("place, reason", [("entry", "upstream_missing"), ("file", "held_back")])
 def test_upgrade_stops_at_nested_restriction(place, reason):
-    """a revision that only the previous release accepts is reported beforehand, and holds an upgraded node back"""
+    """a revision that only 0.5.0 accepts is reported beforehand, and holds an upgraded node back"""
     with Cluster(STATES) as lab:
         lab.follows_files = False
         for node in lab.nodes:
-            node.release = previous_release()
+            node.release = previous_release(version="0.5.0")
         first, _, last = lab.ready().nodes
         wait_until(lambda: first.status().get("revision"), WAIT_TIMEOUT_S, "the files are adopted")
         content = json.loads(pathlib.Path(lab.file).read_text(encoding="utf-8"))

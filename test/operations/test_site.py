@@ -12,7 +12,8 @@ import pytest
 from browser import Browser
 from lab import TOP, Lab, wait_until
 
-pytestmark = pytest.mark.skipif(not importlib.util.find_spec("mkdocs"), reason="MkDocs is not installed: make docs")
+pytestmark = [pytest.mark.needs("third-party program"),
+              pytest.mark.skipif(not importlib.util.find_spec("mkdocs"), reason="MkDocs is not installed: make docs")]
 
 URL = "http://localhost:8000/"
 PAGE = "concepts/how-erlmcp-works"

@@ -29,7 +29,7 @@ from recovery import files_of
 from sign_in_cluster import SignInCluster
 from store import State
 
-PREVIOUS, CURRENT, NEXT = 2, 3, 4  # the newest state version of each release
+CURRENT, NEXT = 3, 4  # the newest state version of each release
 HOLD = "ERLMCP_STATE_VERSION_MAX"
 RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 
@@ -231,6 +231,7 @@ def check_rejects_0_3_0(lab, node, release):
     wait_until(lambda: node.state() and not node.serving(), WAIT_TIMEOUT_S, f"{node} does not serve")
 
 
+@pytest.mark.needs("old release")
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_cluster_created_by_0_3_0():
     """a cluster of 0.3.0 keeps its sessions, keys and blocks on the way through 0.4.0, which it cannot skip"""
@@ -302,7 +303,8 @@ class Account:
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-def test_upgrade_keeps_accounts():
+@pytest.mark.parametrize("state_version", [CURRENT, CURRENT - 1])
+def test_upgrade_keeps_accounts(state_version):
     """keys, logins, secrets and connections from before and during an upgrade work on every node, also after a rollback
     and with the new state version"""
     release = previous_release()
@@ -310,7 +312,7 @@ def test_upgrade_keeps_accounts():
                "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}}
     with ProtectedUpstream() as notes, SignInCluster(3, notes={"url": notes.url}, tracker=tracker) as lab:
         for node in lab.nodes:
-            node.release, node.settings[HOLD] = release, str(PREVIOUS)
+            node.release, node.settings[HOLD] = release, str(state_version)
         lab.serve()
         accounts, statuses = [], {}
         for node, program in [*((node, RELEASES[CURRENT]) for node in lab.nodes), (lab.nodes[-1], release)]:
@@ -328,7 +330,8 @@ def test_upgrade_keeps_accounts():
                 statuses = change_credentials(lab.nodes[0], lab.nodes[-1], "mixed")
             check_keys(lab, statuses)
         wait_consistent(lab)
-        raise_version(lab)
+        if state_version < CURRENT:
+            raise_version(lab)
         wait_adopted(lab)
         wait_until(lambda: accounts[0].client.statuses() == {200}, WAIT_TIMEOUT_S, "all nodes serve clients")
         for account in accounts:
@@ -336,6 +339,7 @@ def test_upgrade_keeps_accounts():
         wait_consistent(lab)
 
 
+@pytest.mark.needs("old release")
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_keeps_connections_at_another_host():
     """connections of 0.4.0 refresh during and after an upgrade, and survive naming their issuer and rotating a client secret"""
@@ -465,6 +469,7 @@ def test_cookie_rotation():
         check_cookie(last, "new", accepted=True)
 
 
+@pytest.mark.needs("old release")
 @pytest.mark.parametrize("upgraded", [False, True])
 def test_keys_survive_new_cookie(upgraded):
     """an upgraded node keeps deduplication under a new cookie, unlike release 0.3.0"""

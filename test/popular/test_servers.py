@@ -26,6 +26,8 @@ KEPT_VARIABLES = re.compile("PATH|ERLMCP_.*|LAB_.*|PYTEST_.*|PYTHON.*|.*SAN_OPTI
 
 outcomes = {}  # for each package, the settings that it needed
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 @pytest.fixture(name="site")
 def running_site(monkeypatch, relaxed_timeouts):

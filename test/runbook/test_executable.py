@@ -141,6 +141,7 @@ def check_validation(deployment, names):
         assert block.mismatch(code, output), f"{block.where}: {block.name} does not reveal the partition:\n{output}"
 
 
+@pytest.mark.needs("container engine")
 def test_rb008():
     """RB-008 from top to bottom, in its own containers"""
     names = ["erlmcp", "erlmcp-node2", "erlmcp-node3"]
@@ -149,6 +150,7 @@ def test_rb008():
         check_validation(deployment, [RB008])
 
 
+@pytest.mark.needs("container engine")
 def test_others():
     """RB-010 and the other runbooks from top to bottom, in the containers of RB-010"""
     names = [f"erlmcp_node{number}" for number in (1, 2, 3)]
