@@ -5,6 +5,7 @@ space, and allows 1,024 descriptors. Packages come from this machine's own mirro
 BUILD/fresh. FRESH_CCACHE can name a directory for a shared compiler cache, which becomes writable by all.
 """
 
+import contextlib
 import json
 import os
 import pathlib
@@ -27,6 +28,11 @@ USER = "newcomer"
 COMMAND_MAX_S = 3600
 DOCKER_CAPABILITIES = ("AUDIT_WRITE,CHOWN,DAC_OVERRIDE,FOWNER,FSETID,KILL,MKNOD,NET_BIND_SERVICE,NET_RAW,SETFCAP,SETGID,"
                        "SETPCAP,SETUID,SYS_CHROOT")
+# Before `make test` in the container: settings of the user, and servers on the ports that a node uses by default.
+CLUTTER = """export http_proxy=http://127.0.0.1:9 ALL_PROXY=http://127.0.0.1:9 ERLMCP_MCP_TOKEN=mine FORCE_SHUTDOWN=true \\
+    LC_ALL=tr_TR.UTF-8 TZ=Asia/Kathmandu; umask 077
+    for port in 4369 8080 9100 10000 30000; do python3 -m http.server $port >/dev/null 2>&1 & done
+"""
 HOST_STATE = r"""
     find /etc/apt -type f -exec sha256sum {} + | sort
     find /etc/systemd -type l | sort
@@ -63,11 +69,12 @@ def base_archive(suite):
 
 
 def container_options(directory):
-    """Return Podman's options for Docker's defaults, which are stricter: they deny user namespaces."""
+    """Return Podman's options for Docker's defaults, which deny user namespaces. Strict sandboxes also deny ptrace."""
+    denied = ["unshare", "ptrace"]
     profile = json.loads(pathlib.Path("/usr/share/containers/seccomp.json").read_text())
     for rule in profile["syscalls"]:
-        rule["names"] = [name for name in rule["names"] if name != "unshare"]
-    profile["syscalls"].append({"names": ["unshare"], "action": "SCMP_ACT_ERRNO", "errnoRet": 1})
+        rule["names"] = [name for name in rule["names"] if name not in denied]
+    profile["syscalls"].append({"names": denied, "action": "SCMP_ACT_ERRNO", "errnoRet": 1})
     (directory / "seccomp.json").write_text(json.dumps(profile))
     return ["--cap-drop=all", f"--cap-add={DOCKER_CAPABILITIES}", f"--security-opt=seccomp={directory}/seccomp.json"]
 
@@ -85,6 +92,7 @@ class System:
         shutil.copy(ssl.get_default_verify_paths().cafile, self.root / "etc/host-certificates.pem")
         self.environment = {"NODE_EXTRA_CA_CERTS": "/etc/host-certificates.pem"}
         self.options = container_options(directory) if kind == "container" else ["--privileged"]
+        self.network = ["--network=host"]
         if cache := os.environ.get("FRESH_CCACHE"):
             self.options.append(f"--volume={cache}:/var/cache/ccache")
             self.environment.update(CCACHE_DIR="/var/cache/ccache", CCACHE_UMASK="000", CCACHE_NOHASHDIR="1")
@@ -101,7 +109,7 @@ class System:
             done = subprocess.run(
                 ["podman", f"--root={self.directory}/storage", f"--runroot={self.directory}/run", "--storage-driver=vfs",
                  "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none", "--log-level=error",
-                 "run", "--rm", "--network=host",
+                 "run", "--rm", *self.network,
                  f"--timeout={COMMAND_MAX_S}", "--ulimit=nofile=1024:1024", "--ulimit=nproc=8192:8192",
                  *self.options, "--rootfs", self.root, "runuser", "-l", user, "-c",
                  f"ulimit -n 1024; {exports}cd {shlex.quote(CHECKOUT)} && {script}"],
@@ -109,6 +117,16 @@ class System:
         text = self.log.read_bytes()[start:].decode(errors="replace").removeprefix(f"{user}$ {script}\n")
         assert done.returncode == code, f"{script}: exit code {done.returncode}, see {self.log}:\n{text[-4000:]}"
         return text
+
+    @contextlib.contextmanager
+    def without_network(self):
+        """Run scripts with only 127.0.0.1, and a host name that does not resolve."""
+        usual = self.network
+        self.network = ["--network=none", "--sysctl=net.ipv6.conf.lo.disable_ipv6=1", "--no-hosts", "--hostname=unknown"]
+        try:
+            yield
+        finally:
+            self.network = usual
 
     def as_root(self, script):
         return self.shell("root", script, 0)
@@ -133,18 +151,26 @@ def create_system(request):
 @pytest.mark.parametrize("release, kind", [("debian12", "user"), ("debian12", "root"), ("debian13", "user"),
                                            ("debian13", "root"), ("debian12", "container")])
 def test_commands(create_system, release, kind):
-    """both commands pass and leave the host alone, and only a container skips partitions"""
+    """both commands pass and leave the host alone, and only a container skips tests, saying what it lacks"""
     system = create_system(release, kind)
     if (release, kind) == ("debian12", "user"):
         # Unlike the main source, this one has no signed-by option. APT rejects a duplicate that has one.
         system.as_root(f"echo 'deb {mirror()} bookworm-backports main' >/etc/apt/sources.list.d/my-backports.list")
     before = system.host_state()
-    demo.check_output(system.run("make run"), partitions=kind != "container")
-    summary = system.run("make test")
-    skipped = re.findall(r"^skipped: .*", summary, re.MULTILINE)
-    assert all("namespace" in line for line in skipped) and bool(skipped) == (kind == "container"), skipped
+    output = system.run("make run")
+    demo.check_output(output, partitions=kind != "container")
+    assert "build: compiling" in output
+    assert "Unpacking" not in output
+    if kind == "container":
+        system.run("make deps-test")
+        with system.without_network():
+            summary = system.run(CLUTTER + "make test")
+    else:
+        summary = system.run("make test")
+    reasons = [re.search("namespace|ptrace|IPv6|$", line)[0] for line in re.findall(r"^skipped: .*", summary, re.MULTILINE)]
+    assert set(reasons) == ({"namespace", "ptrace", "IPv6"} if kind == "container" else set()), summary[-4000:]
     assert system.host_state() == before
-    assert system.run("ldd build/erlmcp").count("libraft") == 0
+    assert system.run("ldd build/demo/src/cmd/erlmcp").count("libraft") == 0
     assert system.run("git status --short") == ""
     system.as_root("apt-get -qq update")
 
@@ -169,7 +195,7 @@ def test_interrupted_installation(create_system):
     """a service is not left enabled when the reader of the output exits during the installation"""
     system = create_system("debian12", "user")
     before = system.host_state()
-    system.run("echo redis-server >/tmp/list && tools/deps/ensure.sh /tmp/list 2>&1 | grep -m 1 'Setting up redis-server'")
+    system.as_root("apt-get -qq update && tools/deps/install-packages.sh redis-server 2>&1 | grep -m 1 'Setting up redis-server'")
     assert system.run("ls /etc/init.d").count("redis-server") == 1
     assert system.host_state() == before
 
