@@ -2,6 +2,7 @@
 #   build/release  the build to install              build/asan  gcc, AddressSanitizer and UBSan
 #   build/clang    the second compiler, clang-tidy   build/fuzz  clang with libFuzzer
 #   build/tsan     gcc, ThreadSanitizer              build/lint  runs the linters, compiles nothing
+#   build/demo     unoptimized, for `make run`
 #
 # BUILD sets their parent directory. AREA, CASES, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and
 # PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
@@ -19,7 +20,7 @@ SEEDS ?= 200
 ROUNDS ?= 3
 MINUTES ?= 10
 DIST_VERSION =
-JOBS ?= $(shell nproc)
+JOBS ?= $(shell tools/jobs.sh)
 
 # Other build systems put ARCH in the environment, so only the command line counts.
 ARCH =
@@ -41,12 +42,13 @@ selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
 # Builds the releases that tests upgrade from. If their commits are missing, those tests are skipped.
-old_releases = for release in "" 0.4.0 0.3.0; do RELEASE=$$release tools/release/release-before.sh >/dev/null || [ $$? = 77 ] || exit; done
+previous_release = tools/release/release-before.sh erlmcp-admin >/dev/null || [ $$? = 77 ]
+old_releases = for release in "" 0.5.0 0.4.0 0.3.0; do RELEASE=$$release $(previous_release) || exit; done
 
 # Used by the scripts in tools/.
 export BUILD CROSS_ROOT JOBS
 
-.PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-system \
+.PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-timing test-system \
 	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
 	bench-deployment install image engine package dist release release-assets publish format clean
 .NOTPARALLEL:
@@ -76,8 +78,9 @@ deps-system: deps-test ## also install those for the system tests, fuzzing and m
 build: $(if $(CROSS_ROOT),deps) ## build build/release
 	@tools/build.sh release
 
-run: deps build ## three nodes and a guided network partition
-	@scripts/run-demo "$(BUILD)/release"
+run: deps ## three nodes and a guided network partition
+	@tools/build.sh demo
+	@scripts/run-demo "$(BUILD)/demo"
 
 check: ## the part of `make test` that needs neither root nor network namespaces; installs nothing
 	@tools/test.sh check
@@ -88,8 +91,13 @@ test: deps-test ## with sanitizers: unit tests, simulator, a real partition, off
 lint: deps-lint ## formatting, spelling and static analysis of scripts; the verdict depends on the tools' versions
 	@tools/test.sh lint
 
-test-ci: deps-system ## the system tests that most often catch defects; .ci/run adds test and lint
+test-ci: deps-system ## every system test that needs no special facility; .ci/run adds run, test and lint
+	@$(previous_release)
 	@tools/test.sh ci
+
+test-timing: deps-system ## the cases that need an idle machine or wait for over a minute
+	@$(previous_release)
+	@tools/test.sh timing
 
 test-system: deps-system ## all system tests, or only AREA="gateway cluster ..." (doc/internals/testing.md)
 	@$(if $(call selected,containers deploy operations),tools/deps/container.sh)
@@ -221,4 +229,4 @@ clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
 		"$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" "$(BUILD)/site" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \
-		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix" "$(BUILD)/arm64"
+		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix" "$(BUILD)/arm64" "$(BUILD)/demo"

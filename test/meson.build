@@ -1,6 +1,12 @@
 # Without cmocka, the targets that use it are left out. The test builds require it (tools/build.sh).
 cmocka_dep = dependency('cmocka', required: get_option('unit_tests'), disabler: true)
+if cmocka_dep.found() and get_option('b_sanitize') == 'address,undefined'
+  # The tests spend their time in the libraries, so optimizing them would only slow the build.
+  cmocka_dep = declare_dependency(dependencies: cmocka_dep, compile_args: '-O0')
+endif
 test_inc = include_directories('support', '.')
+# The suites of the long randomized and exhaustive tests, which CI runs instead of `make test`.
+long_suites = ['area-simulator', 'ci-long']
 
 subdir('channel')
 
@@ -109,7 +115,8 @@ python_tests = [
   ['popular', 'area-popular', serial, ['servers']],
   ['runbook', 'area-operations', parallel, ['executable']],
   ['runbook', 'unit', parallel, ['scripts', 'outputs', 'specification']],
-  ['harness', 'unit', parallel, ['guides', 'load', 'load_generator', 'tagged', 'matrix_report', 'deployment_bench']],
+  ['harness', 'unit', parallel, ['guides', 'load', 'setup', 'tagged']],
+  ['harness', 'area-bench', parallel, ['load_generator', 'matrix_report', 'deployment_bench']],
 ]
 if get_option('b_sanitize') == 'address,undefined'
   python_tests += [['harness', 'harness', parallel, ['harness', 'lab', 'sanitizers']]]
@@ -117,27 +124,22 @@ endif
 # The longest parallel files start first, so that the serial ones do not wait for a straggler.
 longest = ['gateway/random_faults', 'runbook/executable', 'storage/files', 'operations/status', 'operations/upgrade',
   'deploy/prometheus', 'gateway/gateway_nodes']
-# What `make test-ci` runs, on the release build unless a file needs hold points. Its budget is about
-# eight minutes on two cores, so remove a file when you add one.
-ci = {
-  'ci': ['runbook/executable', 'cluster/cluster', 'cluster/members', 'operations/status',
-    'deploy/alerts', 'auth/access_rules', 'gateway/audit', 'auth/authorization', 'auth/connections',
-    'gateway/forwarding', 'gateway/gateway_config', 'gateway/gateway_nodes', 'auth/grants', 'gateway/isolation',
-    'auth/keys', 'auth/logins', 'gateway/mcp', 'auth/oauth', 'auth/offboarding', 'gateway/pipeline',
-    'gateway/placement', 'gateway/random_faults', 'gateway/retries', 'sandbox/sandbox', 'sandbox/sandbox_limits',
-    'auth/sign_in', 'gateway/user_tools', 'gateway/withdrawal'],
-  'ci-sanitized': ['gateway/hold_points', 'gateway/restart'],
-}
+# CI runs every file, but not the cases that test/lab/selection_plugin.py excludes. To save time, it uses
+# the release build, except for authentication, access control and the files that need hold points.
+in_make_test = ['area-core', 'unit', 'harness']
+sanitized_directories = ['auth', 'harness']
+sanitized_files = ['gateway/hold_points', 'gateway/restart', 'gateway/pins', 'gateway/policy_hook', 'gateway/tool_sets',
+  'gateway/withdrawal', 'gateway/isolation']
 foreach group : python_tests
   foreach name : group[3]
-    priority = group[2].to_int() + longest.contains(group[0] / name).to_int()
-    suites = [group[1]]
-    foreach suite, members : ci
-      suites += members.contains(group[0] / name) ? [suite] : []
-    endforeach
-    test(group[0] / name, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
+    path = group[0] / name
+    suites = [group[1], 'python']
+    if group[1] not in in_make_test
+      suites += group[0] in sanitized_directories or path in sanitized_files ? 'ci-sanitized' : 'ci'
+    endif
+    test(path, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
       suite: suites, env: lab_env, timeout: name in ['ansible', 'cgroups'] ? 1200 : 400, # they boot machines
-      is_parallel: group[2], priority: priority)
+      is_parallel: group[2], priority: group[2].to_int() + longest.contains(path).to_int())
   endforeach
 endforeach
 test('kubernetes', python, args: [pytest, meson.current_source_dir() / 'kubernetes', '--short'],

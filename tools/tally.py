@@ -1,6 +1,7 @@
 """Summarize test results: tally.py [--no-skips] DIRECTORY...
 
-Lists the slowest programs and every retry, skip and failure. The last line is
+Lists the slowest programs and every retry, skip and failure, and counts the cases that belong to
+another tier. The last line is
 `N passed, N failed`, followed by `, N skipped` if anything was skipped.
 
 A program that prints TAP counts once per case, any other program once. A program that crashed or
@@ -8,6 +9,7 @@ timed out without a failed case counts as one failure, as does a part that did n
 (NAME.broken) and a directory without results.
 """
 
+import collections
 import json
 import pathlib
 import re
@@ -15,6 +17,8 @@ import sys
 
 SKIPPED = re.compile(r"^ok\b(?: \d+)?(?: -)? ?(.*?) ?# SKIP ?(.*)$", re.MULTILINE)
 RETRIED = re.compile(r"^# RETRY (.*)$", re.MULTILINE)
+EXCLUDED = re.compile(r"^# EXCLUDED (\d+) (.*)$", re.MULTILINE)  # from test/lab/selection_plugin.py
+NO_CASES = re.compile(r"^1\.\.0$", re.MULTILINE)
 CASE = re.compile(r"^(not )?ok\b(?!.*# SKIP)(?: \d+)?(?: - )?(.*)$")
 PYTEST_DETAILS = re.compile(r"^=+ (?:ERRORS|FAILURES) =+$", re.MULTILINE)  # they quote the output of tests
 LONGEST_REASON = 400
@@ -48,7 +52,8 @@ def parse_cases(test):
             passed += 1
         note, after_failure = "", bool(case[1])
     if test["result"] == "OK":
-        return passed if passed or failed or skips(test) else 1, failed
+        prints_tap = passed or failed or skips(test) or NO_CASES.search(test["stdout"])
+        return passed if prints_tap else 1, failed
     return passed, failed or [["the program", output_summary(test)]]
 
 
@@ -67,6 +72,7 @@ def report(directories, allow_skips):
     """Print the summary and return the exit code."""
     passed = 0
     retried, skipped, failures, times = [], [], [], []
+    excluded = collections.Counter()
     for directory in map(pathlib.Path, directories):
         tests = [(f"{log.stem.removeprefix('testlog-')}, {test['name'].split(' / ')[-1]}", test)
                  for log in sorted(directory.glob("testlog-*.json")) for test in read_log(log)]
@@ -75,6 +81,8 @@ def report(directories, allow_skips):
             passed += good
             times.append((test["duration"], program))
             retried += [f"{program}: {text}" for text in RETRIED.findall(test["stdout"])]
+            for count, reason in EXCLUDED.findall(test["stdout"]):
+                excluded[reason] += int(count)
             skipped += [f"{program}: {name}: {reason}" for name, reason in skips(test)]
             failures += [f"{program}: {name}: {reason or 'no reason given'}" for name, reason in bad]
         broken = sorted(directory.glob("*.broken"))
@@ -86,6 +94,8 @@ def report(directories, allow_skips):
         skipped = []
     for seconds, name in sorted(times, reverse=True)[:SLOWEST]:
         print(f"slowest: {seconds:5.0f} s  {name}")
+    if excluded:
+        print("cases of other tiers: " + ", ".join(f"{count} {reason}" for reason, count in excluded.most_common()))
     for label, lines in (("retried", retried), ("skipped", skipped), ("failed", failures)):
         for line in lines:
             print(f"{label}: {line[:LONGEST_REASON]}")

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds and runs one tier of tests (doc/internals/testing.md):
 #
-#   tools/test.sh [--plan] check | test | lint | ci | system [AREA...] | release
+#   tools/test.sh [--plan] check | test | lint | ci | timing | system [AREA...] | release
 #
 # A tier consists of parts, each a run of `meson test`; --plan lists them. A failed part does not
 # stop the others. Each leaves a log in build/results/TIER, or NAME.broken if it did not complete.
@@ -18,7 +18,7 @@ export TSAN_OPTIONS="halt_on_error=1 ignore_noninstrumented_modules=1 suppressio
 
 # A Meson test joins an area through the suite area-NAME. `test` runs every test that is not in a
 # known area or in the suites `lint` and `release`, so a misspelled area cannot drop a test.
-sanitized=(gateway interop)
+sanitized=(gateway interop bench)
 optimized=(cluster storage operations load deploy containers clients popular)
 suites=("${sanitized[@]}" "${optimized[@]}" simulator analysis)
 known="${suites[*]} clang threads fuzz" # the last three repeat tests on another build
@@ -48,14 +48,18 @@ plan() {
 	test) echo "test asan $jobs foreground $quick" ;;
 	lint) echo "lint lint $jobs foreground --suite=lint" ;;
 	ci)
-		echo "ci release 3 foreground --suite=ci"
-		echo "ci-sanitized asan 3 foreground --suite=ci-sanitized"
+		# These tests mostly wait.
+		echo "ci-sanitized asan $((2 * jobs)) foreground --suite=ci-sanitized"
+		echo "ci release $((2 * jobs + 1)) foreground --suite=ci"
+		echo "ci-long asan $jobs background --suite=ci-long"
+		echo "ci-simulator release $jobs background --suite=ci-simulator"
 		;;
+	timing) echo "timing release 1 foreground --suite=python" ;;
 	system)
 		options=$(select_suites "${sanitized[@]}") && echo "sanitized asan 3 foreground $options"
 		options=$(select_suites "${optimized[@]}") && echo "optimized release 3 foreground $options"
 		selected clang && echo "clang clang $jobs foreground $quick" --no-suite={area-core,structure,sim}
-		selected clang && echo "clang-sim clang $jobs background --suite=sim"
+		selected clang && echo "clang-sim clang $jobs background --suite=sim --suite=ci-long"
 		selected simulator && echo "simulator asan $jobs background --suite=area-simulator"
 		selected analysis && echo "analysis clang $jobs background --suite=area-analysis"
 		selected threads && echo "threads tsan $jobs foreground loop_thread load/events gateway/erlang"
@@ -85,6 +89,46 @@ build_once() {
 	echo $? >"$results/$1.status"
 }
 
+# The caller's proxies, erlmcp settings, locale and umask must not reach the nodes. Only the longer
+# tiers use the network and the host's container engine, and keep their settings.
+clean_environment() {
+	for name in $(compgen -e); do
+		case $name in
+		PATH | HOME | USER | LOGNAME | SUDO_UID | TERM | TMPDIR | LD_LIBRARY_PATH | BUILD | JOBS | LAB_* | TSAN_OPTIONS) ;;
+		*) export -n "${name?}" ;;
+		esac
+	done
+	export LANG=C.UTF-8
+	umask 022
+}
+
+# LeakSanitizer stops the threads of a process with ptrace, and fails every program if it cannot.
+disable_leak_checks_if_denied() {
+	if "$build/asan/src/cmd/erlmcp" --version 2>&1 | grep -q 'LeakSanitizer does not work under ptrace'; then
+		announce "this host denies ptrace, so the tests cannot check for memory leaks"
+		export ASAN_OPTIONS=detect_leaks=0
+	fi
+}
+
+# Without namespaces, nodes listen on loopback addresses, which a server on all addresses would block.
+avoid_taken_http_port() {
+	local port=8080
+	while ss -Hltn "sport = $port" | grep -qE " (\*|0\.0\.0\.0|\[::\]):$port "; do
+		port=$((port + 1))
+		export LAB_HTTP_PORT=$port
+	done
+}
+
+run_part() {
+	case $tier in
+	check | test) clean_environment && avoid_taken_http_port && export LAB_CASES=ci ;;
+	ci) clean_environment && export LAB_CASES=ci ;;
+	timing) clean_environment && export LAB_CASES=timing ;;
+	esac
+	[ "$kind" != asan ] || disable_leak_checks_if_denied
+	exec setsid meson test -C "$build/$kind" --no-rebuild --print-errorlogs --timeout-multiplier=5 "$@"
+}
+
 run_queue() {
 	while read -r name kind processes queue options; do
 		[ "$queue" = "$1" ] || continue
@@ -97,8 +141,8 @@ run_queue() {
 		log=$build/$kind/meson-logs/testlog-$name$2.json
 		rm -f "$log"
 		# shellcheck disable=SC2086 # a list of words
-		interruptible meson test -C "$build/$kind" --no-rebuild --print-errorlogs --num-processes="$processes" \
-			--timeout-multiplier=5 --logbase="testlog-$name" $options "${@:3}" && outcome=passed || outcome=FAILED
+		run_part --num-processes="$processes" --logbase="testlog-$name" $options "${@:3}" </dev/null &
+		wait $! && outcome=passed || outcome=FAILED
 		cp "$log" "$results/testlog-$name.json" || outcome=FAILED
 		# Meson can also fail without logging a failed test, for example when it is killed.
 		if [ "$outcome" = passed ] || grep -sqvE '"result": "(OK|SKIP)"' "$log"; then
@@ -112,7 +156,7 @@ for area in $areas; do
 	[[ " $known " == *" $area "* ]] || usage "unknown area $area; the areas are: $known"
 done
 parts=$(plan)
-[ -n "$parts" ] || usage "the first argument must be one of: check test lint ci system release"
+[ -n "$parts" ] || usage "the first argument must be one of: check test lint ci timing system release"
 trap 'jobs -p | xargs -I % kill -- -% 2>/dev/null; exit 130' INT TERM HUP
 
 case $mode in

@@ -25,6 +25,12 @@ jobs:
       debian: ${{ matrix.debian }}
       user: ordinary
 
+  run:
+    uses: ./.github/workflows/make.yml
+    with:
+      target: run
+      user: ordinary
+
   lint:
     uses: ./.github/workflows/make.yml
     with:

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        area: [gateway, interop, cluster, storage, operations, load, deploy, containers, clients,
+        area: [gateway, interop, bench, cluster, storage, operations, load, deploy, containers, clients,
                popular, simulator, analysis, clang, threads, fuzz]
     uses: ./.github/workflows/make.yml
     with:

@@ -5,4 +5,4 @@ endif
 
 test('bench histogram', executable('test_bench_histogram', 'test_histogram.c', '../../bench/histogram.c',
   dependencies: cmocka_dep, include_directories: [src_inc, test_inc, include_directories('../../bench')]),
-  suite: 'unit', protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+  suite: ['area-bench', 'ci-sanitized'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

@@ -144,6 +144,39 @@ def test_has_no_fixture(missing): pass
     assert run_pytest("import missing_module")[1][-1] == "0 passed, 1 failed"
 
 
+MARKED_CASES = """
+import pytest
+def test_plain(): pass
+@pytest.mark.timing
+def test_slow(): pass
+@pytest.mark.needs("virtual machine")
+def test_machine(): pass
+@pytest.mark.timing
+@pytest.mark.needs("container engine")
+def test_slow_container(): pass
+"""
+
+
+@pytest.mark.parametrize("tier, cases", [("ci", ["plain"]), ("timing", ["slow"]),
+                                         ("", ["plain", "slow", "machine", "slow_container"])])
+def test_selection(run_pytest, monkeypatch, tier, cases):
+    """a case is in CI unless it says what it needs"""
+    monkeypatch.setenv("LAB_CASES", tier)
+    output, lines = run_pytest(MARKED_CASES)
+    assert re.findall(r"^ok - test_(\w+)", output, re.MULTILINE) == cases
+    assert lines[-1] == f"{len(cases)} passed, 0 failed"
+
+
+def test_excluded_file(run_pytest, monkeypatch):
+    """a file without cases for CI counts as nothing, but an empty file and an unknown facility are failures"""
+    monkeypatch.setenv("LAB_CASES", "ci")
+    source = "import pytest\npytestmark = pytest.mark.needs({!r})\ndef test_case(): pass"
+    assert run_pytest(source.format("virtual machine"))[1][-2:] == ["cases of other tiers: 1 virtual machine",
+                                                                    "0 passed, 0 failed"]
+    assert run_pytest(source.format("luck"))[1][-1] == "0 passed, 1 failed"
+    assert run_pytest("")[1][-1] == "0 passed, 1 failed"
+
+
 def run_tool(name, *arguments, **environment):
     return subprocess.run([f"{TOP}/tools/{name}", *arguments], stdout=subprocess.PIPE, text=True, check=False,
                           env={**os.environ, **environment})
@@ -162,17 +195,30 @@ def meson(*arguments):
     return subprocess.run(["meson", *arguments], stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
+def outside_tiers(*tiers):
+    """Return the Meson tests that none of these tiers selects, as `meson introspect` describes them."""
+    tests = json.loads(meson("introspect", "--tests", build_directory()))
+    for tier in tiers:
+        for name, _, _, _, *arguments in map(str.split, run_tool("test.sh", "--plan", tier).stdout.splitlines()):
+            if name in ("clang", "clang-sim", "threads", "fuzz"):  # these repeat tests on another build
+                continue
+            included, excluded = ({"erlmcp:" + word.partition("=")[2] for word in arguments if word.startswith(option)}
+                                  for option in ("--suite=", "--no-suite="))
+            tests = [test for test in tests
+                     if excluded.intersection(test["suite"]) or (included and included.isdisjoint(test["suite"]))]
+    return tests
+
+
 def test_every_test_has_a_tier():
     """the tiers together select every Meson test"""
-    def listed(*arguments):
-        return set(meson("test", "-C", build_directory(), "--no-rebuild", "--list", *arguments).splitlines())
-    missing = listed()
-    assert missing
-    for tier in ("test", "lint", "system", "release"):
-        for name, _, _, _, *arguments in map(str.split, run_tool("test.sh", "--plan", tier).stdout.splitlines()):
-            if name not in ("clang", "clang-sim", "threads", "fuzz"):  # these repeat tests on another build
-                missing -= listed(*arguments)
-    assert not missing, missing
+    assert outside_tiers("lint")
+    assert not [test["name"] for test in outside_tiers("test", "lint", "system", "release")]
+
+
+def test_ci_omits_no_file():
+    """apart from the long runs of a release, CI leaves out only these Meson tests"""
+    omitted = [test["name"] for test in outside_tiers("test", "lint", "ci") if "erlmcp:release" not in test["suite"]]
+    assert sorted(set(omitted) - {"tidy"}) == ["kubernetes", "one mutant"]
 
 
 def test_every_area_has_a_job():

@@ -1,7 +1,7 @@
 # Simulator tests (doc/internals/testing.md). The schedules in kept/ are regression tests.
-# With sanitizers they take minutes, so they belong to an area that runs on idle processor time.
+# With sanitizers they take minutes, so CI runs them on the release build.
 sanitized = get_option('b_sanitize') != 'none'
-kept_suite = sanitized ? 'area-simulator' : 'sim'
+kept_suite = [sanitized ? 'area-simulator' : 'sim', 'ci-simulator']
 foreach name : [
   'answer-while-promoted', 'catalog-loads', 'claimed-and-left', 'claims-while-fenced',
   'canceled-join', 'competing-placements', 'distant-five', 'distant-leave', 'distant-one',
@@ -41,11 +41,11 @@ test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-resta
   suite: kept_suite, timeout: 240)
 test('kept subscriptions', sim_exe, args: ['--plan', files('kept/subscriptions.plan')], suite: kept_suite, timeout: 240)
 test('same seed, same run', find_program('same.sh'), args: sim_exe, suite: 'sim', timeout: 120)
-# Seeds 1 to 40 run with sanitizers, and 101 to 200 without. To keep `make test` short, it runs
-# only the first 16. Each range is: first seed, count, suite.
-seed_ranges = [[1, 8, 'sim'], [9, 8, 'sim'], [17, 12, 'area-simulator'], [29, 12, 'area-simulator']]
+# Seeds 1 to 40 run with sanitizers, and 101 to 200 without. To keep `make test` short, it leaves all
+# but the first 4 to CI. Each range is: first seed, count, suites.
+seed_ranges = [[1, 4, 'sim'], [5, 12, long_suites], [17, 12, long_suites], [29, 12, long_suites]]
 if not sanitized
-  seed_ranges = [[101, 50, 'sim'], [151, 50, 'sim']]
+  seed_ranges = [[101, 50, ['sim', 'ci-simulator']], [151, 50, ['sim', 'ci-simulator']]]
 endif
 foreach seeds : seed_ranges
   test('seeds from @0@'.format(seeds[0]), sim_exe, suite: seeds[2], timeout: 600,

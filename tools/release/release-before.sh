@@ -48,6 +48,7 @@ mkdir -p "${place%/*}"
 exec 9>"$place.lock"
 flock 9
 if [ ! -x "$program" ]; then
+	echo "build: compiling release ${release% *} for the upgrade tests" >&2
 	rm -rf "$place"
 	mkdir -p "$place"
 	{

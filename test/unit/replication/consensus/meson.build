@@ -12,7 +12,7 @@ endforeach
 foreach name : ['damage', 'log_writer']
   test(name, executable('test_' + name, 'test_' + name + '.c', files('../../../support/disk_node.c', '../../../support/disk_image.c'),
     dependencies: [consensus_dep, cmocka_dep], include_directories: [src_inc, test_inc]),
-    suite: ['unit', 'consensus'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'], timeout: 180)
+    suite: ['unit', 'consensus'] + long_suites, protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'], timeout: 180)
 endforeach
 test('offline', executable('test_offline', 'test_offline.c', files('../../../support/disk_node.c'),
   dependencies: [consensus_dep, cmocka_dep], include_directories: [src_inc, test_inc]),

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "lib/base/prng.h"
 #include "lin/limits.h"
@@ -161,7 +160,7 @@ static void assert_counterexample(const struct history *h, const struct lin_resu
 
 TEST(checker_agrees_with_brute_force_on_small_histories)
 {
-	uint64_t first = (uint64_t)time(NULL) * 1000003;
+	uint64_t first = 1;
 	unsigned violated = 0;
 	const char *given = getenv("SEED");
 
