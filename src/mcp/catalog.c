@@ -297,12 +297,11 @@ static enum status insert_entry(struct entry_list *list, struct catalog_entry *e
 enum status catalog_add(struct catalog *c, const struct catalog_entry_spec *spec,
                         char reason[SCHEMA_REASON_MAX])
 {
-	const json_t *name = json_object_get(spec->definition, kinds[spec->kind].name);
+	const char *name = definition_name(spec->definition, kinds[spec->kind].name);
 	struct catalog_entry *entry;
 	enum status st;
 
-	if (json_string_length(name) == 0 || json_string_length(name) > CATALOG_NAME_MAX ||
-	    strlen(json_string_value(name)) != json_string_length(name))
+	if (name == NULL || strlen(name) > CATALOG_NAME_MAX)
 		return report_invalid(reason,
 		                      "missing or invalid string field: ", kinds[spec->kind].name);
 	entry = entry_new(spec);

@@ -8,6 +8,14 @@
 #include "mcp/payload.h"
 #include "mcp/schema_portable.h"
 
+const char *definition_name(const json_t *definition, const char *key)
+{
+	const json_t *name = json_object_get(definition, key);
+	const size_t len = json_string_length(name);
+
+	return len > 0 && strlen(json_string_value(name)) == len ? json_string_value(name) : NULL;
+}
+
 /* --- Optional members ------------------------------------------------------------------------ */
 
 static bool is_string(const json_t *value)

@@ -10,6 +10,11 @@
 
 #include <jansson.h>
 
+/* Return the member that identifies a definition, such as "name" or "uri", borrowed from it.
+ * Returns NULL unless it is a nonempty string without a NUL. Unlike json_opt_str(), this excludes
+ * opaque values (mcp/payload.h), which all read as "". definition may be NULL or of any type. */
+const char *definition_name(const json_t *definition, const char *key);
+
 /* Check the optional members of a definition. Returns a static message about the first one that is
  * invalid in every protocol version, or NULL if there is none. */
 const char *definition_check(json_t *definition);

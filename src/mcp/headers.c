@@ -5,6 +5,7 @@
 #include <openssl/evp.h>
 
 #include "lib/base/json_text.h"
+#include "mcp/definition.h"
 #include "mcp/footprint.h"
 #include "mcp/protocol.h"
 
@@ -118,7 +119,7 @@ bool mcp_requires_name_header(const struct rpc_message *message, const char **re
 
 void mcp_header_index_tool(json_t *tools, json_t *tool)
 {
-	const char *name = json_opt_str(tool, "name");
+	const char *name = definition_name(tool, "name");
 	json_t *input = json_object_get(tool, "inputSchema");
 	const char *key;
 	json_t *property;
@@ -137,7 +138,7 @@ void mcp_header_index_tools(json_t *tools, const json_t *result)
 	size_t i;
 
 	json_array_foreach (json_object_get(page, "tools"), i, tool) {
-		(void)json_object_del(tools, json_opt_str(tool, "name"));
+		(void)json_object_del(tools, definition_name(tool, "name"));
 		mcp_header_index_tool(tools, tool);
 	}
 }

@@ -157,6 +157,10 @@ void note_declare(json_t *tool)
 
 		if (room_in_subschema(schema, i == 0) == NOTE_ROOM_OPEN)
 			continue;
+		/* An existing declaration accepts any string. Replacing it would free it, although
+		 * a $ref may have made it one of the remaining items. */
+		if (json_object_get(json_object_get(schema, "properties"), NOTE_MEMBER) != NULL)
+			continue;
 		if (json_object_get(schema, "properties") == NULL)
 			(void)json_object_set_new(schema, "properties", json_object());
 		(void)json_object_set_new(json_object_get(schema, "properties"), NOTE_MEMBER,

@@ -2,6 +2,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
+#include "mcp/definition.h"
 #include "mcp/payload.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/entries.h"
@@ -21,7 +22,7 @@ static void add_definition(const struct upstream *up, json_t *all, enum pin_kind
                            const json_t *item)
 {
 	json_auto_t *plain = item == NULL ? NULL : payload_decode(item, NULL);
-	const char *name = json_opt_str(plain, "name");
+	const char *name = definition_name(plain, "name");
 	struct pin_digest digest;
 
 	if (plain == NULL || upstream_is_own_connect_tool(up, plain))

@@ -7,9 +7,10 @@ import time
 import pytest
 
 import team
+from catalog import upstream
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
-from lab import wait_until
+from lab import WAIT_TIMEOUT_S, wait_until
 from team import admin
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
@@ -124,6 +125,22 @@ def test_changes_are_reported_once(server):
         report = report_with(lab, "entry fine: added annotations")
         log = pathlib.Path(lab.log.path).read_text()
         assert {note: (report.count(note), log.count(note)) for note in notes} == dict.fromkeys(notes, (1, 1))
+
+
+def test_numeric_names_do_not_crash_nodes():
+    """a running upstream lists items whose names are numbers that stay opaque, and every node omits only those"""
+    hostile = {"tools": [{"name": 1e30}] * 50 + [tool("added")], "prompts": [{"name": 1e30}] * 50 + [{"name": "added"}]}
+    with Gateway(3, a=upstream("a", ["t"], {"state": "cluster"}, prompts=["p"])) as lab:
+        lab.settings.update(ERLMCP_MCP_TOKEN=TOKEN)
+        users = [team.User(node, "shared", TOKEN) for node in lab.serve("a").nodes]
+        users[0].call("a_t", extend=hostile)
+        for kind, original in ("tools", "a_t"), ("prompts", "a_p"):
+            def has_new_list(user, kind=kind, original=original):
+                return [item["name"] for item in user.request(f"{kind}/list")["result"][kind]] == ["a_added", original]
+            wait_until(lambda: all(map(has_new_list, users)), WAIT_TIMEOUT_S, f"every node has the new {kind}")
+            report_with(lab, f"{kind} entries {', '.join(['1e+30'] * 5)} and 45 more: omitted from the catalog: its name must be")
+        for user in users:
+            assert json.loads(user.call("a_t"))["tool"] == "t"
 
 
 def test_truncated_list_is_reported(server):

@@ -23,7 +23,7 @@ def send(**message):
 
 
 def call_tool(name, arguments):
-    """The arguments select side effects: "enable", "disable", "publish", "links", "meta" and "notify"."""
+    """The arguments select side effects: "enable", "disable", "extend", "publish", "links", "meta" and "notify"."""
     meta = {"_meta": arguments["meta"]} if "meta" in arguments else {}
     if "enable" in arguments:
         SPEC["tools"].append({"name": arguments["enable"], "inputSchema": {"type": "object"}, **meta})
@@ -31,6 +31,9 @@ def call_tool(name, arguments):
         SPEC["tools"] = [tool for tool in SPEC["tools"] if tool["name"] != arguments["disable"]]
     if "enable" in arguments or "disable" in arguments:
         send(method="notifications/tools/list_changed")
+    for kind, items in arguments.get("extend", {}).items():
+        SPEC[kind] += items
+        send(method=f"notifications/{kind}/list_changed")
     if "publish" in arguments:
         SPEC["resources"].append({"name": "private", "uri": arguments["publish"]})
         send(method="notifications/resources/list_changed")

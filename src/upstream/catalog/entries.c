@@ -9,6 +9,7 @@
 #include "lib/base/printable.h"
 #include "mcp/definition.h"
 #include "mcp/note.h"
+#include "mcp/payload.h"
 #include "mcp/schema_portable.h"
 #include "mcp/skill.h"
 #include "upstream/catalog/list_notes.h"
@@ -111,7 +112,7 @@ static void mark_read_only(json_t *tool)
 static const char *adapt_definition(const struct upstream *up, enum catalog_kind kind,
                                     json_t *definition, bool is_own, bool differs_from_pins)
 {
-	json_t *key = json_object_get(definition, catalog_name_key(kind));
+	json_auto_t *key = json_incref(json_object_get(definition, catalog_name_key(kind)));
 	const char *defect;
 	const char *schema_defect = NULL;
 
@@ -176,6 +177,22 @@ static void note_changes(json_t *notes, json_t *item, const struct catalog_entry
 		note_tool_compatibility(notes, entry);
 }
 
+/* name is the item's member `key`, or NULL if it has none. */
+static void note_invalid_name(json_t *notes, const char *key, const json_t *name)
+{
+	AUTO_BUF written = buf_with_limit(SIZE_MAX);
+
+	if (name == NULL) {
+		list_notes_add(notes, "?", true, "omitted from the catalog: it has no %s", key);
+		return;
+	}
+	payload_write(&written, name);
+	list_notes_add(notes, buf_text(&written) == NULL ? "?" : buf_text(&written), true,
+	               "omitted from the catalog: its %s must be a nonempty string of Unicode "
+	               "characters other than NUL",
+	               key);
+}
+
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
                         json_t *item, bool is_own, json_t *notes)
 {
@@ -183,24 +200,26 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 	                                  .provider_validates = true,
 	                                  .provider = &up->provider,
 	                                  .target = json_object_get(item, catalog_name_key(kind))};
-	const char *name = json_string_value(spec.target);
+	const char *name = definition_name(item, catalog_name_key(kind));
 	char reason[SCHEMA_REASON_MAX] = "";
 	const char *defect = NULL;
 	enum status st = ST_INVALID;
 	bool differs;
 
-	if (name != NULL && !upstream_allows(up->config, kind, name)) {
+	if (name == NULL) {
+		note_invalid_name(notes, catalog_name_key(kind), spec.target);
+		return;
+	}
+	if (!upstream_allows(up->config, kind, name)) {
 		list_notes_add(notes, name, false, "omitted by a filter");
 		return;
 	}
-	differs = name != NULL && upstream_differs_from_pins(up, kind, item);
+	differs = upstream_differs_from_pins(up, kind, item);
 	if (differs && pins_are_enforced(up->config->entry)) {
 		list_notes_add(notes, name, false, "withheld by the pins");
 		return;
 	}
-	if (name == NULL) {
-		(void)snprintf(reason, sizeof reason, "it has no %s", catalog_name_key(kind));
-	} else if (kind == CATALOG_SKILL && skill_check_entry(item) != NULL) {
+	if (kind == CATALOG_SKILL && skill_check_entry(item) != NULL) {
 		(void)snprintf(reason, sizeof reason, "%s", skill_check_entry(item));
 	} else {
 		spec.definition = json_deep_copy(item);
@@ -211,8 +230,7 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		json_decref(spec.definition);
 	}
 	if (st != ST_OK)
-		list_notes_add(notes, name == NULL ? "?" : name, true,
-		               "omitted from the catalog: %s",
+		list_notes_add(notes, name, true, "omitted from the catalog: %s",
 		               st == ST_INVALID || st == ST_EXISTS ? reason : status_text(st));
 	else if (notes != NULL)
 		note_changes(notes, item, catalog_find(catalog, kind, name), defect);

@@ -5,6 +5,7 @@
 
 #include "lib/base/json_text.h"
 #include "mcp/catalog_view.h"
+#include "mcp/definition.h"
 #include "mcp/footprint.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
@@ -31,9 +32,9 @@ static json_t *index_list(const struct upstream *up, enum catalog_kind kind, jso
 	size_t i;
 
 	json_array_foreach (list, i, item) {
-		const char *name = json_opt_str(item, catalog_name_key(kind));
+		const char *name = definition_name(item, catalog_name_key(kind));
 
-		if (name != NULL && name[0] != '\0' && strlen(name) <= CATALOG_NAME_MAX &&
+		if (name != NULL && strlen(name) <= CATALOG_NAME_MAX &&
 		    json_object_get(index, name) == NULL && upstream_allows(up->config, kind, name))
 			(void)json_object_set(index, name, item);
 	}

@@ -148,14 +148,24 @@ uint64_t instance_find_respondent(struct instance *inst, uint64_t origin, bool i
 	return find_only_active_client(inst, is_roots ? MESSAGE_ROOTS : MESSAGE_PROMPT);
 }
 
+/* Return id as a borrowed key, or NULL if a C string cannot represent it. That includes opaque
+ * values, which would all share the key "". */
+static const char *elicitation_key(const json_t *id)
+{
+	const char *text = json_string_value(id);
+
+	return text != NULL && strlen(text) == json_string_length(id) ? text : NULL;
+}
+
 void upstream_call_note_elicitation(const struct upstream_call *pending, const json_t *params)
 {
 	enum { ELICITATIONS_MAX = 64, ID_MAX = 256 };
 	json_t *known = pending->instance->elicitations;
 	json_auto_t *id = payload_member(params, "elicitationId");
+	const char *key = elicitation_key(id);
 
-	if (json_is_string(id) && json_string_length(id) <= ID_MAX && pending->call->session != 0) {
-		(void)json_object_set_new(known, json_string_value(id),
+	if (key != NULL && strlen(key) <= ID_MAX && pending->call->session != 0) {
+		(void)json_object_set_new(known, key,
 		                          json_integer((json_int_t)pending->call->session));
 		if (json_object_size(known) > ELICITATIONS_MAX)
 			(void)json_object_del(known, json_object_iter_key(json_object_iter(known)));
@@ -178,8 +188,8 @@ bool instance_find_notified_session(struct instance *inst, const json_t *notific
 		return false;
 	id = payload_expand(
 	    json_object_get(json_object_get(notification, "params"), "elicitationId"), 0);
-	if (json_is_string(id))
-		session = json_get_int(inst->elicitations, json_string_value(id));
+	if (elicitation_key(id) != NULL)
+		session = json_get_int(inst->elicitations, elicitation_key(id));
 	*ret = (struct affinity_key){.is_principal = false};
 	memcpy(ret->id, &session, sizeof session);
 	return session != 0;

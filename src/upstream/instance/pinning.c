@@ -2,6 +2,7 @@
 
 #include "lib/base/json_text.h"
 #include "mcp/catalog.h"
+#include "mcp/definition.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
@@ -17,7 +18,7 @@ static json_t *digest_list(struct upstream *up, enum catalog_kind kind, const js
 	size_t i;
 
 	json_array_foreach (list, i, item) {
-		const char *name = json_opt_str(item, "name");
+		const char *name = definition_name(item, "name");
 		struct pin_digest digest;
 
 		if (name == NULL || !upstream_allows(up->config, kind, name))

@@ -1,0 +1,215 @@
+/* Tests for hostile items in an upstream's lists. */
+#include <string.h>
+
+#include "lib/base/json_text.h"
+#include "mcp/headers.h"
+#include "mcp/note.h"
+#include "mcp/payload.h"
+#include "upstream/catalog/entries.h"
+#include "upstream/catalog/list_notes.h"
+#include "upstream/catalog/overrides.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/instance/isolation.h"
+#include "upstream/instance/pinning.h"
+#include "upstream/instance/state.h"
+
+#include "testing.h" /* must follow headers with a struct member named "fail" */
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+/* JSON that is not a name. Jansson takes the first seven for strings. */
+static const char *const invalid_names[] = {
+    "1e3",  "1.50", "-0",   "{\"a\":1,\"a\":2}", "\"\\ud800\"", "\"a\\u0000b\"",
+    "\"\"", "1000", "null",
+};
+
+static int64_t get_time_us(void *arg)
+{
+	(void)arg;
+	return 1;
+}
+
+static struct upstream_set set = {.ops.now_us = get_time_us};
+
+/* Decode a new JSON string as the items of a list are decoded, and release it. */
+static json_t *decode(json_t *text)
+{
+	json_auto_t *owned = text;
+	json_auto_t *opaque = payload_new((struct bytes_view){
+	    (const uint8_t *)json_string_value(owned), json_string_length(owned)});
+
+	assert_non_null(opaque);
+	return payload_expand(opaque, PAYLOAD_DEPTH_MAX);
+}
+
+static void check_omitted(enum catalog_kind kind, const char *name)
+{
+	const char *key = catalog_name_key(kind);
+	json_auto_t *entry = json_object();
+	struct upstream_config config = {.entry = entry};
+	struct upstream up = {.set = &set, .config = &config};
+	json_auto_t *item = decode(json_sprintf("{\"%s\":%s}", key, name));
+	json_auto_t *expected = json_sprintf(
+	    "list entry %s: omitted from the catalog: its %s must be a nonempty string of Unicode "
+	    "characters other than NUL",
+	    name, key);
+	json_auto_t *notes = json_object();
+	json_auto_t *lines = json_object();
+	struct catalog *catalog;
+
+	assert_int_equal(catalog_new(&catalog), ST_OK);
+	upstream_add_entry(&up, catalog, kind, item, false, notes);
+	assert_int_equal(catalog_count(catalog, kind), 0);
+	catalog_free(catalog);
+	list_notes_format(notes, "list", lines);
+	assert_string_equal(json_object_iter_key(json_object_iter(lines)),
+	                    json_string_value(expected));
+}
+
+TEST(items_with_invalid_names_are_omitted)
+{
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		for (size_t i = 0; i < COUNT(invalid_names); i++)
+			check_omitted(kind, invalid_names[i]);
+	}
+}
+
+TEST(resource_with_an_opaque_name_is_named_after_its_uri)
+{
+	json_auto_t *entry = json_object();
+	struct upstream_config config = {.entry = entry};
+	struct upstream up = {.set = &set, .config = &config};
+	json_auto_t *item = decode(json_string("{\"uri\":\"a://b\",\"name\":1e3}"));
+	struct catalog *catalog;
+
+	assert_int_equal(catalog_new(&catalog), ST_OK);
+	upstream_add_entry(&up, catalog, CATALOG_RESOURCE, item, false, NULL);
+	assert_int_equal(catalog_count(catalog, CATALOG_RESOURCE), 1);
+	assert_string_equal(
+	    json_get_str(catalog_at(catalog, CATALOG_RESOURCE, 0)->definition, "name"), "a://b");
+	catalog_free(catalog);
+}
+
+/* Return a new list result with one tool that has this name. */
+static json_t *list_with(const char *name)
+{
+	return decode(json_sprintf("{\"tools\":[{\"name\":%s,\"inputSchema\":"
+	                           "{\"properties\":{\"p\":{\"x-mcp-header\":\"P\"}}}}]}",
+	                           name));
+}
+
+static size_t count_overrides(const char *name)
+{
+	json_auto_t *entry = json_object();
+	struct upstream_config config = {.entry = entry};
+	struct upstream up = {.set = &set, .config = &config};
+	json_auto_t *lists = list_with(name);
+	json_auto_t *diff =
+	    overrides_diff(&up, CATALOG_TOOL, NULL, json_object_get(lists, "tools"));
+
+	return json_object_size(diff);
+}
+
+TEST(invalid_names_override_nothing)
+{
+	assert_int_equal(count_overrides("\"a\""), 1);
+	for (size_t i = 0; i < COUNT(invalid_names); i++)
+		assert_int_equal(count_overrides(invalid_names[i]), 0);
+}
+
+static size_t count_mismatches(const char *name)
+{
+	json_auto_t *entry = json_pack("{s:{s:{}}}", "pins", "tools");
+	struct upstream_config config = {.entry = entry};
+	struct upstream up = {.set = &set, .config = &config};
+	struct instance inst = {.upstream = &up};
+	json_auto_t *lists = list_with(name);
+	json_auto_t *mismatches = NULL;
+
+	pinning_record_lists(&inst, lists, false);
+	json_decref(inst.lists.digests[0]);
+	mismatches = up.mismatches;
+	return json_object_size(mismatches);
+}
+
+/* Such an item is never served, and an operator could not end the alarm by pinning it. */
+TEST(invalid_names_are_not_compared_with_pins)
+{
+	assert_int_equal(count_mismatches("\"a\""), 1);
+	for (size_t i = 0; i < COUNT(invalid_names); i++)
+		assert_int_equal(count_mismatches(invalid_names[i]), 0);
+}
+
+TEST(invalid_names_leave_the_index_of_headers_alone)
+{
+	json_auto_t *valid = list_with("\"a\"");
+	json_auto_t *index = json_object();
+	json_auto_t *before = NULL;
+
+	mcp_header_index_tools(index, valid);
+	assert_int_equal(json_object_size(index), 1);
+	before = json_copy(index);
+	for (size_t i = 0; i < COUNT(invalid_names); i++) {
+		json_auto_t *invalid = list_with(invalid_names[i]);
+
+		mcp_header_index_tools(index, invalid);
+		assert_true(json_equal(index, before));
+	}
+}
+
+/* The declaration is also one of the subschemas that note_declare() has yet to visit. */
+TEST(declaring_notes_keeps_an_existing_declaration)
+{
+	json_auto_t *tool =
+	    json_pack("{s:{s:b, s:{s:{}}, s:s}}", "outputSchema", "additionalProperties", false,
+	              "properties", NOTE_MEMBER, "$ref", "#/properties/" NOTE_MEMBER);
+	json_auto_t *before = json_deep_copy(tool);
+
+	assert_int_equal(note_find_room(tool), NOTE_ROOM_DECLARED);
+	note_declare(tool);
+	assert_true(json_equal(tool, before));
+}
+
+/* Return whether the end of one elicitation goes to the session that received another. */
+static bool is_notified(const char *started_id, const char *completed_id)
+{
+	json_auto_t *known = json_object();
+	struct instance inst = {.role = INSTANCE_ASSIGNED, .owner.is_principal = true};
+	struct call call = {.session = 7};
+	const struct upstream_call pending = {.instance = &inst, .call = &call};
+	json_auto_t *params = decode(json_sprintf("{\"elicitationId\":%s}", started_id));
+	json_auto_t *notification =
+	    decode(json_sprintf("{\"method\":\"notifications/elicitation/complete\","
+	                        "\"params\":{\"elicitationId\":%s}}",
+	                        completed_id));
+	struct affinity_key recipient;
+
+	inst.elicitations = known;
+	upstream_call_note_elicitation(&pending, params);
+	return instance_find_notified_session(&inst, notification, &recipient);
+}
+
+TEST(different_elicitation_ids_are_not_confused)
+{
+	assert_true(is_notified("\"a\"", "\"a\""));
+	assert_false(is_notified("1e3", "2e3"));
+	assert_false(is_notified("\"\\ud800\"", "\"\""));
+	assert_false(is_notified("\"a\\u0000b\"", "\"a\""));
+	assert_false(is_notified("\"a\"", "\"a\\u0000b\""));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(items_with_invalid_names_are_omitted),
+	    cmocka_unit_test(resource_with_an_opaque_name_is_named_after_its_uri),
+	    cmocka_unit_test(invalid_names_override_nothing),
+	    cmocka_unit_test(invalid_names_are_not_compared_with_pins),
+	    cmocka_unit_test(invalid_names_leave_the_index_of_headers_alone),
+	    cmocka_unit_test(declaring_notes_keeps_an_existing_declaration),
+	    cmocka_unit_test(different_elicitation_ids_are_not_confused),
+	};
+
+	return RUN_TESTS(tests);
+}
