@@ -2,12 +2,15 @@
 
 import json
 import pathlib
+import re
 
 import pytest
 
+import guides
 import team
 from audit import Audited
 from catalog import messages, upstream
+from evasions import ESCAPING_PATHS, PLAIN_PATHS
 from gateway import ERLMCP, NO_REVISION, REJECTED, Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
@@ -19,6 +22,7 @@ FILESYSTEM = f"{CLIENTS}/node_modules/@modelcontextprotocol/server-filesystem/di
 TASKS = {"io.modelcontextprotocol/clientCapabilities": {"extensions": {"io.modelcontextprotocol/tasks": {}}}}
 JOB = {"description": "Waits for a file.", "inputSchema": {"type": "object"}, "execution": {"taskSupport": "optional"},
        "command": ["sh", "-c", "echo '{\"progress\": 1}' >&2; until [ -e go ]; do sleep 0.05; done; echo payload"]}
+GUIDE = "guides/argument-rules.md"
 DENIED = "Access denied for these arguments: "
 DOCS, PROD = {"repo": "docs"}, {"repo": "prod"}
 FREE = {"users": ["bob"], "upstreams": ["*"], "tools": ["push", "job", "peek"]}
@@ -199,6 +203,45 @@ def test_preview_warnings_and_can_i(lab):
     lab.enforce(FREE)
     tightened = lab.preview(ONLY_DOCS)
     assert "loses git_push with any arguments" in tightened and "gains" not in tightened
+
+
+def check_grants(user, allowed, denied):
+    """Check that of these arguments for git_push, exactly the allowed ones reach the server."""
+    def runs(arguments):
+        text = text_of(user.request("tools/call", name="git_push", arguments=arguments))
+        return not text.startswith(DENIED) and json.loads(text)["tool"] == "push"
+    assert [arguments for arguments in allowed + denied if runs(arguments)] == allowed
+
+
+def test_rules_of_the_guide_cannot_be_evaded(lab):
+    """the guide's rules and each of its other constraints deny values that lead elsewhere, and unlisted arguments"""
+    carol = team.User(lab.nodes[0], "carol", groups="contractors")
+    rules, with_owner = guides.blocks(GUIDE, "json")
+    lab.enforce(*json.loads(rules)["rules"])
+    check_grants(carol, [{**DOCS, "branch": path} for path in PLAIN_PATHS],
+                 [*({**DOCS, "branch": path} for path in ESCAPING_PATHS), {"repo": "docs/../prod", "branch": "main"},
+                  {"branch": "main"}, {**DOCS, "branch": "main", "owner": "other"}])
+
+    rule = {"groups": ["contractors"], "upstreams": ["git"], "tools": ["push"]}
+    acme = {**DOCS, "owner": "acme"}
+    lab.enforce({**rule, **json.loads(f"{{{with_owner}}}")})
+    check_grants(carol, [acme, {**acme, "message": "a"}], [DOCS, {**acme, "owner": "acme/../other"}, {**acme, "repos": ["prod"]}])
+
+    below = [f"/srv/docs/{path}" for path in ESCAPING_PATHS if isinstance(path, str)]
+    values = {
+        "Several repositories": (["docs", "website"], ["prod", "docs/../prod", ["docs"]]),
+        "A family of names": (["docs-a"], ["docs-a/../prod", "prod/docs-a", "docs-a\n", ["docs-a"]]),
+        "Files below a directory": ([f"/srv/docs/{path}" for path in PLAIN_PATHS], [*below, "/srv/docs-prod/a", "/a/srv/docs/a"]),
+        "A file within a repository": (PLAIN_PATHS, ESCAPING_PATHS),
+        "A list of repositories": ([["docs"]], [[], ["docs", "prod"], [["prod"]], "prod"])}
+    rows = dict(re.findall(r'^\| (.+) \| `(".+)` \|$', guides.section(GUIDE, "Other constraints"), re.MULTILINE))
+    assert rows.keys() == values.keys()
+    for purpose, (allowed, denied) in values.items():
+        properties = json.loads(f"{{{rows[purpose]}}}")
+        name, = properties
+        lab.enforce({**rule, "arguments": {"properties": properties, "required": [name], "additionalProperties": False}})
+        check_grants(carol, [{name: value} for value in allowed],
+                     [*({name: value} for value in denied), {}, {name: allowed[0], "paths": ["/srv/prod/a"]}])
 
 
 def test_owner_checks_arguments():

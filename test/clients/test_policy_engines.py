@@ -16,7 +16,10 @@ import fabric
 import team
 from agent_deployment import HAPROXY_PORT, Deployment
 from agents import ClaudeCode
+from catalog import upstream
 from diagnostics import alarms
+from evasions import ESCAPING_PATHS, PLAIN_PATHS
+from gateway import Gateway
 from lab import TOP, WAIT_TIMEOUT_S, Log, server_path, wait_until
 
 PORT = 8181
@@ -43,11 +46,11 @@ class Site(Deployment):
 
 
 @contextlib.contextmanager
-def running_engine(site, name):
+def running_engine(site, name, host):
     def listens():
         with socket.socket() as probe:
-            return probe.connect_ex((site.fabric.address(0), PORT)) == 0
-    arguments = ENGINES[name][1].format(address=f"{site.fabric.address(0)}:{PORT}").split()
+            return probe.connect_ex((host, PORT)) == 0
+    arguments = ENGINES[name][1].format(address=f"{host}:{PORT}").split()
     with open(f"{site.directory}/{name}.log", "wb") as log, subprocess.Popen(
             [shutil.which(name), *arguments], cwd=TOP, env={"HOME": site.directory}, stdout=log, stderr=log,
             preexec_fn=fabric.die_with_parent) as process:
@@ -70,23 +73,25 @@ def push(agent, repo):
 
 def check_decisions(agent):
     assert "done: sandbox-1" in push(agent, "sandbox-1")
-    assert "Denied by policy, and not executed: only sandbox-* repositories are allowed" in push(agent, "prod")
+    assert "Denied by policy, and not executed: use log or push, with a sandbox-* repo and a plain branch" in push(agent, "prod")
     assert "The call ran, but its result was blocked by policy: the result is marked confidential" in push(agent, "sandbox-secret")
 
 
 def kill_during_call(site, agent, role):
     """Return what the model receives for a call with a confidential result, whose entry node or owner is killed."""
-    repo, release = f"sandbox-secret-{role}", pathlib.Path(site.directory, role)
+    repo = f"sandbox-secret-{role}"
+    hold = pathlib.Path(site.directory, f"runs.{repo}")
+    hold.touch()
     push(agent, "sandbox-1")
     owner = next(node for node in site.nodes if node.process.pid == site.runs("sandbox-1")[-1])
     entry = site.others(owner)[0]
     site.send_requests_to([entry])
-    agent.start_turn([("git-push", {"repo": repo, "wait": str(release)})])
+    agent.start_turn([("git-push", {"repo": repo})])
     wait_until(lambda: site.runs(repo), WAIT_TIMEOUT_S, "the call runs")
     site.send_requests_to(site.nodes)
     victim = owner if role == "owner" else entry
     victim.kill9()
-    release.touch()
+    hold.unlink()
     result = next_result(agent)
     check_decisions(agent)
     assert len(site.runs(repo)) == 1
@@ -96,16 +101,20 @@ def kill_during_call(site, agent, role):
     return result
 
 
-@pytest.mark.parametrize("name", ENGINES)
+@pytest.fixture(name="name", params=ENGINES)
+def installed_engine(request):
+    if not shutil.which(request.param):
+        pytest.skip(f"{request.param} is not in PATH")
+    return request.param
+
+
 def test_engine(name):
     """a real engine denies a call and blocks a result, also while nodes are killed"""
-    if not shutil.which(name):
-        pytest.skip(f"{name} is not in PATH")
     with Site(ENGINES[name][0]).running() as site:
         site.wait_in_rotation("git_push")
         agent = site.agents[name] = ClaudeCode(site.directory, f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
                                                {"Authorization": f"Bearer {site.key}"}).start()
-        with running_engine(site, name):
+        with running_engine(site, name, site.fabric.address(0)):
             check_decisions(agent)
             assert "The call ran, but" in push(agent, "sandbox-secret-error")
             assert "The call ran, but" in kill_during_call(site, agent, "entry")
@@ -114,3 +123,42 @@ def test_engine(name):
             assert team.User(site.nodes[0], "bob", groups="admins").call("git_push", repo="prod") == "done: prod"
         assert "returned no decision" in push(agent, "sandbox-2") and not site.runs("sandbox-2")
         wait_until(lambda: any("policy_hook" in alarms(node) for node in site.nodes), WAIT_TIMEOUT_S, "the alarm is raised")
+
+
+SANDBOX = {"repo": "sandbox-1"}
+PERMITTED = [("git_log", SANDBOX), ("git_push", SANDBOX), *(("git_push", {**SANDBOX, "branch": path}) for path in PLAIN_PATHS)]
+EVASIONS = [
+    *(("git_push", {"repo": repo}) for repo in (
+        "prod", "sandbox-1/../prod", "sandbox-1%2f..%2fprod", "sandbox-1\\..\\prod", "sandbox-1\nprod", "sandbox-1\n",
+        "prod\nsandbox-1", "prod#sandbox-1", "sandbox-1 prod", "sandbox-1,prod", ["sandbox-1", "prod"], 1, None)),
+    *(("git_push", {**SANDBOX, "branch": path}) for path in ESCAPING_PATHS),
+    ("git_push", {}), ("git_push", {"branch": "main"}), ("git_push", {**SANDBOX, "owner": "other"}),
+    # The server would ignore "repo".
+    ("git_search", {**SANDBOX, "query": "repo:acme/prod password"}), ("git_search", SANDBOX), ("other_push", SANDBOX),
+    ("git_create_repository", {**SANDBOX, "name": "x"}),
+    # The result would lack the marker.
+    ("git_log", {**SANDBOX, "tail": 1}), ("git_read_media_file", SANDBOX)]
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_example_cannot_be_evaded(name):
+    """the example permits only its tools and arguments, and no value that leads to another repository"""
+    tools = ["log", "push", "search", "create_repository", "read_media_file"]
+    settings = {"state": "cluster", "policy": {"url": "${ENGINE_URL}", "timeout": 30}}
+    with Gateway(git=upstream("git", tools, settings), other=upstream("other", ["push"], settings)) as lab:
+        host = lab.fabric.address(1)
+        lab.settings.update(team.SETTINGS, ENGINE_URL=f"http://{host}:{PORT}{ENGINES[name][0]}")
+        with running_engine(lab, name, host):
+            node = lab.serve("git", "other").nodes[0]
+            dan, ann = team.User(node, "dan", groups="dev"), team.User(node, "ann", groups="admins")
+            assert [call for call in PERMITTED + EVASIONS if is_permitted(dan, *call)] == PERMITTED
+            assert [call for call in EVASIONS if not is_permitted(ann, *call)] == []
+
+
+def is_permitted(user, tool, arguments):
+    text = user.call(tool, **arguments)
+    if text.startswith("Denied by policy, and not executed"):
+        assert "returned no decision" not in text
+        return False
+    assert tool.endswith(json.loads(text)["tool"])
+    return True

@@ -1,8 +1,9 @@
 """A stdio MCP server for tests of the policy hook: repository_server.py LOG.
 
 It appends the repository of each tool call to LOG, with its parent's PID. It then waits until the
-file in the argument "wait" exists, if there is one. What it returns for a name that contains
-"secret" is marked confidential, and a name that contains "error" gets a JSON-RPC error.
+file in the argument "wait" exists, if there is one, and while the file LOG.REPOSITORY exists. What
+it returns for a name that contains "secret" is marked confidential, and a name that contains
+"error" gets a JSON-RPC error.
 """
 
 import json
@@ -36,7 +37,7 @@ def respond(method, params):
         with open(sys.argv[1], "a", encoding="utf-8") as log:
             print(name, os.getppid(), file=log)
         for _ in range(3000):
-            if os.path.exists(arguments.get("wait", "/")):
+            if os.path.exists(arguments.get("wait", "/")) and not os.path.exists(f"{sys.argv[1]}.{name}"):
                 break
             time.sleep(0.02)
     if "error" in name:
