@@ -15,7 +15,10 @@ STEPS = (
     r"3 reachable, 2 needed",
     '"greeting">> => while_down',
     r"Stockholm: sun for 4 days",
+    r"Your turn",
+    r"The runbooks' targets, and what this run measured",
 )
+TIME = r"\d+\.\d\d s"
 
 
 def check_output(text, partitions):
@@ -27,3 +30,18 @@ def check_output(text, partitions):
         found = re.compile(step).search(text, position)
         assert found, f"no {step} after: {text[position:]}"
         position = found.end()
+    check_summary(text[position:], partitions)
+
+
+def check_summary(text, partitions):
+    """A busy machine may miss the targets that are times, but not the others."""
+    rows = (rf"RB-010 +Detecting a partition +under 30 s +{TIME} +(met|MISSED)",
+            rf"RB-010 +Recovering automatically +over 95% of cases +1 of 1, in {TIME} +met",
+            rf"RB-010 +Recovering by a restart +under 5 min +{TIME} +(met|MISSED)",
+            r"RB-008 +The isolated node +accepts no writes +rejected a write +met",
+            rf"RB-008 +The other two nodes +continue to serve +{f'resumed in {TIME}' if partitions else 'accepted writes'} +met",
+            rf"RB-008 +Shutdown, if enabled +after a 3 s delay +after {TIME} +(met|MISSED)",
+            r"RB-008 +A node that rejoins +catches up +has 2 of 2 writes +met")
+    for row in rows:
+        assert re.search(row, text), f"no {row} in: {text}"
+    assert ("was not measured" in text) != partitions, text

@@ -3,6 +3,7 @@
 import os
 import pty
 import re
+import runpy
 import signal
 import subprocess
 
@@ -45,6 +46,19 @@ def test_user_namespace(tmp_path):
     os.close(keyboard)
     os.close(terminal)
     assert process.returncode == 0, output.read_text()
+
+
+@pytest.mark.parametrize("change, subject", [
+    ({"detection_s": 30}, "Detecting a partition"), ({"manual_recovery_s": 300}, "Recovering by a restart"),
+    ({"minority_rejected": False}, "The isolated node"), ({"majority_accepted": False}, "The other two nodes"),
+    ({"shutdown_s": 2}, "Shutdown, if enabled"), ({"exit_code": 1}, "Shutdown, if enabled"), ({"writes_seen": 1}, "A node that rejoins")])
+def test_missed_target(capsys, change, subject):
+    """the summary marks a missed target, and only that one"""
+    script = runpy.run_path(COMMAND[0])
+    good = {"detection_s": 29, "manual_recovery_s": 299, "minority_rejected": True, "majority_accepted": True, "failover_s": 1,
+            "shutdown_s": 3, "exit_code": 76, "writes_seen": 2}
+    script["show_summary"](script["Results"](**good | change))
+    assert re.findall(r"RB-\d+ +(.+?)  .*MISSED", capsys.readouterr().out) == [subject]
 
 
 def test_without_partitions():
