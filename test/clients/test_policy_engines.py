@@ -28,6 +28,8 @@ ENGINES = {
     "cerbos": ("/access/v1/evaluation", "server --set=telemetry.disabled=true --set=server.httpListenAddr={address} "
                                         "--set=storage.driver=disk --set=storage.disk.directory=examples/policy/cerbos")}
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 class Site(Deployment):
     def __init__(self, path):
