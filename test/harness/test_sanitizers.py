@@ -1,9 +1,11 @@
 """A sanitizer report from a node fails a lab test whose own assertions pass."""
 
 import os
+import resource
 
 import pytest
 
+import sanitizers
 from lab import build_directory
 
 CASE = """
@@ -30,6 +32,8 @@ def start_late_defect():
 """
 needs_leak_checks = pytest.mark.skipif("detect_leaks=0" in os.environ.get("ASAN_OPTIONS", ""),
                                        reason="no test checks for memory leaks, because LeakSanitizer needs ptrace")
+needs_marks = pytest.mark.skipif(resource.getrlimit(sanitizers.RLIMIT_LOCKS)[1] != resource.RLIM_INFINITY,
+                                 reason="tests cannot find their daemons, because this host limits file locks")
 
 
 def test_no_defect(run_pytest):
@@ -47,6 +51,7 @@ def test_defect(run_pytest, defect, text):
     assert summary[-1] == "0 passed, 1 failed" and "SanitizerError" in output and text in output, output
 
 
+@needs_marks
 def test_late_report(run_pytest):
     """a report that comes after the test has returned fails that test, and not the next one"""
     output, summary = run_pytest(LATE_CASE + "def test_first(): start_late_defect()\ndef test_second(): pass")
@@ -80,6 +85,7 @@ def test_stall_probe_is_not_awaited(run_pytest):
     assert summary[-1] == "2 passed, 0 failed", output
 
 
+@needs_marks
 def test_process_left_running(run_pytest):
     """a process that does not exit is killed and fails its test, even if it has cleared its environment"""
     output, summary = run_pytest(LATE_CASE + """

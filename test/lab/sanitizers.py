@@ -97,9 +97,11 @@ class Reports:
         """
         earlier = set(self.marks)
         limits = resource.getrlimit(RLIMIT_LOCKS)
-        mark = secrets.randbelow(2**48 if limits[1] == resource.RLIM_INFINITY else limits[1] + 1)
-        self.marks.add(mark)
-        resource.setrlimit(RLIMIT_LOCKS, (mark, limits[1]))
+        # Below a hard limit, a mark would not be unique, and could match another program's processes.
+        if limits[1] == resource.RLIM_INFINITY:
+            mark = secrets.randbits(62)
+            self.marks.add(mark)
+            resource.setrlimit(RLIMIT_LOCKS, (mark, limits[1]))
         try:
             yield
         finally:
