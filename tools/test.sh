@@ -48,9 +48,9 @@ plan() {
 	test) echo "test asan $jobs foreground $quick" ;;
 	lint) echo "lint lint $jobs foreground --suite=lint" ;;
 	ci)
-		# These tests mostly wait.
-		echo "ci-sanitized asan $((2 * jobs)) foreground --suite=ci-sanitized"
-		echo "ci release $((2 * jobs + 1)) foreground --suite=ci"
+		# These tests mostly wait, so two cores suffice for several clusters.
+		echo "ci-sanitized asan 4 foreground --suite=ci-sanitized"
+		echo "ci release 5 foreground --suite=ci"
 		echo "ci-long asan $jobs background --suite=ci-long"
 		echo "ci-simulator release $jobs background --suite=ci-simulator"
 		;;
@@ -121,11 +121,17 @@ avoid_taken_http_port() {
 
 run_part() {
 	case $tier in
-	check | test) clean_environment && avoid_taken_http_port && export LAB_CASES=ci ;;
-	ci) clean_environment && export LAB_CASES=ci ;;
-	timing) clean_environment && export LAB_CASES=timing ;;
+	check | test)
+		clean_environment
+		avoid_taken_http_port
+		disable_leak_checks_if_denied
+		export LAB_CASES=ci
+		;;
+	ci | timing)
+		clean_environment
+		export LAB_CASES=$tier
+		;;
 	esac
-	[ "$kind" != asan ] || disable_leak_checks_if_denied
 	exec setsid meson test -C "$build/$kind" --no-rebuild --print-errorlogs --timeout-multiplier=5 "$@"
 }
 
@@ -163,7 +169,7 @@ case $mode in
 --plan) echo "$parts" ;;
 --background) # uses idle processor time to build ahead and to run the background parts
 	while read -r _ kind _; do build_once "$kind"; done <<<"$parts"
-	run_queue background -idle.sh --wrapper "$PWD/tools/idle.sh"
+	run_queue background -idle.sh --wrapper "$(printf %q "$PWD/tools/idle.sh")" # Meson splits it like a shell
 	;;
 run)
 	rm -rf "$results"

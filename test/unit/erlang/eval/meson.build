@@ -10,4 +10,4 @@ expressions = files('../../../golden/expressions.txt')
 test('expressions', find_program('golden.sh'), args: [eval_cases, expressions,
   files('../../../golden/expressions.out')], suite: ['golden', 'eval'])
 test('eval_differential', find_program('../../../interop/eval_differential.sh'),
-  args: [eval_cases, expressions], suite: ['area-interop', 'eval'])
+  args: [eval_cases, expressions], suite: ['area-interop', 'ci-sanitized', 'eval'])
