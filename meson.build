@@ -16,6 +16,10 @@ if get_option('optimization') != '0' and get_option('b_sanitize') == 'none'
   add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: 'c')
 endif
 
+if get_option('b_sanitize') == 'address,undefined'
+  # By default, UBSan lets the program continue, and a test that exits with 0 then passes.
+  add_project_arguments('-fno-sanitize-recover=all', language: 'c')
+endif
 if get_option('b_sanitize') == 'address,undefined' and not get_option('b_pie')
   # With vm.mmap_rnd_bits=32, a position-independent program can be loaded into AddressSanitizer's
   # heap, and crashes at startup with GCC 12. Debian's compilers default to such programs.
