@@ -156,7 +156,7 @@ def test_disconnect_during_refresh(site):
     wait_until(lambda: site.notes.counts["revoke"] == 2, 30, "the old and the new token are revoked")
 
 
-@pytest.mark.skipif(not THOROUGH, reason="runs in make test-release")
+@pytest.mark.thorough
 def test_key_file_vanishes_during_refresh(site):
     """the provider's response is stored although the key file is missing when it arrives"""
     lab = site.lab
@@ -173,7 +173,7 @@ def test_key_file_vanishes_during_refresh(site):
     assert site.notes.counts == {"refresh_token": 1}
 
 
-@pytest.mark.skipif(not THOROUGH, reason="runs in make test-release")
+@pytest.mark.thorough
 def test_key_rotation(site):
     """grants move to a new key, and no token is ever stored or logged in plaintext"""
     lab, line = site.lab, new_key_line()

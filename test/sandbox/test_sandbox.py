@@ -198,6 +198,7 @@ def test_private_homes():
         assert again.call("a_run", code="open('option')").startswith("denied")
 
 
+@pytest.mark.needs("third-party program")
 def test_npx_and_playwright():
     """npx installs and runs a server, and Playwright drives Chromium, under the systemd unit's filter"""
     chromium = shutil.which("chromium")
