@@ -5,7 +5,7 @@
 
 A patch starts with a description of the bug, followed by `field: value` lines:
   rule       the rule or guarantee that it violates
-  caught-by  `sim CHECKER [or CHECKER]`, or `TEST_PROGRAM: FAILING_CASE`
+  caught-by  `sim CHECKER [or CHECKER]`, `TEST_PROGRAM: FAILING_CASE` or `PYTHON_FILE: FAILING_CASE`
   sim        simulator options that trigger the bug sooner
   seeds      the number of seeds to try (default 200)
 A mutant is caught only if the named checker or test fails with the patch and passes without it.
@@ -31,6 +31,9 @@ SIM_SECONDS = 1800
 FIELDS = ("rule", "caught-by", "sim", "seeds")
 FAILURE = re.compile(r"^seed (\d+)(?:, \d+ nodes)?: ([a-z-]+): ?(.*)")
 FAILED_CASE = re.compile(r"^not ok \d+ - (\w+)", re.MULTILINE)
+FAILED_PYTHON_CASE = re.compile(r"^FAILED \S+?::(\w+)", re.MULTILINE)
+PYTEST = ["/usr/bin/python3", "-B", "-m", "pytest", "-rf"]  # Debian's modules require Debian's interpreter
+LAB_PROGRAMS = ["src/cmd/erlmcp", "src/cmd/erlmcp-admin", "src/cmd/epmd", "src/cmd/erl"]
 
 
 class Mutant:
@@ -67,8 +70,19 @@ class Mutant:
         return int(re.search(r"^seed (\d+)", plan.read_text(), re.M)[1])
 
     @property
-    def target(self):
-        return "sim/sim" if self.in_sim else self.test
+    def in_lab(self):
+        return self.test.endswith(".py")
+
+    @property
+    def targets(self):
+        if self.in_lab:
+            return LAB_PROGRAMS
+        return ["sim/sim" if self.in_sim else self.test]
+
+    @property
+    def selection(self):
+        """What is run: a whole C program, but only one case of a Python file."""
+        return f"{self.test}::{self.case}" if self.in_lab else self.test
 
 
 class Failure(Exception):
@@ -119,8 +133,8 @@ class Workspace:
             self.make(target)
         shutil.copy2(self.build / "sim" / "sim", self.baseline)
 
-    def make(self, target):
-        done = subprocess.run(["nice", "ninja", "-C", str(self.build), "-j1", target],
+    def make(self, *targets):
+        done = subprocess.run(["nice", "ninja", "-C", str(self.build), "-j1", *targets],
                               capture_output=True, text=True, check=False)
         if done.returncode != 0:
             raise Failure("does not compile:\n" + "\n".join(done.stdout.splitlines()[-15:]))
@@ -159,15 +173,19 @@ class Workspace:
             return f"`{checker}`", f"{seed} of `{plan.stem}`", text
         return f"`{checker}`", str(seed), text
 
-    def run_test(self, test):
+    def run_test(self, mutant):
         """Return the names of the failed cases, and whether the program failed."""
-        done = subprocess.run(["nice", str(self.build / test)], cwd=self.tree,
-                              capture_output=True, text=True, timeout=TEST_SECONDS,
-                              env={**os.environ, "CMOCKA_MESSAGE_OUTPUT": "TAP"}, check=False)
-        return FAILED_CASE.findall(done.stdout), done.returncode != 0
+        if mutant.in_lab:
+            command, failed_case = [*PYTEST, mutant.selection], FAILED_PYTHON_CASE
+        else:
+            command, failed_case = ["nice", str(self.build / mutant.test)], FAILED_CASE
+        done = subprocess.run(command, cwd=self.tree, capture_output=True, text=True, timeout=TEST_SECONDS,
+                              env={**os.environ, "CMOCKA_MESSAGE_OUTPUT": "TAP", "LAB_BUILD": str(self.build)},
+                              check=False)
+        return failed_case.findall(done.stdout), done.returncode != 0
 
-    def run_unit(self, mutant):
-        cases, failed = self.run_test(mutant.test)
+    def run_named_case(self, mutant):
+        cases, failed = self.run_test(mutant)
         if not failed:
             raise Failure(f"{mutant.test} passes")
         if mutant.case not in cases:
@@ -177,17 +195,17 @@ class Workspace:
 
     def try_mutant(self, mutant):
         """Return (detector, seeds, failure message), or raise Failure if the mutant is not caught."""
-        if not mutant.in_sim and mutant.test not in self.tested:
-            self.make(mutant.test)
-            if self.run_test(mutant.test)[1]:
-                raise Failure(f"{mutant.test} fails without the bug, too")
-            self.tested.add(mutant.test)
+        if not mutant.in_sim and mutant.selection not in self.tested:
+            self.make(*mutant.targets)
+            if self.run_test(mutant)[1]:
+                raise Failure(f"{mutant.selection} fails without the bug, too")
+            self.tested.add(mutant.selection)
         applied = git_apply(self.tree, mutant)
         if applied.returncode != 0:
             raise Failure("does not apply: " + applied.stderr.strip())
         try:
-            self.make(mutant.target)
-            return self.run_simulator(mutant) if mutant.in_sim else self.run_unit(mutant)
+            self.make(*mutant.targets)
+            return self.run_simulator(mutant) if mutant.in_sim else self.run_named_case(mutant)
         finally:
             reverted = git_apply(self.tree, mutant, "-R")
             assert reverted.returncode == 0, reverted.stderr
