@@ -113,6 +113,24 @@ TEST(instance_must_list_only_the_pinned_definition)
 	assert_true(instance_refuses("{\"tools\":null}"));
 }
 
+/* Without "enforce", a call that did not wait would count as read-only without a comparison. */
+TEST(read_only_call_waits_until_the_instance_has_listed_its_tools)
+{
+	const struct catalog_entry tool = {.kind = CATALOG_TOOL, .name = "a", .read_only = true};
+	json_auto_t *entry = pinned_entry(false);
+	json_auto_t *lists = json_loads("{\"tools\":[" PINNED "]}", 0, NULL);
+	struct upstream_config config = {.entry = entry};
+	struct upstream up = {.set = &set, .config = &config};
+	struct instance inst = {.upstream = &up};
+
+	assert_true(pinning_lacks_list(&inst, &tool, false));
+	pinning_record_lists(&inst, lists, false);
+	assert_false(pinning_lacks_list(&inst, &tool, false));
+	assert_true(pinning_lacks_list(&inst, &tool, true));
+	json_decref(inst.lists.digests[0]);
+	json_decref(up.mismatches);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -120,6 +138,7 @@ int main(void)
 	    cmocka_unit_test(only_reviewed_hints_count),
 	    cmocka_unit_test(enforced_pins_withhold_other_definitions),
 	    cmocka_unit_test(instance_must_list_only_the_pinned_definition),
+	    cmocka_unit_test(read_only_call_waits_until_the_instance_has_listed_its_tools),
 	};
 
 	return RUN_TESTS(tests);

@@ -152,6 +152,23 @@ static void targets_are_matched(void **state)
 		    (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i], "", NULL}));
 }
 
+static void exclusion_limits_a_wildcard(void **state)
+{
+	static const char rule[] = "{'users': ['*'], 'upstreams': ['u'], 'prompts': ['*'], "
+	                           "'tools': ['*', '!force_push'], 'resources': ['*']}";
+	static const struct access_target denied[] = {
+	    {CATALOG_TOOL, "u", "force_push", "u_", NULL},
+	    {CATALOG_TOOL, "u", NULL, "u_", NULL}, /* an unlisted spelling */
+	    {CATALOG_METHOD, "u", "git/force_push", "u_", NULL},
+	};
+
+	(void)state;
+	assert_true(
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "push", "u_", NULL}));
+	for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++)
+		assert_false(allows(rule, alice, denied[i]));
+}
+
 static void query_and_fragment_do_not_evade_patterns(void **state)
 {
 	static const char rule[] =
@@ -272,6 +289,7 @@ int main(void)
 	    cmocka_unit_test(callers_are_matched),
 	    cmocka_unit_test(file_defines_groups),
 	    cmocka_unit_test(targets_are_matched),
+	    cmocka_unit_test(exclusion_limits_a_wildcard),
 	    cmocka_unit_test(query_and_fragment_do_not_evade_patterns),
 	    cmocka_unit_test(admin_tools_need_the_operator_role),
 	    cmocka_unit_test(arguments_must_satisfy_one_rule),

@@ -1,10 +1,12 @@
 /* A busy session evicts a journal as soon as its call has an outcome, possibly before a node has
- * read any of it. A connected client must get a response nevertheless. The tests play the replica
- * and the other nodes, so they choose the order of events. */
+ * read any of it. A connected client must get a response nevertheless, and only that of its own
+ * call. The tests play the replica and the other nodes, so they choose the order of events. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <uv.h>
 
+#include "gateway/call/backlog.h"
 #include "gateway/call/call.h"
 #include "gateway/call/calls.h"
 #include "gateway/call/journal_read.h"
@@ -40,6 +42,7 @@ void __wrap_frontend_read_events(struct frontend *f, struct replica_request *req
                                  const struct stream_cursor *cursor);
 void __wrap_frontend_cancel_request(struct frontend *f, struct replica_request *req);
 void __wrap_append_begin(struct append *a);
+bool __wrap_backlog_send(struct gateway *gw, uint64_t process, const struct forwarded_message *f);
 
 int64_t __wrap_frontend_now_us(const struct frontend *f)
 {
@@ -82,6 +85,15 @@ void __wrap_append_begin(struct append *a)
 	fixture.append = a;
 }
 
+/* Messages to other nodes are lost. */
+bool __wrap_backlog_send(struct gateway *gw, uint64_t process, const struct forwarded_message *f)
+{
+	(void)gw;
+	(void)process;
+	(void)f;
+	return true;
+}
+
 static void reply_to_read(enum ipc_outcome outcome)
 {
 	const struct ipc_reply reply = {.outcome = outcome};
@@ -103,13 +115,45 @@ static void evict_journal(void)
 		reply_to_read(IPC_CLOSED);
 }
 
-static void commit_append(uint64_t event)
+/* Let the pending read find the BEGIN event of the owner's call with this JSON-RPC ID. */
+static void read_begin_event(const char *id)
+{
+	const struct journal_event begin = {.type = JOURNAL_BEGIN,
+	                                    .owner = OWNER,
+	                                    .execution = 3,
+	                                    .id = {(const uint8_t *)id, strlen(id)}};
+	struct replica_request *read = fixture.read;
+	struct ipc_reply *reply;
+	AUTO_BUF event = buf_with_limit(SIZE_MAX);
+	AUTO_BUF events = buf_with_limit(SIZE_MAX);
+
+	journal_event_encode(&event, &begin);
+	buf_u64(&events, BEGIN_EVENT);
+	buf_u32(&events, (uint32_t)event.len);
+	buf_bytes(&events, event.base, event.len);
+	reply = calloc(1, sizeof *reply + events.len);
+	assert_non_null(reply);
+	reply->outcome = IPC_EVENTS;
+	reply->len = events.len;
+	memcpy(reply->bytes, events.base, events.len);
+	fixture.read = NULL;
+	read->id = 0;
+	read->on_reply(read, reply);
+	free(reply);
+}
+
+static void finish_append(enum status st, const struct store_reply *reply)
 {
 	struct append *append = fixture.append;
 
 	assert_non_null(append);
 	fixture.append = NULL;
-	append->done(append, ST_OK, &(struct store_reply){.result = RESULT_OK, .detail = event});
+	append->done(append, st, reply);
+}
+
+static void commit_append(uint64_t event)
+{
+	finish_append(ST_OK, &(struct store_reply){.result = RESULT_OK, .detail = event});
 }
 
 static void send_from_owner(enum peer_message_type type)
@@ -239,6 +283,31 @@ TEST(owner_responds_without_having_seen_the_journal)
 	assert_string_equal(fixture.received, result);
 }
 
+TEST(owner_withholds_a_result_that_was_not_committed)
+{
+	complete_as_owner();
+	reply_to_read(IPC_TRIMMED);
+	finish_append(ST_CLOSED, NULL);
+	evict_journal();
+	assert_string_equal(fixture.received, "");
+	assert_int_equal(fixture.abort_reason, ABORT_RESEND);
+}
+
+TEST(entry_node_follows_the_journal_of_its_own_call)
+{
+	forward_to_owner();
+	read_begin_event("7");
+	send_from_owner(FORWARD_RESPONSE);
+	assert_string_equal(fixture.received, result);
+}
+
+TEST(entry_node_leaves_the_journal_of_another_call)
+{
+	forward_to_owner();
+	read_begin_event("8");
+	assert_non_null(strstr(fixture.received, "another call uses the journal"));
+}
+
 TEST(entry_node_waits_for_a_relay_that_lags_behind_the_log)
 {
 	forward_to_owner();
@@ -268,6 +337,9 @@ int main(void)
 	    CASE(resend_reports_that_the_call_did_not_run_again),
 	    CASE(owner_responds_without_having_read_begin),
 	    CASE(owner_responds_without_having_seen_the_journal),
+	    CASE(owner_withholds_a_result_that_was_not_committed),
+	    CASE(entry_node_follows_the_journal_of_its_own_call),
+	    CASE(entry_node_leaves_the_journal_of_another_call),
 	    CASE(entry_node_waits_for_a_relay_that_lags_behind_the_log),
 	    CASE(client_must_resend_if_the_relay_fails_too),
 	};

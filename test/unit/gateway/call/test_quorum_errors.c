@@ -1,0 +1,201 @@
+/* A node can lose its quorum after it has confirmed a request, and before its next read. If the
+ * call may have started elsewhere, the error must say so, or a model would repeat the call. The
+ * tests play the replica, because no cluster test can place a fault between two reads. */
+#include <stdio.h>
+#include <string.h>
+#include <uv.h>
+
+#include "gateway/call/call.h"
+#include "gateway/call/calls.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/route.h"
+#include "gateway/placement/placement.h"
+#include "gateway/transport/response.h"
+#include "gateway/transport/sessionless.h"
+#include "mcp/resume_token.h"
+
+#include "testing.h" /* must follow headers with a struct member named "fail" */
+
+static const struct mcp_session session = {.id = {{1}}, .version = MCP_2025_11_25};
+
+static uv_loop_t loop;
+static struct gateway gateway;
+static char error[256]; /* that the client has received */
+
+/* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
+
+int64_t __wrap_frontend_now_us(const struct frontend *f);
+void __wrap_frontend_cancel_request(struct frontend *f, struct replica_request *req);
+void __wrap_frontend_read_session(struct frontend *f, struct replica_request *req,
+                                  const struct session_id *id, const char *key_prefix,
+                                  size_t peek_bytes);
+void __wrap_placement_find(struct gateway *gw, const struct placement_key *key,
+                           struct failed_owner failed, struct placement_lookup *lookup);
+void __wrap_response_send_error(struct response *response, unsigned http_status, const json_t *id,
+                                int rpc_code, const char *reason);
+
+int64_t __wrap_frontend_now_us(const struct frontend *f)
+{
+	(void)f;
+	return 1;
+}
+
+void __wrap_frontend_cancel_request(struct frontend *f, struct replica_request *req)
+{
+	(void)f;
+	(void)req;
+}
+
+void __wrap_frontend_read_session(struct frontend *f, struct replica_request *req,
+                                  const struct session_id *id, const char *key_prefix,
+                                  size_t peek_bytes)
+{
+	(void)f;
+	(void)id;
+	(void)key_prefix;
+	(void)peek_bytes;
+	req->on_reply(req, &(struct ipc_reply){.outcome = IPC_REJECTED, .st = ST_FENCED});
+}
+
+void __wrap_placement_find(struct gateway *gw, const struct placement_key *key,
+                           struct failed_owner failed, struct placement_lookup *lookup)
+{
+	(void)gw;
+	(void)key;
+	(void)failed;
+	lookup->on_complete(lookup, 0, ST_FENCED);
+}
+
+void __wrap_response_send_error(struct response *response, unsigned http_status, const json_t *id,
+                                int rpc_code, const char *reason)
+{
+	(void)response;
+	(void)id;
+	(void)rpc_code;
+	assert_int_equal(http_status, 503);
+	(void)snprintf(error, sizeof error, "%s", reason);
+}
+
+static void on_abort(struct subscriber *s, const json_t *id, enum abort_reason reason,
+                     const char *message)
+{
+	(void)s;
+	(void)id;
+	assert_int_equal(reason, ABORT_UNAVAILABLE);
+	(void)snprintf(error, sizeof error, "%s", message);
+}
+
+static int setup(void **state)
+{
+	(void)state;
+	assert_int_equal(uv_loop_init(&loop), 0);
+	assert_int_equal(calls_open(&gateway, &loop), ST_OK);
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	calls_close(&gateway);
+	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+	calls_free(gateway.calls);
+	return uv_loop_close(&loop);
+}
+
+/* Consume the client's error, which must give its cause, and return whether it has the warning. */
+static bool take_warning(void)
+{
+	const bool has_warning = strstr(error, "may have taken effect") != NULL;
+
+	assert_non_null(strstr(error, status_text(ST_FENCED)));
+	error[0] = '\0';
+	return has_warning;
+}
+
+/* --- Looking up the owner -------------------------------------------------------------------- */
+
+/* Return a mutating call without an Idempotency-Key, with a reference. */
+static struct gateway_call *new_call(void)
+{
+	struct gateway_call *call = gateway_call_new(&gateway, &session);
+
+	assert_non_null(call);
+	gateway_call_ref(call);
+	call->request = json_pack("{s:i, s:s}", "id", 7, "method", "tools/call");
+	call->id = json_object_get(call->request, "id");
+	return call;
+}
+
+/* Route the call to a stateful provider, and release it. */
+static bool failed_lookup_warns(struct gateway_call *call)
+{
+	static const struct subscriber_ops ops = {.abort = on_abort};
+	static const struct provider_affinity affinity = {.name = "stateful"};
+	struct provider provider = {.affinity = &affinity};
+	const struct catalog_entry tool = {.kind = CATALOG_TOOL, .provider = &provider};
+	struct subscriber client = {.ops = &ops};
+
+	call->invocation.entry = &tool;
+	gateway_call_subscribe(call, &client);
+	gateway_call_route(call);
+	call->invocation.entry = NULL;
+	gateway_call_unref(call);
+	return take_warning();
+}
+
+static struct gateway_call *with_key(struct gateway_call *call)
+{
+	assert_int_equal(json_object_set_new(call->request, MCP_IDEMPOTENCY_KEY, json_string("k")),
+	                 0);
+	return call;
+}
+
+TEST(failed_lookup_warns_if_a_proxy_may_have_resent_the_call)
+{
+	struct gateway_call *sessionless = new_call();
+
+	sessionless->begin.keyed_session = true;
+	assert_true(failed_lookup_warns(sessionless));
+	assert_true(failed_lookup_warns(with_key(new_call())));
+}
+
+TEST(failed_lookup_does_not_warn_of_a_first_attempt_or_a_read_only_call)
+{
+	struct gateway_call *read_only = with_key(new_call());
+
+	read_only->retryable = true;
+	assert_false(failed_lookup_warns(read_only));
+	assert_false(failed_lookup_warns(new_call()));
+}
+
+/* --- Reading the journal that a token names -------------------------------------------------- */
+
+static bool failed_read_warns(enum tasks_request task)
+{
+	struct response response = {.gateway = &gateway, .task = task};
+
+	sessionless_resume(&response, &session, &(struct resume_token){.stream = 1});
+	return take_warning();
+}
+
+TEST(failed_read_warns_a_client_that_continues_a_call)
+{
+	assert_true(failed_read_warns(TASKS_NONE));
+}
+
+TEST(failed_read_does_not_warn_a_client_that_polls_a_task)
+{
+	assert_false(failed_read_warns(TASKS_GET));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(failed_lookup_warns_if_a_proxy_may_have_resent_the_call),
+	    cmocka_unit_test(failed_lookup_does_not_warn_of_a_first_attempt_or_a_read_only_call),
+	    cmocka_unit_test(failed_read_warns_a_client_that_continues_a_call),
+	    cmocka_unit_test(failed_read_does_not_warn_a_client_that_polls_a_task),
+	};
+
+	return cmocka_run_group_tests(tests, setup, teardown);
+}

@@ -1,0 +1,138 @@
+/* The gateway writes data with the lifetimes that SECURITY.md states. The store's tests show that
+ * it honors them, and the simulator checks those of call journals. */
+#include <string.h>
+
+#include "gateway/auth/last_use.h"
+#include "gateway/catalog/changes.h"
+#include "gateway/core/append.h"
+#include "gateway/core/state.h"
+#include "gateway/frontend/tables.h"
+#include "gateway/placement/notice.h"
+#include "gateway/transport/legacy_sse.h"
+#include "gateway/transport/request.h"
+
+#include "testing.h" /* must follow headers with a struct member named "fail" */
+
+#define NOW_MS          1766000000000LL
+#define FIVE_MINUTES_MS (5 * 60 * 1000)
+#define YEAR_MS         (365 * 24 * 3600 * 1000LL)
+
+static struct lifetime appended; /* the lifetime of the last event */
+static struct table_request put; /* the last write to a table; its pointers are invalid */
+
+/* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
+
+int64_t __wrap_frontend_now_us(const struct frontend *f);
+int64_t __wrap_frontend_agreed_wall_ms(const struct frontend *f);
+bool __wrap_frontend_is_serving(const struct frontend *f);
+void __wrap_frontend_table_submit(struct frontend *f, struct replica_request *req,
+                                  const struct table_request *request);
+void __wrap_append_begin(struct append *a);
+size_t __wrap_append_backlog(const struct gateway *gw, const struct session_id *session,
+                             uint32_t stream);
+
+int64_t __wrap_frontend_now_us(const struct frontend *f)
+{
+	(void)f;
+	return 1;
+}
+
+int64_t __wrap_frontend_agreed_wall_ms(const struct frontend *f)
+{
+	(void)f;
+	return NOW_MS;
+}
+
+bool __wrap_frontend_is_serving(const struct frontend *f)
+{
+	(void)f;
+	return true;
+}
+
+void __wrap_frontend_table_submit(struct frontend *f, struct replica_request *req,
+                                  const struct table_request *request)
+{
+	(void)f;
+	(void)req;
+	put = *request;
+}
+
+void __wrap_append_begin(struct append *a)
+{
+	appended = a->lifetime;
+	queue_init(&a->retry_link);
+	append_free(a);
+}
+
+size_t __wrap_append_backlog(const struct gateway *gw, const struct session_id *session,
+                             uint32_t stream)
+{
+	(void)gw;
+	(void)session;
+	(void)stream;
+	return 0;
+}
+
+/* --- Tests ----------------------------------------------------------------------------------- */
+
+static void assert_lasts_five_minutes(struct lifetime *lifetime)
+{
+	assert_int_equal(lifetime->kind, LIFETIME_EVENT);
+	assert_int_equal(lifetime->value, FIVE_MINUTES_MS);
+	lifetime->value = 0;
+}
+
+TEST(legacy_sse_message_lasts_five_minutes)
+{
+	static const char message[] = "{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{}}";
+	struct gateway gateway = {.process = 1};
+	struct mcp_request request = {.gateway = &gateway};
+	struct response_sink *sink = legacy_sse_open_sink(&request);
+
+	sink->send(sink, (struct bytes_view){(const uint8_t *)message, strlen(message)});
+	sink->end(sink);
+	assert_lasts_five_minutes(&appended);
+}
+
+TEST(notification_lasts_five_minutes)
+{
+	struct gateway gateway = {.process = 1};
+
+	assert_int_equal(catalog_changes_new(&gateway, NULL), ST_OK);
+	catalog_change_broadcast(&gateway, NULL, "file:///updated");
+	catalog_changes_free(gateway.changes);
+	assert_lasts_five_minutes(&appended);
+}
+
+TEST(notice_of_a_subscription_lasts_five_minutes)
+{
+	struct append append = {.gateway = NULL};
+
+	notice_prepare_append(&append, NULL, &(struct session_id){{1}},
+	                      &(struct notice){.type = NOTICE_SUBSCRIBE});
+	buf_close(&append.event);
+	assert_lasts_five_minutes(&append.lifetime);
+}
+
+TEST(last_use_lasts_a_year)
+{
+	json_auto_t *noted = json_object();
+	json_auto_t *pending = json_object();
+	struct last_use uses = {.noted = noted, .pending = pending};
+
+	last_use_note(&uses, &(struct user_identity){.user = "alice"}, true);
+	assert_int_equal(put.lifetime_ms, YEAR_MS);
+	assert_int_equal(put.expires_ms, NOW_MS + YEAR_MS);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(legacy_sse_message_lasts_five_minutes),
+	    cmocka_unit_test(notification_lasts_five_minutes),
+	    cmocka_unit_test(notice_of_a_subscription_lasts_five_minutes),
+	    cmocka_unit_test(last_use_lasts_a_year),
+	};
+
+	return RUN_TESTS(tests);
+}
