@@ -3,12 +3,14 @@
 import base64
 import json
 import os
+import pathlib
 import re
 import socket
 
+import busy
 import team
 from gateway import Gateway, processes, python
-from lab import wait_until
+from lab import server_path, wait_until
 from mcp import PORT
 from team import User, admin, last_message
 
@@ -138,6 +140,44 @@ def test_keys_and_blocks():
         node.restart()
         lab.wait_serving()
         assert (bob.post("tools/list").status, alice.post("ping").status) == (200, 401)
+
+
+def test_revocation_ends_a_waiting_message():
+    """a message that was accepted over HTTP+SSE, and waits for its upstream to start, does not run after a revocation"""
+    script = 'until [ -e "$LAB/open" ]; do sleep 0.1; done; exec python3 "$0"'
+    late = {"command": "sh", "args": ["-c", script, server_path("busy_server.py")], "state": "shared", "startupWait": 120}
+    with Gateway(late=late) as lab:
+        lab.settings.update(team.SETTINGS)
+        node = lab.serve().nodes[0]
+        alice, bob = User(node, "alice"), User(node, "bob")
+        streams = {user: user.send("GET", path="/sse") for user in (alice, bob)}
+        for user, stream in streams.items():
+            path = "/" + read_until(stream, b"data: sse/")[6:].decode().strip()
+            call = user.message("tools/call", name="late_write", arguments={"tag": user.name})
+            assert user.send("POST", call, path).status == 202
+        admin(node, "key", "revoke", alice.key)
+        streams[alice].read()  # ends once the node has applied the revocation
+        pathlib.Path(lab.directory, "open").touch()
+        assert b'"text":"bob"' in read_until(streams[bob], b'"id"').replace(b" ", b"")
+        assert bob.call("late_write", tag="later") == "later"
+        assert set(busy.effects(lab)) == {"bob", "later"}
+
+
+def test_public_endpoints_name_no_users():
+    """what is served without a credential shows tools, but nothing of the users who called them or were denied"""
+    with Team(1, "loopback").serve("words") as lab:
+        node = lab.nodes[0]
+        user, stranger = User(node, "planted-user", groups="planted-group"), User(node, "stranger", "wrong")
+        assert user.call("remember", word="planted-word") == "planted-word"
+        admin(node, "user", "block", user.name)
+        assert user.post("tools/list").status == 403
+        del stranger.headers["Authorization"]
+        responses = [stranger.send("GET", path=path) for path in ("/metrics", "/health", "/livez", "/readyz")]
+        assert {response.status for response in responses} == {200}
+        text = b"".join(response.read() for response in responses).decode()
+        assert 'tool="remember"' in text
+        assert "planted" not in text
+        assert user.key.split("_")[1] not in text
 
 
 def test_revocation_during_a_partition():

@@ -381,6 +381,12 @@ def test_control_without_key():
         assert readable_kinds(lab, team.create_key(node, "alice")) == KINDS
 
 
+def test_every_kind_of_message_is_sealed():
+    """with a key, the same search finds none"""
+    with keyed_cluster(1, own="session").serve("confidential", "own") as lab:
+        assert readable_kinds(lab, team.create_key(lab.nodes[0], "alice")) == set()
+
+
 @pytest.mark.needs("old release")
 def test_stored_calls_are_sealed():
     """beside 0.4.0, all that it can do without is encrypted; after the upgrade, everything is, without base64"""

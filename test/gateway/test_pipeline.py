@@ -91,6 +91,21 @@ def test_every_request_is_finalized_once():
         assert len(node.log.grep(f"traceparent={TRACEPARENT} principal=anonymous")) == 4
 
 
+@pytest.mark.partitions
+def test_only_local_clients_by_default():
+    """a node without settings rejects clients on other hosts, also behind a local proxy"""
+    with Lab(1, ERLMCP_HTTP_INTERFACE="0.0.0.0") as lab, lab.on_bridge():
+        lab.start()
+        lab.wait_serving()
+        node = lab.nodes[0]
+        response = post(node, message("initialize", **INITIALIZE))
+        assert response.status == 403
+        assert b"only localhost clients" in response.read()
+        curl = "curl", "-s", "-m", "20", "-o", "/dev/null", "-w", "%{http_code}", f"http://127.0.0.1:{PORT}/"
+        assert node.shell(*curl).stdout == "200"
+        assert node.shell(*curl, "-H", "X-Forwarded-For: 192.0.2.1").stdout == "403"
+
+
 def test_browser_checks_without_a_token():
     """a public Host name and cross-site requests are rejected, but links to the status page work"""
     with Lab(1, ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:

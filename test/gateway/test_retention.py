@@ -1,10 +1,14 @@
-"""How long the replicated state keeps the data of calls, and what it gives up when it is full.
+"""What the replicated state keeps, for how long, and what it gives up when it is full.
 
 The cluster has no secrets key, so that a backup shows what is stored. The simulator checks the retention periods on every
 commit; the cases that wait for them in real time need LAB_THOROUGH=1.
 """
 
+import contextlib
+import hashlib
+import json
 import pathlib
+import re
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -16,13 +20,15 @@ import team
 from busy import Caller
 from diagnostics import alarms
 from gateway import Gateway
-from lab import THOROUGH, WAIT_TIMEOUT_S, server_path, wait_until
+from lab import THOROUGH, WAIT_TIMEOUT_S, Lab, server_path, wait_until
+from stalls import RELAXED_TIMEOUTS
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 VERSION = "2025-11-25"
 RESULT_BYTES = 100000
 RETENTION_S = 300
+SNAPSHOT_THRESHOLD = 100
 TASKS = {"command": "python3", "args": [server_path("task_server.py"), "session"], "prefix": "", "state": "user"}
 
 
@@ -35,10 +41,20 @@ def cluster(budget, timeout=300, **servers):
 def stored(lab, *texts):
     """Return those of the texts that a new backup contains."""
     backup = pathlib.Path(lab.directory, uuid.uuid4().hex)
-    team.admin(lab.nodes[1], "backup", str(backup))
+    team.admin(lab.nodes[-1], "backup", str(backup))
     content = backup.read_bytes()
     backup.unlink()
     return {text for text in texts if text.encode() in content}
+
+
+def on_disk(directory, *texts):
+    """Return those of the texts that any file below a directory contains."""
+    found = set()
+    for path in pathlib.Path(directory).rglob("*"):
+        with contextlib.suppress(FileNotFoundError):  # a node renames and deletes files
+            content = path.read_bytes() if path.is_file() else b""
+            found |= {text for text in texts if text.encode() in content}
+    return found
 
 
 def call(client, tag, tool="write", **arguments):
@@ -51,6 +67,127 @@ def refusals(node):
     text = connection.getresponse().read().decode()
     return {name: float(value) for name, value in (line.rsplit(" ", 1) for line in text.splitlines() if line.startswith(
         ("erlmcp_limit_refusals_total", "erlmcp_results_discarded_total"))) if float(value) > 0}
+
+
+@pytest.fixture(name="node", scope="module")
+def node_fixture():
+    with Gateway(busy=busy.upstream(prefix="", state="user")) as lab:
+        lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS, ERLMCP_AUDIT_LOG=f"{lab.directory}/audit.log",
+                            ERLMCP_MCP_REPLAY_BYTES_MAX="4K")
+        yield lab.serve("busy").nodes[0]
+
+
+def test_what_calls_leave_on_disk(node):
+    """no file has the arguments of a mutating call, its result above the limit, or the result of a read-only call"""
+    client = Caller(node, VERSION, key=team.create_key(node, "writer"))
+    # A result is the tag, which the upstream pads with spaces.
+    for tool, tag, size in ("write", "small", 100), ("write", "large", 5000), ("read", "fast", 100):
+        assert client.send(node, call(client, tag, tool, bytes=size, note=f"{tool}-argument")) == (200, tag)
+    hold = pathlib.Path(node.lab.directory, "hold")
+    hold.touch()
+    with client.open(node, call(client, "slow", "read", bytes=100, note="slow-argument")) as response:
+        wait_until(lambda: on_disk(node.data, "slow-argument"), WAIT_TIMEOUT_S, "the slow call has a journal")
+        hold.unlink()
+        assert busy.outcome(response.read()) == "slow"
+    wait_until(lambda: on_disk(node.lab.directory, '"tool":"read"'), WAIT_TIMEOUT_S, "the writes are in the audit log")
+    small, *others = (tag.ljust(100) for tag in ("small", "large", "fast", "slow"))
+    assert on_disk(node.lab.directory, "write-argument", small, *others) == {small}
+
+
+def test_sessions_are_deleted(node):
+    """a session has a lifetime of 24 hours, and DELETE removes it at once with its subscriptions"""
+    client = Caller(node, VERSION, key=team.create_key(node, "subscriber"))
+    session = client.headers["Mcp-Session-Id"]
+    assert b'"result"' in client.open(node, client.message("resources/subscribe", uri="busy://subscribed")).read()
+    assert "ttl_ms => 86400000" in node.eval(f'erlmcp_session:get(<<"{session}">>).')
+    assert stored(node.lab, "busy://subscribed")
+    assert team.User(node, "", "unused").send("DELETE", headers=client.headers).status in (200, 204)
+    assert "not_found" in node.eval(f'erlmcp_session:get(<<"{session}">>).')
+    assert not stored(node.lab, "busy://subscribed")
+
+
+def test_credentials_are_deleted(node):
+    """revoking a key deletes its hash and groups, and nothing names a user who has been removed and unblocked"""
+    keys = {group: team.create_key(node, "leaver", groups=group) for group in ("revoked-group", "removed-group")}
+    hashes = [hashlib.sha256(key.encode()).hexdigest() for key in keys.values()]
+    assert team.User(node, "leaver", keys["removed-group"]).post("tools/list").status == 200
+    wait_until(lambda: any(user["user"] == "leaver" and user["last_used_ms"]
+                           for user in json.loads(team.admin(node, "user", "list", "--json"))),
+               WAIT_TIMEOUT_S, "the last use is recorded")
+    assert stored(node.lab, *keys, *hashes) == {*keys, *hashes}
+    team.admin(node, "key", "revoke", keys["revoked-group"])
+    assert stored(node.lab, *keys, *hashes) == {"removed-group", hashes[1]}
+    team.admin(node, "user", "remove", "leaver")
+    assert stored(node.lab, *keys, *hashes, "leaver") == {"leaver"}  # the block
+    team.admin(node, "user", "unblock", "leaver")
+    assert not stored(node.lab, "leaver")
+
+
+def test_old_revisions_are_deleted(node):
+    """the rules of a revision are kept until 20 newer ones exist"""
+    path = pathlib.Path(node.lab.directory, "rules.json")
+
+    def apply(name):
+        path.write_text(json.dumps({"rules": [{"users": ["*", name], "upstreams": ["*"]}]}), encoding="utf-8")
+        team.admin(node, "apply", "--force", "--rules", str(path))
+
+    for name in "oldest-rule", "second-rule", *(f"rule{number}" for number in range(19)):
+        apply(name)
+    wait_until(lambda: not stored(node.lab, "oldest-rule"), WAIT_TIMEOUT_S, "the oldest revision is deleted")
+    assert stored(node.lab, "second-rule")
+
+
+@pytest.fixture(name="snapshotting_node")
+def snapshotting_node_fixture():
+    """A single node that takes frequent snapshots, and whose umask protects nothing."""
+    with Lab(1, mode="loopback", ERLMCP_SNAPSHOT_THRESHOLD=str(SNAPSHOT_THRESHOLD), ERLMCP_SNAPSHOT_TRAILING="1") as lab:
+        node, = lab.nodes
+        node.start(under=("sh", "-c", 'umask 0; exec "$@"', "sh"))
+        lab.wait_serving()
+        yield node
+
+
+def create_session(node, info):
+    """Return the ID of a new session, as an Erlang term."""
+    return re.fullmatch(r"{ok,(.*)}", node.eval_with_retries(f'erlmcp_session:create(<<"{info}">>).'))[1]
+
+
+def take_snapshot(node):
+    """Write as many entries as lie between two snapshots, and wait for the next one."""
+    raft, session = pathlib.Path(node.data, "raft"), create_session(node, "filler")
+    earlier, written = set(raft.glob("snapshot-*.meta")), 0
+
+    def write_remaining():
+        """Writes are refused while the node allocates the next log file."""
+        nonlocal written
+        written += int(node.eval(f'length([ok || _ <- lists:seq(1, {SNAPSHOT_THRESHOLD - written}), '
+                                 f'erlmcp_session:put({session}, <<"key">>, binary:copy(<<"x">>, 1000)) =:= ok]).'))
+        return written == SNAPSHOT_THRESHOLD
+    wait_until(write_remaining, WAIT_TIMEOUT_S, "the entries are written")
+    wait_until(lambda: set(raft.glob("snapshot-*.meta")) - earlier, WAIT_TIMEOUT_S, "there is a new snapshot")
+
+
+def test_compaction_removes_deleted_data(snapshotting_node):
+    """deleted data leaves the log and the snapshots with the second snapshot after its deletion"""
+    node = snapshotting_node
+    session = create_session(node, "deleted-data")
+    take_snapshot(node)
+    node.eval_with_retries(f"erlmcp_session:delete({session}).")
+    assert on_disk(node.data, "deleted-data")
+    take_snapshot(node)
+    take_snapshot(node)
+    wait_until(lambda: not on_disk(node.data, "deleted-data"), WAIT_TIMEOUT_S, "the files are deleted")
+
+
+def test_state_is_readable_only_by_its_user(snapshotting_node):
+    """the log, snapshots and backups are private, whatever the umask"""
+    node = snapshotting_node
+    backup = pathlib.Path(node.lab.directory, "backup")
+    take_snapshot(node)
+    team.admin(node, "backup", str(backup))
+    assert node.stop() == 0
+    files = [backup, *(path for path in pathlib.Path(node.data, "raft").rglob("*") if path.is_file())]
+    assert not [path for path in files if path.stat().st_mode & 0o077]
 
 
 @pytest.mark.parametrize("version, users", [(VERSION, 8), (team.SESSIONLESS, 8), (team.SESSIONLESS, 1)])

@@ -8,6 +8,7 @@ import platform
 import shutil
 import subprocess
 import sys
+import time
 
 import pytest
 
@@ -177,8 +178,8 @@ def test_private_homes():
             (homes / name).mkdir(parents=True)
         (homes / "expired" / "home" / "link").symlink_to(top / "user")
         (top / "user/private").write_text("private")
-        for name in "expired", "foreign":
-            os.utime(homes / name, (0, 0))
+        for name, days in ("expired", 7.1), ("foreign", 7.1), ("recent", 6.9):
+            os.utime(homes / name, (time.time() - days * 86400,) * 2)
         node = lab.serve("a", "b").nodes[0]
         wait_until(lambda: not (homes / "expired").exists(), 30, "the expired home is deleted")
         assert (homes / "foreign/home").exists() and (homes / "recent").exists() and (top / "user/private").exists()
