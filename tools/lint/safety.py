@@ -1,7 +1,8 @@
 """Validate test/safety.txt, which maps each guarantee to the code and tests that uphold it.
 
 Every referenced function, test, checker, model invariant, mutant and quotation must exist.
-Conversely, every checker, mutant and bold guarantee in the README must be listed.
+Conversely, every checker and mutant must be listed, and every bold guarantee in the README and
+every statement in the sections of STATEMENTS must be quoted.
 """
 
 import pathlib
@@ -11,9 +12,12 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 SOURCE = ROOT / "test" / "safety.txt"
 FIELDS = ("promise", "source", "kept-by", "checker", "test", "mutant")
-REQUIRED = ("source", "kept-by", "checker", "test")
+REQUIRED = ("source", "kept-by", "test")
 QUOTE = re.compile(r'^(\S+) "(.+)"$')
 RUNNER_CHECKERS = {"crash"}  # reported by the runner, not listed in check.h
+# The sections in which each list item and each table row is a promise.
+STATEMENTS = [("doc/internals/safety.md", "Guarantees"), ("SECURITY.md", "Attackers"),
+              ("SECURITY.md", "How long data is kept")]
 
 
 def read(path):
@@ -103,8 +107,9 @@ def validate_test(test):
         return None if f"'{pathlib.Path(path).stem}'" in kept else "not among the kept schedules"
     if path.endswith(".py"):
         return None if f"\ndef {case}(" in text else "no such case"
-    listed = re.search(rf"cmocka_unit_test\w*\(\s*{case}[,)]", text)
-    return None if f"TEST({case})" in text and listed else "no such case, or it is not run"
+    defined = f"TEST({case})" in text or f"void {case}(void **state)" in text
+    listed = re.search(rf"(cmocka_unit_test\w*|CASE|FIXTURE_TEST)\(\s*{case}[,)]", text)
+    return None if defined and listed else "no such case, or it is not run"
 
 
 def validate_mutant(name):
@@ -115,8 +120,30 @@ VALIDATORS = {"source": validate_quote, "kept-by": validate_function, "checker":
            "test": validate_test, "mutant": validate_mutant}
 
 
+def statements_of(document, heading):
+    """Return the list items and the table rows, other than headers, in a section of a document."""
+    section = re.search(rf"^#+ {heading}\n(.*?)(?=^#|\Z)", read(document), re.MULTILINE | re.DOTALL)
+    text = section[1] if section else ""
+    items = re.findall(r"^- .*(?:\n  .*)*", text, re.MULTILINE)
+    rows = re.findall(r"^\| .*\|$(?!\n\|-)", text, re.MULTILINE)
+    return [flat(statement) for statement in items + rows]
+
+
+def unquoted_statements(sources):
+    """Yield an error for each statement that no source quotes. A quotation that fits several counts for none."""
+    for document, heading in STATEMENTS:
+        statements = statements_of(document, heading)
+        if not statements:
+            yield f'{document} has no list or table under "{heading}"'
+        quotations = [flat(m[2]) for m in map(QUOTE.match, sources) if m and m[1] == document]
+        matches = [[statement for statement in statements if words in statement] for words in quotations]
+        for statement in statements:
+            if [statement] not in matches:
+                yield f'{document} promises "{statement}", but no guarantee quotes it'
+
+
 def unreferenced(promises):
-    """Yield an error for each checker, mutant and README guarantee that is not listed."""
+    """Yield an error for each checker, mutant and documented promise that is not listed."""
     used = {field: {name for p in promises for name in p[field]} for field in FIELDS}
     for checker in sorted(known_checkers() - used["checker"]):
         yield f"the checker {checker} is not listed under any guarantee"
@@ -127,6 +154,7 @@ def unreferenced(promises):
     for bold in re.findall(r"^\* \*\*(.+?)\*\*", read("README.md"), re.MULTILINE):
         if not any(flat(bold) in words for words in quoted):
             yield f'README promises "{bold}", but no guarantee quotes it'
+    yield from unquoted_statements(used["source"])
 
 
 def find_errors(promises):
