@@ -2,9 +2,12 @@
 
 Every referenced function, test, checker, model invariant, mutant and quotation must exist.
 Conversely, every checker and mutant must be listed, and every bold guarantee in the README and
-every statement in the sections of STATEMENTS must be quoted.
+every statement in the sections of STATEMENTS must be quoted. Each guarantee needs a test that CI
+runs, unless all of its tests need a facility that CI lacks.
 """
 
+import ast
+import functools
 import pathlib
 import re
 import sys
@@ -157,11 +160,39 @@ def unreferenced(promises):
     yield from unquoted_statements(used["source"])
 
 
+@functools.cache
+def markers_of_cases(path):
+    """Return the names of the pytest markers of each function in a Python file, including those of the file."""
+    def names(nodes):
+        return {name for node in nodes for name in re.findall(r"^pytest\.mark\.(\w+)", ast.unparse(node))}
+
+    statements = ast.parse(read(path) or "").body
+    common = [node.value for node in statements if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "pytestmark"]
+    common = [marker for value in common for marker in getattr(value, "elts", [value])]
+    return {node.name: names(common + node.decorator_list) for node in statements if isinstance(node, ast.FunctionDef)}
+
+
+def tier_of(test):
+    """Return "ci", "facility" or "other". CI runs all unit tests and schedules (test/harness/test_harness.py)."""
+    path, _, case = test.partition(" ")
+    if not path.endswith(".py"):
+        return "ci"
+    markers = markers_of_cases(path).get(case, set())
+    if "needs" in markers or path.startswith("test/kubernetes/"):
+        return "facility"
+    if markers & {"timing", "thorough"} or path.startswith("test/release/"):
+        return "other"
+    return "ci"
+
+
 def find_errors(promises):
     for p in promises:
         for field in REQUIRED:
             if not p[field]:
                 yield f"{SOURCE.name}:{p.line}: {p.name}: no {field}"
+        tiers = set(map(tier_of, p["test"]))
+        if "ci" not in tiers and "other" in tiers:
+            yield f"{SOURCE.name}:{p.line}: {p.name}: CI runs none of its tests"
         for field, validate in VALIDATORS.items():
             for name in p[field]:
                 error = validate(name)
