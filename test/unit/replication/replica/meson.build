@@ -13,3 +13,7 @@ foreach name : ['core_consistency', 'core_disk', 'ipc', 'state', 'divergence']
     dependencies: [replica_dep, cmocka_dep], include_directories: [src_inc, test_inc]), suite: ['unit', 'replica'],
     protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
+
+test('core_reads', executable('test_core_reads', 'test_core_reads.c', dependencies: [disk_dep, replica_dep, cmocka_dep],
+  include_directories: [src_inc, test_inc]), suite: ['unit', 'replica'], protocol: 'tap',
+  env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
