@@ -53,6 +53,29 @@ TEST(round_is_sent_immediately_and_confirmed_by_quorum)
 	fixture_close(&r);
 }
 
+TEST(learners_do_not_count_toward_confirmation)
+{
+	struct node_fixture r;
+	uint64_t round;
+
+	fixture_open(&r, 5, 3, true);
+	r.view.members[3].voter = false;
+	r.view.members[4].voter = false;
+	r.view.n_voters = 3;
+	ack_round(&r, 'b', 0);
+	assert_int_equal(open_round(&r, &round), ST_OK);
+	ack_round(&r, 'd', round);
+	assert_int_equal(confirmed_round(&r), 0);
+	ack_round(&r, 'e', round); /* a majority of the members, but only one voter */
+	assert_int_equal(confirmed_round(&r), 0);
+	ack_round(&r, 'b', round);
+	assert_int_equal(confirmed_round(&r), round);
+	assert_int_equal(open_round(&r, &round), ST_OK);
+	ack_round(&r, 'c', round); /* nor do silent learners delay it */
+	assert_int_equal(confirmed_round(&r), round);
+	fixture_close(&r);
+}
+
 TEST(one_confirmation_covers_all_rounds_before_it)
 {
 	struct node_fixture r;
@@ -220,6 +243,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(round_is_sent_immediately_and_confirmed_by_quorum),
+	    cmocka_unit_test(learners_do_not_count_toward_confirmation),
 	    cmocka_unit_test(one_confirmation_covers_all_rounds_before_it),
 	    cmocka_unit_test(round_from_earlier_term_is_never_confirmed),
 	    cmocka_unit_test(ack_of_unopened_round_is_ignored),
