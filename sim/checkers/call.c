@@ -14,10 +14,6 @@ enum {
 	CALL_IDLE_MAX_US = 4000000, /* longer than any tool execution, including a restart */
 	TASK_WORK_MAX_US = 8000000, /* also allows for polling and for an owner with a hung disk */
 	DEADLINE_SLACK_US = 2000000, /* for ticks, elections and commits on slow disks */
-	/* A node that is catching up lets two reads time out, one after the other, before it
-	 * rejects a request. That fits into the default grace period, but not into the simulator's.
-	 */
-	SYNCING_WAIT_US = 10500000,
 	BACKOFF_US = 8000000, /* a node may delay restarting a failed upstream for this long */
 	/* The reads and commits that place an instance and record its session, at a follower. */
 	FIRST_CALL_ROUND_TRIPS = 16,
@@ -422,9 +418,6 @@ void check_call_deadline(struct tool_call *t)
 	since_us = tools_ledger_entry(w, t->number)->active_us;
 	if (since_us < t->watched_us)
 		since_us = t->watched_us;
-	if (core_state(t->conn.node->core) == CLUSTER_SYNCING &&
-	    w->now_us - since_us <= SYNCING_WAIT_US)
-		return;
 	if (w->now_us - since_us >
 	    SIM_UPSTREAM_TIMEOUT_US + TOOL_PARTITION_GRACE_MS * 1000 + DEADLINE_SLACK_US)
 		world_fail(w, CHECK_CALL_DEADLINE,

@@ -111,6 +111,7 @@ void endpoint_open(struct node *node)
 		        .upstreams = e->upstreams,
 		        .servers_file = e->upstreams == NULL ? NULL : "/servers.json",
 		        .admin_tools = true,
+		        .request_timeout_ms = node->config.request_timeout_us / 1000,
 		        .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
 		        .replay_bytes_max = (size_t)sim_budget_replay_bytes(&node->world->plan),
 		        .api_keys = authenticates,

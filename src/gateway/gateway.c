@@ -306,11 +306,6 @@ void gateway_on_log_level(struct frontend_request *request)
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-static bool is_loading_catalog(const struct gateway *gw)
-{
-	return !gateway_catalog_ready(gw) && !upstream_config_is_unloaded(gw);
-}
-
 static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s *loop)
 {
 	struct gateway *gw = arg;
@@ -345,7 +340,6 @@ static enum status gateway_open(void *arg, struct frontend *f, struct uv_loop_s 
 	if (revision_files_open(gw, loop) != ST_OK ||
 	    placement_open(gw, catalog_change_request_subscriptions) != ST_OK)
 		return ST_NOMEM;
-	frontend_defer_session_reads(f, is_loading_catalog(gw));
 	if (gw->config.commands != NULL)
 		exec_provider_set_loop(gw->config.commands, loop, &gw->upstream_buffers);
 	if (gw->config.upstreams != NULL)
@@ -408,11 +402,6 @@ static void gateway_tick(void *arg)
 	upstream_config_tick(gw);
 	placement_policy_tick(placement_policy_of(gw));
 	update_accepting(gw);
-	/* Hold requests while the replicated catalog is loading, so that a tool that other nodes
-	 * know is not reported as unknown. */
-	frontend_defer_session_reads(gw->frontend, is_loading_catalog(gw) &&
-	                                               !gw->catalog_unavailable &&
-	                                               !frontend_is_rejecting(gw->frontend));
 }
 
 static void on_call_message(void *arg, uint64_t from, struct bytes_view message)

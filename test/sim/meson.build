@@ -19,7 +19,8 @@ foreach name : [
   'removed-during-input', 'subscriptions-backoff', 'subscriptions-reset', 'transfer-to-syncing',
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'policy-hook',
   'upstreams-flap',
-  'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'withdrawn-claim']
+  'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'withdrawn-claim',
+  'syncing-unknown-keys']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 120)
 endforeach
 # Several seeds, because any change in timing affects which of them restart a call during an elicitation.

@@ -70,6 +70,7 @@ struct authentication {
 	bool is_page;
 	bool confirmed;         /* a confirmed read began after the request arrived */
 	enum status read_error; /* why such a read failed, or ST_OK */
+	int64_t read_due_us;    /* when it stops waiting for such a read */
 	int64_t keys_wanted_us; /* when it first lacked an OAuth signing key, or 0 */
 	struct queue link;      /* in a queue of waiting requests, or in auth_state.open */
 
@@ -142,7 +143,8 @@ enum auth_result auth_wait(struct authentication *a, struct queue *queue);
 void auth_resume_all(struct queue *queue);
 
 /* Wait for a confirmed read, which all waiting requests share, and return AUTH_PENDING. The next
- * check finds a->confirmed set. If the read failed, calling this again returns AUTH_UNAVAILABLE. */
+ * check finds a->confirmed set. If the read failed, or the request timeout passed first, calling
+ * this again returns AUTH_UNAVAILABLE. */
 enum auth_result auth_wait_for_table(struct authentication *a);
 
 /* Return the row of provider_users_table for a user, or NULL. It is valid until the next reply from

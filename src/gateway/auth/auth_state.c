@@ -144,14 +144,18 @@ enum auth_result auth_wait(struct authentication *a, struct queue *queue)
 	return AUTH_PENDING;
 }
 
+static void resume(struct authentication *a)
+{
+	queue_remove(&a->link);
+	frontend_resume_admission(a->gateway->frontend, a->connection);
+}
+
 void auth_resume_all(struct queue *queue)
 {
 	struct authentication *a;
 
-	while ((a = QUEUE_FIRST(struct authentication, queue, link)) != NULL) {
-		queue_remove(&a->link);
-		frontend_resume_admission(a->gateway->frontend, a->connection);
-	}
+	while ((a = QUEUE_FIRST(struct authentication, queue, link)) != NULL)
+		resume(a);
 }
 
 /* The reply needs no rows, because any change of a mirrored table precedes it. */
@@ -181,9 +185,24 @@ enum auth_result auth_wait_for_table(struct authentication *a)
 		a->reason = status_text(a->read_error);
 		return AUTH_UNAVAILABLE;
 	}
+	a->read_due_us =
+	    frontend_now_us(a->gateway->frontend) + a->gateway->config.request_timeout_ms * 1000;
 	(void)auth_wait(a, &a->gateway->auth->next_read);
 	start_table_read(a->gateway);
 	return AUTH_PENDING;
+}
+
+/* A request first waits for the read in progress to end, so the timeout of its own read comes too
+ * late. queue is in order of arrival. */
+static void expire_table_waits(struct queue *queue, int64_t now_us)
+{
+	struct authentication *a;
+
+	while ((a = QUEUE_FIRST(struct authentication, queue, link)) != NULL &&
+	       a->read_due_us <= now_us) {
+		a->read_error = ST_NO_LEADER;
+		resume(a);
+	}
 }
 
 /* --- Revocation ------------------------------------------------------------------------------ */
@@ -693,6 +712,8 @@ void auth_state_free(struct auth_state *s)
 
 void auth_state_tick(struct gateway *gw)
 {
+	expire_table_waits(&gw->auth->confirming, frontend_now_us(gw->frontend));
+	expire_table_waits(&gw->auth->next_read, frontend_now_us(gw->frontend));
 	last_use_flush(&gw->auth->uses);
 	if (frontend_is_serving(gw->frontend))
 		gw->auth->serving_us = frontend_now_us(gw->frontend);

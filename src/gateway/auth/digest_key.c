@@ -21,7 +21,6 @@ struct digest_key_loader {
 	struct table_mirror rows;
 	struct replica_request write; /* of a row that is missing from the mirror */
 	const char *written_row;      /* its key */
-	enum status error;            /* of the last attempt */
 	struct queue waiting;         /* struct authentication */
 };
 
@@ -67,7 +66,6 @@ static void on_row_written(struct replica_request *write, const struct ipc_reply
 	} else if (st == ST_UNKNOWN) {
 		st = ST_NO_LEADER; /* the waiting requests have not been executed */
 	}
-	loader->error = st;
 	QUEUE_EACH (struct authentication, authentication, &loader->waiting, link)
 		authentication->read_error = st;
 	auth_resume_all(&loader->waiting);
@@ -127,11 +125,6 @@ void digest_key_load(struct gateway *gw)
 	}
 	loader->written_row = put_if_absent.key;
 	frontend_table_submit(gw->frontend, &loader->write, &put_if_absent);
-}
-
-enum status digest_key_error(const struct gateway *gw)
-{
-	return gw->digest_key_known ? ST_OK : gw->digest_key_loader->error;
 }
 
 void digest_key_tick(struct gateway *gw)

@@ -30,9 +30,6 @@ void digest_key_free(struct digest_key_loader *loader);
 /* Start an attempt to obtain the keys, unless they are known or one is in progress. */
 void digest_key_load(struct gateway *gw);
 
-/* Return why the last attempt to obtain the keys failed; ST_OK if they are known or none has. */
-enum status digest_key_error(const struct gateway *gw);
-
 /* Store the name key of a cluster that was upgraded from 0.3.0. That cannot wait for a request,
  * because the cookie may be replaced before one arrives. Call it periodically. */
 void digest_key_tick(struct gateway *gw);

@@ -22,8 +22,6 @@
 /* Interval between reads that keep an upstream's session from expiring
  * (INTERNAL_SESSION_TTL_MS). */
 enum { SESSION_REFRESH_US = 600000000 };
-/* A read that is rejected after this long has timed out. */
-enum { SLOW_READ_US = 3000000 };
 
 struct catalog_sync {
 	struct queue link;
@@ -146,15 +144,6 @@ static void find_owner(struct catalog_sync *cs, struct failed_owner failed)
 	placement_find(cs->gateway, &key, failed, &cs->lookup);
 }
 
-static void on_read_rejected(struct catalog_sync *cs, enum status st)
-{
-	cs->gateway->catalog_unavailable = true;
-	/* The clients' reads have waited behind this one, and would wait as long again. */
-	if (frontend_now_us(cs->gateway->frontend) - cs->read_us >= SLOW_READ_US)
-		frontend_reject_deferred_reads(cs->gateway->frontend, st);
-	cs->read_us = 0;
-}
-
 static void on_session_read(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct catalog_sync *cs = CONTAINER_OF(a, struct catalog_sync, read);
@@ -163,10 +152,9 @@ static void on_session_read(struct replica_request *a, const struct ipc_reply *r
 	bool published = false;
 
 	if (reply->outcome == IPC_REJECTED) {
-		on_read_rejected(cs, reply->st);
+		cs->read_us = 0;
 		return;
 	}
-	cs->gateway->catalog_unavailable = false;
 	if (reply->outcome == IPC_DONE && ipc_decode_session(reply, &session) == ST_OK) {
 		while (ipc_next_stream(&session, &stream))
 			published = published || stream.id == MCP_STREAM_CATALOG;
@@ -185,15 +173,9 @@ static bool find_session(struct catalog_sync *cs)
 	if (cs->session_known)
 		return true;
 	if (!gw->digest_key_known) {
-		if (cs->read_us == 0)
-			cs->read_us = frontend_now_us(gw->frontend);
-		if (digest_key_error(gw) != ST_OK)
-			on_read_rejected(cs, digest_key_error(gw));
 		digest_key_load(gw);
 		return false;
 	}
-	gw->catalog_unavailable = false;
-	cs->read_us = 0;
 	cs->session = upstream_session_id(gw, upstream_name(cs->provider));
 	cs->session_known = true;
 	publish_next(cs);

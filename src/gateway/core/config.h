@@ -45,6 +45,7 @@ struct gateway_config {
 	bool secret_is_guessable;    /* combine it with a random one; see digest_key.h */
 	const char *node;            /* this node's name; NULL disables Erlang providers */
 	uint16_t epmd_port;          /* EPMD port used to look up Erlang nodes */
+	int64_t request_timeout_ms;  /* how long a request waits for a confirmed read */
 	int64_t partition_grace_ms;  /* how long a mutating call waits for an unreachable owner */
 	size_t replay_bytes_max;     /* largest response of a mutating call that is journaled */
 	/* With telemetry, call metrics are sent to the node, and spans exported if tracing is set.

@@ -52,7 +52,6 @@ struct gateway {
 	const char *instructions; /* configured text for the initialize result, or NULL */
 	uint64_t process;         /* cluster-wide ID of this process, from the replica */
 	bool closing;             /* the service is stopping: start no more writes */
-	bool catalog_unavailable; /* the replica rejected the last catalog read */
 
 	/* HMAC key for internal IDs that clients never see (auth/digest_key.h). */
 	uint8_t name_key[RESUME_TOKEN_KEY_BYTES];

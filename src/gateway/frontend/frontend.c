@@ -255,7 +255,6 @@ static void on_thread_close(void *arg)
 		while ((entry = QUEUE_FIRST(struct frontend_client, &f->clients[i], link)) != NULL)
 			on_disconnect(f, entry->connection);
 	}
-	frontend_defer_session_reads(f, false);
 	/* Repeat, because completing an append submits the next one queued for its stream. */
 	while (replica_client_fail_all(f))
 		;

@@ -92,11 +92,9 @@ struct frontend {
 	struct state *state;                     /* forwards writes to the replica */
 	struct queue requests[FRONTEND_BUCKETS]; /* pending requests, hashed by ID */
 	struct queue retry_queue;                /* stream reads to resend after backpressure */
-	struct mailbox_message *deferred_reads;  /* session reads queued while defer_reads is set */
-	bool defer_reads;
-	struct queue status_queries;            /* pending status queries, oldest first */
-	struct queue clients[FRONTEND_BUCKETS]; /* hashed by connection ID */
-	bool alarms[ALARM_COUNT];               /* raised with frontend_set_alarm() */
+	struct queue status_queries;             /* pending status queries, oldest first */
+	struct queue clients[FRONTEND_BUCKETS];  /* hashed by connection ID */
+	bool alarms[ALARM_COUNT];                /* raised with frontend_set_alarm() */
 	uint64_t stalled_ticks; /* consecutive ticks on which the replica's loop was overdue */
 	uint64_t last_request_id;
 	uint64_t applied_index;   /* see frontend_applied_index() */

@@ -171,7 +171,6 @@ static void on_session_lookup(struct replica_request *lookup, const struct ipc_r
 void get_open_stream(struct mcp_request *request)
 {
 	request->lookup.on_reply = on_session_lookup;
-	request->lookup.deferrable = false;
 	frontend_read_session(request->gateway->frontend, &request->lookup, &request->session.id,
 	                      MCP_KEY_PREFIX, 1);
 }

@@ -220,6 +220,7 @@ static enum status open_gateway(struct feature_context *self)
 	config->allowed_hosts = settings->allowed_hosts;
 	config->partition_grace_ms = settings->partition_grace_ms;
 	config->replay_bytes_max = (size_t)settings->replay_bytes_max;
+	config->request_timeout_ms = node->request_timeout_ms;
 	config->session_ttl_ms = (uint64_t)settings->session_idle_timeout_ms;
 	config->log_requests = log_enabled(self->host->log, LOG_DEBUG);
 	config->secret = node->cookie;
