@@ -375,12 +375,23 @@ static bool all_served_since(const struct world *w, int64_t since_us)
 	       sim_http_all_reachable_since(w, since_us);
 }
 
+/* Return true if the call may have to place a stateful instance: its session has not had a result
+ * from that upstream yet. */
+static bool is_first_call(const struct tool_call *t)
+{
+	const struct world *w = t->caller->world;
+
+	return called_tool(t)->upstream && t->previous_server == 0 &&
+	       w->plan.upstreams[tools_ledger_entry(w, t->number)->upstream].state !=
+	           PLAN_STATE_SHARED;
+}
+
 void check_call_not_stuck(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 	const struct node *n = sim_http_serving_node(&t->conn);
-	const int idle_max_us =
-	    CALL_IDLE_MAX_US + FIRST_CALL_ROUND_TRIPS * (int)w->plan.rtt_ms * 1000;
+	const int round_trips = is_first_call(t) ? FIRST_CALL_ROUND_TRIPS : 0;
+	const int idle_max_us = CALL_IDLE_MAX_US + round_trips * (int)w->plan.rtt_ms * 1000;
 	const int64_t since_us = w->now_us - idle_max_us;
 
 	/* The tool is waiting for an input response that was lost or was sent to a dead node. */
