@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "sim/checkers/check.h"
+#include "sim/checkers/liveness.h"
 #include "sim/environment/budget.h"
 #include "sim/environment/delivery.h"
 #include "sim/environment/loop.h"
@@ -403,7 +404,8 @@ static bool is_finished(const struct world *w)
 	const int64_t quiet_us = SIM_QUIET_US + (int64_t)w->plan.rtt_ms * 1000 * 20;
 
 	if (w->settled_us == 0)
-		return w->now_us > w->plan.length_us + SIM_HEAL_US + SIM_SERVING_US + SIM_QUIET_US;
+		return w->now_us > w->plan.length_us + liveness_heal_limit_us(w) + SIM_SERVING_US +
+		                       SIM_QUIET_US;
 	return w->now_us >= w->settled_us + quiet_us && !callers_are_waiting(w) &&
 	       !sim_subscribers_are_waiting(w);
 }

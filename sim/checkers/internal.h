@@ -125,6 +125,7 @@ struct checks {
 	uint64_t max_observed_index; /* highest log index that a client has observed */
 	uint64_t cluster_id;         /* the ID that all nodes must share */
 	int64_t data_loss_us;        /* last time any disk lost data */
+	int64_t transfer_us;         /* longest expected snapshot transfer since healing */
 	int64_t serving_us;          /* last time any node was seen not serving */
 	uint64_t config_hash;        /* hash of the current configuration */
 	uint64_t

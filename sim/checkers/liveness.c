@@ -1,5 +1,7 @@
 /* Liveness checkers: a fault-free majority must serve clients, and every member must serve once all
  * faults have healed. */
+#include "sim/checkers/liveness.h"
+
 #include <inttypes.h>
 
 #include "sim/checkers/internal.h"
@@ -141,6 +143,11 @@ static void fail_not_serving(const struct node *node)
 	           status.reason);
 }
 
+int64_t liveness_heal_limit_us(const struct world *w)
+{
+	return SIM_HEAL_US + w->checks->transfer_us;
+}
+
 static void check_all_serve(struct world *w)
 {
 	struct member_set e;
@@ -153,13 +160,13 @@ static void check_all_serve(struct world *w)
 		    (node->state == PROCESS_UP && core_state(node->core) == CLUSTER_SERVING))
 			continue;
 		w->checks->serving_us = w->now_us;
-		if (w->settled_us > 0 || w->now_us - w->healed_us > SIM_HEAL_US)
+		if (w->settled_us > 0 || w->now_us - w->healed_us > liveness_heal_limit_us(w))
 			fail_not_serving(node);
 		return;
 	}
 	if (operator_busy(w)) {
 		w->checks->serving_us = w->now_us;
-		if (w->now_us - w->healed_us > SIM_HEAL_US)
+		if (w->now_us - w->healed_us > liveness_heal_limit_us(w))
 			world_fail(w, CHECK_HEALS,
 			           "membership change did not complete after all faults healed");
 		return;

@@ -141,6 +141,39 @@ static void track_snapshotter(struct node *node)
 	watch->snapshotting = taking;
 }
 
+/* Return the time that a node's fetch spends on round trips. A chunk takes one for each block, and
+ * FETCH_PARTS chunks are in flight, of which the longest may be the last to start. */
+static int64_t transfer_time_us(const struct node *node, const struct manifest *manifest)
+{
+	const uint64_t block = node->config.block_bytes != 0 ? node->config.block_bytes : BLOCK_MAX;
+	uint64_t longest = 0;
+	uint64_t total = 0;
+
+	for (unsigned i = 0; i < SNAPSHOT_CHUNKS; i++) {
+		const uint64_t blocks = (manifest->chunks[i].len + block - 1) / block;
+
+		total += blocks;
+		if (blocks > longest)
+			longest = blocks;
+	}
+	return (int64_t)((total - longest) / FETCH_PARTS + longest) * node->world->plan.rtt_ms *
+	       1000;
+}
+
+/* Only one transfer counts, so a member that has to start over again and again still fails. */
+static void allow_for_transfer(const struct node *node)
+{
+	const struct fetch *f = &consensus_of(node)->fetch;
+	const struct world *w = node->world;
+	int64_t transfer_us;
+
+	if (!f->active || !w->healed || w->plan.rtt_ms == 0)
+		return;
+	transfer_us = transfer_time_us(node, f->manifest);
+	if (transfer_us > w->checks->transfer_us)
+		w->checks->transfer_us = transfer_us;
+}
+
 static void track_fetch(struct node *node)
 {
 	const struct fetch *f = &consensus_of(node)->fetch;
@@ -173,6 +206,7 @@ void snapshot_check_node(struct node *node)
 	check_stored_snapshot(node);
 	track_snapshotter(node);
 	track_fetch(node);
+	allow_for_transfer(node);
 }
 
 void snapshot_check_on_start(struct node *node)

@@ -46,8 +46,10 @@ static void configure_node(struct world *w, struct node *node, struct prng *p)
 	c->standby_after_us = prng_next(p) % 4 == 0 ? 0 : prng_range(p, 1000000, 5000000);
 	if (prng_next(p) % 3 == 0) /* split snapshot chunks into many blocks */
 		node->config.block_bytes = (uint32_t)prng_range(p, 1000, 8000);
-	if (w->plan.rtt_ms != 0) /* with a round trip for each, a follower might never catch up */
-		node->config.block_bytes = 0;
+	/* A distant member needs room in the log to catch up. On a LAN there is none, so that
+	 * snapshots are also replaced while they are being fetched. */
+	if (w->plan.rtt_ms > 0)
+		node->config.log_budget = (struct log_budget){16 << 20, UINT64_MAX};
 	for (unsigned i = 0; i < w->plan.nodes; i++)
 		(void)snprintf(c->expected[i], NODE_NAME_MAX, "erlmcp@n%u", i + 1);
 	if (node->index >= w->plan.nodes) /* an extra node appears only in its own seed list */

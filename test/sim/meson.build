@@ -20,7 +20,7 @@ foreach name : [
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'policy-hook',
   'upstreams-flap',
   'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'withdrawn-claim',
-  'syncing-unknown-keys']
+  'syncing-unknown-keys', 'distant-catch-up']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 120)
 endforeach
 # Several seeds, because any change in timing affects which of them restart a call during an elicitation.

@@ -79,7 +79,7 @@ enum status blocks_on_request(struct consensus *c, raft_id from, const char *fro
 	const struct manifest *m = find_manifest_with_chunk(c, &request->name);
 	struct block_read *r;
 
-	c->snapshotter.last_request_ms = consensus_now_ms(c);
+	c->snapshotter.catch_up_ms = consensus_now_ms(c);
 	if (m == NULL || request->offset >= m->chunks[request->name.chunk].len) {
 		send_chunk_unavailable(c, from, from_name, request);
 		return ST_OK;

@@ -72,8 +72,9 @@ struct consensus_ops {
 	void (*trace)(void *arg, int level, const char *text);
 };
 
-/* How far the log may grow, in bytes of commands, while the snapshot of a large store is deferred.
- * It may always reach a quarter of the store's size, which is all that zeros allow. */
+/* How far the log may grow, in bytes of commands, while a snapshot is deferred because the store is
+ * large or a member is catching up. It may always reach a quarter of the store's size, which is all
+ * that zeros allow. */
 struct log_budget {
 	uint64_t bytes;            /* bounds disk usage and the time to restart */
 	uint64_t with_store_bytes; /* for the log and the store together; bounds memory */

@@ -72,10 +72,13 @@ enum {
 	SNAPSHOTTER_RELAPSE_MS = 60 * 1000,
 	/* After this many failed repairs in a row, the disk counts as broken. */
 	SNAPSHOTTER_REPAIRS_MAX = 3,
-	/* A peer that requested a chunk this recently is assumed to be still fetching. */
+	/* A member that made progress this recently is assumed to be still catching up. */
 	SNAPSHOTTER_FETCH_GRACE_MS = 5000,
-	/* A snapshot is deferred for at most this multiple of snapshot_threshold entries. */
+	/* A snapshot is deferred for at most this multiple of snapshot_threshold entries, unless a
+	 * member is catching up and the log is within its budget. */
 	SNAPSHOTTER_DEFER_FACTOR = 16,
+	/* Memory that libraft and the allocator need for a log entry, besides its commands. */
+	SNAPSHOTTER_ENTRY_COST_BYTES = 256,
 	/* A snapshot waits for a log of this many times the store's size, within its budget. */
 	SNAPSHOTTER_LOG_FACTOR = 2,
 	/* A smaller store is cheap to write, and its deleted data should leave the log early. */

@@ -156,6 +156,10 @@ static enum status dispatch_message(struct consensus *c, struct wire_raft_messag
 		if (w->message.append_entries_result.rejected > 0)
 			send_window_on_reject(c, w->message.server_id,
 			                      w->message.append_entries_result.rejected);
+		else
+			snapshotter_on_acknowledgment(
+			    c, w->message.server_id,
+			    w->message.append_entries_result.last_log_index);
 		deliver(c, &w->message);
 		return ST_OK;
 	case RAFT_REQUEST_VOTE:

@@ -19,38 +19,49 @@ struct chunk_name manifest_chunk_name(const struct manifest *m, unsigned chunk)
 	return name;
 }
 
-/* Return the bytes of commands that justify writing the store again. Calls change most chunks, so
- * a snapshot adds (store size / this amount) to each byte of the log. The log stays in memory,
- * where it may use what the store leaves of their common budget. */
-static uint64_t deferral_bytes(const struct consensus *c)
+/* Return the bytes that the log may use. It stays in memory, where it may use what the store leaves
+ * of their common budget. */
+static uint64_t log_room_bytes(const struct consensus *c)
 {
 	const uint64_t store = store_bytes(c->store);
 	const struct log_budget *budget = &c->config.log_budget;
+	const uint64_t left =
+	    store < budget->with_store_bytes ? budget->with_store_bytes - store : 0;
+
+	return left < budget->bytes ? left : budget->bytes;
+}
+
+/* Return the bytes of commands that justify writing the store again. Calls change most chunks, so
+ * a snapshot adds (store size / this amount) to each byte of the log. */
+static uint64_t deferral_bytes(const struct consensus *c)
+{
+	const uint64_t store = store_bytes(c->store);
 	uint64_t bytes = store * SNAPSHOTTER_LOG_FACTOR;
 
-	if (store < SNAPSHOTTER_SMALL_STORE_BYTES || store >= budget->with_store_bytes)
+	if (store < SNAPSHOTTER_SMALL_STORE_BYTES)
 		return store / 4;
-	if (bytes > budget->with_store_bytes - store)
-		bytes = budget->with_store_bytes - store;
-	if (bytes > budget->bytes)
-		bytes = budget->bytes;
+	if (bytes > log_room_bytes(c))
+		bytes = log_room_bytes(c);
 	return bytes > store / 4 ? bytes : store / 4;
 }
 
-/* Defer a snapshot until it is worth its cost, and while a peer is fetching the current one. The
- * deferral is bounded because it delays log compaction. */
+/* Defer a snapshot until it is worth its cost, and while a member is catching up from the current
+ * one. Compaction would make that member start over, and on a slow link it would never finish. The
+ * deferral is bounded because the log keeps growing. */
 static bool should_snapshot(struct consensus *c)
 {
-	struct snapshotter *p = &c->snapshotter;
-	raft_index new_entries = c->raft.commit_index - c->raft.trail.snapshot.index;
-	int64_t now_ms = consensus_now_ms(c);
+	const struct snapshotter *p = &c->snapshotter;
+	const raft_index new_entries = c->raft.commit_index - c->raft.trail.snapshot.index;
+	const uint64_t log_bytes = p->applied_bytes + new_entries * SNAPSHOTTER_ENTRY_COST_BYTES;
+	const bool is_overdue =
+	    new_entries / SNAPSHOTTER_DEFER_FACTOR >= c->config.snapshot_threshold;
 
-	if (p->repair != REPAIR_NONE ||
-	    new_entries / SNAPSHOTTER_DEFER_FACTOR >= c->config.snapshot_threshold)
+	if (p->repair != REPAIR_NONE)
 		return true;
-	if (p->last_request_ms != 0 && now_ms - p->last_request_ms < SNAPSHOTTER_FETCH_GRACE_MS)
-		return false;
-	return p->applied_bytes >= deferral_bytes(c);
+	if (p->catch_up_ms != 0 &&
+	    consensus_now_ms(c) - p->catch_up_ms < SNAPSHOTTER_FETCH_GRACE_MS)
+		return is_overdue && log_bytes >= log_room_bytes(c);
+	return is_overdue || p->applied_bytes >= deferral_bytes(c);
 }
 
 /* Return the number of log entries to retain after a snapshot: about a quarter of snapshot_bytes at
@@ -65,6 +76,19 @@ static unsigned trailing_entries(const struct consensus *c)
 	if (c->config.snapshot_bytes == 0 || fit >= c->config.snapshot_trailing)
 		return c->config.snapshot_trailing;
 	return (unsigned)fit;
+}
+
+void snapshotter_on_acknowledgment(struct consensus *c, raft_id from, raft_index index)
+{
+	const struct peer *peer = consensus_get_peer(c, from);
+	raft_index match;
+
+	if (peer == NULL || peer->snapshot_index == 0 ||
+	    peer->snapshot_index != c->raft.trail.snapshot.index)
+		return;
+	if (raft_match_index(&c->raft, from, &match) == 0 && index > match &&
+	    index + trailing_entries(c) < c->raft.commit_index)
+		c->snapshotter.catch_up_ms = consensus_now_ms(c);
 }
 
 void snapshotter_on_applied(struct consensus *c, size_t bytes)

@@ -69,9 +69,10 @@ struct snapshotter {
 	struct raft_buffer buf;               /* encoded manifest; owned while being written */
 	struct manifest *latest;              /* newest complete local snapshot, or NULL; owned */
 	struct manifest *previous;            /* retained because peers may still be fetching it */
-	uint64_t applied_bytes;  /* command bytes applied since the last snapshot began */
-	uint64_t total_bytes;    /* command bytes applied since process start */
-	int64_t last_request_ms; /* time of the last chunk request from a peer, or 0 */
+	uint64_t applied_bytes; /* command bytes applied since the last snapshot began */
+	uint64_t total_bytes;   /* command bytes applied since process start */
+	/* when a member last requested a chunk or advanced in the log behind the snapshot, or 0 */
+	int64_t catch_up_ms;
 	enum snapshot_repair repair;
 	unsigned repairs_in_a_row;                  /* each needed soon after the one before */
 	int64_t repaired_ms;                        /* time when the last repair was completed */
@@ -151,6 +152,11 @@ int snapshotter_begin(struct consensus *c);
 /* Return true between snapshotter_begin() and snapshotter_put(), when the snapshot that libraft
  * asks to store is the local one rather than the leader's. */
 bool snapshotter_awaits_put(const struct consensus *c);
+/* Note that a member has acknowledged the log up to index, before libraft learns of it. If it was
+ * sent the current snapshot and still needs entries that the next one would discard, that one is
+ * deferred. */
+void snapshotter_on_acknowledgment(struct consensus *c, raft_id from, raft_index index);
+
 /* Account for the size of applied commands. When the total reaches the configured snapshot_bytes,
  * make libraft request a snapshot early. */
 void snapshotter_on_applied(struct consensus *c, size_t bytes);

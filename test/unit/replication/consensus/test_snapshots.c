@@ -573,6 +573,100 @@ TEST(snapshot_of_large_store_is_deferred_within_log_budget)
 	assert_int_equal(snapshot_interval_mib(100, LARGE_STORE_MIB - 1), LARGE_STORE_MIB / 4);
 }
 
+enum { DISTANT_SESSIONS = 300, WRITE_INTERVAL_MS = 10 };
+
+/* Start a cluster in which one follower needs the leader's snapshot, and return that follower. The
+ * round-trip time is then 200 to 300 ms. */
+static unsigned start_distant_catch_up(struct raft_cluster *rc, uint64_t log_budget_bytes)
+{
+	unsigned lagging;
+
+	rc_init(rc, 3, 11);
+	rc->config.election_ms = 1000;
+	rc->config.election_max_ms = 2000;
+	rc->config.heartbeat_ms = 50;
+	rc->config.snapshot_threshold = 16;
+	rc->config.snapshot_trailing = 5;
+	rc->config.log_budget = (struct log_budget){log_budget_bytes, UINT64_MAX};
+	rc_start_all(rc);
+	assert_true(rc_run_until(rc, rc_has_leader, 0, 10000));
+	lagging = rc_follower(rc);
+	rc_isolate(rc, lagging, true);
+	create_sessions(rc, 1, DISTANT_SESSIONS);
+	rc->latency_us = 100000;
+	rc_isolate(rc, lagging, false);
+	return lagging;
+}
+
+/* Create a session, and so change a chunk, without waiting for the commit. */
+static void write_and_pause(struct raft_cluster *rc)
+{
+	enum status st;
+
+	(void)rc_create_session(rc, (unsigned)rc_leader(rc),
+	                        DISTANT_SESSIONS + (unsigned)rc->next_tag, &st);
+	assert_int_equal(st, ST_OK);
+	rc_run_ms(rc, WRITE_INTERVAL_MS);
+}
+
+/* Keep writing until the follower is at most a second behind. Returns false after limit_ms. */
+static bool catches_up_under_writes(struct raft_cluster *rc, unsigned lagging, unsigned limit_ms)
+{
+	for (unsigned ms = 0; ms < limit_ms; ms += WRITE_INTERVAL_MS) {
+		write_and_pause(rc);
+		if (rc_view(rc, lagging).last_applied + 1000 / WRITE_INTERVAL_MS >=
+		    rc_view(rc, (unsigned)rc_leader(rc)).commit)
+			return true;
+	}
+	return false;
+}
+
+static uint64_t leader_snapshots(struct raft_cluster *rc)
+{
+	return consensus_get_snapshot_stats(rc->nodes[rc_leader(rc)].consensus)->count;
+}
+
+/* The transfer takes a round trip for every FETCH_PARTS chunks, and so outlasts many thresholds. */
+TEST(distant_follower_catches_up_under_writes)
+{
+	struct raft_cluster rc;
+	const unsigned lagging = start_distant_catch_up(&rc, 64 * MIB);
+	uint64_t snapshots;
+
+	assert_true(catches_up_under_writes(&rc, lagging, 40000));
+	snapshots = leader_snapshots(&rc);
+	rc.latency_us = 400;
+	for (unsigned ms = 0; ms < 2 * SNAPSHOTTER_FETCH_GRACE_MS; ms += WRITE_INTERVAL_MS)
+		write_and_pause(&rc);
+	assert_true(leader_snapshots(&rc) > snapshots); /* compaction has resumed */
+	rc_close(&rc);
+}
+
+/* The entries that accumulate during the transfer take longer to send than the grace period. */
+TEST(log_is_kept_until_follower_has_replayed_it)
+{
+	struct raft_cluster rc;
+	const unsigned lagging = start_distant_catch_up(&rc, 64 * MIB);
+
+	rc.byte_us = 40;
+	assert_true(catches_up_under_writes(&rc, lagging, 60000));
+	rc_close(&rc);
+}
+
+TEST(follower_that_catches_up_cannot_exceed_log_budget)
+{
+	enum { BUDGET_ENTRIES = 400 };
+	struct raft_cluster rc;
+	const unsigned lagging =
+	    start_distant_catch_up(&rc, BUDGET_ENTRIES * SNAPSHOTTER_ENTRY_COST_BYTES);
+	const unsigned leader = (unsigned)rc_leader(&rc);
+
+	assert_false(catches_up_under_writes(&rc, lagging, 2 * BUDGET_ENTRIES * WRITE_INTERVAL_MS));
+	assert_in_range(rc_view(&rc, leader).commit - rc.nodes[leader].disk.image.snapshot.index, 0,
+	                BUDGET_ENTRIES);
+	rc_close(&rc);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -595,6 +689,9 @@ int main(void)
 	    cmocka_unit_test(snapshot_writes_are_throttled),
 	    cmocka_unit_test(fast_log_growth_speeds_up_snapshot),
 	    cmocka_unit_test(snapshot_of_large_store_is_deferred_within_log_budget),
+	    cmocka_unit_test(distant_follower_catches_up_under_writes),
+	    cmocka_unit_test(log_is_kept_until_follower_has_replayed_it),
+	    cmocka_unit_test(follower_that_catches_up_cannot_exceed_log_budget),
 	};
 
 	return RUN_TESTS(tests);
