@@ -2,7 +2,7 @@
 #   build/release  the build to install              build/asan  gcc, AddressSanitizer and UBSan
 #   build/clang    the second compiler, clang-tidy   build/fuzz  clang with libFuzzer
 #   build/tsan     gcc, ThreadSanitizer              build/lint  runs the linters, compiles nothing
-#   build/demo     unoptimized, for `make run`
+#   build/demo     unoptimized, for `make run`      build/coverage  clang with counters
 #
 # BUILD sets their parent directory. AREA, CASES, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and
 # PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
@@ -13,6 +13,7 @@ PREFIX ?= /opt/erlmcp
 DESTDIR ?=
 AREA ?=
 CASES ?=
+TESTS =
 CUTS ?= 20
 KILLS ?= 0
 SECONDS ?= 30
@@ -49,7 +50,7 @@ old_releases = for release in "" 0.5.0 0.4.0 0.3.0; do RELEASE=$$release $(previ
 export BUILD CROSS_ROOT JOBS
 
 .PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-timing test-system \
-	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants soak soak-team soak-files bench bench-mcp fuzz \
+	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants coverage soak soak-team soak-files bench bench-mcp fuzz \
 	bench-deployment install image engine package dist release release-assets publish format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
@@ -182,6 +183,11 @@ model: ## check doc/internals/model exhaustively, and that removing each rule fa
 mutants: ## check that the tests detect every mutant
 	@python3 tools/mutants.py run --build "$(BUILD)/mutants" --jobs "$(JOBS)"
 
+coverage: deps-system ## report which branches the tests of CI, or TESTS="auth/keys ...", reach: build/coverage/html
+	@tools/deps/ensure.sh tools/deps/packages-coverage.txt
+	@$(if $(TESTS),,$(previous_release))
+	@tools/coverage.sh $(TESTS)
+
 fuzz: ## SECONDS=30 of libFuzzer for each decoder
 	@tools/fuzz.sh "$(SECONDS)"
 
@@ -229,4 +235,4 @@ clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
 		"$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" "$(BUILD)/site" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \
-		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix" "$(BUILD)/arm64" "$(BUILD)/demo"
+		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix" "$(BUILD)/arm64" "$(BUILD)/demo" "$(BUILD)/coverage"

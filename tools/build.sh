@@ -33,6 +33,12 @@ fuzz)
 		'-Dc_args=-g1 -fsanitize=fuzzer-no-link')
 	targets=(fuzzers)
 	;;
+coverage) # tools/coverage.sh explains the options
+	export CC=clang
+	profile="'-fprofile-instr-generate=$(realpath -m "$dir")/profiles/%c%m.profraw'"
+	options=(-Dunit_tests=enabled -Dhold_points=true -Dbuildtype=plain "-Dc_link_args=[$profile]"
+		"-Dc_args=[$profile, '-fcoverage-mapping', '-fprofile-update=atomic', '-mllvm', '-runtime-counter-relocation']")
+	;;
 lint) targets=(build.ninja) ;; # the linters need only the list of tests
 *)
 	echo "build: unknown kind $kind" >&2
