@@ -373,6 +373,11 @@ TEST(forms_are_validated)
 	     "a&code=",
 	     ""},
 	    {"grant_type=authorization_code&code=", "invalid_request"},
+	    {"grant_type=authorization_code&client_id=c&client_id=d&code=", "invalid_request"},
+	    {"grant_type=authorization_code&client_id=c&redirect_uri=a&redirect_uri=b&code=",
+	     "invalid_request"},
+	    {"grant_type=authorization_code&client_id=c&code_verifier=%ff&code=",
+	     "invalid_request"},
 	    {"grant_type=authorization_code&client_id=c&code=x", "invalid_grant"},
 	    {"grant_type=refresh_token&client_id=c&refresh_token=", "invalid_grant"},
 	    {"grant_type=urn:ietf:params:oauth:grant-type:jwt-bearer&code=",
@@ -393,6 +398,245 @@ TEST(forms_are_validated)
 	}
 }
 
+TEST(code_is_not_revoked_like_a_token_and_an_outage_is_not_a_revocation)
+{
+	static struct token_form form;
+	char body[sizeof "token=" + LOGIN_TOKEN_SIZE] = "token=";
+	struct token_error error;
+
+	create_login("");
+	login_token_format(&code, body + strlen(body));
+	error = token_form_parse((struct http_text){body, strlen(body)}, true, "https://gw", &form);
+	assert_string_equal(error.code, "invalid_grant");
+	assert_int_equal(token_response_status((struct token_error){TOKEN_UNAVAILABLE, ""}, true),
+	                 503);
+}
+
+TEST(access_token_does_not_identify_under_another_prefix)
+{
+	struct exchange issued;
+
+	create_login("");
+	issued = expect(request_with(code), OUTCOME_ISSUED);
+	issued.tokens.access.kind = LOGIN_REFRESH_TOKEN;
+	assert_int_equal(expiry_of(issued.tokens.access), 0);
+}
+
+TEST(login_needs_a_hash_as_its_challenge_and_ends_with_its_key)
+{
+	json_auto_t *identity =
+	    json_pack("{s:s, s:s, s:i}", "user", "alice", "key_id", "k", "expires_ms", 5000);
+	const struct caller caller = caller_of("user:alice", identity);
+	struct login_grant grant = {&caller, "client", "Client", "https://c/",
+	                            "AAAA",  "/mcp",   NULL};
+	const struct bytes_view none = {NULL, 0};
+	AUTO_BUF value = buf_with_limit(LOGIN_RECORD_MAX);
+	struct login login;
+
+	assert_int_equal(login_create(&grant, &code, none, 0, MAX_AGE_MS, &value), ST_INVALID);
+	grant.code_challenge = "not base64";
+	assert_int_equal(login_create(&grant, &code, none, 0, MAX_AGE_MS, &value), ST_INVALID);
+	grant.code_challenge = CHALLENGE;
+	assert_int_equal(login_create(&grant, &code, none, 0, MAX_AGE_MS, &value), ST_OK);
+	assert_true(login_decode(buf_view(&value), &login));
+	assert_int_equal(login.ends_ms, 5000);
+}
+
+TEST(damaged_login_grants_nothing)
+{
+	struct login_token refresh;
+	struct login login;
+	size_t pending_len;
+
+	create_login("sealed");
+	pending_len = row.value.len;
+	refresh = next_token(code);
+	for (size_t len = 0; len < row.value.len; len++)
+		assert_int_equal(login_decode((struct bytes_view){stored, len}, &login),
+		                 len == pending_len);
+	stored[row.value.len - 8] = 0x7f; /* a time whose sums would overflow */
+	assert_false(login_decode(row.value, &login));
+	stored[row.value.len - 8] = 0;
+	assert_true(login_decode(row.value, &login));
+	stored[0]++; /* an unknown format */
+	(void)expect(request_with(refresh), OUTCOME_INVALID_GRANT);
+	assert_null(login_describe(&row, "alice"));
+}
+
+TEST(login_with_too_many_generations_is_not_decoded)
+{
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
+	static const uint8_t generation[2 * sizeof(struct login_hash) + LOGIN_SALT_LEN + 16];
+	struct login login;
+
+	create_login("");
+	buf_bytes(&value, row.value.at, row.value.len);
+	for (size_t n = 1; n <= LOGIN_GENERATIONS_MAX + 1; n++) {
+		buf_bytes(&value, generation, sizeof generation);
+		assert_int_equal(login_decode(buf_view(&value), &login),
+		                 n <= LOGIN_GENERATIONS_MAX);
+	}
+}
+
+TEST(login_is_described_only_to_its_user)
+{
+	json_auto_t *own = NULL;
+
+	create_login("");
+	own = login_describe(&row, "alice");
+	assert_non_null(own);
+	assert_null(login_describe(&row, "bob"));
+}
+
+TEST(provider_token_is_bound_to_its_login_and_user)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
+	struct login login = {.user = "alice"};
+	struct keyring keyring;
+	const char *cause;
+
+	assert_int_equal(keyring_generate(&text), ST_OK);
+	assert_int_equal(keyring_parse(buf_view(&text), &keyring, &cause), ST_OK);
+	assert_int_equal(login_seal(&keyring, "1", "alice", "token", &sealed), ST_OK);
+	login.provider_token = buf_view(&sealed);
+	assert_int_equal(login_unseal(&keyring, "1", &login, &text), ST_OK);
+	assert_int_equal(login_unseal(&keyring, "2", &login, &text), ST_MALFORMED);
+	login.user = "bob";
+	assert_int_equal(login_unseal(&keyring, "1", &login, &text), ST_MALFORMED);
+}
+
+TEST(user_who_may_not_sign_in_gets_no_tokens_but_keeps_the_login)
+{
+	const struct provider_verdict verdict = {.st = ST_INVALID, .reason = "not allowed"};
+	struct token_request request;
+	struct exchange exchange;
+
+	create_login("first");
+	request = request_with(next_token(code));
+	assert_int_equal(start(&exchange, request), EXCHANGE_RECHECK);
+	assert_int_equal(run(&exchange, exchange_on_recheck(&exchange, &verdict)), EXCHANGE_DONE);
+	assert_int_equal(exchange.outcome, OUTCOME_INVALID_GRANT);
+	assert_int_equal(current_login().n_generations, 1);
+	exchange_close(&exchange);
+}
+
+TEST(overdue_provider_issues_no_tokens_and_keeps_its_claim)
+{
+	struct token_request request;
+	struct exchange overdue;
+	struct exchange other;
+
+	create_login("first");
+	request = request_with(next_token(code));
+	assert_int_equal(start(&overdue, request), EXCHANGE_RECHECK);
+	now_ms += EXCHANGE_RECHECK_MS;
+	assert_int_equal(run(&overdue, exchange_on_overdue(&overdue)), EXCHANGE_OVERDUE);
+	now_ms += EXCHANGE_OVERDUE_MS - 1;
+	assert_int_equal(start(&other, request), EXCHANGE_WAIT);
+	assert_int_equal(run(&overdue, exchange_on_recheck(&overdue, &allowed)), EXCHANGE_DONE);
+	assert_int_equal(overdue.outcome, OUTCOME_UNAVAILABLE);
+	assert_int_equal(current_login().n_generations, 1);
+	exchange_close(&overdue);
+	exchange_close(&other);
+}
+
+/* Another node could take the claim over during the recheck, and use the same provider token. */
+TEST(claim_that_was_committed_too_late_is_not_used)
+{
+	struct token_request request;
+	struct exchange slow;
+	enum status st;
+
+	create_login("first");
+	request = request_with(next_token(code));
+	exchange_init(&slow, &request, (const uint64_t[]){7, 8, 9}, now_ms);
+	(void)exchange_read(&slow);
+	assert_int_equal(exchange_on_row(&slow, ST_OK, &row, NULL, now_ms), EXCHANGE_SUBMIT);
+	st = execute(&slow.submit);
+	now_ms += EXCHANGE_CLAIM_MS - 1;
+	assert_int_equal(run(&slow, exchange_on_row(&slow, st, &row, NULL, now_ms)), EXCHANGE_DONE);
+	assert_int_equal(slow.outcome, OUTCOME_UNAVAILABLE);
+	assert_int_equal(current_login().claim_id, 0);
+	exchange_close(&slow);
+}
+
+TEST(exchange_gives_up_while_the_write_slots_stay_taken)
+{
+	struct token_request request;
+	struct exchange busy;
+
+	create_login("");
+	request = request_with(code);
+	exchange_init(&busy, &request, (const uint64_t[]){7, 8, 9}, now_ms);
+	(void)exchange_read(&busy);
+	assert_int_equal(exchange_on_row(&busy, ST_OK, &row, NULL, now_ms), EXCHANGE_SUBMIT);
+	assert_int_equal(exchange_on_row(&busy, ST_BUSY, &row, NULL, now_ms), EXCHANGE_WAIT);
+	now_ms += EXCHANGE_WAIT_MS;
+	assert_int_equal(exchange_on_row(&busy, ST_BUSY, &row, NULL, now_ms), EXCHANGE_DONE);
+	assert_int_equal(busy.outcome, OUTCOME_UNAVAILABLE);
+	exchange_close(&busy);
+}
+
+/* Return whether a login is resealed whose provider token was sealed with the older key for id. */
+static bool is_resealed(const char *id)
+{
+	static const char keys[] = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\n"
+	                           "BBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBA";
+	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
+	char resealed_id[LOGIN_ID_SIZE];
+	struct keyring keyring;
+	const char *cause;
+
+	assert_int_equal(keyring_parse(text_view(keys), &keyring, &cause), ST_OK);
+	keyring.sealing = 0;
+	if (id != NULL)
+		assert_int_equal(login_seal(&keyring, id, "alice", "token", &sealed), ST_OK);
+	create_login(id != NULL ? buf_text(&sealed) : "sealed with a removed key");
+	keyring.sealing = 1;
+	return login_reseal(&keyring, &row, resealed_id, &sealed);
+}
+
+TEST(rotation_does_not_adopt_the_provider_token_of_another_login)
+{
+	assert_true(is_resealed("0000000000000001"));
+	assert_false(is_resealed("0000000000000002"));
+	assert_false(is_resealed(NULL));
+}
+
+TEST(overdue_recheck_does_not_take_its_claim_back)
+{
+	struct token_request request;
+	struct exchange overdue;
+	struct exchange other;
+
+	create_login("first");
+	request = request_with(next_token(code));
+	assert_int_equal(start(&overdue, request), EXCHANGE_RECHECK);
+	now_ms += EXCHANGE_CLAIM_MS;
+	assert_int_equal(start(&other, request), EXCHANGE_RECHECK);
+	assert_int_equal(exchange_on_overdue(&overdue), EXCHANGE_SUBMIT);
+	assert_int_equal(exchange_on_row(&overdue, ST_OK, &row, NULL, now_ms), EXCHANGE_OVERDUE);
+	assert_int_equal(current_login().claim_id, other.claim_id);
+	exchange_close(&overdue);
+	exchange_close(&other);
+}
+
+TEST(result_of_a_recheck_is_given_up_at_shutdown_or_after_ten_minutes)
+{
+	struct exchange exchange;
+
+	create_login("first");
+	assert_int_equal(start(&exchange, request_with(next_token(code))), EXCHANGE_RECHECK);
+	assert_int_equal(exchange_on_recheck(&exchange, &allowed), EXCHANGE_SUBMIT);
+	assert_int_equal(exchange_on_row(&exchange, ST_CLOSED, &row, NULL, now_ms), EXCHANGE_DONE);
+	assert_int_equal(exchange_on_row(&exchange, ST_FENCED, &row, NULL, now_ms + 599999),
+	                 EXCHANGE_WAIT);
+	assert_int_equal(exchange_on_row(&exchange, ST_FENCED, &row, NULL, now_ms + 600000),
+	                 EXCHANGE_DONE);
+	exchange_close(&exchange);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -409,6 +653,20 @@ int main(void)
 	    cmocka_unit_test(late_provider_token_is_stored_unless_another_has_been),
 	    cmocka_unit_test(oldest_logins_of_a_user_are_excess),
 	    cmocka_unit_test(forms_are_validated),
+	    cmocka_unit_test(code_is_not_revoked_like_a_token_and_an_outage_is_not_a_revocation),
+	    cmocka_unit_test(access_token_does_not_identify_under_another_prefix),
+	    cmocka_unit_test(login_needs_a_hash_as_its_challenge_and_ends_with_its_key),
+	    cmocka_unit_test(damaged_login_grants_nothing),
+	    cmocka_unit_test(login_with_too_many_generations_is_not_decoded),
+	    cmocka_unit_test(login_is_described_only_to_its_user),
+	    cmocka_unit_test(provider_token_is_bound_to_its_login_and_user),
+	    cmocka_unit_test(user_who_may_not_sign_in_gets_no_tokens_but_keeps_the_login),
+	    cmocka_unit_test(overdue_provider_issues_no_tokens_and_keeps_its_claim),
+	    cmocka_unit_test(claim_that_was_committed_too_late_is_not_used),
+	    cmocka_unit_test(exchange_gives_up_while_the_write_slots_stay_taken),
+	    cmocka_unit_test(rotation_does_not_adopt_the_provider_token_of_another_login),
+	    cmocka_unit_test(overdue_recheck_does_not_take_its_claim_back),
+	    cmocka_unit_test(result_of_a_recheck_is_given_up_at_shutdown_or_after_ten_minutes),
 	};
 
 	return RUN_TESTS(tests);

@@ -169,6 +169,7 @@ static void test_headers_and_claims(void **state)
 	    {"{}", "{'sub':''}", "no sub"},
 	    {"{}", "{'sub':1}", "no sub"},
 	    {"{}", "{'sub':'a\\r\\nX: y'}", "oauth_user_claim"},
+	    {"{}", "{'sub':'a\\u007f'}", "oauth_user_claim"},
 	    {"{}", "{'cnf':{'jkt':'x'}}", "bound to a key"},
 	    {"{}", "{'groups':['a',1]}", "array of at most"},
 	    {"{}", "{'aud':{}}", "array of at most"},
@@ -192,9 +193,9 @@ static void test_headers_and_claims(void **state)
 
 static void test_malformed_tokens(void **state)
 {
-	static const char *const texts[] = {"",           ".",           "..",
-	                                    "opaque",     "e30.e30",     "e30.e30.",
-	                                    "e30.W10.AA", "e30=.e30.AA", "e30.e30.AA.AA.AA"};
+	static const char *const texts[] = {
+	    "",         ".",          "..",          "opaque",           "e30.e30",
+	    "e30.e30.", "e30.W10.AA", "e30=.e30.AA", "e30.e30.AA.AA.AA", "e30.e30.A"};
 	char padding[JWS_BYTES_MAX];
 
 	(void)state;
@@ -247,11 +248,17 @@ static void test_signatures(void **state)
 
 static void test_unsuitable_keys(void **state)
 {
-	static const char *const patches[] = {"{'use':'enc'}",       "{'key_ops':['encrypt']}",
-	                                      "{'alg':'HS256'}",     "{'d':'AQ'}",
-	                                      "{'kid':1}",           "{'kty':'oct'}",
-	                                      "{'e':'AQ','y':'AQ'}", "{'n':'AQAB','crv':'P-384'}",
-	                                      "{'n':1,'x':null}"};
+	static const char *const patches[] = {"{'use':'enc'}",
+	                                      "{'key_ops':['encrypt']}",
+	                                      "{'alg':'HS256'}",
+	                                      "{'d':'AQ'}",
+	                                      "{'kid':1}",
+	                                      "{'kty':'oct'}",
+	                                      "{'e':'AQ','y':'AQ'}",
+	                                      "{'n':'AQAB','crv':'P-384'}",
+	                                      "{'n':1,'x':null}",
+	                                      "{'e':'AQAA','y':null}",
+	                                      "{'e':'AQAAAAE','crv':null}"};
 	struct jwks *set;
 
 	(void)state;
@@ -290,6 +297,8 @@ static void test_identity(void **state)
 	strcpy(settings.groups_claim, "https://x.example/c.my.app.roles");
 	(void)validate(sign(ec, "{}", "{}"), "oauth_user_claim");
 	(void)validate(sign(ec, "{}", "{'email':'a@b','email_verified':false}"), "not verified");
+	(void)validate(sign(ec, "{}", "{'email':'a@b','email_verified':'false'}"), "not verified");
+	(void)validate(sign(ec, "{}", "{'email':'a@b','email_verified':'true'}"), NULL);
 	(void)validate(
 	    sign(ec, "{}", "{'email':'a@b','https://x.example/c':{'my.app':{'roles':['r']}}}"),
 	    NULL);
@@ -316,6 +325,8 @@ static void test_audiences_and_scopes(void **state)
 	assert_true(audience_matches("{'aud':'https://gw.example/sse'}", "/sse/123"));
 	assert_false(audience_matches("{'aud':'https://gw.example/mcp/git'}", "/mcp"));
 	assert_false(audience_matches("{'aud':'https://gw.example/mcp/git'}", "/mcp/gitlab"));
+	assert_false(audience_matches("{'aud':'https://gw.example/mcp/git'}", "/mcp/web"));
+	assert_false(audience_matches("{'aud':'https://go.example/mcp/git'}", "/mcp/git"));
 	assert_false(audience_matches("{'aud':'https://gw.example'}", "/mcp"));
 	assert_false(audience_matches("{'aud':['', 'api://one, two']}", "/mcp"));
 	assert_false(audience_matches("{'aud':null}", "/mcp"));
@@ -369,6 +380,8 @@ static void test_full_scope_names(void **state)
 	assert_true(has_scope("https://app.example/use", entra));
 	assert_false(has_scope("api://id/write", entra));
 	assert_false(has_scope("api://other/use", entra));
+	assert_false(has_scope("urn://id/use", entra));
+	assert_false(has_scope("a/use", entra));
 	assert_false(has_scope("api://id/use", "{'scope':'use'}"));
 	assert_false(has_scope("api://id/use", "{'scope':null,'scp':'x,use'}"));
 	strcpy(settings.scopes, "api://id/read,api://id/write");
@@ -430,6 +443,10 @@ static void test_cache(void **state)
 	}
 	assert_int_equal(validate_cached(cache, NULL, idle, NOW_MS), ST_NOT_FOUND);
 	assert_int_equal(validate_cached(cache, keys, busy, NOW_MS + 130000), ST_INVALID);
+	assert_int_equal(validate_cached(cache, keys, sign(ec, "{}", "{'nbf':1000030}"), NOW_MS),
+	                 ST_OK);
+	assert_int_equal(validate_cached(cache, keys, token_text, NOW_MS - 1), ST_INVALID);
+	assert_int_equal(validate_cached(cache, keys, token_text, NOW_MS), ST_OK);
 	token_cache_clear(cache);
 	assert_int_equal(validate_cached(cache, NULL, token_text, NOW_MS), ST_NOT_FOUND);
 	token_cache_free(cache);
@@ -449,6 +466,9 @@ static void test_metadata_and_challenge(void **state)
 	buf_init(&b, SIZE_MAX);
 	assert_false(
 	    oauth_resource_of_metadata_path(&settings, view(OAUTH_METADATA_PATH "/x"), &resource));
+	assert_false(oauth_resource_of_metadata_path(&settings, view("/mcp"), &resource));
+	assert_false(oauth_resource_of_metadata_path(&settings, view(OAUTH_METADATA_PATH "/api"),
+	                                             &resource));
 	assert_false(oauth_resource_of_metadata_path(&settings, view(OAUTH_METADATA_PATH "/mcp/\""),
 	                                             &resource));
 	assert_true(
@@ -476,9 +496,17 @@ static void test_metadata_and_challenge(void **state)
 static void test_settings(void **state)
 {
 	static const char *const insecure[] = {
-	    "http://idp.example",     "http://localhost.example", "http://127.0.0.1.example",
-	    "http://127.0.0.1:1@idp", "http://[::1].example",     "https://idp/\"",
-	    "https://idp/#x",         "file:///etc/passwd",       "https://"};
+	    "http://idp.example",
+	    "http://localhost.example",
+	    "http://127.0.0.1.example",
+	    "http://127.0.0.1:1@idp",
+	    "http://[::1].example",
+	    "https://idp/\"",
+	    "https://idp/#x",
+	    "file:///etc/passwd",
+	    "https://",
+	    "http://192.0.2.1",
+	    "http://127.0.0.1.a-name-that-is-longer-than-any-address.example"};
 
 	(void)state;
 	for (size_t i = 0; i < sizeof insecure / sizeof insecure[0]; i++)
@@ -590,6 +618,210 @@ static void test_refresh(void **state)
 	free(saved);
 }
 
+/* Return a JSON array of n strings. */
+static json_t *strings(size_t n)
+{
+	json_t *array = json_array();
+
+	while (json_array_size(array) < n)
+		assert_int_equal(json_array_append_new(array, json_string("x")), 0);
+	return array;
+}
+
+/* Takes the reference to value. */
+static const char *sign_with_claim(const char *name, json_t *value)
+{
+	json_auto_t *patch = json_pack("{s:n, s:o}", "scope", name, value);
+	char text[2048] = "";
+
+	assert_true(json_dumpb(patch, text, sizeof text - 1, JSON_COMPACT) < sizeof text);
+	return sign(ec, "{}", text);
+}
+
+static void test_oversized_claims(void **state)
+{
+	char text[2 * OAUTH_CLAIM_ITEMS_MAX + 1] = "";
+
+	(void)state;
+	(void)validate(sign_with_claim("groups", strings(OAUTH_CLAIM_ITEMS_MAX)), NULL);
+	(void)validate(sign_with_claim("groups", strings(OAUTH_CLAIM_ITEMS_MAX + 1)),
+	               "at most 256");
+	(void)validate(sign_with_claim("sub", json_sprintf("%*s", USER_NAME_MAX, "a")),
+	               "oauth_user_claim");
+
+	/* The full form of a scope would be one too many. */
+	for (size_t i = 0; i < sizeof text - 1; i++)
+		text[i] = "x "[i % 2];
+	(void)validate(sign_with_claim("scp", json_string(text)), NULL);
+	strcpy(settings.scopes, "https://gw.example/mcp/x");
+	(void)validate(token_text, "at most 256");
+	strcpy(settings.required_scopes, "https://gw.example/mcp/x");
+	(void)validate(token_text, "at most 256");
+}
+
+static void test_oversized_keys(void **state)
+{
+	json_t *too_many = json_array();
+	char patch[2048];
+	struct jwks *set;
+	size_t len = (size_t)snprintf(patch, sizeof patch, "{'n':'");
+
+	(void)state;
+	memset(patch + len, '_', 1368); /* 1026 bytes */
+	(void)snprintf(patch + len + 1368, sizeof patch - len - 1368, "'}");
+	set = import(json_pack("[o]", public_key(rsa, patch)));
+	assert_int_equal(jwks_count(set), 0);
+	jwks_free(set);
+
+	/* Each has 33 bytes. */
+	set = import(json_pack(
+	    "[o, o]", public_key(ec, "{'x':'AQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA'}"),
+	    public_key(ec, "{'y':'AQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA'}")));
+	assert_int_equal(jwks_count(set), 0);
+	jwks_free(set);
+
+	for (size_t i = 0; i <= JWKS_KEYS_MAX; i++)
+		assert_int_equal(json_array_append_new(too_many, public_key(ec, "{}")), 0);
+	set = import(too_many);
+	assert_int_equal(jwks_count(set), JWKS_KEYS_MAX);
+	jwks_free(set);
+}
+
+static void test_signature_of_another_length(void **state)
+{
+	const size_t len = strlen(sign(ec, "{}", "{}"));
+
+	(void)state;
+	memcpy(token_text + len, "AAAA", sizeof "AAAA");
+	(void)validate(token_text, "signature of the token");
+	token_text[len - 4] = '\0';
+	(void)validate(token_text, "signature of the token");
+}
+
+static enum status verify_id_token(const char *text)
+{
+	json_auto_t *claims = NULL;
+	const char *reason;
+
+	return oauth_id_token_verify(&settings, keys, view(text), NOW_MS, &claims, &reason);
+}
+
+static void test_id_tokens(void **state)
+{
+	(void)state;
+	assert_int_equal(verify_id_token(sign(ec, "{'typ':'JWT'}", "{}")), ST_OK);
+	assert_int_equal(verify_id_token(sign(ec, "{'typ':'at+jwt'}", "{}")), ST_INVALID);
+	assert_int_equal(verify_id_token(sign(ec, "{'typ':'JWT','crit':['x']}", "{}")), ST_INVALID);
+	assert_int_equal(verify_id_token(sign(rsa, "{'typ':'JWT','alg':'RS512','kid':'r'}", "{}")),
+	                 ST_INVALID);
+}
+
+/* The path and the scopes are quoted in a header, without escaping. */
+static void test_unsafe_text_stays_out_of_challenges(void **state)
+{
+	static const char *const paths[] = {"/mcp/a b", "/mcp/a\r\nb", "/mcp/\xc3\xa9"};
+	char too_long[OAUTH_PATH_SIZE + 1] = "/mcp/";
+	AUTO_BUF challenge = buf_with_limit(SIZE_MAX);
+
+	(void)state;
+	for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
+		assert_int_equal(oauth_resource_of_path(view(paths[i])).len, strlen("/mcp"));
+	memset(too_long + 5, 'a', OAUTH_PATH_SIZE - 5);
+	assert_int_equal(oauth_resource_of_path(view(too_long)).len, strlen("/mcp"));
+	oauth_append_challenge(&challenge, &settings,
+	                       &(struct oauth_challenge){view("/mcp"), NULL, NULL, "a\",b=\""});
+	assert_null(strstr(buf_text(&challenge), "scope="));
+}
+
+#define SETTING(name) offsetof(struct resource_server_settings, name)
+
+static void test_invalid_settings(void **state)
+{
+	static const struct {
+		size_t offset;
+		const char *value;
+		const char *expected;
+	} cases[] = {{SETTING(issuer), "https://idp.example?x", "oauth_issuer must"},
+	             {SETTING(resource), "http://gw.example/mcp", "oauth_resource"},
+	             {SETTING(resource), "https://gw.example/api", "oauth_resource"},
+	             {SETTING(user_claim), "", "oauth_user_claim"},
+	             {SETTING(required_scopes), "a\"", "invalid scope"},
+	             {SETTING(required_scopes), "a\\", "invalid scope"},
+	             {SETTING(scopes), "a\n", "invalid scope"},
+	             {SETTING(scopes), "\xc3\xa9", "invalid scope"}};
+	static const size_t need_issuer[] = {SETTING(audience), SETTING(jwks_uri), SETTING(ca_file),
+	                                     SETTING(required_scopes), SETTING(scopes)};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		settings = defaults;
+		memcpy((char *)&settings + cases[i].offset, cases[i].value,
+		       strlen(cases[i].value) + 1);
+		assert_non_null(resource_server_settings_check(&settings));
+		assert_non_null(
+		    strstr(resource_server_settings_check(&settings), cases[i].expected));
+	}
+	for (size_t i = 0; i < sizeof need_issuer / sizeof need_issuer[0]; i++) {
+		memset(&settings, 0, sizeof settings);
+		assert_null(resource_server_settings_check(&settings));
+		((char *)&settings)[need_issuer[i]] = 'x';
+		assert_non_null(resource_server_settings_check(&settings));
+	}
+}
+
+/* Start a refresh, answer each of its requests alike, and return their number. */
+static size_t fail_refresh(bool is_openid, struct key_response response, const char *expected)
+{
+	struct key_refresh r;
+	int64_t timeout_ms;
+	size_t requests = 0;
+
+	key_refresh_init(&r, &settings);
+	r.is_openid = is_openid;
+	while (key_refresh_poll(&r, 0, &timeout_ms) != NULL) {
+		assert_true(++requests < 10);
+		key_refresh_on_response(&r, &response);
+	}
+	assert_int_equal(r.failures, 1);
+	assert_non_null(strstr(r.error, expected));
+	key_refresh_close(&r);
+	return requests;
+}
+
+static void test_failed_discovery(void **state)
+{
+	const struct key_response no_keys = {
+	    .code = 200, .body = view("{\"issuer\":\"https://idp.example/realm\"}")};
+	const struct key_response loop = {.code = 302, .location = "/again"};
+
+	(void)state;
+	assert_int_equal(fail_refresh(false, no_keys, "set oauth_jwks_uri"), 3);
+	assert_int_equal(fail_refresh(true, no_keys, "correct oidc_issuer"), 1);
+	assert_int_equal(fail_refresh(true, (struct key_response){.code = 200}, "oidc_issuer"), 1);
+	assert_int_equal(fail_refresh(true, (struct key_response){.code = 404}, "status 404"), 1);
+	assert_int_equal(fail_refresh(false, (struct key_response){.failure = "reset"}, "reset"),
+	                 1);
+	assert_int_equal(fail_refresh(true, loop, "only three redirects"), 4);
+}
+
+static void test_saved_keys_of_other_settings(void **state)
+{
+#define ISSUER "\"issuer\":\"https://idp.example/realm\""
+#define KEYS   "\"jwks\":{\"keys\":[]}"
+	static const char *const files[] = {"", "{\"jwks_uri\":\"\"," KEYS "}",
+	                                    "{" ISSUER "," KEYS "}",
+	                                    "{" ISSUER ",\"jwks_uri\":\"https://old\"," KEYS "}",
+	                                    "{" ISSUER ",\"jwks_uri\":\"\",\"jwks\":7}"};
+	struct key_refresh r;
+
+	(void)state;
+	key_refresh_init(&r, &settings);
+	for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
+		assert_false(key_refresh_restore(&r, view(files[i])));
+	assert_true(key_refresh_restore(&r, view("{" ISSUER ",\"jwks_uri\":\"\"," KEYS "}")));
+	key_refresh_close(&r);
+}
+
 static int reset(void **state)
 {
 	(void)state;
@@ -615,6 +847,14 @@ int main(void)
 	    cmocka_unit_test_setup(test_settings, reset),
 	    cmocka_unit_test_setup(test_discovery, reset),
 	    cmocka_unit_test_setup(test_refresh, reset),
+	    cmocka_unit_test_setup(test_oversized_claims, reset),
+	    cmocka_unit_test_setup(test_oversized_keys, reset),
+	    cmocka_unit_test_setup(test_signature_of_another_length, reset),
+	    cmocka_unit_test_setup(test_id_tokens, reset),
+	    cmocka_unit_test_setup(test_unsafe_text_stays_out_of_challenges, reset),
+	    cmocka_unit_test_setup(test_invalid_settings, reset),
+	    cmocka_unit_test_setup(test_failed_discovery, reset),
+	    cmocka_unit_test_setup(test_saved_keys_of_other_settings, reset),
 	};
 	int failed;
 

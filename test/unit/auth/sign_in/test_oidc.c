@@ -1,7 +1,10 @@
 /* The settings, providers' claims, refreshes, and the lifetimes of sign-ins and sessions.
- * test/auth/test_sign_in.py covers ID tokens. */
+ * test/auth/test_sign_in.py covers the other checks of ID tokens. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include <cjose/cjose.h>
 
 #include "auth/identity/allow_list.h"
 #include "auth/identity/browser_session.h"
@@ -81,6 +84,11 @@ TEST(test_verified_email)
 	assert_false(accepts("", "{'email':'a@b.c','xms_edov':false}", "{}"));
 	assert_false(accepts("", "{'email':'a@b.c','xms_edov':true,'hasgroups':true}", "{}"));
 	assert_false(accepts("", "{'email':'a@b.c@d.e','email_verified':true}", "{}"));
+	assert_false(accepts("", "{'email':'ann','email_verified':true}", "{}"));
+	assert_false(accepts("", "{'email':'@b.c','email_verified':true}", "{}"));
+	assert_false(accepts("", "{'email':'a@b.c','email_verified':'false'}", "{}"));
+	assert_false(accepts("", "{'email':'a\\n@b.c','email_verified':true}", "{}"));
+	assert_false(accepts("", "{'email':'a@b.c','email_verified':true,'groups':[1]}", "{}"));
 	assert_false(accepts("", "{'email_verified':true}", "{'email':'a@b.c'}"));
 	assert_false(accepts("", "{'email':'a@b.c'}", "{'email_verified':true}"));
 }
@@ -172,6 +180,7 @@ TEST(test_refused_or_unavailable)
 	                 OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(401, "{'error':'invalid_client'}", NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(500, "{'error':'invalid_grant'}", NULL), OIDC_UNAVAILABLE);
+	assert_int_equal(refresh(403, "{'error':'forbidden'}", NULL), OIDC_UNAVAILABLE);
 	assert_int_equal(refresh(0, "", NULL), OIDC_UNAVAILABLE);
 }
 
@@ -218,6 +227,275 @@ TEST(test_sessions_are_bounded)
 	json_decref(record);
 }
 
+#define SETTING(name) offsetof(struct sign_in_settings, name)
+
+TEST(test_invalid_settings)
+{
+	static const struct {
+		size_t offset;
+		const char *value;
+		const char *expected;
+	} cases[] = {{SETTING(account_url), "http://gw", "account_url must"},
+	             {SETTING(account_url), "https://gw?x", "account_url must"},
+	             {SETTING(account_url), "", "needs account_url"},
+	             {SETTING(issuer), "http://idp", "oidc_issuer must"},
+	             {SETTING(previous_issuer), "https://idp/", "names the current provider"},
+	             {SETTING(client_id), "", "oidc_client_id"},
+	             {SETTING(user_claim), "", "oidc_user_claim"},
+	             {SETTING(scopes), "a\"", "oidc_scopes"}};
+	static const size_t need_issuer[] = {SETTING(client_id), SETTING(client_secret),
+	                                     SETTING(allow), SETTING(ca_file), SETTING(options)};
+	struct sign_in_settings settings;
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		settings = defaults;
+		memcpy((char *)&settings + cases[i].offset, cases[i].value,
+		       strlen(cases[i].value) + 1);
+		assert_non_null(sign_in_settings_check(&settings));
+		assert_non_null(strstr(sign_in_settings_check(&settings), cases[i].expected));
+	}
+	for (size_t i = 0; i < sizeof need_issuer / sizeof need_issuer[0]; i++) {
+		memset(&settings, 0, sizeof settings);
+		assert_null(sign_in_settings_check(&settings));
+		((char *)&settings)[need_issuer[i]] = 'x';
+		assert_non_null(sign_in_settings_check(&settings));
+	}
+}
+
+/* A name that was cut off could be another user's. */
+TEST(test_long_or_missing_names)
+{
+	struct sign_in_settings settings = defaults;
+	struct sign_in_user user = {.groups = NULL};
+	json_auto_t *claims =
+	    json_pack("{s:o, s:b}", "email", json_sprintf("%0*d@b", OIDC_NAME_SIZE - 2, 0),
+	              "email_verified", true);
+
+	assert_non_null(sign_in_user_read(&settings, claims, &user));
+	strcpy(settings.user_claim, "name");
+	assert_non_null(sign_in_user_read(&settings, claims, &user));
+	assert_int_equal(json_object_set(claims, "name", json_object_get(claims, "email")), 0);
+	assert_non_null(sign_in_user_read(&settings, claims, &user));
+	assert_string_equal(user.name, "");
+}
+
+TEST(test_claims_must_suffice_for_the_allow_list)
+{
+	static const struct {
+		const char *allow;
+		bool suffice;
+	} cases[] = {{"domain:example.com", false},
+	             {"user:bob", false},
+	             {"group:dev", false},
+	             {"user:ann,group:dev", true}};
+	struct sign_in_settings settings = defaults;
+	json_auto_t *claims = parse("{'name':'ann'}");
+
+	strcpy(settings.user_claim, "name");
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		json_auto_t *allow = allow_list_split(cases[i].allow);
+
+		assert_int_equal(oidc_claims_suffice(&settings, allow, claims), cases[i].suffice);
+	}
+}
+
+TEST(test_name_passes_only_from_the_previous_issuer_to_the_same_person)
+{
+	static const struct {
+		const char *account;
+		bool succeeds;
+	} cases[] = {{"{'issuer':'https://old','email':'ann@example.com'}", true},
+	             {"{'issuer':'https://idp','email':'ann@example.com'}", false},
+	             {"{'issuer':'https://old','email':'other@example.com'}", false},
+	             {"{'issuer':'https://old'}", false}};
+	const struct sign_in_user user = {.name = "ann", .email = "ann@example.com"};
+	struct sign_in_settings settings = defaults;
+	json_auto_t *allow = allow_list_split(defaults.allow);
+
+	strcpy(settings.previous_issuer, "https://old");
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		json_auto_t *account = parse(cases[i].account);
+
+		assert_int_equal(sign_in_user_succeeds(&settings, allow, &user, account),
+		                 cases[i].succeeds);
+	}
+}
+
+/* Return the outcome of a refresh whose userinfo request fails with an HTTP status. */
+static enum sign_in_step refresh_without_userinfo(unsigned code, bool userinfo_has_groups)
+{
+	struct oidc_provider provider;
+	struct sign_in_exchange exchange;
+	enum sign_in_step step;
+
+	oidc_provider_init(&provider, &defaults, NULL, "https://gw");
+	provider.userinfo_has_groups = userinfo_has_groups;
+	provider.discovery.metadata =
+	    parse("{'token_endpoint':'https://t','userinfo_endpoint':'https://u'}");
+	sign_in_exchange_init_refresh(&exchange, &provider, &(struct sign_in_user){.name = "ann"},
+	                              "old");
+	assert_int_equal(sign_in_exchange_poll(&exchange, 1, 1), OIDC_SEND);
+	respond(&exchange, 200, "{'access_token':'a'}");
+	assert_int_equal(sign_in_exchange_poll(&exchange, 1, 1), OIDC_SEND);
+	respond(&exchange, code, "{}");
+	step = sign_in_exchange_poll(&exchange, 1, 1);
+	sign_in_exchange_close(&exchange);
+	key_refresh_close(&provider.discovery);
+	return step;
+}
+
+TEST(test_refresh_needs_the_userinfo_that_has_groups)
+{
+	assert_int_equal(refresh_without_userinfo(403, false), OIDC_VERIFIED);
+	assert_int_equal(refresh_without_userinfo(403, true), OIDC_UNAVAILABLE);
+	assert_int_equal(refresh_without_userinfo(500, false), OIDC_UNAVAILABLE);
+}
+
+/* A sign-in whose token endpoint has returned an ID token. */
+struct signed_in {
+	struct sign_in_settings settings;
+	struct oidc_provider provider;
+	struct sign_in_exchange exchange;
+};
+
+static void publish_key(struct oidc_provider *provider, const cjose_jwk_t *key)
+{
+	char *jwk = cjose_jwk_to_json(key, false, NULL);
+	json_auto_t *set = json_pack("{s:[o]}", "keys", json_loads(jwk, 0, NULL));
+
+	assert_int_equal(jwks_import(set, &provider->discovery.keys), ST_OK);
+	free(jwk);
+}
+
+/* The token names its issuer as claimed_issuer, and has no groups. */
+static void receive_id_token(struct signed_in *ret, const char *issuer, const char *claimed_issuer,
+                             bool key_is_published)
+{
+	cjose_jwk_t *key = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
+	json_auto_t *header = parse("{'alg':'ES256'}");
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	const char *token;
+	cjose_jws_t *jws;
+
+	ret->settings = defaults;
+	(void)snprintf(ret->settings.issuer, sizeof ret->settings.issuer, "%s", issuer);
+	oidc_provider_init(&ret->provider, &ret->settings, NULL, "https://gw");
+	ret->provider.discovery.metadata =
+	    parse("{'token_endpoint':'https://t','userinfo_endpoint':'https://u'}");
+	if (key_is_published)
+		publish_key(&ret->provider, key);
+	sign_in_exchange_init_code(&ret->exchange, &ret->provider,
+	                           &(struct sign_in_secrets){"s", "n", "v"}, "code");
+	assert_int_equal(sign_in_exchange_poll(&ret->exchange, 1, 1), OIDC_SEND);
+
+	buf_printf(&text,
+	           "{\"iss\":\"%s\",\"aud\":\"a:b\",\"sub\":\"a\",\"nonce\":\"n\",\"exp\":9,"
+	           "\"email\":\"a@gmail.com\",\"email_verified\":true}",
+	           claimed_issuer);
+	jws = cjose_jws_sign(key, header, text.base, text.len, NULL);
+	assert_true(cjose_jws_export(jws, &token, NULL));
+	buf_reset(&text);
+	buf_printf(&text, "{'access_token':'a','id_token':'%s'}", token);
+	respond(&ret->exchange, 200, buf_text(&text));
+	cjose_jws_release(jws);
+	cjose_jwk_release(key);
+}
+
+static enum sign_in_step poll_and_close(struct signed_in *sign_in)
+{
+	const enum sign_in_step step = sign_in_exchange_poll(&sign_in->exchange, 1, 1);
+
+	sign_in_exchange_close(&sign_in->exchange);
+	key_refresh_close(&sign_in->provider.discovery);
+	return step;
+}
+
+TEST(test_unknown_key_is_refused_once_the_keys_are_current)
+{
+	for (unsigned failures = 0; failures <= 1; failures++) {
+		struct signed_in sign_in;
+
+		receive_id_token(&sign_in, "https://idp", "https://idp", false);
+		assert_int_equal(sign_in_exchange_poll(&sign_in.exchange, 1, 1), OIDC_WAIT);
+		sign_in.provider.discovery.checked_us = 1;
+		sign_in.provider.discovery.failures = failures;
+		assert_int_equal(poll_and_close(&sign_in),
+		                 failures == 0 ? OIDC_REFUSED : OIDC_UNAVAILABLE);
+	}
+}
+
+TEST(test_only_google_may_omit_the_scheme_of_its_issuer)
+{
+	struct signed_in sign_in;
+
+	receive_id_token(&sign_in, OAUTH_GOOGLE_ISSUER, "accounts.google.com", true);
+	assert_int_equal(poll_and_close(&sign_in), OIDC_SEND); /* the userinfo request */
+	receive_id_token(&sign_in, OAUTH_GOOGLE_ISSUER, "https://idp", true);
+	assert_int_equal(poll_and_close(&sign_in), OIDC_REFUSED);
+	receive_id_token(&sign_in, "https://idp", "accounts.google.com", true);
+	assert_int_equal(poll_and_close(&sign_in), OIDC_REFUSED);
+}
+
+TEST(test_access_rules_need_the_groups_of_a_user)
+{
+	for (int has_rules = 0; has_rules <= 1; has_rules++) {
+		struct signed_in sign_in;
+
+		receive_id_token(&sign_in, "https://idp", "https://idp", true);
+		sign_in.provider.has_rules = has_rules;
+		assert_int_equal(sign_in_exchange_poll(&sign_in.exchange, 1, 1), OIDC_SEND);
+		respond(&sign_in.exchange, 500, "{}");
+		assert_int_equal(poll_and_close(&sign_in),
+		                 has_rules ? OIDC_UNAVAILABLE : OIDC_VERIFIED);
+	}
+}
+
+TEST(test_insecure_key_url_is_ignored)
+{
+	json_auto_t *options = parse("{'authorizationUrl':'https://a','tokenUrl':'https://t',"
+	                             "'jwksUrl':'http://keys'}");
+	struct oidc_provider provider;
+
+	oidc_provider_init(&provider, &defaults, options, "https://gw");
+	assert_string_equal(provider.token_settings.jwks_uri, "");
+	key_refresh_close(&provider.discovery);
+}
+
+TEST(test_forged_pending_cookies)
+{
+	static const uint8_t zeros[256];
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	struct pending_sign_in opened;
+	struct keyring keyring;
+	const char *cause;
+
+	assert_int_equal(keyring_generate(&text), ST_OK);
+	assert_int_equal(keyring_parse(buf_view(&text), &keyring, &cause), ST_OK);
+	buf_reset(&text);
+	assert_int_equal(keyring_seal(&keyring, KEYRING_BINDING("another purpose"),
+	                              (struct bytes_view){zeros, sizeof zeros}, &text),
+	                 ST_OK);
+	assert_int_equal(pending_sign_in_open(buf_text(&text), &keyring, 0, &opened), ST_MALFORMED);
+	buf_reset(&text);
+	assert_int_equal(
+	    keyring_seal(&keyring, KEYRING_BINDING("sign-in"), text_view("short"), &text), ST_OK);
+	assert_int_equal(pending_sign_in_open(buf_text(&text), &keyring, 0, &opened), ST_MALFORMED);
+}
+
+TEST(test_malformed_session_cookies)
+{
+	static const char *const cookies[] = {"", ".secret", "YW5u=.secret",
+	                                      "YQBi.secret" /* a\0b */};
+	json_auto_t *damaged = parse("[{'expires_ms':1},{'sha256':'','expires_ms':1}]");
+	char id[BROWSER_SESSION_ID_SIZE];
+	char user[USER_NAME_MAX];
+
+	for (size_t i = 0; i < sizeof cookies / sizeof cookies[0]; i++)
+		assert_false(browser_session_parse(cookies[i], user, id));
+	assert_true(browser_session_parse("YW5u.secret", user, id));
+	assert_null(browser_session_find(damaged, id, 0));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -228,6 +506,17 @@ int main(void)
 	    cmocka_unit_test(test_refused_or_unavailable),
 	    cmocka_unit_test(test_pending_expires),
 	    cmocka_unit_test(test_sessions_are_bounded),
+	    cmocka_unit_test(test_invalid_settings),
+	    cmocka_unit_test(test_long_or_missing_names),
+	    cmocka_unit_test(test_claims_must_suffice_for_the_allow_list),
+	    cmocka_unit_test(test_name_passes_only_from_the_previous_issuer_to_the_same_person),
+	    cmocka_unit_test(test_refresh_needs_the_userinfo_that_has_groups),
+	    cmocka_unit_test(test_insecure_key_url_is_ignored),
+	    cmocka_unit_test(test_forged_pending_cookies),
+	    cmocka_unit_test(test_malformed_session_cookies),
+	    cmocka_unit_test(test_unknown_key_is_refused_once_the_keys_are_current),
+	    cmocka_unit_test(test_only_google_may_omit_the_scheme_of_its_issuer),
+	    cmocka_unit_test(test_access_rules_need_the_groups_of_a_user),
 	};
 
 	return RUN_TESTS(tests);

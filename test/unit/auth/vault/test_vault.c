@@ -8,6 +8,7 @@
 
 #include "auth/vault/base64url.h"
 #include "auth/vault/personal_secret.h"
+#include "lib/base/json_text.h"
 
 #define OLD_KEY "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
 #define NEW_KEY "BBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBA"
@@ -33,9 +34,15 @@ static struct keyring parse(const char *text)
 
 static void test_invalid_key_files(void **state)
 {
-	static const char *const files[] = {
-	    "",          "# only\n",     "lost 12345678\n",    "short",
-	    OLD_KEY "=", OLD_KEY "AAAA", OLD_KEY "\nnot a key"};
+	static const char *const files[] = {"",
+	                                    "# only\n",
+	                                    "lost 12345678\n",
+	                                    "short",
+	                                    OLD_KEY "=",
+	                                    OLD_KEY "AAAA",
+	                                    OLD_KEY "\nnot a key",
+	                                    "AAAA",
+	                                    OLD_KEY "\nlast 12345678"};
 	struct keyring keyring = parse("# comment\r\n\n" OLD_KEY " \r\nlost 12345678\n" NEW_KEY);
 	const char *cause;
 
@@ -43,6 +50,7 @@ static void test_invalid_key_files(void **state)
 	assert_true(keyring.n_keys == 2 && keyring.sealing == 1);
 	assert_true(keyring_is_lost(&keyring, view("12345678rest")));
 	assert_false(keyring_is_lost(&keyring, view(keyring.keys[0].id)));
+	assert_false(keyring_is_lost(&keyring, (struct bytes_view){view("12345678").at, 7}));
 	for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
 		assert_int_equal(keyring_parse(view(files[i]), &keyring, &cause), ST_MALFORMED);
 	for (size_t i = 0; i <= KEYRING_KEYS_MAX; i++) {
@@ -155,7 +163,8 @@ static enum status open_as(const struct keyring *keyring, const json_t *record,
 
 static json_t *store_as(const struct keyring *keyring, const struct personal_secret_name *name)
 {
-	static const char *const invalid[] = {"", " \r\n", "a\r\nX-Injected: 1", "clich\xc3\xa9"};
+	static const char *const invalid[] = {"", " \r\n", "a\r\nX-Injected: 1", "clich\xc3\xa9",
+	                                      "a\x7f"};
 	json_t *values = json_object();
 
 	for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
@@ -208,12 +217,78 @@ static void test_personal_secrets(void **state)
 	json_decref(record);
 }
 
+static void test_size_limits(void **state)
+{
+	static uint8_t large[KEYRING_SEALED_LEN(KEYRING_PLAIN_MAX) + 4];
+	const struct keyring keyring = parse(OLD_KEY);
+	const char *const *binding = KEYRING_BINDING("a");
+	AUTO_BUF small = buf_with_limit(KEYRING_OVERHEAD);
+
+	(void)state;
+	assert_int_equal(keyring_seal(&keyring, binding,
+	                              (struct bytes_view){large, KEYRING_PLAIN_MAX + 1}, &sealed),
+	                 ST_LIMIT);
+	assert_int_equal(
+	    keyring_unseal(&keyring, binding, (struct bytes_view){large, sizeof large}, &plain),
+	    ST_MALFORMED);
+
+	assert_int_equal(keyring_seal_binary(&keyring, binding, view("text"), &small), ST_LIMIT);
+	assert_int_equal(small.len, 0);
+	buf_reset(&small);
+	assert_int_equal(keyring_seal_binary(&keyring, binding,
+	                                     (struct bytes_view){large, KEYRING_OVERHEAD + 1},
+	                                     &sealed),
+	                 ST_OK);
+	assert_int_equal(keyring_unseal_binary(&keyring, binding, buf_view(&sealed), &small),
+	                 ST_LIMIT);
+}
+
+static void test_personal_secret_needs_its_key(void **state)
+{
+	const struct personal_secret_name name = {"alice", "web", "a@1", "a"};
+	const struct keyring other = parse(NEW_KEY);
+	const struct keyring keyring = parse(OLD_KEY);
+	json_auto_t *record = store_as(&keyring, &name);
+	json_auto_t *values = json_pack("{s:s}", "token", "hush hush");
+
+	(void)state;
+	assert_int_equal(open_as(&other, record, &name), ST_UNSUPPORTED);
+	assert_int_equal(personal_secret_reseal(&other, record, &plain), ST_UNSUPPORTED);
+	assert_int_equal(personal_secret_encode(NULL, &name, values, 1, &plain), ST_UNSUPPORTED);
+	assert_int_equal(plain.len, 0);
+}
+
+static void test_incomplete_records(void **state)
+{
+	static const char *const members[] = {"user", "upstream", "destination", "updated_ms",
+	                                      "sealed"};
+	const struct personal_secret_name name = {"alice", "web", "a@1", "a"};
+	const struct keyring keyring = parse(OLD_KEY);
+
+	(void)state;
+	for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+		json_t *record = store_as(&keyring, &name);
+
+		assert_int_equal(json_object_del(record, members[i]), 0);
+		buf_reset(&sealed);
+		json_write(&sealed, record);
+		assert_null(personal_secret_parse(buf_view(&sealed)));
+	}
+	assert_int_equal(open_as(&keyring, NULL, &name), ST_MALFORMED);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(test_invalid_key_files), cmocka_unit_test(test_base64url_is_canonical),
-	    cmocka_unit_test(test_sealed_values),     cmocka_unit_test(test_stored_format),
-	    cmocka_unit_test(test_personal_secrets),  cmocka_unit_test(test_binary_format),
+	    cmocka_unit_test(test_invalid_key_files),
+	    cmocka_unit_test(test_base64url_is_canonical),
+	    cmocka_unit_test(test_sealed_values),
+	    cmocka_unit_test(test_stored_format),
+	    cmocka_unit_test(test_personal_secrets),
+	    cmocka_unit_test(test_binary_format),
+	    cmocka_unit_test(test_size_limits),
+	    cmocka_unit_test(test_personal_secret_needs_its_key),
+	    cmocka_unit_test(test_incomplete_records),
 	};
 	int failed;
 
