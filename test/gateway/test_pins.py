@@ -212,6 +212,10 @@ def test_configuration(lab):
     """apply rejects invalid pins with the fix, and valid ones survive show and apply without their file"""
     assert "erlmcp-admin pin NAME" in lab.apply(pins=ENFORCED, code=REJECTED)
     assert "erlmcp-admin upstreams" in admin(lab.nodes[0], "pin", "typo", code=1)
+    assert "usage" in lab.pin("--add", "--diff", code=os.EX_USAGE).lower()
+    assert "write the pin file" in lab.pin("--add", code=1)
+    for unwritable in "/dev/full", lab.directory:
+        assert "cannot write" in admin(lab.nodes[0], "pin", "web", "--file", unwritable, code=1)
     lab.pin()
     assert "no pins in force" in lab.pin("--diff", code=2)
     for entry, fix in (({"pins": "web.pins.json"}, "such as"), ({"pins": {"enforce": True}}, "such as"),

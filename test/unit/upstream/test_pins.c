@@ -89,6 +89,51 @@ TEST(digests_are_stable)
 	assert_string_equal(json_string_value(ambiguous), "");
 }
 
+TEST(malformed_pins_are_rejected)
+{
+#define DIGITS_63 "123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+	static const char *const cases[][2] = {
+	    {"{\"instructions\":[\"sha256:0" DIGITS_63 "\"]}", NULL},
+	    {"{\"instructions\":[\"sha512:0" DIGITS_63 "\"]}", "must hold digests"},
+	    {"{\"instructions\":[\"sha256:A" DIGITS_63 "\"]}", "must hold digests"},
+	    {"{\"instructions\":\"sha256:0" DIGITS_63 "\"}", "must hold digests"},
+	    {"{\"file\":\"unresolved.json\",\"tools\":{}}", "path of a pin file"}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		json_auto_t *entry = json_pack("{s:o}", "pins", json_loads(cases[i][0], 0, NULL));
+		char reason[UPSTREAM_REASON_MAX] = "";
+
+		assert_non_null(entry);
+		assert_int_equal(pins_check(entry, reason),
+		                 cases[i][1] == NULL ? ST_OK : ST_INVALID);
+		if (cases[i][1] != NULL)
+			assert_non_null(strstr(reason, cases[i][1]));
+	}
+}
+
+TEST(unnamed_definition_matches_no_pin)
+{
+	assert_true(instance_refuses("{\"tools\":[{\"name\":[\"a\"]}]}"));
+}
+
+/* The instance has listed a changed tool, and a later request for its list has failed. */
+TEST(failed_list_does_not_hide_a_changed_tool)
+{
+	const struct catalog_entry tool = {.kind = CATALOG_TOOL, .name = "a", .read_only = true};
+	json_auto_t *entry = pinned_entry(false);
+	json_auto_t *changed = json_loads("{\"tools\":[" CHANGED "]}", 0, NULL);
+	json_auto_t *failed = json_pack("{s:n}", "tools");
+	struct upstream_config config = {.entry = entry};
+	struct upstream up = {.set = &set, .config = &config};
+	struct instance inst = {.upstream = &up};
+
+	pinning_record_lists(&inst, changed, false);
+	pinning_record_lists(&inst, failed, false);
+	assert_non_null(pinning_find_refusal(&inst, &tool, false));
+	json_decref(inst.lists.digests[0]);
+	json_decref(up.mismatches);
+}
+
 TEST(only_reviewed_hints_count)
 {
 	assert_int_equal(classify(json_object(), CHANGED), READ_ONLY);
@@ -135,6 +180,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(digests_are_stable),
+	    cmocka_unit_test(malformed_pins_are_rejected),
+	    cmocka_unit_test(unnamed_definition_matches_no_pin),
+	    cmocka_unit_test(failed_list_does_not_hide_a_changed_tool),
 	    cmocka_unit_test(only_reviewed_hints_count),
 	    cmocka_unit_test(enforced_pins_withhold_other_definitions),
 	    cmocka_unit_test(instance_must_list_only_the_pinned_definition),

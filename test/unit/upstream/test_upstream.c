@@ -237,6 +237,41 @@ TEST(invalid_config_reports_specific_error)
 	}
 }
 
+TEST(invalid_policy_is_rejected)
+{
+	static const char *const cases[][2] = {
+	    {"\"timeout\": 0", "number of seconds"},
+	    {"\"timeout\": \"5\"", "number of seconds"},
+	    {"\"headers\": {\"\": \"a\"}", "a header name"},
+	    {"\"headers\": {\"Authorization: Bearer hunter\": \"\"}", "a header name"},
+	    {"\"headers\": {\"content-LENGTH\": \"0\"}", "the gateway sets itself"},
+	    {"\"headers\": {\"A\": \"hunter\\r\\nB: b\"}", "printable ASCII"},
+	    {"\"headers\": []", "object of names and values"}};
+	struct loaded_config r;
+	char text[256];
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)snprintf(text, sizeof text,
+		               "{\"mcpServers\": {\"a\": {\"command\": \"x\", "
+		               "\"policy\": {\"url\": \"http://engine\", %s}}}}",
+		               cases[i][0]);
+		assert_int_equal(load_config(&r, text), ST_INVALID);
+		assert_non_null(strstr(r.error, cases[i][1]));
+		assert_null(strstr(r.error, "hunter"));
+	}
+}
+
+TEST(upstream_is_not_served_without_the_url_of_its_policy)
+{
+	struct loaded_config r;
+
+	assert_int_equal(load_config(&r, "{\"mcpServers\": {\"a\": {\"command\": \"x\", "
+	                                 "\"policy\": {\"url\": \"${ERLMCP_TEST_UNSET}\"}}}}"),
+	                 ST_OK);
+	assert_null(upstream_set_find(r.upstreams, "a", 1));
+	upstream_set_free(r.upstreams);
+}
+
 static bool matches(const char *patterns, const char *name)
 {
 	json_t *list = json_loads(patterns, 0, NULL);
@@ -695,6 +730,8 @@ int main(void)
 	    cmocka_unit_test(unsolicited_responses_are_throttled_until_the_next_tick),
 	    cmocka_unit_test(patterns_include_and_exclude_names),
 	    cmocka_unit_test(repeated_failures_back_off_exponentially),
+	    cmocka_unit_test(invalid_policy_is_rejected),
+	    cmocka_unit_test(upstream_is_not_served_without_the_url_of_its_policy),
 	};
 
 	(void)signal(SIGPIPE, SIG_IGN);
