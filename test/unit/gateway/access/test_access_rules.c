@@ -9,7 +9,9 @@
 #include <cmocka.h>
 
 #include "auth/identity/caller.h"
+#include "gateway/access/access.h"
 #include "gateway/access/rules.h"
+#include "gateway/core/state.h"
 
 /* Parse JSON that is written with apostrophes for quotation marks. */
 static json_t *load(const char *format, const char *text)
@@ -68,6 +70,9 @@ static void invalid_rules_are_explained(void **state)
 	    {"{'scopes': ['a'], 'token': true, 'upstreams': ['*']}", "rule of their own"},
 	    {"{'users': ['a'], 'upstreams': ['![a']}", "not a complete pattern"},
 	    {"{'users': ['a'], 'operator': 'false'}", "true or false"},
+	    {"{'users': ['a']}", "\"upstreams\" is missing"},
+	    {"{'groups': ['dev*'], 'upstreams': ['*']}", "exact names"},
+	    {"{'name': 7, 'users': ['a'], 'upstreams': ['*']}", "\"name\" must be a string"},
 	};
 	char error[ACCESS_ERROR_MAX];
 
@@ -96,6 +101,7 @@ static void callers_are_matched(void **state)
 	    {"'users': ['bob'], 'groups': ['x', 'dev']", alice, true},
 	    {"'users': ['!alice'], 'groups': ['dev']", alice, false},
 	    {"'users': ['!bob'], 'groups': ['sre']", alice, false},
+	    {"'users': ['!bob', 'a*'], 'groups': ['sre']", alice, true},
 	    {"'scopes': ['read']", alice, true},
 	    {"'scopes': ['read'], 'groups': ['sre']", alice, false},
 	    {"'scopes': ['read', 'write'], 'groups': ['dev']", alice, false},
@@ -282,6 +288,156 @@ static void arguments_must_satisfy_one_rule(void **state)
 	}
 }
 
+/* Takes ownership of file. */
+static void assert_invalid_file(json_t *file, const char *expected)
+{
+	char error[ACCESS_ERROR_MAX];
+	struct access_rules *rules;
+
+	assert_non_null(file);
+	assert_int_equal(access_rules_parse(file, &rules, error), ST_INVALID);
+	assert_non_null(strstr(error, expected));
+	json_decref(file);
+}
+
+static void invalid_files_are_explained(void **state)
+{
+	static const char *const cases[][2] = {
+	    {"{'rules': [], 'signin': ['user:a']}", "unknown top-level key"},
+	    {"{'rules': [], 'signIn': 'user:a'}", "\"signIn\" must be"},
+	    {"{'rules': [], 'signIn': ['user:a', 7]}", "\"signIn\" must be"},
+	    {"{'rules': [], 'signIn': ['domain:*']}", "\"signIn\" must be"},
+	    {"{'rules': [], 'signIn': ['user: a']}", "\"signIn\" must be"},
+	    {"{'rules': [], 'signIn': ['group:a ']}", "\"signIn\" must be"},
+	};
+	json_auto_t *rule = load("", "{'users': ['a'], 'upstreams': ['*']}");
+	json_t *too_many = json_array();
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+		assert_invalid_file(load("", cases[i][0]), cases[i][1]);
+	for (size_t i = 0; i <= ACCESS_RULES_MAX; i++)
+		assert_int_equal(json_array_append(too_many, rule), 0);
+	assert_invalid_file(json_pack("{s:o}", "rules", too_many), "more than");
+}
+
+/* Matching would end at a NUL, and so grant more than the file appears to. */
+static void names_must_be_short_and_have_no_nul(void **state)
+{
+	char name[ACCESS_PATTERN_MAX + 1];
+
+	(void)state;
+	memset(name, 'a', sizeof name);
+	assert_invalid_file(json_pack("{s:[{s:[s%]}]}", "rules", "users", name, sizeof name),
+	                    "item 1 of \"users\"");
+	assert_invalid_file(json_pack("{s:[{s:[s#]}]}", "rules", "users", "*\0@a", 4),
+	                    "item 1 of \"users\"");
+	assert_invalid_file(json_pack("{s:[], s:[s#]}", "rules", "signIn", "domain:a\0.b", 11),
+	                    "\"signIn\" must be");
+}
+
+static void unknown_caller_is_denied(void **state)
+{
+	char error[ACCESS_ERROR_MAX];
+	struct access_rules *rules =
+	    parse("{'users': ['*'], 'anonymous': true, 'token': true, 'upstreams': ['*'], "
+	          "'operator': true}",
+	          error);
+	const struct caller unknown = {.principal = NULL};
+
+	(void)state;
+	assert_non_null(rules);
+	assert_false(access_rules_allow(rules, &unknown,
+	                                &(struct access_target){CATALOG_TOOL, "u", "t", "", NULL}));
+	assert_false(access_rules_is_operator(rules, &unknown));
+	assert_false(access_rules_is_operator(NULL, &unknown));
+	access_rules_free(rules);
+}
+
+static void other_methods_need_every_kind(void **state)
+{
+	static const struct {
+		const char *keys;
+		bool allowed;
+	} cases[] = {
+	    {"'tools': ['*'], 'prompts': ['*'], 'resources': ['*']", true},
+	    {"'tools': ['*'], 'prompts': ['*'], 'resources': ['a:*']", false},
+	    {"'tools': ['*'], 'prompts': ['*']", false},
+	    {"'tools': ['*'], 'resources': ['*']", false},
+	};
+	const struct access_target method = {CATALOG_METHOD, "u", "x/y", "", NULL};
+	char rule[256];
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)snprintf(rule, sizeof rule, "{'users': ['*'], 'upstreams': ['u'], %s}",
+		               cases[i].keys);
+		assert_int_equal(allows(rule, alice, method), cases[i].allowed);
+	}
+}
+
+static void denials_are_explained(void **state)
+{
+	static const struct {
+		struct access_target target;
+		const char *expected;
+	} cases[] = {
+	    {{CATALOG_TOOL, "v", "t", "", NULL}, "rule 1 requires a scope"},
+	    {{CATALOG_TOOL, NULL, "t", NULL, NULL}, "rule 2 does not cover \"@node\""},
+	    {{CATALOG_PROMPT, "u", "p", "", NULL}, "rule 2 grants no prompts"},
+	    {{CATALOG_TOOL, "u", "rm", "u_", NULL}, "without the upstream's prefix"},
+	    {{CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL}, "needs the operator role"},
+	};
+	char error[ACCESS_ERROR_MAX];
+	struct access_rules *rules =
+	    parse("{'scopes': ['write'], 'upstreams': ['*']},"
+	          "{'users': ['*'], 'upstreams': ['u'], 'tools': ['u_rm']}",
+	          error);
+	json_auto_t *identity = load("", alice);
+	const struct caller caller = caller_of("user", identity);
+
+	(void)state;
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+		assert_false(access_rules_explain(rules, &caller, &cases[i].target, &text));
+		assert_non_null(strstr(buf_text(&text), cases[i].expected));
+	}
+	access_rules_free(rules);
+}
+
+static bool token_is_allowed(const struct gateway *gateway)
+{
+	const struct access_target target = {CATALOG_TOOL, "u", "t", NULL, NULL};
+	const struct caller caller = caller_of("token", NULL);
+	const bool allowed = access_allows(gateway, &caller, &target);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	assert_int_equal(access_explain(gateway, &caller, &target, &text), allowed);
+	return allowed;
+}
+
+/* A committed revision may come from a newer release, and may revoke what the old rules grant. */
+static void committed_rules_that_cannot_be_loaded_deny_everything(void **state)
+{
+	struct gateway gateway = {.config.rules_file = "rules.json"};
+	json_auto_t *valid = load("rules", "{'token': true, 'upstreams': ['*']}");
+	json_auto_t *invalid = load("rules", "{'token': true, 'upstreams': ['*'], 'new': 1}");
+
+	(void)state;
+	assert_int_equal(access_open(&gateway), ST_OK);
+	assert_false(access_apply(&gateway, invalid, "file", false));
+	assert_false(access_apply(&gateway, json_null(), "file", false));
+	assert_false(token_is_allowed(&gateway));
+	assert_true(access_apply(&gateway, valid, "file", false));
+	assert_false(access_apply(&gateway, invalid, "file", false));
+	assert_true(token_is_allowed(&gateway));
+	assert_false(access_apply(&gateway, invalid, "revision 2", true));
+	assert_false(token_is_allowed(&gateway));
+	assert_null(access_document(&gateway));
+	access_free(gateway.access);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -294,6 +450,12 @@ int main(void)
 	    cmocka_unit_test(admin_tools_need_the_operator_role),
 	    cmocka_unit_test(arguments_must_satisfy_one_rule),
 	    cmocka_unit_test(digest_depends_on_content_only),
+	    cmocka_unit_test(invalid_files_are_explained),
+	    cmocka_unit_test(names_must_be_short_and_have_no_nul),
+	    cmocka_unit_test(unknown_caller_is_denied),
+	    cmocka_unit_test(other_methods_need_every_kind),
+	    cmocka_unit_test(denials_are_explained),
+	    cmocka_unit_test(committed_rules_that_cannot_be_loaded_deny_everything),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "gateway/call/journal_index.h"
 #include "mcp/sse.h"
 #include "testing.h"
 
@@ -66,6 +67,50 @@ TEST(event_round_trips)
 	assert_int_equal(journal_event_decode(view_of(""), &e), ST_MALFORMED);
 	assert_int_equal(journal_event_decode(view_of("z12345678"), &e), ST_MALFORMED);
 	assert_int_equal(journal_event_decode(view_of("b1234567"), &e), ST_MALFORMED);
+}
+
+static enum status decode_start(const struct buf *encoded, size_t len)
+{
+	struct journal_event event;
+
+	return journal_event_decode((struct bytes_view){encoded->base, len}, &event);
+}
+
+TEST(truncated_events_are_rejected)
+{
+	const struct journal_event events[] = {{.type = JOURNAL_BEGIN, .id = view_of("7")},
+	                                       {.type = JOURNAL_CLAIM},
+	                                       {.type = JOURNAL_COMPLETED},
+	                                       {.type = JOURNAL_INPUT_REQUEST},
+	                                       {.type = JOURNAL_END}};
+
+	for (size_t i = 0; i < sizeof events / sizeof events[0]; i++) {
+		AUTO_BUF encoded = buf_with_limit(SIZE_MAX);
+
+		journal_event_encode(&encoded, &events[i]);
+		for (size_t len = 0; len < encoded.len; len++)
+			assert_int_not_equal(decode_start(&encoded, len), ST_OK);
+	}
+}
+
+TEST(unknown_flags_are_rejected)
+{
+	static const struct {
+		struct journal_event event;
+		size_t offset;
+		uint8_t flags;
+	} cases[] = {{{.type = JOURNAL_BEGIN}, 9, 16},
+	             {{.type = JOURNAL_CLAIM}, 37, 2},
+	             {{.type = JOURNAL_COMPLETED, .no_room = true}, 17, 2}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		AUTO_BUF encoded = buf_with_limit(SIZE_MAX);
+
+		journal_event_encode(&encoded, &cases[i].event);
+		assert_int_equal(decode_start(&encoded, encoded.len), ST_OK);
+		encoded.base[cases[i].offset] = cases[i].flags;
+		assert_int_equal(decode_start(&encoded, encoded.len), ST_MALFORMED);
+	}
 }
 
 static bool apply_event(struct journal *r, struct journal_event e)
@@ -168,11 +213,53 @@ TEST(events_after_the_end_are_ignored)
 	    apply_event(&r, (struct journal_event){.type = JOURNAL_INPUT_RESPONSE, .number = 1}));
 	assert_false(
 	    apply_event(&r, (struct journal_event){.type = JOURNAL_INPUT_RESPONSE, .number = 2}));
+	assert_false(
+	    apply_event(&r, (struct journal_event){.type = JOURNAL_INPUT_RESPONSE, .number = 0}));
 	assert_true(apply_event(&r, (struct journal_event){.type = JOURNAL_END}));
 	assert_false(apply_event(&r, (struct journal_event){.type = JOURNAL_END}));
 	assert_false(apply_event(&r, (struct journal_event){.type = JOURNAL_CANCEL}));
 	assert_false(apply_event(
 	    &r, (struct journal_event){.type = JOURNAL_CLAIM, .owner = 2, .prev_owner = 1}));
+}
+
+TEST(renewal_and_early_delivery_do_not_change_the_state)
+{
+	struct journal r = {.started = true, .owner = 1};
+
+	assert_false(apply_event(&r, (struct journal_event){.type = JOURNAL_RENEW, .wall_ms = 5}));
+	assert_false(
+	    apply_event(&r, (struct journal_event){.type = JOURNAL_DELIVERED, .wall_ms = 5}));
+	assert_false(r.ended);
+	assert_int_equal(r.updated_ms, 0);
+}
+
+/* Return a session with one stream that has one event. It points into b. */
+static struct ipc_session session_with(struct buf *b, enum journal_event_type type)
+{
+	static const uint8_t counters[4 + 4 * 8];
+	AUTO_BUF event = buf_with_limit(SIZE_MAX);
+
+	journal_event_encode(&event, &(struct journal_event){.type = type});
+	buf_reset(b);
+	buf_bytes(b, counters, sizeof counters);
+	for (int i = 0; i < 2; i++) { /* as the first and the last event */
+		buf_u32(b, (uint32_t)event.len);
+		buf_bytes(b, event.base, event.len);
+	}
+	return (struct ipc_session){.streams = cursor_of(b->base, b->len)};
+}
+
+/* An append that arrives after a journal was deleted creates its stream again. */
+TEST(stream_without_a_begin_event_is_no_journal)
+{
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
+	struct journal_event begin;
+
+	assert_true(journal_stream_is_active(session_with(&b, JOURNAL_BEGIN), 0, &begin));
+	assert_true(journal_has_unsettled_mutation(session_with(&b, JOURNAL_BEGIN)));
+	assert_false(journal_stream_is_active(session_with(&b, JOURNAL_CLAIM), 0, &begin));
+	assert_false(journal_has_unsettled_mutation(session_with(&b, JOURNAL_CLAIM)));
+	assert_false(journal_awaits_delivery(session_with(&b, JOURNAL_END), view_of("")));
 }
 
 static void assert_event_id(const struct sse_event_id *p, const char *suffix, const char *wanted)
@@ -228,6 +315,10 @@ int main(void)
 	    cmocka_unit_test(events_after_the_end_are_ignored),
 	    cmocka_unit_test(event_id_round_trips),
 	    cmocka_unit_test(event_is_written_in_sse_format),
+	    cmocka_unit_test(truncated_events_are_rejected),
+	    cmocka_unit_test(unknown_flags_are_rejected),
+	    cmocka_unit_test(renewal_and_early_delivery_do_not_change_the_state),
+	    cmocka_unit_test(stream_without_a_begin_event_is_no_journal),
 	};
 
 	return RUN_TESTS(tests);

@@ -1,0 +1,120 @@
+/* The messages of the policy hook. test/gateway/test_policy_hook.py covers its decisions. */
+#include "gateway/call/authzen.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/call/policy_hook.h"
+#include "gateway/core/session.h"
+#include "mcp/catalog.h"
+#include "upstream/config/config.h"
+#include "upstream/core/state.h"
+#include "upstream/provider/provider.h"
+
+#include "testing.h" /* must follow headers with a struct member named "fail" */
+
+#define LENGTH(array) (sizeof(array) / sizeof(array)[0])
+
+static char name[] = "web";
+static struct upstream_config config = {.name = name};
+static struct upstream upstream = {.config = &config};
+static const struct catalog_entry entry = {
+    .kind = CATALOG_METHOD, .name = "x/y", .provider = (struct provider *)&upstream};
+
+/* Encode the evaluation of a request for a method that is passed on to the upstream. */
+static bool put_request(struct buf *body, const char *principal, const char *params,
+                        const char *response)
+{
+	json_auto_t *decoded = json_loads(params, 0, NULL);
+	const struct call call = {.entry = &entry,
+	                          .method = "x/y",
+	                          .params = decoded,
+	                          .context.caller = caller_of(principal, NULL)};
+	char reason[AUTHZEN_REASON_SIZE];
+
+	return authzen_put_request(body, &call, "x/y", text_view(response), reason);
+}
+
+TEST(caller_without_a_name_is_no_user)
+{
+	static const char *const cases[][2] = {
+	    {"token", "\"type\":\"shared_token\",\"id\":\"(shared token)\""},
+	    {MCP_PRINCIPAL_ANONYMOUS, "\"type\":\"anonymous\",\"id\":\"(anonymous caller)\""},
+	    {NULL, "\"type\":\"anonymous\",\"id\":\"(anonymous caller)\""}};
+
+	for (size_t i = 0; i < LENGTH(cases); i++) {
+		AUTO_BUF body = buf_with_limit(SIZE_MAX);
+
+		assert_true(put_request(&body, cases[i][0], "{}", ""));
+		assert_non_null(strstr(buf_text(&body), cases[i][1]));
+	}
+}
+
+TEST(engine_is_not_asked_about_what_it_cannot_see)
+{
+	AUTO_BUF body = buf_with_limit(SIZE_MAX);
+
+	assert_false(put_request(&body, "token", "{\"repo\":\"a\",\"Repo\":\"b\"}", ""));
+	assert_false(put_request(&body, "token", "{}", "{\"id\":1,\"neither\":{}}"));
+	assert_int_equal(body.len, 0);
+	assert_true(put_request(&body, "token", "{}", "{\"id\":1,\"error\":{}}"));
+}
+
+static void on_denial(struct gateway_call *call, const char *denial)
+{
+	assert_non_null(denial);
+	call->audit.denial = CALL_OUTCOME_FORBIDDEN;
+}
+
+/* The entry node marks such arguments only if it knows of the policy, which it may not yet. */
+TEST(owner_denies_ambiguous_arguments_that_the_entry_node_has_passed)
+{
+	json_auto_t *params = json_pack("{s:s, s:s}", "repo", "a", "Repo", "b");
+	struct gateway_call call = {
+	    .refs = 1, .invocation = {.entry = &entry, .method = "x/y", .params = params}};
+
+	policy_hook_ask(&call, (struct bytes_view){NULL, 0}, on_denial);
+	assert_int_equal(call.audit.denial, CALL_OUTCOME_FORBIDDEN);
+}
+
+TEST(denial_always_has_a_reason)
+{
+	static const char *const cases[][2] = {{"{}", "the policy gave no reason"},
+	                                       {"{\"reason\":\"\"}", "the policy gave no reason"},
+	                                       {"{\"cerbos.response\":{\"results\":[{\"outputs\":[{"
+	                                        "},{\"val\":{\"reason\":\"r\"}}]}]}}",
+	                                        "r"}};
+	char reason[AUTHZEN_REASON_SIZE];
+	char body[256];
+
+	for (size_t i = 0; i < LENGTH(cases); i++) {
+		(void)snprintf(body, sizeof body, "{\"decision\":false,\"context\":%s}",
+		               cases[i][0]);
+		assert_int_equal(authzen_parse_response(text_view(body), reason), AUTHZEN_DENY);
+		assert_string_equal(reason, cases[i][1]);
+	}
+}
+
+TEST(long_reason_is_cut_between_characters)
+{
+	AUTO_BUF body = buf_with_limit(SIZE_MAX);
+	char reason[AUTHZEN_REASON_SIZE];
+
+	buf_printf(&body, "{\"decision\":false,\"context\":{\"reason\":\"%*s\xc3\xa9\"}}",
+	           AUTHZEN_REASON_SIZE - 2, "");
+	assert_int_equal(authzen_parse_response(buf_view(&body), reason), AUTHZEN_DENY);
+	assert_int_equal(strlen(reason), AUTHZEN_REASON_SIZE - 2);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(caller_without_a_name_is_no_user),
+	    cmocka_unit_test(engine_is_not_asked_about_what_it_cannot_see),
+	    cmocka_unit_test(denial_always_has_a_reason),
+	    cmocka_unit_test(long_reason_is_cut_between_characters),
+	    cmocka_unit_test(owner_denies_ambiguous_arguments_that_the_entry_node_has_passed),
+	};
+
+	return RUN_TESTS(tests);
+}

@@ -1,0 +1,851 @@
+/* What becomes of a mutating call when its journal cannot be written or read. It must not run
+ * unless its BEGIN event has won, and its client must learn whether it may have run. The tests play
+ * the store and the provider. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <uv.h>
+
+#include "auth/vault/keyring.h"
+#include "gateway/access/rules.h"
+#include "gateway/call/call.h"
+#include "gateway/call/calls.h"
+#include "gateway/call/journal_payload.h"
+#include "gateway/call/journal_read.h"
+#include "gateway/call/journal_write.h"
+#include "gateway/call/listeners.h"
+#include "gateway/call/outcome.h"
+#include "gateway/call/route.h"
+#include "gateway/core/append.h"
+#include "gateway/core/sealing.h"
+#include "replication/store/command.h"
+#include "replication/store/limits.h"
+
+#include "testing.h" /* must follow headers with a struct member named "fail" */
+
+enum {
+	SELF = 1,
+	OTHER = 2,
+	STREAM = 0x100,
+	APPENDS_MAX = 256,
+	BEGIN_ATTEMPTS = 50,
+	NOT_ABORTED = -1,
+};
+
+#define OWN_KEY     "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+#define REMOVED_KEY "BBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBA"
+#define RESPONSE    "{\"jsonrpc\":\"2.0\",\"id\":7,\"result\":{}}"
+#define MINUTE_US   INT64_C(60000000)
+
+static const struct mcp_session session = {
+    .id = {{1}}, .version = MCP_2025_11_25, .capabilities = CLIENT_CAP_ELICITATION};
+
+static struct fixture {
+	uv_loop_t loop;
+	struct gateway gateway;
+	int64_t now_us;
+	struct keyring keyring;
+	struct sealing_keys keys;
+
+	/* The store */
+	struct append *appends[APPENDS_MAX]; /* pending, oldest first */
+	size_t n_appends;
+	struct buf unread; /* committed events, in the format of IPC_EVENTS */
+	uint64_t last_event;
+	uint64_t request_id_floor;
+	struct replica_request *read;         /* the pending read of the journal, or NULL */
+	struct state_write *session_creation; /* likewise */
+	bool journal_deleted;
+
+	/* The provider */
+	struct provider provider;
+	struct catalog_entry tool;
+	struct call *running;
+	unsigned runs;
+	bool lacks_input; /* it was told that there is no answer to its question */
+
+	/* The client */
+	struct subscriber client;
+	char received[4096]; /* its response, or the reason why it was aborted */
+	int abort_reason;
+	char checked_target[CALL_RECORD_TEXT_MAX]; /* what the access rules were asked about */
+} fixture;
+
+/* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
+
+#define WRAP(type, name, parameters)   \
+	type __wrap_##name parameters; \
+	type __wrap_##name parameters
+
+#define UNUSED __attribute__((unused))
+
+WRAP(int64_t, frontend_now_us, (UNUSED const struct frontend *f))
+{
+	return fixture.now_us;
+}
+
+WRAP(int64_t, frontend_wall_ms, (UNUSED const struct frontend *f))
+{
+	return fixture.now_us / 1000;
+}
+
+WRAP(uint64_t, frontend_random, (UNUSED const struct frontend *f))
+{
+	return 1;
+}
+
+WRAP(uint64_t, frontend_process_id, (UNUSED const struct frontend *f))
+{
+	return SELF;
+}
+
+WRAP(uint32_t, frontend_state_version, (UNUSED const struct frontend *f))
+{
+	return STATE_VERSION_FIRST + 1;
+}
+
+WRAP(bool, audit_log_has_file, (UNUSED const struct audit_log *log))
+{
+	return false;
+}
+
+WRAP(bool, gateway_record_call,
+     (UNUSED struct gateway * gw, UNUSED const struct call_record *record))
+{
+	return true;
+}
+
+WRAP(int64_t, gateway_call_duration_max_ms, (UNUSED const struct gateway_call *call))
+{
+	return 1000;
+}
+
+WRAP(void, gateway_call_notify_status, (UNUSED const struct gateway_call *call))
+{
+}
+
+/* No other node can be reached. */
+WRAP(bool, forward_attach, (UNUSED struct gateway_call * call))
+{
+	return false;
+}
+
+WRAP(void, journal_report_no_room, (UNUSED struct gateway * gw, UNUSED enum store_result result))
+{
+}
+
+WRAP(void, journal_make_room,
+     (UNUSED struct gateway * gw, UNUSED const struct mcp_session *s, UNUSED uint64_t principal))
+{
+}
+
+WRAP(void, journal_delete,
+     (UNUSED struct gateway * gw, UNUSED const struct session_id *id, UNUSED uint32_t stream))
+{
+	fixture.journal_deleted = true;
+}
+
+WRAP(void, gateway_create_internal_session,
+     (UNUSED struct gateway * gw, struct state_write *write, UNUSED const char *principal,
+      UNUSED const char *protocol, UNUSED uint64_t ttl_ms))
+{
+	fixture.session_creation = write;
+}
+
+WRAP(void, frontend_read_events,
+     (UNUSED struct frontend * f, struct replica_request *req, const struct stream_cursor *cursor))
+{
+	req->id = 1;
+	req->cursor = *cursor;
+	fixture.read = req;
+}
+
+WRAP(void, frontend_cancel_request, (UNUSED struct frontend * f, struct replica_request *req))
+{
+	req->id = 0;
+	if (fixture.read == req)
+		fixture.read = NULL;
+}
+
+WRAP(void, append_retry, (struct append * append))
+{
+	assert_true(fixture.n_appends < APPENDS_MAX);
+	append->attempts++;
+	fixture.appends[fixture.n_appends++] = append;
+}
+
+WRAP(void, append_begin, (struct append * append))
+{
+	queue_init(&append->retry_link);
+	__wrap_append_retry(append);
+}
+
+/* --- The store ------------------------------------------------------------------------------- */
+
+static void store_encoded(struct bytes_view event)
+{
+	buf_u64(&fixture.unread, ++fixture.last_event);
+	buf_u32(&fixture.unread, (uint32_t)event.len);
+	buf_bytes(&fixture.unread, event.at, event.len);
+}
+
+/* Commit an event of another node. It is sealed if this node has a key. */
+static void store_event(struct journal_event event)
+{
+	AUTO_BUF encoded = buf_with_limit(SIZE_MAX);
+
+	assert_true(journal_event_store(&fixture.gateway, &session.id, &event,
+	                                fixture.keys.keyring != NULL, &encoded));
+	store_encoded(buf_view(&encoded));
+}
+
+/* Return the event of the oldest pending append. */
+static struct journal_event pending_event(void)
+{
+	struct journal_event event;
+
+	assert_true(fixture.n_appends > 0);
+	assert_int_equal(journal_event_decode(buf_view(&fixture.appends[0]->event), &event), ST_OK);
+	return event;
+}
+
+/* Complete an attempt of the oldest pending append. */
+static void finish_append(enum status st, enum store_result result)
+{
+	struct append *append = fixture.appends[0];
+
+	assert_true(fixture.n_appends > 0);
+	fixture.n_appends--;
+	for (size_t i = 0; i < fixture.n_appends; i++)
+		fixture.appends[i] = fixture.appends[i + 1];
+	if (st == ST_OK && result == RESULT_OK && append->marker_principal[0] == '\0')
+		store_encoded(buf_view(&append->event));
+	append->done(append, st,
+	             &(struct store_reply){.result = result, .detail = fixture.last_event});
+}
+
+static void reply_to_read(enum ipc_outcome outcome)
+{
+	struct replica_request *read = fixture.read;
+	struct ipc_reply *reply = ipc_reply_of(0, outcome, &fixture.unread);
+
+	assert_non_null(read);
+	reply->request_id_floor = fixture.request_id_floor;
+	buf_reset(&fixture.unread);
+	fixture.read = NULL;
+	read->id = 0;
+	read->on_reply(read, reply);
+	free(reply);
+}
+
+/* Commit all appends and deliver all events, until the gateway has nothing left to do. */
+static void settle(void)
+{
+	while (fixture.n_appends > 0 || (fixture.read != NULL && fixture.unread.len > 0)) {
+		if (fixture.n_appends > 0)
+			finish_append(ST_OK, RESULT_OK);
+		else
+			reply_to_read(IPC_EVENTS);
+	}
+}
+
+static struct sealing_keys get_keys(void)
+{
+	return fixture.keys;
+}
+
+/* key is NULL for a node that cannot use the cluster's key file. */
+static void use_key(const char *key)
+{
+	const char *cause;
+
+	fixture.keys = (struct sealing_keys){.required = true};
+	if (key == NULL)
+		return;
+	assert_int_equal(keyring_parse(text_view(key), &fixture.keyring, &cause), ST_OK);
+	fixture.keys.usable = true;
+	fixture.keys.keyring = &fixture.keyring;
+}
+
+/* --- The provider and the client ------------------------------------------------------------- */
+
+static void on_start(UNUSED struct provider *provider, struct call *call)
+{
+	fixture.running = call;
+	fixture.runs++;
+}
+
+static void on_cancel(UNUSED struct provider *provider, UNUSED struct call *call)
+{
+	fixture.running = NULL;
+}
+
+static void on_input(UNUSED struct call *call, json_t *responses)
+{
+	fixture.lacks_input = json_is_null(json_object_get(responses, "q"));
+}
+
+static void ask_for_input(void)
+{
+	call_request_input(fixture.running,
+	                   json_pack("{s:{s:s}}", "q", "method", "elicitation/create"), on_input);
+}
+
+/* Complete the running call with a result that contains "secret" and has at least len bytes. */
+static void complete_call(int len)
+{
+	AUTO_BUF result = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&result, "{\"secret\":\"%*s\"}", len, "");
+	call_complete(fixture.running, buf_view(&result));
+}
+
+static bool is_allowed(UNUSED struct subscriber *s, const struct access_target *target)
+{
+	const char *name = "(unknown call)";
+
+	if (target != NULL)
+		name = target->name != NULL ? target->name : "(unknown name)";
+	(void)snprintf(fixture.checked_target, sizeof fixture.checked_target, "%s", name);
+	return true;
+}
+
+static void on_journaled(UNUSED struct subscriber *s)
+{
+}
+
+static void on_message(UNUSED struct subscriber *s, UNUSED struct bytes_view message,
+                       UNUSED bool is_progress)
+{
+}
+
+static void on_response(UNUSED struct subscriber *s, UNUSED const json_t *id,
+                        UNUSED const struct journal_position *outcome, struct bytes_view response)
+{
+	(void)snprintf(fixture.received, sizeof fixture.received, "%.*s", (int)response.len,
+	               (const char *)response.at);
+}
+
+static void on_abort(UNUSED struct subscriber *s, UNUSED const json_t *id, enum abort_reason reason,
+                     const char *message)
+{
+	fixture.abort_reason = (int)reason;
+	(void)snprintf(fixture.received, sizeof fixture.received, "%s", message);
+}
+
+static void assert_received(const char *text)
+{
+	if (strstr(fixture.received, text) == NULL)
+		fail_msg("expected \"%s\" in \"%s\"", text, fixture.received);
+}
+
+enum call_option {
+	KEYED = 1,       /* the request has an Idempotency-Key */
+	FORWARDED = 2,   /* an earlier attempt to forward the call may still write BEGIN */
+	TASK = 4,        /* the client waits for the result of a task */
+	SESSIONLESS = 8, /* its journal needs a session of its own */
+};
+
+/* Start a mutating call, which then waits for its first write. The result is not referenced. */
+static struct gateway_call *start_call(unsigned options)
+{
+	const struct mcp_session none = {.version = MCP_2026_07_28};
+	struct gateway_call *call =
+	    gateway_call_new(&fixture.gateway, (options & SESSIONLESS) != 0 ? &none : &session);
+	json_auto_t *request = json_pack("{s:i, s:s, s:s*}", "id", 7, "method", "tools/call",
+	                                 MCP_IDEMPOTENCY_KEY, (options & KEYED) != 0 ? "k" : NULL);
+
+	gateway_call_subscribe(call, &fixture.client);
+	gateway_call_set_request(call, request);
+	gateway_call_set_entry(call, &fixture.tool);
+	gateway_call_set_stream(call, STREAM);
+	call->undispatched = true;
+	call->begin.after = (options & FORWARDED) != 0;
+	call->is_task = fixture.client.awaits_result = (options & TASK) != 0;
+	gateway_call_route(call);
+	return call;
+}
+
+static struct gateway_call *run_call(unsigned options)
+{
+	struct gateway_call *call = start_call(options);
+
+	settle();
+	assert_int_equal(fixture.runs, 1);
+	return call;
+}
+
+static void store_begin(bool retryable, const char *payload)
+{
+	store_event((struct journal_event){.type = JOURNAL_BEGIN,
+	                                   .retryable = retryable,
+	                                   .owner = OTHER,
+	                                   .execution = 3,
+	                                   .id = text_view("7"),
+	                                   .payload = text_view(payload)});
+}
+
+/* Let the client resume the call of another node from the events that have been stored. */
+static void resume_call(void)
+{
+	gateway_call_resume(&fixture.gateway, &fixture.client, &session, NULL);
+	settle();
+}
+
+static int setup(UNUSED void **state)
+{
+	static const struct subscriber_ops ops = {.is_allowed = is_allowed,
+	                                          .on_journaled = on_journaled,
+	                                          .send = on_message,
+	                                          .respond = on_response,
+	                                          .abort = on_abort};
+
+	fixture = (struct fixture){
+	    .gateway = {.config = {.sealing_keys = get_keys, .replay_bytes_max = 1 << 20},
+	                .process = SELF,
+	                .quotas = quota_table_new(&(struct quota_config){0})},
+	    .now_us = MINUTE_US,
+	    .unread = buf_with_limit(SIZE_MAX),
+	    .provider = {.start = on_start, .cancel = on_cancel},
+	    .tool = {.name = "push",
+	             .provider = &fixture.provider,
+	             .self = &fixture.tool,
+	             .refcount = 1},
+	    .client = {.ops = &ops, .stream = STREAM},
+	    .abort_reason = NOT_ABORTED};
+	assert_int_equal(uv_loop_init(&fixture.loop), 0);
+	assert_int_equal(calls_open(&fixture.gateway, &fixture.loop), ST_OK);
+	return 0;
+}
+
+static int teardown(UNUSED void **state)
+{
+	while (fixture.n_appends > 0)
+		finish_append(ST_CLOSED, RESULT_OK);
+	calls_close(&fixture.gateway);
+	assert_int_equal(uv_run(&fixture.loop, UV_RUN_DEFAULT), 0);
+	calls_free(fixture.gateway.calls);
+	quota_table_free(fixture.gateway.quotas);
+	buf_close(&fixture.unread);
+	return uv_loop_close(&fixture.loop);
+}
+
+/* Prepare for the next row of a table. */
+static void reset(void)
+{
+	assert_int_equal(teardown(NULL), 0);
+	assert_int_equal(setup(NULL), 0);
+}
+
+static void assert_never_runs(const char *message)
+{
+	settle();
+	assert_int_equal(fixture.runs, 0);
+	assert_received(message);
+}
+
+/* --- Before the call runs -------------------------------------------------------------------- */
+
+TEST(call_runs_once_its_marker_exists)
+{
+	(void)start_call(KEYED);
+	finish_append(ST_OK, RESULT_OK);
+	reply_to_read(IPC_EVENTS);
+	finish_append(ST_NO_LEADER, RESULT_OK);
+	assert_int_equal(fixture.runs, 0);
+	settle();
+	assert_int_equal(fixture.runs, 1);
+	complete_call(0);
+	settle();
+	assert_received("secret");
+}
+
+TEST(call_does_not_run_without_its_marker)
+{
+	static const struct {
+		enum status st;
+		enum store_result result;
+		const char *message;
+	} cases[] = {{ST_OK, RESULT_EXISTS, CALL_DUPLICATE_MESSAGE},
+	             {ST_OK, RESULT_STORE_LIMIT, "was not executed"},
+	             {ST_OK, RESULT_PRINCIPAL_BYTES_LIMIT, "principal_state_bytes_max"},
+	             {ST_INVALID, RESULT_OK, "was not executed"}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)start_call(KEYED);
+		finish_append(ST_OK, RESULT_OK);
+		finish_append(cases[i].st, cases[i].result);
+		assert_never_runs(cases[i].message);
+		reset();
+	}
+}
+
+TEST(call_does_not_run_without_its_begin_event)
+{
+	static const struct {
+		unsigned options;
+		enum status st;
+		enum store_result result;
+		const char *message;
+	} cases[] = {{0, ST_OK, RESULT_STORE_LIMIT, "was not executed"},
+	             {0, ST_OK, RESULT_NOT_FOUND, "was not executed"},
+	             {0, ST_OK, RESULT_PRINCIPAL_BYTES_LIMIT, "principal_state_bytes_max"},
+	             {0, ST_INVALID, RESULT_OK, "was not executed"},
+	             {0, ST_CLOSED, RESULT_OK, "was not executed"},
+	             {0, ST_DISK_STALLED, RESULT_OK, "was not executed"},
+	             {KEYED, ST_FENCED, RESULT_OK, MCP_RESEND_WARNING},
+	             {FORWARDED, ST_FENCED, RESULT_OK, CALL_UNFINISHED_MESSAGE}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)start_call(cases[i].options);
+		finish_append(cases[i].st, cases[i].result);
+		assert_never_runs(cases[i].message);
+		reset();
+	}
+}
+
+TEST(begin_event_is_retried_only_for_a_while)
+{
+	static const struct {
+		enum status st;
+		enum store_result result;
+	} cases[] = {{ST_NO_LEADER, RESULT_OK},
+	             {ST_OK, RESULT_SESSION_LIMIT},
+	             {ST_OK, RESULT_STREAMS_LIMIT}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)start_call(0);
+		for (size_t attempt = 0; attempt < BEGIN_ATTEMPTS; attempt++)
+			finish_append(cases[i].st, cases[i].result);
+		assert_never_runs("was not executed");
+		reset();
+	}
+}
+
+TEST(sessionless_call_does_not_run_without_a_session_for_its_journal)
+{
+	static const struct {
+		enum status st;
+		enum store_result result;
+	} cases[] = {{ST_OK, RESULT_STORE_LIMIT}, {ST_FENCED, RESULT_OK}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)start_call(SESSIONLESS);
+		fixture.session_creation->done(fixture.session_creation, cases[i].st,
+		                               &(struct store_reply){.result = cases[i].result});
+		assert_never_runs("was not executed");
+		reset();
+	}
+}
+
+TEST(call_does_not_run_if_another_attempt_has_begun)
+{
+	store_begin(false, "");
+	store_event((struct journal_event){.type = JOURNAL_END, .payload = text_view(RESPONSE)});
+	(void)start_call(FORWARDED);
+	finish_append(ST_OK, RESULT_REUSED);
+	assert_never_runs(RESPONSE);
+}
+
+TEST(call_does_not_run_if_the_store_may_have_forgotten_an_attempt)
+{
+	fixture.request_id_floor = 2;
+	(void)start_call(FORWARDED);
+	assert_never_runs(CALL_DUPLICATE_MESSAGE);
+}
+
+TEST(call_does_not_run_after_its_client_was_told_so)
+{
+	gateway_call_on_write_stalled(start_call(0));
+	assert_int_equal(fixture.abort_reason, ABORT_NOT_EXECUTED);
+	assert_never_runs("was not executed");
+}
+
+TEST(call_whose_begin_event_is_in_doubt_runs_only_within_a_minute)
+{
+	for (unsigned is_late = 0; is_late <= 1; is_late++) {
+		(void)start_call(FORWARDED);
+		finish_append(ST_OK, RESULT_STALE);
+		fixture.now_us += MINUTE_US + is_late;
+		finish_append(ST_FENCED, RESULT_OK);
+		assert_received("may still run");
+		settle();
+		assert_int_equal(fixture.runs, !is_late);
+		reset();
+	}
+}
+
+/* --- Storing the outcome --------------------------------------------------------------------- */
+
+TEST(large_result_without_room_stays_with_its_owner)
+{
+	(void)run_call(0);
+	complete_call(EXPENDABLE_BYTES_MIN);
+	finish_append(ST_OK, RESULT_SESSION_LIMIT);
+	assert_int_equal(pending_event().type, JOURNAL_COMPLETED);
+	assert_true(pending_event().no_room);
+	assert_string_equal(fixture.received, "");
+	settle();
+	assert_received("secret");
+}
+
+TEST(journal_that_accepts_no_outcome_is_deleted)
+{
+	(void)run_call(0);
+	complete_call(0);
+	finish_append(ST_OK, RESULT_STORE_LIMIT);
+	assert_received("secret");
+	assert_true(fixture.journal_deleted);
+}
+
+TEST(journal_that_cannot_record_its_delivery_is_deleted)
+{
+	(void)run_call(0);
+	complete_call(0);
+	finish_append(ST_OK, RESULT_OK);
+	reply_to_read(IPC_EVENTS);
+	assert_int_equal(pending_event().type, JOURNAL_DELIVERED);
+	assert_false(fixture.journal_deleted);
+	finish_append(ST_OK, RESULT_SESSION_LIMIT);
+	assert_true(fixture.journal_deleted);
+}
+
+TEST(provider_does_not_wait_for_a_question_that_was_not_stored)
+{
+	(void)run_call(0);
+	ask_for_input();
+	finish_append(ST_OK, RESULT_STORE_LIMIT);
+	assert_true(fixture.lacks_input);
+}
+
+TEST(task_reports_that_its_result_was_not_kept)
+{
+	static const struct {
+		enum status st;
+		const char *message;
+	} cases[] = {{ST_OK, "had no room"}, {ST_INVALID, "was too long"}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)run_call(TASK);
+		complete_call(EXPENDABLE_BYTES_MIN);
+		finish_append(cases[i].st, RESULT_STORE_LIMIT);
+		settle();
+		assert_received("The call completed");
+		assert_received(cases[i].message);
+		reset();
+	}
+}
+
+TEST(result_is_not_delivered_after_its_session_has_ended)
+{
+	(void)run_call(0);
+	complete_call(0);
+	finish_append(ST_OK, RESULT_NOT_FOUND);
+	assert_int_equal(fixture.abort_reason, ABORT_SESSION_GONE);
+}
+
+TEST(result_is_not_stored_without_a_key)
+{
+	use_key(OWN_KEY);
+	(void)run_call(0);
+	use_key(NULL);
+	complete_call(0);
+	assert_int_equal(pending_event().type, JOURNAL_COMPLETED);
+	settle();
+	assert_received("secret");
+}
+
+TEST(task_without_a_key_loses_its_result)
+{
+	use_key(OWN_KEY);
+	(void)run_call(TASK);
+	use_key(NULL);
+	complete_call(0);
+	settle();
+	assert_received("its result cannot be kept");
+}
+
+TEST(status_updates_of_a_task_are_limited)
+{
+	json_auto_t *message = json_string("working");
+
+	(void)run_call(TASK);
+	for (size_t i = 0; i < APPENDS_MAX + 1; i++)
+		call_promote_to_task(fixture.running, message);
+	while (fixture.n_appends > 1)
+		finish_append(ST_CLOSED, RESULT_OK);
+	assert_int_equal(pending_event().payload.len, 0); /* the message would become outdated */
+}
+
+/* --- Reading the journal --------------------------------------------------------------------- */
+
+TEST(malformed_event_is_skipped)
+{
+	store_begin(false, "");
+	store_encoded(text_view("an event of a later release"));
+	store_encoded(text_view("x"));
+	store_event((struct journal_event){.type = JOURNAL_END, .payload = text_view(RESPONSE)});
+	resume_call();
+	assert_received(RESPONSE);
+}
+
+/* A rule's exclusion would miss a name that has been cut off. */
+TEST(access_rules_get_no_target_that_the_journal_lacks)
+{
+#define RECORD "{\"time\":\"2026-01-01T00:00:00.000Z\",\"outcome\":\"unknown\""
+	static const struct {
+		const char *record;
+		int name_len; /* if not 0, the record gets a tool */
+		const char *target;
+	} cases[] = {
+	    {"", 0, "(unknown call)"},
+	    {RECORD "}", 0, "(unknown call)"},
+	    {RECORD ",\"method\":\"x/y\"}", 0, "(unknown name)"},
+	    {RECORD ",\"method\":\"tools/call\"", 4, "0000"},
+	    {RECORD ",\"method\":\"tools/call\"", CALL_RECORD_TEXT_MAX - 8, "(unknown name)"}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		AUTO_BUF record = buf_with_limit(SIZE_MAX);
+
+		buf_printf(&record, "%s", cases[i].record);
+		if (cases[i].name_len > 0)
+			buf_printf(&record, ",\"tool\":\"%0*d\"}", cases[i].name_len, 0);
+		store_begin(false, buf_text(&record));
+		resume_call();
+		assert_string_equal(fixture.checked_target, cases[i].target);
+		reset();
+	}
+}
+
+TEST(lost_result_is_reported_and_the_call_does_not_run_again)
+{
+	static const char *const causes[] = {"too large to replicate", "no room to store it"};
+
+	for (unsigned no_room = 0; no_room <= 1; no_room++) {
+		store_begin(false, "");
+		store_event((struct journal_event){
+		    .type = JOURNAL_COMPLETED, .owner = OTHER, .no_room = no_room});
+		resume_call();
+		assert_never_runs(causes[no_room]);
+		reset();
+	}
+}
+
+TEST(client_stops_waiting_for_a_claim_that_has_no_room)
+{
+	store_begin(false, "");
+	resume_call();
+	reply_to_read(IPC_OWNER_LOST);
+	while (fixture.n_appends > 0)
+		finish_append(ST_OK, RESULT_SESSION_LIMIT);
+	assert_string_equal(fixture.received, "");
+	fixture.now_us += MINUTE_US;
+	gateway_call_continue(fixture.client.call);
+	reply_to_read(IPC_OWNER_LOST);
+	finish_append(ST_OK, RESULT_SESSION_LIMIT);
+	assert_never_runs("no room to record a takeover");
+}
+
+TEST(read_only_call_is_not_restarted_without_end)
+{
+	store_begin(true, "{\"id\":7,\"method\":\"tools/call\"}");
+	for (uint32_t claims = 0; claims < JOURNAL_ATTEMPTS_MAX - 1; claims++)
+		store_event((struct journal_event){.type = JOURNAL_CLAIM,
+		                                   .owner = OTHER,
+		                                   .prev_owner = OTHER,
+		                                   .number = claims,
+		                                   .failover = true});
+	resume_call();
+	reply_to_read(IPC_OWNER_LOST);
+	assert_never_runs("It will not be retried");
+}
+
+/* --- Events that cannot be decrypted --------------------------------------------------------- */
+
+static void store_sealed_result(void)
+{
+	store_begin(false, "");
+	use_key(REMOVED_KEY);
+	store_event((struct journal_event){.type = JOURNAL_END, .payload = text_view(RESPONSE)});
+}
+
+TEST(result_of_a_removed_key_is_reported_as_unavailable)
+{
+	store_sealed_result();
+	use_key(OWN_KEY);
+	resume_call();
+	assert_never_runs(UNDECRYPTABLE_MESSAGE);
+}
+
+TEST(node_without_a_key_sends_the_client_elsewhere)
+{
+	store_sealed_result();
+	use_key(NULL);
+	resume_call();
+	assert_int_equal(fixture.abort_reason, ABORT_NODE_UNAVAILABLE);
+	assert_never_runs("try another node");
+}
+
+TEST(request_of_a_removed_key_is_not_restarted)
+{
+	use_key(REMOVED_KEY);
+	store_begin(true, "{\"id\":7,\"method\":\"tools/call\"}");
+	use_key(OWN_KEY);
+	resume_call();
+	reply_to_read(IPC_OWNER_LOST);
+	assert_never_runs("send it again");
+}
+
+/* The provider would take a missing answer for a refusal. */
+TEST(input_of_a_removed_key_ends_the_call)
+{
+	use_key(OWN_KEY);
+	(void)run_call(0);
+	ask_for_input();
+	settle();
+	use_key(REMOVED_KEY);
+	store_event((struct journal_event){
+	    .type = JOURNAL_INPUT_RESPONSE, .number = 1, .payload = text_view(RESPONSE)});
+	use_key(OWN_KEY);
+	settle();
+	assert_null(fixture.running);
+	assert_false(fixture.lacks_input);
+	assert_received("cannot decrypt the client's input");
+}
+
+#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    CASE(call_runs_once_its_marker_exists),
+	    CASE(call_does_not_run_without_its_marker),
+	    CASE(call_does_not_run_without_its_begin_event),
+	    CASE(begin_event_is_retried_only_for_a_while),
+	    CASE(sessionless_call_does_not_run_without_a_session_for_its_journal),
+	    CASE(call_does_not_run_if_another_attempt_has_begun),
+	    CASE(call_does_not_run_if_the_store_may_have_forgotten_an_attempt),
+	    CASE(call_does_not_run_after_its_client_was_told_so),
+	    CASE(call_whose_begin_event_is_in_doubt_runs_only_within_a_minute),
+	    CASE(large_result_without_room_stays_with_its_owner),
+	    CASE(journal_that_accepts_no_outcome_is_deleted),
+	    CASE(task_reports_that_its_result_was_not_kept),
+	    CASE(result_is_not_delivered_after_its_session_has_ended),
+	    CASE(result_is_not_stored_without_a_key),
+	    CASE(task_without_a_key_loses_its_result),
+	    CASE(status_updates_of_a_task_are_limited),
+	    CASE(malformed_event_is_skipped),
+	    CASE(access_rules_get_no_target_that_the_journal_lacks),
+	    CASE(lost_result_is_reported_and_the_call_does_not_run_again),
+	    CASE(client_stops_waiting_for_a_claim_that_has_no_room),
+	    CASE(read_only_call_is_not_restarted_without_end),
+	    CASE(result_of_a_removed_key_is_reported_as_unavailable),
+	    CASE(node_without_a_key_sends_the_client_elsewhere),
+	    CASE(request_of_a_removed_key_is_not_restarted),
+	    CASE(input_of_a_removed_key_ends_the_call),
+	    CASE(journal_that_cannot_record_its_delivery_is_deleted),
+	    CASE(provider_does_not_wait_for_a_question_that_was_not_stored),
+	};
+
+	return RUN_TESTS(tests);
+}
