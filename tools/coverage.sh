@@ -14,6 +14,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 dir=${BUILD:-build}/coverage
 status=0
+export LAB_CASES=ci
 
 run_tests() {
 	meson test -C "$dir" --no-rebuild --print-errorlogs --timeout-multiplier=5 "$@" </dev/null || status=1
