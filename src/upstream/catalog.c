@@ -89,9 +89,15 @@ static bool any_upstream(const struct upstream_set *set, const char *endpoint,
 	return false;
 }
 
+static bool awaits_cluster(const struct upstream *up)
+{
+	return !up->added_later && !upstream_lists_are_synced(up) && upstream_lists(up) == NULL;
+}
+
 static bool awaits_handshake(const struct upstream *up)
 {
-	return upstream_handshake(&up->provider) == NULL && upstream_is_starting(up);
+	return upstream_handshake(&up->provider) == NULL &&
+	       (upstream_is_starting(up) || awaits_cluster(up));
 }
 
 bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *endpoint)
@@ -107,11 +113,6 @@ static bool has_user_state(const struct upstream *up)
 bool upstream_set_has_user_state(const struct upstream_set *set, const char *endpoint)
 {
 	return any_upstream(set, endpoint, has_user_state);
-}
-
-static bool awaits_cluster(const struct upstream *up)
-{
-	return !up->added_later && !upstream_lists_are_synced(up) && upstream_lists(up) == NULL;
 }
 
 bool upstream_set_catalog_ready(const struct upstream_set *set)

@@ -65,7 +65,8 @@ json_t *upstream_set_find_tool_set(const struct upstream_set *set, const char *n
  * reloaded. Returns NULL if set is NULL. */
 json_t *upstream_set_tool_sets(const struct upstream_set *set);
 
-/* Return whether an upstream of the endpoint is still starting and its handshake is not known. */
+/* Return whether the handshake of an upstream of the endpoint is not known yet, because the
+ * upstream is still starting or its replicated lists are still loading. */
 bool upstream_set_awaits_handshake(const struct upstream_set *set, const char *endpoint);
 
 /* Return whether an upstream of the endpoint has one instance per user, or needs a login. */
