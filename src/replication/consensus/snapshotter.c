@@ -55,12 +55,15 @@ static bool should_snapshot(struct consensus *c)
 	const uint64_t log_bytes = p->applied_bytes + new_entries * SNAPSHOTTER_ENTRY_COST_BYTES;
 	const bool is_overdue =
 	    new_entries / SNAPSHOTTER_DEFER_FACTOR >= c->config.snapshot_threshold;
+	const bool is_large = c->config.snapshot_bytes > 0 &&
+	                      p->applied_bytes >= c->config.snapshot_bytes &&
+	                      p->applied_bytes >= deferral_bytes(c);
 
 	if (p->repair != REPAIR_NONE)
 		return true;
 	if (p->catch_up_ms != 0 &&
 	    consensus_now_ms(c) - p->catch_up_ms < SNAPSHOTTER_FETCH_GRACE_MS)
-		return is_overdue && log_bytes >= log_room_bytes(c);
+		return (is_overdue || is_large) && log_bytes >= log_room_bytes(c);
 	return is_overdue || p->applied_bytes >= deferral_bytes(c);
 }
 

@@ -516,7 +516,7 @@ TEST(fast_log_growth_speeds_up_snapshot)
 
 enum { MIB = 1 << 20, LARGE_KEYS = 320, LARGE_STORE_MIB = LARGE_KEYS * INLINE_VALUE_MAX / MIB };
 
-/* Write one of LARGE_KEYS values in session 1 of a single node. */
+/* Write one of LARGE_KEYS values in session 1, through the leader. */
 static void put_large_value(struct raft_cluster *rc, unsigned number)
 {
 	static const uint8_t value[INLINE_VALUE_MAX];
@@ -525,14 +525,14 @@ static void put_large_value(struct raft_cluster *rc, unsigned number)
 	const unsigned name = number % LARGE_KEYS;
 	const struct command_key key = {.bytes = (const uint8_t *)&name, .len = sizeof name};
 	const uint64_t tag = rc->next_tag++;
+	struct consensus *leader = rc->nodes[rc_leader(rc)].consensus;
 	uint8_t *proposed;
 	struct buf b;
 
 	buf_init(&b, COMMAND_MAX);
 	command_put(&b, &head, &id, &key, value, sizeof value);
 	memset(&rc->outcomes[tag % RC_TAGS], 0, sizeof rc->outcomes[0]);
-	assert_int_equal(consensus_propose(rc->nodes[0].consensus, tag, b.base, b.len, &proposed),
-	                 ST_OK);
+	assert_int_equal(consensus_propose(leader, tag, b.base, b.len, &proposed), ST_OK);
 	buf_close(&b);
 	assert_true(rc_wait(rc, tag, 2000));
 }
@@ -587,6 +587,7 @@ static unsigned start_distant_catch_up(struct raft_cluster *rc, uint64_t log_bud
 	rc->config.heartbeat_ms = 50;
 	rc->config.snapshot_threshold = 16;
 	rc->config.snapshot_trailing = 5;
+	rc->config.snapshot_bytes = 4 * INLINE_VALUE_MAX;
 	rc->config.log_budget = (struct log_budget){log_budget_bytes, UINT64_MAX};
 	rc_start_all(rc);
 	assert_true(rc_run_until(rc, rc_has_leader, 0, 10000));
@@ -667,6 +668,23 @@ TEST(follower_that_catches_up_cannot_exceed_log_budget)
 	rc_close(&rc);
 }
 
+/* These entries exhaust the budget long before their number makes a snapshot overdue. */
+TEST(large_entries_cannot_exceed_log_budget_during_catch_up)
+{
+	enum { BUDGET_ENTRIES = 16 };
+	struct raft_cluster rc;
+	uint64_t snapshots;
+	unsigned n = 0;
+
+	(void)start_distant_catch_up(&rc, BUDGET_ENTRIES * INLINE_VALUE_MAX);
+	rc_run_ms(&rc, 2000);
+	snapshots = leader_snapshots(&rc);
+	while (n < 3 * BUDGET_ENTRIES && leader_snapshots(&rc) == snapshots)
+		put_large_value(&rc, n++);
+	assert_in_range(n, BUDGET_ENTRIES - 2, 2 * BUDGET_ENTRIES);
+	rc_close(&rc);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -692,6 +710,7 @@ int main(void)
 	    cmocka_unit_test(distant_follower_catches_up_under_writes),
 	    cmocka_unit_test(log_is_kept_until_follower_has_replayed_it),
 	    cmocka_unit_test(follower_that_catches_up_cannot_exceed_log_budget),
+	    cmocka_unit_test(large_entries_cannot_exceed_log_budget_during_catch_up),
 	};
 
 	return RUN_TESTS(tests);
