@@ -6,6 +6,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 /* Return the node's consensus module. The checker reads its internals because no public interface
  * exposes snapshot progress. */
@@ -160,6 +161,17 @@ static int64_t transfer_time_us(const struct node *node, const struct manifest *
 	       1000;
 }
 
+static bool crosses_slow_link(const struct node *node, const struct fetch *f)
+{
+	const struct world *w = node->world;
+	const unsigned remote = w->plan.remote;
+
+	if (w->plan.rtt_ms == 0)
+		return false;
+	return remote == 0 || remote == node->index + 1 ||
+	       strcmp(f->name, w->nodes[remote - 1].name) == 0;
+}
+
 /* Only one transfer counts, so a member that has to start over again and again still fails. */
 static void allow_for_transfer(const struct node *node)
 {
@@ -167,7 +179,7 @@ static void allow_for_transfer(const struct node *node)
 	const struct world *w = node->world;
 	int64_t transfer_us;
 
-	if (!f->active || !w->healed || w->plan.rtt_ms == 0)
+	if (!f->active || !w->healed || !crosses_slow_link(node, f))
 		return;
 	transfer_us = transfer_time_us(node, f->manifest);
 	if (transfer_us > w->checks->transfer_us)
