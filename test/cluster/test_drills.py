@@ -1,6 +1,10 @@
 """Short runs of `make drill` and `make drill-matrix`."""
 
+import pytest
+
 from lab import run_script
+
+pytestmark = pytest.mark.timing
 
 
 def test_drill(tmp_path):

@@ -22,6 +22,8 @@ VALUE = 60000
 TRAFFIC_RATIO_MAX = 1.4
 FAILURE_PATTERN = r"-> fenced|' lost: |MINORITY"
 
+pytestmark = pytest.mark.timing
+
 
 class SlowLinkCluster(Cluster):
     """A cluster in which one follower's links can be throttled."""

@@ -39,6 +39,8 @@ CA_LAYOUTS = {"debian": ("/etc/ssl/certs/ca-certificates.crt", None),
 # Only Red Hat's own OpenSSL accepts this.
 RED_HAT_OPENSSL = "config_diagnostics=1\nopenssl_conf=a\n[a]\nalg_section=b\n[b]\nrh-allow-sha1-signatures=yes\n"
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 class MinimalHost(Lab):
     """Nodes of the archive, which an ordinary user runs through symbolic links."""

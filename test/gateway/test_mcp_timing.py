@@ -92,6 +92,7 @@ def test_legacy_sse_client_fails_over(lab):
     client.process.kill()
 
 
+@pytest.mark.timing
 @pytest.mark.usefixtures("relaxed_timeouts")
 @pytest.mark.retry_on_stall
 def test_requests_without_sessions_conform():

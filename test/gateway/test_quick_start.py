@@ -20,6 +20,8 @@ from mcp import CLIENTS, NODE, Client
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 
+pytestmark = pytest.mark.timing
+
 
 def quick_start_commands():
     section = (TOP / "README.md").read_text("utf-8").split("\n## Quick start\n")[1].split("\n## ")[0]

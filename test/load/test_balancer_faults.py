@@ -108,6 +108,7 @@ def cluster(mode="bridge", **settings):
         yield lab.up()
 
 
+@pytest.mark.timing
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("fault", [kill, partition, freeze, restart, init_stop])
 @pytest.mark.parametrize("name", FAULT_CASES)
@@ -122,6 +123,7 @@ def test_fault(name, fault):
         traffic.check(f"{name}, {fault.__name__}", graceful=fault in (restart, init_stop))
 
 
+@pytest.mark.timing
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("name", [name for name in balancers.CONFIGURATIONS if name != "nginx"])
 def test_remote_nodes_stay_up(name):

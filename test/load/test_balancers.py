@@ -29,18 +29,21 @@ def check_failover(balancer):
     premise(not counts["errors"] and not counts["failed"], counts)
 
 
+@pytest.mark.timing
 @pytest.mark.retry_on_stall
 def test_haproxy():
     """node failures behind HAProxy cause no client errors and no duplicate execution"""
     check_failover("haproxy")
 
 
+@pytest.mark.timing
 @pytest.mark.retry_on_stall
 def test_nginx():
     """node failures behind nginx cause no client errors and no duplicate execution"""
     check_failover("nginx")
 
 
+@pytest.mark.timing
 def test_rolling_restart_behind_haproxy():
     """a rolling restart behind HAProxy causes no error, unknown outcome or duplicate execution"""
     calls, problems = rolling.run(restarts=1, seconds=1, clients=4)

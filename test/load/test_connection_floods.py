@@ -58,12 +58,14 @@ def check_leader_is_stable(hold):
                 f"{leader} led in term {term}; now {c.leader()} does in term {now}")
 
 
+@pytest.mark.timing
 @pytest.mark.retry_on_stall
 def test_idle_connection_flood():
     """thousands of idle connections to the distribution port do not disrupt the leader"""
     check_leader_is_stable(CONCURRENT)
 
 
+@pytest.mark.timing
 @pytest.mark.retry_on_stall
 def test_resets():
     """a flood of immediately reset connections does not disrupt the leader"""

@@ -183,6 +183,7 @@ def connect_burst(address, path):
     return opened
 
 
+@pytest.mark.timing
 @pytest.mark.retry_on_stall
 def test_connection_burst_does_not_delay_heartbeats(cluster):
     """5,000 clients that fail over at once are all served, and no peer becomes unreachable"""

@@ -1,6 +1,10 @@
 """A short run of test/drills/kills.py."""
 
+import pytest
+
 from lab import run_script
+
+pytestmark = pytest.mark.timing
 
 
 def test_kill_with_upstream_servers():

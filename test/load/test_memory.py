@@ -14,6 +14,8 @@ import select
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from gateway import Gateway
 from host import memory_cgroup, read
 from lab import THOROUGH, wait_until
@@ -23,6 +25,8 @@ from token_cluster import next_event
 
 FLOOD = 100 if THOROUGH else 20
 RELAXED_TIMEOUTS = {} if THOROUGH else {"ERLMCP_ELECTION_MS": "2000"}
+
+pytestmark = pytest.mark.timing
 
 
 def metric(node, name):

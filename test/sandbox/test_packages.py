@@ -255,6 +255,7 @@ def test_the_nodes_registry(registry, source, monkeypatch):
         assert "CERTIFICATE" in alice.call("a_run", code="result = open(os.environ['npm_config_cafile']).read()")
 
 
+@pytest.mark.needs("third-party program")
 def test_uvx():
     """uv installs a wheel once, updates it, and installs it again if its files disappear"""
     if not shutil.which("uvx"):
