@@ -146,6 +146,7 @@ def test_all_names_of_an_account(lab):
     assert "connections 2, secrets 2" in output and lab.is_revoked("rita") == [True, True]
 
 
+@pytest.mark.timing
 def test_many_users(lab):
     """2,000 users are listed, and one of them can be removed"""
     def create(first):

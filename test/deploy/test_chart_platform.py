@@ -36,6 +36,7 @@ def containers(pod):
     return pod["spec"]["containers"] + pod["spec"].get("initContainers", [])
 
 
+@pytest.mark.needs("third-party program")
 def test_common_metadata():
     """all objects are valid, and they and their pods have the standard and common metadata"""
     assert_valid(platform_chart())
@@ -45,6 +46,7 @@ def test_common_metadata():
         assert PLATFORM["commonAnnotations"].items() <= one["metadata"]["annotations"].items()
 
 
+@pytest.mark.needs("third-party program")
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_workload_values(workload):
     """each workload receives its own values"""
@@ -66,6 +68,7 @@ def test_workload_values(workload):
     assert [one.get("restartPolicy") for one in spec[field] if one["name"] == "sidecar"] == [policy]
 
 
+@pytest.mark.needs("third-party program")
 def test_immutable_fields():
     """no value changes a selector or another immutable field of the previous release"""
     done = helm_template(BACKUP, directory=previous_tree() / "deploy/helm/erlmcp")
@@ -78,6 +81,7 @@ def test_immutable_fields():
                 assert new["spec"].get(field) == old["spec"].get(field)
 
 
+@pytest.mark.needs("third-party program")
 @pytest.mark.parametrize("assigns, expected", [(False, 10001), (True, None)])
 def test_user_ids(assigns, expected):
     """a platform that assigns IDs receives none, and root stays forbidden"""
@@ -86,6 +90,7 @@ def test_user_ids(assigns, expected):
         assert {context.get(key) for key in ("runAsUser", "runAsGroup", "fsGroup")} == {expected} and context["runAsNonRoot"]
 
 
+@pytest.mark.needs("third-party program")
 def test_digests():
     """the two digests pin every container"""
     node, proxy = "sha256:" + "a" * 64, "sha256:" + "b" * 64
@@ -95,6 +100,7 @@ def test_digests():
         assert {one["image"] for one in containers(pod)} == {expected}
 
 
+@pytest.mark.needs("third-party program")
 def test_affinity_keeps_members_apart():
     """a custom anti-affinity rule does not replace the chart's"""
     field = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -102,6 +108,7 @@ def test_affinity_keeps_members_apart():
     assert [one["topologyKey"] for one in pod["spec"]["affinity"]["podAntiAffinity"][field]] == ["kubernetes.io/hostname", "rack"]
 
 
+@pytest.mark.needs("third-party program")
 def test_existing_accounts():
     """existing accounts are used but not created, and only that of the proxies has a role"""
     objects = chart({**BACKUP, "serviceAccount": {"create": False, "name": "ours"},
@@ -111,6 +118,7 @@ def test_existing_accounts():
     assert [one["name"] for one in find_object("RoleBinding", "gw-erlmcp-haproxy", objects)["subjects"]] == ["proxy"]
 
 
+@pytest.mark.needs("third-party program")
 def test_ingress():
     """the Ingress leads to the client Service, and the members accept its host name"""
     spec = find_object("Ingress", "gw-erlmcp", platform_chart())["spec"]
@@ -119,6 +127,7 @@ def test_ingress():
     assert "mcp.example.com" in environment(find_object("StatefulSet", "gw-erlmcp", platform_chart()))["ERLMCP_MCP_ALLOWED_HOSTS"]
 
 
+@pytest.mark.needs("third-party program")
 @pytest.mark.parametrize("values, message", [
     ({"commonLabels": {"app": "other"}}, "app"),
     ({"haproxy": {"podLabels": {"app": "other"}}}, "app"),

@@ -99,11 +99,13 @@ def test_generated():
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.needs("third-party program")
 def test_schemas():
     """the objects are valid by Kubernetes' own schemas"""
     assert_valid(rb010_chart())
 
 
+@pytest.mark.needs("third-party program")
 def test_schemas_reject_invalid():
     """schema validation detects an unknown field, a wrong type and a missing field"""
     budget = find_object("PodDisruptionBudget", "erlmcp")
@@ -115,6 +117,7 @@ def test_schemas_reject_invalid():
     assert manifests.schema_errors(stateful, "V1StatefulSet")
 
 
+@pytest.mark.needs("third-party program")
 def test_all_values():
     """with every feature enabled, the objects are valid and the node accepts its settings"""
     objects = chart(EVERYTHING)
@@ -133,6 +136,7 @@ def test_all_values():
     assert "ssl verify required" in find_object("ConfigMap", "gw-erlmcp-haproxy", objects)["data"]["haproxy.cfg"]
 
 
+@pytest.mark.needs("third-party program")
 def test_sign_in():
     """either setting of sign-in turns off anonymous access, and members without upstreams can reach the provider"""
     for variable in ("ERLMCP_OIDC_ISSUER", "ERLMCP_ACCOUNT_URL"):
@@ -141,12 +145,14 @@ def test_sign_in():
     assert find_object("NetworkPolicy", "gw-erlmcp-upstreams", objects)["spec"]["egress"]
 
 
+@pytest.mark.needs("third-party program")
 def test_exposed_anonymously():
     """an exposed Service accepts anonymous clients only on request"""
     assert "auth.allowAnonymous" in helm_template({"service": {"type": "LoadBalancer"}}).stderr
     assert "ERLMCP_MCP_ALLOW_ANONYMOUS" in json.dumps(chart({"service": {"type": "NodePort"}, "auth": {"allowAnonymous": True}}))
 
 
+@pytest.mark.needs("third-party program")
 def test_groups():
     """groups are written to the rules file, and rejected without rules"""
     auth = {"groups": {"sre": ["ann@example.com"]}, "rules": [{"groups": ["sre"], "upstreams": ["*"]}]}
@@ -158,6 +164,7 @@ def job_of(objects):
     return next(one for one in objects if one["kind"] == "Job")
 
 
+@pytest.mark.needs("third-party program")
 def test_revision_replaces_no_pod():
     """servers, rules and who may sign in change without a rollout, and the Job waits for any other change"""
     auth = {"rules": [{"groups": ["dev"], "upstreams": ["*"]}], "signIn": ["domain:example.com"]}
@@ -172,6 +179,7 @@ def test_revision_replaces_no_pod():
     assert "auth.rules" in helm_template({"auth": {"signIn": []}}).stderr
 
 
+@pytest.mark.needs("third-party program")
 def test_rendered_job():
     """each rendering has a new Job, whose name fits into a label"""
     names = {job_of(chart({"name": "n" * 45}))["metadata"]["name"] for _ in range(2)}
@@ -190,6 +198,7 @@ esac
 """
 
 
+@pytest.mark.needs("third-party program")
 @pytest.mark.parametrize("values, members, codes, succeeds, text", [
     ({}, "ready ready ready", [0], True, "--no-rules"),
     ({"auth": {"rules": []}}, "ready ready ready", [1], False, "rules.json"),
@@ -232,6 +241,7 @@ def test_apply_script(tmp_path, values, members, codes, succeeds, text):
     assert all((option in calls) == (option == text) for option in ("--check-all", "--allow-lockout"))
 
 
+@pytest.mark.needs("third-party program")
 @pytest.mark.parametrize("members, unfinished, refused", [
     ("ready ready ready", False, ""), ("ready lost ready", False, "gw-1"), ("ready ready lost", False, "gw-2"),
     ("missing deleted ready", False, "gw-0, gw-1"), ("ready lost lost", True, ""), ("lost ready lost", True, "gw-0, gw-2"),
@@ -252,6 +262,7 @@ def test_rollout_check(tmp_path, members, unfinished, refused):
     assert f"(not ready: {refused})" in done.stderr if refused else done.returncode == 0, done.stderr
 
 
+@pytest.mark.needs("third-party program")
 def test_backup_alerts(tmp_path):
     """backups that fail, are old or report nothing raise an alert, and current ones do not"""
     promtool = shutil.which("promtool") or pytest.skip("promtool is not installed")
@@ -272,6 +283,7 @@ def test_backup_alerts(tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.needs("third-party program")
 def test_invalid_values():
     """values that are misspelled, unsafe or contradictory are rejected by name"""
     for values, word in (({"replica": 5}, "replica"), ({"replicas": 2}, "replicas"),
@@ -286,6 +298,7 @@ def test_invalid_values():
         assert done.returncode != 0 and word in done.stderr, (values, done.stderr)
 
 
+@pytest.mark.needs("third-party program")
 def test_replicas_only():
     """scaling changes nothing but spec.replicas and the Job, so it restarts no pod and has one owner"""
     three, five = (chart({"replicas": count, "cookie": {"existingSecret": "x"}}) for count in (3, 5))
@@ -294,6 +307,7 @@ def test_replicas_only():
     assert [one["kind"] for one, other in zip(three, five, strict=True) if one != other] == ["Job"]
 
 
+@pytest.mark.needs("third-party program")
 def test_without_haproxy():
     """without HAProxy, the client Service selects the members"""
     objects = chart({"haproxy": {"enabled": False}})
@@ -301,12 +315,14 @@ def test_without_haproxy():
     assert "gw-erlmcp-haproxy" not in json.dumps(objects)
 
 
+@pytest.mark.needs("third-party program")
 def test_without_watcher():
     """without the watcher, no pod has access to the Kubernetes API"""
     text = json.dumps(chart({"haproxy": {"watcher": False}}))
     assert not [word for word in ("serviceAccountToken", "pods/status", "6443") if word in text]
 
 
+@pytest.mark.needs("third-party program")
 def test_haproxy():
     """HAProxy accepts its configuration, which retries as the tested balancer configuration does"""
     text = find_object("ConfigMap", "erlmcp-haproxy")["data"]["haproxy.cfg"]
@@ -340,6 +356,7 @@ def allowed(app, direction):
     return found
 
 
+@pytest.mark.needs("third-party program")
 def test_ports():
     """the policies allow exactly the ports that the members and proxies use"""
     config = settings()
@@ -359,6 +376,7 @@ def test_ports():
     assert allowed("erlmcp-haproxy", "egress") == dns | api | {("erlmcp", "TCP", http), probes}
 
 
+@pytest.mark.needs("third-party program")
 def test_clients():
     """the client Service routes to ready proxies, and anonymous access is enabled"""
     service = find_object("Service", "erlmcp")["spec"]
@@ -378,6 +396,7 @@ def test_emergency():
         assert policy["metadata"] == {"name": f"{app}-allow-all", "namespace": "erlmcp-prod"}
 
 
+@pytest.mark.needs("third-party program")
 def test_names():
     """the pods' names are those of the seed nodes and of RB-010's commands"""
     stateful = find_object("StatefulSet", "erlmcp")
@@ -393,6 +412,7 @@ def test_names():
     assert ports == {"epmd": 4369, "distribution": 9100}
 
 
+@pytest.mark.needs("third-party program")
 def test_probes():
     """a fenced pod becomes unready, and nothing kills it for being fenced"""
     container = find_object("StatefulSet", "erlmcp")["spec"]["template"]["spec"]["containers"][0]

@@ -25,6 +25,8 @@ from stalls import RELAXED_TIMEOUTS, premise
 
 CALLS_PER_SECOND = 20
 CALL_MAX_S = 90  # longer than the clients' timeout
+HAPROXY_CASES = [pytest.param(name, marks=[pytest.mark.needs("third-party program")] if name == "chart" else [])
+                 for name in balancers.CONFIGURATIONS if name != "nginx"]
 FAULT_CASES = [pytest.param(name, marks=[] if name == "haproxy" else [pytest.mark.thorough])
                for name in balancers.CONFIGURATIONS]
 
@@ -125,7 +127,7 @@ def test_fault(name, fault):
 
 @pytest.mark.timing
 @pytest.mark.retry_on_stall
-@pytest.mark.parametrize("name", [name for name in balancers.CONFIGURATIONS if name != "nginx"])
+@pytest.mark.parametrize("name", HAPROXY_CASES)
 def test_remote_nodes_stay_up(name):
     """HAProxy keeps healthy nodes in rotation at a round-trip time of 250 ms"""
     with cluster("wire", **RELAXED_TIMEOUTS) as lab:
@@ -160,6 +162,7 @@ def test_dead_idle_connection(name):
         assert statuses() == {"200"}
 
 
+@pytest.mark.needs("third-party program")
 def test_stopping_proxy_serves_open_connections():
     """the chart's HAProxy serves a kept-alive connection after it has closed its listeners"""
     def status(connection):
@@ -186,7 +189,7 @@ def test_stopping_proxy_serves_open_connections():
             proxy.kill()
 
 
-@pytest.mark.parametrize("name", [name for name in balancers.CONFIGURATIONS if name != "nginx"])
+@pytest.mark.parametrize("name", HAPROXY_CASES)
 def test_listening_stream_is_last_on_its_connection(name):
     """a client cannot start a call on a listening stream's connection, which a stopping HAProxy may be about to cut"""
     def response_headers(*arguments):

@@ -137,6 +137,7 @@ def test_undoing_a_change(transcript):
     run(transcript, cluster() + apply_as("bob", mistake) + apply_as("ann", [*mistake, SUPPORT]) + script)
 
 
+@pytest.mark.needs("third-party program")
 def test_policy_hook(transcript):
     """the example with OPA denies a call and blocks a result, and its failure raises the alarm"""
     if not shutil.which("opa"):
@@ -153,6 +154,7 @@ def test_policy_hook(transcript):
         + "eventually 'erlmcp-admin status | grep ALARM'\n"}))
 
 
+@pytest.mark.needs("third-party program")
 def test_pinning(transcript):
     """an upgrade of server-everything is withheld until it is pinned"""
     if not VERSIONS[0].exists():
