@@ -85,7 +85,7 @@ python_tests = [
     'pins', 'policy_hook',
     'principal_limits', 'prompts', 'random_faults', 'requirements', 'restart', 'retention', 'retries', 'stdio', 'tables', 'tasks',
     'telemetry', 'tool_sets', 'trials', 'upstream_logs', 'user_faults', 'user_tools', 'validate',
-    'keepalives', 'list_changes', 'revision_effects', 'show', 'validate_upgrade', 'withdrawal']],
+    'keepalives', 'list_changes', 'revision_effects', 'show', 'validate_upgrade', 'withdrawal', 'busy', 'erlang', 'mcp_timing', 'tls']],
   ['auth', 'area-gateway', parallel, ['access_rules', 'account', 'argument_rules', 'authorization',
     'company_credentials',
     'connection_providers', 'connection_settings', 'connections', 'grants',
@@ -93,11 +93,10 @@ python_tests = [
     'oauth', 'offboarding', 'personal_tokens', 'secrets', 'sign_in', 'signed_identity', 'user_values', 'users']],
   ['sandbox', 'area-gateway', parallel, ['packages', 'sandbox', 'sandbox_host', 'sandbox_limits', 'sandbox_recipes',
     'sandbox_stopping', 'sandbox_supervisor', 'sandbox_trust']],
-  ['gateway', 'area-gateway', serial, ['busy', 'erlang', 'mcp_timing', 'quick_start', 'tls']],
+  ['gateway', 'area-gateway', serial, ['quick_start']],
   ['sandbox', 'area-gateway', serial, ['sandbox_node']],
-  ['load', 'area-load', parallel, ['limits', 'process_limits']],
-  ['load', 'area-load', serial, ['balancers', 'balancer_faults', 'events', 'latency', 'memory', 'instance_memory', 'unfinished_calls',
-    'connection_floods', 'kills']],
+  ['load', 'area-load', parallel, ['limits', 'process_limits', 'instance_memory', 'latency', 'unfinished_calls']],
+  ['load', 'area-load', serial, ['balancers', 'balancer_faults', 'events', 'memory', 'connection_floods', 'kills']],
   ['cluster', 'area-cluster', parallel, ['round_trips', 'addresses', 'distance', 'members', 'state']],
   ['cluster', 'area-cluster', serial, ['consistency', 'clients', 'cluster', 'errors', 'links', 'network',
     'drills', 'histories']],
@@ -123,7 +122,8 @@ if get_option('b_sanitize') == 'address,undefined'
 endif
 # The longest parallel files start first, so that the serial ones do not wait for a straggler.
 longest = ['gateway/random_faults', 'runbook/executable', 'storage/files', 'operations/status', 'operations/upgrade',
-  'deploy/prometheus', 'gateway/gateway_nodes']
+  'deploy/prometheus', 'gateway/gateway_nodes', 'storage/recover', 'storage/snapshots', 'cluster/distance', 'cluster/members',
+  'gateway/withdrawal', 'gateway/pins', 'auth/secrets']
 # CI runs every file, but not the cases that test/lab/selection_plugin.py excludes. To save time, it uses
 # the release build, except for authentication, access control and the files that need hold points.
 in_make_test = ['area-core', 'unit', 'harness']

@@ -283,6 +283,7 @@ def test_idle_connections_time_out(lab):
         one.close()
 
 
+@pytest.mark.timing
 @pytest.mark.retry_on_stall
 def test_large_value(lab):
     """a 16 MiB blob is uploaded without blocking other clients, read at every node and backed up"""

@@ -4,16 +4,12 @@ import contextlib
 import itertools
 import time
 
-import pytest
-
 from echo_cluster import EchoCluster, Session
 from lab import WAIT_TIMEOUT_S, wait_until
 
 HEARTBEAT_MS = 500
 TIMERS = {"ERLMCP_HEARTBEAT_MS": str(HEARTBEAT_MS), "ERLMCP_ELECTION_MS": str(5 * HEARTBEAT_MS)}
 CALLS = 7  # more than the gateway's 100 ms timer could release in one heartbeat interval
-
-pytestmark = pytest.mark.timing
 
 
 def calls_outpace_heartbeats(session, tool):
