@@ -16,10 +16,11 @@ def is_sanitized():
 
 
 def pytest_collection_finish(session):
-    """Find our fixtures that outlive a test. Those of pytest and its plugins have no base ID."""
+    """Find the fixtures that outlive a test, other than those of pytest and of this file."""
     for item in session.items:
         for name, definitions in item._fixtureinfo.name2fixturedefs.items():  # pytest has no public equivalent
-            if definitions[-1].scope != "function" and definitions[-1].baseid:
+            package = definitions[-1].func.__module__.partition(".")[0]
+            if definitions[-1].scope != "function" and package not in ("_pytest", __name__):
                 shared_fixtures.add(name)
 
 
