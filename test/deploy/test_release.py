@@ -58,6 +58,7 @@ def test_static():
     assert parts <= listed(), parts - listed()
 
 
+@pytest.mark.needs("third-party program")
 def test_image():
     """each third-party program in the image is listed, with its libraries"""
     try:

@@ -269,6 +269,8 @@ EXPECTED = ("started: active 0", "environment ERLANG_COOKIE", "{ok",
             "erlmcp.env: Permission denied", "written: Permission denied", "kill: Operation not permitted",
             ": at /var/cache/erlmcp/homes/")
 
+pytestmark = pytest.mark.needs("third-party program")
+
 
 def write(path, text):
     with open(path, "w", encoding="utf-8") as file:
