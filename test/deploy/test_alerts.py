@@ -312,6 +312,7 @@ def test_one_alert_per_incident(directory, tmp_path):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.needs("third-party program")
 def test_release_without_pods(tmp_path):
     """the chart's alerts fire for a release that has no member and no proxy, although other releases serve"""
     resource, = [one for one in chart({"name": "erlmcp", "monitoring": {"enabled": True}}) if one["metadata"]["name"] == "erlmcp-alerts"]
@@ -370,6 +371,7 @@ def test_metrics():
         assert rule["annotations"]["escalation"], name
 
 
+@pytest.mark.needs("third-party program")
 def test_operator():
     """the rules for the Prometheus operator are the same, under RB-010's name"""
     done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "chart.py"), "--check"],

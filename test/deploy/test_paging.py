@@ -44,6 +44,7 @@ def test_routes():
         assert receiver.strip() == ("page" if severity == "critical" and name not in MEMBER_STOPPED else "ticket"), name
 
 
+@pytest.mark.timing
 def test_replacement(lab, alerting):
     """a member that is drained, stopped and replaced by one that cannot join yet only opens tickets"""
     node = lab.leader()
@@ -61,6 +62,7 @@ def test_replacement(lab, alerting):
     assert not alerting.delivered("page")
 
 
+@pytest.mark.timing
 def test_partition(lab, alerting):
     """a fenced node pages, and so does the loss of the quorum"""
     lab.isolate(lab.nodes[0])

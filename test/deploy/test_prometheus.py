@@ -140,6 +140,7 @@ def check_dashboards(monitor):
         raise AssertionError(f"no data for {empty_panels()}") from None
 
 
+@pytest.mark.timing
 def test_incident():
     """a partition fires SplitBrainDetected after 30 s, healing resolves it, and all panels have data"""
     with MonitoredCluster() as monitor:

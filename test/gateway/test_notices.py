@@ -197,6 +197,7 @@ def test_legacy_sse_gap():
             assert ("discarded before they could be delivered" in str(messages)) == has_missed
 
 
+@pytest.mark.timing
 def test_legacy_sse_is_bounded():
     """a flood of progress does not delay the response, and delivered responses leave the state"""
     with cluster(1) as lab:

@@ -308,6 +308,7 @@ def test_trial_evicts_nobody():
         assert [user.call("a_get") for user in users] == before
 
 
+@pytest.mark.timing
 @pytest.mark.skipif(KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx")
 def test_trial_leaves_no_files():
     """only a committed change leaves a package, a home directory and a record of its writable paths"""

@@ -124,6 +124,7 @@ def test_entry_that_does_not_load(needs_login):
             wait_ready(last)
 
 
+@pytest.mark.timing
 def test_settings_differ():
     """every member names the odd node and its settings, but not their values, nor paths or lists in another order"""
     with Cluster() as lab:

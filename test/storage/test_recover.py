@@ -186,6 +186,7 @@ class Disks64(SmallDisks):
     MIB = 64
 
 
+@pytest.mark.timing
 def test_log_compaction_on_small_disks():
     """snapshots let a cluster accept more writes than its 64 MiB disks can hold"""
     with Disks64() as c:

@@ -16,6 +16,8 @@ import re
 import shutil
 import subprocess
 
+import pytest
+
 from host import needs_strace
 from lab import THOROUGH, WAIT_TIMEOUT_S, wait_until
 from recovery import admin_ok, fill, sessions
@@ -99,6 +101,7 @@ def sweep(node, args, before, check_result, in_place):
     return kills
 
 
+@pytest.mark.timing
 def test_recover_killed():
     """recover is atomic and can be completed after a kill at any system call"""
     needs_strace()
