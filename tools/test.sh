@@ -169,7 +169,9 @@ case $mode in
 --plan) echo "$parts" ;;
 --background) # uses idle processor time to build ahead and to run the background parts
 	while read -r _ kind _; do build_once "$kind"; done <<<"$parts"
-	run_queue background -idle.sh --wrapper "$(printf %q "$PWD/tools/idle.sh")" # Meson splits it like a shell
+	# A test may get hardly any time until the foreground's parallel tests are done. Meson splits the
+	# wrapper like a shell.
+	run_queue background -idle.sh --timeout-multiplier=20 --wrapper "$(printf %q "$PWD/tools/idle.sh")"
 	;;
 run)
 	rm -rf "$results"

@@ -10,10 +10,11 @@ foreach name : ['aio_reaper', 'segment', 'storage', 'storage_chunks']
     dependencies: [consensus_dep, cmocka_dep], include_directories: [src_inc, test_inc]),
     suite: ['unit', 'consensus'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
+# These take long too, but wait for real disks, so they cannot run on idle processor time.
 foreach name : ['damage', 'log_writer']
   test(name, executable('test_' + name, 'test_' + name + '.c', files('../../../support/disk_node.c', '../../../support/disk_image.c'),
     dependencies: [consensus_dep, cmocka_dep], include_directories: [src_inc, test_inc]),
-    suite: ['unit', 'consensus'] + long_suites, protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'], timeout: 180)
+    suite: ['unit', 'consensus', 'area-storage', 'ci-sanitized'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'], timeout: 180)
 endforeach
 test('offline', executable('test_offline', 'test_offline.c', files('../../../support/disk_node.c'),
   dependencies: [consensus_dep, cmocka_dep], include_directories: [src_inc, test_inc]),
