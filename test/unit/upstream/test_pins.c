@@ -176,6 +176,27 @@ TEST(read_only_call_waits_until_the_instance_has_listed_its_tools)
 	json_decref(up.mismatches);
 }
 
+TEST(call_that_no_pin_affects_waits_for_no_list)
+{
+	const struct catalog_entry mutating = {.kind = CATALOG_TOOL, .name = "a"};
+	const struct catalog_entry read_only = {
+	    .kind = CATALOG_TOOL, .name = "a", .read_only = true};
+	const struct catalog_entry resource = {.kind = CATALOG_RESOURCE, .name = "file:///a"};
+	json_auto_t *unpinned = json_object();
+	json_auto_t *pinned = pinned_entry(false);
+	json_auto_t *enforced = pinned_entry(true);
+	struct upstream_config config = {.entry = unpinned};
+	struct upstream up = {.set = &set, .config = &config};
+	const struct instance inst = {.upstream = &up};
+
+	assert_false(pinning_lacks_list(&inst, &read_only, false));
+	config.entry = pinned;
+	assert_false(pinning_lacks_list(&inst, &mutating, false));
+	config.entry = enforced;
+	assert_true(pinning_lacks_list(&inst, &mutating, false));
+	assert_false(pinning_lacks_list(&inst, &resource, false));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -187,6 +208,7 @@ int main(void)
 	    cmocka_unit_test(enforced_pins_withhold_other_definitions),
 	    cmocka_unit_test(instance_must_list_only_the_pinned_definition),
 	    cmocka_unit_test(read_only_call_waits_until_the_instance_has_listed_its_tools),
+	    cmocka_unit_test(call_that_no_pin_affects_waits_for_no_list),
 	};
 
 	return RUN_TESTS(tests);

@@ -559,6 +559,18 @@ TEST(damaged_rows_authenticate_nobody)
 	assert_int_equal(check(bearer(fixture.token)), AUTH_BAD_TOKEN);
 }
 
+TEST(login_must_be_intact_beyond_the_hash_of_its_token)
+{
+	const struct table_row *row =
+	    table_mirror_find(mirror_of(&logins_table), fixture.login_id, NOW_MS);
+	AUTO_BUF value = buf_with_limit(SIZE_MAX);
+
+	assert_int_equal(check(bearer(fixture.token)), AUTH_VALID_USER);
+	buf_bytes(&value, row->value.at, row->value.len - 1);
+	put_row(&logins_table, fixture.login_id, buf_view(&value));
+	assert_int_equal(check(bearer(fixture.token)), AUTH_BAD_TOKEN);
+}
+
 /* --- A node that cannot verify a credential -------------------------------------------------- */
 
 /* A lost mirror is empty, so trusting it would lift every block and revoke every credential. */
@@ -739,6 +751,7 @@ int main(void)
 	    CASE(open_request_ends_without_a_quorum),
 	    CASE(request_is_rejected_without_the_digest_key),
 	    CASE(instance_needs_a_valid_login_of_its_owner),
+	    CASE(login_must_be_intact_beyond_the_hash_of_its_token),
 	};
 
 	return RUN_TESTS(tests);

@@ -95,6 +95,23 @@ TEST(denial_always_has_a_reason)
 	}
 }
 
+TEST(first_reason_is_not_replaced_by_later_outputs)
+{
+	static const char *const cases[][2] = {{"", "first"}, {"\"reason\":\"own\",", "own"}};
+	char reason[AUTHZEN_REASON_SIZE];
+	char body[256];
+
+	for (size_t i = 0; i < LENGTH(cases); i++) {
+		(void)snprintf(body, sizeof body,
+		               "{\"decision\":false,\"context\":{%s\"cerbos.response\":"
+		               "{\"results\":[{\"outputs\":[{\"val\":{\"reason\":\"first\"}},"
+		               "{\"val\":{\"reason\":\"second\"}},{}]}]}}}",
+		               cases[i][0]);
+		assert_int_equal(authzen_parse_response(text_view(body), reason), AUTHZEN_DENY);
+		assert_string_equal(reason, cases[i][1]);
+	}
+}
+
 TEST(long_reason_is_cut_between_characters)
 {
 	AUTO_BUF body = buf_with_limit(SIZE_MAX);
@@ -114,6 +131,7 @@ int main(void)
 	    cmocka_unit_test(denial_always_has_a_reason),
 	    cmocka_unit_test(long_reason_is_cut_between_characters),
 	    cmocka_unit_test(owner_denies_ambiguous_arguments_that_the_entry_node_has_passed),
+	    cmocka_unit_test(first_reason_is_not_replaced_by_later_outputs),
 	};
 
 	return RUN_TESTS(tests);

@@ -70,6 +70,24 @@ TEST(promise_with_wrong_term_leader_or_role_is_ignored)
 	fixture_close(&r);
 }
 
+/* Such a peer sends zeros in the Raft fields, but the decoder does not require that. */
+TEST(promise_of_peer_without_raft_is_ignored)
+{
+	struct node_fixture r;
+	struct wire_heartbeat heartbeat;
+
+	fixture_open(&r, 3, 3, true);
+	heartbeat = fixture_make_heartbeat(&r, 'b');
+	heartbeat.promise_us = PROMISE_US;
+	heartbeat.started = false;
+	fixture_recv_heartbeat(&r, 'b', 1, &heartbeat);
+	assert_int_equal(lease_duration_us(&r), 0);
+	heartbeat.started = true;
+	fixture_recv_heartbeat(&r, 'b', 1, &heartbeat);
+	assert_int_equal(lease_duration_us(&r), LEASE_US);
+	fixture_close(&r);
+}
+
 TEST(step_down_ends_lease_immediately)
 {
 	struct node_fixture r;
@@ -322,6 +340,7 @@ int main(void)
 	    cmocka_unit_test(follower_enforces_its_own_stricter_quorum),
 	    cmocka_unit_test(sole_voter_needs_no_promises),
 	    cmocka_unit_test(short_first_confirmation_does_not_fence_starting_node),
+	    cmocka_unit_test(promise_of_peer_without_raft_is_ignored),
 	};
 
 	return RUN_TESTS(tests);
