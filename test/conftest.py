@@ -36,6 +36,12 @@ def pytest_collection_finish(session):
         fabric.use_user_namespace()  # now, before a test has started a thread
 
 
+def pytest_runtest_setup(item):
+    """Skip before the test starts clients, which a skip at its first partition would leave running."""
+    if item.get_closest_marker("partitions") and (reason := fabric.why_no_namespaces()):
+        pytest.skip(reason)
+
+
 @pytest.fixture(autouse=True)
 def fixed_seed(request):
     """Make the same random choices in every run, except in the long forms."""
