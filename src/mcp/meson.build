@@ -1,6 +1,6 @@
 # JSON-RPC, MCP messages, JSON Schema and the catalog.
 mcp_src = files('ambiguity.c', 'apps.c', 'capabilities.c', 'case_fold.c',
-  'catalog.c', 'catalog_view.c', 'definition.c',
+  'catalog.c', 'catalog_view.c', 'definition.c', 'effect.c',
   'footprint.c', 'headers.c', 'jsonrpc.c', 'note.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
   'resume_token.c', 'schema.c', 'schema_lint.c',
   'schema_portable.c', 'schema_rules.c', 'server_url.c', 'skill.c',

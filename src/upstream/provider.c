@@ -92,7 +92,7 @@ static void confirm_connection(struct upstream *up, struct call *call)
 
 	upstream_start_lister(up, &call->affinity_key, call->context.caller.identity.user);
 	if (login_lists_only_connect(up))
-		login_send_link(up, call,
+		login_send_link(up, call, EFFECT_UNSTATED,
 		                "your account is connected, and the tools should appear in a "
 		                "moment. If they do not, connect it again",
 		                NULL);
@@ -121,7 +121,7 @@ static void start_with_credential(struct upstream *up, struct call *call, const 
 	if (call_reroute(call, REROUTE_CANNOT_START))
 		return;
 	(void)snprintf(text, sizeof text, "%.64s: %.900s", up->config->name, reason);
-	provider_result_send(call, (struct bytes_view){NULL, 0}, text);
+	provider_result_refuse(call, text, NULL);
 }
 
 static void upstream_start_call(struct provider *provider, struct call *call)

@@ -120,7 +120,7 @@ static void fuzz_limit_error(const uint8_t *data, size_t size)
 	assert(first.limit > PRINCIPAL_LIMIT_NONE && first.limit < PRINCIPAL_LIMITS);
 	assert(first.retry_ms > 0 && first.retry_ms <= 3600 * 1000);
 	json_decref(error);
-	error = limit_error_new(first, NULL, NULL);
+	error = limit_error_new(first, EFFECT_NONE, NULL, NULL);
 	buf_init(&b, SIZE_MAX);
 	rpc_put_error_object(&b, NULL, error);
 	json_decref(error);

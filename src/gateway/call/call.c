@@ -40,6 +40,17 @@ bool gateway_call_is_keyed(const struct gateway_call *call)
 	       json_object_get(call->request, MCP_IDEMPOTENCY_KEY) != NULL;
 }
 
+enum call_effect gateway_call_effect(const struct gateway_call *call)
+{
+	if (call->retryable)
+		return EFFECT_UNSTATED;
+	if (!call->undispatched || call->begin.duplicate)
+		return EFFECT_UNKNOWN;
+	if (call->replication == CALL_JOURNALED)
+		return EFFECT_NONE;
+	return effect_of_rejected_attempt(call_context_attempt(call->request));
+}
+
 bool gateway_call_is_executor(const struct gateway_call *call)
 {
 	return (1U << call->state &

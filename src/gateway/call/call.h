@@ -254,6 +254,9 @@ bool gateway_call_is_executor(const struct gateway_call *call);
 bool gateway_call_has_listeners(const struct gateway_call *call);
 /* Return whether the call's request had an Idempotency-Key, so that a proxy may send it again. */
 bool gateway_call_is_keyed(const struct gateway_call *call);
+/* Return what this node can prove about a call that it fails now. Unless the call owns its journal,
+ * that depends on whether a proxy may have sent it before. */
+enum call_effect gateway_call_effect(const struct gateway_call *call);
 /* Return whether the call must have a journal before it is dispatched. */
 static inline bool gateway_call_needs_journal(const struct gateway_call *call)
 {

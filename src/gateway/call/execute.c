@@ -185,8 +185,7 @@ static void on_call_decision(struct gateway_call *call, const char *denial)
 		gateway_call_set_state(call, CALL_ROUTING);
 		call->undispatched = true;
 		gateway_call_fail(call, RPC_REJECTED,
-		                  "this attempt was not executed: its upstream kept moving between "
-		                  "nodes. Retry later");
+		                  "the upstream kept moving between nodes; retry later");
 	}
 }
 

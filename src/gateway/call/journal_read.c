@@ -143,7 +143,7 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 /* Send the call's clients to a node that can decrypt its journal. */
 static void turn_clients_away(struct gateway_call *call)
 {
-	static const char message[] = SEALING_UNAVAILABLE_MESSAGE ": try another node";
+	static const char message[] = SEALING_UNAVAILABLE_MESSAGE;
 
 	gateway_call_abort_queue(call, &call->status_waiters, ABORT_UNAVAILABLE, message);
 	gateway_call_abort_subscribers(call, ABORT_NODE_UNAVAILABLE, message);
@@ -461,9 +461,8 @@ static void on_journal_deleted(struct gateway_call *call)
 	else if (call->id != NULL && !call->retryable)
 		gateway_call_respond_tool_error(call, CALL_DUPLICATE_MESSAGE);
 	gateway_call_enter(call, CALL_DONE);
-	gateway_call_abort_subscribers(
-	    call, call->id != NULL ? ABORT_RESEND : ABORT_UNAVAILABLE,
-	    "the result of this call is no longer stored: send the request again");
+	gateway_call_abort_subscribers(call, call->id != NULL ? ABORT_RESEND : ABORT_UNAVAILABLE,
+	                               "the result of this call is no longer stored");
 	fail_status_queries(call, ABORT_TASK_GONE, "task no longer exists");
 }
 
@@ -605,7 +604,6 @@ void gateway_call_continue(struct gateway_call *call)
 		reconcile(call);
 	gateway_call_answer_status_queries(call);
 	if (call->state == CALL_DONE)
-		fail_status_queries(call, ABORT_UNAVAILABLE,
-		                    "the task's status has changed: try again");
+		fail_status_queries(call, ABORT_UNAVAILABLE, "the task's status has changed");
 	gateway_call_follow_journal(call);
 }

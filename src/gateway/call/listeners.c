@@ -1,7 +1,5 @@
 #include "gateway/call/listeners.h"
 
-#include <stdio.h>
-
 #include "gateway/call/forwarded.h"
 #include "gateway/call/record.h"
 #include "gateway/call/relay.h"
@@ -63,35 +61,37 @@ void gateway_call_send_task(struct gateway_call *call)
 	}
 }
 
+static enum call_effect effect_of_abort(const struct gateway_call *call, enum abort_reason reason)
+{
+	const bool stayed_here = call->replication == CALL_LOCAL && call->begin.after == 0;
+
+	if (call->retryable)
+		return EFFECT_UNSTATED;
+	if (reason == ABORT_NOT_EXECUTED || (call->undispatched && stayed_here))
+		return EFFECT_NONE;
+	return EFFECT_UNKNOWN;
+}
+
 void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribers,
                               enum abort_reason reason, const char *message)
 {
 	struct subscriber *s;
 
-	while ((s = gateway_call_take_subscriber(subscribers)) != NULL)
+	while ((s = gateway_call_take_subscriber(subscribers)) != NULL) {
+		s->effect = effect_of_abort(call, reason);
 		s->ops->abort(s, call->id, reason, message);
+	}
 }
 
 void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
                                     const char *message)
 {
-	/* An earlier attempt by this node or by a proxy may have reached its target. */
-	const bool may_have_started = reason == ABORT_NODE_UNAVAILABLE ||
-	                              (reason == ABORT_UNAVAILABLE &&
-	                               (call->begin.after != 0 || gateway_call_is_keyed(call)));
-	char text[256];
-
 	if (call->state == CALL_DONE && call->undispatched && call->forward.target == 0 &&
 	    !queue_empty(&call->subscribers))
 		gateway_call_record(call,
 		                    reason == ABORT_CANCELED ? CALL_OUTCOME_CANCELED
 		                                             : CALL_OUTCOME_UNAVAILABLE,
 		                    message);
-	/* Unless a proxy resends the request, the model reads this and may repeat the call. */
-	if (may_have_started && !call->retryable) {
-		(void)snprintf(text, sizeof text, "%s. " CALL_UNFINISHED_MESSAGE, message);
-		message = text;
-	}
 	gateway_call_abort_queue(call, &call->subscribers, reason, message);
 }
 
@@ -104,6 +104,9 @@ void gateway_call_end_canceled(struct gateway_call *call)
 
 void gateway_call_end_without_session(struct gateway_call *call)
 {
+	if (call->state == CALL_RUNNING && !call->retryable && !call->gateway->closing)
+		gateway_call_record(call, CALL_OUTCOME_UNKNOWN,
+		                    "its session ended during the call");
 	gateway_call_enter(call, CALL_DONE);
 	gateway_call_abort_subscribers(call, ABORT_SESSION_GONE, "Session not found");
 }

@@ -7,10 +7,6 @@
 /* Error for the subscribers of a canceled call. */
 #define CALL_CANCELED_MESSAGE "the request was cancelled"
 
-/* Ends an error about a mutating call that has started, or may have. */
-#define CALL_UNFINISHED_MESSAGE \
-	"The call may have taken effect, or may still do so. Check before retrying"
-
 /* Register s to receive the call's notifications and result. */
 void gateway_call_subscribe(struct gateway_call *call, struct subscriber *s);
 
@@ -33,8 +29,7 @@ void gateway_call_abort_queue(struct gateway_call *call, struct queue *subscribe
                               enum abort_reason reason, const char *message);
 
 /* End the subscribers that wait for the call's result. Records a call that is done and that no node
- * has executed. If the reason leaves the outcome of a mutating call open, the message is followed
- * by CALL_UNFINISHED_MESSAGE. */
+ * has executed. */
 void gateway_call_abort_subscribers(struct gateway_call *call, enum abort_reason reason,
                                     const char *message);
 

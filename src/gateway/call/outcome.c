@@ -89,7 +89,15 @@ void gateway_call_complete(struct gateway_call *call)
 
 void gateway_call_fail(struct gateway_call *call, int code, const char *message)
 {
+	const enum call_effect effect = gateway_call_effect(call);
+	AUTO_BUF described = buf_with_limit(SIZE_MAX);
 	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
+
+	message = effect_describe(&described, effect, message, NULL);
+	if (effect == EFFECT_UNKNOWN) {
+		gateway_call_finish_tool_error(call, message);
+		return;
+	}
 
 	if (!call->undispatched || code == RPC_INTERNAL_ERROR)
 		gateway_call_record(call, CALL_OUTCOME_ERROR, message);
@@ -105,9 +113,15 @@ void gateway_call_fail(struct gateway_call *call, int code, const char *message)
 
 void gateway_call_fail_limited(struct gateway_call *call, enum principal_limit limit)
 {
-	json_auto_t *error = limit_error_new((struct limit_rejection){limit, 0}, NULL,
-	                                     call_context_get(call->request).request_id);
+	const enum call_effect effect = gateway_call_effect(call);
+	json_auto_t *error = NULL;
 
+	if (effect == EFFECT_UNKNOWN) {
+		gateway_call_fail(call, RPC_REJECTED, principal_limit_cause(limit));
+		return;
+	}
+	error = limit_error_new((struct limit_rejection){limit, 0}, effect, NULL,
+	                        call_context_get(call->request).request_id);
 	gateway_call_record(call, CALL_OUTCOME_LIMITED, principal_limit_name(limit));
 	buf_reset(&call->response);
 	rpc_put_error_object(&call->response, call->id, error);
@@ -184,14 +198,14 @@ static void complete_by_policy(struct gateway_call *call, enum call_outcome outc
 	gateway_call_complete(call);
 }
 
-/* An earlier attempt of a read-only call may have run. */
 void gateway_call_deny(struct gateway_call *call, const char *reason)
 {
+	AUTO_BUF described = buf_with_limit(SIZE_MAX);
+
 	call->undispatched = true;
 	call->audit.denial = CALL_OUTCOME_FORBIDDEN;
-	complete_by_policy(
-	    call, CALL_OUTCOME_FORBIDDEN,
-	    call->retryable ? "Denied by policy" : "Denied by policy, and not executed", reason);
+	complete_by_policy(call, CALL_OUTCOME_FORBIDDEN, "Denied by policy",
+	                   effect_describe(&described, gateway_call_effect(call), reason, NULL));
 }
 
 /* In the audit log, "forbidden" means that a call was not executed. */

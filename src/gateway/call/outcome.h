@@ -14,7 +14,9 @@
  * none. */
 void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text);
 
-/* End the call with a JSON-RPC error. A provider that is still running it is canceled. */
+/* End the call with a JSON-RPC error. A provider that is still running it is canceled. message is
+ * only the cause: this adds gateway_call_effect(), and sends a tool error instead if that is
+ * unknown. */
 void gateway_call_fail(struct gateway_call *call, int code, const char *message);
 
 /* Complete a call that has not been dispatched with the error for a per-principal limit. */

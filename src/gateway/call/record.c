@@ -40,6 +40,8 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 	call->audit.recorded = true;
 	record = gateway_call_describe(call, &stored);
 	record.outcome = call->audit.denial != CALL_OUTCOME_OK ? call->audit.denial : outcome;
+	if (outcome == CALL_OUTCOME_UNAVAILABLE && gateway_call_effect(call) == EFFECT_UNKNOWN)
+		record.outcome = CALL_OUTCOME_UNKNOWN;
 	record.reason = reason;
 	record.timed_out = call->invocation.timed_out;
 	record.unanswered = call->invocation.unanswered;

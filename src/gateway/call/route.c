@@ -45,7 +45,7 @@ bool gateway_call_is_cluster_wide(const struct gateway_call *call)
 static void reject_unaudited(struct gateway_call *call)
 {
 	call->begin.error_code = RPC_REJECTED;
-	call->begin.error = "this call was not executed: its audit record cannot be written. An "
+	call->begin.error = "the call's audit record cannot be written. An "
 	                    "operator must check the audit_log alarm in `erlmcp-admin status`";
 }
 
@@ -78,7 +78,7 @@ static bool write_ahead(struct gateway_call *call)
 	if (audit_log_rejects_user(call->gateway->audit, record.user)) {
 		call->audit.denial = CALL_OUTCOME_LIMITED;
 		call->begin.error_code = RPC_REJECTED;
-		call->begin.error = "this call was not executed: this user's mutating calls have "
+		call->begin.error = "this user's mutating calls have "
 		                    "filled their daily share of the audit log. Retry later, or "
 		                    "ask an operator to raise audit_log_files";
 		return false;
@@ -110,11 +110,11 @@ static bool prefers_node_with_key(const struct gateway_call *call)
 static void refuse_without_key(struct gateway_call *call)
 {
 	if (call->replication != CALL_LOCAL || call->begin.after != 0) {
-		reject(call, RPC_REJECTED, SEALING_REFUSAL_MESSAGE);
+		reject(call, RPC_REJECTED, SEALING_UNAVAILABLE_MESSAGE);
 		return;
 	}
 	gateway_call_enter(call, CALL_DONE);
-	gateway_call_abort_subscribers(call, ABORT_RESEND, SEALING_REFUSAL_MESSAGE);
+	gateway_call_abort_subscribers(call, ABORT_RESEND, SEALING_UNAVAILABLE_MESSAGE);
 }
 
 static void execute_here(struct gateway_call *call)
@@ -269,7 +269,7 @@ void gateway_call_route(struct gateway_call *call)
 	gateway_call_enter(call, CALL_ROUTING);
 	if (gateway_call_routing_is_overdue(call))
 		reject(call, RPC_REJECTED,
-		       "this attempt was not executed: no node could take it within the upstream's "
+		       "no node could take the call within the upstream's "
 		       "timeout. Retry later, or ask an operator to check `erlmcp-admin status`");
 	else if (lacks_key(call) &&
 	         placement_policy_choose_other(placement_policy_of(call->gateway),

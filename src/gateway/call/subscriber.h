@@ -11,6 +11,7 @@
 #include "gateway/core/session.h"
 #include "lib/base/cursor.h"
 #include "lib/base/queue.h"
+#include "mcp/effect.h"
 
 struct access_target;
 struct gateway_call;
@@ -81,6 +82,7 @@ struct subscriber_ops {
 	void (*send_status)(struct subscriber *s, const struct task_status *status);
 	/* is_allowed() has returned false. is_tool is whether the call is known to be of a tool. */
 	void (*deny)(struct subscriber *s, const json_t *id, bool is_tool);
+	/* message is only the cause. The transport adds advice, and whether the call has run. */
 	void (*abort)(struct subscriber *s, const json_t *id, enum abort_reason reason,
 	              const char *message);
 };
@@ -105,6 +107,10 @@ struct subscriber {
 	uint32_t stream; /* of the journal, or 0 while there is none */
 	uint64_t event;
 	double progress; /* negative if none */
+
+	/* Set before ops->abort(): what this attempt did, apart from any that a proxy made before.
+	 */
+	enum call_effect effect;
 
 	/* Private to the call: */
 	struct gateway_call *call; /* NULL unless it is subscribed */

@@ -22,8 +22,8 @@ struct retained {
 };
 
 /* Error message for a request that is rejected because retained_fits() returned false. */
-#define MCP_OVERLOADED                                                                          \
-	"this attempt was not executed: pending requests have reached the node's memory limit " \
+#define MCP_OVERLOADED                                           \
+	"pending requests have reached the node's memory limit " \
 	"(mcp_request_bytes_max)"
 
 /* Add the estimated size of a parsed message to the gateway's memory usage for pending requests,

@@ -24,8 +24,6 @@ struct session_id;
 /* Why a node for which sealing_is_available() is false turns a request away. */
 #define SEALING_UNAVAILABLE_MESSAGE \
 	"this node cannot use the cluster's secrets_key_file (alarm secrets_key)"
-#define SEALING_REFUSAL_MESSAGE \
-	SEALING_UNAVAILABLE_MESSAGE "; this attempt was not executed: try another node"
 
 /* What a client gets instead of a response that cannot be unsealed. */
 #define UNDECRYPTABLE_MESSAGE                                                                \

@@ -112,11 +112,6 @@ bool mcp_session_decode(const struct session_id *id, struct ipc_session stored,
  * to a JSON member of this name, so that it becomes part of the request digest. */
 #define MCP_IDEMPOTENCY_KEY "idempotency-key"
 
-/* Ends the error with which a node that has no quorum rejects a tool call with such a key. The
- * node cannot look up the key, and the client of a proxy sees only the last attempt's error. */
-#define MCP_RESEND_WARNING \
-	". If a proxy resent this request, an earlier attempt may have taken effect"
-
 /* Create the session call->id for the gateway's own data; clients cannot access it. It is charged
  * to principal, or to no client if that is NULL. protocol is the MCP version to record, or NULL.
  * The session expires after ttl_ms without use. call->done receives the result. */

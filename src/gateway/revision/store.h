@@ -68,6 +68,9 @@ CHECKED bool revision_on_confirmed_read(struct gateway *gw);
 /* Return when this node last put a revision in force, in monotonic microseconds, or 0. */
 int64_t revision_loaded_us(const struct gateway *gw);
 
+/* Return the Unix time in milliseconds at which a revision last replaced another, or 0. */
+int64_t revision_replaced_ms(const struct gateway *gw);
+
 /* Return the latest revision that this node knows. While its number is 0, and only then, the node's
  * own files may be put in force. */
 struct revision revision_current(const struct gateway *gw);

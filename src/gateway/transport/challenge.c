@@ -5,63 +5,46 @@
 
 #include "gateway/auth/resource_server.h"
 #include "gateway/core/state.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "lib/http/head.h"
 #include "lib/http/response.h"
-
-static void send_challenge(struct mcp_request *request, unsigned http_status, const char *challenge,
-                           const char *content_type, const char *body)
-{
-	const struct http_field fields[] = {
-	    {"WWW-Authenticate", challenge},
-	    {"Access-Control-Allow-Origin", "*"},
-	    {"Access-Control-Expose-Headers", "WWW-Authenticate, X-Request-Id"},
-	    {NULL, NULL},
-	};
-
-	request_respond(request, &(struct http_response){.code = http_status,
-	                                                 .content_type = content_type,
-	                                                 .headers = fields,
-	                                                 .body = body,
-	                                                 .len = strlen(body)});
-}
 
 static void send_bearer_challenge(struct mcp_request *request, unsigned http_status,
                                   const char *error, const char *reason)
 {
 	char message[512] = "Authentication required. Send the header Authorization: Bearer TOKEN";
 	char challenge[64] = "Bearer";
-	char body[sizeof message + 128];
-	AUTO_BUF quoted = {0};
+	const struct rejection rejection = {.form = REJECTION_TEXT,
+	                                    .http_status = http_status,
+	                                    .cause = message,
+	                                    .challenge = challenge};
 
 	if (error != NULL) {
 		(void)snprintf(challenge, sizeof challenge, "Bearer error=\"%s\"", error);
 		(void)snprintf(message, sizeof message, "Authentication failed: %s", reason);
 	}
-	(void)snprintf(body, sizeof body, "%s\n", request_quote_id(request, &quoted, message));
-	send_challenge(request, http_status, challenge, "text/plain; charset=utf-8", body);
+	rejection_send(request, NULL, &rejection);
 }
 
-/* The body has the format of RFC 6749, 5.2, which clients show to the user. */
+/* Clients show the description in the body to the user. */
 static void send_oauth_challenge(struct mcp_request *request, unsigned http_status,
                                  const char *error, const char *reason)
 {
-	const char *description = error != NULL
-	                              ? reason
-	                              : "authentication required: log in with OAuth, and send the "
-	                                "header Authorization: Bearer TOKEN";
 	AUTO_BUF challenge = buf_with_limit(HTTP_HEAD_MAX);
-	AUTO_BUF quoted = {0};
-	char body[512];
+	struct rejection rejection = {.form = REJECTION_OAUTH_ERROR,
+	                              .http_status = http_status,
+	                              .cause = reason,
+	                              .oauth_error = error};
 
-	oauth_put_challenge(&request->auth, &challenge, error, description);
-	(void)snprintf(body, sizeof body,
-	               "{\"error\":\"%.32s\",\"error_description\":\"%.400s\"}\n",
-	               error == NULL ? "unauthorized" : error,
-	               request_quote_id(request, &quoted, description));
-	send_challenge(request, http_status,
-	               buf_text(&challenge) == NULL ? "Bearer" : buf_text(&challenge),
-	               "application/json", body);
+	if (error == NULL) {
+		rejection.oauth_error = "unauthorized";
+		rejection.cause = "authentication required: log in with OAuth, and send the "
+		                  "header Authorization: Bearer TOKEN";
+	}
+	oauth_put_challenge(&request->auth, &challenge, error, rejection.cause);
+	rejection.challenge = buf_text(&challenge) == NULL ? "Bearer" : buf_text(&challenge);
+	rejection_send(request, NULL, &rejection);
 }
 
 /* error is a code of RFC 6750, 3.1, or NULL if the request has no credential. */
@@ -77,15 +60,16 @@ static void reject_token(struct mcp_request *request, unsigned http_status, cons
 /* The delay is short because the retry may reach another node. */
 static void send_unverifiable(struct mcp_request *request)
 {
-	char reason[512];
-	struct buf text = buf_with_limit(SIZE_MAX);
+	char cause[512];
+	const struct rejection rejection = {.http_status = 503,
+	                                    .rpc_code = RPC_REJECTED,
+	                                    .cause = cause,
+	                                    .advice = "try another node",
+	                                    .retry_after_s = 1};
 
-	(void)snprintf(reason, sizeof reason,
-	               "cannot verify the credential: %s; this attempt was not executed: try "
-	               "another node%s",
-	               request->auth.reason, request_resend_warning(request));
-	request_put_error(request, &text, NULL, RPC_REJECTED, reason, NULL);
-	request_send_buf(request, 503, &(struct http_field){"Retry-After", "1"}, &text);
+	(void)snprintf(cause, sizeof cause, "cannot verify the credential: %s",
+	               request->auth.reason);
+	rejection_send(request, NULL, &rejection);
 }
 
 void challenge_send(struct mcp_request *request, enum auth_result result)

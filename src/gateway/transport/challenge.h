@@ -9,7 +9,7 @@ struct mcp_request;
 /* Respond to a request that auth_check() has just denied, or to a CORS preflight request. */
 void challenge_send_initial(struct mcp_request *request, enum auth_result result);
 
-/* Respond to a request that has not been executed because of its credential, for the reason in
+/* Reject a request because of its credential, for the reason in
  * request->auth. Not for subrequests. */
 void challenge_send(struct mcp_request *request, enum auth_result result);
 

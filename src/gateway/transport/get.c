@@ -7,6 +7,7 @@
 #include "gateway/revision/store.h"
 #include "gateway/transport/legacy_sse.h"
 #include "gateway/transport/listener.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
@@ -147,7 +148,6 @@ static void start_stream(struct mcp_request *request, struct ipc_session stored)
 
 static void on_session_lookup(struct replica_request *lookup, const struct ipc_reply *reply)
 {
-	static const struct http_field allow[] = {{"Allow", "POST, DELETE"}, {NULL, NULL}};
 	struct mcp_request *request = CONTAINER_OF(lookup, struct mcp_request, lookup);
 	const struct session_id id = request->session.id;
 	struct ipc_session stored;
@@ -161,7 +161,8 @@ static void on_session_lookup(struct replica_request *lookup, const struct ipc_r
 	} else if (request->last_event.stream != 0 &&
 	           !has_stream(stored, request->last_event.stream)) {
 		/* The response has been delivered already, or has expired. */
-		request_respond(request, &(struct http_response){.code = 405, .headers = allow});
+		request_send_error(request, 405, NULL, RPC_REJECTED,
+		                   "the response to this call is no longer stored");
 	} else {
 		request->gateway->process = reply->first;
 		start_stream(request, stored);

@@ -28,6 +28,7 @@
 #include "gateway/limits/quota.h"
 #include "gateway/placement/placement.h"
 #include "gateway/transport/get.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
@@ -213,16 +214,18 @@ static void legacy_sink_end(struct response_sink *o)
 
 struct response_sink *legacy_sse_open_sink(struct mcp_request *request)
 {
+	static const struct rejection backlogged = {
+	    .http_status = 429,
+	    .rpc_code = RPC_REJECTED,
+	    .cause = "too many of the session's responses wait to be replicated",
+	    .advice = "send requests more slowly"};
 	struct legacy_sink *sink;
 
 	if (request->message.kind == RPC_REQUEST &&
 	    append_backlog(request->gateway, &request->session.id, MCP_STREAM_SESSION) >=
 	        APPEND_BACKLOG_MAX) {
 		request->overloaded = true;
-		request_send_error(
-		    request, 429, request->message.id, RPC_REJECTED,
-		    "this attempt was not executed: too many of the session's responses "
-		    "wait to be replicated; send requests more slowly");
+		rejection_send(request, NULL, &backlogged);
 		return NULL;
 	}
 	sink = calloc(1, sizeof *sink);

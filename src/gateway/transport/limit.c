@@ -5,15 +5,15 @@
 #include "gateway/core/retained.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/limits/quota.h"
+#include "gateway/transport/attempt.h"
 #include "gateway/transport/post.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "mcp/jsonrpc.h"
 
 static bool reject(struct mcp_request *request, enum principal_limit limit, uint32_t retry_ms)
 {
-	request_send_limited(request,
-	                     request->message.kind == RPC_REQUEST ? request->message.id : NULL,
-	                     (struct limit_rejection){limit, retry_ms}, NULL);
+	request_send_limited(request, NULL, (struct limit_rejection){limit, retry_ms});
 	return false;
 }
 
@@ -51,6 +51,34 @@ bool limit_admit_transfer(struct mcp_request *request)
 }
 
 /* --- PHASE_LIMIT ----------------------------------------------------------------------------- */
+
+/* Return whether the request may still turn out to join an earlier attempt. */
+static bool may_join_journal(const struct mcp_request *request)
+{
+	if (!attempt_may_repeat_call(request) || request->marker_state == MARKER_ABSENT)
+		return false;
+	/* Its subrequests cannot respond with the status that an unmarked request keeps. */
+	return request->content != CONTENT_ENCLOSED_CALL || request->attempt == ATTEMPT_RESEND;
+}
+
+/* Looking for a journal costs as much as resuming a stream, and is limited in the same way. */
+static bool reject_unless_resent(struct mcp_request *request, enum principal_limit limit,
+                                 uint32_t retry_ms)
+{
+	const int64_t now_us = frontend_now_us(request->gateway->frontend);
+
+	if (!may_join_journal(request) ||
+	    quota_take(request->limit.account, QUOTA_BUCKET_CONTROL, 1, now_us) != 0)
+		return reject(request, limit, retry_ms);
+	request->limit.exceeded = (struct limit_rejection){limit, retry_ms};
+	retained_assign(&request->retained, request->limit.account, false);
+	return true;
+}
+
+static bool has_exceeded_limit(const struct mcp_request *request)
+{
+	return request->limit.exceeded.limit != PRINCIPAL_LIMIT_NONE;
+}
 
 /* Return whether a message continues or ends earlier work, and cannot start a call. */
 static bool is_control_message(const struct mcp_request *request, const struct rpc_message *m)
@@ -94,13 +122,15 @@ static bool admit_rate(struct mcp_request *request, bool control)
 
 	if (request->legacy_sse && request->sink != NULL)
 		return true;
+	if (has_exceeded_limit(request))
+		return true;
 	request->limit.bucket =
 	    control || (request->http_method == HTTP_METHOD_GET && request->has_session_id)
 	        ? QUOTA_BUCKET_CONTROL
 	        : QUOTA_BUCKET_WORK;
 	retry_ms = quota_take(request->limit.account, request->limit.bucket, 1,
 	                      frontend_now_us(request->gateway->frontend));
-	return retry_ms == 0 || reject(request, PRINCIPAL_LIMIT_RATE, retry_ms);
+	return retry_ms == 0 || reject_unless_resent(request, PRINCIPAL_LIMIT_RATE, retry_ms);
 }
 
 /* A subrequest's memory was admitted as part of its parent. Control messages are held only while
@@ -113,13 +143,13 @@ static bool admit_message(struct mcp_request *request, bool control)
 		return true;
 	retained_charge(&request->retained, request->gateway, request->root);
 	retained_assign(&request->retained, request->limit.account,
-	                request->entry != NULL && !control);
+	                request->entry != NULL && !control && !has_exceeded_limit(request));
 	limit = retained_exceeded_limit(&request->retained);
 	if (limit == PRINCIPAL_LIMIT_REQUEST_BYTES &&
 	    (request->sink != NULL || (control && !json_is_array(request->root))))
 		limit = PRINCIPAL_LIMIT_NONE;
-	if (limit != PRINCIPAL_LIMIT_NONE)
-		return reject(request, limit, 0);
+	if (limit != PRINCIPAL_LIMIT_NONE && !reject_unless_resent(request, limit, 0))
+		return false;
 	return request->sink != NULL || post_check_memory(request);
 }
 
@@ -131,26 +161,40 @@ static bool admit_late_call(struct mcp_request *request)
 		return true;
 	retained_assign(&request->retained, request->limit.account, true);
 	return quota_within(request->limit.account, QUOTA_CALLS, 1) ||
-	       reject(request, PRINCIPAL_LIMIT_CALLS, 0);
+	       reject_unless_resent(request, PRINCIPAL_LIMIT_CALLS, 0);
+}
+
+static bool admit_open_request(struct mcp_request *request, bool control)
+{
+	if (control || request->sink != NULL)
+		return true;
+	return quota_within(request->limit.account, QUOTA_CONNECTIONS, 1) ||
+	       reject_unless_resent(request, PRINCIPAL_LIMIT_CONNECTIONS, 0);
 }
 
 bool limit_admit_request(struct mcp_request *request)
 {
+	const struct limit_rejection exceeded = request->limit.exceeded;
 	bool control;
 
+	if (has_exceeded_limit(request) && !may_join_journal(request))
+		return reject(request, exceeded.limit, exceeded.retry_ms);
 	if (request->limit.admitted)
-		return admit_late_call(request);
+		return has_exceeded_limit(request) || admit_late_call(request);
 	request->limit.admitted = true;
+	/* A subrequest inherits the limit that its parent exceeds, but pays for its own lookup. */
+	if (has_exceeded_limit(request) &&
+	    !reject_unless_resent(request, exceeded.limit, exceeded.retry_ms))
+		return false;
 	control = has_control_message(request);
-	if (!control && request->sink == NULL &&
-	    !quota_within(request->limit.account, QUOTA_CONNECTIONS, 1))
-		return reject(request, PRINCIPAL_LIMIT_CONNECTIONS, 0);
-	return admit_rate(request, control) && admit_message(request, control);
+	return admit_open_request(request, control) && admit_rate(request, control) &&
+	       admit_message(request, control);
 }
 
 void limit_split_batch(struct mcp_request *request)
 {
-	quota_refund(request->limit.account, request->limit.bucket);
+	if (!has_exceeded_limit(request))
+		quota_refund(request->limit.account, request->limit.bucket);
 }
 
 void limit_release(struct mcp_request *request)

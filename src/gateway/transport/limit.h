@@ -11,7 +11,10 @@ struct mcp_request;
 bool limit_admit_transfer(struct mcp_request *request);
 
 /* PHASE_LIMIT: charge the request to its principal and to the node. It is charged once, however
- * often the phase runs. Returns false after sending an error. */
+ * often the phase runs. Returns false after sending an error.
+ *
+ * A resend must not lose its result to a limit, least of all one that its first attempt has filled.
+ * It continues with request->limit.exceeded set until its journal has been looked up. */
 bool limit_admit_request(struct mcp_request *request);
 
 /* Return the token that a batch has taken, because each of its messages now takes one. */

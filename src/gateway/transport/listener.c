@@ -9,6 +9,7 @@
 #include "gateway/catalog/subscribe.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/response.h"
 #include "lib/base/json_text.h"
 #include "lib/net/limits.h"

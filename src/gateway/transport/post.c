@@ -5,9 +5,9 @@
 
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
-#include "gateway/transport/result.h"
 #include "lib/base/json_text.h"
 #include "upstream/core/state.h"
 #include "upstream/forward_headers.h"
@@ -54,19 +54,14 @@ static bool arguments_are_valid(const struct catalog_entry *entry, const json_t 
 	return valid;
 }
 
-void gateway_send_tool_error(struct response *response, json_t *id, const char *prefix,
-                             const char *reason)
+void gateway_send_tool_error(struct response *response, const char *prefix, const char *reason)
 {
-	AUTO_BUF quoted = {0};
-	AUTO_BUF result = buf_with_limit(SIZE_MAX);
-	json_auto_t *tool_error = NULL;
+	struct rejection rejection = {.form = REJECTION_TOOL_ERROR, .http_status = 200};
+	AUTO_BUF cause = buf_with_limit(SIZE_MAX);
 
-	tool_error = json_pack(
-	    "{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
-	    json_sprintf("%s%s", prefix, request_quote_id(response->request, &quoted, reason)),
-	    "isError", true);
-	rpc_put_value(&result, tool_error);
-	gateway_send_result(response, id, &result);
+	buf_printf(&cause, "%s%s", prefix, reason);
+	rejection.cause = buf_text(&cause) != NULL ? buf_text(&cause) : reason;
+	response_reject(response, NULL, &rejection);
 }
 
 /* Invalid tool arguments are reported in a tool result, so that the model can correct them. */
@@ -83,8 +78,7 @@ bool gateway_validate_arguments(struct response *response, const json_t *root,
 		                    reason);
 		return false;
 	}
-	gateway_send_tool_error(response, json_object_get(root, "id"),
-	                        "Invalid arguments: ", reason);
+	gateway_send_tool_error(response, "Invalid arguments: ", reason);
 	return false;
 }
 
@@ -224,12 +218,16 @@ bool post_check_memory(struct mcp_request *request)
 {
 	const bool single = json_is_object(request->root);
 	const bool is_request = single && request->message.kind == RPC_REQUEST;
+	const struct rejection rejection = {.http_status =
+	                                        is_request && !request->legacy_sse ? 200 : 429,
+	                                    .rpc_code = RPC_REJECTED,
+	                                    .cause = MCP_OVERLOADED,
+	                                    .advice = "retry later"};
 
 	if ((single && !is_request && request->retained.bytes <= SMALL_MESSAGE_BYTES) ||
 	    retained_fits(&request->retained))
 		return true;
 	request->overloaded = true;
-	request_send_error(request, is_request && !request->legacy_sse ? 200 : 429,
-	                   is_request ? request->message.id : NULL, RPC_REJECTED, MCP_OVERLOADED);
+	rejection_send(request, NULL, &rejection);
 	return false;
 }

@@ -26,7 +26,6 @@ bool post_check_memory(struct mcp_request *request);
 
 /* Respond with a tool result that has isError set. Its text is prefix and reason, which must be
  * UTF-8, followed by the request ID. */
-void gateway_send_tool_error(struct response *response, json_t *id, const char *prefix,
-                             const char *reason);
+void gateway_send_tool_error(struct response *response, const char *prefix, const char *reason);
 
 #endif

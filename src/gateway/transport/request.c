@@ -1,13 +1,10 @@
 #include "gateway/transport/request.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <string.h>
 
 #include "gateway/access/rules.h"
 #include "gateway/audit/audit.h"
 #include "gateway/audit/client.h"
-#include "gateway/core/sealing.h"
 #include "gateway/core/session.h"
 #include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
@@ -131,24 +128,6 @@ void request_add_label(const struct mcp_request *request, enum access_label type
 		request->sink->label(request->sink, type, target);
 }
 
-/* --- Errors ---------------------------------------------------------------------------------- */
-
-const char *request_quote_id(struct mcp_request *request, struct buf *b, const char *message)
-{
-	if (request->failure == NULL)
-		request->failure = strdup(message);
-	buf_init(b, SIZE_MAX);
-	return call_record_quote_id(b, message, request->id);
-}
-
-void request_put_error(struct mcp_request *request, struct buf *text, const json_t *id,
-                       int rpc_code, const char *reason, json_t *data)
-{
-	AUTO_BUF quoted = {0};
-
-	rpc_put_error(text, id, rpc_code, request_quote_id(request, &quoted, reason), data);
-}
-
 void request_send_buf(struct mcp_request *request, unsigned http_status,
                       const struct http_field *extra, struct buf *text)
 {
@@ -156,87 +135,6 @@ void request_send_buf(struct mcp_request *request, unsigned http_status,
 	    request, http_status, extra,
 	    (struct bytes_view){text->base, buf_status(text) == ST_OK ? text->len : 0});
 	buf_close(text);
-}
-
-void request_send_error(struct mcp_request *request, unsigned http_status, const json_t *id,
-                        int rpc_code, const char *reason)
-{
-	struct buf text = buf_with_limit(SIZE_MAX);
-
-	request_put_error(request, &text, id, rpc_code, reason, NULL);
-	request_send_buf(request, http_status, NULL, &text);
-}
-
-bool request_reject(struct mcp_request *request, unsigned http_status, int rpc_code,
-                    const char *reason)
-{
-	request_send_error(request, http_status, request->message.id, rpc_code, reason);
-	return false;
-}
-
-const char *request_resend_warning(const struct mcp_request *request)
-{
-	/* A tool that is read-only now may have been mutating at the first attempt. */
-	const bool may_be_call = request->method == NULL
-	                             ? request->http_method == HTTP_METHOD_POST
-	                             : strcmp(request->method->name, "tools/call") == 0;
-
-	return request->has_idempotency_key && may_be_call ? MCP_RESEND_WARNING : "";
-}
-
-void request_send_unavailable(struct mcp_request *request, const json_t *id, enum status st)
-{
-	char reason[256];
-
-	(void)snprintf(reason, sizeof reason,
-	               "%s; this attempt was not executed: try another node%s", status_text(st),
-	               request_resend_warning(request));
-	request_send_error(request, 503, id, RPC_REJECTED, reason);
-}
-
-void request_send_keyless(struct mcp_request *request, const json_t *id)
-{
-	request_send_error(request, 503, id, RPC_REJECTED, SEALING_REFUSAL_MESSAGE);
-}
-
-void request_note_limited(struct mcp_request *request, enum principal_limit limit)
-{
-	frontend_count_limited(request->gateway->frontend, limit);
-	if (request->has_call) /* a call is recorded by the node that rejected it */
-		return;
-	request->denial = DENIAL_LIMITED;
-	if (request->failure == NULL)
-		request->failure = strdup(principal_limit_name(limit));
-}
-
-void request_send_limited(struct mcp_request *request, const json_t *id,
-                          struct limit_rejection rejection, const json_t *error)
-{
-	json_t *usual = error == NULL ? limit_error_new(rejection, NULL, request->id) : NULL;
-	char seconds[16];
-	struct buf text = buf_with_limit(SIZE_MAX);
-
-	if (error == NULL && usual == NULL) {
-		request_send_unavailable(request, id, ST_NOMEM);
-		return;
-	}
-	(void)snprintf(seconds, sizeof seconds, "%" PRIu32,
-	               (limit_rejection_delay_ms(rejection) + 999) / 1000);
-	rpc_put_error_object(&text, id, error != NULL ? error : usual);
-	json_decref(usual);
-	request_note_limited(request, rejection.limit);
-	request_send_buf(request, 429, &(struct http_field){"Retry-After", seconds}, &text);
-}
-
-void request_send_store_error(struct mcp_request *request, const json_t *id,
-                              enum store_result result)
-{
-	const struct limit_rejection rejection = {principal_limit_of_result(result), 0};
-
-	if (rejection.limit != PRINCIPAL_LIMIT_NONE)
-		request_send_limited(request, id, rejection, NULL);
-	else
-		request_send_error(request, 503, id, RPC_REJECTED, store_result_text(result));
 }
 
 /* --- Audit records --------------------------------------------------------------------------- */

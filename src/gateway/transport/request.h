@@ -22,6 +22,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/restart.h"
+#include "mcp/effect.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/sse.h"
 #include "telemetry/audit/call_record.h"
@@ -32,6 +33,7 @@ struct access_target;
 struct catalog_entry;
 struct http_request;
 struct mcp_request;
+struct postponed_rejection;
 struct quota_account;
 struct response;
 struct server_span;
@@ -63,6 +65,16 @@ enum request_denial {
 	DENIAL_UNAUTHENTICATED, /* no valid credential, or a rejected address, Host or Origin */
 	DENIAL_FORBIDDEN,       /* the caller may not make this request */
 	DENIAL_LIMITED,         /* the caller has reached one of its limits */
+};
+
+/* What a request contains, as far as that matters for its errors (attempt.h). */
+enum request_content {
+	CONTENT_UNREAD,          /* a body that may have a tools/call */
+	CONTENT_TOOL_CALL,       /* a tools/call, or the resumption of one */
+	CONTENT_TASK_CALL,       /* a tools/call whose client accepts only a task as its result */
+	CONTENT_ENCLOSED_CALL,   /* a tools/call that becomes a subrequest */
+	CONTENT_MUTATING_METHOD, /* another request that an upstream may act on */
+	CONTENT_OTHER,
 };
 
 /* Which protocol versions have a method. */
@@ -170,11 +182,20 @@ struct mcp_request {
 	bool running;         /* a phase is executing, so the finalizer must wait */
 	unsigned http_status; /* of the response; 0 until then, and if the client disconnected */
 	enum request_denial denial; /* set by the phase that denies the request */
-	char
-	    *failure; /* the first error that request_quote_id() saw, or the limit reached; owned */
-	bool overloaded;     /* it did not fit in the node's memory budget */
-	bool has_call;       /* it has started or joined a call, which has its own record */
-	int64_t received_us; /* when the body was complete */
+	char *failure;              /* the cause of its first error, or the limit reached; owned */
+	bool overloaded;            /* it did not fit in the node's memory budget */
+	bool has_call;              /* it has started or joined a call, which has its own record */
+	int64_t received_us;        /* when the body was complete */
+
+	/* What its errors depend on (attempt.h). Unlike the message, it is kept until the end. */
+	enum call_attempt attempt;
+	enum request_content content;
+	json_t *rpc_id;          /* JSON-RPC ID; owned; NULL unless it is known to be a request */
+	bool is_read_only;       /* its target is, and the caller may know that */
+	bool continues_call;     /* it has the requestState of a call that waits for input */
+	bool dispatched;         /* it has started or joined a call, which may run */
+	enum call_effect effect; /* what its error said; EFFECT_UNSTATED without one */
+	struct postponed_rejection *postponed; /* waits for the body; owned; may be NULL */
 
 	/* Set by PHASE_AUTHENTICATE. */
 	enum http_request_method http_method;
@@ -229,6 +250,8 @@ struct mcp_request {
 		enum quota_bucket bucket;      /* from which a token was taken */
 		bool holds_connection;
 		bool admitted; /* PHASE_LIMIT has run */
+		/* A limit that rejects it at dispatch, unless it joins an earlier attempt. */
+		struct limit_rejection exceeded;
 	} limit;
 
 	/* Set by PHASE_ROUTE. The results of the read are valid only until the request waits. */
@@ -240,12 +263,13 @@ struct mcp_request {
 	struct buf user_keys;
 	struct ipc_session user; /* points into user_keys */
 	/* Whether a call with the same Idempotency-Key was dispatched as mutating. It is read only
-	 * if the tool is now read-only. */
+	 * if the tool is now read-only, or if this may be a resend. */
 	enum { MARKER_UNREAD, MARKER_READING, MARKER_ABSENT, MARKER_FOUND } marker_state;
-	bool confirming;        /* the read only confirms the credential */
-	struct queue park_link; /* in transport.parked, or unlinked */
-	bool was_parked;        /* it is or has been in that queue */
-	bool read;              /* a quorum has confirmed the read */
+	bool marker_has_journal; /* sessionless: the journal of that call still exists */
+	bool confirming;         /* the read only confirms the credential */
+	struct queue park_link;  /* in transport.parked, or unlinked */
+	bool was_parked;         /* it is or has been in that queue */
+	bool read;               /* a quorum has confirmed the read */
 	const struct ipc_session
 	    *stored; /* what it returned, or NULL if there is no such session */
 
@@ -280,17 +304,13 @@ static inline struct catalog_client request_catalog_client(const struct mcp_requ
 	                               request_tool_set(request)};
 }
 
-/* Send a JSON-RPC error in response to the request. Returns false, for the convenience of checks.
- */
-bool request_reject(struct mcp_request *request, unsigned http_status, int rpc_code,
-                    const char *reason);
-
 /* --- Responses ------------------------------------------------------------------------------- */
 
 /* CORS and proxy headers added to MCP responses. The array ends with a NULL entry. */
 extern const struct http_field request_default_headers[];
 
-/* Send a complete HTTP response. A subrequest's sink receives only the body. */
+/* Send a complete HTTP response. A subrequest's sink receives only the body. Errors must go through
+ * rejection.h instead of these functions. */
 void request_respond(struct mcp_request *request, struct http_response *http);
 
 /* Respond with the default headers and the JSON text in body, or without a body if it is empty.
@@ -326,45 +346,6 @@ void request_abandon(struct mcp_request *request);
  * rules again when it delivers them. Copies target. */
 void request_add_label(const struct mcp_request *request, enum access_label type,
                        const struct access_target *target);
-
-/* --- Errors ---------------------------------------------------------------------------------- */
-
-/* In these functions, id is the JSON-RPC ID of the request, or NULL if it is unknown. */
-
-/* Return message followed by the request ID. The result is valid until b, which this initializes,
- * is closed. The functions that send errors do this themselves. */
-const char *request_quote_id(struct mcp_request *request, struct buf *b, const char *message);
-
-/* Append a JSON-RPC error response to text. Takes ownership of data, which may be NULL. */
-void request_put_error(struct mcp_request *request, struct buf *text, const json_t *id,
-                       int rpc_code, const char *reason, json_t *data);
-
-/* Respond with a JSON-RPC error. */
-void request_send_error(struct mcp_request *request, unsigned http_status, const json_t *id,
-                        int rpc_code, const char *reason);
-
-/* Return MCP_RESEND_WARNING if the request could be a proxy's resend of a tool call, and an
- * empty string otherwise. */
-const char *request_resend_warning(const struct mcp_request *request);
-
-/* Send 503 with a JSON-RPC error that gives st as the cause, states that the request was not
- * executed and advises trying another node. */
-void request_send_unavailable(struct mcp_request *request, const json_t *id, enum status st);
-
-/* Send 503 because this node cannot encrypt what the request would store. id may be NULL. */
-void request_send_keyless(struct mcp_request *request, const json_t *id);
-
-/* Count a rejection by a per-principal limit, and mark the request as denied. Sends nothing. */
-void request_note_limited(struct mcp_request *request, enum principal_limit limit);
-
-/* Call request_note_limited(), and send 429 with Retry-After (RFC 6585, 4). error is the JSON-RPC
- * error object, or NULL for the usual one. */
-void request_send_limited(struct mcp_request *request, const json_t *id,
-                          struct limit_rejection rejection, const json_t *error);
-
-/* Respond to a request whose write the store rejected: 429 for a principal's limit, else 503. */
-void request_send_store_error(struct mcp_request *request, const json_t *id,
-                              enum store_result result);
 
 /* --- Audit records --------------------------------------------------------------------------- */
 

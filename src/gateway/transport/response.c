@@ -9,6 +9,8 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/telemetry/telemetry.h"
+#include "gateway/transport/attempt.h"
+#include "gateway/transport/rejection.h"
 
 struct mcp_request *response_detach(struct response *response)
 {
@@ -29,15 +31,33 @@ struct mcp_request *response_detach(struct response *response)
 	return request;
 }
 
-static void on_abandoned(struct cleanup *cleanup)
+void response_leave_call(struct response *response)
 {
-	struct response *response = CONTAINER_OF(cleanup, struct response, cleanup);
-
 	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
 	 * plain JSON response may still retry with the same input responses. */
 	gateway_call_on_disconnect(&response->subscriber,
 	                           response->version == MCP_2026_07_28 && response->streaming);
+}
+
+static void on_abandoned(struct cleanup *cleanup)
+{
+	struct response *response = CONTAINER_OF(cleanup, struct response, cleanup);
+
+	response_leave_call(response);
 	(void)response_detach(response);
+}
+
+struct response *response_of_request(const struct mcp_request *request)
+{
+	if (request->cleanup == NULL || request->cleanup->run != on_abandoned)
+		return NULL;
+	return CONTAINER_OF(request->cleanup, struct response, cleanup);
+}
+
+bool response_can_resume(const struct response *response)
+{
+	return response->has_event_id || response->has_restart_id ||
+	       response->request->http_method == HTTP_METHOD_GET;
 }
 
 struct response *response_new(struct mcp_request *request, enum mcp_version version)
@@ -76,8 +96,8 @@ void response_start_sse(struct response *response)
 	note_write(response);
 }
 
-void response_send_event(struct response *response, const struct sse_event_id *position,
-                         int retry_ms, struct bytes_view data)
+static void send_tagged_event(struct response *response, const struct sse_event_id *position,
+                              const char *tag, int retry_ms, struct bytes_view data)
 {
 	const bool priming = data.len == 0; /* needs a unique ID for a position already sent */
 	struct frontend *f = response->gateway->frontend;
@@ -88,13 +108,25 @@ void response_send_event(struct response *response, const struct sse_event_id *p
 	if (response->names_session)
 		session_id_format(&response->request->session.id, salt);
 	else if (priming)
-		(void)snprintf(salt, sizeof salt, "%" PRIx32, (uint32_t)frontend_random(f));
+		(void)snprintf(salt, sizeof salt, "%" PRIx32 "%s", (uint32_t)frontend_random(f),
+		               tag);
+	else
+		(void)snprintf(salt, sizeof salt, "%s", tag);
 	if (position != NULL)
 		sse_event_id_format(position, salt, id);
 	sse_append_event(&event, position == NULL ? NULL : id, retry_ms, data);
 	if (buf_status(&event) == ST_OK)
 		request_write_event(response->request, buf_view(&event), data);
 	note_write(response);
+}
+
+void response_send_event(struct response *response, const struct sse_event_id *position,
+                         int retry_ms, struct bytes_view data)
+{
+	char tag[ATTEMPT_TAG_SIZE];
+
+	attempt_format_tag(response->request, tag);
+	send_tagged_event(response, position, tag, retry_ms, data);
 }
 
 void response_close(struct response *response)
@@ -115,21 +147,31 @@ void response_send_final(struct response *response, const struct sse_event_id *p
 		return;
 	}
 	server_span_set_response(response->request->span, text);
-	response_send_event(response, position, -1, text);
+	send_tagged_event(response, position, "", -1, text); /* no other response may follow */
 	response_close(response);
+}
+
+void response_reject(struct response *response, const json_t *id, const struct rejection *rejection)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	if (!response->streaming) {
+		rejection_send(response_detach(response), NULL, rejection);
+		return;
+	}
+	rejection_put(response->request, &text, id, rejection);
+	response_send_final(response, response_can_resume(response) ? &final_event_id : NULL,
+	                    buf_view(&text));
 }
 
 static void send_error(struct response *response, unsigned http_status, const json_t *id,
                        int rpc_code, const char *reason, json_t *data)
 {
-	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	const struct rejection rejection = {
+	    .http_status = http_status, .rpc_code = rpc_code, .cause = reason, .data = data};
 
-	request_put_error(response->request, &text, id, rpc_code, reason, data);
-	if (response->streaming)
-		response_send_final(response, response->has_restart_id ? &final_event_id : NULL,
-		                    buf_view(&text));
-	else
-		request_send_json(response_detach(response), http_status, NULL, buf_view(&text));
+	response_reject(response, id, &rejection);
+	json_decref(data);
 }
 
 void response_send_error_data(struct response *response, unsigned http_status, int rpc_code,

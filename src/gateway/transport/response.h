@@ -12,6 +12,7 @@
 #include "lib/os/timer_queue.h"
 
 struct gateway;
+struct rejection;
 struct sse_event_id;
 
 /* Timing of responses. */
@@ -99,6 +100,21 @@ void response_close(struct response *response);
 /* Free the response without sending anything, and return its request, to which the caller must
  * respond. */
 struct mcp_request *response_detach(struct response *response);
+
+/* Like rejection_send(), but release the response. If it is streaming, the error is its last event.
+ * Only then is id used, because a resumption may not know its own.
+ */
+void response_reject(struct response *response, const json_t *id,
+                     const struct rejection *rejection);
+
+/* Stop waiting for a call, as if the client had disconnected. The caller must end the response. */
+void response_leave_call(struct response *response);
+
+/* Return the response that a request has open, or NULL. */
+struct response *response_of_request(const struct mcp_request *request);
+
+/* Return whether the client could continue a stream at another node if it were closed now. */
+bool response_can_resume(const struct response *response);
 
 /* Send a JSON-RPC error for request id and release the response. If the response is already
  * streaming, the error is sent as an SSE event and http_status is ignored. */

@@ -7,6 +7,7 @@
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/transport/legacy_sse.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/session_tasks.h"

@@ -18,6 +18,7 @@
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "gateway/transport/handshake.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "lib/base/json_text.h"
 #include "mcp/note.h"

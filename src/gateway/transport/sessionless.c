@@ -22,6 +22,7 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/listener.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/result.h"
@@ -85,10 +86,11 @@ static bool derive_session_id(struct mcp_request *request, const struct http_hea
 static void send_bad_request(struct mcp_request *request, int rpc_code, const char *reason,
                              json_t *data)
 {
-	struct buf text = buf_with_limit(SIZE_MAX);
+	const struct rejection rejection = {
+	    .http_status = 400, .rpc_code = rpc_code, .cause = reason, .data = data};
 
-	request_put_error(request, &text, request->message.id, rpc_code, reason, data);
-	request_send_buf(request, 400, NULL, &text);
+	rejection_send(request, NULL, &rejection);
+	json_decref(data);
 }
 
 static bool header_equals(const struct http_text *header, const char *text)
@@ -288,16 +290,6 @@ struct pending_session_read {
 	struct resume_token token;
 };
 
-/* A request with a requestState continues a call that has already started. */
-static void reject_resumption(struct response *response, enum status st)
-{
-	char reason[256];
-
-	(void)snprintf(reason, sizeof reason, "%s%s", status_text(st),
-	               response->task == TASKS_NONE ? ". " CALL_UNFINISHED_MESSAGE : "");
-	response_send_error(response, 503, response->id, RPC_REJECTED, reason);
-}
-
 static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct pending_session_read *pending = CONTAINER_OF(a, struct pending_session_read, lookup);
@@ -314,7 +306,8 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 	response->gateway->process =
 	    reply->outcome == IPC_DONE ? reply->first : response->gateway->process;
 	if (reply->outcome == IPC_REJECTED)
-		reject_resumption(response, reply->st);
+		response_send_error(response, 503, response->id, RPC_REJECTED,
+		                    status_text(reply->st));
 	else if (s.next == 0)
 		response_send_error(response, 400, response->id, RPC_INVALID_PARAMS,
 		                    "the task or requestState has expired");
@@ -534,24 +527,29 @@ static void init_response(const struct mcp_request *request, struct response *re
 	response->binding = request->binding;
 }
 
-/* A tool can be removed or withdrawn while its call waits for input. The client must not conclude
- * from the error that the call has not run. */
 static void send_unresolved(const struct mcp_request *request, struct response *response)
 {
-	const bool continues = strcmp(request->message.method, "tools/call") == 0 &&
-	                       json_opt_str(request->message.params, "requestState") != NULL;
-	AUTO_BUF reason = buf_with_limit(SIZE_MAX);
-
-	buf_printf(&reason, "%s%s", request->unresolved_reason,
-	           continues ? ". The call that this request continues may have taken effect" : "");
 	if (request->unresolved_code == RPC_RESOURCE_NOT_FOUND)
 		response_send_error_data(
 		    response, 200, RPC_INVALID_PARAMS, request->unresolved_reason,
 		    json_pack("{s:O}", "uri", json_object_get(request->message.params, "uri")));
 	else
 		response_send_error(response, 200, response->id, request->unresolved_code,
-		                    buf_text(&reason) == NULL ? status_text(ST_NOMEM)
-		                                              : buf_text(&reason));
+		                    request->unresolved_reason);
+}
+
+/* Other resends find the journal when their BEGIN event loses, but one that is over a limit must
+ * not write anything. */
+static bool join_earlier_attempt(struct mcp_request *request, struct response *response,
+                                 uint32_t stream)
+{
+	if (request->limit.exceeded.limit == PRINCIPAL_LIMIT_NONE)
+		return false;
+	if (!request->marker_has_journal || request->entry->read_only)
+		return false;
+	response_resume_call(response, &request->session, &(struct sse_event_id){stream, 0, -1},
+	                     request->message.id);
+	return true;
 }
 
 /* A request with a requestState resumes the call that issued it. */
@@ -572,7 +570,7 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
 		if (entry->read_only) /* a retry may simply run again */
 			request->session.id = (struct session_id){{0}};
 		*ret_stream = (uint32_t)response->binding | MCP_STREAM_JOURNAL_BIT;
-		return true;
+		return !join_earlier_attempt(request, response, *ret_stream);
 	}
 	if (resume_token_parse(state, response->binding, response->gateway->digest_key, &token)) {
 		response->input_number = (uint32_t)token.input_request;

@@ -9,6 +9,7 @@
 #include "gateway/call/subscriber.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/restart.h"
@@ -19,9 +20,9 @@
 #include "upstream/provider/context.h"
 #include "upstream/withdrawal.h"
 
-#define RESUME_DENIED_MESSAGE                                                        \
-	"Access denied: this call is no longer allowed, so its result is withheld. " \
-	"It may have taken effect."
+#define RESUME_DENIED_CAUSE \
+	"Access denied: this call is no longer allowed, so its result is withheld"
+#define RESUME_DENIED_MESSAGE RESUME_DENIED_CAUSE ". It may have taken effect."
 
 static struct response *response_of(struct subscriber *s)
 {
@@ -152,24 +153,25 @@ static void send_message(struct subscriber *s, struct bytes_view message, bool i
 
 /* --- Outcomes -------------------------------------------------------------------------------- */
 
-/* If text is a limit error, which may come from the owner, report it as such. Returns true if the
- * response has been sent 429 and is freed. */
-static bool respond_limited(struct response *response, const json_t *call_id,
-                            struct bytes_view text)
+/* If text is a limit error, which may come from the owner, report it as such. The owner has worded
+ * it for what it can prove. Returns true if the response has been sent 429 and is freed. */
+static bool respond_limited(struct response *response, struct bytes_view text)
 {
 	struct limit_rejection rejection;
 	json_auto_t *error = limit_error_parse(text, &rejection);
-	const bool has_status = error != NULL && !response->streaming;
+	struct buf body = buf_with_limit(SIZE_MAX);
+	char seconds[16];
 
-	if (has_status) {
-		json_auto_t *own_id = json_incref(response->id);
-
-		request_send_limited(response_detach(response), own_id != NULL ? own_id : call_id,
-		                     rejection, error);
-	} else if (error != NULL) {
-		request_note_limited(response->request, rejection.limit);
-	}
-	return has_status;
+	if (error == NULL)
+		return false;
+	request_note_limited(response->request, rejection.limit);
+	if (response->streaming)
+		return false;
+	(void)snprintf(seconds, sizeof seconds, "%" PRIu32, limit_rejection_delay_s(rejection));
+	rpc_put_error_object(&body, response->request->rpc_id, error);
+	request_send_buf(response_detach(response), 429,
+	                 &(struct http_field){"Retry-After", seconds}, &body);
+	return true;
 }
 
 static void respond(struct subscriber *s, const json_t *id, const struct journal_position *outcome,
@@ -178,7 +180,8 @@ static void respond(struct subscriber *s, const json_t *id, const struct journal
 	const struct sse_event_id position = {outcome->stream, outcome->event, -1};
 	struct response *response = response_of(s);
 
-	if (response->task != TASKS_RESULT && respond_limited(response, id, text))
+	(void)id;
+	if (response->task != TASKS_RESULT && respond_limited(response, text))
 		return;
 	if (response->id != NULL)
 		sessionless_send_response(response, text);
@@ -244,40 +247,78 @@ static void abort_task_request(struct response *response, enum abort_reason reas
 		                    response->task_request_id, RPC_REJECTED, message);
 }
 
+/* Return whether to end a stream without a response, because its client needs none or will ask
+ * another node. Any other client would keep waiting, or repeat a mutating call. */
+static bool closes_silently(const struct response *response, enum abort_reason reason)
+{
+	const struct mcp_request *request = response->request;
+
+	if (reason == ABORT_CANCELED)
+		return true;
+	if (reason == ABORT_SESSION_GONE)
+		return false;
+	if (response->has_restart_id)
+		return true;
+	if (reason == ABORT_RESEND || reason == ABORT_NOT_EXECUTED)
+		return false;
+	return response_can_resume(response) || (request->is_read_only && request->sink == NULL);
+}
+
+static void close_aborted_stream(struct response *response, enum abort_reason reason)
+{
+	if (response->has_restart_id && reason == ABORT_CANCELED)
+		response_send_event(response, &final_event_id, -1, (struct bytes_view){NULL, 0});
+	else if (!response->has_restart_id && reason == ABORT_NODE_UNAVAILABLE &&
+	         mcp_supports_priming(response->version))
+		send_reconnection_delay(response);
+	response_close(response);
+}
+
+/* The call knows better than the request whether it is mutating, and whether it has started. */
+static void adopt_effect(struct mcp_request *request, enum call_effect effect)
+{
+	request->dispatched = effect != EFFECT_NONE;
+	request->is_read_only = effect == EFFECT_UNSTATED;
+	if (request->http_method == HTTP_METHOD_GET && request->content == CONTENT_OTHER)
+		request->content = CONTENT_MUTATING_METHOD;
+}
+
 static void abort_response(struct subscriber *s, const json_t *id, enum abort_reason reason,
                            const char *message)
 {
 	static const struct {
 		unsigned http_status;
 		int rpc_code;
-		bool ends_stream_with_error; /* otherwise a stream is only closed */
+		const char *advice;
 	} errors[] = {
-	    [ABORT_CANCELED] = {200, RPC_REJECTED, false},
-	    [ABORT_SESSION_GONE] = {404, RPC_SESSION_NOT_FOUND, false},
-	    [ABORT_TASK_GONE] = {200, RPC_INVALID_PARAMS, false},
-	    [ABORT_UNAVAILABLE] = {503, RPC_REJECTED, false},
-	    [ABORT_NODE_UNAVAILABLE] = {503, RPC_REJECTED, false},
-	    [ABORT_RESEND] = {503, RPC_REJECTED, true},
-	    [ABORT_NOT_EXECUTED] = {200, RPC_REJECTED, true},
+	    [ABORT_CANCELED] = {200, RPC_REJECTED, NULL},
+	    [ABORT_SESSION_GONE] = {404, RPC_SESSION_NOT_FOUND, NULL},
+	    [ABORT_TASK_GONE] = {200, RPC_INVALID_PARAMS, NULL},
+	    [ABORT_UNAVAILABLE] = {503, RPC_REJECTED, "try again"},
+	    [ABORT_NODE_UNAVAILABLE] = {503, RPC_REJECTED, "try another node"},
+	    [ABORT_RESEND] = {503, RPC_REJECTED,
+	                      "send the request again, preferably to another node"},
+	    [ABORT_NOT_EXECUTED] = {200, RPC_REJECTED, "retry later"},
 	};
+	const struct rejection rejection = {.http_status = errors[reason].http_status,
+	                                    .rpc_code = errors[reason].rpc_code,
+	                                    .cause = message,
+	                                    .advice = errors[reason].advice};
 	struct response *response = response_of(s);
+	struct mcp_request *request = response->request;
 
 	if (response->task_request_id != NULL) {
 		abort_task_request(response, reason, message);
 		return;
 	}
-	if (response->has_restart_id && reason == ABORT_CANCELED)
-		response_send_event(response, &final_event_id, -1, (struct bytes_view){NULL, 0});
-	else if (response->streaming && !response->has_restart_id &&
-	         reason == ABORT_NODE_UNAVAILABLE && mcp_supports_priming(response->version))
-		send_reconnection_delay(response);
-	if (response->has_restart_id ||
-	    (response->streaming && !errors[reason].ends_stream_with_error))
-		response_close(response);
+	/* A client that has canceled a call ignores its response. */
+	adopt_effect(request, reason == ABORT_CANCELED ? EFFECT_UNSTATED : s->effect);
+	if (request->rpc_id != NULL)
+		id = request->rpc_id;
+	if (response->streaming && (id == NULL || closes_silently(response, reason)))
+		close_aborted_stream(response, reason);
 	else
-		response_send_error(response, errors[reason].http_status,
-		                    response->id != NULL ? response->id : id,
-		                    errors[reason].rpc_code, message);
+		response_reject(response, id, &rejection);
 }
 
 /* --- Authorization --------------------------------------------------------------------------- */
@@ -306,8 +347,9 @@ static bool is_allowed(struct subscriber *s, const struct access_target *target)
 void gateway_put_withheld_result(struct buf *text, const struct response *response,
                                  const json_t *id, bool is_tool)
 {
-	AUTO_BUF quoted = {0};
-	const char *message = request_quote_id(response->request, &quoted, RESUME_DENIED_MESSAGE);
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
+	const char *message =
+	    call_record_quote_id(&quoted, RESUME_DENIED_MESSAGE, response->request->id);
 	json_auto_t *result = NULL;
 
 	if (is_tool) {
@@ -329,6 +371,10 @@ static void deny(struct subscriber *s, const json_t *id, bool is_tool)
 		response->request->denial = DENIAL_FORBIDDEN;
 	if (response->task_request_id != NULL) {
 		session_tasks_send_status(response, NULL);
+		return;
+	}
+	if (response->request->content == CONTENT_TOOL_CALL && !response->request->is_read_only) {
+		response_send_error(response, 200, NULL, RPC_REJECTED, RESUME_DENIED_CAUSE);
 		return;
 	}
 	if (response->id != NULL) {
@@ -375,6 +421,7 @@ static struct subscriber *response_subscriber(struct response *response)
 	                                          .abort = abort_response};
 
 	response->request->has_call = true;
+	response->request->dispatched = true;
 	response->subscriber = (struct subscriber){
 	    .ops = &ops,
 	    .principal = response->principal,
@@ -414,6 +461,7 @@ void response_start_call(struct response *response, const struct call_params *pa
 	if (gateway_call_start(response->gateway, s, params))
 		return;
 	response->request->has_call = false;
+	response->request->dispatched = false;
 	response_send_error(response, 503, json_object_get(params->request, "id"), RPC_REJECTED,
 	                    status_text(ST_NOMEM));
 }

@@ -113,7 +113,7 @@ static void finish_request(struct http_conn *c, int64_t now_us)
  * no longer be determined. */
 static void reject_request(struct http_conn *c, int64_t now_us, const struct http_error *r)
 {
-	char text[160];
+	char text[256];
 	struct http_response a = {
 	    .code = r->code, .content_type = "text/plain; charset=utf-8", .body = text};
 
@@ -486,7 +486,7 @@ bool http_conn_shed(struct http_conn *c, int64_t now_us)
 {
 	static const struct http_error overloaded = {
 	    503, "the server's HTTP buffer memory limit was reached; retry later, or raise "
-	         "http_buffer_bytes_max"};
+	         "http_buffer_bytes_max. " HTTP_RESEND_WARNING};
 	const bool receiving =
 	    c->state == HTTP_CONN_BODY || (c->state == HTTP_CONN_HEAD && c->in.len > 0);
 

@@ -55,6 +55,10 @@ enum http_wait {
 /* Client timeout for each kind of wait, in microseconds. */
 extern const int64_t http_wait_timeout_us[HTTP_WAIT_COUNT];
 
+/* Ends the text of a 503 that is sent without asking the application, which alone could tell
+ * whether it has seen the request before. */
+#define HTTP_RESEND_WARNING "If this request was resent, an earlier attempt may have taken effect"
+
 /* Per-request limits, chosen by the handler once it has seen the headers. */
 struct http_request_limits {
 	size_t body_max;   /* bytes, at most HTTP_BODY_MAX; larger bodies get 413 */

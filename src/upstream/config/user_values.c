@@ -442,7 +442,7 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 		(void)snprintf(
 		    reason, UPSTREAM_REASON_MAX,
 		    "access denied: the name of user \"%s\" is not safe in a path, so it "
-		    "cannot be used in %.128s. The call did not run; ask an operator for a "
+		    "cannot be used in %.128s; ask an operator for a "
 		    "name without a leading dot, slashes or other separators",
 		    user, name);
 		return NULL;
@@ -459,16 +459,15 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 			buf_printf(&b, "%s", json_is_true(part) ? user : json_string_value(part));
 	}
 	if (!found)
-		(void)snprintf(
-		    reason, UPSTREAM_REASON_MAX,
-		    "access denied: there is no secret for user \"%s\". The call did not "
-		    "run; ask an operator to add the file for %.128s",
-		    user, name);
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "access denied: there is no secret for user \"%s\"; ask an operator "
+		               "to add the file for %.128s",
+		               user, name);
 	else if (buf_text(&b) == NULL ||
 	         (config->url != NULL && !mcp_header_value_is_safe(buf_text(&b))))
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "access denied: the name or secret of user \"%s\" is not a valid "
-		               "value for %.128s%s. The call did not run",
+		               "value for %.128s%s",
 		               user, name,
 		               config->url != NULL ? ", which must be one line of ASCII text" : "");
 	else

@@ -255,10 +255,9 @@ struct instance *instance_update_user_values(struct instance *inst, const char *
 	if (up->config->user_templates == NULL)
 		return inst;
 	if (user == NULL) {
-		(void)snprintf(
-		    reason, UPSTREAM_REASON_MAX,
-		    "access denied: this upstream uses per-user credentials. The call did "
-		    "not run; connect with a personal API key or an OAuth token");
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "access denied: this upstream uses per-user credentials; connect "
+		               "with a personal API key or an OAuth token");
 		return NULL;
 	}
 	if (credential != NULL && json_object_size(inst->secrets) > SECRETS_MAX &&
@@ -318,8 +317,8 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 		(void)snprintf(
 		    ret_reason, UPSTREAM_REASON_MAX,
 		    "access denied: this upstream has one instance per user, and anonymous "
-		    "clients and holders of mcp_token are not one user. The call did not "
-		    "run; connect with a personal API key or an OAuth token");
+		    "clients and holders of mcp_token are not one user; connect with a personal "
+		    "API key or an OAuth token");
 		return NULL;
 	}
 	inst = upstream_assign_instance(up, key);
@@ -335,8 +334,7 @@ struct instance *upstream_start_instance(struct upstream *up, const struct affin
 	if (inst == NULL) {
 		(void)snprintf(
 		    ret_reason, UPSTREAM_REASON_MAX,
-		    "all %d instances of the upstream on this node are busy. The call did "
-		    "not run; retry later",
+		    "all %d instances of the upstream on this node are busy; retry later",
 		    UPSTREAM_INSTANCES_MAX);
 		return NULL;
 	}

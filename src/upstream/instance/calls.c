@@ -192,10 +192,17 @@ static void abort_call(struct upstream_call *pending, const char *reason, enum r
 		upstream_count_failure(pending->instance->upstream, call, reason,
 		                       is_upstream_at_fault(pending));
 	upstream_call_free(pending);
-	if (call->limited)
-		call_relay_error(call, limit_error_new((struct limit_rejection){limit, 0}, text,
-		                                       call->context.request_id));
-	else if ((!not_executed && cause != REROUTE_MOVED) || !call_reroute(call, cause))
+	if (call->limited) {
+		call_relay_error(call,
+		                 limit_error_new((struct limit_rejection){limit, 0}, EFFECT_NONE,
+		                                 text, call->context.request_id));
+		return;
+	}
+	if ((not_executed || cause == REROUTE_MOVED) && call_reroute(call, cause))
+		return;
+	if (not_executed)
+		provider_result_refuse(call, text, NULL);
+	else
 		provider_result_send(call, (struct bytes_view){NULL, 0}, text);
 }
 
@@ -209,10 +216,9 @@ void upstream_call_abort(struct upstream_call *pending, const char *reason)
 	    inst->upstream->config->needs_login && pending->not_executed) {
 		inst->challenge = NULL;
 		upstream_call_free(pending);
-		login_send_link(inst->upstream, call,
-		                challenge != NULL
-		                    ? "further permissions are needed. The call did not run"
-		                    : "your login has ended. The call did not run",
+		login_send_link(inst->upstream, call, EFFECT_NONE,
+		                challenge != NULL ? "further permissions are needed"
+		                                  : "your login has ended",
 		                json_string_value(challenge));
 		json_decref(challenge);
 		return;
@@ -264,17 +270,16 @@ static enum note_room room_for_note(const struct upstream_call *pending)
 	return room == NOTE_ROOM_DECLARED ? note_find_room(definition) : room;
 }
 
-/* Write the note about the instance's lost state, followed by advice, and count it as delivered. */
-static void take_restart_note(struct instance *inst, const char *advice, char ret[NOTE_MAX])
+/* Write the note about the instance's lost state, and count it as delivered. */
+static void take_restart_note(struct instance *inst, char ret[NOTE_MAX])
 {
 	(void)snprintf(ret, NOTE_MAX,
 	               "Note: the server \"%.128s\" was restarted since your last call. Its "
-	               "in-memory state was lost.%s%s",
+	               "in-memory state was lost.%s",
 	               inst->upstream->config->name,
 	               inst->home_lost ? " If it has moved to another node, the files in its home "
 	                                 "directory stayed behind."
-	                               : "",
-	               advice);
+	                               : "");
 	inst->state_lost = false;
 	inst->home_lost = false;
 }
@@ -293,7 +298,7 @@ static json_t *with_note(const struct upstream_call *pending, json_t *result)
 	    call->entry->kind != CATALOG_TOOL || !note_fits_result(result))
 		return json_incref(result);
 	if (!call->input_withdrawn)
-		take_restart_note(pending->instance, "", note);
+		take_restart_note(pending->instance, note);
 	room = room_for_note(pending);
 	noted = call->may_have_old_schemas && room != NOTE_ROOM_OPEN ? note_add_text(result, note)
 	                                                             : note_add(result, note, room);
@@ -642,7 +647,7 @@ static bool reject_misclassified(struct upstream_call *pending)
 	if (instance_lists_are_changing(inst) && now_ms - pending->held_since_ms < HOLD_MS)
 		return false;
 	upstream_call_abort(pending, "the tool was listed as read-only, but may make changes with "
-	                             "your credentials. The call did not run; send it again");
+	                             "your credentials; send it again");
 	return true;
 }
 
@@ -669,11 +674,9 @@ static bool reject_after_restart(struct upstream_call *pending)
 
 	if (!instance_is_ready(pending->instance))
 		return false;
-	take_restart_note(
-	    pending->instance,
-	    " This call did not run. Restore any state that it needs, then repeat it.", note);
+	take_restart_note(pending->instance, note);
 	upstream_call_free(pending);
-	provider_result_send(call, (struct bytes_view){NULL, 0}, note);
+	provider_result_refuse(call, note, "restore any state that it needs, then repeat it");
 	return true;
 }
 
@@ -699,21 +702,18 @@ bool instance_resolve_waiting_call(struct instance *inst)
 			upstream_call_abort(pending, status_text(ST_NOMEM));
 	} else if (instance_is_released(inst)) {
 		upstream_call_relocate(pending,
-		                       "its instance moved to another node. The call did not "
-		                       "run; send it again");
+		                       "its instance moved to another node; send it again");
 	} else if (inst->remote.rejected) {
 		upstream_call_abort(pending,
-		                    "cannot replicate the upstream's session: the store is full. "
-		                    "The call did not run");
+		                    "cannot replicate the upstream's session: the store is full");
 	} else if ((inst->remote.unsaved || instance_is_ready(inst)) &&
 	           upstream_set_now_ms(up->set) - pending->started_us / 1000 >=
 	               up->config->timeout_ms) {
-		upstream_call_abort(pending,
-		                    pending->awaits_restart
-		                        ? "the upstream restarts once its earlier calls have "
-		                          "ended. The call did not run; retry later"
-		                        : "timed out establishing the upstream's session. The call "
-		                          "did not run; retry later");
+		upstream_call_abort(
+		    pending, pending->awaits_restart
+		                 ? "the upstream restarts once its earlier calls have "
+		                   "ended; retry later"
+		                 : "timed out establishing the upstream's session; retry later");
 	} else {
 		return false;
 	}

@@ -27,7 +27,7 @@ CHECKED bool upstream_call_send(struct upstream_call *pending);
 bool instance_resolve_waiting_call(struct instance *inst);
 
 /* Fail a call that received no upstream response, and free pending. The client receives reason,
- * followed by "Outcome unknown" for a mutating call that may have been executed. */
+ * followed by what pending->not_executed proves about the call. */
 void upstream_call_abort(struct upstream_call *pending, const char *reason);
 /* Give a call that is read-only or has not run back to the gateway, which sends it to the current
  * owner of the instance. If that is not possible, abort it with reason. Frees pending. */

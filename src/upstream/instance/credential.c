@@ -29,12 +29,19 @@ static enum user_credential_kind kind_of(const struct upstream_config *config)
 	return config->needs_login ? USER_CREDENTIAL_TOKEN : USER_CREDENTIAL_KINDS;
 }
 
+/* reason has the form "CAUSE; ADVICE". The advice stays last, because it can end with a link. */
 static void fail_call(const struct upstream *up, struct call *call, const char *reason)
 {
 	char text[4 * UPSTREAM_REASON_MAX]; /* it may have a long link */
+	char *advice;
 
 	(void)snprintf(text, sizeof text, "%.64s: %s", up->config->name, reason);
-	provider_result_send(call, (struct bytes_view){NULL, 0}, text);
+	advice = strstr(text, "; ");
+	if (advice != NULL) {
+		*advice = '\0';
+		advice += strlen("; ");
+	}
+	provider_result_refuse(call, text, advice);
 }
 
 static void wait_free(struct credential_wait *wait)
@@ -72,11 +79,9 @@ static void on_done(struct user_credential_request *request, enum status st, con
 	if (st == ST_OK && current)
 		on_ready(up, call, text);
 	else if (st == ST_OK)
-		fail_call(up, call,
-		          "its settings have changed. The call did not run; send it again");
+		fail_call(up, call, "its settings have changed; send it again");
 	else if (st == ST_NOT_FOUND && current && up->config->needs_login)
-		login_send_link(up, call, "your account is not connected. The call did not run",
-		                NULL);
+		login_send_link(up, call, EFFECT_NONE, "your account is not connected", NULL);
 	else if (st != ST_CLOSED)
 		fail_call(up, call, text);
 }
@@ -93,10 +98,9 @@ void credential_await(struct upstream *up, struct call *call, credential_ready_c
 		return;
 	}
 	if (up->set->ops.user_credentials[kind] == NULL) {
-		fail_call(
-		    up, call,
-		    "it needs a credential of yours, which this node cannot store. The call did "
-		    "not run; ask an operator to set account_url and secrets_key_file");
+		fail_call(up, call,
+		          "it needs a credential of yours, which this node cannot store; ask an "
+		          "operator to set account_url and secrets_key_file");
 		return;
 	}
 	destination = user_values_destination(up->config);
@@ -168,9 +172,8 @@ void credential_relocate(struct upstream *up, const struct affinity_key *key)
 
 		cancel_wait(wait);
 		if (!call_reroute(call, REROUTE_MOVED))
-			fail_call(
-			    up, call,
-			    "its instance moved to another node. The call did not run; send it "
-			    "again");
+			fail_call(up, call,
+			          "its instance moved to another node; send it "
+			          "again");
 	}
 }

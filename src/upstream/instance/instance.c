@@ -137,9 +137,8 @@ void instance_detach(struct instance *inst)
 	inst->disposal = INSTANCE_DISCARD;
 	inst->lists.storing = false; /* the outcome is reported to its successor */
 	if (!instance_is_ready(inst) && !inst->processing)
-		instance_interrupt(inst,
-		                   "its instance moved to another node. The call did not run; "
-		                   "send it again");
+		instance_interrupt(inst, "its instance moved to another node; "
+		                         "send it again");
 }
 
 static bool has_stalled(const struct upstream *up)
@@ -572,9 +571,9 @@ static const char *start_blocked_reason(const struct instance *inst, int64_t now
 	if (now_ms < inst->backoff.retry_at_ms)
 		return inst->backoff.reason;
 	if (has_user_credentials(inst))
-		return inst->user_values == NULL ? "the user's credentials have changed. The call "
-		                                   "did not run; send it again"
-		                                 : NULL;
+		return inst->user_values == NULL
+		           ? "the user's credentials have changed; send it again"
+		           : NULL;
 	return now_ms < inst->upstream->backoff.retry_at_ms ? inst->upstream->backoff.reason : NULL;
 }
 
@@ -780,11 +779,11 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	if (inst->state == INSTANCE_AWAITING_PROBE && probe_wait_is_over(inst, now_ms))
 		instance_interrupt(inst, inst->backoff.reason);
 	if (should_give_up_calls(inst))
-		instance_interrupt(inst, "the upstream has not started on this node. The call did "
-		                         "not run; send it again");
+		instance_interrupt(inst,
+		                   "the upstream has not started on this node; send it again");
 	if (is_restart_due(inst))
-		replace_session(inst, "the upstream has changed, and did not restart. The call did "
-		                      "not run; send it again");
+		replace_session(inst,
+		                "the upstream has changed, and did not restart; send it again");
 	if (!instance_is_running(inst))
 		return;
 	reset_output_budget(inst);

@@ -215,14 +215,16 @@ bool login_is_connect_call(const struct upstream *up, const struct call *call)
 	        (call->entry->text.json.len == 0 && call->entry->read_only));
 }
 
-void login_send_link(struct upstream *up, struct call *call, const char *problem,
-                     const char *challenge)
+void login_send_link(struct upstream *up, struct call *call, enum call_effect effect,
+                     const char *problem, const char *challenge)
 {
 	const json_t *modes = json_object_get(call->client_capabilities, "elicitation");
 	const char *name = up->config->name;
 	AUTO_BUF link = buf_with_limit(SIZE_MAX);
+	AUTO_BUF described = buf_with_limit(SIZE_MAX);
 	json_auto_t *text = NULL;
 
+	problem = effect_describe(&described, effect, problem, NULL);
 	up->set->write_link(name, call->context.caller.identity.user, challenge, &link);
 	text = link.len == 0 || buf_text(&link) == NULL
 	           ? NULL

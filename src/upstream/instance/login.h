@@ -15,6 +15,8 @@
 
 #include <jansson.h>
 
+#include "mcp/effect.h"
+
 struct call;
 struct instance;
 struct upstream;
@@ -48,7 +50,7 @@ bool login_is_connect_call(const struct upstream *up, const struct call *call);
  * elicitation if the client supports error -32042, and otherwise as text. problem precedes it.
  * challenge is the response that asked for further scopes, or NULL. The upstream must have
  * needs_login. */
-void login_send_link(struct upstream *up, struct call *call, const char *problem,
-                     const char *challenge);
+void login_send_link(struct upstream *up, struct call *call, enum call_effect effect,
+                     const char *problem, const char *challenge);
 
 #endif

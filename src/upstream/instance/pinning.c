@@ -90,15 +90,15 @@ const char *pinning_find_refusal(const struct instance *inst, const struct catal
 	                   entry->name);
 	if (json_array_size(listed) == 0 && pins_are_enforced(settings))
 		return "the server has not listed this definition, so it cannot be compared with "
-		       "its pins. The call did not run";
+		       "its pins";
 	for (size_t i = 0; i < json_array_size(listed); i++) {
 		if (json_has_str(pinned, json_string_value(json_array_get(listed, i))))
 			continue;
 		return pins_are_enforced(settings)
 		           ? "the definition differs from its pins, and is withheld until an "
-		             "operator has reviewed it. The call did not run"
-		           : "the tool differs from its pins, and no longer counts as read-only. "
-		             "The call did not run; send it again";
+		             "operator has reviewed it"
+		           : "the tool differs from its pins, and no longer counts as read-only; "
+		             "send it again";
 	}
 	return NULL;
 }

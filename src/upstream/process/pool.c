@@ -224,8 +224,7 @@ static void evict(struct process_pool *pool, struct pool_process *process, const
 		             "evicting idle processes because %s", limit_text);
 	}
 	(void)snprintf(reason, sizeof reason,
-	               "the process was slow to start and was stopped because %s. The call did not "
-	               "run; retry later",
+	               "the process was slow to start and was stopped because %s; retry later",
 	               limit_text);
 	process->ops->stop(process->arg, POOL_STOP_INTERRUPTED, reason);
 }
@@ -272,8 +271,7 @@ static void expire_requests(struct process_pool *pool, struct lane *lane, enum l
 		}
 		(void)snprintf(reason, sizeof reason, "cannot start a process: %s%s%s", limit_text,
 		               limit == LIMIT_NONE ? "" : " and all processes are in use",
-		               limit >= LIMIT_PRINCIPAL ? ""
-		                                        : ". The call did not run; retry later");
+		               limit >= LIMIT_PRINCIPAL ? "" : "; retry later");
 		process->upstream->account->rejections += has_calls;
 		if (limit < LIMIT_PRINCIPAL && has_calls)
 			process->upstream->account->full_until_ms =
@@ -293,10 +291,8 @@ static void await_package(struct process_pool *pool, struct lane *lane)
 	while ((front = queue_front(&lane->waiting)) != NULL &&
 	       lane->unblocked_ms - process_at(front)->since_ms >=
 	           lane->upstream->config->timeout_ms)
-		process_at(front)->ops->stop(
-		    process_at(front)->arg, POOL_STOP_INTERRUPTED,
-		    "the server is still being installed. The call did not "
-		    "run; retry later");
+		process_at(front)->ops->stop(process_at(front)->arg, POOL_STOP_INTERRUPTED,
+		                             "the server is still being installed; retry later");
 }
 
 enum lane_outcome { LANE_STARTED, LANE_BLOCKED, LANE_AWAITS_EXITS };
@@ -688,8 +684,7 @@ static void kill_process(struct pool_process *process, const struct process_repo
 	char reason[UPSTREAM_REASON_MAX];
 
 	process_tree_kill(&tree);
-	(void)snprintf(reason, sizeof reason, "killed%s because %s%s", circumstances, limit_text,
-	               activity.ready ? "" : ". The call did not run");
+	(void)snprintf(reason, sizeof reason, "killed%s because %s", circumstances, limit_text);
 	/* The start did not fail by itself, so it needs neither a backoff delay nor a probe. */
 	process->ops->stop(process->arg,
 	                   !activity.ready && activity.has_client ? POOL_STOP_INTERRUPTED

@@ -82,6 +82,18 @@ json_t *call_context_capabilities(const json_t *request, bool sessionless)
 	return json_object_get(json_object_get(request, GATEWAY_CONTEXT_KEY), "capabilities");
 }
 
+bool call_context_set_attempt(json_t *request, enum call_attempt attempt)
+{
+	return json_object_set_new_nocheck(json_object_get(request, GATEWAY_CONTEXT_KEY), "attempt",
+	                                   json_integer(attempt)) == 0;
+}
+
+enum call_attempt call_context_attempt(const json_t *request)
+{
+	return (enum call_attempt)json_get_int(json_object_get(request, GATEWAY_CONTEXT_KEY),
+	                                       "attempt");
+}
+
 bool call_route_set(json_t *request, const struct call_route *route)
 {
 	json_t *member = json_object_get(request, GATEWAY_CONTEXT_KEY);

@@ -14,6 +14,7 @@
 #include "auth/identity/caller.h"
 
 #include "lib/base/status.h"
+#include "mcp/effect.h"
 
 /* Name of the member of a request that holds its context, a JSON object. */
 #define GATEWAY_CONTEXT_KEY "erlmcp/context"
@@ -56,6 +57,13 @@ CHECKED bool call_context_set_capabilities(json_t *request, json_t *capabilities
 /* Return the capabilities that the request's client declared, borrowed: those in its _meta if it
  * is sessionless, and otherwise those in its context. Returns NULL if there are none. */
 json_t *call_context_capabilities(const json_t *request, bool sessionless);
+
+/* Store in the context of a request whether it may be a resend. That is not part of the digest.
+ * Returns false if the request has no context, or if memory runs out. */
+CHECKED bool call_context_set_attempt(json_t *request, enum call_attempt attempt);
+
+/* Return what call_context_set_attempt() has stored, or else ATTEMPT_UNMARKED. */
+enum call_attempt call_context_attempt(const json_t *request);
 
 /* The entry node's decision on which upstream serves a call. It is part of the context, but not of
  * the digest. Strings are borrowed and UTF-8. */

@@ -46,24 +46,48 @@ const char *principal_limit_name(enum principal_limit limit)
 	return limits[limit].name;
 }
 
-uint32_t limit_rejection_delay_ms(struct limit_rejection rejection)
+const char *principal_limit_cause(enum principal_limit limit)
+{
+	return limits[limit].cause;
+}
+
+static uint32_t limit_rejection_delay_ms(struct limit_rejection rejection)
 {
 	return rejection.retry_ms != 0 ? rejection.retry_ms : limits[rejection.limit].delay_ms;
 }
 
-/* Many clients show only the message, so it repeats the delay. */
-json_t *limit_error_new(struct limit_rejection rejection, const char *cause, const char *request_id)
+uint32_t limit_rejection_delay_s(struct limit_rejection rejection)
 {
-	const uint32_t delay_ms = limit_rejection_delay_ms(rejection);
-	char message[512];
-	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
+	return (limit_rejection_delay_ms(rejection) + 999) / 1000;
+}
 
-	(void)snprintf(message, sizeof message,
-	               "%.400s; this attempt was not executed: retry in %" PRIu32 " ms",
-	               cause != NULL ? cause : limits[rejection.limit].cause, delay_ms);
+const char *limit_rejection_advice(struct limit_rejection rejection, char ret[LIMIT_ADVICE_SIZE])
+{
+	(void)snprintf(ret, LIMIT_ADVICE_SIZE, "retry in %" PRIu32 " ms",
+	               limit_rejection_delay_ms(rejection));
+	return ret;
+}
+
+json_t *limit_error_data(struct limit_rejection rejection)
+{
+	return json_pack("{s:s, s:I}", "limit", limits[rejection.limit].name, "retryAfterMs",
+	                 (json_int_t)limit_rejection_delay_ms(rejection));
+}
+
+json_t *limit_error_new(struct limit_rejection rejection, enum call_effect effect,
+                        const char *cause, const char *request_id)
+{
+	AUTO_BUF described = buf_with_limit(SIZE_MAX);
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
+	char advice[LIMIT_ADVICE_SIZE];
+	const char *message;
+
+	if (cause == NULL)
+		cause = limits[rejection.limit].cause;
+	message =
+	    effect_describe(&described, effect, cause, limit_rejection_advice(rejection, advice));
 	return rpc_error_new(RPC_REJECTED, call_record_quote_id(&quoted, message, request_id),
-	                     json_pack("{s:s, s:I}", "limit", limits[rejection.limit].name,
-	                               "retryAfterMs", (json_int_t)delay_ms));
+	                     limit_error_data(rejection));
 }
 
 json_t *limit_error_parse(struct bytes_view response, struct limit_rejection *ret)

@@ -8,6 +8,7 @@
 #include <jansson.h>
 
 #include "lib/base/buf.h"
+#include "mcp/effect.h"
 
 /* The limits that apply to each principal. */
 enum principal_limit {
@@ -32,14 +33,25 @@ struct limit_rejection {
 /* Return the static name of a limit, as used in errors and as a metric label. */
 const char *principal_limit_name(enum principal_limit limit);
 
-/* Return the delay of a rejection in milliseconds, which is never 0. */
-uint32_t limit_rejection_delay_ms(struct limit_rejection rejection);
+/* Return the static description of a limit that has been reached, which names its setting. */
+const char *principal_limit_cause(enum principal_limit limit);
+
+/* Return the delay of a rejection in seconds, rounded up, for Retry-After. It is never 0. */
+uint32_t limit_rejection_delay_s(struct limit_rejection rejection);
+
+enum { LIMIT_ADVICE_SIZE = 32 };
+
+/* Store when to retry in ret, and return it. Many clients show only an error's message. */
+const char *limit_rejection_advice(struct limit_rejection rejection, char ret[LIMIT_ADVICE_SIZE]);
+
+/* Return the data of a rejection's error as a new reference, or NULL if out of memory. */
+json_t *limit_error_data(struct limit_rejection rejection);
 
 /* Return the JSON-RPC error object for a rejection as a new reference, or NULL if out of memory.
  * cause replaces the limit's usual description unless it is NULL. The message quotes request_id,
  * which may be NULL. */
-json_t *limit_error_new(struct limit_rejection rejection, const char *cause,
-                        const char *request_id);
+json_t *limit_error_new(struct limit_rejection rejection, enum call_effect effect,
+                        const char *cause, const char *request_id);
 
 /* If a serialized JSON-RPC response is a limit error, store its rejection in *ret and return its
  * error object as a new reference. Otherwise return NULL, in constant time. */

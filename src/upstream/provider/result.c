@@ -1,6 +1,7 @@
 #include "upstream/provider/result.h"
 
 #include "lib/base/json_text.h"
+#include "mcp/effect.h"
 #include "mcp/jsonrpc.h"
 #include "telemetry/audit/call_record.h"
 #include "upstream/provider/provider.h"
@@ -157,4 +158,12 @@ json_t *provider_parse_control_line(const char *line, size_t len)
 		return output;
 	json_decref(output);
 	return NULL;
+}
+
+void provider_result_refuse(struct call *c, const char *cause, const char *advice)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	provider_result_send(c, (struct bytes_view){NULL, 0},
+	                     effect_describe(&text, EFFECT_NONE, cause, advice));
 }

@@ -19,6 +19,11 @@ struct call;
  * with isError; any other failure yields a JSON-RPC error. */
 void provider_result_send(struct call *c, struct bytes_view output, const char *failure);
 
+/* Like provider_result_send() with a failure, for a call that the provider has never started. The
+ * client is told so, which is true because the gateway dispatches a mutating call only once. advice
+ * may be NULL. */
+void provider_result_refuse(struct call *c, const char *cause, const char *advice);
+
 /* Parse a line of a command's stderr as one of these control messages:
  *
  *   {"progress": 3, "total": 10, "message": "..."}

@@ -149,25 +149,23 @@ static void stdio_transport_send(struct transport *transport, const struct mcp_o
 	struct stdio_transport *stdio = (struct stdio_transport *)transport;
 
 	if (message->request_id != 0 && !is_within_user_share(stdio, message))
-		stdio->ops.on_request_failed(
-		    stdio->ops.arg, message->request_id,
-		    "this user has too much input that upstream processes have not read. The call "
-		    "did not run; retry in 1 s",
-		    true);
+		stdio->ops.on_request_failed(stdio->ops.arg, message->request_id,
+		                             "this user has too much input that upstream processes "
+		                             "have not read; retry in 1 s",
+		                             true);
 	else if (message->request_id != 0 &&
 	         subprocess_input_queued(stdio->child) + message->text.len >
 	             SUBPROCESS_INPUT_MAX / 2)
-		stdio->ops.on_request_failed(
-		    stdio->ops.arg, message->request_id,
-		    "the process has too much unread input. The call did not run; retry later",
-		    true);
+		stdio->ops.on_request_failed(stdio->ops.arg, message->request_id,
+		                             "the process has too much unread input; retry later",
+		                             true);
 	else if (message->request_id != 0 && message->text.len > BUDGET_EXEMPT_BYTES &&
 	         !budget_admits(stdio->upstream->set->ops.buffers, message->text.len,
 	                        message->text.len))
 		stdio->ops.on_request_failed(
 		    stdio->ops.arg, message->request_id,
 		    "unfinished transfers have reached the node's memory limit "
-		    "(upstream_buffer_bytes_max). The call did not run; retry later",
+		    "(upstream_buffer_bytes_max); retry later",
 		    true);
 	else
 		write_input(stdio, message);

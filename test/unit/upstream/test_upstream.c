@@ -472,7 +472,7 @@ TEST(outdated_instance_is_not_evicted_for_its_own_successor)
 	up->set->committed = true;
 	up->n_instances += UPSTREAM_INSTANCES_MAX - 1;
 	start_call(&w, 1, 0);
-	assert_non_null(strstr(w.result, "are busy. The call did not run"));
+	assert_non_null(strstr(w.result, "are busy; retry later. The call did not run"));
 	up->n_instances -= UPSTREAM_INSTANCES_MAX - 1;
 	assert_int_not_equal(call_tool(&w, 1, 0, &restarted), pid);
 	assert_true(restarted);

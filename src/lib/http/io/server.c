@@ -292,7 +292,8 @@ static void dispatch_headers(struct client *c)
 static void dispatch_request(struct client *c)
 {
 	static const struct http_field retry_after[] = {{"Retry-After", "1"}, {NULL, NULL}};
-	static const char text[] = "Service Unavailable: too many requests are being served\n";
+	static const char text[] =
+	    "Service Unavailable: too many requests are being served. " HTTP_RESEND_WARNING "\n";
 	static const struct http_response unavailable = {.code = 503,
 	                                                 .content_type =
 	                                                     "text/plain; charset=utf-8",

@@ -254,13 +254,11 @@ static void report_failure(struct user_credential_request *request, enum status 
 	char text[2048];
 
 	if (is_missing && base_url == NULL)
-		(void)snprintf(
-		    text, sizeof text,
-		    "it needs a personal token. The call did not run; ask an operator to "
-		    "set account_url");
-	else if (is_missing)
 		(void)snprintf(text, sizeof text,
-		               "%s. The call did not run; paste your token at %.1024s/account",
+		               "it needs a personal token; ask an operator to "
+		               "set account_url");
+	else if (is_missing)
+		(void)snprintf(text, sizeof text, "%s; paste your token at %.1024s/account",
 		               st == ST_NOT_FOUND ? "it needs a personal token"
 		               : st == ST_REFUSED
 		                   ? "its URL or command has changed since you stored "
@@ -269,11 +267,10 @@ static void report_failure(struct user_credential_request *request, enum status 
 		               base_url);
 	else if (has_row && st == ST_UNSUPPORTED)
 		(void)snprintf(text, sizeof text,
-		               "this node lacks the key that decrypts your token. The call did not "
-		               "run; ask an operator to check the alarm secrets_key");
+		               "this node lacks the key that decrypts your token; ask an operator "
+		               "to check the alarm secrets_key");
 	else
-		(void)snprintf(text, sizeof text,
-		               "cannot read your token: %s. The call did not run; retry later",
+		(void)snprintf(text, sizeof text, "cannot read your token: %s; retry later",
 		               status_text(st));
 	request->done(request, is_missing ? ST_NOT_FOUND : ST_AGAIN, text);
 }

@@ -457,7 +457,7 @@ static void fail_lookup(struct lookup *lookup, enum status st)
 	else
 		(void)snprintf(text, sizeof text,
 		               "cannot obtain your access token: %s. Your account is still "
-		               "connected. The call did not run; retry later",
+		               "connected; retry later",
 		               st == ST_IO ? "the server's login provider is unavailable"
 		               : st == ST_UNSUPPORTED
 		                   ? "secrets_key_file lacks the key to decrypt it"

@@ -326,11 +326,15 @@ static void on_response(UNUSED struct subscriber *s, UNUSED const json_t *id,
 	               (const char *)response.at);
 }
 
-static void on_abort(UNUSED struct subscriber *s, UNUSED const json_t *id, enum abort_reason reason,
+/* The message is completed as the transport would do it for a first attempt. */
+static void on_abort(struct subscriber *s, UNUSED const json_t *id, enum abort_reason reason,
                      const char *message)
 {
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
 	fixture.abort_reason = (int)reason;
-	(void)snprintf(fixture.received, sizeof fixture.received, "%s", message);
+	(void)snprintf(fixture.received, sizeof fixture.received, "%s",
+	               effect_describe(&text, s->effect, message, NULL));
 }
 
 static void assert_received(const char *text)
@@ -344,6 +348,7 @@ enum call_option {
 	FORWARDED = 2,   /* an earlier attempt to forward the call may still write BEGIN */
 	TASK = 4,        /* the client waits for the result of a task */
 	SESSIONLESS = 8, /* its journal needs a session of its own */
+	RESENT = 16,     /* a proxy has marked it as a resend */
 };
 
 /* Start a mutating call, which then waits for its first write. The result is not referenced. */
@@ -355,6 +360,11 @@ static struct gateway_call *start_call(unsigned options)
 	json_auto_t *request = json_pack("{s:i, s:s, s:s*}", "id", 7, "method", "tools/call",
 	                                 MCP_IDEMPOTENCY_KEY, (options & KEYED) != 0 ? "k" : NULL);
 
+	assert_true(call_context_attach(request, &(struct call_context){.request_id = NULL}));
+	if ((options & RESENT) != 0)
+		assert_true(call_context_set_attempt(request, ATTEMPT_RESEND));
+	else if ((options & KEYED) == 0)
+		assert_true(call_context_set_attempt(request, ATTEMPT_FIRST));
 	gateway_call_subscribe(call, &fixture.client);
 	gateway_call_set_request(call, request);
 	gateway_call_set_entry(call, &fixture.tool);
@@ -467,9 +477,9 @@ TEST(call_does_not_run_without_its_marker)
 		enum store_result result;
 		const char *message;
 	} cases[] = {{ST_OK, RESULT_EXISTS, CALL_DUPLICATE_MESSAGE},
-	             {ST_OK, RESULT_STORE_LIMIT, "was not executed"},
+	             {ST_OK, RESULT_STORE_LIMIT, "did not run"},
 	             {ST_OK, RESULT_PRINCIPAL_BYTES_LIMIT, "principal_state_bytes_max"},
-	             {ST_INVALID, RESULT_OK, "was not executed"}};
+	             {ST_INVALID, RESULT_OK, "did not run"}};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)start_call(KEYED);
@@ -487,14 +497,18 @@ TEST(call_does_not_run_without_its_begin_event)
 		enum status st;
 		enum store_result result;
 		const char *message;
-	} cases[] = {{0, ST_OK, RESULT_STORE_LIMIT, "was not executed"},
-	             {0, ST_OK, RESULT_NOT_FOUND, "was not executed"},
+	} cases[] = {{0, ST_OK, RESULT_STORE_LIMIT, "did not run"},
+	             {0, ST_OK, RESULT_NOT_FOUND, "did not run"},
 	             {0, ST_OK, RESULT_PRINCIPAL_BYTES_LIMIT, "principal_state_bytes_max"},
-	             {0, ST_INVALID, RESULT_OK, "was not executed"},
-	             {0, ST_CLOSED, RESULT_OK, "was not executed"},
-	             {0, ST_DISK_STALLED, RESULT_OK, "was not executed"},
-	             {KEYED, ST_FENCED, RESULT_OK, MCP_RESEND_WARNING},
-	             {FORWARDED, ST_FENCED, RESULT_OK, CALL_UNFINISHED_MESSAGE}};
+	             {0, ST_INVALID, RESULT_OK, "did not run"},
+	             {0, ST_CLOSED, RESULT_OK, "did not run"},
+	             {0, ST_DISK_STALLED, RESULT_OK, "did not run"},
+	             {KEYED, ST_OK, RESULT_STORE_LIMIT, "An earlier attempt"},
+	             {KEYED, ST_OK, RESULT_PRINCIPAL_BYTES_LIMIT, "An earlier attempt"},
+	             {KEYED | RESENT, ST_OK, RESULT_STORE_LIMIT, "Outcome unknown"},
+	             {KEYED | RESENT, ST_OK, RESULT_PRINCIPAL_BYTES_LIMIT, "Outcome unknown"},
+	             {FORWARDED, ST_OK, RESULT_NOT_FOUND, "Outcome unknown"},
+	             {FORWARDED, ST_FENCED, RESULT_OK, "Outcome unknown"}};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)start_call(cases[i].options);
@@ -517,7 +531,7 @@ TEST(begin_event_is_retried_only_for_a_while)
 		(void)start_call(0);
 		for (size_t attempt = 0; attempt < BEGIN_ATTEMPTS; attempt++)
 			finish_append(cases[i].st, cases[i].result);
-		assert_never_runs("was not executed");
+		assert_never_runs("did not run");
 		reset();
 	}
 }
@@ -533,7 +547,7 @@ TEST(sessionless_call_does_not_run_without_a_session_for_its_journal)
 		(void)start_call(SESSIONLESS);
 		fixture.session_creation->done(fixture.session_creation, cases[i].st,
 		                               &(struct store_reply){.result = cases[i].result});
-		assert_never_runs("was not executed");
+		assert_never_runs("did not run");
 		reset();
 	}
 }
@@ -558,7 +572,7 @@ TEST(call_does_not_run_after_its_client_was_told_so)
 {
 	gateway_call_on_write_stalled(start_call(0));
 	assert_int_equal(fixture.abort_reason, ABORT_NOT_EXECUTED);
-	assert_never_runs("was not executed");
+	assert_never_runs("did not run");
 }
 
 TEST(call_whose_begin_event_is_in_doubt_runs_only_within_a_minute)
@@ -568,7 +582,7 @@ TEST(call_whose_begin_event_is_in_doubt_runs_only_within_a_minute)
 		finish_append(ST_OK, RESULT_STALE);
 		fixture.now_us += MINUTE_US + is_late;
 		finish_append(ST_FENCED, RESULT_OK);
-		assert_received("may still run");
+		assert_received("may still do so");
 		settle();
 		assert_int_equal(fixture.runs, !is_late);
 		reset();

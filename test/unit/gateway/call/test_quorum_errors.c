@@ -2,6 +2,7 @@
  * call may have started elsewhere, the error must say so, or a model would repeat the call. The
  * tests play the replica, because no cluster test can place a fault between two reads. */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <uv.h>
 
@@ -14,13 +15,16 @@
 #include "gateway/transport/sessionless.h"
 #include "mcp/resume_token.h"
 
+#include "gateway/transport/attempt.h"
+#include "gateway/transport/rejection.h"
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
 static const struct mcp_session session = {.id = {{1}}, .version = MCP_2025_11_25};
 
 static uv_loop_t loop;
 static struct gateway gateway;
-static char error[256]; /* that the client has received */
+static struct mcp_request request;
+static char error[512]; /* that the client has received */
 
 /* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
 
@@ -33,6 +37,18 @@ void __wrap_placement_find(struct gateway *gw, const struct placement_key *key,
                            struct failed_owner failed, struct placement_lookup *lookup);
 void __wrap_response_send_error(struct response *response, unsigned http_status, const json_t *id,
                                 int rpc_code, const char *reason);
+
+/* Let the transport word a 503 for the request. */
+static void reject_request(const char *cause)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	request.protocol = &session_based_ops;
+	rejection_put(&request, &text, NULL,
+	              &(struct rejection){.http_status = 503, .cause = cause});
+	(void)snprintf(error, sizeof error, "%s", buf_text(&text));
+	free(request.failure);
+}
 
 int64_t __wrap_frontend_now_us(const struct frontend *f)
 {
@@ -73,16 +89,17 @@ void __wrap_response_send_error(struct response *response, unsigned http_status,
 	(void)id;
 	(void)rpc_code;
 	assert_int_equal(http_status, 503);
-	(void)snprintf(error, sizeof error, "%s", reason);
+	reject_request(reason);
 }
 
 static void on_abort(struct subscriber *s, const json_t *id, enum abort_reason reason,
                      const char *message)
 {
-	(void)s;
 	(void)id;
 	assert_int_equal(reason, ABORT_UNAVAILABLE);
-	(void)snprintf(error, sizeof error, "%s", message);
+	request.dispatched = s->effect != EFFECT_NONE;
+	request.is_read_only = s->effect == EFFECT_UNSTATED;
+	reject_request(message);
 }
 
 static int setup(void **state)
@@ -114,7 +131,7 @@ static bool take_warning(void)
 
 /* --- Looking up the owner -------------------------------------------------------------------- */
 
-/* Return a mutating call without an Idempotency-Key, with a reference. */
+/* Return a mutating call, with a reference. */
 static struct gateway_call *new_call(void)
 {
 	struct gateway_call *call = gateway_call_new(&gateway, &session);
@@ -123,11 +140,13 @@ static struct gateway_call *new_call(void)
 	gateway_call_ref(call);
 	call->request = json_pack("{s:i, s:s}", "id", 7, "method", "tools/call");
 	call->id = json_object_get(call->request, "id");
+	call->undispatched = true;
+	call->audit.recorded = true;
 	return call;
 }
 
 /* Route the call to a stateful provider, and release it. */
-static bool failed_lookup_warns(struct gateway_call *call)
+static bool failed_lookup_warns(struct gateway_call *call, enum call_attempt attempt)
 {
 	static const struct subscriber_ops ops = {.abort = on_abort};
 	static const struct provider_affinity affinity = {.name = "stateful"};
@@ -135,6 +154,7 @@ static bool failed_lookup_warns(struct gateway_call *call)
 	const struct catalog_entry tool = {.kind = CATALOG_TOOL, .provider = &provider};
 	struct subscriber client = {.ops = &ops};
 
+	request = (struct mcp_request){.content = CONTENT_TOOL_CALL, .attempt = attempt};
 	call->invocation.entry = &tool;
 	gateway_call_subscribe(call, &client);
 	gateway_call_route(call);
@@ -143,55 +163,59 @@ static bool failed_lookup_warns(struct gateway_call *call)
 	return take_warning();
 }
 
-static struct gateway_call *with_key(struct gateway_call *call)
-{
-	assert_int_equal(json_object_set_new(call->request, MCP_IDEMPOTENCY_KEY, json_string("k")),
-	                 0);
-	return call;
-}
-
 TEST(failed_lookup_warns_if_a_proxy_may_have_resent_the_call)
 {
-	struct gateway_call *sessionless = new_call();
+	assert_true(failed_lookup_warns(new_call(), ATTEMPT_UNMARKED));
+	assert_true(failed_lookup_warns(new_call(), ATTEMPT_RESEND));
+}
 
-	sessionless->begin.keyed_session = true;
-	assert_true(failed_lookup_warns(sessionless));
-	assert_true(failed_lookup_warns(with_key(new_call())));
+TEST(failed_lookup_warns_if_the_call_has_been_forwarded)
+{
+	struct gateway_call *forwarded = new_call();
+
+	forwarded->begin.after = 1;
+	assert_true(failed_lookup_warns(forwarded, ATTEMPT_FIRST));
 }
 
 TEST(failed_lookup_does_not_warn_of_a_first_attempt_or_a_read_only_call)
 {
-	struct gateway_call *read_only = with_key(new_call());
+	struct gateway_call *read_only = new_call();
 
 	read_only->retryable = true;
-	assert_false(failed_lookup_warns(read_only));
-	assert_false(failed_lookup_warns(new_call()));
+	assert_false(failed_lookup_warns(read_only, ATTEMPT_RESEND));
+	assert_false(failed_lookup_warns(new_call(), ATTEMPT_FIRST));
 }
 
 /* --- Reading the journal that a token names -------------------------------------------------- */
 
-static bool failed_read_warns(enum tasks_request task)
+static bool failed_read_warns(const char *method)
 {
-	struct response response = {.gateway = &gateway, .task = task};
+	struct response response = {.gateway = &gateway};
+	json_auto_t *message = json_pack("{s:s, s:i, s:s, s:{s:s}}", "jsonrpc", "2.0", "id", 7,
+	                                 "method", method, "params", "requestState", "token");
 
+	request = (struct mcp_request){.protocol = &sessionless_ops, .attempt = ATTEMPT_FIRST};
+	attempt_read_message(&request, message);
 	sessionless_resume(&response, &session, &(struct resume_token){.stream = 1});
+	json_decref(request.rpc_id);
 	return take_warning();
 }
 
 TEST(failed_read_warns_a_client_that_continues_a_call)
 {
-	assert_true(failed_read_warns(TASKS_NONE));
+	assert_true(failed_read_warns("tools/call"));
 }
 
 TEST(failed_read_does_not_warn_a_client_that_polls_a_task)
 {
-	assert_false(failed_read_warns(TASKS_GET));
+	assert_false(failed_read_warns("tasks/get"));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(failed_lookup_warns_if_a_proxy_may_have_resent_the_call),
+	    cmocka_unit_test(failed_lookup_warns_if_the_call_has_been_forwarded),
 	    cmocka_unit_test(failed_lookup_does_not_warn_of_a_first_attempt_or_a_read_only_call),
 	    cmocka_unit_test(failed_read_warns_a_client_that_continues_a_call),
 	    cmocka_unit_test(failed_read_does_not_warn_a_client_that_polls_a_task),

@@ -91,8 +91,8 @@ TEST(limit_error_is_recognized_but_a_result_that_imitates_it_is_not)
 {
 	static const char result[] = "{\"result\":{\"error\":{\"code\":-32000,\"data\":"
 	                             "{\"limit\":\"principal_calls\",\"retryAfterMs\":7}}}}";
-	json_t *error =
-	    limit_error_new((struct limit_rejection){PRINCIPAL_LIMIT_CALLS, 7}, NULL, "id-1");
+	json_t *error = limit_error_new((struct limit_rejection){PRINCIPAL_LIMIT_CALLS, 7},
+	                                EFFECT_NONE, NULL, "id-1");
 	struct limit_rejection parsed;
 	struct buf text;
 

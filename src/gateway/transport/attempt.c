@@ -1,0 +1,204 @@
+#include "gateway/transport/attempt.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "gateway/call/journal_index.h"
+#include "gateway/core/digest.h"
+#include "gateway/revision/store.h"
+#include "gateway/transport/request.h"
+#include "lib/base/json_text.h"
+
+#define TAG_PREFIX ".c"
+
+/* --- What the request contains --------------------------------------------------------------- */
+
+/* The mark is honored from any address. A false one changes only what its sender is told. */
+static enum call_attempt read_mark(const struct http_head *head, bool has_key)
+{
+	bool says_first = false;
+	bool says_unknown = false;
+
+	for (size_t i = 0; i < head->n_headers; i++) {
+		const struct http_header *header = &head->headers[i];
+
+		if (!http_text_iequals(&header->name, "erlmcp-attempt"))
+			continue;
+		if (http_text_equals(&header->value, "first"))
+			says_first = true;
+		else if (http_text_equals(&header->value, "unknown"))
+			says_unknown = true;
+		else
+			return ATTEMPT_RESEND;
+	}
+	if (!has_key) /* whoever resends requests must add one */
+		return ATTEMPT_FIRST;
+	return says_first && !says_unknown ? ATTEMPT_FIRST : ATTEMPT_UNMARKED;
+}
+
+void attempt_format_tag(const struct mcp_request *request, char ret[ATTEMPT_TAG_SIZE])
+{
+	const bool is_mutating = request->content == CONTENT_TOOL_CALL && !request->is_read_only;
+
+	ret[0] = '\0';
+	if (is_mutating && json_is_integer(request->rpc_id))
+		(void)snprintf(ret, ATTEMPT_TAG_SIZE, TAG_PREFIX "%lld",
+		               (long long)json_integer_value(request->rpc_id));
+}
+
+static void read_tag(struct mcp_request *request, const struct http_text *event_id)
+{
+	const char *tag = memmem(event_id->at, event_id->len, TAG_PREFIX, strlen(TAG_PREFIX));
+	json_auto_t *id = NULL;
+
+	if (tag == NULL || event_id->len >= SSE_EVENT_ID_MAX)
+		return;
+	tag += strlen(TAG_PREFIX);
+	id = rpc_load(tag, (size_t)(event_id->at + event_id->len - tag));
+	if (!json_is_integer(id))
+		return;
+	request->rpc_id = json_incref(id);
+	request->content = CONTENT_TOOL_CALL;
+	request->dispatched = true;
+}
+
+/* No node runs a call that neither names a session nor has the headers of a sessionless one. */
+static bool headers_allow_call(const struct mcp_request *request, const struct http_head *head)
+{
+	const struct http_text *method = http_header(head, "mcp-method");
+
+	if (request->legacy_sse || http_header(head, "mcp-session-id") != NULL)
+		return true;
+	return method != NULL && http_text_equals(method, "tools/call");
+}
+
+void attempt_read_headers(struct mcp_request *request, const struct http_head *head)
+{
+	const struct http_text *event_id = http_header(head, "last-event-id");
+
+	request->has_idempotency_key = http_header(head, MCP_IDEMPOTENCY_KEY) != NULL;
+	request->attempt = read_mark(head, request->has_idempotency_key);
+	request->content = CONTENT_OTHER;
+	if (head->method == HTTP_METHOD_POST && headers_allow_call(request, head))
+		request->content = CONTENT_UNREAD;
+	if (request->http_method == HTTP_METHOD_GET && !request->legacy_sse && event_id != NULL)
+		read_tag(request, event_id);
+}
+
+static bool decode_request(json_t *value, struct rpc_message *ret)
+{
+	const char *error;
+
+	return rpc_decode(value, ret, &error) == ST_OK && ret->kind == RPC_REQUEST;
+}
+
+static enum request_content content_of(const struct mcp_request *request, json_t *value)
+{
+	struct rpc_message message;
+
+	if (!decode_request(value, &message) || strcmp(message.method, "tools/call") != 0)
+		return CONTENT_OTHER;
+	if (request->legacy_sse && request->sink == NULL)
+		return CONTENT_ENCLOSED_CALL;
+	if (payload_is_object(json_object_get(message.params, "task")))
+		return CONTENT_TASK_CALL;
+	return CONTENT_TOOL_CALL;
+}
+
+void attempt_read_message(struct mcp_request *request, json_t *root)
+{
+	struct rpc_message message;
+	json_t *element;
+	size_t i;
+
+	if (decode_request(root, &message)) {
+		request->rpc_id = json_incref(message.id);
+		request->continues_call = request->protocol->versions == METHOD_SESSIONLESS &&
+		                          json_opt_str(message.params, "requestState") != NULL;
+	}
+	if (request->content != CONTENT_UNREAD)
+		return;
+	request->content = content_of(request, root);
+	json_array_foreach (root, i, element) {
+		if (content_of(request, element) != CONTENT_OTHER)
+			request->content = CONTENT_ENCLOSED_CALL;
+	}
+}
+
+bool attempt_may_call_tool(const struct mcp_request *request)
+{
+	return request->content != CONTENT_OTHER && request->content != CONTENT_MUTATING_METHOD;
+}
+
+bool attempt_may_repeat_call(const struct mcp_request *request)
+{
+	return request->attempt != ATTEMPT_FIRST && attempt_may_call_tool(request) &&
+	       !request->continues_call;
+}
+
+/* --- Whether its call may have run ----------------------------------------------------------- */
+
+static bool has_journal_in_session(const struct mcp_request *request)
+{
+	uint32_t stream;
+
+	if (!request->has_session_id || request->stored == NULL || request->root == NULL)
+		return false;
+	return journal_select_stream(*request->stored,
+	                             gateway_json_digest(request->gateway, request->root),
+	                             request->has_idempotency_key, &stream);
+}
+
+/* An attempt that earlier permissions admitted may not have left a trace yet. They follow from the
+ * configuration, and from the groups of the user's latest sign-in. */
+static bool permissions_may_have_changed(const struct mcp_request *request)
+{
+	const struct gateway *gw = request->gateway;
+	const struct user_identity *identity = &request->caller->identity;
+	const int64_t since_ms = frontend_wall_ms(gw->frontend) - JOURNAL_RETENTION_MS;
+
+	if (revision_replaced_ms(gw) > since_ms)
+		return true;
+	if (identity->login_id == NULL)
+		return false;
+	return json_get_int(auth_find_provider_user(gw, identity->user), "signed_in_ms") > since_ms;
+}
+
+static enum call_effect find_unmarked_effect(const struct mcp_request *request,
+                                             unsigned http_status, int rpc_code)
+{
+	const bool depends_on_permissions = http_status != 429 && rpc_code != RPC_SESSION_NOT_FOUND;
+	const bool lost_credential = http_status == 401 || http_status == 403;
+
+	if (request->marker_state != MARKER_ABSENT || http_status == 503 || lost_credential)
+		return EFFECT_UNPROVEN;
+	if (depends_on_permissions && permissions_may_have_changed(request))
+		return EFFECT_UNPROVEN;
+	return EFFECT_UNSTATED;
+}
+
+enum call_effect attempt_find_effect(const struct mcp_request *request, unsigned http_status,
+                                     int rpc_code)
+{
+	/* Every attempt of a malformed request gets the same error. */
+	const bool is_malformed = request->phase == PHASE_PARSE && http_status != 503;
+	const bool is_marked_call =
+	    request->attempt == ATTEMPT_RESEND && attempt_may_call_tool(request);
+
+	if (request->content == CONTENT_OTHER || is_malformed)
+		return EFFECT_UNSTATED;
+	if (request->dispatched)
+		return request->is_read_only ? EFFECT_UNSTATED : EFFECT_UNKNOWN;
+	if (request->continues_call) /* repeating this request does not start another call */
+		return EFFECT_UNPROVEN;
+	if (is_marked_call && !request->is_read_only)
+		return EFFECT_UNKNOWN;
+	if (has_journal_in_session(request))
+		return EFFECT_UNPROVEN;
+	if (request->attempt == ATTEMPT_FIRST)
+		return EFFECT_NONE;
+	/* Only its marker tells whether the tool was also read-only at the first attempt. */
+	if (request->is_read_only && request->marker_state == MARKER_ABSENT)
+		return EFFECT_UNSTATED;
+	return find_unmarked_effect(request, http_status, rpc_code);
+}

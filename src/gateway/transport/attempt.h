@@ -1,0 +1,40 @@
+/* Decides whether the call in a request may have run, either through this request or through an
+ * earlier attempt. See doc/internals/decisions/0040-resends.md. HTTP thread only. */
+#ifndef GATEWAY_TRANSPORT_ATTEMPT_H
+#define GATEWAY_TRANSPORT_ATTEMPT_H
+
+#include <stdbool.h>
+
+#include <jansson.h>
+
+#include "mcp/effect.h"
+
+struct http_head;
+struct mcp_request;
+
+/* Size of the result of attempt_format_tag(), including the NUL. */
+enum { ATTEMPT_TAG_SIZE = 24 };
+
+/* Set request->attempt and request->content, as far as the headers determine them. */
+void attempt_read_headers(struct mcp_request *request, const struct http_head *head);
+
+/* Refine request->content with its borrowed message or batch, and keep the JSON-RPC ID. root is
+ * NULL if the body is not JSON. */
+void attempt_read_message(struct mcp_request *request, json_t *root);
+
+/* Return whether the request has or may have a tools/call, whatever the tool does. */
+bool attempt_may_call_tool(const struct mcp_request *request);
+
+/* Return whether the request may be another attempt of a tools/call that was mutating. */
+bool attempt_may_repeat_call(const struct mcp_request *request);
+
+/* Return what an error with this HTTP status and JSON-RPC code may say about the request's call. */
+enum call_effect attempt_find_effect(const struct mcp_request *request, unsigned http_status,
+                                     int rpc_code);
+
+/* Store the text that ends the event IDs of the request's stream in ret. For a mutating tools/call
+ * with an integer ID, it is that ID, with which any node can answer a resumption even after the
+ * session or the journal is gone. Otherwise it is empty. */
+void attempt_format_tag(const struct mcp_request *request, char ret[ATTEMPT_TAG_SIZE]);
+
+#endif
