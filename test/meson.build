@@ -114,7 +114,7 @@ python_tests = [
   ['popular', 'area-popular', serial, ['servers']],
   ['runbook', 'area-operations', parallel, ['executable']],
   ['runbook', 'unit', parallel, ['scripts', 'outputs', 'specification']],
-  ['harness', 'unit', parallel, ['guides', 'load', 'setup', 'tagged']],
+  ['harness', 'unit', parallel, ['guides', 'load', 'outcomes', 'setup', 'tagged']],
   ['harness', 'area-bench', parallel, ['load_generator', 'matrix_report', 'deployment_bench']],
 ]
 if get_option('b_sanitize') == 'address,undefined'
