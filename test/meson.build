@@ -82,7 +82,7 @@ python_tests = [
     'capabilities', 'catalog', 'deadlines', 'differential', 'drain', 'examples', 'file_edits', 'forwarding',
     'gateway_config', 'gateway_http', 'gateway_nodes', 'generations', 'hold_points', 'http_recovery',
     'http_requests', 'http_sessions', 'isolation', 'mcp', 'moves', 'notes', 'notices', 'pipeline', 'placement',
-    'pins', 'policy_hook',
+    'pins', 'policy_hook', 'resends',
     'principal_limits', 'prompts', 'random_faults', 'requirements', 'restart', 'retention', 'retries', 'stdio', 'tables', 'tasks',
     'telemetry', 'tool_sets', 'trials', 'upstream_logs', 'user_faults', 'user_tools', 'validate',
     'keepalives', 'list_changes', 'revision_effects', 'show', 'validate_upgrade', 'withdrawal', 'busy', 'erlang', 'mcp_timing', 'tls']],
@@ -129,7 +129,7 @@ longest = ['gateway/random_faults', 'runbook/executable', 'storage/files', 'oper
 in_make_test = ['area-core', 'unit', 'harness']
 sanitized_directories = ['auth', 'harness']
 sanitized_files = ['gateway/hold_points', 'gateway/restart', 'gateway/pins', 'gateway/policy_hook', 'gateway/tool_sets',
-  'gateway/withdrawal', 'gateway/isolation']
+  'gateway/withdrawal', 'gateway/isolation', 'gateway/resends']
 foreach group : python_tests
   foreach name : group[3]
     path = group[0] / name

@@ -75,7 +75,7 @@ def push(agent, repo):
 
 def check_decisions(agent):
     assert "done: sandbox-1" in push(agent, "sandbox-1")
-    assert "Denied by policy, and not executed: use log or push, with a sandbox-* repo and a plain branch" in push(agent, "prod")
+    assert "Denied by policy: use log or push, with a sandbox-* repo and a plain branch" in push(agent, "prod")
     assert "The call ran, but its result was blocked by policy: the result is marked confidential" in push(agent, "sandbox-secret")
 
 
@@ -159,7 +159,7 @@ def test_example_cannot_be_evaded(name):
 
 def is_permitted(user, tool, arguments):
     text = user.call(tool, **arguments)
-    if text.startswith("Denied by policy, and not executed"):
+    if text.startswith("Denied by policy"):
         assert "returned no decision" not in text
         return False
     assert tool.endswith(json.loads(text)["tool"])

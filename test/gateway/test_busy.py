@@ -122,7 +122,7 @@ def test_full_session(lab):
             abandon(lab.nodes[0], client, "write")
         tag, message = call_message(client, "write")
         _, text = client.send(lab.nodes[1], message)
-    assert "was not executed" in text and "too many" in text and tag not in busy.effects(lab), text
+    assert "did not run" in text and "too many" in text and tag not in busy.effects(lab), text
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

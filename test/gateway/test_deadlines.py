@@ -75,7 +75,7 @@ def test_call_held_by_a_drain():
         assert lab.nodes[OWNER].run("erlmcp-admin", "drain", "--no-wait").returncode == 0
         wait_until(lambda: lab.leader() != lab.nodes[OWNER], 30, "another node leads")
         running.resume(ENTRY)  # a change of leader may have closed the stream
-        assert_error(client.listen(THIRD, request(client, THIRD, "write", name="held")), -32000, "was not executed")
+        assert_error(client.listen(THIRD, request(client, THIRD, "write", name="held")), -32000, "did not run")
         lab.open_gate()
         assert text_of(running.next_message()) == "RUNNING"
         assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="moved", size=200))).startswith("MOVED")

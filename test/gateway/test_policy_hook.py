@@ -92,7 +92,7 @@ def test_every_version_and_node(site, version):
             check_decisions(lambda repo: user.request("resources/read", uri=f"{prefix}git://{repo}"))
             assert site.engine.requests[-1]["resource"]["id"] == "git://secret-error"
     assert site.runs("open") and not site.runs("prod")
-    site.wait_record(outcome="forbidden", user="alice", tool="push", reason=f"{DENIED}, and not executed: rule 7 ")
+    site.wait_record(outcome="forbidden", user="alice", tool="push", reason=f"{DENIED}: rule 7 . The call did not run")
     site.wait_record(outcome="tool_error", tool="push", reason=f"{BLOCKED}: rule 7 ")
     assert "CONFIDENTIAL" not in json.dumps(site.records())
 
@@ -162,7 +162,7 @@ def test_failures_deny(site):
     assert not any("policy_hook" in alarms(node) for node in site.nodes)
     site.engine.held = ["silent"]
     for repo in *FAILURES, "silent":
-        assert "not executed: the policy engine returned no decision" in user.call("git_push", repo=repo) and not site.runs(repo)
+        assert f"{DENIED}: the policy engine returned no decision" in user.call("git_push", repo=repo) and not site.runs(repo)
     wait_until(lambda: any("HTTP status 500" in alarms(node).get("policy_hook", "") for node in site.nodes), 30, "the alarm is raised")
 
 
