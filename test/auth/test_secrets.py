@@ -513,7 +513,7 @@ def test_node_without_key():
         refused = message("own_write")
         for node in lab.nodes:
             status, text = client.send(node, refused, "refused")
-            assert status == 503 and "did not run" in text and "secrets_key_file" in text, text
+            assert status == 503 and "An earlier attempt" in text and "secrets_key_file" in text, text
         assert not busy.effects(lab)[tags[-1]]
         for node in first, last:  # with and without earlier keys
             assert client.send(node, message("shared_read", ms=1200)) == (200, tags[-1])

@@ -132,7 +132,7 @@ def test_other_names(site):
         for arguments in {"repo": "open", "Repo": "x"}, {"Repo": "x"}, {"repo": "x\0"}:
             assert DENIED in json.dumps(user.request(method, name=name, arguments=arguments))
     assert len(site.engine.requests) == before
-    assert "éé (request ID" in user.call("git_push", repo="prod-long")
+    assert "éé. The call did not run (request ID" in user.call("git_push", repo="prod-long")
 
 
 def test_tool_of_one_user(site):
