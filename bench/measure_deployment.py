@@ -15,11 +15,8 @@ import gc
 import json
 import os
 import pathlib
-import runpy
 import subprocess
 import sys
-import types
-from unittest import mock
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [os.path.join(TOP, "test", name) for name in ("lab", "drills")]
@@ -58,11 +55,8 @@ def common_settings(directory):
 
 
 def haproxy_configuration(addresses, ca_file, certificate):
-    """Return the configuration that the playbook installs. Its filter needs only an exception class from Ansible."""
-    with mock.patch.dict(sys.modules, {"ansible.errors": types.SimpleNamespace(AnsibleFilterError=ValueError)}):
-        adapt = runpy.run_path(os.path.join(TOP, "deploy/ansible/roles/erlmcp/filter_plugins/erlmcp.py"))["haproxy"]
-    text = adapt(pathlib.Path(balancers.FOLDER, "haproxy-tls.cfg").read_text(), dict(zip(addresses, addresses)),
-                 MCP_PORT, PUBLIC_PORT)
+    """Return the configuration that the playbook installs."""
+    text = balancers.playbook_configuration(addresses, MCP_PORT, PUBLIC_PORT)
     return text.replace("/etc/haproxy/erlmcp-ca.pem", ca_file).replace("/etc/haproxy/mcp.pem", certificate)
 
 

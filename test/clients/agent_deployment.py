@@ -148,7 +148,7 @@ class Deployment(Lab):
     def wait_in_rotation(self, tool):
         wait_until(lambda: os.path.exists(os.path.join(self.directory, "haproxy.sock")), WAIT_TIMEOUT_S, "HAProxy runs")
         self.send_requests_to(self.nodes)
-        wait_until(lambda: [row["status"] for row in self.proxy_servers()].count("UP") == 3 and
+        wait_until(lambda: [row["status"] for row in self.proxy_servers() if row["# pxname"] == "nodes"].count("UP") == 3 and
                    all(self.lists(node, tool) for node in self.nodes), WAIT_TIMEOUT_S, "all nodes are in rotation")
 
     def version_used_by(self, client):

@@ -14,7 +14,7 @@ import yaml
 
 import literate
 import manifests
-from balancers import find_helm
+from balancers import find_helm, render_chart
 
 TOOLS = os.path.join(manifests.TOP, "tools")
 CHART = os.path.join(manifests.TOP, "deploy", "helm", "erlmcp")
@@ -324,11 +324,9 @@ def test_without_watcher():
 
 @pytest.mark.needs("third-party program")
 def test_haproxy():
-    """HAProxy accepts its configuration, which retries as the tested balancer configuration does"""
+    """HAProxy accepts its configuration, which is the one that the tests of load balancers use"""
     text = find_object("ConfigMap", "erlmcp-haproxy")["data"]["haproxy.cfg"]
-    with open(os.path.join(manifests.TOP, "deploy", "balancers", "haproxy.cfg"), encoding="utf-8") as file:
-        shared = [line.strip() for line in file if line.strip().startswith(("retr", "option ", "http-", "use_backend", "tune."))]
-    assert len(shared) > 8 and set(shared) <= {line.strip() for line in text.splitlines()}
+    assert [line for line in text.splitlines() if "hard-stop-after" not in line] == render_chart().splitlines()
     haproxy = shutil.which("haproxy", path="/usr/sbin")
     if not haproxy:
         pytest.skip("haproxy is not installed")

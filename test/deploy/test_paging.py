@@ -71,8 +71,7 @@ def test_partition(lab, alerting):
     wait_until(lambda: alerting.delivered("page") == {"ErlmcpNodeFenced", "ErlmcpNoNodeServing"}, DELIVERY_MAX_S, "the outage pages")
 
 
-@pytest.mark.parametrize("name", ["haproxy", "haproxy-tls",
-                                  pytest.param("chart", marks=pytest.mark.needs("third-party program"))])
+@pytest.mark.parametrize("name", ["haproxy", "haproxy-tls", "chart"])
 def test_proxy_reports_failures(lab, name):
     """HAProxy counts and logs a failed request, without its query, and does not log a successful one"""
     with lab.on_bridge(), balancers.balanced(lab, name, log_format=None) as url:

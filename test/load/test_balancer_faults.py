@@ -9,7 +9,6 @@ import contextlib
 import http.client
 import json
 import os
-import re
 import signal
 import subprocess
 
@@ -25,8 +24,7 @@ from stalls import RELAXED_TIMEOUTS, premise
 
 CALLS_PER_SECOND = 20
 CALL_MAX_S = 90  # longer than the clients' timeout
-HAPROXY_CASES = [pytest.param(name, marks=[pytest.mark.needs("third-party program")] if name == "chart" else [])
-                 for name in balancers.CONFIGURATIONS if name != "nginx"]
+HAPROXY_CASES = [name for name in balancers.CONFIGURATIONS if name != "nginx"]
 FAULT_CASES = [pytest.param(name, marks=[] if name == "haproxy" else [pytest.mark.thorough])
                for name in balancers.CONFIGURATIONS]
 
@@ -162,7 +160,6 @@ def test_dead_idle_connection(name):
         assert statuses() == {"200"}
 
 
-@pytest.mark.needs("third-party program")
 def test_stopping_proxy_serves_open_connections():
     """the chart's HAProxy serves a kept-alive connection after it has closed its listeners"""
     def status(connection):
@@ -219,9 +216,6 @@ def test_listening_stream_is_last_on_its_connection(name):
 
 def test_haproxy_stops_gracefully():
     """a request that is still arriving when HAProxy closes its listeners reaches a node"""
-    def listeners():
-        return fabric.run("ss", "-Hltnp", f"sport = {balancers.BALANCER_PORT}")
-
     with cluster(**RELAXED_TIMEOUTS) as lab, balancers.balanced(lab), contextlib.closing(
             http.client.HTTPConnection("127.0.0.1", balancers.BALANCER_PORT, timeout=WAIT_TIMEOUT_S)) as connection:
         body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": {
@@ -230,8 +224,7 @@ def test_haproxy_stops_gracefully():
             "Content-Length": len(body), "Content-Type": "application/json", "Expect": "100-continue",
             "Accept": "application/json, text/event-stream"})
         assert b" 100 " in connection.sock.recv(100)
-        os.kill(int(re.search(r"pid=(\d+)", listeners())[1]), signal.SIGUSR1)
-        wait_until(lambda: not listeners().strip(), WAIT_TIMEOUT_S, "HAProxy closes its listeners")
+        balancers.begin_stop()
         connection.send(body)
         assert connection.getresponse().status == 200
 

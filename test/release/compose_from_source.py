@@ -186,7 +186,7 @@ def test_lost_majority(laptop):
     try:
         responses = [laptop.run(f'docker exec erlmcp-3 sh -c "{request}"') for _ in range(12)]
         # The first requests can precede the proxy's checks.
-        assert sum("No server is available" in text for text in responses) <= 2 and "1 reachable" in responses[-1], responses
+        assert sum("no node is available" in text for text in responses) <= 2 and "1 reachable" in responses[-1], responses
     finally:
         laptop.run("docker start erlmcp-1 erlmcp-2")
     wait_for_nodes(laptop)

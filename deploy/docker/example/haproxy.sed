@@ -1,11 +1,9 @@
 # Adapts deploy/balancers/haproxy.cfg to containers, whose addresses change, on a busy laptop.
 s/server node([123]) .*/server erlmcp-\1 erlmcp-\1:8080 resolvers engine resolve-prefer ipv4 init-addr none/
 s/timeout check .*/timeout check 1s/
-s/inter 300ms fastinter 20ms/inter 500ms fastinter 100ms/
+s/inter [0-9]+m?s fastinter [0-9]+ms/inter 500ms fastinter 100ms/
 # A reconnected container has a new address, but HAProxy would reuse its connections to the old one.
 /^backend (nodes|anybody)/a\	option http-server-close
-# Connections to a stopped container time out. Skip it, so that the last node can explain an outage.
-/^backend anybody/a\	default-server check inter 500ms fastinter 100ms fall 2 rise 1
 # Otherwise, HAProxy sizes its tables for the engine's limit on descriptors, which can be a billion.
 /^global/a\	maxconn 400
 s/maxconn 10000/maxconn 190/

@@ -1,0 +1,232 @@
+"""How each supplied load balancer configuration marks its attempts, as seen by scripted nodes."""
+
+import contextlib
+import http.client
+import http.server
+import pathlib
+import re
+import socket
+import ssl
+import threading
+import types
+
+import pytest
+
+import balancers
+from lab import WAIT_TIMEOUT_S, Lab, wait_until
+from mcp import PORT
+
+ALL = [*balancers.CONFIGURATIONS, "playbook"]
+HAPROXY = [name for name in ALL if name != "nginx"]
+MARK = "Erlmcp-Attempt"
+KEY = {"Idempotency-Key": "mine"}
+PROXIED = {"X-Forwarded-For": "192.0.2.1"}
+REASON = "the node's reason"
+CRASH, FENCED, HOLD = "crash", "fenced", "hold, then crash"  # any other step is a status
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+    def respond(self, status, text, dispatched=True):
+        self.send_response(status)
+        if not dispatched:
+            self.send_header("Erlmcp-Dispatched", "no")
+        self.send_header("Content-Length", len(text))
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+    def do_GET(self):
+        self.respond(200, self.server.scene.health)
+
+    def do_POST(self):
+        scene = self.server.scene
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        scene.marks.append(",".join(self.headers.get_all(MARK, [])))
+        scene.copies.add((self.headers["Idempotency-Key"], body))
+        step = self.server.always or scene.steps[min(len(scene.marks), len(scene.steps)) - 1]
+        if step == HOLD:
+            scene.released.wait(WAIT_TIMEOUT_S)
+        elif step == FENCED:
+            self.respond(503, REASON, dispatched=False)
+        elif step != CRASH:
+            self.respond(step, REASON)
+
+
+class Node(http.server.ThreadingHTTPServer):
+    request_queue_size = 128
+    always = None  # a step that overrides the script
+
+    def __init__(self, scene, host):
+        super().__init__((scene.fabric.address(host), PORT), Handler)
+        self.scene, self.host = scene, host
+        if scene.name == "playbook":
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            context.load_cert_chain(*balancers.authority(scene).issue(self.server_address[0]))
+            self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
+
+    def server_bind(self):
+        """Omit the base class's DNS query."""
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        self.socket.bind(self.server_address)
+
+    def handle_error(self, *_):
+        """Health checks reset their connections."""
+
+    def kill(self):
+        self.shutdown()
+        self.server_close()
+
+
+class Scene:
+    """Three nodes that follow one script: each attempt takes the next step, and the last step repeats."""
+
+    fabric = types.SimpleNamespace(address=lambda host: f"127.0.0.1{host}")
+
+    def __init__(self, name, directory):
+        self.name, self.directory = name, directory
+        self.health = "ready"
+        self.released = threading.Event()
+        self.expect()
+        self.nodes = [Node(self, host) for host in (1, 2, 3)]
+
+    def expect(self, *steps):
+        self.steps, self.marks, self.copies = steps, [], set()
+
+    def connect(self):
+        address = ("127.0.0.1", balancers.BALANCER_PORT)
+        if self.name not in balancers.WITH_HTTPS:
+            return contextlib.closing(http.client.HTTPConnection(*address, timeout=WAIT_TIMEOUT_S))
+        context = ssl.create_default_context(cafile=balancers.authority(self).ca_file)
+        return contextlib.closing(http.client.HTTPSConnection(*address, timeout=WAIT_TIMEOUT_S, context=context))
+
+    def post(self, *steps, headers=None, body=b"{}"):
+        """Return the status and text that the client receives."""
+        self.expect(*steps)
+        with self.connect() as connection:
+            connection.request("POST", "/mcp", body, headers or {})
+            response = connection.getresponse()
+            assert len(self.copies) <= 1, "the attempts differ in their key or body"
+            return response.status, response.read().decode()
+
+
+@pytest.fixture(scope="module")
+def lab():
+    """Provides only a directory and a private network."""
+    with Lab(1, mode="bridge") as lab, lab.on_bridge():
+        yield lab
+
+
+@contextlib.contextmanager
+def behind(lab, name, edit=balancers.patient):
+    scene = Scene(name, lab.directory)
+    try:
+        with balancers.balanced(scene, name, edit=edit):
+            yield scene
+    finally:
+        for node in scene.nodes:
+            node.kill()
+
+
+@pytest.mark.parametrize("name", ALL)
+def test_marks(lab, name):
+    """only an attempt that nothing can have preceded is marked as the first, and every resend is marked"""
+    with behind(lab, name) as scene:
+        for headers, mark in (({}, "first"), (PROXIED, "first"), (KEY, "unknown"), ({MARK: "again"}, "again"),
+                              (KEY | {MARK: "first"}, "first"), (KEY | PROXIED | {MARK: "first"}, "first"),
+                              (KEY | {MARK: "direct"}, "first"), (KEY | PROXIED | {MARK: "direct"}, "unknown"),
+                              (KEY | {MARK: "unknown"}, "unknown"), (KEY | {MARK: "again"}, "again"),
+                              (KEY | {MARK: "other"}, "again"), (KEY | {MARK: "again, first"}, "again")):
+            for steps in [401], [404], [CRASH, 200], [503, 200], [CRASH, FENCED, 503, CRASH, 200]:
+                assert scene.post(*steps, headers=headers) == (steps[-1], REASON), (headers, steps)
+                assert scene.marks == [mark] + ["again"] * (len(steps) - 1), (headers, steps)
+
+
+@pytest.mark.parametrize("name", ALL)
+def test_failures(lab, name):
+    """a failure to connect is no attempt, the last 503 is the node's, and the balancer's own errors deny nothing"""
+    with behind(lab, name) as scene:
+        assert scene.post(503) == (503, REASON)
+        assert scene.post(FENCED) == (503, REASON)
+        assert scene.post(CRASH)[1].startswith("Outcome unknown: ")
+        scene.nodes[1].kill()
+        for _ in range(6):
+            assert scene.post(401) == (401, REASON)
+            assert scene.marks == ["first"]
+        for node in scene.nodes:
+            node.kill()
+        status, text = scene.post()
+        assert status in (502, 503)
+        assert text.startswith("Outcome unknown: ")
+
+
+def test_request_too_large_to_resend(lab):
+    """the status between HAProxy's stages does not reach the client"""
+    with behind(lab, "haproxy") as scene:
+        assert scene.post(503, body=b"x" * 200000) == (503, REASON)
+        status, text = scene.post(CRASH, body=b"x" * 200000)
+        assert status in (502, 503)
+        assert text.startswith("Outcome unknown: ")
+
+
+@pytest.mark.parametrize("name", ["haproxy", "nginx"])
+def test_last_node_explains_the_outage(lab, name):
+    """with two nodes dead, clients get the error of the third"""
+    with behind(lab, name, edit=lambda text: text) as scene:
+        scene.health = "not ready: no_majority"
+        scene.nodes[0].kill()
+        scene.nodes[2].kill()
+        if name == "haproxy":
+            wait_until(lambda: balancers.log(scene).grep("'?nodes'? has no server"), WAIT_TIMEOUT_S, "no node is ready")
+        wait_until(lambda: all(scene.post(FENCED) == (503, REASON) for _ in range(6)), WAIT_TIMEOUT_S, "the node explains")
+
+
+def test_fenced_node_behind_nginx(lab):
+    """a fenced node, which nginx never takes out of rotation, does not turn first attempts into resends"""
+    with behind(lab, "nginx") as scene:
+        scene.nodes[0].always = FENCED
+        marks = []
+        for _ in range(9):
+            assert scene.post(401) == (401, REASON)
+            marks += scene.marks
+        assert len(marks) > 9
+        assert set(marks) == {"first"}
+
+
+@pytest.mark.parametrize("name", HAPROXY)
+def test_stopping(lab, name):
+    """a stopping HAProxy resends and marks both a request that was in flight and one that arrives later"""
+    with behind(lab, name) as scene, scene.connect() as early, scene.connect() as late:
+        scene.expect(HOLD, 200)
+        early.request("POST", "/mcp", b"{}")
+        wait_until(lambda: scene.marks, WAIT_TIMEOUT_S, "a node has the request")
+        late.request("POST", "/mcp", headers={"Content-Length": 2, "Expect": "100-continue"})
+        assert b" 100 " in late.sock.recv(100)
+        balancers.begin_stop()
+        scene.released.set()
+        assert early.getresponse().status == 200
+        assert scene.marks[0] == "first"
+        assert scene.marks[1] not in ("", "first", "direct", "unknown")
+
+        scene.expect(CRASH, 503, 200)
+        late.send(b"{}")
+        assert late.getresponse().status == 200
+        assert scene.marks == ["again"] * 3
+
+
+def directives(text, ignored):
+    lines = (line.strip() for line in text.splitlines())
+    return [line for line in lines if line and not line.startswith("#") and not re.match(ignored, line)]
+
+
+def test_haproxy_configurations_agree():
+    """the three sources of HAProxy configurations differ only in addresses, sizes and timing"""
+    plain, tls = (pathlib.Path(balancers.FOLDER, name).read_text() for name in ("haproxy.cfg", "haproxy-tls.cfg"))
+    assert directives(tls, "bind :(8080|8443)") == directives(plain, "bind :(8080|8443)")
+
+    chart = re.sub(r"(?m)^(resolvers cluster|frontend probes)\n(  .*\n)+", "", balancers.render_chart())
+    local = (r'bind [:"]|server \S+ \S+:8080|default-server (check|resolvers)|maxconn|nbthread|'
+             r"timeout (connect|check|http-keep-alive)|option (http-server-close|idle-close-on-response)")
+    assert directives(chart, local) == directives(plain, local)
