@@ -195,7 +195,7 @@ def test_forwarded_headers():
         assert received(web)["x-tenant"] == "e"
         pending.close()
 
-        for name in "Authorization", "cookie", "Transfer-Encoding", "Mcp-Session-Id":
+        for name in "Authorization", "cookie", "Transfer-Encoding", "Mcp-Session-Id", "Erlmcp-Attempt":
             with open(lab.file, "w", encoding="utf-8") as file:
                 json.dump({"mcpServers": {"web": {"url": web.url, "forwardHeaders": [name]}}}, file)
             assert f"cannot include {name}" in entry.run("erlmcp-admin", "apply", "--servers", lab.file).stderr

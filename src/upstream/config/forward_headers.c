@@ -55,6 +55,7 @@ static const char *find_objection(const json_t *entry, const char *name)
 	    {"mcp-*", mcp},
 	    {"last-event-id", mcp},
 	    {"idempotency-key", mcp},
+	    {"erlmcp-attempt", hop},
 	};
 	const char *configured;
 	json_t *value;
