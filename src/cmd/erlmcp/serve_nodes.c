@@ -122,7 +122,11 @@ int serve_nodes(struct local_cluster *cluster, unsigned port, const struct node_
 	                             .on_signal = on_signal};
 	const struct http_proxy_ops balancer = {.arg = &state,
 	                                        .on_health_change = on_health_changed};
-	struct http_proxy_config config = {.interface = "127.0.0.1", .port = (uint16_t)port};
+	struct http_proxy_config config = {.interface = "127.0.0.1",
+	                                   .port = (uint16_t)port,
+	                                   .unavailable_text =
+	                                       "Outcome unknown: no node is available.",
+	                                   .retry_timeout_ms = HTTP_PROXY_RETRY_TIMEOUT_MS};
 
 	set_backends(cluster, &config);
 	(void)listener_raise_fd_limit();

@@ -4,7 +4,8 @@
  * Requests go round-robin to the servers that pass the /readyz health check. If none does, any
  * server is used, since it can at least report the cause. A request is retried on the next server
  * after a 503, or if its server fails before the first response byte. Servers recognize a retry by
- * its session or by the Idempotency-Key added here (doc/reference/mcp.md).
+ * its session or by the Idempotency-Key added here, and Erlmcp-Attempt tells them whether an
+ * earlier attempt may have run (doc/reference/load-balancers.md).
  *
  * Each connection carries one request and closes after the response. The balancer therefore need
  * not parse responses, and a client never sends a request on a connection that is being closed. */
@@ -50,8 +51,16 @@ unsigned balance_next_server(struct balance *b, uint32_t *tried);
  * on another server. */
 bool balance_should_retry(const void *response, size_t len);
 
-/* Serialize r into b for forwarding to a server, with "Connection: close". If r has no
+/* Return true if the headers of a raw HTTP response say that the server did not dispatch the
+ * request, so that the attempt does not count. */
+bool balance_was_not_dispatched(const void *response, size_t len);
+
+/* Serialize r into b for forwarding to a server, with "Connection: close" and the mark of its
+ * initial attempt. If r has no
  * Idempotency-Key, add key as a quoted string; key must be unique to this request. */
 void balance_encode_request(struct buf *b, const struct http_request *r, const char *key);
+
+/* Mark a request from balance_encode_request() as a resend, in place. */
+void balance_mark_resend(struct buf *request);
 
 #endif

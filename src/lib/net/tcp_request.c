@@ -11,6 +11,7 @@ struct tcp_request {
 	uv_write_t write;
 	struct tcp_request_ops ops;
 	const struct buf *bytes;
+	bool connected;
 };
 
 static void on_closed(uv_handle_t *handle)
@@ -52,6 +53,7 @@ static void on_connected(uv_connect_t *connect, int status)
 	/* After tcp_request_close(), the caller may have freed req->bytes. */
 	if (status == UV_ECANCELED)
 		return;
+	req->connected = status == 0;
 	bytes = uv_buf_init((char *)req->bytes->base, (unsigned)req->bytes->len);
 	if (status != 0 || uv_write(&req->write, stream, &bytes, 1, on_written) != 0 ||
 	    uv_read_start(stream, on_alloc, on_read) != 0)
@@ -78,6 +80,11 @@ enum status tcp_request_start(struct uv_loop_s *loop, const union address *to,
 	}
 	*ret = req;
 	return ST_OK;
+}
+
+bool tcp_request_has_connected(const struct tcp_request *req)
+{
+	return req->connected;
 }
 
 void tcp_request_set_paused(struct tcp_request *req, bool pause)

@@ -32,6 +32,8 @@ struct tcp_request_ops {
 CHECKED enum status tcp_request_start(struct uv_loop_s *loop, const union address *to,
                                       const struct buf *bytes, const struct tcp_request_ops *ops,
                                       struct tcp_request **ret);
+/* Return true if the connection was ever established. If not, the server has received nothing. */
+bool tcp_request_has_connected(const struct tcp_request *req);
 /* Pause or resume reading the response to a TCP request, to apply backpressure to the server. */
 void tcp_request_set_paused(struct tcp_request *req, bool pause);
 /* Close the connection and free the request. Must be called exactly once, even after on_close. No

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <uv.h>
 
 #include "lib/base/queue.h"
@@ -15,6 +16,7 @@ enum {
 	CLIENT_BUCKETS = 256, /* hash buckets, keyed by connection ID */
 	CHECK_REQUEST_MAX = 128,
 	CHECK_RESPONSE_MAX = 4096, /* only the start of the response is examined */
+	REJECTION_MAX = 16384,     /* bytes of a 503 that is kept for the client */
 };
 
 /* A client connection with a request in progress. */
@@ -28,6 +30,8 @@ struct client {
 	uint32_t tried;                      /* bitmask of the backends already tried */
 	uint64_t start_ms;
 	bool response_started;
+	bool rejected;        /* the current backend is responding with 503 */
+	struct buf rejection; /* the 503 of the last backend that was reached, or empty */
 };
 
 struct health_check {
@@ -66,6 +70,7 @@ static void client_free(struct client *c)
 {
 	tcp_request_close(c->backend_request);
 	buf_close(&c->request);
+	buf_close(&c->rejection);
 	queue_remove(&c->link);
 	free(c);
 }
@@ -93,8 +98,6 @@ static void try_next_backend(struct client *c)
 	                                    .on_close = on_backend_close,
 	                                    .read_buf = proxy->read_buf};
 
-	tcp_request_close(c->backend_request);
-	c->backend_request = NULL;
 	do
 		c->backend = balance_next_server(&proxy->balance, &c->tried);
 	while (c->backend < proxy->balance.n_servers &&
@@ -102,16 +105,43 @@ static void try_next_backend(struct client *c)
 	                         &ops, &c->backend_request) != ST_OK);
 }
 
+/* Close the connection of a failed attempt, and record whether it may have started the request. */
+static void end_attempt(struct client *c)
+{
+	const bool connected = tcp_request_has_connected(c->backend_request);
+
+	tcp_request_close(c->backend_request);
+	c->backend_request = NULL;
+	if (!connected)
+		return;
+	if (!c->rejected)
+		buf_reset(&c->rejection); /* it may deny what this attempt did */
+	if (!balance_was_not_dispatched(c->rejection.base, c->rejection.len))
+		balance_mark_resend(&c->request);
+	c->rejected = false;
+}
+
+static void send_own_error(struct http_proxy *proxy, uint64_t connection)
+{
+	const struct http_response unavailable = {.code = 503,
+	                                          .content_type = "text/plain; charset=utf-8",
+	                                          .body = proxy->config.unavailable_text,
+	                                          .len = strlen(proxy->config.unavailable_text)};
+
+	http_server_respond(proxy->http, connection, &unavailable);
+}
+
 static void send_unavailable(struct client *c)
 {
-	static const char text[] = "Service Unavailable: no backend is responding\n";
-	static const struct http_response unavailable = {.code = 503,
-	                                                 .content_type =
-	                                                     "text/plain; charset=utf-8",
-	                                                 .body = text,
-	                                                 .len = sizeof text - 1};
+	struct http_server *http = c->proxy->http;
 
-	http_server_respond(c->proxy->http, c->connection, &unavailable);
+	if (c->rejection.len > 0 && buf_status(&c->rejection) == ST_OK) {
+		http_server_begin_passthrough(http, c->connection);
+		(void)http_server_write(http, c->connection, c->rejection.base, c->rejection.len);
+		http_server_end_stream(http, c->connection);
+	} else {
+		send_own_error(c->proxy, c->connection);
+	}
 	client_free(c);
 }
 
@@ -120,8 +150,12 @@ static void on_backend_data(void *arg, const uint8_t *bytes, size_t len)
 	struct client *c = arg;
 	struct http_server *http = c->proxy->http;
 
-	if (!c->response_started && balance_should_retry(bytes, len)) {
-		try_next_backend(c);
+	if (!c->response_started && !c->rejected && balance_should_retry(bytes, len)) {
+		c->rejected = true;
+		buf_reset(&c->rejection);
+	}
+	if (c->rejected) {
+		buf_bytes(&c->rejection, bytes, len);
 		return;
 	}
 	if (!c->response_started)
@@ -136,6 +170,7 @@ static void on_backend_close(void *arg)
 	struct client *c = arg;
 
 	if (!c->response_started) {
+		end_attempt(c);
 		try_next_backend(c);
 		return;
 	}
@@ -155,13 +190,12 @@ static void on_headers(void *arg, uint64_t connection, const struct http_head *h
 
 static void on_request(void *arg, uint64_t connection, const struct http_request *request)
 {
-	static const struct http_response unavailable = {.code = 503};
 	struct http_proxy *proxy = arg;
 	struct client *c = calloc(1, sizeof *c);
 	char key[40];
 
 	if (c == NULL) {
-		http_server_respond(proxy->http, connection, &unavailable);
+		send_own_error(proxy, connection);
 		return;
 	}
 	c->proxy = proxy;
@@ -170,6 +204,7 @@ static void on_request(void *arg, uint64_t connection, const struct http_request
 	queue_push(&proxy->clients[connection % CLIENT_BUCKETS], &c->link);
 	(void)snprintf(key, sizeof key, "%016" PRIx64 "-%" PRIu64, proxy->key_prefix,
 	               proxy->requests++);
+	buf_init(&c->rejection, REJECTION_MAX);
 	buf_init(&c->request, HTTP_BODY_MAX + 2 * HTTP_HEAD_MAX);
 	balance_encode_request(&c->request, request, key);
 	if (buf_status(&c->request) == ST_OK)
@@ -219,7 +254,7 @@ static void retry_waiting_client(struct client *c, unsigned backend)
 	(void)backend;
 	if (c->backend_request != NULL)
 		return;
-	if (uv_now(c->proxy->loop) - c->start_ms < HTTP_PROXY_RETRY_TIMEOUT_MS)
+	if (uv_now(c->proxy->loop) - c->start_ms < c->proxy->config.retry_timeout_ms)
 		try_next_backend(c);
 	else
 		send_unavailable(c);

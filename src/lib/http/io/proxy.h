@@ -5,7 +5,8 @@
  * arrives. Responses are relayed unchanged, with backpressure from the client. Each backend is
  * health-checked five times per second; if it is not ready or does not respond within a second, its
  * connections are closed, unless it is draining or has reported a stall for less than a second. If
- * no backend responds, requests wait for up to 30 seconds. */
+ * no backend responds, requests wait for up to 30 seconds, and then get the last backend's 503 or
+ * the proxy's own. */
 #ifndef LIB_HTTP_IO_PROXY_H
 #define LIB_HTTP_IO_PROXY_H
 
@@ -31,6 +32,8 @@ enum {
 struct http_proxy_config {
 	const char *interface; /* local IP address to listen on */
 	uint16_t port;
+	const char *unavailable_text; /* body of the proxy's own 503; borrowed */
+	unsigned retry_timeout_ms;    /* normally HTTP_PROXY_RETRY_TIMEOUT_MS */
 	unsigned n_backends;
 	union address backends[BALANCE_SERVERS_MAX];
 };

@@ -71,14 +71,14 @@ static const struct {
 } requests[] = {
     {"GET /mcp?a=b HTTP/1.1\r\n" HOST "Connection: keep-alive\r\nA: b\r\n\r\n",
      "GET /mcp?a=b HTTP/1.1\r\nHost: a\r\nA: b\r\nIdempotency-Key: \"k\"\r\n"
-     "Content-Length: 0\r\nConnection: close\r\n\r\n"},
+     "Erlmcp-Attempt: first\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"},
     {"POST /mcp HTTP/1.1\r\n" HOST "idempotency-key: \"mine\"\r\nTransfer-Encoding: chunked\r\n\r\n"
      "2\r\nhi\r\n0\r\n\r\n",
-     "POST /mcp HTTP/1.1\r\nHost: a\r\nidempotency-key: \"mine\"\r\nContent-Length: 2\r\n"
-     "Connection: close\r\n\r\nhi"},
+     "POST /mcp HTTP/1.1\r\nHost: a\r\nidempotency-key: \"mine\"\r\nErlmcp-Attempt: unknown\r\n"
+     "Content-Length: 2\r\nConnection: close\r\n\r\nhi"},
     {"PUT / HTTP/1.0\r\n" HOST "Content-Length: 1\r\n\r\nx",
-     "PUT / HTTP/1.0\r\nHost: a\r\nIdempotency-Key: \"k\"\r\nContent-Length: 1\r\n"
-     "Connection: close\r\n\r\nx"},
+     "PUT / HTTP/1.0\r\nHost: a\r\nIdempotency-Key: \"k\"\r\nErlmcp-Attempt: first\r\n"
+     "Content-Length: 1\r\nConnection: close\r\n\r\nx"},
 };
 
 TEST(forwarded_request_has_connection_close_and_idempotency_key)

@@ -10,7 +10,7 @@ enum {
 };
 
 /* How a test backend handles a request. */
-enum backend_mode { MODE_RESPOND, MODE_REJECT, MODE_HANG, MODE_STREAM };
+enum backend_mode { MODE_RESPOND, MODE_REJECT, MODE_FENCED, MODE_HANG, MODE_STREAM };
 
 struct test_backend {
 	struct http_server *http; /* NULL after backend_kill() */
@@ -18,6 +18,7 @@ struct test_backend {
 	bool unready;
 	unsigned requests;   /* requests received, excluding health checks */
 	uint64_t connection; /* connection ID of the last request */
+	char mark[16];       /* its Erlmcp-Attempt */
 	size_t written;
 	bool closed;
 };
@@ -77,6 +78,9 @@ static void backend_on_request(void *arg, uint64_t connection, const struct http
 	const struct http_response unavailable = {
 	    .code = 503, .content_type = "text/plain", .body = "no\n", .len = 3};
 	const struct http_response stream = {.code = 200, .body = ": hi\n", .len = 5};
+	const struct http_field not_dispatched[] = {{"Erlmcp-Dispatched", "no"}, {NULL, NULL}};
+	const struct http_response fenced = {.code = 503, .headers = not_dispatched};
+	const struct http_text *mark = http_header(&request->head, "Erlmcp-Attempt");
 	struct test_backend *s = arg;
 
 	if (http_text_equals(&request->head.path, "/readyz")) {
@@ -85,6 +89,9 @@ static void backend_on_request(void *arg, uint64_t connection, const struct http
 	}
 	s->requests++;
 	s->connection = connection;
+	(void)snprintf(s->mark, sizeof s->mark, "%.*s", (int)mark->len, mark->at);
+	if (s->mode == MODE_FENCED)
+		http_server_respond(s->http, connection, &fenced);
 	if (s->mode == MODE_RESPOND || s->mode == MODE_REJECT)
 		http_server_respond(s->http, connection,
 		                    s->mode == MODE_RESPOND ? &ok : &unavailable);
@@ -116,10 +123,13 @@ static void on_health_change(void *arg, unsigned server, bool serves)
 	w->serving += serves ? 1U : -1U;
 }
 
-static void proxy_fixture_open(struct proxy_fixture *w)
+static void proxy_fixture_open_with(struct proxy_fixture *w, unsigned retry_timeout_ms)
 {
 	const struct http_proxy_ops ops = {.arg = w, .on_health_change = on_health_change};
-	struct http_proxy_config config = {.interface = "127.0.0.1", .n_backends = BACKENDS};
+	struct http_proxy_config config = {.interface = "127.0.0.1",
+	                                   .unavailable_text = "fallback",
+	                                   .retry_timeout_ms = retry_timeout_ms,
+	                                   .n_backends = BACKENDS};
 
 	memset(w, 0, sizeof *w);
 	assert_int_equal(uv_loop_init(&w->loop), 0);
@@ -144,6 +154,11 @@ static void proxy_fixture_open(struct proxy_fixture *w)
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
+static void proxy_fixture_open(struct proxy_fixture *w)
+{
+	proxy_fixture_open_with(w, HTTP_PROXY_RETRY_TIMEOUT_MS);
+}
+
 static void proxy_fixture_close(struct proxy_fixture *w)
 {
 	http_proxy_close(w->balancer);
@@ -156,14 +171,18 @@ static void proxy_fixture_close(struct proxy_fixture *w)
 	assert_int_equal(uv_loop_close(&w->loop), 0);
 }
 
-static int send_request(const struct proxy_fixture *w)
+static int send_text(const struct proxy_fixture *w, const char *text)
 {
 	const int fd = socket(AF_INET, SOCK_STREAM, 0);
 
 	assert_int_equal(connect(fd, (const struct sockaddr *)&w->address, sizeof w->address), 0);
-	assert_int_equal(send(fd, get_request, sizeof get_request - 1, MSG_NOSIGNAL),
-	                 sizeof get_request - 1);
+	assert_int_equal(send(fd, text, strlen(text), MSG_NOSIGNAL), strlen(text));
 	return fd;
+}
+
+static int send_request(const struct proxy_fixture *w)
+{
+	return send_text(w, get_request);
 }
 
 /* Read fd until EOF and close it. Stores the first cap - 1 bytes in text, NUL-terminated, and
@@ -227,6 +246,8 @@ TEST(request_fails_over_when_its_backend_dies)
 	backend_kill(&w, s);
 	assert_ok_response(&w, fd);
 	assert_int_equal(w.backends[0].requests + w.backends[1].requests, 2);
+	assert_string_equal(w.backends[1].mark, "first");
+	assert_string_equal(w.backends[0].mark, "again");
 	proxy_fixture_close(&w);
 }
 
@@ -259,6 +280,72 @@ TEST(rejected_request_is_retried_until_a_backend_accepts)
 		uv_run(&w.loop, UV_RUN_ONCE);
 	set_backend_mode(&w, MODE_RESPOND);
 	assert_ok_response(&w, fd);
+	proxy_fixture_close(&w);
+}
+
+TEST(marks_respect_what_the_client_says)
+{
+	static const struct {
+		const char *headers;
+		const char *mark;
+	} cases[] = {
+	    {"", "first"},
+	    {"Idempotency-Key: k\r\n", "unknown"},
+	    {"Idempotency-Key: k\r\nerlmcp-attempt: first\r\n", "first"},
+	    {"Erlmcp-Attempt: direct\r\n", "first"},
+	    {"Erlmcp-Attempt: direct\r\nX-Forwarded-For: ::1\r\n", "unknown"},
+	    {"Erlmcp-Attempt: unknown\r\n", "unknown"},
+	    {"Erlmcp-Attempt: x\r\n", "again"},
+	    {"Erlmcp-Attempt: again\r\nErlmcp-Attempt: first\r\n", "again"},
+	};
+	struct proxy_fixture w;
+	char text[256];
+
+	proxy_fixture_open(&w);
+	w.backends[1].mode = MODE_REJECT; /* each request starts there */
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		(void)snprintf(text, sizeof text, "GET / HTTP/1.1\r\nHost: a\r\n%s\r\n",
+		               cases[i].headers);
+		assert_ok_response(&w, send_text(&w, text));
+		assert_string_equal(w.backends[1].mark, cases[i].mark);
+		assert_string_equal(w.backends[0].mark, "again");
+	}
+	proxy_fixture_close(&w);
+}
+
+TEST(fenced_or_dead_backend_is_not_an_attempt)
+{
+	struct proxy_fixture w;
+
+	proxy_fixture_open(&w);
+	w.backends[1].mode = MODE_FENCED;
+	assert_ok_response(&w, send_request(&w));
+	assert_int_equal(w.backends[1].requests, 1);
+	assert_string_equal(w.backends[0].mark, "first");
+	backend_kill(&w, &w.backends[1]);
+	assert_ok_response(&w, send_request(&w));
+	assert_string_equal(w.backends[0].mark, "first");
+	proxy_fixture_close(&w);
+}
+
+TEST(last_rejection_is_passed_on_unless_a_later_attempt_was_lost)
+{
+	struct proxy_fixture w;
+	char text[512];
+	int fd;
+
+	proxy_fixture_open_with(&w, 0);
+	w.backends[1].mode = MODE_REJECT;
+	w.backends[0].mode = MODE_HANG;
+	fd = send_text(&w, "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+	while (w.backends[0].requests == 0)
+		uv_run(&w.loop, UV_RUN_ONCE);
+	backend_kill(&w, &w.backends[0]);
+	(void)read_until_eof(&w, fd, text, sizeof text);
+	assert_non_null(strstr(text, "\r\n\r\nfallback"));
+	(void)read_until_eof(&w, send_request(&w), text, sizeof text);
+	assert_non_null(strstr(text, "HTTP/1.1 503"));
+	assert_non_null(strstr(text, "\r\n\r\nno\n"));
 	proxy_fixture_close(&w);
 }
 
@@ -308,6 +395,9 @@ int main(void)
 	    cmocka_unit_test(request_fails_over_when_its_backend_dies),
 	    cmocka_unit_test(request_fails_over_when_its_backend_becomes_unready),
 	    cmocka_unit_test(rejected_request_is_retried_until_a_backend_accepts),
+	    cmocka_unit_test(marks_respect_what_the_client_says),
+	    cmocka_unit_test(fenced_or_dead_backend_is_not_an_attempt),
+	    cmocka_unit_test(last_rejection_is_passed_on_unless_a_later_attempt_was_lost),
 	    cmocka_unit_test(slow_client_applies_backpressure_to_the_backend),
 	    cmocka_unit_test(request_of_disconnected_client_is_not_retried),
 	};
