@@ -16,17 +16,20 @@
 /* The mark is honored from any address. A false one changes only what its sender is told. */
 static enum call_attempt read_mark(const struct http_head *head, bool has_key)
 {
+	/* A proxy that knows nothing of marks copies its client's into each resend. */
+	const bool is_proxied = http_header(head, "x-forwarded-for") != NULL;
 	bool says_first = false;
 	bool says_unknown = false;
 
 	for (size_t i = 0; i < head->n_headers; i++) {
 		const struct http_header *header = &head->headers[i];
+		const bool says_direct = http_text_equals(&header->value, "direct");
 
 		if (!http_text_iequals(&header->name, "erlmcp-attempt"))
 			continue;
-		if (http_text_equals(&header->value, "first"))
+		if (http_text_equals(&header->value, "first") || (says_direct && !is_proxied))
 			says_first = true;
-		else if (http_text_equals(&header->value, "unknown"))
+		else if (http_text_equals(&header->value, "unknown") || says_direct)
 			says_unknown = true;
 		else
 			return ATTEMPT_RESEND;
