@@ -33,3 +33,19 @@ const char *effect_describe(struct buf *b, enum call_effect effect, const char *
 	}
 	return buf_text(b) != NULL ? buf_text(b) : "Outcome unknown: out of memory";
 }
+
+static bool contains(const char *text, const char *phrase)
+{
+	return text != NULL && strstr(text, phrase) != NULL;
+}
+
+bool effect_is_admitted(const char *text)
+{
+	return contains(text, EFFECT_UNKNOWN_PREFIX) || contains(text, "may have taken effect") ||
+	       contains(text, "The call completed") || contains(text, "The call ran");
+}
+
+bool effect_is_denied(const char *text)
+{
+	return contains(text, "did not run") || contains(text, "not executed");
+}

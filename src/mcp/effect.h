@@ -4,7 +4,12 @@
 #ifndef MCP_EFFECT_H
 #define MCP_EFFECT_H
 
+#include <stdbool.h>
+
 #include "lib/base/buf.h"
+
+/* How the message for EFFECT_UNKNOWN starts. */
+#define EFFECT_UNKNOWN_PREFIX "Outcome unknown: "
 
 /* What is known about a call that has no result. The default is the most cautious value. */
 enum call_effect {
@@ -33,5 +38,13 @@ enum call_effect effect_of_rejected_attempt(enum call_attempt attempt);
  * EFFECT_UNKNOWN, where following it could run the call twice. */
 const char *effect_describe(struct buf *b, enum call_effect effect, const char *cause,
                             const char *advice);
+
+/* Return true if text, an error of a node or load balancer, says that its call has or may have run.
+ * text may be NULL, and may come from an earlier release. */
+bool effect_is_admitted(const char *text);
+
+/* Return true if text, an error of a node, says that its call or attempt has not run. text may be
+ * NULL, and may come from an earlier release. */
+bool effect_is_denied(const char *text);
 
 #endif

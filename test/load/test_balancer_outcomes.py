@@ -1,7 +1,6 @@
 """No response denies a call that ran, behind HAProxy, nginx or the stdio bridge; first attempts keep their errors."""
 
 import asyncio
-import collections
 import contextlib
 import itertools
 import json
@@ -14,12 +13,14 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import balancers
+import outcomes
 import team
 from balancer import copy
 from gateway import apply_edit
 from host import previous_release, previous_tree
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
+from outcomes import Reply
 from stalls import RELAXED_TIMEOUTS
 from stdio_client import StdioClient
 from tagged import TaggedCluster, stdio
@@ -27,9 +28,7 @@ from tagged import TaggedCluster, stdio
 CALLS_MAX = 3
 VERSION = "2025-06-18"
 UNKNOWN = "Outcome unknown: "
-WARNING = re.compile("Outcome unknown|may have")
 NUMBERS = itertools.count()
-Reply = collections.namedtuple("Reply", "status id text")
 both_balancers = pytest.mark.parametrize("name", ["haproxy", "nginx"])
 
 
@@ -89,11 +88,7 @@ class Caller(team.User):
         connection = self.lab.connect("127.0.0.1", balancers.BALANCER_PORT)
         connection.request("POST", "/mcp", json.dumps(message), self.headers | (headers or {}))
         response = connection.getresponse()
-        if response.headers.get_content_type() == "text/plain":
-            return Reply(response.status, None, response.read().decode())
-        message = team.last_message(response)
-        text = message["result"]["content"][0]["text"] if "result" in message else json.dumps(message["error"])
-        return Reply(response.status, message.get("id"), text)
+        return Reply.from_http(response.status, response.read(), tag)
 
     def begin(self, send=None):
         """Start a call, and return its future once it has taken effect."""
@@ -122,20 +117,15 @@ def allow(lab, *tools):
     return str(path)
 
 
-@contextlib.contextmanager
-def cluster(release="erlmcp"):
+@pytest.fixture(scope="module")
+def lab(request):
+    release = previous_release() if getattr(request, "param", None) == "previous" else "erlmcp"
     with TaggedCluster(up=stdio("session", prefix="")) as lab, lab.on_bridge():
         lab.settings.update(RELAXED_TIMEOUTS, ERLMCP_PRINCIPAL_CALLS_MAX=str(CALLS_MAX),
                             ERLMCP_MCP_RULES_FILE=allow(lab, "*"))
         for node in lab.nodes:
             node.release = release
         yield lab.ready()
-
-
-@pytest.fixture(scope="module")
-def lab():
-    with cluster() as lab:
-        yield lab
 
 
 @contextlib.contextmanager
@@ -212,10 +202,9 @@ def test_rejected_resend(lab, name, change):
             reply, following = call.result(), caller.write()
     caller.release()
     assert reply.text.startswith(UNKNOWN)
-    assert (reply.status, reply.id) == (200, caller.tags[0])
+    outcomes.check(reply, runs=1)
     assert following.status == status
-    assert not WARNING.search(following.text)
-    assert "unused" not in lab.effects()
+    outcomes.check(following, lab.effects().count("unused"), outcomes.DENIED)
     caller.check_ran_once()
 
 
@@ -230,7 +219,7 @@ def test_access_ends_during_call(lab, name, change):
         with change(caller):
             caller.release()
             reply = call.result()
-    assert (reply.status, reply.id) == (200, caller.tags[0])
+    assert (reply.status, reply.id) == (200, "own")
     assert reply.text.startswith(UNKNOWN)
     caller.check_ran_once()
 
@@ -283,7 +272,7 @@ def check_bridge(lab, change):
             assert call.result(WAIT_TIMEOUT_S).startswith(UNKNOWN)
             assert call.result().count(UNKNOWN) == 1
             if change is not session_deleted:
-                assert not WARNING.search(write(tag="unused"))
+                outcomes.check(Reply(write(tag="unused")), lab.effects().count("unused"), outcomes.DENIED)
 
 
 @pytest.mark.parametrize("change", CHANGES)
@@ -300,11 +289,11 @@ def test_bridge_behind_previous_configuration(lab, change):
         call = caller.begin(write)
         with change(caller):
             relay.lose_entry()
-            assert WARNING.search(call.result(WAIT_TIMEOUT_S))
+            outcomes.check(Reply(call.result(WAIT_TIMEOUT_S)), runs=1)
 
 
-def test_bridge_with_previous_release():
+@pytest.mark.parametrize("lab", ["previous"], indirect=True)
+def test_bridge_with_previous_release(lab):
     """the same holds for the bridge if the nodes ignore its marks"""
-    with cluster(previous_release()) as lab:
-        for change in CHANGES:
-            check_bridge(lab, change)
+    for change in CHANGES:
+        check_bridge(lab, change)

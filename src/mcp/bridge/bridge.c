@@ -8,6 +8,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/queue.h"
 #include "mcp/bridge/failover.h"
+#include "mcp/effect.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
 
@@ -90,6 +91,27 @@ static void send_rpc_error(struct bridge *b, const json_t *id, int code, const c
 	send_to_client(b, buf_view(&text));
 }
 
+/* Fail a request that no node can have started. A node's reason may say so already. */
+static void send_not_run(struct bridge *b, const struct request *r, const char *reason)
+{
+	const enum call_effect effect = effect_is_denied(reason) ? EFFECT_UNSTATED : EFFECT_NONE;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	send_rpc_error(b, r->id, RPC_REJECTED, effect_describe(&text, effect, reason, NULL));
+}
+
+/* Return the text for a call that may have run, borrowed from `text` or from reason. The reason may
+ * quote a node, which knew only of its own attempt. */
+static const char *describe_unknown_outcome(struct buf *text, const char *reason)
+{
+	const char *quoted = strstr(reason, EFFECT_UNKNOWN_PREFIX);
+
+	if (effect_is_denied(reason))
+		return effect_describe(text, EFFECT_UNKNOWN, "a node rejected the last attempt",
+		                       NULL);
+	return quoted != NULL ? quoted : effect_describe(text, EFFECT_UNKNOWN, reason, NULL);
+}
+
 /* "Outcome unknown" is sent as a tool result so that the model reads it; a JSON-RPC error would
  * suggest that the call had no effect. */
 static void send_outcome_unknown(struct bridge *b, const struct request *r, const char *reason)
@@ -98,13 +120,8 @@ static void send_outcome_unknown(struct bridge *b, const struct request *r, cons
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	json_auto_t *result = NULL;
 
-	buf_printf(&text,
-	           "Outcome unknown: %s. The call may have been executed or may still be running. "
-	           "Check its effects before retrying.",
-	           reason);
-	assert(buf_status(&text) == ST_OK);
 	result = json_pack("{s:[{s:s, s:o}], s:b}", "content", "type", "text", "text",
-	                   json_text(buf_text(&text)), "isError", true);
+	                   json_text(describe_unknown_outcome(&text, reason)), "isError", true);
 	if (r->sessionless)
 		(void)json_object_set_new(result, "resultType", json_string("complete"));
 	rpc_put_value(&value, result);
@@ -286,7 +303,7 @@ static void release_held_calls(struct bridge *b, const char *failure)
 	b->tool_pages = 0;
 	QUEUE_EACH (struct request, r, &b->requests, link) {
 		if (r->held && failure != NULL) {
-			send_rpc_error(b, r->id, RPC_REJECTED, failure);
+			send_not_run(b, r, failure);
 			request_free(r);
 		} else if (r->held) {
 			r->held = false;
@@ -631,6 +648,8 @@ static void handle_failure(struct bridge *b, const struct mcp_http_action *a)
 		buf_printf(&b->warnings, "%s\n", reason);
 	else if (r->mutating && !a->not_executed)
 		send_outcome_unknown(b, r, reason);
+	else if (a->not_executed && a->status_code == 0)
+		send_not_run(b, r, reason);
 	else
 		send_rpc_error(b, r->id, RPC_REJECTED, reason);
 	if (r == NULL)
@@ -670,6 +689,35 @@ static void complete_request(struct bridge *b, struct request *r, const json_t *
 	request_free(r);
 }
 
+/* Return a new reference to the text of a JSON-RPC error or a tool error, or NULL. */
+static json_t *find_error_text(const struct rpc_message *response)
+{
+	enum { LEVELS = 3 }; /* down to result.content[].text */
+	json_auto_t *is_error = payload_member(response->result, "isError");
+	json_auto_t *result = NULL;
+
+	if (!json_is_true(is_error))
+		return payload_member(response->error, "message");
+	result = payload_expand(response->result, LEVELS);
+	return payload_member(json_array_get(json_object_get(result, "content"), 0), "text");
+}
+
+/* Complete a mutating call that was resent. A node that ignores Erlmcp-Attempt can reject it with
+ * status 200, as for an unknown tool. Unlike an upstream's errors, a node's quote a request ID. */
+static void complete_resent_call(struct bridge *b, struct request *r,
+                                 const struct rpc_message *response, struct bytes_view text)
+{
+	json_auto_t *error = find_error_text(response);
+	const char *reason = json_string_value(error);
+	const bool is_from_node = reason != NULL && strstr(reason, " (request ID: ") != NULL;
+
+	if (is_from_node && !effect_is_admitted(reason))
+		send_outcome_unknown(b, r, reason);
+	else
+		send_to_client(b, text);
+	request_free(r);
+}
+
 static void handle_server_message(struct bridge *b, const struct mcp_http_action *a)
 {
 	struct request *r = find_by_handle(b, a->message.origin_id);
@@ -685,6 +733,8 @@ static void handle_server_message(struct bridge *b, const struct mcp_http_action
 			handle_failure(
 			    b, &(struct mcp_http_action){.request_id = a->message.origin_id,
 			                                 .reason = "invalid JSON-RPC response"});
+	} else if (a->is_response && r != NULL && r->mutating && a->answers_resend) {
+		complete_resent_call(b, r, &message, a->message.text);
 	} else if (a->is_response && r != NULL) {
 		complete_request(b, r, message.result, a->message.text);
 	} else if (message.kind != RPC_RESPONSE && !check_duplicate_ack(r, &message)) {
@@ -744,7 +794,7 @@ static void shut_down(struct bridge *b)
 {
 	b->closing = true;
 	b->close_deadline_ms = b->now_ms + BRIDGE_CLOSE_TIMEOUT_MS;
-	release_held_calls(b, "the bridge is shutting down; the request was not executed");
+	release_held_calls(b, "the bridge is shutting down");
 	failover_shut_down(b->failover);
 }
 

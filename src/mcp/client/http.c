@@ -17,6 +17,7 @@
 #include "mcp/client/http_errors.h"
 #include "mcp/client/http_message.h"
 #include "mcp/client/session_check.h"
+#include "mcp/effect.h"
 #include "mcp/footprint.h"
 #include "mcp/headers.h"
 #include "mcp/jsonrpc.h"
@@ -182,13 +183,11 @@ static void fail_message(struct mcp_http *h, struct http_message *m, const char 
 static void give_up_message(struct mcp_http *h, struct http_message *m)
 {
 	const bool started = http_message_may_have_run(m) || m->http_id != 0;
+	char reason[MCP_HTTP_REASON_MAX];
 
+	http_message_describe_giving_up(m, h->cluster, started, reason, sizeof reason);
 	m->status_code = 0;
-	fail_message(h, m,
-	             !started         ? "no cluster node is available; the request was not executed"
-	             : m->is_mutating ? "the node handling this call did not respond"
-	                              : "no cluster node returned a response",
-	             !started);
+	fail_message(h, m, reason, !started);
 }
 
 static struct http_message *find_pending_request(const struct mcp_http *h, const json_t *id)
@@ -285,6 +284,8 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 	buf_printf(&h->headers, "Accept: %s\n%s",
 	           is_post ? "application/json, text/event-stream" : "text/event-stream",
 	           is_post ? "Content-Type: application/json\n" : "");
+	if (m != NULL && m->is_mutating && h->cluster)
+		mcp_header_append(&h->headers, "Erlmcp-Attempt", http_message_attempt_mark(m));
 	if (m != NULL)
 		buf_bytes(&h->headers, m->headers.base, m->headers.len);
 	if (m != NULL && (m->sessionless || m->is_initialize || http_message_is_foreign(m)))
@@ -597,6 +598,7 @@ static void deliver_message(struct mcp_http *h, struct http_message *m, struct b
 	const struct mcp_http_action a = {
 	    .type = MCP_HTTP_MESSAGE,
 	    .message = {.text = text, .value = value, .origin_id = m->request_id},
+	    .answers_resend = m->maybe_started && !http_message_is_resumable(m),
 	    .is_response = match_response(h, m, envelope)};
 
 	if (m->check != 0 && a.is_response)
@@ -743,11 +745,13 @@ static void cluster_handle_unknown_session(struct mcp_http *h, struct http_messa
 }
 
 /* Handle a complete response whose status another attempt could change. Returns false, leaving `m`
- * untouched, for any other response. */
+ * pending, for any other response. */
 static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 {
 	const unsigned code = m->status_code;
 
+	if (effect_is_admitted(buf_text(&m->response_body))) /* a proxy may have resent it */
+		m->maybe_started = true;
 	if (code == 404 && m->session != 0) {
 		cluster_handle_unknown_session(h, m);
 		return true;
@@ -824,7 +828,7 @@ static void report_http_error(struct mcp_http *h, struct http_message *m, const 
 	}
 	if (has_message)
 		http_error_quote(&h->redactor, m->status_code, message, reason);
-	else if (h->cluster) /* the bridge adds its own hints */
+	else if (h->cluster && m->status_code != 409) /* the bridge adds its own hints */
 		(void)snprintf(reason, sizeof reason, "HTTP %u", m->status_code);
 	else
 		describe_response(h, m, reason);

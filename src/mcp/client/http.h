@@ -111,8 +111,10 @@ enum mcp_http_action_type {
 struct mcp_http_action {
 	enum mcp_http_action_type type;
 	struct mcp_incoming message;
-	bool is_response;       /* `message` completes the request message.origin_id */
-	unsigned status_code;   /* HTTP status that caused a failure, or 0 */
+	bool is_response;     /* `message` completes the request message.origin_id */
+	bool answers_resend;  /* an earlier attempt may have run, unknown to the sender of `message`
+	                       */
+	unsigned status_code; /* HTTP status that caused a failure, or 0 */
 	struct bytes_view text; /* HTTP request body */
 	uint64_t request_id;    /* from struct mcp_outgoing, or 0 */
 	bool not_executed;      /* the server did not start executing the request */

@@ -1,11 +1,14 @@
 #include "mcp/client/http_message.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "mcp/client/http_errors.h"
 #include "mcp/client/memory.h"
 #include "mcp/headers.h"
+#include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
 
 enum {
@@ -77,6 +80,30 @@ bool http_message_has_event_id(const struct http_message *m)
 bool http_message_may_have_run(const struct http_message *m)
 {
 	return m->maybe_started || http_message_has_event_id(m);
+}
+
+const char *http_message_attempt_mark(const struct http_message *m)
+{
+	return http_message_may_have_run(m) ? "again" : "direct";
+}
+
+void http_message_describe_giving_up(const struct http_message *m, bool cluster, bool started,
+                                     char *ret, size_t size)
+{
+	json_auto_t *body = NULL;
+	const char *cause;
+
+	if (cluster && m->response_body.len > 0)
+		body = rpc_parse_trusted(m->response_body.base, m->response_body.len, NULL);
+	cause = json_opt_str(json_object_get(body, "error"), "message");
+	if (cause != NULL)
+		(void)snprintf(ret, size, "%s", cause);
+	else if (!started)
+		(void)snprintf(ret, size, "no cluster node is available");
+	else if (m->is_mutating)
+		(void)snprintf(ret, size, "the node handling this call did not respond");
+	else
+		(void)snprintf(ret, size, "no cluster node returned a response");
 }
 
 bool http_message_is_resumable(const struct http_message *m)

@@ -97,6 +97,14 @@ bool http_message_has_event_id(const struct http_message *m);
 /* Whether an earlier attempt may have been executed. An event ID proves that it was received. */
 bool http_message_may_have_run(const struct http_message *m);
 
+/* Return the Erlmcp-Attempt of the next attempt. See doc/reference/load-balancers.md. */
+const char *http_message_attempt_mark(const struct http_message *m);
+
+/* Store in ret, which has `size` bytes, why no further attempt is made. `started` says whether one
+ * may have run. If a cluster's last response gives a cause, that is used. */
+void http_message_describe_giving_up(const struct http_message *m, bool cluster, bool started,
+                                     char *ret, size_t size);
+
 /* Whether the next attempt is a GET with Last-Event-ID. Otherwise it would repeat the POST. */
 bool http_message_is_resumable(const struct http_message *m);
 

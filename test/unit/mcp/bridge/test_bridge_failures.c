@@ -112,6 +112,52 @@ TEST(rejected_retry_of_a_mutating_call_is_outcome_unknown)
 	teardown(&f);
 }
 
+#define NODE_TEXT(text) "\"" text " (request ID: a-1)\""
+#define RPC_ERROR(text) "{\"jsonrpc\":\"2.0\",\"id\":7,\"error\":{\"code\":1,\"message\":" text "}}"
+#define TOOL_ERROR(text)                                                                          \
+	"{\"jsonrpc\":\"2.0\",\"id\":7,\"result\":{\"isError\":true,\"content\":[{\"text\":" text \
+	"}]}}"
+
+TEST(only_a_call_that_cannot_have_run_is_denied)
+{
+	static const struct {
+		bool sent; /* whether the first attempt may have reached its node */
+		unsigned code;
+		const char *body;
+		const char *want; /* NULL for the body itself */
+	} cases[] = {
+	    {false, 200, RPC_ERROR(NODE_TEXT("Unknown tool")), NULL},
+	    {true, 200, RPC_ERROR(NODE_TEXT("Unknown tool")), "\"Outcome unknown: Unknown tool"},
+	    {true, 200, TOOL_ERROR(NODE_TEXT("not executed")), "\"Outcome unknown: a node"},
+	    {true, 200, TOOL_ERROR(NODE_TEXT("Outcome unknown: why")), NULL},
+	    {true, 200, TOOL_ERROR("\"the upstream's\""), NULL},
+	    {true, 200, RPC_ERROR("\"the upstream's\""), NULL},
+	    {true, 401, "", "\"Outcome unknown: "},
+	    {true, 404, RPC_ERROR(NODE_TEXT("no session")), "\"Outcome unknown: no session"},
+	    /* A load balancer has resent these. */
+	    {false, 409, "Outcome unknown: why\n", "\"Outcome unknown: why\""},
+	    {false, 401, "An earlier attempt may have taken effect", "\"Outcome unknown: "},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		const char *want = cases[i].want != NULL ? cases[i].want : cases[i].body;
+		struct fixture f;
+
+		(void)open_session(&f);
+		client_send(&f, CALL("7", "t"));
+		(void)drain_trace(&f);
+		assert_true(has_header(&f, "Erlmcp-Attempt: direct\n"));
+		reset_connection(&f, f.last_request, cases[i].sent);
+		assert_string_equal(drain_trace(&f), "POST b once\n");
+		assert_int_equal(has_header(&f, "Erlmcp-Attempt: again\n"), cases[i].sent);
+		respond(&f, f.last_request, cases[i].code, cases[i].body);
+		assert_non_null(strstr(drain_trace(&f), want));
+		advance_ms(&f, 1000);
+		assert_null(strstr(drain_trace(&f), "once"));
+		teardown(&f);
+	}
+}
+
 TEST(mutating_call_is_not_resent_after_its_stream_cannot_be_resumed)
 {
 	struct fixture f;
@@ -254,7 +300,7 @@ TEST(call_waiting_for_the_tool_list_fails_at_shutdown)
 	client_send(&f, SESSIONLESS("1", "tools/call", ",\"name\":\"t\""));
 	assert_string_equal(drain_trace(&f), "POST a\n");
 	bridge_on_input_eof(f.b, f.now_ms, false);
-	assert_non_null(strstr(drain_trace(&f), "the request was not executed"));
+	assert_non_null(strstr(drain_trace(&f), "The call did not run"));
 	assert_true(f.ended);
 	teardown(&f);
 }
@@ -300,6 +346,7 @@ int main(void)
 	    cmocka_unit_test(request_times_out_when_all_nodes_fail),
 	    cmocka_unit_test(rejection_is_reported_with_request_id),
 	    cmocka_unit_test(rejected_retry_of_a_mutating_call_is_outcome_unknown),
+	    cmocka_unit_test(only_a_call_that_cannot_have_run_is_denied),
 	    cmocka_unit_test(mutating_call_is_not_resent_after_its_stream_cannot_be_resumed),
 	    cmocka_unit_test(rejected_session_replacement_is_repeated_for_the_next_request),
 	    cmocka_unit_test(invalid_json_rpc_is_rejected),
