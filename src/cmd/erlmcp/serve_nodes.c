@@ -11,6 +11,7 @@
 #include "lib/net/listener.h"
 #include "lib/os/clock.h"
 #include "lib/os/loop.h"
+#include "mcp/effect.h"
 #include "node/cli/cli.h"
 
 enum { POLL_US = 200 * 1000 }; /* interval for checking whether the cluster has exited */
@@ -122,10 +123,11 @@ int serve_nodes(struct local_cluster *cluster, unsigned port, const struct node_
 	                             .on_signal = on_signal};
 	const struct http_proxy_ops balancer = {.arg = &state,
 	                                        .on_health_change = on_health_changed};
+	AUTO_BUF page = buf_with_limit(SIZE_MAX);
 	struct http_proxy_config config = {.interface = "127.0.0.1",
 	                                   .port = (uint16_t)port,
-	                                   .unavailable_text =
-	                                       "Outcome unknown: no node is available.",
+	                                   .unavailable_text = effect_describe(
+	                                       &page, EFFECT_UNKNOWN, "no node is available", NULL),
 	                                   .retry_timeout_ms = HTTP_PROXY_RETRY_TIMEOUT_MS};
 
 	set_backends(cluster, &config);
