@@ -114,7 +114,7 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 	if (next == CALL_RUNNING || next == CALL_FOLLOWING)
 		call->undispatched = false;
 	/* A call that ran has been recorded by now, which released its entry. */
-	if (call->audit.entry != NULL &&
+	if (call->audit.entry != NULL && !call->awaits_late_outcome &&
 	    (1U << next & (TO(ROUTING) | TO(BEGINNING) | TO(RUNNING))) == 0) {
 		write_ahead_cancel(call->audit.entry);
 		call->audit.entry = NULL;
@@ -132,7 +132,7 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 
 void gateway_call_enter(struct gateway_call *call, enum call_state next)
 {
-	const bool running = call->state == CALL_RUNNING;
+	const bool running = call->state == CALL_RUNNING && !call->awaits_late_outcome;
 	const bool at_provider = running && call->policy_query == NULL;
 
 	if (running && next != CALL_COMPLETING && next != CALL_ROUTING)
@@ -266,7 +266,7 @@ bool gateway_call_has_listeners(const struct gateway_call *call)
 static bool has_work(const struct gateway_call *call)
 {
 	if (call->pending_writes > 0 || !queue_empty(&call->subscribers) ||
-	    !queue_empty(&call->status_waiters))
+	    !queue_empty(&call->status_waiters) || call->awaits_late_outcome)
 		return true;
 	if (call->state == CALL_FOLLOWING)
 		return !queue_empty(&call->timer.link);

@@ -106,6 +106,7 @@ struct call_waits {
 	int64_t answer_us;   /* for the response to its provider's latest input request */
 	int64_t running_us;  /* for its provider, while it has a journal */
 	int64_t renewed_us;  /* running_us at its latest RENEW event */
+	int64_t late_us;     /* for a late outcome */
 };
 
 /* What is needed to record a call (record.c). */
@@ -183,6 +184,9 @@ struct gateway_call {
 	/* Set while a RUNNING call waits for a permit to start or to deliver its result; owned. */
 	struct policy_query *policy_query;
 
+	/* The provider still holds a pointer to the call, whatever its state (late_outcome.h). */
+	bool awaits_late_outcome;
+
 	struct call_audit audit;
 	struct call_waits waits;
 
@@ -241,7 +245,8 @@ void gateway_call_unref(struct gateway_call *call);
  * NULL if out of memory. */
 struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s);
 /* Change the call's state and release what only the old state needed. In particular, leaving
- * CALL_RUNNING cancels the provider. Aborts the process if the transition is not allowed. */
+ * CALL_RUNNING cancels the provider, unless awaits_late_outcome is set. Aborts the process if the
+ * transition is not allowed. */
 void gateway_call_enter(struct gateway_call *call, enum call_state next);
 /* Like gateway_call_enter(), for a call that its provider has finished or given back. */
 void gateway_call_set_state(struct gateway_call *call, enum call_state next);

@@ -15,6 +15,7 @@
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
+#include "gateway/call/late_outcome.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/outcome.h"
 #include "gateway/call/peer.h"
@@ -249,6 +250,7 @@ void calls_on_list_request(struct frontend_request *request)
 static void close_call(struct gateway_call *call, void *arg)
 {
 	(void)arg;
+	gateway_call_abandon_late_outcome(call);
 	gateway_call_end_without_session(call);
 	call->pending_writes = 0;
 }

@@ -5,6 +5,7 @@
 #include "gateway/call/input.h"
 #include "gateway/call/journal_read.h"
 #include "gateway/call/journal_write.h"
+#include "gateway/call/late_outcome.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/outcome.h"
 #include "gateway/call/route.h"
@@ -118,6 +119,14 @@ static void wait_for_input(struct gateway_call *call, int64_t elapsed_us)
 	}
 }
 
+/* Nobody can cancel the call anymore, and a task of an upstream might never end. */
+static void wait_for_late_outcome(struct gateway_call *call, int64_t elapsed_us)
+{
+	call->waits.late_us += elapsed_us;
+	if (call->waits.late_us / 1000 >= gateway_call_duration_max_ms(call))
+		gateway_call_abandon_late_outcome(call);
+}
+
 /* A task of an upstream has no deadline, even if the client sees an ordinary call. */
 static void keep_journal(struct gateway_call *call, int64_t elapsed_us)
 {
@@ -146,6 +155,8 @@ static void check_call(struct gateway_call *call, void *arg)
 		wait_as_follower(call, elapsed_us);
 	else if (call->on_input != NULL)
 		wait_for_input(call, elapsed_us);
+	if (call->awaits_late_outcome)
+		wait_for_late_outcome(call, elapsed_us);
 }
 
 /* A fenced node has released its own clients. In a partial partition, a serving node can still

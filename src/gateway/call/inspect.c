@@ -47,6 +47,11 @@ static void put_string_member(struct buf *b, const char *name, const char *value
 	buf_u8(b, ',');
 }
 
+static enum call_state listed_state(const struct gateway_call *call)
+{
+	return call->awaits_late_outcome ? CALL_RUNNING : call->state;
+}
+
 static void put_call(struct buf *b, const struct gateway_call *call)
 {
 	json_auto_t *stored = NULL;
@@ -59,7 +64,7 @@ static void put_call(struct buf *b, const struct gateway_call *call)
 	put_string_member(b, "upstream", record.upstream);
 	put_string_member(b, "tool", record.tool);
 	put_string_member(b, "node", call->gateway->config.node);
-	put_string_member(b, "state", state_names[call->state]);
+	put_string_member(b, "state", state_names[listed_state(call)]);
 	buf_printf(b, "\"awaits_input\":%s,\"age_ms\":%" PRId64 "}",
 	           call->on_input != NULL ? "true" : "false", call_age_us(call) / 1000);
 }
@@ -70,7 +75,7 @@ void gateway_call_list(const struct gateway *gw, struct buf *b)
 
 	buf_printf(b, "{\"calls\":[");
 	QUEUE_EACH (struct gateway_call, call, &gw->calls->all, link) {
-		if (call->state == CALL_DONE || ++n > CALLS_LISTED_MAX)
+		if (listed_state(call) == CALL_DONE || ++n > CALLS_LISTED_MAX)
 			continue;
 		if (n > 1)
 			buf_u8(b, ',');

@@ -10,6 +10,7 @@
 #include "gateway/call/journal_cache.h"
 #include "gateway/call/journal_payload.h"
 #include "gateway/call/journal_write.h"
+#include "gateway/call/late_outcome.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/outcome.h"
 #include "gateway/call/result_cache.h"
@@ -110,6 +111,8 @@ static void apply_event(struct gateway_call *call, const struct journal_event *e
 	case JOURNAL_CLAIM:
 		call->forward.orphaned = false;
 		call->claim_rejected_us = 0;
+		if (!owns_journal(call))
+			gateway_call_await_late_outcome(call);
 		/* Ignore claims that precede this node's pending one. */
 		if (!owns_journal(call) &&
 		    (call->state != CALL_CLAIMING || call->journal.claims > call->claim_number))
@@ -447,6 +450,7 @@ static bool has_committed_outcome(const struct gateway_call *call)
 static void on_journal_deleted(struct gateway_call *call)
 {
 	call->journal_deleted = true;
+	gateway_call_await_late_outcome(call);
 	if (call->state == CALL_FORWARDED && call->forward.relay != 0) {
 		/* The log has overtaken FORWARD_STARTED. */
 		gateway_call_mark_journaled(call);

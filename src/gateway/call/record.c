@@ -47,7 +47,8 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 	record.unanswered = call->invocation.unanswered;
 	record.executed = !call->undispatched;
 	logged = gateway_record_call(call->gateway, &record);
-	if (call->audit.entry != NULL && call->state == CALL_RUNNING) {
+	if (call->audit.entry != NULL &&
+	    (call->state == CALL_RUNNING || call->awaits_late_outcome)) {
 		write_ahead_finish(call->audit.entry, logged);
 		call->audit.entry = NULL;
 	}
