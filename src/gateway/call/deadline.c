@@ -42,6 +42,8 @@ static void wait_for_commit(struct gateway_call *call, int64_t elapsed_us)
  * BEGIN or CLAIM it has not seen. */
 static int64_t executor_grace_us(const struct gateway_call *call)
 {
+	if (!call->retryable && gateway_call_is_cluster_wide(call))
+		return gateway_call_stall_limit_us(call); /* a fenced owner stops the instance */
 	if (!call->retryable)
 		return gateway_call_grace_us(call);
 	return gateway_call_is_cluster_wide(call) ? INSTANCE_GRACE_US : HANDOFF_US;

@@ -8,6 +8,7 @@
 
 enum {
 	GRACE_MIN_US = 5000000, /* outlasts an election */
+	STALL_MAX_US = 10000000,
 	SLOT_WAIT_MIN_MS = 60000,
 };
 
@@ -16,6 +17,13 @@ int64_t gateway_call_grace_us(const struct gateway_call *call)
 	const int64_t configured_us = call->gateway->config.partition_grace_ms * 1000;
 
 	return configured_us > GRACE_MIN_US ? configured_us : GRACE_MIN_US;
+}
+
+int64_t gateway_call_stall_limit_us(const struct gateway_call *call)
+{
+	const int64_t grace_us = gateway_call_grace_us(call);
+
+	return grace_us < STALL_MAX_US ? grace_us : STALL_MAX_US;
 }
 
 /* A node that only follows the journal has not resolved the request. */
@@ -64,7 +72,7 @@ bool gateway_call_routing_is_overdue(const struct gateway_call *call)
 bool gateway_call_start_is_overdue(const struct gateway_call *call)
 {
 	struct frontend *frontend = call->gateway->frontend;
-	const int64_t limit_us = timeout_us(call) + gateway_call_grace_us(call);
+	const int64_t limit_us = timeout_us(call) + gateway_call_stall_limit_us(call);
 
 	if (call->journal.failovers > 0)
 		return false;
@@ -77,7 +85,8 @@ bool gateway_call_answer_is_overdue(const struct gateway_call *call)
 {
 	const int64_t timeouts = call->progress >= 0 ? MCP_CLIENT_TIMEOUT_FACTOR_MAX : 1;
 
-	return call->waits.answer_us >= timeouts * timeout_us(call) + gateway_call_grace_us(call) &&
+	return call->waits.answer_us >=
+	           timeouts * timeout_us(call) + gateway_call_stall_limit_us(call) &&
 	       (!call->is_task || call->waits.answer_us >= (int64_t)TASK_RETENTION_MS * 1000);
 }
 
@@ -87,7 +96,7 @@ bool gateway_call_commit_is_overdue(const struct gateway_call *call)
 	    (call->state == CALL_CLAIMING || call->state == CALL_COMPLETING) &&
 	    frontend_is_rejecting(call->gateway->frontend))
 		return true;
-	return call->waits.commit_us >= gateway_call_grace_us(call);
+	return call->waits.commit_us >= gateway_call_stall_limit_us(call);
 }
 
 /* Without this, a rolling restart could use up all attempts of a call that is only waiting for its

@@ -15,7 +15,7 @@ bool gateway_call_start_is_overdue(const struct gateway_call *call);
  * would wait. A task waits at least for its retention period. */
 bool gateway_call_answer_is_overdue(const struct gateway_call *call);
 
-/* Return whether this node has failed to commit an event of the call for the partition grace, or
+/* Return whether this node has failed to commit an event of the call for the stall limit, or
  * cannot commit its claim or outcome because it is fenced. */
 bool gateway_call_commit_is_overdue(const struct gateway_call *call);
 
@@ -34,5 +34,9 @@ bool gateway_call_renewal_is_due(const struct gateway_call *call);
 
 /* Return how long a call waits for the cluster, in microseconds: at least the partition grace. */
 int64_t gateway_call_grace_us(const struct gateway_call *call);
+
+/* Return the limit, in microseconds, of a wait that cannot be rewarded with the result of an
+ * isolated owner: gateway_call_grace_us(), but at most 10 seconds. */
+int64_t gateway_call_stall_limit_us(const struct gateway_call *call);
 
 #endif
