@@ -155,6 +155,10 @@ void endpoint_drain(struct node *node, int64_t timeout_us)
 {
 	const struct endpoint *e = endpoint_of(node);
 
+	/* A simulated drain is so short that it would hold new calls throughout. Every other node
+	 * therefore begins as if its deadline were still distant. */
+	if (node->index % 2 == 1)
+		timeout_us += DRAIN_SHORT_WAIT_US - 4000000;
 	if (e != NULL)
 		frontend_drain(e->frontend, node->drain.phase,
 		               system_core_ops(node).now_us(node) + timeout_us);

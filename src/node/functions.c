@@ -15,10 +15,7 @@
 /* RB-010 follows init:stop() with `docker start`, which does nothing while the node still runs. */
 static void on_stop(void *arg, const char *reason)
 {
-	struct node *n = arg;
-
-	n->drain.skip_notice = true;
-	node_stop(n, EXIT_STOPPED, reason);
+	node_stop_within(arg, DRAIN_SHORT_WAIT_US, reason);
 }
 
 static void on_abandon_cluster(void *arg, const char *reason)

@@ -64,7 +64,8 @@ struct node_drain {
 	int64_t serving_us;      /* when the stopping node was last seen to accept requests, or 0 */
 	int64_t polled_until_us; /* until then, a load balancer is assumed to be polling /readyz */
 	int64_t noticed_us;      /* by then, such a load balancer has seen that the node drains */
-	bool skip_notice;        /* the node exits without waiting for noticed_us */
+	bool hurried;            /* see node_stop_within() */
+	int64_t hurried_wait_us;
 	bool logged_notice;
 	bool logged_wait;
 };
@@ -180,6 +181,10 @@ bool node_open_net(struct node *n);
 /* Begin a graceful shutdown that ends with exit_code, and log the reason. With EXIT_STOPPED, the
  * node first drains for up to drain_timeout. A second call skips the wait. */
 void node_stop(struct node *n, int exit_code, const char *reason);
+
+/* Like node_stop() with EXIT_STOPPED, but wait at most wait_us microseconds for calls, and not at
+ * all for load balancers. */
+void node_stop_within(struct node *n, int64_t wait_us, const char *reason);
 
 /* Exit with EXIT_DISK without returning to the event loop, because a write failed while the storage
  * was closing. This is as safe as a crash: nothing has been acknowledged since the close began. */

@@ -125,7 +125,16 @@ static const char *find_abort_reason(const struct node *n, int64_t now_us)
 		return "this node is not serving";
 	if (n->http_watch.stalled)
 		return "the HTTP thread is stalled";
-	return now_us >= d->deadline_us ? "drain_timeout has expired" : NULL;
+	if (now_us < d->deadline_us)
+		return NULL;
+	return d->hurried ? "the stop command allows no more time" : "drain_timeout has expired";
+}
+
+static void log_abandoned_work(const struct node *n, const char *reason)
+{
+	log_line(n->log, LOG_WARNING,
+	         "Not waiting for %" PRIu64 " call(s) and %" PRIu64 " request(s): %s",
+	         n->drain.status.calls, n->drain.status.requests, reason);
 }
 
 /* Return whether another member is reachable and is not draining. */
@@ -150,7 +159,7 @@ static bool awaits_load_balancers(const struct node *n, int64_t now_us)
 {
 	const struct node_drain *d = &n->drain;
 
-	return !d->skip_notice && now_us < d->noticed_us && now_us < d->polled_until_us &&
+	return !d->hurried && now_us < d->noticed_us && now_us < d->polled_until_us &&
 	       has_available_peer(n);
 }
 
@@ -169,16 +178,16 @@ static bool advance_stop(struct node *n, int64_t now_us)
 	if (n->frontend == NULL || n->reset)
 		return true;
 	if (d->status.phase == DRAIN_CLOSED) {
-		if (d->logged_wait)
+		if (has_work(&d->status))
+			log_abandoned_work(n, "only tasks and unanswered input requests remain");
+		else if (d->logged_wait)
 			log_line(n->log, LOG_INFO, "Drained in %.1f s",
 			         (double)(now_us - d->since_us) / 1e6);
 		return true;
 	}
 	reason = find_abort_reason(n, now_us);
 	if (reason != NULL && has_work(&d->status))
-		log_line(n->log, LOG_WARNING,
-		         "Not waiting for %" PRIu64 " call(s) and %" PRIu64 " request(s): %s",
-		         d->status.calls, d->status.requests, reason);
+		log_abandoned_work(n, reason);
 	if (reason != NULL)
 		return true;
 	if (d->phase == DRAIN_STOPPING || !awaits_load_balancers(n, now_us)) {
@@ -193,7 +202,7 @@ static bool advance_stop(struct node *n, int64_t now_us)
 		d->logged_wait = true;
 		log_line(n->log, LOG_INFO,
 		         "Draining: waiting up to %.0f s for %" PRIu64 " call(s) and %" PRIu64
-		         " request(s); a second signal stops the node immediately",
+		         " request(s); a second signal or `erlmcp stop --now` ends the wait",
 		         (double)(d->deadline_us - now_us) / 1e6, d->status.calls,
 		         d->status.requests);
 	}
@@ -217,6 +226,15 @@ static void on_drain_timer(void *arg)
 		close_all(n);
 }
 
+static int64_t drain_timeout_us(const struct node *n)
+{
+	const int64_t configured_us = n->config->drain_timeout_ms * 1000;
+
+	if (n->drain.hurried && n->drain.hurried_wait_us < configured_us)
+		return n->drain.hurried_wait_us;
+	return configured_us;
+}
+
 /* Enter DRAIN_ACTIVE with a new deadline, or DRAIN_OFF, and announce it to the other members. */
 static void set_draining(struct node *n, bool draining)
 {
@@ -226,7 +244,7 @@ static void set_draining(struct node *n, bool draining)
 	if (d->phase == DRAIN_OFF)
 		d->noticed_us = d->since_us + DRAIN_NOTICE_US;
 	d->phase = draining ? DRAIN_ACTIVE : DRAIN_OFF;
-	d->deadline_us = d->since_us + n->config->drain_timeout_ms * 1000;
+	d->deadline_us = d->since_us + drain_timeout_us(n);
 	d->status = (struct drain_status){.phase = n->frontend == NULL ? d->phase : DRAIN_OFF};
 	if (!d->transferring)
 		d->transfer_until_us = 0;
@@ -281,8 +299,7 @@ void node_stop(struct node *n, int exit_code, const char *reason)
 	else if (!n->stop_now)
 		log_line(n->log, LOG_INFO, "Stopping immediately: %s", reason);
 	if (!repeated)
-		notify_stopping(n->notifier,
-		                (uint64_t)n->config->drain_timeout_ms * 1000 + EXIT_MARGIN_US);
+		notify_stopping(n->notifier, (uint64_t)drain_timeout_us(n) + EXIT_MARGIN_US);
 	n->stopping = true;
 	/* After a failure there is no successor to wait for, or this node is faulty. */
 	n->stop_now = repeated || exit_code != EXIT_STOPPED;
@@ -294,4 +311,11 @@ void node_stop(struct node *n, int exit_code, const char *reason)
 	} else {
 		set_draining(n, true);
 	}
+}
+
+void node_stop_within(struct node *n, int64_t wait_us, const char *reason)
+{
+	n->drain.hurried = true;
+	n->drain.hurried_wait_us = wait_us;
+	node_stop(n, EXIT_STOPPED, reason);
 }

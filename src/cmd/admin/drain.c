@@ -6,10 +6,11 @@
 
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
+#include "node/feature/debugging/commands.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,
-	POLL_NS = 100000000,
+	POLL_MS = 100,
 	KEEP_WAITING = -1,
 };
 
@@ -33,7 +34,7 @@ static int evaluate_status(const json_t *status)
 		return KEEP_WAITING;
 	(void)fprintf(stderr,
 	              "erlmcp-admin: %s still has %lld call(s), %lld request(s) and %lld upstream "
-	              "instance(s) after drain_timeout. It keeps draining: run this command again "
+	              "instance(s) after the wait. It keeps draining: run this command again "
 	              "to wait longer, or undo it with --cancel\n",
 	              node, json_get_int(drain, "calls"), json_get_int(drain, "requests"),
 	              json_get_int(drain, "instances"));
@@ -61,11 +62,15 @@ static int poll_status(struct cli *c)
 /* The node's deadline bounds the loop. */
 static int wait_until_drained(struct cli *c)
 {
-	const struct timespec pause = {0, POLL_NS};
+	const struct timespec pause = {0, POLL_MS * 1000000L};
 	int code;
 
-	while ((code = poll_status(c)) == KEEP_WAITING)
+	for (int polls = 0; (code = poll_status(c)) == KEEP_WAITING; polls++) {
+		if (polls == AWAITED_CALLS_DELAY_MS / POLL_MS)
+			debugging_print_awaited_calls(
+			    c, "If you interrupt this command, the node keeps draining.");
 		(void)nanosleep(&pause, NULL);
+	}
 	return code;
 }
 

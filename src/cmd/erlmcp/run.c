@@ -25,6 +25,7 @@
 #include "node/cli/remote.h"
 #include "node/cli/serve_instance.h"
 #include "node/cli/status.h"
+#include "node/feature/debugging/commands.h"
 #include "node/node.h"
 
 /* Files in the data directory. The header of the first is the node's working directory. */
@@ -391,13 +392,18 @@ int run_start(struct cli *c, int argc, char **argv)
 	return code;
 }
 
-static int stop_and_wait(struct cli *c)
+static int stop_and_wait(struct cli *c, bool now)
 {
+	static const char *const args[] = {"now"};
 	const char *dir = c->config.values.data_dir;
 	const int timeout_ms = (int)c->config.values.drain_timeout_ms + STOP_TIMEOUT_MS;
-	int code = cli_relay(c, "stop", NULL, 0, CONTROL_TIMEOUT_MS);
+	int code = cli_relay(c, "stop", args, now ? 1 : 0, CONTROL_TIMEOUT_MS);
 
-	if (code == CLI_OK && lockfile_wait(dir, timeout_ms) != ST_OK) {
+	if (code != CLI_OK || lockfile_wait(dir, AWAITED_CALLS_DELAY_MS) == ST_OK)
+		return code;
+	debugging_print_awaited_calls(c,
+	                              "To stop without waiting for them, run `erlmcp stop --now`.");
+	if (lockfile_wait(dir, timeout_ms) != ST_OK) {
 		(void)fprintf(stderr, "erlmcp: node %s did not exit within %d s\n",
 		              c->config.values.node_name, timeout_ms / 1000);
 		code = CLI_FAILED;
@@ -409,10 +415,8 @@ int run_stop(struct cli *c, int argc, char **argv)
 {
 	int code = cli_load_config(c, CLI_LOAD_OFFLINE);
 
-	(void)argc;
-	(void)argv;
 	if (code == CLI_OK)
-		code = stop_and_wait(c);
+		code = stop_and_wait(c, cli_has_flag(argc, argv, "--now"));
 	if (code == CLI_DOWN && serve_instance_is_addressed(c))
 		(void)fprintf(stderr, "erlmcp: to stop the running `erlmcp serve`, press Ctrl-C in "
 		                      "its terminal or send it SIGTERM\n");
@@ -487,15 +491,19 @@ static int restore_start(struct cli *c)
 int run_restart(struct cli *c, int argc, char **argv)
 {
 	json_auto_t *servers = NULL;
-	int code = parse_arguments(c, argc, argv, &servers);
+	int n_flags = 0;
+	int code;
 	pid_t pid;
 
+	while (n_flags < argc && strcmp(argv[n_flags], "--now") == 0)
+		n_flags++;
+	code = parse_arguments(c, argc - n_flags, argv + n_flags, &servers);
 	if (code == CLI_OK)
 		code = restore_start(c);
 	if (code == CLI_OK)
 		code = cli_load_config(c, CLI_LOAD_RUN);
 	if (code == CLI_OK && lockfile_holder(c->config.values.data_dir, &pid) == ST_OK)
-		code = stop_and_wait(c);
+		code = stop_and_wait(c, n_flags > 0);
 	if (code == CLI_OK)
 		code = start_daemon(c, servers);
 	config_close(&c->config);

@@ -106,7 +106,7 @@ void gateway_call_set_state(struct gateway_call *call, enum call_state next)
 	policy_query_cancel(&call->policy_query);
 	gateway_call_clear_input(call);
 	if (next != CALL_BEGINNING && next != CALL_RUNNING) {
-		placement_leave(call->admission);
+		placement_leave(call->admission, call->admission_round);
 		call->admission = NULL;
 	}
 	if (next == CALL_COMPLETING || next == CALL_DONE) /* the client may send its next call */

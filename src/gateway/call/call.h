@@ -159,6 +159,7 @@ struct gateway_call {
 	struct placement_lookup lookup; /* finds the owner of the provider instance */
 	struct placement_owner owner;   /* result of a linearizable read; zero if not known */
 	struct placement *admission;    /* from placement_admit(), while BEGINNING or RUNNING */
+	unsigned admission_round;       /* placement_round() after that */
 	struct failed_owner failed_owner;
 	unsigned reroutes; /* see call_ops.reroute */
 	struct call_forward forward;
@@ -216,7 +217,8 @@ struct call_table {
 	struct result_cache result_cache;
 	uint64_t last_relay_id;
 	int64_t last_tick_us;
-	int64_t no_room_us; /* when the store last had no room, while that is an alarm; else 0 */
+	int64_t drain_log_us; /* how far into a drain its calls are logged next */
+	int64_t no_room_us;   /* when the store last had no room, while that is an alarm; else 0 */
 
 	/* For policy_hook.c */
 	struct uv_loop_s *loop;

@@ -232,11 +232,35 @@ void calls_tick(struct gateway *gw)
 	result_cache_expire(gw, now_us - (int64_t)JOURNAL_RETENTION_MS * 1000);
 	journal_check_room(gw, now_us);
 	policy_hook_tick(gw, now_us);
+	gateway_call_log_awaited(gw);
 }
 
-size_t calls_in_flight(const struct gateway *gw)
+/* A question that is asked late in a drain gets as much time as one that preceded it. */
+static bool may_never_end(const struct gateway_call *call)
 {
-	return queue_length(&gw->calls->all) + queue_length(&gw->calls->backlog.messages);
+	const int64_t quiet_ms =
+	    frontend_wall_ms(call->gateway->frontend) - call->journal.updated_ms;
+
+	if (call->awaits_late_outcome)
+		return call->is_task;
+	if (call->state != CALL_RUNNING && call->state != CALL_FOLLOWING)
+		return false;
+	if (call->is_task)
+		return true;
+	return gateway_call_awaits_input(call) && quiet_ms >= DRAIN_SHORT_WAIT_US / 1000;
+}
+
+void calls_count_work(const struct gateway *gw, struct drain_status *status)
+{
+	status->calls += queue_length(&gw->calls->all) + queue_length(&gw->calls->backlog.messages);
+	if (frontend_drain_elapsed_us(gw->frontend) < DRAIN_SHORT_WAIT_US)
+		return;
+	QUEUE_EACH (const struct gateway_call, call, &gw->calls->all, link) {
+		if (!may_never_end(call))
+			continue;
+		status->overdue_calls++;
+		status->overdue_requests += queue_length(&call->subscribers);
+	}
 }
 
 void calls_on_list_request(struct frontend_request *request)

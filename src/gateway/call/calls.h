@@ -20,6 +20,7 @@
 
 struct catalog_entry;
 struct call_table;
+struct drain_status;
 struct frontend_request;
 struct gateway;
 struct mcp_session;
@@ -38,10 +39,10 @@ void calls_close(struct gateway *gw);
 /* Free gw->calls, after the event loop has stopped. Accepts NULL. */
 void calls_free(struct call_table *table);
 
-/* Return the number of calls that this node executes or relays to a client, plus the forwarded
- * messages that it has yet to pass to the peer link. An executed call counts until its outcome is
- * committed. */
-size_t calls_in_flight(const struct gateway *gw);
+/* Add to *status the calls that this draining node executes or relays to a client, and the
+ * forwarded messages that it has yet to pass to the peer link. An executed call counts until its
+ * outcome is committed. Also counts the overdue calls and requests. */
+void calls_count_work(const struct gateway *gw, struct drain_status *status);
 
 /* Handle TO_FRONTEND_LIST_CALLS, which has no payload. The reply is from gateway_call_list(). */
 void calls_on_list_request(struct frontend_request *request);

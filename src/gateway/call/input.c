@@ -277,6 +277,18 @@ static bool is_open_request(const struct gateway_call *call, const struct journa
 	       gateway_call_find_event(call, JOURNAL_INPUT_RESPONSE, entry->input_number) == NULL;
 }
 
+bool gateway_call_awaits_input(const struct gateway_call *call)
+{
+	if (call->state == CALL_RUNNING)
+		return call->on_input != NULL &&
+		       call->journal.input_requests > call->inputs_completed;
+	QUEUE_EACH (const struct journal_entry, entry, &call->entries, link) {
+		if (is_open_request(call, entry))
+			return true;
+	}
+	return false;
+}
+
 /* Send an input request to a subscriber that has not received it yet. Returns false if this
  * ended s. */
 static bool send_input_request(struct subscriber *s, const struct journal_entry *t)

@@ -20,6 +20,9 @@ void gateway_call_journal_input_requests(struct gateway_call *call);
 /* Replay the call's cached journal entries to a subscriber that attached after they were read. */
 void gateway_call_replay(struct gateway_call *call, struct subscriber *s);
 
+/* Return whether the call has a journaled input request that its client has yet to answer. */
+bool gateway_call_awaits_input(const struct gateway_call *call);
+
 /* Send s the status of the task, as far as its journal has been read, and detach it. */
 void gateway_call_send_status(struct gateway_call *call, struct subscriber *s);
 

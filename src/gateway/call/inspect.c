@@ -83,3 +83,35 @@ void gateway_call_list(const struct gateway *gw, struct buf *b)
 	}
 	buf_printf(b, "],\"omitted\":%zu}", n > CALLS_LISTED_MAX ? n - CALLS_LISTED_MAX : 0);
 }
+
+static void log_awaited_call(const struct gateway_call *call)
+{
+	json_auto_t *stored = NULL;
+	const struct call_record record = gateway_call_describe(call, &stored);
+	const char *name = record.tool != NULL ? record.tool : record.method;
+	AUTO_BUF line = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&line, "Draining: call %.64s has been running for %" PRId64 " s: ",
+	           record.request_id == NULL ? "-" : record.request_id,
+	           call_age_us(call) / 1000000);
+	call_record_put_string(&line, name == NULL ? "-" : name);
+	if (buf_text(&line) != NULL)
+		frontend_log(call->gateway->frontend, LOG_INFO, buf_text(&line));
+}
+
+void gateway_call_log_awaited(struct gateway *gw)
+{
+	enum { INTERVAL_US = 30000000, CALLS_LOGGED_MAX = 5 };
+	const int64_t elapsed_us = frontend_drain_elapsed_us(gw->frontend);
+	size_t n = 0;
+
+	if (elapsed_us < DRAIN_NOTICE_US)
+		gw->calls->drain_log_us = DRAIN_NOTICE_US;
+	if (elapsed_us < gw->calls->drain_log_us)
+		return;
+	gw->calls->drain_log_us = elapsed_us + INTERVAL_US;
+	QUEUE_EACH (const struct gateway_call, call, &gw->calls->all, link) {
+		if (listed_state(call) != CALL_DONE && ++n <= CALLS_LOGGED_MAX)
+			log_awaited_call(call);
+	}
+}

@@ -17,4 +17,8 @@ void gateway_call_log_transition(const struct gateway_call *call, enum call_stat
  * which is null if it is unknown. */
 void gateway_call_list(const struct gateway *gw, struct buf *b);
 
+/* If the node has been draining for a few seconds, log its oldest calls, and repeat that at
+ * intervals. Called on every tick. */
+void gateway_call_log_awaited(struct gateway *gw);
+
 #endif

@@ -214,6 +214,7 @@ static bool send_to_owner(struct gateway_call *call)
 		                                  prefers_node_with_key(call));
 		if (call->admission == NULL)
 			return false;
+		call->admission_round = placement_round(call->admission);
 		execute_here(call);
 	} else {
 		send_to_peer(call);

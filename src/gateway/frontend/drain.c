@@ -34,6 +34,16 @@ bool frontend_is_draining(const struct frontend *f)
 	return f->drain.status.phase != DRAIN_OFF;
 }
 
+int64_t frontend_drain_elapsed_us(const struct frontend *f)
+{
+	return frontend_is_draining(f) ? frontend_now_us(f) - f->drain.since_us : 0;
+}
+
+static uint64_t awaited_calls(const struct frontend_drain *d)
+{
+	return d->status.calls - d->status.overdue_calls;
+}
+
 static void count_request(void *arg, uint64_t connection, int64_t arrived_us)
 {
 	struct request_count *count = arg;
@@ -60,7 +70,7 @@ static bool must_stop_accepting(const struct frontend_drain *d, const struct req
 
 	if (count->late == 0)
 		return false;
-	if (count->late == count->total && d->status.calls <= count->total)
+	if (count->late >= count->total && awaited_calls(d) <= count->total)
 		return true; /* nothing else delays the exit */
 	return count->late_and_slow > 0 && count->now_us >= halfway_us;
 }
@@ -95,7 +105,7 @@ static void close_when_idle(struct frontend *f, const struct request_count *coun
 {
 	struct frontend_drain *d = &f->drain;
 
-	if (count->total > 0 || d->status.calls > 0) {
+	if (count->total > 0 || awaited_calls(d) > 0) {
 		d->busy_us = count->now_us;
 		if (must_stop_accepting(d, count)) {
 			http_server_stop_accepting(f->http);
@@ -115,7 +125,8 @@ static void close_when_idle(struct frontend *f, const struct request_count *coun
 static bool status_equals(const struct drain_status *a, const struct drain_status *b)
 {
 	return a->phase == b->phase && a->deadline_us == b->deadline_us &&
-	       a->requests == b->requests && a->calls == b->calls && a->instances == b->instances;
+	       a->requests == b->requests && a->calls == b->calls && a->instances == b->instances &&
+	       a->overdue_calls == b->overdue_calls;
 }
 
 void drain_tick(struct frontend *f)
@@ -129,12 +140,17 @@ void drain_tick(struct frontend *f)
 	http_server_each_long_running(f->http, count_request, &count);
 	d->status.requests = count.total;
 	d->status.calls = d->status.instances = 0;
+	d->status.overdue_calls = d->status.overdue_requests = 0;
 	for (size_t i = 0; i < f->n_services; i++) {
 		const struct frontend_service *service = &f->config.services[i];
 
 		if (service->ops->count_work != NULL)
 			service->ops->count_work(service->arg, &d->status);
 	}
+	/* The calls of a batch share a request, and those of the HTTP+SSE transport have none. */
+	if (d->status.overdue_requests > count.total)
+		d->status.overdue_requests = count.total;
+	count.total -= d->status.overdue_requests;
 	if (d->status.phase == DRAIN_STOPPING)
 		close_when_idle(f, &count);
 	if (status_equals(&d->status, &d->reported))

@@ -17,6 +17,10 @@ struct frontend_request;
 /* A load balancer that checks /readyz stops sending requests within this time. */
 enum { DRAIN_NOTICE_US = 2000000 };
 
+/* The wait for work that may never end, which is tasks and unanswered input requests, and for any
+ * work after init:stop(). Calls that a draining node admits to an instance get at least as long. */
+enum { DRAIN_SHORT_WAIT_US = 30000000 };
+
 /* How far a node has progressed in draining. */
 enum drain_phase {
 	DRAIN_OFF,      /* normal operation */
@@ -33,6 +37,10 @@ struct drain_status {
 	uint64_t requests;   /* MCP requests on client connections, excluding listening streams */
 	uint64_t calls;      /* calls that this node executes or relays */
 	uint64_t instances;  /* upstream instances that have yet to move to another node */
+	/* Of the calls, those that may never end and have had DRAIN_SHORT_WAIT_US, and of the
+	 * requests, those that wait for them. They do not delay DRAIN_CLOSED. */
+	uint64_t overdue_calls;
+	uint64_t overdue_requests;
 };
 
 /* Request phase DRAIN_OFF, DRAIN_ACTIVE or DRAIN_STOPPING. deadline_us is the monotonic time at
@@ -52,6 +60,9 @@ void drain_on_request(struct frontend_request *request);
 /* Return the current phase and deadline, and the work that remained at the last check. The result
  * points into f. HTTP thread only. */
 const struct drain_status *frontend_drain_status(const struct frontend *f);
+
+/* Return the microseconds since the current drain began, or 0 in DRAIN_OFF. HTTP thread only. */
+int64_t frontend_drain_elapsed_us(const struct frontend *f);
 
 /* Return whether the node is in any phase but DRAIN_OFF. HTTP thread only. */
 bool frontend_is_draining(const struct frontend *f);

@@ -336,10 +336,12 @@ static json_t *sync_progress_json(const struct replica_progress *s)
 static json_t *drain_json(const struct status_extra *x)
 {
 	const struct drain_status *d = x->drain;
-	const int64_t left_us = x->drain_deadline_us - x->now_us;
+	int64_t left_us = x->drain_deadline_us - x->now_us;
 
 	if (d == NULL)
 		return json_null();
+	if (d->calls > 0 && d->calls == d->overdue_calls)
+		left_us = 0;
 	return json_pack("{s:b, s:b, s:I, s:o, s:o, s:o}", "stopping", x->stopping, "drained",
 	                 d->phase != DRAIN_OFF && d->requests + d->calls + d->instances == 0,
 	                 "left_ms", (json_int_t)(left_us > 0 ? left_us / 1000 : 0), "requests",

@@ -7,6 +7,7 @@
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
+#include "lib/control/server.h"
 #include "node/cli/format.h"
 #include "node/cli/node_lines.h"
 #include "node/cli/remote.h"
@@ -238,6 +239,24 @@ static void format_calls(const json_t *calls, struct buf *b)
 		(void)json_array_append_new(table, row);
 	}
 	query_format_table(table, b);
+}
+
+void debugging_print_awaited_calls(const struct cli *c, const char *advice)
+{
+	const struct control_request request = {c->config.values.data_dir, "in-flight", NULL, 0,
+	                                        NODE_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT response = {0};
+	AUTO_BUF table = buf_with_limit(SIZE_MAX);
+	json_auto_t *listing = NULL;
+	const json_t *calls;
+
+	if (control_call(&request, &response) != ST_OK || response.exit_code != 0)
+		return;
+	listing = json_parse(buf_view(&response.out));
+	calls = json_object_get(listing, "calls");
+	format_calls(calls, &table);
+	if (json_array_size(calls) > 0 && buf_text(&table) != NULL)
+		(void)fprintf(stderr, "Waiting for these calls:\n%s%s\n", buf_text(&table), advice);
 }
 
 static int show_calls_in_flight(struct cli *c, bool as_json)

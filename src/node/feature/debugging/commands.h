@@ -11,4 +11,11 @@ enum { LISTING_TIMEOUT_US = 2000000 };
 /* A table with both commands. */
 extern const struct cli_command debugging_commands[];
 
+/* How long a command waits for a draining node before it calls debugging_print_awaited_calls(). */
+enum { AWAITED_CALLS_DELAY_MS = 2500 };
+
+/* Print the local node's unfinished calls to stderr, followed by the line `advice`. Prints nothing
+ * if there are none or they cannot be listed. */
+void debugging_print_awaited_calls(const struct cli *c, const char *advice);
+
 #endif
