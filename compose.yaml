@@ -13,6 +13,7 @@ x-container: &container
 x-node: &node
   <<: *container
   depends_on: [proxy]
+  stop_grace_period: 315s # drain_timeout (300 s), and time to exit
   environment:
     ERLMCP_SEED_NODES: erlmcp@erlmcp-1,erlmcp@erlmcp-2,erlmcp@erlmcp-3
     # The servers of the first start. Change them with `erlmcp-admin apply`.

@@ -81,7 +81,7 @@ and run: rotate-cookie.sh start" ;;
 
 # Wait until no rollout is in progress and every member is ready.
 wait_for_members() {
-	in_namespace rollout status "statefulset/$set_name" --timeout=30m ||
+	in_namespace rollout status "statefulset/$set_name" --timeout=75m ||
 		fail "a member is not ready; repair it, and repeat this command"
 }
 

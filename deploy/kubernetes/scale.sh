@@ -8,7 +8,7 @@ set -eu
 
 namespace=${ERLMCP_NAMESPACE:-erlmcp-prod}
 set_name=${ERLMCP_STATEFUL_SET:-erlmcp}
-wait_s=${ERLMCP_SCALE_WAIT:-300}
+wait_s=${ERLMCP_SCALE_WAIT:-900}
 
 usage() {
 	cat <<'END'
@@ -20,7 +20,7 @@ Scales the StatefulSet to MEMBERS (3 to 9) and waits until exactly its pods are 
 environment:
   ERLMCP_NAMESPACE     namespace (erlmcp-prod)
   ERLMCP_STATEFUL_SET  StatefulSet (erlmcp)
-  ERLMCP_SCALE_WAIT    seconds to wait (300)
+  ERLMCP_SCALE_WAIT    seconds to wait (900)
 
 exit code: 0 success, 1 rejected or timed out, 64 usage error
 END

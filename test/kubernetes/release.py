@@ -57,6 +57,7 @@ class Release:
         return {"image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")},
                 "upstreams": {"v1": upstream(0), "v2": upstream(0, "shared")},
                 "networkPolicy": {"egress": [ledger]},
+                "drainTimeoutSeconds": 30,  # a proxy with a listening stream takes this long to stop
                 "settings": {**self.settings, "ERLMCP_MCP_PREFER_SESSIONS": "false"}}  # v2 is pinned
 
     def install(self, *options, chart=CHART, **values):

@@ -17,7 +17,7 @@ x-node: &node
   cap_drop: [ALL]
   read_only: true
   tmpfs: [/tmp]
-  stop_grace_period: 45s # drain_timeout (30 s), and time to exit
+  stop_grace_period: 315s # drain_timeout (300 s), and time to exit
 
 x-environment: &environment
   ERLANG_COOKIE: ${ERLANG_COOKIE:?must be set to the cluster secret}

@@ -23,7 +23,7 @@ x-node: &node
   read_only: true
   tmpfs: [/tmp]
   # Allow time to transfer leadership.
-  stop_grace_period: 45s # drain_timeout (30 s), and time to exit
+  stop_grace_period: 315s # drain_timeout (300 s), and time to exit
   healthcheck:
     test: ["CMD", "/opt/erlmcp/scripts/check-partition.sh"]
     interval: 30s

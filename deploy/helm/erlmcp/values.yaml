@@ -40,7 +40,7 @@ tls:
   cluster: false
 
 settings: {}
-drainTimeoutSeconds: 30
+drainTimeoutSeconds: 300
 minReadySeconds: 10
 
 # Upstream processes may use 60% of the memory limit, so the request equals the limit.
