@@ -15,7 +15,7 @@ from report import legend_entry, svg_header
 DELAY_MS = 30  # in each direction, between nodes in different zones
 LOSS = 0.05
 TCP_RTO_MIN_MS = 200  # Linux adds this to the round-trip time
-LONG_HOLD_S = 12  # longer than mcp_partition_grace
+LONG_HOLD_S = 12  # longer than mcp_partition_grace in Lab.short_waits
 TRIALS_MIN = 10  # for publication
 
 SHAPES = {

@@ -1,7 +1,7 @@
 """Measure what the clients of the recommended deployment see: the added latency, and the loss of the leader.
 
 Three nodes and HAProxy run with the settings of the Ansible playbook and the default timeouts. One
-run takes about six minutes and writes deployment.md, deployment.json with every call, and
+run takes about 15 minutes and writes deployment.md, deployment.json with every call, and
 deployment.log with the logs of HAProxy and the nodes. See doc/internals/gateway-performance.md for
 the method. Exits with 1 if a call ran twice, succeeded without running, or received another result.
 """
@@ -37,7 +37,7 @@ ADDRESS = fabric.NET + str(fabric.OBSERVER)  # of the clients, HAProxy and the u
 PUBLIC_PORT = 443
 GROUPS = 20
 WARM_UP_S = 2
-FAULT_S = 12  # longer than mcp_partition_grace, so that no call is saved by the node's return
+FAULT_S = 47  # longer than mcp_partition_grace, so that no call is saved by the node's return
 REJOIN_S = 2  # after the node serves again; HAProxy checks it once a second
 
 
@@ -88,7 +88,7 @@ def start(lab, effects):
                WAIT_TIMEOUT_S, "the nodes list the tools, and HAProxy serves")
 
 
-def inject(lab, fault):
+def inject(lab, fault, seconds):
     """Apply one of deployment_report.FAULTS to the leader, and wait until it has rejoined. Return the fault's time."""
     leader = lab.leader()
     port = ("ip", "link", "set", f"p{leader.host}")  # of the bridge; without it, the host's packets vanish silently
@@ -97,7 +97,7 @@ def inject(lab, fault):
                   "unplug": (lambda: lab.fabric.on(0, *port, "nomaster"), lambda: lab.fabric.on(0, *port, "master", "br0"))}[fault]
     since = boottime()
     begin()
-    lab.pass_time(FAULT_S)
+    lab.pass_time(seconds)
     end()
     lab.wait_fully_connected()
     lab.pass_time(REJOIN_S)
@@ -119,11 +119,11 @@ async def measure_latency(lab, gateway, direct, options):
     return {"rounds": rounds, "fenced": sum(Flight(node.data).first(since, "state", to="fenced") is not None for node in lab.nodes)}
 
 
-async def measure_fault(lab, load, fault):
+async def measure_fault(lab, load, fault, seconds):
     """Run one trial. It has new sessions, because a node that rejoins does not get its earlier ones back."""
     async def scenario():
         await asyncio.sleep(WARM_UP_S / 2)
-        return await asyncio.to_thread(inject, lab, fault)
+        return await asyncio.to_thread(inject, lab, fault, seconds)
 
     await load.open_sessions()
     injected = asyncio.ensure_future(scenario())
@@ -135,17 +135,19 @@ async def measure_fault(lab, load, fault):
 
 async def measure(lab, options):
     effects = pathlib.Path(lab.directory, "effects")
+    lab.short_waits = {}
     start(lab, effects)
     result = {"date": datetime.date.today().isoformat(), "machine": machine(), "load_average": options.load_average,
               "version": lab.nodes[0].run("erlmcp", "version").stdout.split()[-1],
               "haproxy": fabric.run("haproxy", "-v").split()[2].split("-")[0], "users": options.users, "rate": options.rate,
-              "rules": GROUPS, "seconds": options.seconds, "fault_s": FAULT_S, **ARGUMENTS}
+              "rules": GROUPS, "seconds": options.seconds, "fault_s": options.fault_seconds, **ARGUMENTS}
     tls = lab.authority.client_context()
     keys = [team.create_key(lab.nodes[0], f"user{number}", groups=f"team{number % GROUPS}") for number in range(options.users)]
     gateway = Load([User(Http(ADDRESS, PUBLIC_PORT, tls), key) for key in keys], options.rate)
     direct = Load([User(Http(ADDRESS, UPSTREAM_PORT), key) for key in keys], options.rate)
     result.update(await measure_latency(lab, gateway, direct, options))
-    result["trials"] = [await measure_fault(lab, gateway, fault) for _ in range(options.trials) for fault in deployment_report.FAULTS]
+    result["trials"] = [await measure_fault(lab, gateway, fault, options.fault_seconds)
+                        for _ in range(options.trials) for fault in deployment_report.FAULTS]
     tokens = effects.read_text().split()
     result["executions"] = len(set(tokens) & {call.token for call in gateway.calls})
     result["failed_but_ran"] = len(set(tokens) & {call.token for call in gateway.calls if call.outcome == "error"})
@@ -162,6 +164,7 @@ def parse_options():
     parser.add_argument("--rounds", type=int, default=6, help="rounds of the latency measurement (6)")
     parser.add_argument("--seconds", type=float, default=10, help="duration of each path in a round (10)")
     parser.add_argument("--trials", type=int, default=4, help="trials of each fault (4)")
+    parser.add_argument("--fault-seconds", type=int, default=FAULT_S, help=f"duration of each fault ({FAULT_S})")
     parser.add_argument("--publish", action="store_true", help="update doc/internals/gateway-performance.md")
     parser.add_argument("--report", metavar="JSON", help="format the results of an earlier run instead of measuring")
     options = parser.parse_args()

@@ -32,6 +32,8 @@ SERVER = server_path("drain_server.py")
 class Cluster(Gateway):
     """Offers the tool of drain_server.py as the upstream's `write` and as the command `program_write`."""
 
+    short_waits = {}
+
     def __init__(self, n_nodes=3, state="session", mode="loopback", **settings):
         self.mode = mode
         super().__init__(n_nodes, upstream={"command": "python3", "args": [SERVER], "prefix": "", "state": state})

@@ -67,8 +67,8 @@ def test_blocked_entry_node():
 @pytest.mark.retry_on_stall
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_call_held_by_a_drain():
-    """a call that a draining node holds for longer than its timeout is rejected, and never runs"""
-    with set_timeout(Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_DRAIN_TIMEOUT="300"), 5).serve("upstream") as lab:
+    """a call that a node holds near the end of its drain for longer than its timeout is rejected, and never runs"""
+    with set_timeout(Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_DRAIN_TIMEOUT="30"), 5).serve("upstream") as lab:
         client = lab.client()
         running = Call(lab, client, "write", ENTRY, name="running", gate="open", progress=True)
         lab.wait_event("running")

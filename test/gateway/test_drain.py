@@ -2,15 +2,18 @@
 
 import http.client
 import os
+import pathlib
+import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab import WAIT_TIMEOUT_S, wait_until
+from gateway import Gateway
+from lab import WAIT_TIMEOUT_S, Log, server_path, wait_until
 from mcp import PORT
-from roaming_client import RoamingClient
-from rolling import Cluster
+from roaming_client import Call, RoamingClient
+from rolling import SERVER, Cluster
 from scrape import readiness_agrees
 from stalls import RELAXED_TIMEOUTS, premise
 
@@ -99,7 +102,7 @@ def test_stop_is_announced_to_load_balancers():
 
 
 def test_instance_moves_when_its_calls_finish():
-    """a drained node moves an instance after its running call, while a new call waits; --cancel undoes it"""
+    """a drained node moves an instance after its running call, and runs new calls until then; --cancel undoes it"""
     with ThreadPoolExecutor() as pool, Cluster(**LONG).up() as lab:
         client = RoamingClient(lab)
         first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
@@ -108,13 +111,13 @@ def test_instance_moves_when_its_calls_finish():
         drain = pool.submit(owner.run, "erlmcp-admin", "drain")
         wait_until(lambda: "draining" in other.run("erlmcp-admin", "status").stdout, WAIT_TIMEOUT_S,
                    "the other nodes show the drain")
-        second = pool.submit(client.texts, lab.nodes.index(other), "write", line="second")
-        wait_until(lambda: owner.status()["drain"]["calls"] == 2, WAIT_TIMEOUT_S, "the new call waits at the owner")
-        assert "second" not in dict(lab.written()) and not drain.done()
+        assert client.texts(lab.nodes.index(other), "write", line="beside") == ["done"]
+        assert runner(lab, "beside") is owner
+        assert not drain.done()
 
         open_gate(lab, "first")
         assert first.result() == ["done"]
-        texts = second.result()
+        texts = client.texts(lab.nodes.index(other), "write", line="second")
         assert texts[0] == "done" and "was restarted" in texts[1], texts
         assert runner(lab, "second") is not owner
         assert drain.result().returncode == 0, drain.result()
@@ -125,6 +128,120 @@ def test_instance_moves_when_its_calls_finish():
         wait_until(lambda: lab.readyz(owner) == 200, WAIT_TIMEOUT_S, "the node is ready again")
         assert RoamingClient(lab).texts(number, "write", line="back") == ["done"]
         assert runner(lab, "back") is owner
+
+
+@pytest.mark.retry_on_stall
+@pytest.mark.parametrize("state", ["session", "cluster"])
+def test_drain_does_not_block_session(state):
+    """by default, `erlmcp stop` waits for minutes, names the call that it waits for, and lets others run beside it"""
+    with ThreadPoolExecutor() as pool, Cluster(state=state, **RELAXED_TIMEOUTS).up() as lab:
+        client = RoamingClient(lab)
+        first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
+        other = lab.nodes.index(lab.others(owner)[0])
+        output = Log(f"{lab.directory}/stop.txt")
+        stop = pool.submit(owner.shell, "sh", "-c", f"{lab.program('erlmcp')} stop --data-dir {owner.data} 2>{output.path}")
+        wait_for_log(owner, "Draining: waiting up to (2[0-9]{2}|300) s for 1 call")
+        for line in ("beside", "again"):
+            assert client.texts(other, "write", line=line) == ["done"]
+            assert runner(lab, line) is owner
+        wait_for_log(owner, 'Draining: call .* has been running for .* "write"')
+        wait_until(lambda: output.grep("running .* write$"), WAIT_TIMEOUT_S, "the command lists the call")
+
+        open_gate(lab, "first")
+        assert first.result() == ["done"]
+        assert stop.result().returncode == 0
+        assert not owner.log.grep("Not waiting")
+
+
+@pytest.mark.retry_on_stall
+def test_call_is_held_near_the_deadline():
+    """in the last 30 seconds of a drain, a new call waits for the instance's replacement"""
+    with ThreadPoolExecutor() as pool, Cluster(ERLMCP_DRAIN_TIMEOUT="30", **RELAXED_TIMEOUTS).up() as lab:
+        client = RoamingClient(lab)
+        first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
+        owner.signal(signal.SIGTERM)
+        wait_for_log(owner, "Draining: waiting")
+        second = pool.submit(client.texts, lab.nodes.index(lab.others(owner)[0]), "write", line="second")
+        wait_until(lambda: owner.status()["drain"]["calls"] == 2, WAIT_TIMEOUT_S, "the new call waits at the owner")
+        assert "second" not in dict(lab.written())
+        open_gate(lab, "first")
+        assert first.result() == ["done"]
+        assert second.result()[0] == "done"
+        assert runner(lab, "second") is not owner
+
+
+@pytest.mark.retry_on_stall
+def test_overlapping_calls_do_not_prolong_a_stop():
+    """a cluster-wide instance that is never idle moves long before the deadline, and never runs twice"""
+    with ThreadPoolExecutor() as pool, Cluster(state="cluster", **LONG).up() as lab:
+        client = RoamingClient(lab)
+        first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
+        other = lab.nodes.index(lab.others(owner)[0])
+
+        def keep_calling(steps):
+            own = RoamingClient(lab)
+            while owner.running():
+                assert own.texts(other, "write", line=f"steps{steps}", steps=steps)[0] == "done"
+
+        callers = {steps: pool.submit(keep_calling, steps) for steps in (3, 5, 7)}
+        for steps in callers:
+            runner(lab, f"steps{steps}")
+        open_gate(lab, "linger")
+        owner.signal(signal.SIGTERM)
+        open_gate(lab, "first")
+        assert owner.wait_exit() == 0
+        for caller in (first, *callers.values()):
+            caller.result()
+        assert not os.path.exists(f"{lab.directory}/overlap")
+        os.remove(f"{lab.directory}/linger")
+
+
+@pytest.mark.retry_on_stall
+def test_stop_commands_that_wait_less():
+    """init:stop() waits for 30 seconds, and `erlmcp stop --now` not at all, even if the node is already stopping"""
+    with ThreadPoolExecutor() as pool, Cluster(**LONG).up() as lab:
+        evaluated, hurried, _ = lab.nodes
+        client = RoamingClient(lab)
+        for node in (evaluated, hurried):
+            start_gated(lab, pool, client, node, "program_write", f"stuck{node.host}")
+        evaluated.eval("init:stop().")
+        wait_for_log(evaluated, "Draining: waiting up to ([12]?[0-9]|30) s")
+        for node in (hurried, evaluated):
+            assert node.run("erlmcp", "stop", "--now").returncode == 0
+            assert node.wait_exit() == 0
+        assert evaluated.log.grep("Stopping immediately")
+
+
+@pytest.mark.retry_on_stall
+def test_tasks_and_questions_get_a_short_wait():
+    """a task, or an unanswered question that a node asks or relays, ends the wait after 30 seconds; other calls do not"""
+    upstreams = {"tasks": {"command": "python3", "args": ["-B", server_path("task_server.py"), "session"]},
+                 "plain": {"command": "python3", "args": [SERVER]}}
+    with Gateway(5, **upstreams) as lab:
+        lab.settings.update(LONG)
+        lab.serve(*upstreams).wait_fully_connected()
+        with_task, asking, relaying, with_call, _ = lab.nodes
+        tasked, asked, patient = (RoamingClient(lab) for _ in range(3))
+        wait_until(lambda: all(map(tasked.is_ready, range(5))), WAIT_TIMEOUT_S, "all nodes are ready")
+        response = tasked.request(0, "tools/call", name="tasks_job", arguments={"name": "a", "hold": True}, task={})
+        assert "task" in tasked.listen(0, response)["result"]
+        asked.listen(1, asked.request(1, "tools/call", name="tasks_log", arguments={"name": "b"}))  # places the instance
+        question = Call(lab, asked, "tasks_job", 2, name="b", ask=1)
+        assert question.next_message()["method"] == "elicitation/create"
+        call = Call(lab, patient, "plain_write", 3, line="long", gate="long")
+
+        for node in (with_call, relaying):
+            node.signal(signal.SIGTERM)
+        with ThreadPoolExecutor() as pool:
+            drain = pool.submit(asking.run, "erlmcp-admin", "drain")
+            assert with_task.stop() == 0
+            assert "still has 1 call" in drain.result().stderr
+        assert relaying.wait_exit() == 0
+        for node in (with_task, relaying):
+            assert node.log.grep("Not waiting for 1 call.*only tasks and unanswered input requests remain")
+        open_gate(lab, "long")
+        assert call.next_message()["result"]["content"][0]["text"] == "done"
+        assert with_call.wait_exit() == 0
 
 
 @pytest.mark.retry_on_stall
@@ -170,6 +287,20 @@ def test_listener_closes_under_continuous_calls():
             call = following
         assert isinstance(following.exception(0), ConnectionError) and line not in dict(lab.written())
         assert node.wait_exit() == 0
+
+
+def test_supervisors_outlast_the_drain():
+    """the supplied unit, Compose files and chart allow for the default drain_timeout"""
+    top = pathlib.Path(__file__).parents[2]
+
+    def number(path, before):
+        return int(re.search(before + r"(\d+)", (top / path).read_text(encoding="utf-8"), re.S)[1])
+
+    default = number("src/config/config_keys.c", '"drain_timeout".*?default_value = "')
+    assert number("deploy/helm/erlmcp/values.yaml", "drainTimeoutSeconds: ") == default
+    assert number("deploy/systemd/erlmcp.service", "TimeoutStopSec=") >= default + 15
+    for path in ("compose.yaml", *top.glob("deploy/docker/*/docker-compose.yml")):
+        assert number(path, "stop_grace_period: ") >= default + 15, path
 
 
 def test_limits_of_waiting():

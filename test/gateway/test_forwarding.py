@@ -2,13 +2,16 @@
 
 import concurrent.futures
 import json
+import time
 
 import pytest
 
+from audit import ThreeNodes
 from forwarding import ENTRY, MEGABYTE, OWNER, THIRD, Cluster, request, start_gated, text_of
 from lab import wait_until
 from mcp import PORT
-from roaming_client import HEADERS, RoamingClient
+from roaming_client import HEADERS, Call, RoamingClient
+from stalls import premise
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
@@ -118,6 +121,59 @@ def test_grace_period_ends():
         call.resume(OWNER)
         assert text_of(call.next_message()).startswith("Outcome unknown")
         assert lab.count("lost") == 1
+
+
+@pytest.mark.retry_on_stall
+def test_rejoining_owner_finishes_its_calls():
+    """an owner that rejoins after the grace period cancels no mutating call, and logs the outcome or that it has none"""
+    with ThreeNodes("bridge", ERLMCP_MCP_PARTITION_GRACE="1").enable_audit().serve("upstream") as lab, lab.on_bridge():
+        owner = lab.nodes[OWNER]
+        client = lab.client()
+        calls = [start_gated(lab, client, "write", "late"), Call(lab, client, "write", ENTRY, name="stuck", gate="never")]
+        lab.wait_event("stuck")
+        late_id, stuck_id = (call.stream.getheader("X-Request-Id") for call in calls)
+        first_events = [call.last_event for call in calls]
+
+        def assert_unknown_at(node):
+            for call, event in zip(calls, first_events):
+                call.last_event = event
+                call.resume(node)
+                assert text_of(call.next_message()).startswith("Outcome unknown")
+
+        lab.isolate(owner)
+        lab.leader_without(owner)
+        assert_unknown_at(THIRD)
+        assert "MOVED" in json.dumps(client.listen(THIRD, request(client, THIRD, "write", name="moved")))
+        lab.wait_states([owner], ("fenced",))
+        lab.heal()
+        lab.wait_serving()
+        assert_unknown_at(OWNER)
+        lab.open_gate()
+        lab.wait_record(request_id=late_id, outcome="ok")
+        assert lab.count("canceled") == 0
+        assert_unknown_at(OWNER)
+        assert owner.stop(drain=False) == 0
+        lab.wait_record(request_id=stuck_id, reason="the node stopped or lost its quorum during the call")
+
+
+@pytest.mark.timing
+@pytest.mark.retry_on_stall
+def test_partition_of_thirty_seconds():
+    """with the default grace period, RB-010's chaos test leaves no outcome unknown"""
+    lab = Cluster("bridge")
+    lab.short_waits = {}
+    with lab.serve("upstream"), lab.on_bridge():
+        call = start_gated(lab, lab.client(), "write", "late")
+        lab.isolate(lab.nodes[OWNER])
+        heal_at = time.monotonic() + 30
+        lab.leader_without(lab.nodes[OWNER])
+        call.resume(THIRD)
+        lab.open_gate()
+        lab.pass_time(max(0, heal_at - time.monotonic()))
+        lab.heal()
+        text = text_of(call.next_message())
+        premise(text == "LATE", text)
+        assert lab.count("late") == 1
 
 
 def test_cancellation_without_journal(lab):

@@ -229,7 +229,7 @@ class Node:
                 "PATH": self.lab.programs + ":" + os.environ["PATH"],
                 "LAB_HOLD_POINTS": self.hold_points,
                 **({"ERLMCP_HTTP_PORT": str(HTTP_PORT)} if "LAB_HTTP_PORT" in os.environ else {}),
-                **self.lab.fabric.settings, **self.lab.settings, **self.settings}
+                **self.lab.short_waits, **self.lab.fabric.settings, **self.lab.settings, **self.settings}
 
     # Process lifecycle
 
@@ -399,6 +399,9 @@ class Node:
 
 class Lab:
     """A network of hosts with one node each. As a context manager, it cleans up on exit."""
+
+    # Spares cases the default waits for a lost node and for a stuck call. Set it to {} to test those.
+    short_waits = {"ERLMCP_MCP_PARTITION_GRACE": "10", "ERLMCP_DRAIN_TIMEOUT": "30"}
 
     def __init__(self, n_nodes=3, mode="bridge", build=None, seed=1, keep=False, tls=False, **settings):
         self.build = build_directory(build)
