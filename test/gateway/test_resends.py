@@ -181,7 +181,7 @@ def test_lost_credential(site, version):
     for mark in "again", "node2":
         call.assert_unknown(call.send(mark, BAD_KEY), "Authentication failed")
     assert call.record()["outcome"] == "unknown"
-    assert call.record()["reason"].startswith("unauthenticated when it was resent")
+    assert call.record()["rejected"] == "unauthenticated"
     result = team.last_message(call.post("again", BAD_KEY))["result"]
     assert ("resultType" in result) == (version == team.SESSIONLESS)
     for mark in "first", "unknown", None:
@@ -239,6 +239,15 @@ def test_lost_access(site, version, groups, cause):
         outcomes.check(reply, new.runs(), outcomes.DENIED)
         assert reply.text.startswith(cause)
         assert new.record()["outcome"] == "forbidden"
+
+
+def test_mark_hides_no_denial(site):
+    """an operator finds a denied resend among both the denials and the unknown outcomes"""
+    call = Call(site.user(groups="readers"))
+    call.assert_unknown(call.send("again"), "Unknown tool")
+    request_id = call.record()["request_id"]
+    for outcome, is_listed in ("forbidden", True), ("unknown", True), ("limited", False):
+        assert (request_id in str(site.calls("--user", call.user.name, "--outcome", outcome))) == is_listed
 
 
 def test_recent_change_of_rules():

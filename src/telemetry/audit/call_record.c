@@ -143,7 +143,10 @@ void call_record_begin_json(struct buf *b, const struct call_record *record)
 	else
 		buf_printf(b, ",\"duration_ms\":%lld.%03d", (long long)(record->duration_us / 1000),
 		           (int)(record->duration_us % 1000));
-	call_record_put_member(b, "outcome", call_outcome_name(record->outcome));
+	if (record->may_have_run)
+		call_record_put_member(b, "outcome", call_outcome_name(CALL_OUTCOME_UNKNOWN));
+	call_record_put_member(b, record->may_have_run ? "rejected" : "outcome",
+	                       call_outcome_name(record->outcome));
 	if (record->traceparent != NULL)
 		call_record_put_member(b, "traceparent", record->traceparent);
 	if (record->recovered)

@@ -76,6 +76,9 @@ struct call_record {
 	/* Restored from the write-ahead copy after its node failed. There may be another record of
 	 * the same call, so it is not counted in metrics. */
 	bool recovered;
+	/* The request was rejected, but an earlier attempt may have run. The JSON form has the
+	 * outcome "unknown", and this record's outcome in "rejected". */
+	bool may_have_run;
 };
 
 /* Longest string in the JSON form, in bytes before escaping. Longer ones are cut off with "...".

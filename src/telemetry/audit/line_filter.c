@@ -67,14 +67,25 @@ bool audit_line_has(struct bytes_view fields, const char *name, const char *valu
 	       memcmp(text.at + 1, value, text.len - 2) == 0;
 }
 
-enum call_outcome audit_line_outcome(struct bytes_view fields)
+static enum call_outcome parse_outcome(struct bytes_view fields, const char *member)
 {
-	const struct bytes_view text = audit_line_string(fields, "outcome");
+	const struct bytes_view text = audit_line_string(fields, member);
 	char name[32] = "";
 
 	if (text.len < sizeof name)
 		memcpy(name, text.at + 1, text.len - 2);
 	return call_outcome_parse(name);
+}
+
+enum call_outcome audit_line_outcome(struct bytes_view fields)
+{
+	const enum call_outcome outcome = parse_outcome(fields, "outcome");
+	enum call_outcome rejected;
+
+	if (outcome != CALL_OUTCOME_UNKNOWN)
+		return outcome;
+	rejected = parse_outcome(fields, "rejected");
+	return rejected != CALL_OUTCOME_COUNT ? rejected : outcome;
 }
 
 void line_filter_init(struct line_filter *filter, const json_t *json)
@@ -83,6 +94,7 @@ void line_filter_init(struct line_filter *filter, const json_t *json)
 	const char *until = json_get_str(json, "until");
 
 	filter->address = LINE_FILTER_MEMBERS;
+	filter->outcome = call_outcome_parse(json_opt_str(json, "outcome"));
 	(void)snprintf(filter->since, sizeof filter->since, "%s", since);
 	(void)snprintf(filter->until, sizeof filter->until, "%s", until);
 	for (size_t i = 0; i < LINE_FILTER_MEMBERS; i++) {
@@ -119,6 +131,14 @@ static const uint8_t *find_member(const struct line_filter *filter, size_t i,
 	                                                                                   : NULL;
 }
 
+/* A rejected resend is found both as unknown and by the kind of its rejection. */
+static bool matches_rejection(const struct line_filter *filter, size_t i, struct bytes_view fields)
+{
+	if (filter->outcome == CALL_OUTCOME_COUNT || strcmp(member_names[i], "outcome") != 0)
+		return false;
+	return parse_outcome(fields, "rejected") == filter->outcome;
+}
+
 bool line_filter_matches(const struct line_filter *filter, struct bytes_view line)
 {
 	char time[TIMESTAMP_SIZE];
@@ -132,6 +152,8 @@ bool line_filter_matches(const struct line_filter *filter, struct bytes_view lin
 		const size_t len = filter->members[i].len;
 		const uint8_t *at = len == 0 ? NULL : find_member(filter, i, fields);
 
+		if (at == NULL && matches_rejection(filter, i, fields))
+			continue;
 		if (len > 0 && (at == NULL || (at[len] != '"' && (i > 0 || at[len] != '.'))))
 			return false;
 	}

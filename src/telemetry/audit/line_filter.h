@@ -14,6 +14,7 @@ enum { LINE_FILTER_MEMBERS = 6 };
 
 /* A prepared filter. The fields are private. */
 struct line_filter {
+	enum call_outcome outcome;               /* CALL_OUTCOME_COUNT unless it selects one */
 	struct buf members[LINE_FILTER_MEMBERS]; /* their text, without the closing quote */
 	size_t address;             /* the index of the one whose case is ignored, if any */
 	char since[TIMESTAMP_SIZE]; /* or empty */
@@ -42,7 +43,8 @@ bool audit_line_time(struct bytes_view line, char ret[TIMESTAMP_SIZE]);
 struct bytes_view audit_line_string(struct bytes_view fields, const char *name);
 /* Return whether the string member `name` equals value, which must need no escaping. */
 bool audit_line_has(struct bytes_view fields, const char *name, const char *value);
-/* Return the outcome among the fields of a line, or CALL_OUTCOME_COUNT if there is none. */
+/* Return the outcome among the fields of a line, or CALL_OUTCOME_COUNT if there is none. For a
+ * rejected resend, return why it was rejected, because anyone can mark a request as resent. */
 enum call_outcome audit_line_outcome(struct bytes_view fields);
 
 #endif

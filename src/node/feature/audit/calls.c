@@ -29,8 +29,11 @@ static void format_json(const struct node_lines *list, struct buf *b)
 /* Add what explains a record: how a change arrived, the groups of a login or denial, the reason. */
 static void add_detail(json_t *row, const json_t *json, const struct call_record *record)
 {
+	const char *rejected = json_opt_str(json, "rejected");
+	const enum call_outcome outcome =
+	    rejected != NULL ? call_outcome_parse(rejected) : record->outcome;
 	const bool with_groups =
-	    record->outcome == CALL_OUTCOME_FORBIDDEN || json_object_get(json, "scopes") != NULL;
+	    outcome == CALL_OUTCOME_FORBIDDEN || json_object_get(json, "scopes") != NULL;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	if (json_object_get(json, "detail") != NULL)
@@ -39,7 +42,9 @@ static void add_detail(json_t *row, const json_t *json, const struct call_record
 		buf_printf(&text, "; by %s", json_get_str(json, "operator"));
 	if (json_object_get(json, "via") != NULL)
 		buf_printf(&text, "; via %s", json_get_str(json, "via"));
-	if (record->outcome == CALL_OUTCOME_UNAUTHENTICATED && record->key_id != NULL)
+	if (rejected != NULL)
+		buf_printf(&text, "; %s when resent", rejected);
+	if (outcome == CALL_OUTCOME_UNAUTHENTICATED && record->key_id != NULL)
 		buf_printf(&text, "; key %s", record->key_id);
 	for (size_t i = 0; with_groups && i < json_array_size(record->groups); i++) {
 		buf_printf(&text, "%s", i == 0 ? "; groups " : ",");
