@@ -81,11 +81,12 @@ static void set_bucket(struct quota_limits *l, enum quota_bucket bucket, uint64_
 static void set_rate(struct quota_limits *l, uint64_t rate, uint64_t burst)
 {
 	const uint64_t generous = larger(rate, QUOTA_USER_RATE);
+	const uint64_t all_calls = larger(larger(burst, 2 * generous), l->held[QUOTA_CALLS]);
 
 	set_bucket(l, QUOTA_BUCKET_WORK, rate, configured_or(burst, 2 * rate));
-	/* A client can cancel all its calls at once. */
-	set_bucket(l, QUOTA_BUCKET_CONTROL, generous,
-	           larger(larger(burst, 2 * generous), l->held[QUOTA_CALLS]));
+	/* A client can cancel or resend all its calls at once. */
+	set_bucket(l, QUOTA_BUCKET_CONTROL, generous, all_calls);
+	set_bucket(l, QUOTA_BUCKET_RESEND, generous, all_calls);
 	set_bucket(l, QUOTA_BUCKET_UPLOAD, generous, 2 * generous);
 }
 

@@ -40,11 +40,12 @@ enum quota_resource {
 	QUOTA_RESOURCES,
 };
 
-/* Token buckets. The last two are never stricter than a user's default rate. */
+/* Token buckets. Only the first can be stricter than a user's default rate. */
 enum quota_bucket {
 	QUOTA_BUCKET_WORK,    /* messages that start something */
 	QUOTA_BUCKET_CONTROL, /* messages that continue or end what has been started */
 	QUOTA_BUCKET_UPLOAD,  /* large request bodies */
+	QUOTA_BUCKET_RESEND,  /* resends that exceed a limit, and look for their first attempt */
 	QUOTA_BUCKETS,
 };
 

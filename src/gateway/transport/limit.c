@@ -61,14 +61,16 @@ static bool may_join_journal(const struct mcp_request *request)
 	return request->content != CONTENT_ENCLOSED_CALL || request->attempt == ATTEMPT_RESEND;
 }
 
-/* Looking for a journal costs as much as resuming a stream, and is limited in the same way. */
+/* Looking for a journal costs as much as resuming a stream, and is allowed at the same rate. */
 static bool reject_unless_resent(struct mcp_request *request, enum principal_limit limit,
                                  uint32_t retry_ms)
 {
 	const int64_t now_us = frontend_now_us(request->gateway->frontend);
 
+	if (limit == PRINCIPAL_LIMIT_REQUEST_BYTES && request->body_len > REJECTED_BODY_MAX)
+		return reject(request, limit, retry_ms);
 	if (!may_join_journal(request) ||
-	    quota_take(request->limit.account, QUOTA_BUCKET_CONTROL, 1, now_us) != 0)
+	    quota_take(request->limit.account, QUOTA_BUCKET_RESEND, 1, now_us) != 0)
 		return reject(request, limit, retry_ms);
 	request->limit.exceeded = (struct limit_rejection){limit, retry_ms};
 	retained_assign(&request->retained, request->limit.account, false);
