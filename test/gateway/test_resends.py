@@ -259,6 +259,16 @@ def test_recent_change_of_rules():
         outcomes.check(call.send("first"), call.runs(), outcomes.DENIED)
 
 
+def test_resend_after_broken_stream(site):
+    """a sessionless call that a broken stream has canceled is not reported as merely canceled"""
+    call = Call(site.user(team.SESSIONLESS))
+    with call.held() as pending:
+        stream = pending.result()  # a silent call becomes a stream after 15 seconds
+        stream.close()
+        site.wait_record(request_id=stream.getheader("X-Request-Id"), outcome="canceled")
+        call.assert_unknown(call.send("again"), "cancelled")
+
+
 def test_deleted_session(site):
     """only a marked resend of a mutating call loses its 404"""
     call = Call(site.user()).run()

@@ -316,6 +316,9 @@ void forward_retry(struct gateway_call *call, enum forward_failure failure)
 		}
 		gateway_call_set_stream(call, 0);
 	}
+	/* The previous target may still begin the call, so only the journal can prove otherwise. */
+	if (!call->retryable)
+		(void)!call_context_set_attempt(call->request, ATTEMPT_RESEND);
 	gateway_call_route(call);
 }
 

@@ -9,6 +9,7 @@
 #include "gateway/call/subscriber.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/transport/attempt.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
@@ -247,13 +248,21 @@ static void abort_task_request(struct response *response, enum abort_reason reas
 		                    response->task_request_id, RPC_REJECTED, message);
 }
 
+/* Without a session, a broken stream cancels a call too, and its resend still needs an answer. */
+static bool is_own_cancellation(const struct response *response, enum abort_reason reason)
+{
+	if (reason != ABORT_CANCELED)
+		return false;
+	return response->version != MCP_2026_07_28 || !attempt_may_repeat_call(response->request);
+}
+
 /* Return whether to end a stream without a response, because its client needs none or will ask
  * another node. Any other client would keep waiting, or repeat a mutating call. */
 static bool closes_silently(const struct response *response, enum abort_reason reason)
 {
 	const struct mcp_request *request = response->request;
 
-	if (reason == ABORT_CANCELED)
+	if (is_own_cancellation(response, reason))
 		return true;
 	if (reason == ABORT_SESSION_GONE)
 		return false;
@@ -312,7 +321,7 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 		return;
 	}
 	/* A client that has canceled a call ignores its response. */
-	adopt_effect(request, reason == ABORT_CANCELED ? EFFECT_UNSTATED : s->effect);
+	adopt_effect(request, is_own_cancellation(response, reason) ? EFFECT_UNSTATED : s->effect);
 	if (request->rpc_id != NULL)
 		id = request->rpc_id;
 	if (response->streaming && (id == NULL || closes_silently(response, reason)))
