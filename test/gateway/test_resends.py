@@ -189,6 +189,7 @@ def test_lost_credential(site, version):
         assert reply.status == 401
         assert "invalid_token" in call.response.getheader("WWW-Authenticate")
         assert (WARNING in reply.text) == (mark != "first")
+    assert call.send("again", {"Origin": "https://evil.example"}).status == 403
     for method in "initialize", "tools/list":
         reply = call.send("again", BAD_KEY, body=call.user.message(method))
         assert reply.status == 401

@@ -113,6 +113,9 @@ void challenge_send_initial(struct mcp_request *request, enum auth_result result
 	const char *malformed =
 	    result == AUTH_BAD_TOKEN ? auth_find_syntax_error(request->head) : NULL;
 
+	/* MCP requires 403 for these, and an earlier attempt had the same headers. */
+	if (result == AUTH_BAD_HOST_OR_ORIGIN)
+		request->content = CONTENT_OTHER;
 	if (result < AUTH_PENDING)
 		send_preflight_response(request);
 	else if (result == AUTH_REMOTE_DENIED || result == AUTH_BAD_HOST_OR_ORIGIN)
