@@ -170,6 +170,13 @@ bool provider_is_upstream(const struct provider *provider)
 	return provider->start == upstream_start_call;
 }
 
+bool upstream_has_sent_call(const struct call *call)
+{
+	const struct upstream_call *pending = call->provider_data;
+
+	return pending != NULL && !pending->not_executed && instance_is_ready(pending->instance);
+}
+
 struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *config)
 {
 	struct upstream *up = calloc(1, sizeof *up);

@@ -19,4 +19,10 @@ void upstream_free(struct upstream *up);
 /* Return whether provider is an upstream rather than another kind of provider. */
 bool provider_is_upstream(const struct provider *provider);
 
+struct call;
+
+/* Return whether an unfinished call of an upstream has been sent to the server, as opposed to
+ * waiting for a credential, a process or a session. */
+bool upstream_has_sent_call(const struct call *call);
+
 #endif

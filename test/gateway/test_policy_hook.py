@@ -15,6 +15,7 @@ from diagnostics import alarms
 from gateway import REJECTED, Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import Log, server_path, wait_until
+from stalls import RELAXED_TIMEOUTS
 
 DENIED, BLOCKED = "Denied by policy", "The call ran, but its result was blocked by policy"
 PERMIT = b'{"decision": true}'
@@ -277,3 +278,36 @@ def test_masked_secrets_stay_with_their_recipient():
         assert "cannot keep masked" in edit(url=other + "/${input:key}")
         assert edit(url=other) == "applied"
         assert "cannot keep masked" in edit(url=other, headers={"X-A": "${input:key}"})
+
+
+def test_late_outcomes(site):
+    """an owner that rejoins logs no error that the policy has not seen, and sends no call that was still waiting"""
+    script = f'while [ -e "$0/slow" ]; do sleep 0.1; done; exec python3 "{server_path("repository_server.py")}" "$0/runs"'
+    policy = {"url": f"http://127.0.0.1:{site.engine.server_port}/", "results": True, "headers": {"Authorization": "Bearer engine-token"}}
+    with Cluster(3, git={"command": "sh", "args": ["-c", script, "${LAB}"], "policy": policy}) as lab:
+        lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS, ERLMCP_MCP_PARTITION_GRACE="1")
+        owner, other, _ = lab.enable_audit().serve("git").nodes
+        lab.key = team.create_key(owner, "alice")
+        slow, gate = (pathlib.Path(lab.directory, name) for name in ("slow", "runs.secret-error"))
+        sent, waiting = lab.user(), team.User(owner, "alice", lab.key).initialize(experimental={"suits no spare": {}})
+        gate.touch()
+        requests = {sent: push(sent, "secret-error"), waiting: push(waiting, "unsent")}
+        streams = {sent: sent.send("POST", requests[sent])}
+        wait_until(lambda: lab.runs("secret-error"), 60, "the first call runs")
+        slow.touch()
+        streams[waiting] = waiting.send("POST", requests[waiting])
+        wait_until(lambda: site.asked("unsent"), 60, "the second call is dispatched")
+
+        owner.pause()
+        lab.leader_without(owner)
+        for user, request in requests.items():
+            user.node = other
+            assert "Outcome unknown" in str(team.last_message(user.send("POST", request)))
+        owner.cont()
+        lab.wait_record(request_id=streams[waiting].getheader("X-Request-Id"), node=owner.name,
+                        reason="the node stopped or lost its quorum during the call")
+        slow.unlink()
+        gate.unlink()
+        lab.wait_record(request_id=streams[sent].getheader("X-Request-Id"), outcome="error")
+        assert "CONFIDENTIAL" not in json.dumps(lab.records())
+        assert not lab.runs("unsent")

@@ -1,7 +1,9 @@
 #include "gateway/call/late_outcome.h"
 
+#include "gateway/call/policy_hook.h"
 #include "gateway/call/record.h"
 #include "gateway/catalog/changes.h"
+#include "upstream/provider.h"
 
 /* Takes ownership of response. If this node has taken the call over in turn, call->response is in
  * use, and an unknown outcome has been recorded. */
@@ -12,7 +14,10 @@ static void record_late_response(struct gateway_call *call, struct buf response)
 	gateway_call_ref(call);
 	call->response = response;
 	call->audit.recorded = false;
-	gateway_call_record_response(call);
+	if (policy_hook_checks_result(call))
+		gateway_call_record_unchecked_response(call);
+	else
+		gateway_call_record_response(call);
 	buf_close(&call->response);
 	call->response = for_client;
 	call->awaits_late_outcome = false;
@@ -87,6 +92,10 @@ void gateway_call_await_late_outcome(struct gateway_call *call)
 	const bool at_provider = call->state == CALL_RUNNING && call->policy_query == NULL;
 
 	if (!at_provider || call->retryable || call->on_input != NULL)
+		return;
+	/* Its client may have checked for its effect by now, and repeated it. */
+	if (provider_is_upstream(call->invocation.entry->provider) &&
+	    !upstream_has_sent_call(&call->invocation))
 		return;
 	call->awaits_late_outcome = true;
 	call->invocation.ops = &late_ops;

@@ -110,6 +110,14 @@ void gateway_call_record_response(struct gateway_call *call)
 	}
 }
 
+void gateway_call_record_unchecked_response(struct gateway_call *call)
+{
+	static const char reason[] = "its error is omitted, because the policy has not checked it";
+	const enum call_outcome outcome = find_outcome(call);
+
+	gateway_call_record(call, outcome, outcome == CALL_OUTCOME_OK ? NULL : reason);
+}
+
 void gateway_call_record_interruption(struct gateway_call *call, enum call_state next)
 {
 	if (next == CALL_DONE && !call->gateway->closing)

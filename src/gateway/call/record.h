@@ -15,6 +15,9 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 /* Record the outcome in call->response, which the provider has produced. */
 void gateway_call_record_response(struct gateway_call *call);
 
+/* Like gateway_call_record_response(), but quote none of it, because no policy has checked it. */
+void gateway_call_record_unchecked_response(struct gateway_call *call);
+
 /* Record a running call that is about to be stopped, without a response, by entering state next. */
 void gateway_call_record_interruption(struct gateway_call *call, enum call_state next);
 
