@@ -235,18 +235,19 @@ void calls_tick(struct gateway *gw)
 	gateway_call_log_awaited(gw);
 }
 
-/* A question that is asked late in a drain gets as much time as one that preceded it. */
+/* A task or question that begins late in a drain gets as much time as one that preceded it. */
 static bool may_never_end(const struct gateway_call *call)
 {
 	const int64_t quiet_ms =
 	    frontend_wall_ms(call->gateway->frontend) - call->journal.updated_ms;
+	const int64_t age_us = frontend_now_us(call->gateway->frontend) - call->received_us;
 
 	if (call->awaits_late_outcome)
 		return call->is_task;
 	if (call->state != CALL_RUNNING && call->state != CALL_FOLLOWING)
 		return false;
 	if (call->is_task)
-		return true;
+		return call->state == CALL_FOLLOWING || age_us >= DRAIN_SHORT_WAIT_US;
 	return gateway_call_awaits_input(call) && quiet_ms >= DRAIN_SHORT_WAIT_US / 1000;
 }
 

@@ -29,7 +29,8 @@ void pipeline_close(struct gateway *gw);
  */
 void pipeline_resume_parked(struct gateway *gw);
 
-/* Return whether any subrequest is open. It may outlive the connection that brought it. */
+/* Return whether any subrequest is open and has no call yet. It may outlive the connection that
+ * brought it. */
 bool pipeline_has_subrequests(const struct gateway *gw);
 
 /* Process one message of parent as a request of its own, whose response goes to sink. It shares the
