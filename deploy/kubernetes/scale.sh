@@ -104,7 +104,7 @@ wanted=$1
 if [ "$wanted" != "$replicas" ]; then
 	release=$(field '.metadata.annotations.meta\.helm\.sh/release-name')
 	[ -z "$release" ] || fail "Helm manages $set_name and would revert the change. Set \`replicas: $wanted\` in" \
-		"your values file, run \`helm upgrade $release CHART -n $namespace -f values.yaml\`, and then \`scale.sh --wait\`"
+		"your values file, run \`helm upgrade $release CHART -n $namespace -f values.yaml --timeout 30m\`, and then \`scale.sh --wait\`"
 	[ "$wanted" -gt "$replicas" ] || check_remaining_members "$wanted"
 	in_namespace scale statefulset "$set_name" "--replicas=$wanted"
 	echo "Set replicas to $wanted in your manifests too: applying them scales to the number that they contain."
