@@ -18,6 +18,8 @@ sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/h
   'workloads/policy_engine.c', 'workloads/subscriber.c')
 # Retention of call journals, tasks in sessions, and a full store.
 sim_src += files('checkers/retention.c', 'environment/budget.c', 'workloads/session_task.c')
+# Responses to calls whose users lose their access.
+sim_src += files('checkers/outcome.c', 'workloads/denied_user.c')
 # Conflicting logs after the loss of committed entries.
 sim_src += files('checkers/conflict.c')
 sim_inc = include_directories('..')

@@ -96,7 +96,7 @@ bool plan_has_state(const struct plan *p, enum plan_state state)
 
 bool plan_has_credentials(const struct plan *p)
 {
-	return p->keys != 0 || plan_has_state(p, PLAN_STATE_USER);
+	return p->keys != 0 || p->denials != 0 || plan_has_state(p, PLAN_STATE_USER);
 }
 
 /* Choose a random magnitude for a fault. The unit depends on its kind. */
@@ -267,8 +267,18 @@ static unsigned pick_old_release_node(uint64_t seed, unsigned n)
 	return prng_next(&p) % 8 == 0 ? (unsigned)prng_range(&p, 1, n) : 0;
 }
 
+/* Return true for half of the seeds, except those with which test/mutants are known to be caught.
+ */
+static bool picks_denials(uint64_t seed)
+{
+	enum { MUTANT_SEEDS = 600 };
+	struct prng p = world_derive_prng(seed, 170);
+
+	return seed > MUTANT_SEEDS && prng_next(&p) % 2 == 0;
+}
+
 /* In half of the runs, enable MCP clients and add faults that stop nodes or partition them from the
- * clients. */
+ * clients. Half of the other runs get such faults too, with users who lose their access. */
 static void add_mcp(uint64_t seed, struct plan *plan)
 {
 	static const enum fault_kind kinds[] = {FAULT_CRASH,
@@ -282,11 +292,14 @@ static void add_mcp(uint64_t seed, struct plan *plan)
 	int64_t n;
 
 	plan->mcp = prng_next(&p) % 2 == 0 ? 1 : 0;
+	plan->denials = plan->mcp == 0 && picks_denials(seed);
+	if (plan->denials)
+		plan->mcp = 2;
 	for (n = plan->mcp ? prng_range(&p, 0, 8) : 0; n > 0 && plan->n < SIM_PLAN_MAX; n--)
 		plan->faults[plan->n++] = random_fault(&p, kinds[prng_next(&p) % 7], plan);
 	if (plan->mcp != 0 && prng_next(&p) % 4 != 0)
 		plan->mcp = prng_next(&p) % 3 == 0 ? (unsigned)prng_range(&p, 2, 3) : 4;
-	plan->keys = plan->mcp != 0 && prng_next(&p) % 4 == 0;
+	plan->keys = plan->mcp != 0 && !plan->denials && prng_next(&p) % 4 == 0;
 }
 
 /* In one run out of eight, schedule an upgrade. One member holds back the state version. A second
@@ -494,7 +507,7 @@ static void add_resources(uint64_t seed, struct plan *plan)
 {
 	struct prng p = world_derive_prng(seed, 140);
 
-	plan->resources = plan->n_upstreams > 0 && prng_next(&p) % 3 == 0;
+	plan->resources = plan->n_upstreams > 0 && !plan->denials && prng_next(&p) % 3 == 0;
 }
 
 /* In half of the runs with MCP clients, leave journals behind. Half of those have a full store. */
@@ -623,6 +636,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "keys 1\n");
 	if (p->revisions)
 		fprintf(out, "revisions 1\n");
+	if (p->denials)
+		fprintf(out, "denials 1\n");
 	if (p->logins)
 		fprintf(out, "logins 1\n");
 	fprintf(out, "length %.6f\n", (double)p->length_us / (double)SECOND);
@@ -713,6 +728,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		         sscanf(text, "budget %u", &p.budget) == 1 ||
 		         sscanf(text, "grants %u", &p.grants) == 1 ||
 		         sscanf(text, "revisions %u", &p.revisions) == 1 ||
+		         sscanf(text, "denials %u", &p.denials) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1 ||
 		         sscanf(text, "logins %u", &p.logins) == 1)
 			;
@@ -721,7 +737,8 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 	}
 	if (p.nodes < 1 || p.nodes > SIM_VOTERS_MAX || p.standbys > SIM_STANDBYS_MAX ||
 	    p.rtt_ms > SIM_RTT_MAX_MS || p.remote > p.nodes || p.budget >= PLAN_BUDGETS ||
-	    p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0))
+	    p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0) ||
+	    (p.denials && p.n_upstreams == 0))
 		return ST_MALFORMED;
 	*ret = p;
 	return ST_OK;

@@ -175,6 +175,9 @@ struct plan {
 	unsigned keys;      /* nonzero if users with API keys join the MCP clients */
 	unsigned revisions; /* nonzero if operators commit configuration revisions */
 	unsigned logins;    /* nonzero if clients redeem codes and refresh tokens */
+	/* Nonzero if users with tight limits, who lose their access during calls, replace the MCP
+	 * clients. Needs upstreams. */
+	unsigned denials;
 	/* Nonzero if MCP clients start tasks in sessions, resend calls that were answered, and
 	 * abandon their sessions instead of deleting them. */
 	unsigned retention;

@@ -16,6 +16,7 @@
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/applier.h"
 #include "sim/workloads/client.h"
+#include "sim/workloads/denied_user.h"
 #include "sim/workloads/grant_user.h"
 #include "sim/workloads/key_holder.h"
 #include "sim/workloads/login_client.h"
@@ -331,6 +332,7 @@ static void run_tick(struct world *w)
 	grant_users_tick(w);
 	key_holders_tick(w);
 	appliers_tick(w);
+	denied_users_tick(w);
 	table_users_tick(w);
 	login_clients_tick(w);
 }
@@ -470,6 +472,7 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->grant_users = grant_users_new(w);
 	w->key_holders = key_holders_new(w);
 	w->appliers = appliers_new(w);
+	w->denied_users = denied_users_new(w);
 	w->table_users = table_users_new(w);
 	w->login_clients = login_clients_new(w);
 	w->operator_state = operator_new(w);
@@ -488,6 +491,7 @@ void world_free(struct world *w)
 	sim_subscribers_free(w->subscribers);
 	key_holders_free(w->key_holders);
 	appliers_free(w->appliers);
+	denied_users_free(w->denied_users);
 	grant_users_free(w->grant_users);
 	free(w->table_users);
 	login_clients_free(w->login_clients);

@@ -212,6 +212,8 @@ struct sim_options {
 	X(UPSTREAM_RESULT, "answered by an upstream")             \
 	X(TIMED_OUT, "upstream timed out")                        \
 	X(NOT_RUN, "reported as not run")                         \
+	X(DENIED_PLAINLY, "denied at the first attempt")          \
+	X(FAILED_BUT_RAN, "ran, and got an error that admits it") \
 	X(RESENT, "resent with the same key")                     \
 	X(DISCARDED, "told that the result was discarded")        \
 	X(RESULT_CUT, "delivered results cut")                    \
@@ -303,6 +305,7 @@ struct world {
 	struct grant_users *grant_users;     /* owned */
 	struct appliers *appliers;           /* owned */
 	struct key_holders *key_holders;     /* owned */
+	struct denied_users *denied_users;   /* owned */
 	struct table_users *table_users;     /* owned */
 	struct login_clients *login_clients; /* owned */
 	struct sim_subscribers *subscribers; /* owned */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "sim/checkers/internal.h"
+#include "sim/checkers/outcome.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_client.h"
 #include "sim/workloads/policy_engine.h"
@@ -277,18 +278,31 @@ static bool was_held_by_drain(const struct tool_call *t, const char *text)
 	return false;
 }
 
-/* Check an error that the gateway generated for a call. Unless it reports an unknown outcome, the
- * client may conclude that the call did not run. That holds only for the request's last attempt. */
+static struct outcome_request describe_request(const struct tool_call *t)
+{
+	return (struct outcome_request){.conn = &t->conn,
+	                                .call = t->number,
+	                                .id = t->id,
+	                                .follows_up = t->resent || t->resume_token[0] != '\0'};
+}
+
+void check_call_rejected(const struct tool_call *t, const struct sim_http_part *response)
+{
+	const struct outcome_request request = describe_request(t);
+
+	/* Repeating a resumption or a request about a task cannot start the call again. */
+	if (!t->resuming && !t->is_task && !t->cancelled)
+		check_outcome(&request, response->code, response->bytes);
+}
+
+/* Check an error that the gateway generated for a call. */
 static void check_gateway_error(const struct tool_call *t, const char *text)
 {
 	struct world *w = t->caller->world;
+	const struct outcome_request request = describe_request(t);
 	const bool unknown = strstr(text, "Outcome unknown") != NULL;
-	const bool may_have_run = unknown ||
-	                          strstr(text, "continues may have taken effect") != NULL ||
-	                          strstr(text, "is withheld. It may have taken effect") != NULL;
 
-	if (!may_have_run && !called_tool(t)->read_only && !t->resent && t->conn.attempts == 1)
-		tools_report_not_run(w, t->number);
+	check_outcome_text(&request, text);
 	if (unknown)
 		tools_report_unknown(w, t->number);
 	w->stats.calls[SIM_CALL_UNKNOWN] += unknown;

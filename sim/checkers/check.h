@@ -83,9 +83,9 @@
 	  "reported as rolled back")                                                               \
 	X(CALL_ONCE, "call-once",                                                                  \
 	  "a mutating MCP call is executed twice, or reports success without being executed")      \
-	X(CALL_NOT_RUN, "call-not-run",                                                            \
-	  "a mutating call is executed although its error neither reports an unknown outcome nor " \
-	  "comes from the tool")                                                                   \
+	X(CALL_OUTCOME, "call-outcome",                                                            \
+	  "a response denies a mutating call that runs, invites its repetition or lacks its ID, "  \
+	  "or the denial of a first attempt has a warning")                                        \
 	X(CALL_POLICY, "call-policy",                                                              \
 	  "a call starts without a permit, a mutating call is evaluated or denied after it has "   \
 	  "started, or a blocked result is delivered")                                             \

@@ -74,6 +74,14 @@ static struct sealing_keys sealing_keys(void)
 	return (struct sealing_keys){.required = true, .usable = true, .keyring = &keyring};
 }
 
+/* The users of workloads/denied_user.h often exceed these. */
+static struct quota_config principal_limits(const struct plan *plan)
+{
+	if (!plan->denials)
+		return (struct quota_config){0};
+	return (struct quota_config){.rate = 4, .burst = 4, .calls = 2, .connections = 3};
+}
+
 static const struct frontend_handler handlers[FRONTEND_REQUEST_TYPES] = {
     [TO_FRONTEND_DRAIN] = {drain_on_request, sizeof(struct drain_request)},
 };
@@ -114,6 +122,7 @@ void endpoint_open(struct node *node)
 		        .request_timeout_ms = node->config.request_timeout_us / 1000,
 		        .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
 		        .replay_bytes_max = (size_t)sim_budget_replay_bytes(&node->world->plan),
+		        .quotas = principal_limits(&node->world->plan),
 		        .api_keys = authenticates,
 		        .token = authenticates ? SIM_SHARED_TOKEN : "",
 		        .data_dir = node->world->plan.revisions ? "" : NULL,

@@ -72,7 +72,9 @@ static const char *authorization_of(const struct sim_http_conn *conn,
 		return request->authorization;
 	if (conn->authorization != NULL && *conn->authorization != NULL)
 		return *conn->authorization;
-	return conn->world->plan.keys ? "Bearer " SIM_SHARED_TOKEN : NULL;
+	if (conn->world->plan.keys || conn->world->plan.denials)
+		return "Bearer " SIM_SHARED_TOKEN;
+	return NULL;
 }
 
 static void build_request(struct sim_http_conn *conn, const struct sim_http_request *request)
@@ -111,6 +113,32 @@ static void build_request(struct sim_http_conn *conn, const struct sim_http_requ
 }
 
 /* --- Load balancer --------------------------------------------------------------------------- */
+
+static bool marks_attempts(const struct sim_http_conn *conn)
+{
+	return conn->balancer == BALANCER_RETRIES && !conn->omits_marks;
+}
+
+/* Add or replace Erlmcp-Attempt, which is the last header. */
+static void set_mark(struct sim_http_conn *conn, enum sim_http_mark mark)
+{
+	static const char name[] = "Erlmcp-Attempt";
+	const char *value = mark == SIM_MARK_FIRST ? "first" : "again";
+	struct http_head *head = &conn->request.head;
+
+	if (conn->mark == SIM_MARK_NONE)
+		head->n_headers++;
+	conn->mark = mark;
+	head->headers[head->n_headers - 1].name = (struct http_text){name, sizeof name - 1};
+	head->headers[head->n_headers - 1].value = (struct http_text){value, strlen(value)};
+}
+
+enum sim_http_mark sim_http_last_mark(const struct sim_http_conn *conn)
+{
+	if (http_header(&conn->request.head, "idempotency-key") == NULL)
+		return SIM_MARK_FIRST;
+	return conn->mark;
+}
 
 static bool is_partitioned(const struct node *n)
 {
@@ -223,6 +251,7 @@ static void dispatch_request(struct sim_http_conn *conn)
 	unavailable = part_new(
 	    conn->balancer == BALANCER_TCP ? SIM_HTTP_DISCONNECTED : SIM_HTTP_RESPONSE, NULL, 0);
 	unavailable->code = 503;
+	unavailable->from_balancer = true;
 	queue_part(conn, unavailable);
 }
 
@@ -232,6 +261,11 @@ void sim_http_send(struct sim_http_conn *conn, const struct sim_http_request *re
 	if (conn->text.max == 0)
 		buf_init(&conn->text, BODY_MAX);
 	build_request(conn, request);
+	conn->mark = SIM_MARK_NONE;
+	if (request->mark != SIM_MARK_NONE)
+		set_mark(conn, request->mark);
+	else if (marks_attempts(conn) && request->key == NULL)
+		set_mark(conn, SIM_MARK_FIRST);
 	conn->last_activity_us = conn->world->now_us;
 	conn->response_started = false;
 	conn->attempts = 0;
@@ -343,6 +377,8 @@ void sim_http_respond(struct node *node, uint64_t connection, const struct http_
 	for (const struct http_field *f = response->headers; f != NULL && f->name != NULL; f++) {
 		if (strcmp(f->name, "Mcp-Session-Id") == 0)
 			(void)snprintf(p->session, sizeof p->session, "%s", f->value);
+		if (strcmp(f->name, "Erlmcp-Dispatched") == 0)
+			p->undispatched = strcmp(f->value, "no") == 0;
 	}
 	queue_part(conn, p);
 }
@@ -421,6 +457,8 @@ void sim_http_deliver(struct world *w, uint64_t connection, bool to_node)
 	world_hash_event(w, 430 + p->type, connection, p->len << 16 | p->code);
 	check_response_part(w, p);
 	if (should_retry(conn, p)) {
+		if (marks_attempts(conn) && !p->undispatched)
+			set_mark(conn, SIM_MARK_AGAIN);
 		dispatch_request(conn);
 	} else {
 		conn->last_activity_us = w->now_us;
@@ -441,6 +479,12 @@ static void drop_conn(struct sim_http_conn *conn, int64_t at_us)
 	notify_disconnect(conn);
 	conn->node = NULL;
 	queue_part_at(conn, part_new(SIM_HTTP_DISCONNECTED, NULL, 0), at_us);
+}
+
+void sim_http_break(struct sim_http_conn *conn)
+{
+	drop_parts(conn);
+	drop_conn(conn, conn->world->now_us);
 }
 
 void sim_http_tick(struct world *w)

@@ -23,6 +23,9 @@ enum balancer {
 /* Return the name of a load balancer mode as a static string. */
 const char *balancer_name(enum balancer b);
 
+/* What the header Erlmcp-Attempt says about a request. */
+enum sim_http_mark { SIM_MARK_NONE, SIM_MARK_FIRST, SIM_MARK_AGAIN };
+
 /* The kinds of response part that a simulated HTTP client can receive. */
 enum sim_http_part_type {
 	SIM_HTTP_RESPONSE,     /* complete response */
@@ -37,8 +40,10 @@ struct sim_http_part {
 	struct queue link;
 	int64_t at_us; /* arrival time */
 	enum sim_http_part_type type;
-	unsigned code;    /* HTTP status of a complete response or stream start */
-	char session[64]; /* Mcp-Session-Id of a complete response, or empty */
+	unsigned code;      /* HTTP status of a complete response or stream start */
+	char session[64];   /* Mcp-Session-Id of a complete response, or empty */
+	bool undispatched;  /* the response has "Erlmcp-Dispatched: no" */
+	bool from_balancer; /* no node was available; the error page is not simulated */
 	size_t len;
 	char bytes[]; /* NUL-terminated; len excludes the terminator */
 };
@@ -55,6 +60,7 @@ struct sim_http_request {
 	const char *authorization; /* if NULL, the shared token is sent in runs that need it */
 	const char *key;           /* Idempotency-Key; if NULL, a retrying load balancer adds one */
 	const char *body;          /* NULL if there is no body */
+	enum sim_http_mark mark;   /* of a client that has its own key */
 };
 
 /* A simulated client's HTTP connection, which carries one request at a time. Embed it in the
@@ -65,6 +71,7 @@ struct sim_http_conn {
 	void (*on_part)(struct sim_http_conn *conn, const struct sim_http_part *part);
 	struct world *world;
 	enum balancer balancer;
+	bool omits_marks;                 /* the load balancer does not know Erlmcp-Attempt */
 	const char *const *authorization; /* if not NULL, points to the default for its requests */
 
 	int64_t last_activity_us; /* time of the last request or received part */
@@ -80,6 +87,7 @@ struct sim_http_conn {
 	bool in_progress;            /* the node has read the request and is still responding */
 	int64_t arrived_us;          /* when it read the request, on its own clock */
 	unsigned attempts;           /* number of times the request was sent */
+	enum sim_http_mark mark;     /* of the current attempt */
 	unsigned tried;              /* bitmask of the nodes it was sent to */
 	int64_t last_us;             /* arrival time of the last queued part */
 	struct queue parts;          /* response parts in transit to the client */
@@ -93,6 +101,13 @@ void sim_http_send(struct sim_http_conn *conn, const struct sim_http_request *re
 /* Close the connection from the client side, abandoning any request in progress, and free its
  * buffer. Safe to call on an idle connection. */
 void sim_http_close(struct sim_http_conn *conn);
+
+/* Reset the connection between the load balancer and the node, and lose any data in transit. */
+void sim_http_break(struct sim_http_conn *conn);
+
+/* Return what a node could tell about the last attempt of the connection's last request. One
+ * without an Idempotency-Key counts as a first attempt. */
+enum sim_http_mark sim_http_last_mark(const struct sim_http_conn *conn);
 
 /* Return true if the connection has no request in progress. */
 bool sim_http_is_idle(const struct sim_http_conn *conn);

@@ -8,6 +8,7 @@
 #include "gateway/revision/store.h"
 #include "sim/environment/endpoint.h"
 #include "sim/environment/process.h"
+#include "sim/workloads/denied_user.h"
 #include "sim/workloads/mcp_client.h"
 #include "upstream/provider/jsonc.h"
 
@@ -158,10 +159,14 @@ static void check_history(struct appliers *all, const struct gateway *gw)
 	json_decref(history);
 }
 
-static json_t *new_rules(uint64_t number, bool padded)
+static json_t *new_rules(const struct plan *plan, uint64_t number, bool padded)
 {
 	json_t *users = json_pack("[s]", "*");
 
+	if (plan->denials)
+		(void)json_array_append_new(users, json_string("!" SIM_USER_EXCLUDED "*"));
+	if (plan->denials && !grants_role(number))
+		(void)json_array_append_new(users, json_string("!" SIM_USER_WITHDRAWN "*"));
 	for (unsigned i = 0; padded && i < PADDING_USERS; i++)
 		(void)json_array_append_new(users, json_sprintf("%0100u", i));
 	return json_pack("{s:[{s:o, s:b, s:b, s:[s], s:o*}]}", "rules", "users", users, "anonymous",
@@ -176,7 +181,8 @@ static void start_commit(struct appliers *all, struct node *node, struct gateway
 	json_t *servers = all->world->plan.n_upstreams == 0
 	                      ? NULL
 	                      : jsonc_load_file("/servers.json", text, sizeof text);
-	json_t *rules = new_rules(all->committed + 1, world_chance(&all->random, 5));
+	json_t *rules =
+	    new_rules(&all->world->plan, all->committed + 1, world_chance(&all->random, 5));
 
 	(void)snprintf(text, sizeof text, "%zu", all->n_commits++);
 	*commit = (struct commit){.all = all, .node = node, .number = all->committed + 1};
@@ -204,6 +210,11 @@ static void start_round(struct appliers *all)
 		if (w->now_us < w->plan.length_us)
 			start_commit(all, n, endpoint_gateway(n));
 	}
+}
+
+bool appliers_have_committed(const struct world *w)
+{
+	return w->appliers->committed != 0;
 }
 
 void appliers_tick(struct world *w)

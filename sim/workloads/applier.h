@@ -14,6 +14,9 @@ struct appliers *appliers_new(struct world *w);
 /* Close their connections and free them. No node may be running. */
 void appliers_free(struct appliers *all);
 
+/* Return whether some revision is known to be committed. */
+bool appliers_have_committed(const struct world *w);
+
 /* Advance the appliers and run their checks. Called every SIM_NET_TICK_US. */
 void appliers_tick(struct world *w);
 

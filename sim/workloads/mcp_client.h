@@ -253,6 +253,8 @@ void session_task_continue(struct tool_call *t);
 /* Fail the run if a call's final response is inconsistent with what the tool actually did. `text`
  * is the text of `result` or, if that is NULL, the JSON-RPC error message. */
 void check_call_ended(const struct tool_call *t, const char *text, const json_t *result);
+/* Fail the run if a node's response with a status other than 200 denies a call that runs. */
+void check_call_rejected(const struct tool_call *t, const struct sim_http_part *response);
 /* Fail the run if a node has kept the call's request open for too long. Call on every tick. */
 void check_call_deadline(struct tool_call *t);
 /* Fail the run if an upstream's result comes from stale state or misreports lost state. */

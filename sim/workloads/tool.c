@@ -165,7 +165,7 @@ static void check_runs(struct world *w, uint64_t call)
 		           "mutating tool %s was started %u times for call %" PRIu64, entry->name,
 		           entry->runs, call);
 	if (entry->runs + entry->not_run > entry->requested)
-		world_fail(w, CHECK_CALL_NOT_RUN,
+		world_fail(w, CHECK_CALL_OUTCOME,
 		           "call %" PRIu64 " of %s was started, but is reported as not run", call,
 		           entry->name);
 }

@@ -110,13 +110,16 @@ void tool_call_complete(struct tool_call *t, const json_t *message)
 static void send_post(struct tool_call *t, struct sim_http_conn *conn, const struct buf *body)
 {
 	const struct mcp_caller *c = t->caller;
+	const bool has_key = conn == &t->conn && t->key[0] != '\0';
+	const bool is_marked = has_key && t->resent && !conn->omits_marks;
 
-	sim_http_send(conn, &(struct sim_http_request){
-	                        .http_method = HTTP_METHOD_POST,
-	                        .key = conn == &t->conn && t->key[0] != '\0' ? t->key : NULL,
-	                        .version = mcp_version_name(c->version),
-	                        .session = c->session,
-	                        .body = (const char *)body->base});
+	sim_http_send(conn,
+	              &(struct sim_http_request){.http_method = HTTP_METHOD_POST,
+	                                         .key = has_key ? t->key : NULL,
+	                                         .mark = is_marked ? SIM_MARK_AGAIN : SIM_MARK_NONE,
+	                                         .version = mcp_version_name(c->version),
+	                                         .session = c->session,
+	                                         .body = (const char *)body->base});
 }
 
 static void send_call(struct tool_call *t)
@@ -375,6 +378,8 @@ static void handle_http_response(struct tool_call *t, const struct sim_http_part
 	if (p->code != 200)
 		world_trace(t->caller->world, NULL, "call-", "c%u: %" PRIu64 ": HTTP %u %s",
 		            t->caller->index + 1, t->number, p->code, p->bytes);
+	if (p->code != 200 && !p->from_balancer)
+		check_call_rejected(t, p);
 	if (t->caller->version == MCP_2026_07_28 && p->code != 200) {
 		sessionless_call_on_error(t, p->code);
 	} else if (p->code == 404) {
@@ -585,6 +590,7 @@ void tool_call_init(struct tool_call *t, struct mcp_caller *c)
 {
 	t->caller = c;
 	t->conn = (struct sim_http_conn){.on_part = on_call_response,
+	                                 .omits_marks = (c->world->plan.seed + c->index) % 3 == 0,
 	                                 .world = c->world,
 	                                 .balancer = c->balancer,
 	                                 .authorization = &c->authorization};

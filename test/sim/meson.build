@@ -37,6 +37,7 @@ foreach name : ['conflict-compacted', 'conflict-short']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 240)
 endforeach
 test('kept revisions', sim_exe, args: ['--plan', files('kept/revisions.plan')], suite: kept_suite, timeout: 240)
+test('kept denials', sim_exe, args: ['--plan', files('kept/denials.plan'), '--seeds', '4'], suite: kept_suite, timeout: 240)
 test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],
   suite: kept_suite, timeout: 240)
@@ -56,4 +57,6 @@ test('disk', executable('test_disk', 'test_disk.c', dependencies: [disk_dep, cmo
   suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 test('plan', executable('test_plan', 'test_plan.c', dependencies: [sim_dep, cmocka_dep], include_directories: test_inc),
   suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+test('outcome', executable('test_outcome', 'test_outcome.c', dependencies: [sim_dep, cmocka_dep], include_directories: test_inc),
+  args: files('../golden/outcomes.txt'), suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 test('clients are linearizable', find_program('history.sh'), args: [sim_exe, lincheck_exe], suite: 'sim', timeout: 120)
