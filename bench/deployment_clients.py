@@ -8,7 +8,7 @@ import random
 import uuid
 
 from lab import boottime
-from matrix_clients import BROKEN, VERSION, Call, classify, parse_response
+from matrix_clients import BROKEN, VERSION, Call, classify, parse_response, reply_of
 
 ARGUMENTS = {"delay_ms": 150, "size": 4000}  # the tool's duration, and the bytes of its result
 TOOLS = ("read", "write")
@@ -42,11 +42,12 @@ class User:
         assert status == 200, f"cannot open a session: {status} {content.decode()}"
         self.headers.update({"Mcp-Session-Id": headers["mcp-session-id"], "Mcp-Protocol-Version": VERSION})
         await self.post(content, method="notifications/initialized")
-        for outcome, detail in await asyncio.gather(*(self.call("read", "first", {}) for _ in range(CONNECTIONS))):
+        for outcome, detail, _ in await asyncio.gather(*(self.call("read", "first", {}) for _ in range(CONNECTIONS))):
             assert outcome == "ok", f"the first call of a session failed: {detail}"
 
     async def call(self, tool, token, arguments):
-        """Return the outcome of a call and its error text."""
+        """Return the outcome of a call, its error text and its Reply."""
+        request_id = next(self.ids)
         last_event, retry_s, failures = None, 0, 0
         while failures < RESUMPTIONS_MAX:
             content, status = bytearray(), None
@@ -54,18 +55,19 @@ class User:
                 if last_event:
                     status, _ = await self.server.request("GET", "/mcp", {**self.headers, "Last-Event-ID": last_event}, "", content)
                 else:
-                    status, _ = await self.post(content, id=next(self.ids), method="tools/call",
+                    status, _ = await self.post(content, id=request_id, method="tools/call",
                                                 params={"name": tool, "arguments": {"token": token, **arguments}})
             response, event, delay_s = parse_response(content)
+            reply = reply_of(status, content, request_id, bool(last_event))
             if response and status in (None, 200):
-                return classify(response, token)
+                return *classify(response, token), reply
             streamed = status == 200 or status is None and bool(content)
             failures = 0 if streamed else failures + 1
             last_event, retry_s = event or last_event, delay_s or retry_s
             if not last_event:
                 break
             await asyncio.sleep(retry_s or 1)
-        return "error", ("cannot resume: " if last_event else "") + (f"HTTP {status}" if status else "the connection was closed")
+        return "error", ("cannot resume: " if last_event else "") + (f"HTTP {status}" if status else "the connection was closed"), reply
 
 
 class Load:
@@ -87,7 +89,7 @@ class Load:
     @staticmethod
     async def send(user, call):
         try:
-            call.outcome, call.detail = await asyncio.wait_for(user.call(call.tool, call.token, ARGUMENTS), CALL_MAX_S)
+            call.outcome, call.detail, call.reply = await asyncio.wait_for(user.call(call.tool, call.token, ARGUMENTS), CALL_MAX_S)
         except asyncio.TimeoutError:
             call.outcome, call.detail = "error", f"no response within {CALL_MAX_S} s"
         call.until = boottime()

@@ -7,11 +7,13 @@ import uuid
 from dataclasses import dataclass
 
 from lab import boottime
+from outcomes import NO_RESPONSE, Reply
 
 MCP_PORT = 8080
 VERSION = "2025-11-25"
 CALL_MAX_S = 30
 PACE_S = 0.05
+NO_REPLY = Reply(status=NO_RESPONSE)
 BROKEN = (OSError, EOFError, ValueError, IndexError)  # a connection was lost in mid-response
 
 
@@ -62,6 +64,7 @@ class Call:
     attempts: int = 0
     outcome: str = None  # ok, error, unknown, or wrong: the result of another call
     detail: str = ""
+    reply: Reply = NO_REPLY
 
 
 def parse_response(content):
@@ -84,6 +87,13 @@ def classify(response, token):
         return ("ok" if any(item.get("text") == token for item in result["content"]) else "wrong"), ""
     text = result["content"][0]["text"] if result else response["error"]["message"]
     return ("unknown" if "outcome unknown" in text.lower() else "error"), text
+
+
+def reply_of(status, content, request_id, resumed):
+    """Describe a response for outcomes.py. status is None if its connection broke."""
+    if resumed and status not in (None, 200):
+        return NO_REPLY  # a failed resumption says nothing about the call
+    return Reply.from_http(status or 200, content, request_id)
 
 
 class McpClient:
@@ -118,7 +128,7 @@ class McpClient:
             call = Call(self.tool, uuid.uuid4().hex, self.order[0], boottime())
             self.calls.append(call)
             try:
-                call.outcome, call.detail = await asyncio.wait_for(self.send(call), CALL_MAX_S)
+                call.outcome, call.detail, call.reply = await asyncio.wait_for(self.send(call), CALL_MAX_S)
             except asyncio.TimeoutError:
                 call.outcome, call.detail = "error", f"no response within {CALL_MAX_S} s"
             call.until = boottime()
@@ -137,16 +147,17 @@ class McpClient:
                     status, _ = await server.request("GET", "/mcp", {**self.headers, "Last-Event-ID": last_event},
                                                      "", content)
                 else:
-                    status, _ = await server.request("POST", "/mcp", {**self.headers, "Idempotency-Key": call.token},
-                                                     body, content)
+                    marks = {"Idempotency-Key": call.token, "Erlmcp-Attempt": "again" if call.attempts > 1 else "first"}
+                    status, _ = await server.request("POST", "/mcp", {**self.headers, **marks}, body, content)
             response, event, retry_s = parse_response(content)
+            reply = reply_of(status, content, len(self.calls), bool(last_event))
             if response and status != 503:
-                return classify(response, call.token)
+                return *classify(response, call.token), reply
             if status not in (None, 200, 503):
-                return "error", f"HTTP {status}"
+                return "error", f"HTTP {status}", reply
             last_event = event or last_event
             if status == 200 and last_event:
                 await asyncio.sleep(retry_s or PACE_S)
             else:
                 rejections += 1
-        return "error", "every node returned 503 or closed the connection"
+        return "error", "every node returned 503 or closed the connection", reply

@@ -33,6 +33,7 @@ from history import lincheck
 from lab import Lab, boottime
 from load import Load, events_since
 from matrix_clients import BROKEN, CALL_MAX_S, Http, McpClient
+from outcomes import violations
 from systems import ETCD_PORT, Etcd
 
 UPSTREAM = os.path.join(os.path.dirname(os.path.abspath(__file__)), "matrix_upstream.py")
@@ -158,10 +159,7 @@ def count_calls(calls):
 
 def audit_calls(calls, effects):
     """Compare the outcomes of MCP calls with the upstream's side effects. Return (kind, text) pairs."""
-    counts = collections.Counter(effects)
-    return ([("duplicate", f"call {token} ran {count} times") for token, count in counts.items() if count > 1]
-            + [("lost", f"call {call.token} succeeded without a side effect") for call in calls
-               if call.tool == "write" and call.outcome == "ok" and call.token not in counts]
+    return (violations({call.token: call.reply for call in calls if call.tool == "write"}, effects)
             + [("wrong", f"call {call.token} received another result") for call in calls if call.outcome == "wrong"])
 
 

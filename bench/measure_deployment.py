@@ -3,7 +3,7 @@
 Three nodes and HAProxy run with the settings of the Ansible playbook and the default timeouts. One
 run takes about 15 minutes and writes deployment.md, deployment.json with every call, and
 deployment.log with the logs of HAProxy and the nodes. See doc/internals/gateway-performance.md for
-the method. Exits with 1 if a call ran twice, succeeded without running, or received another result.
+the method. Exits with 1 if a call received another result, or broke a rule of test/lab/outcomes.py.
 """
 
 import argparse
@@ -196,6 +196,8 @@ def main():
     print(text)
     if options.publish:
         deployment_report.publish(result, os.path.join(TOP, "doc", "internals", "gateway-performance.md"))
+    for kind, description in result["violations"]:
+        print(f"{kind}: {description}", file=sys.stderr)
     return 1 if result["violations"] else 0
 
 

@@ -20,6 +20,7 @@ from everything import EVERYTHING
 from gateway import apply_edit
 from lab import WAIT_TIMEOUT_S, Lab, Log, wait_until
 from mcp import NODE
+from outcomes import NO_RESPONSE, Reply
 
 TOOLS = {"read-only": "everything-trigger-long-running-operation", "mutating": "everything-mutating-operation"}
 CALLS_PER_TURN = {"read-only": 3, "mutating": 1}  # clients do not overlap mutating calls
@@ -49,6 +50,10 @@ class Call:
 
     def result(self):
         return self.agent.results[self.index] if self.index < len(self.agent.results) else None
+
+    def reply(self):
+        """An agent hides the HTTP status, and describes a broken connection in its own words."""
+        return Reply(self.result() or "", self.outcome() == "Result", NO_RESPONSE)
 
     def outcome(self):
         if self.result() is None:

@@ -15,6 +15,7 @@ import real_servers
 from agent_deployment import TOOLS, Deployment
 from agents import CLIENTS, VERSIONS
 from lab import TOP, WAIT_TIMEOUT_S, Log, wait_until
+from outcomes import check
 from stalls import premise
 
 DOCUMENT = pathlib.Path(TOP, "doc", "reference", "mcp.md")
@@ -45,8 +46,9 @@ def finish(site, calls, mutating="Result"):
     for call in calls:
         call.released.set()
     wait_for_calls(lambda _: False, calls)
-    repeated = [str(call) for call in site.calls.values() if call.kind == "mutating" and len(call.executions) > 1]
-    assert not repeated, f"executed twice: {repeated}"
+    for call in site.calls.values():
+        if call.kind == "mutating":
+            check(call.reply(), len(call.executions))
     foreign = [str(call) for call in calls if call.outcome() != "Result" and "completed. Duration" in (call.result() or "")]
     assert not foreign, f"another call's result: {foreign}"
     failed = [str(call) for call in calls if call.outcome() != (mutating if call.kind == "mutating" else "Result")]

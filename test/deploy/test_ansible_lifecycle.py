@@ -64,6 +64,7 @@ class Lifecycle(Deployment):
         self.collect_effects(*self.hosts.machines)
         failed = [call for call in clients.calls() if "error" in call]
         print(f"# {len(clients.calls())} calls, {len(failed)} failed")
+        clients.check(self.effects)
         assert not failed, failed
         assert self.effects == collections.Counter(call["tag"] for call in clients.calls())
 

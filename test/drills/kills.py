@@ -7,7 +7,7 @@
     kills.py --audit [--kills N] [--clients N] [--build DIR]
 
 Clients connect through HAProxy or nginx (deploy/balancers), or through balancer.py with --again.
-By default, the run fails if a read-only call returned an error or a mutating call ran twice. A call
+By default, the run fails if a read-only call returned an error or outcomes.py objects. A call
 that reached the limit of three attempts is counted separately, provided that three nodes were
 indeed killed while it ran.
 --requirements runs the official conformance suite during the kills. --again kills the owner of a
@@ -17,7 +17,6 @@ that every side effect that an upstream has logged has an audit record; every te
 """
 
 import argparse
-import collections
 import glob
 import json
 import os
@@ -35,6 +34,7 @@ from balancers import balanced
 from gateway import Gateway
 from lab import build_directory
 from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, SUITE, Client, Tools
+from official_clients import check_load
 
 ATTEMPTS = 3  # JOURNAL_ATTEMPTS_MAX
 PAUSE_S = 9  # kill_one() adds about one second
@@ -68,12 +68,12 @@ def run(build, balancer, kills, clients):
             times = kill_some(lab, kills)
             load.stdin.close()
             counts = json.loads(load.stdout.read())
-        twice = [line for line, n in collections.Counter(lab.written()).items() if n > 1]
+        check_load(counts, lab.written())
     for start, end in counts["exhausted"]:
         overlapping = sum(start <= killed <= end for killed in times)
         if overlapping < ATTEMPTS:
             counts["errors"].append(f"a call reached the attempt limit after only {overlapping} kills")
-    return counts, twice
+    return counts
 
 
 def run_with_upstreams(balancer, kills, clients):
@@ -171,15 +171,15 @@ def main():
               f"{counts['restarted']} of them after an upstream restart, "
               f"{len(counts['errors'])} errors; longest {counts['longest']} ms")
         sys.exit(bool(counts["errors"]))
-    counts, twice = run(options.build, options.balancer, options.kills, options.clients)
+    counts = run(options.build, options.balancer, options.kills, options.clients)
     for error in counts["errors"] + counts["failed"]:
         print(error)
     print(f"{options.kills} kills, {options.clients} clients: {counts['slow']} read-only calls, {counts['greet']} with elicitation, "
           f"{len(counts['exhausted'])} killed three times, {len(counts['errors'])} other errors; "
           f"{counts['write']} mutating, {counts['unknown']} with an unknown "
           f"outcome, {len(counts['failed'])} errors; "
-          f"longest {counts['longest']} ms; run twice: {len(twice)}")
-    sys.exit(1 if counts["errors"] or twice else 0)
+          f"longest {counts['longest']} ms")
+    sys.exit(1 if counts["errors"] else 0)
 
 
 if __name__ == "__main__":

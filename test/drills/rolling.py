@@ -10,7 +10,6 @@ or if a node reaches drain_timeout. With --isolate, each node is partitioned ins
 """
 
 import argparse
-import collections
 import contextlib
 import json
 import os
@@ -24,6 +23,7 @@ from balancers import balanced
 from gateway import Gateway
 from lab import WAIT_TIMEOUT_S, Log, build_directory, server_path, wait_until
 from mcp import CLIENTS, NODE
+from official_clients import check_load
 from roaming_client import RoamingClient
 
 SERVER = server_path("drain_server.py")
@@ -91,9 +91,8 @@ def run(restarts, seconds, clients, state="session", balancer="haproxy", isolate
                 lab.pass_time(isolate)  # the load balancer notices that the node is back
         load.stdin.close()
         counts = json.loads(load.stdout.read())
-        executions = collections.Counter(line for line, _ in lab.written())
+        check_load(counts, [line for line, _ in lab.written()])
         problems = counts["errors"] + counts["failed"] + ["outcome unknown"] * counts["unknown"]
-        problems += [f"{line} ran {n} times" for line, n in executions.items() if n > 1]
         problems += [line for node in lab.nodes for line in node.log.grep("Not waiting for")]
         if problems:
             lab.show_logs()

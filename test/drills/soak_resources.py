@@ -21,7 +21,7 @@ from concurrent.futures import ThreadPoolExecutor
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
 from gateway import Gateway
-from payloads import MB, call, finish, initialize, payload_server, send
+from payloads import MB, Ledger, call, initialize, payload_server, send
 
 SIZES = [100] * 6 + [10000, 10000, 100000, MB]
 # Allowed growth: a factor and an amount. Disk use moves in steps of 8 MiB log segments.
@@ -29,23 +29,25 @@ MARGINS = {"memory MiB": (1.15, 16), "descriptors": (1.0, 24), "disk MiB": (1.15
 SAMPLE_INTERVAL_S = 0.5
 
 
-def run_session(lab, rng, counts):
+def run_session(lab, ledger, rng, counts):
     session = initialize(rng.choice(lab.nodes), rng.choice(["2025-06-18", "2025-11-25"]))[0]
     for _ in range(30 if session else 0):
         size = rng.choice(SIZES)
         tool = rng.choice(["own", "shared"]) + rng.choice(["_read", "_read", "_write"])
+        tagged = ledger.arguments(tool)
         try:
-            connection = call(rng.choice(lab.nodes), session, tool, bytes=size, padding="p" * rng.choice(SIZES))
+            connection = call(rng.choice(lab.nodes), session, tool, bytes=size, padding="p" * rng.choice(SIZES), **tagged)
             if rng.random() < 0.05:
                 connection.close()
                 counts["abandoned"] += 1
                 continue
-            text = finish(connection)
+            with contextlib.closing(connection):
+                text = ledger.read(tagged, connection.getresponse()).text.partition(" ")[0]
         except ConnectionRefusedError:
             continue
         except (OSError, http.client.HTTPException):
             text = ""
-        counts["succeeded" if f'"{"x" * size}"' in text else "wrong" if '"xxx' in text else "failed"] += 1
+        counts["succeeded" if text == "x" * size else "wrong" if text.startswith("xxx") else "failed"] += 1
     while session and not delete(lab.nodes[0], session) and lab.nodes[0].running():
         time.sleep(0.1)
 
@@ -57,11 +59,11 @@ def delete(node, session):
     return False
 
 
-def run_client(lab, seed, stop):
+def run_client(lab, ledger, seed, stop):
     rng, counts = random.Random(seed), collections.Counter()
     while not stop.is_set():
         with contextlib.suppress(OSError, http.client.HTTPException):
-            run_session(lab, rng, counts)
+            run_session(lab, ledger, rng, counts)
     return counts
 
 
@@ -117,12 +119,14 @@ def main():
     stop = threading.Event()
     with Gateway(3, own=payload_server(), shared=payload_server(state="shared")).serve("own", "shared") as lab, \
             ThreadPoolExecutor(options.clients) as threads:
-        clients = [threads.submit(run_client, lab, seed, stop) for seed in range(options.clients)]
+        ledger = Ledger(lab)
+        clients = [threads.submit(run_client, lab, ledger, seed, stop) for seed in range(options.clients)]
         try:
             peaks, kills = observe(lab, options.minutes * 60, options.kill_interval)
         finally:
             stop.set()
         counts = sum((client.result() for client in clients), collections.Counter())
+        ledger.check()
     return 0 if report(peaks, counts, kills) else 1
 
 

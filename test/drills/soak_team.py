@@ -29,7 +29,7 @@ from audit import Audited
 from gateway import python, rewrite
 from login_client import Client
 from oauth_servers import ProtectedUpstream
-from payloads import payload_server
+from payloads import Ledger, payload_server
 from scrape import get
 from sign_in_cluster import SignInCluster
 from soak_resources import report, sample
@@ -50,13 +50,16 @@ class Cluster(Audited, SignInCluster):
     def __init__(self, notes):
         super().__init__(3, notes={"url": notes.url})
         self.notes = notes
+        self.ledger = Ledger(self)
         notes.token_lifetime_s = 120
         self.enable_audit(**SETTINGS)
         rewrite(self, **self.servers(0))
 
     def servers(self, generation):
-        return {"notes": {"url": self.notes.url}, "own": payload_server(state="user"), "single": payload_server(state="cluster"),
-                "shared": payload_server(state="shared", timeout=100 + generation), "asks": python("good")}
+        sandbox = {"write": [str(self.ledger.path)]}
+        return {"notes": {"url": self.notes.url}, "own": payload_server(state="user", sandbox=sandbox),
+                "single": payload_server(state="cluster", sandbox=sandbox),
+                "shared": payload_server(state="shared", sandbox=sandbox, timeout=100 + generation), "asks": python("good")}
 
 
 class Colleague:
@@ -124,7 +127,10 @@ class Colleague:
             if self.connect(text):
                 return "connections"
             return "succeeded" if text == self.name else "wrong" if re.fullmatch(r"user\d+", text) else "failed"
-        text = user.call(self.rng.choice(TOOLS), bytes=size)
+        tool = self.rng.choice(TOOLS)
+        tagged = self.lab.ledger.arguments(tool)
+        reply = self.lab.ledger.read(tagged, user.post("tools/call", name=tool, arguments={"bytes": size, **tagged}))
+        text = reply.text.partition(" ")[0]  # a note may follow
         return "succeeded" if text == "x" * size else "wrong" if text.startswith("xxx") else "failed"
 
 
@@ -188,6 +194,7 @@ def main():
         finally:
             stop.set()
         counts = sum((worker.result() for worker in workers), collections.Counter())
+        lab.ledger.check()
     return 0 if report(peaks, counts, counts.pop("kills", 0)) else 1
 
 

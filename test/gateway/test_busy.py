@@ -15,10 +15,12 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import busy
+import outcomes
 from busy import Caller
 from gateway import Gateway
 from lab import COOKIE, WAIT_TIMEOUT_S, wait_until
 from mcp import Client
+from outcomes import Reply
 
 PARALLEL = 32
 STREAMS_MAX = 256
@@ -46,7 +48,7 @@ def call_message(client, tool, ms=0, size=0):
 
 def load(nodes, client, kinds, more, parallel=PARALLEL):
     """Make calls in parallel while more(number of calls). Half of them have an Idempotency-Key, and some are resent."""
-    numbers = itertools.count()
+    numbers, replies = itertools.count(), {}
 
     def work(_):
         errors = []
@@ -54,7 +56,9 @@ def load(nodes, client, kinds, more, parallel=PARALLEL):
             tool, ms, size = kinds[number // 2 % len(kinds)]
             tag, message = call_message(client, tool, ms, size)
             for attempt in range(2 if number % 14 == 0 else 1):
-                _, text = client.send(nodes[(number // 12 + attempt) % len(nodes)], message, None if number % 2 else tag)
+                status, text = client.send(nodes[(number // 12 + attempt) % len(nodes)], message, None if number % 2 else tag)
+                if tool == "write":
+                    replies[tag] = Reply(text, text == tag, status)
                 # A delivered result may have been evicted before the resend.
                 if text != tag and not (attempt and "It was not run again" in text):
                     errors.append(text)
@@ -62,8 +66,8 @@ def load(nodes, client, kinds, more, parallel=PARALLEL):
     with ThreadPoolExecutor(parallel) as pool:
         errors = sum(pool.map(work, range(parallel)), [])
     calls = next(numbers) - parallel
+    outcomes.check_all(replies, busy.effects(nodes[0].lab), outcomes.UNMARKED)
     assert not errors, f"{len(errors)} of {calls} calls failed: {errors[0]}"
-    assert max(busy.effects(nodes[0].lab).values(), default=1) == 1, busy.effects(nodes[0].lab).most_common(3)
     return calls
 
 

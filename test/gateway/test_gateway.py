@@ -15,6 +15,7 @@ from everything import EVERYTHING, compare
 from gateway import ERLMCP, SERVER, Gateway, processes, python
 from lab import Lab, wait_until
 from mcp import CLIENTS, NODE, Client
+from official_clients import check_load
 from stalls import premise
 from stdio_client import StdioClient
 
@@ -292,8 +293,8 @@ def kill_nodes_under_load(state, load_option):
         kill(3)
         load.stdin.close()
         counts, lines = json.loads(load.stdout.read()), serve.lines()
+        check_load(counts, lines)
         assert len(pids) == 3 and all("Call failed after 3 attempts" in error for error in counts["errors"]), counts
         assert all("outcome unknown" in error for error in counts["failed"]), counts
-        assert len(set(lines)) == len(lines), lines
         assert counts["write"] - counts["unknown"] <= len(lines) <= counts["write"] + len(counts["failed"]), (counts, lines)
         premise(not counts["errors"], counts)  # a node that a stall fences also costs an attempt

@@ -13,6 +13,7 @@ import deployment_report
 import measure_deployment
 from deployment_clients import Load, User
 from lab import TOP
+from matrix_clients import Call
 
 RESULT = b'data: {"result": {"content": [{"text": "a"}]}}\n\n'
 PRIMING = b"id: 1\nretry: 1\ndata: \n\n"
@@ -46,11 +47,22 @@ def test_client(responses, outcome):
     assert server.methods == ["POST"] + ["GET"] * (len(responses) - 1)
 
 
+@pytest.mark.parametrize("responses, kinds", [
+    ([(503, b"No server is available")], ["denied"]),
+    ([(503, b"Outcome unknown: no node is available")], []),
+    ([(None, PRIMING), (503, b""), (503, b"")], [])])
+def test_failure_of_a_call_that_ran(responses, kinds):
+    """a response that denies a call that ran is a violation, unlike a failed resumption"""
+    call = Call("write", "a", None, 0)
+    asyncio.run(Load.send(User(ScriptedServer(responses), "key"), call))
+    assert [kind for kind, _ in measure_deployment.audit_calls([call], ["a"])] == kinds
+
+
 def test_stall_shows_in_p99():
     """calls that are due while the clients cannot run are sent afterwards, and timed from when they were due"""
     class InstantUser:
         async def call(self, *_):
-            return "ok", ""
+            return "ok", "", None
 
     async def stall():
         await asyncio.sleep(0.1)

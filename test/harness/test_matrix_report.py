@@ -5,6 +5,7 @@ from xml.etree import ElementTree
 from matrix_clients import Call, classify, parse_response
 from matrix_report import Report, cells, longest_gap
 from matrix_systems import audit_calls
+from outcomes import Reply
 
 
 def trial(number, **changes):
@@ -73,7 +74,7 @@ def test_longest_gap():
 
 def test_side_effects():
     """repeated and missing side effects are found, and an unknown outcome may have none"""
-    calls = [Call("write", token, 1, 0, outcome=outcome)
+    calls = [Call("write", token, 1, 0, outcome=outcome, reply=Reply(f"outcome {outcome}", outcome == "ok"))
              for token, outcome in (("a", "ok"), ("b", "unknown"), ("c", "unknown"))]
     assert audit_calls(calls, ["a", "b"]) == []
     assert [kind for kind, _ in audit_calls(calls, ["b", "b"])] == ["duplicate", "lost"]

@@ -31,6 +31,16 @@ def test_http_responses():
     assert Reply.from_http(503, "<html>", 7) == Reply("<html>", status=503)
 
 
+def test_sdk_errors():
+    """an error of the SDK itself claims nothing, unlike one that it received"""
+    assert Reply.from_sdk({}).ok
+    assert Reply.from_sdk({"error": "a"}).denies()
+    assert Reply.from_sdk({"error": "MCP error -32602: Unknown tool", "code": -32602}).denies()
+    assert Reply.from_sdk({"error": "a", "code": 404}).status == 404
+    for error, code in ("MCP error -32001: Request timed out", -32001), ("a", "REQUEST_TIMEOUT"), ("fetch failed", 0):
+        assert not Reply.from_sdk({"error": error, "code": code}).denies()
+
+
 def test_violations_fail():
     """a violation fails the test, even if the call has no reply"""
     outcomes.check_all({"a": Reply.from_client(None), "b": Reply.from_client("Unknown tool")}, ["a", "c"])

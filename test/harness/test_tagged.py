@@ -25,7 +25,7 @@ def test_permitted_outcomes():
     assert not check(result("up: exited", True), 2, mutating=False)
     assert not check(result(UNKNOWN, True), 0) and not check(result(UNKNOWN, True), 1)
     assert not check(result("The call did not run", True), 0)
-    assert not check(error("this attempt was not executed"), 1, posts=2)
+    assert not check(error("this attempt was not executed"), 0, posts=2)
 
 
 def test_wrong_results():
@@ -46,6 +46,7 @@ def test_wrong_effects():
     assert "reported as not run" in check(result("The call did not run", True), 1, posts=2)
     assert "reported as not run" in check(result("up: exited", True), 1)
     assert "reported as not run" in check(error("this attempt was not executed"), 1)
+    assert "reported as not run" in check(error("this attempt was not executed"), 1, posts=2)
     assert violations([], ["bob2.1"]) == ["bob2.1 ran, but was never sent"]
 
 

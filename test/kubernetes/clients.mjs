@@ -53,6 +53,7 @@ async function call(client, id, seconds) {
     if (result.isError || result.content[0].text !== "done") outcome.error = result.content[0].text;
   } catch (error) {
     outcome.error = `${error} ${error.cause ?? ""}`;
+    outcome.code = error.data?.status ?? error.code ?? 0;
   }
   emit({ ...outcome, ms: Date.now() - since });
 }

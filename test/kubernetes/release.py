@@ -7,7 +7,9 @@ import subprocess
 import threading
 
 import images
+import outcomes
 from cluster import HERE, TOP, WAIT_S, wait_for
+from outcomes import Reply
 
 CHART = TOP / "deploy" / "helm" / "erlmcp"
 MANIFESTS = TOP / "deploy" / "kubernetes"
@@ -163,7 +165,7 @@ class Clients:
                                  if "_long_" in event["id"] and event["pod"] not in avoid], "a long call starts")[-1]
 
     def check(self, scenario, may_hang=False):
-        """Print the call counts, and assert that no call hung or ran twice. Return the failed calls."""
+        """Print the call counts, and assert that no call hung or got an untruthful response. Return the failed calls."""
         ended = self.select("ended")
         failed = [event for event in ended if "error" in event]
         executions = collections.Counter(event["id"] for event in self.select("executed"))
@@ -173,7 +175,6 @@ class Clients:
         for error, count in collections.Counter(event["error"][:160] for event in failed).most_common(5):
             print(f"#   {count} x {error!r}", flush=True)
         assert len(ended) == len(self.select("started"))
-        assert not (twice := [call for call, count in executions.items() if count > 1]), f"executed twice: {twice}"
-        assert not (lost := [one for one in ended if "error" not in one and one["id"] not in executions]), f"not executed: {lost}"
+        outcomes.check_all({event["id"]: Reply.from_sdk(event) for event in ended}, executions)
         assert may_hang or not (hung := [one for one in ended if one["ms"] >= HANG_MS]), f"hung: {hung}"
         return failed

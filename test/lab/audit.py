@@ -11,8 +11,10 @@ import re
 import threading
 import time
 
+import outcomes
 from forwarding import Cluster, request
 from lab import Log, wait_until
+from outcomes import Reply
 from roaming_client import RoamingClient
 
 
@@ -47,7 +49,7 @@ class ThreeNodes(Audited, Cluster):
     pass
 
 
-def send_calls(lab, number, stop, ids):
+def send_calls(lab, number, stop, ids, replies):
     """Make mutating calls through random nodes. Abandon some of them, and delete some sessions."""
     client = None
     for sequence in range(10 ** 7):
@@ -60,7 +62,7 @@ def send_calls(lab, number, stop, ids):
             if response.status == 200:
                 ids[name] = response.getheader("X-Request-Id")
             if random.random() < 0.8:
-                response.read()
+                replies[name] = Reply.from_http(response.status, response.read())
             response.close()
             if response.status in (400, 404) or random.random() < 0.005:
                 headers, client = client.headers, None
@@ -73,10 +75,10 @@ def send_calls(lab, number, stop, ids):
 
 def run_kills(kills, clients):
     """Kill nodes under load, check that each side effect has a record, and return a summary."""
-    stop, ids = threading.Event(), {}
+    stop, ids, replies = threading.Event(), {}, {}
     with ThreeNodes().enable_audit().serve("upstream") as lab:
         with concurrent.futures.ThreadPoolExecutor(clients) as pool:
-            senders = [pool.submit(send_calls, lab, number, stop, ids) for number in range(clients)]
+            senders = [pool.submit(send_calls, lab, number, stop, ids, replies) for number in range(clients)]
             try:
                 for number in range(1, kills + 1):
                     before = len(ids)
@@ -102,7 +104,7 @@ def run_kills(kills, clients):
                     records[record["arguments"]["name"]].append(record)
             return all(any(r["outcome"] not in ("invalid", "unavailable") for r in records[name]) for name in effects)
         wait_until(all_recorded, 60, "every side effect has a record")
-    assert max(effects.values()) == 1, effects.most_common(3)
+    outcomes.check_all(replies, effects)
     for name in effects:
         assert {r["request_id"] for r in records[name]} == {ids.get(name, records[name][0]["request_id"])}, records[name]
     only_recovered = sum(all(r.get("recovered") for r in records[name]) for name in effects)

@@ -4,8 +4,15 @@ import json
 import subprocess
 import threading
 
+import outcomes
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import CLIENTS, NODE
+from outcomes import Reply
+
+
+def check_load(counts, effects):
+    """Compare the mutating calls in the output of load.mjs with their effects, and remove them from it."""
+    outcomes.check_all({line: Reply.from_sdk(call) for line, call in counts.pop("writes").items()}, effects)
 
 
 class OfficialClients:
@@ -35,6 +42,9 @@ class OfficialClients:
 
     def calls(self, since=0):
         return [event for event in self.events[since:] if "tag" in event]
+
+    def check(self, effects, attempt=outcomes.MARKED):
+        outcomes.check_all({call["tag"]: Reply.from_sdk(call) for call in self.calls()}, effects, attempt)
 
     def wait_served(self):
         """Wait until every worker has ended another call."""

@@ -72,6 +72,16 @@ class Reply:
         """Describe a call by the error that a client library reported, which is None after a success."""
         return cls(error or "", error is None, status)
 
+    @classmethod
+    def from_sdk(cls, call):
+        """Describe a call of a TypeScript SDK. A failed one has "error", and "code" if that was thrown."""
+        error, code = call.get("error"), call.get("code", 200)
+        if not isinstance(code, int) or re.search(r"MCP error -\d+: (Request timed out|Connection closed)", error or ""):
+            return cls(error, status=NO_RESPONSE)
+        if code < 0:  # a JSON-RPC error
+            return cls(error)
+        return cls.from_client(error, code if code >= 200 else NO_RESPONSE)
+
     def admits(self):
         """Return whether the text says that the call ran or may have run."""
         return any(words in self.text.lower() for words in ADMISSIONS)

@@ -5,10 +5,13 @@ import http.client
 import http.server
 import itertools
 import json
+import pathlib
 import sys
 
+import outcomes
 from lab import server_path
 from mcp import PORT
+from outcomes import Reply
 
 MB = 1000000
 IDS = itertools.count(1)
@@ -16,6 +19,29 @@ IDS = itertools.count(1)
 
 def payload_server(**settings):
     return {"command": sys.executable, "args": ["-BS", server_path("payload_server.py")], **settings}
+
+
+class Ledger:
+    """The executions of `write` and the responses to it, for outcomes.py."""
+
+    def __init__(self, lab):
+        self.path = pathlib.Path(lab.directory, "effects.txt")
+        self.path.touch()
+        self.replies = {}
+
+    def arguments(self, tool):
+        """Return the additional arguments of a new call."""
+        return {"ledger": str(self.path), "tag": str(next(IDS))} if tool.endswith("write") else {}
+
+    def read(self, arguments, response):
+        """Read the HTTP response to the call with these arguments, and return its Reply."""
+        reply = Reply.from_http(response.status, response.read())
+        if arguments:
+            self.replies[arguments["tag"]] = Reply(ok=True) if reply.ok else reply  # results are large
+        return reply
+
+    def check(self):
+        outcomes.check_all(self.replies, self.path.read_text(encoding="utf-8").split())
 
 
 def send(node, verb, path, body=None, headers=None):

@@ -22,10 +22,12 @@ import sys
 import threading
 import time
 
+import outcomes
 import team
 from gateway import apply_edit
 from lab import WAIT_TIMEOUT_S, Lab, server_path, wait_until
 from mcp import PORT
+from outcomes import Reply
 
 SERVER = [sys.executable, "-S", server_path("tagged_server.py")]
 SOCKET_TIMEOUT_S = 600  # a client must not rescue a call that hangs
@@ -35,7 +37,6 @@ AWAY_S = SOCKET_TIMEOUT_S  # a retry_s that lasts until the call is hurried
 RETRY_STATUSES = (429, 502, 503)
 
 OK, UNKNOWN, NOT_RUN = "ok", "unknown", "not run"
-MAY_HAVE_RUN = ("Outcome unknown", "The call completed", "may have been executed")
 
 
 @dataclasses.dataclass
@@ -49,27 +50,29 @@ class Record:
     posts: int = 0  # how often the request may have reached a node
     progress: set = dataclasses.field(default_factory=set)  # the tags in its progress notifications
     questions: set = dataclasses.field(default_factory=set)  # the tags in the elicitations on its stream
+    status: int = 200  # of the HTTP request that got the response
 
     def text(self):
         if "error" in self.response:
             return self.response["error"]["message"]
         return self.response["result"]["content"][0]["text"]
 
+    def reply(self):
+        if self.response is None:
+            return Reply(status=outcomes.NO_RESPONSE)
+        return Reply.from_message(self.response, self.request_id, self.status)
+
     def outcome(self):
-        """An error that does not admit that the call may have run promises that it did not. A tool
-        error is the outcome of the call, but a JSON-RPC error describes only the last attempt."""
-        if "result" in self.response and not self.response["result"].get("isError"):
+        if self.reply().ok:
             return OK
-        if any(words in self.text() for words in MAY_HAVE_RUN) or not self.mutating:
-            return UNKNOWN
-        return UNKNOWN if "error" in self.response and self.posts > 1 else NOT_RUN
+        return NOT_RUN if self.mutating and self.reply().denies() else UNKNOWN
 
 
 def violations_of(record, runs):
     """Yield the promises that were broken for a call that the upstream ran `runs` times."""
     session = record.tag.partition(".")[0]
-    if record.mutating and runs > 1:
-        yield f"ran {runs} times"
+    if record.mutating and (kind := outcomes.violation(record.reply(), runs)):
+        yield outcomes.describe(kind, record.reply(), runs)
     if record.progress - {record.tag}:
         yield f"received the progress of {record.progress - {record.tag}}"
     # On stdio, an elicitation does not name its call, so any call of the same session may carry it.
@@ -82,10 +85,8 @@ def violations_of(record, runs):
         yield f"received the response to request {record.response['id']}"
     if record.outcome() == OK and record.text().partition(" ")[0] != record.tag:
         yield f"received a result that is not its own: {record.text()}"
-    if record.outcome() == OK and runs == 0:
+    if record.outcome() == OK and runs == 0 and not record.mutating:
         yield "succeeded without running"
-    if record.outcome() == NOT_RUN and runs > 0:
-        yield f"ran, but was reported as not run: {record.text()}"
 
 
 def violations(records, effects):
@@ -146,6 +147,7 @@ class Call(Record):
                 body = response.read()
                 self.note(f"{response.status} {body[:300].decode()}")
                 if response.status not in RETRY_STATUSES:
+                    self.status = response.status
                     self.response = json.loads(body)
         finally:
             connection.close()
@@ -239,6 +241,7 @@ class Session:
     def encode_call(self, call):
         """Return the path, body and headers of a call's request."""
         path, headers = "/mcp", {**self.headers, "Idempotency-Key": call.tag}
+        headers["Erlmcp-Attempt"] = "again" if call.posts > 1 else "first"
         params = {**call.params, "name": f"{call.upstream}_{call.params['name']}"}
         if self.sessionless:
             path, params = f"/mcp/{call.upstream}", {**call.params, "_meta": {

@@ -4,7 +4,6 @@ Calls start every 50 ms and take up to a second, so each fault meets calls befor
 their dispatch. With -s, the cases print the results that doc/guides/load-balancers.md reports.
 """
 
-import collections
 import contextlib
 import http.client
 import json
@@ -16,9 +15,11 @@ import pytest
 
 import balancers
 import fabric
+import outcomes
 from curl import CURL, WRITE
 from lab import WAIT_TIMEOUT_S, Log, wait_until
 from mcp import CLIENTS, NODE, PORT, Tools
+from outcomes import Reply
 from rolling import Cluster
 from stalls import RELAXED_TIMEOUTS, premise
 
@@ -62,9 +63,8 @@ class Traffic:
         failed = [call for call in calls if call["text"] != "done" and call not in unknown]
         print(f"\n{label}: {len(calls)} calls, {len(failed)} failed, {len(unknown)} with an unknown outcome; longest read "
               f"{max(call['ms'] for call in calls if call['tool'] == 'read')} ms, longest {max(call['ms'] for call in calls)} ms")
-        executions = collections.Counter(line for line, _ in self.lab.written())
-        assert max(executions.values()) == 1, executions.most_common(3)
-        assert all(call["line"] in executions for call in calls if call["tool"] == "write" and call["text"] == "done")
+        outcomes.check_all({call["line"]: Reply.from_sdk(call) for call in calls if call["tool"] == "write"},
+                           [line for line, _ in self.lab.written()])
         premise(not failed, failed)
         premise(not (graceful and unknown), unknown)
 

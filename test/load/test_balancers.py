@@ -7,11 +7,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import outcomes
 import rolling
 from balancers import balanced
 from curl import WRITE, curl_status_and_body
 from kills import run
 from mcp import Tools
+from outcomes import Reply
 from stalls import premise
 
 KILLS = 4
@@ -22,9 +24,8 @@ NOT_SERVED = re.compile(r"\b50[23]\b|fenced|Not connected")
 
 
 def check_failover(balancer):
-    counts, duplicates = run(os.environ["LAB_BUILD"], balancer, KILLS, CLIENTS)
+    counts = run(os.environ["LAB_BUILD"], balancer, KILLS, CLIENTS)
     assert counts["slow"] > CLIENTS and counts["write"] > 0, counts
-    assert not duplicates, (counts, duplicates)
     assert all(NOT_SERVED.search(error) for error in counts["errors"]), counts
     premise(not counts["errors"] and not counts["failed"], counts)
 
@@ -66,7 +67,7 @@ def test_leader_dies_while_a_restarted_voter_abstains():
         lab.wait_fully_connected()
         leader.kill9()
         status, body = call_without_session(url, "write", line="once", steps=0)
-        assert lab.written() in ([], ["once"]), lab.written()
+        outcomes.check(Reply.from_http(int(status), body), len(lab.written()))
         premise(status not in UNAVAILABLE, (status, body))
         assert status == "200" and lab.written() == ["once"], (status, body)
 

@@ -16,6 +16,7 @@ import time
 import pytest
 
 import busy
+import outcomes
 import team
 from balancers import BALANCER_PORT, balanced
 from gateway import Gateway
@@ -144,8 +145,7 @@ def test_under_load(pytestconfig, leader_first, tls):
         executions = busy.effects(lab) + collections.Counter(web.effects)
         failed = [call for call in clients.calls() if "error" in call]
         print(f"# {len(clients.calls())} calls, {len(failed)} failed")
-        assert max(executions.values()) == 1, executions.most_common(3)
-        assert all(call["tag"] in executions for call in clients.calls() if "error" not in call)
+        clients.check(executions, outcomes.UNMARKED)  # the previous release may ignore the marks
         failed += colleagues.failed()
         premise(not failed, failed)
 

@@ -1,5 +1,6 @@
 // Load generator: load.mjs URL CLIENTS [FILE]. Official SDK clients call tools until stdin closes.
 // Every second client uses SDK v2 and is sessionless. Prints call counts and errors as one JSON line.
+// Its member `writes` has the outcome of each mutating call, for test/lab/outcomes.py.
 // FILE lists calls and their expected results: [{"params": ..., "result": ...}, ...].
 // --negotiate lets SDK v2 fall back to a session. --no-elicitation leaves out the tool that prompts.
 // --write-steps N makes only mutating calls of N steps, alternately to `write` and `program_write`.
@@ -18,7 +19,7 @@ const { values: flags, positionals: [url, clients, file] } = parseArgs({
 const writeSteps = Number(flags["write-steps"] ?? 0);
 const known = file ? JSON.parse(readFileSync(file)) : null;
 const counts = { known: 0, restarted: 0, slow: 0, write: 0, greet: 0, unknown: 0, longest: 0, errors: [], failed: [],
-  exhausted: [] };
+  exhausted: [], writes: {} };
 let stopping = false;
 process.stdin.on("end", () => { stopping = true; }).resume();
 
@@ -78,9 +79,11 @@ async function work(number) {
         name: writeSteps && (i + (number >> 1)) % 2 ? "program_write" : name,
         arguments: { steps: writeSteps || 1 + (i + number) % 4, line: name === "write" ? line : undefined } });
       counts[name]++;
+      if (name === "write") counts.writes[line] = result.isError ? { error: result.content[0].text } : {};
       if (result.isError && result.content[0].text.startsWith("Outcome unknown")) counts.unknown++;
       else if (result.content[0].text !== (name === "greet" ? "Hello, load" : "done")) recordError(counts.errors, since, `${name} of ${number}: ${result.content[0].text}`);
     } catch (error) {
+      if (name === "write" && !known) counts.writes[line] = { error: `${error}`, code: error.data?.status ?? error.code ?? 0 };
       recordError(name === "write" && !known ? counts.failed : counts.errors, since,
         `${new Date(since).toISOString()}: ${known ? known[(i * 7 + number) % known.length].params.name : name} of ${number}, session ${client.transport?.sessionId}, after ${Date.now() - since} ms: ${error} ${error.cause ?? ""}`);
     }

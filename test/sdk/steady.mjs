@@ -28,9 +28,10 @@ async function call(number, since) {
   const session = number % 2 === 0;
   const params = { name: number % 4 < 2 ? "read" : "write",
     arguments: { line: `${process.pid}-${number}`, steps: DURATIONS_MS[number % DURATIONS_MS.length] / 250 } };
-  const text = await (session ? withSession.callTool(params, undefined, options) : withoutSession.callTool(params, options))
-    .then((result) => result.content[0].text, (error) => `${error} ${error.cause ?? ""}`);
-  console.log(JSON.stringify({ tool: params.name, ...params.arguments, session, since, ms: Date.now() - since, text }));
+  const [text, code] = await (session ? withSession.callTool(params, undefined, options) : withoutSession.callTool(params, options))
+    .then((result) => [result.content[0].text], (error) => [`${error} ${error.cause ?? ""}`, error.data?.status ?? error.code ?? 0]);
+  console.log(JSON.stringify({ tool: params.name, ...params.arguments, session, since, ms: Date.now() - since, text,
+    error: text === "done" ? undefined : text, code }));
 }
 
 const calls = [];

@@ -27,8 +27,9 @@ async function work(worker, call) {
   for (let i = 0; !stopping; i++) {
     await sleep(2 * PAUSE_MS * Math.random());
     const tag = `${worker}-${i}`;
-    const text = await call(tag).then((result) => result.content[0].text, (error) => `${error} ${error.cause ?? ""}`);
-    console.log(JSON.stringify({ worker, tag, error: text === tag ? undefined : text }));
+    const [text, code] = await call(tag).then((result) => [result.content[0].text],
+      (error) => [`${error} ${error.cause ?? ""}`, error.data?.status ?? error.code ?? 0]);
+    console.log(JSON.stringify({ worker, tag, error: text === tag ? undefined : text, code }));
   }
 }
 

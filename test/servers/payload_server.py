@@ -3,6 +3,8 @@
 read, write   return `bytes` characters; only read is read-only
 hang          never responds
 stall         sends `bytes` characters of a response, and never the rest
+
+A call with the argument `ledger` first appends its `tag` to that file.
 """
 
 import json
@@ -21,7 +23,11 @@ def respond(request):
     if request["method"] != "tools/call":
         return head + json.dumps(RESULTS.get(request["method"], {})).encode() + b"}\n"
     name = request["params"]["name"]
-    text = head + b'{"content":[{"type":"text","text":"' + b"x" * request["params"]["arguments"].get("bytes", 0)
+    arguments = request["params"]["arguments"]
+    if "ledger" in arguments:
+        with open(arguments["ledger"], "a", encoding="utf-8") as ledger:
+            ledger.write(arguments["tag"] + "\n")
+    text = head + b'{"content":[{"type":"text","text":"' + b"x" * arguments.get("bytes", 0)
     return b"" if name == "hang" else text if name == "stall" else text + b'"}]}}\n'
 
 
