@@ -138,8 +138,9 @@ def test_resend_joins_before_limits(site, version):
         assert new.record()["outcome"] == "unknown"
         for mark in "first", None:
             reply = new.send(mark)
-            outcomes.check(reply, new.runs(), outcomes.DENIED)
+            outcomes.check(reply, new.runs(), outcomes.DENIED if mark else outcomes.UNMARKED)
             assert reply.status == 429
+            assert (WARNING in reply.text) == (mark is None)
             assert ("did not run" in reply.text) == (mark == "first")
         assert Call(user, "log").send("again").status == 429
     assert finished.runs() == 1

@@ -170,10 +170,12 @@ static bool permissions_may_have_changed(const struct mcp_request *request)
 static enum call_effect find_unmarked_effect(const struct mcp_request *request,
                                              unsigned http_status, int rpc_code)
 {
-	const bool depends_on_permissions = http_status != 429 && rpc_code != RPC_SESSION_NOT_FOUND;
+	const bool depends_on_permissions = rpc_code != RPC_SESSION_NOT_FOUND;
 	const bool lost_credential = http_status == 401 || http_status == 403;
+	/* Another node may have admitted an attempt that has not left its trace yet. */
+	const bool depends_on_node = http_status == 429 || http_status == 503;
 
-	if (request->marker_state != MARKER_ABSENT || http_status == 503 || lost_credential)
+	if (request->marker_state != MARKER_ABSENT || depends_on_node || lost_credential)
 		return EFFECT_UNPROVEN;
 	if (depends_on_permissions && permissions_may_have_changed(request))
 		return EFFECT_UNPROVEN;
