@@ -37,7 +37,9 @@ foreach name : ['conflict-compacted', 'conflict-short']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 240)
 endforeach
 test('kept revisions', sim_exe, args: ['--plan', files('kept/revisions.plan')], suite: kept_suite, timeout: 240)
-test('kept denials', sim_exe, args: ['--plan', files('kept/denials.plan'), '--seeds', '4'], suite: kept_suite, timeout: 240)
+foreach name : ['denials', 'denials-slow']
+  test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan'), '--seeds', '3'], suite: kept_suite, timeout: 240)
+endforeach
 test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],
   suite: kept_suite, timeout: 240)
