@@ -162,6 +162,22 @@ def test_failures(lab, name):
         assert text.startswith("Outcome unknown: ")
 
 
+@pytest.mark.parametrize("name", ["haproxy", "chart"])
+def test_resumption_without_nodes(lab, name):
+    """a resuming client is told to wait, because it would give up after an error"""
+    def resume():
+        with scene.connect() as connection:
+            connection.request("GET", "/mcp", headers={"Last-Event-ID": "80000001-1_.c7"})
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+
+    with behind(lab, name) as scene:
+        assert resume() == (200, scene.health)
+        for node in scene.nodes:
+            node.kill()
+        wait_until(lambda: resume() == (200, "id: 80000001-1_.c7\nretry: 1000\ndata: \n\n"), WAIT_TIMEOUT_S, "the client must wait")
+
+
 def test_request_too_large_to_resend(lab):
     """the status between HAProxy's stages does not reach the client"""
     with behind(lab, "haproxy") as scene:
