@@ -797,7 +797,7 @@ TEST(node_without_a_key_sends_the_client_elsewhere)
 	use_key(NULL);
 	resume_call();
 	assert_int_equal(fixture.abort_reason, ABORT_NODE_UNAVAILABLE);
-	assert_never_runs("try another node");
+	assert_never_runs("secrets_key_file");
 }
 
 TEST(request_of_a_removed_key_is_not_restarted)
