@@ -15,6 +15,7 @@ from gateway import ERLMCP, BridgedGateway, Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import PORT, Client, Tools
+from roaming_client import HEADERS
 from stdio_client import StdioClient
 from token_cluster import Cluster
 
@@ -170,6 +171,27 @@ def test_fenced_during_call():
                                          ((*WRITE_HEADERS[:2], "-H", "Mcp-Method: tools/list", *key), listing, False)]:
             status, _, text = curl_mcp(node, *headers, body=body)
             assert status == 503 and ("may have taken effect" in text) == is_warned, text
+
+
+@pytest.mark.partitions
+def test_fenced_during_sessionless_stream():
+    """a stream that cannot be resumed ends with a response, except for the bridge, which resends its call"""
+    request = json.loads(WRITE)
+    request["params"]["arguments"].update(gate="open", steps=2)
+    request["params"]["_meta"]["progressToken"] = 1
+    headers = dict(header.split(": ") for header in WRITE_HEADERS[1::2]) | HEADERS
+
+    def send(node, agent):
+        connection = lab.connect(lab.fabric.address(node.host), PORT)
+        connection.request("POST", "/mcp", json.dumps(request), headers | {"User-Agent": agent, "Idempotency-Key": agent})
+        return connection.getresponse()
+
+    with Tools(mode="bridge") as lab, lab.on_bridge():
+        node = lab.nodes[0]
+        plain, bridged = send(node, "other"), send(node, "erlmcp/0.6.0")
+        lab.cut([node], lab.others(node))
+        assert UNKNOWN in plain.read().decode()
+        assert '"result"' not in bridged.read().decode()
 
 
 @pytest.mark.partitions

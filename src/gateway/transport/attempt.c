@@ -75,11 +75,21 @@ static bool headers_allow_call(const struct mcp_request *request, const struct h
 	return method != NULL && http_text_equals(method, "tools/call");
 }
 
+static bool is_from_bridge(const struct http_head *head)
+{
+	static const char product[] = "erlmcp/";
+	const struct http_text *agent = http_header(head, "user-agent");
+
+	return agent != NULL && agent->len >= strlen(product) &&
+	       memcmp(agent->at, product, strlen(product)) == 0;
+}
+
 void attempt_read_headers(struct mcp_request *request, const struct http_head *head)
 {
 	const struct http_text *event_id = http_header(head, "last-event-id");
 
 	request->has_idempotency_key = http_header(head, MCP_IDEMPOTENCY_KEY) != NULL;
+	request->resends_streams = request->has_idempotency_key && is_from_bridge(head);
 	request->attempt = read_mark(head, request->has_idempotency_key);
 	request->content = CONTENT_OTHER;
 	if (head->method == HTTP_METHOD_POST && headers_allow_call(request, head))

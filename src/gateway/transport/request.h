@@ -226,8 +226,10 @@ struct mcp_request {
 	size_t body_len;
 	struct restart restart; /* if active, the request is a GET that is processed as a POST */
 	bool has_idempotency_key;
-	bool legacy_sse;     /* uses the HTTP+SSE transport of MCP 2024-11-05 */
-	bool has_session_id; /* session.id was given by the client */
+	bool resends_streams; /* its client sends it again, with the same key, if its stream is
+	                         closed */
+	bool legacy_sse;      /* uses the HTTP+SSE transport of MCP 2024-11-05 */
+	bool has_session_id;  /* session.id was given by the client */
 	/* The client's session. Its attributes are valid once it has been read and authorized. For
 	 * a sessionless request, they come from _meta, and the ID is derived from Idempotency-Key.
 	 */

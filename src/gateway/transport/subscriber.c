@@ -270,6 +270,8 @@ static bool closes_silently(const struct response *response, enum abort_reason r
 		return true;
 	if (reason == ABORT_RESEND || reason == ABORT_NOT_EXECUTED)
 		return false;
+	if (request->resends_streams && reason != ABORT_CANCELED)
+		return true;
 	return response_can_resume(response) || (request->is_read_only && request->sink == NULL);
 }
 
