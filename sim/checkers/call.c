@@ -269,7 +269,7 @@ static bool was_held_by_drain(const struct tool_call *t, const char *text)
 	const struct world *w = t->caller->world;
 	const int64_t since_us = w->now_us - NODE_WAIT_US;
 
-	if (strstr(text, "no node could take it") == NULL || t->started_us > since_us)
+	if (strstr(text, "no node could take the call") == NULL || t->started_us > since_us)
 		return false;
 	for (unsigned i = 0; i < w->n; i++) {
 		if (w->nodes[i].drain.phase != DRAIN_OFF && w->nodes[i].drain.since_us <= since_us)
@@ -295,6 +295,21 @@ void check_call_rejected(const struct tool_call *t, const struct sim_http_part *
 		check_outcome(&request, response->code, response->bytes);
 }
 
+/* Return true if a node without a quorum has ended a stream that its client cannot resume. */
+static bool lost_unresumable_stream(const struct tool_call *t, const char *text)
+{
+	if (t->caller->version != MCP_2026_07_28 || !t->streaming || called_tool(t)->read_only)
+		return false;
+	return strstr(text, status_text(ST_FENCED)) != NULL ||
+	       strstr(text, status_text(ST_NO_LEADER)) != NULL;
+}
+
+/* Once a tool is removed, a node cannot tell that a resent call of it was read-only. */
+static bool lost_its_tool(const struct tool_call *t, const char *text)
+{
+	return was_upstream_disrupted(t) && strstr(text, "Unknown tool") != NULL;
+}
+
 /* Check an error that the gateway generated for a call. */
 static void check_gateway_error(const struct tool_call *t, const char *text)
 {
@@ -308,7 +323,7 @@ static void check_gateway_error(const struct tool_call *t, const char *text)
 	w->stats.calls[SIM_CALL_UNKNOWN] += unknown;
 	if (strstr(text, "no response within") != NULL || strstr(text, "the timeout of") != NULL)
 		check_timed_out(t);
-	else if (unknown)
+	else if (unknown && !lost_unresumable_stream(t, text) && !lost_its_tool(t, text))
 		check_outcome_unknown(t);
 	else if (was_upstream_disrupted(t))
 		w->stats.calls[SIM_CALL_FAILED]++;
