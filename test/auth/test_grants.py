@@ -129,7 +129,9 @@ def test_unreachable_provider(site):
     assert site.users[0].call("notes_remember", word="a") == "a"
     site.notes.down = True
     site.notes.expire_access_tokens()
-    assert "Your account is still connected. The call did not run" in site.users[0].call("notes_remember", word="b")
+    text = site.users[0].call("notes_remember", word="b")
+    assert "Your account is still connected" in text
+    assert "The call did not run" in text
     site.notes.down = False
     wait_until(lambda: site.users[1].call("notes_whoami") == "alice", 30, "the token is refreshed")
     assert site.users[0].call("notes_remember", word="c") == "a c"
