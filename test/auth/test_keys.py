@@ -172,6 +172,7 @@ def test_public_endpoints_name_no_users():
         admin(node, "user", "block", user.name)
         assert user.post("tools/list").status == 403
         del stranger.headers["Authorization"]
+        wait_until(lambda: b'tool="remember"' in stranger.send("GET", path="/metrics").read(), 30, "the call is counted")
         responses = [stranger.send("GET", path=path) for path in ("/metrics", "/health", "/livez", "/readyz")]
         assert {response.status for response in responses} == {200}
         text = b"".join(response.read() for response in responses).decode()
