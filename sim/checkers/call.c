@@ -439,13 +439,6 @@ void check_call_not_stuck(const struct tool_call *t)
 		           t->number, n->name, idle_max_us / 1000);
 }
 
-static bool is_serving(const struct node *node)
-{
-	const enum cluster_state state = core_state(node->core);
-
-	return state == CLUSTER_SERVING || state == CLUSTER_DEGRADED;
-}
-
 /* Faults elsewhere in the cluster, even the loss of its quorum, do not stop this clock. It restarts
  * if the client connects again, so a fault that only closes the connection does not hide a hang. */
 void check_call_deadline(struct tool_call *t)
@@ -457,20 +450,11 @@ void check_call_deadline(struct tool_call *t)
 	const uint64_t attempt = waiting ? sim_http_live_attempt(&t->conn) : 0;
 	int64_t since_us;
 
-	if (attempt != t->watched_attempt) {
+	if (attempt != t->watched_attempt)
 		t->watched_us = w->now_us;
-		t->awaits_catch_up =
-		    attempt != 0 && core_state(t->conn.node->core) == CLUSTER_SYNCING;
-	}
 	t->watched_attempt = attempt;
 	if (attempt == 0)
 		return;
-	/* The wait for a node is a step with a limit of its own (doc/reference/timeouts.md). A node
-	 * that never catches up gets no more time. */
-	if (t->awaits_catch_up && is_serving(t->conn.node)) {
-		t->watched_us = w->now_us;
-		t->awaits_catch_up = false;
-	}
 	since_us = tools_ledger_entry(w, t->number)->active_us;
 	if (since_us < t->watched_us)
 		since_us = t->watched_us;

@@ -68,27 +68,26 @@ struct tool_call {
 	uint64_t number;                /* call number from tools_new_call() */
 	uint64_t id;                    /* JSON-RPC ID of the latest request */
 	int64_t started_us;
-	bool started_healthy;     /* result of check_all_nodes_healthy() at that time */
-	int64_t timeout_base_us;  /* start time plus any time the client spent offline */
-	int64_t last_input_us;    /* time of the latest elicitation, or else the start time */
-	int64_t ended_us;         /* when the final response arrived */
-	uint64_t previous_server; /* caller.servers for its upstream at the start */
-	char key[24];             /* Idempotency-Key, or empty if the client sends none */
-	bool resent;              /* the request has been sent again with that key */
-	bool succeeded;           /* the final response was the tool's result */
-	bool replayed;            /* the request has been sent again after that */
-	bool wants_task;          /* 2025-11-25: the request has the `task` parameter */
-	bool fetching;            /* 2025-11-25: the current request is tasks/result */
-	uint64_t watched_attempt; /* sim_http_live_attempt() at the last tick */
-	int64_t watched_us;       /* since when it has had that value */
-	bool awaits_catch_up;  /* that attempt reached a syncing node, which has not served since */
-	bool resuming;         /* the current request is a GET that resumes the stream */
-	bool streaming;        /* the response is an SSE stream */
-	bool ended;            /* the final response has arrived */
-	bool side_post_failed; /* a POST on side_conn was not accepted */
-	bool cancelled;        /* the client canceled the call */
-	bool input_ready;      /* 2026-07-28: an input response is ready for the task */
-	char input_name[32];   /* 2026-07-28: name of the last input request */
+	bool started_healthy;       /* result of check_all_nodes_healthy() at that time */
+	int64_t timeout_base_us;    /* start time plus any time the client spent offline */
+	int64_t last_input_us;      /* time of the latest elicitation, or else the start time */
+	int64_t ended_us;           /* when the final response arrived */
+	uint64_t previous_server;   /* caller.servers for its upstream at the start */
+	char key[24];               /* Idempotency-Key, or empty if the client sends none */
+	bool resent;                /* the request has been sent again with that key */
+	bool succeeded;             /* the final response was the tool's result */
+	bool replayed;              /* the request has been sent again after that */
+	bool wants_task;            /* 2025-11-25: the request has the `task` parameter */
+	bool fetching;              /* 2025-11-25: the current request is tasks/result */
+	uint64_t watched_attempt;   /* sim_http_live_attempt() at the last tick */
+	int64_t watched_us;         /* since when it has had that value */
+	bool resuming;              /* the current request is a GET that resumes the stream */
+	bool streaming;             /* the response is an SSE stream */
+	bool ended;                 /* the final response has arrived */
+	bool side_post_failed;      /* a POST on side_conn was not accepted */
+	bool cancelled;             /* the client canceled the call */
+	bool input_ready;           /* 2026-07-28: an input response is ready for the task */
+	char input_name[32];        /* 2026-07-28: name of the last input request */
 	const char *failure_reason; /* NULL unless the client gave up */
 	unsigned rejections;        /* consecutive failed attempts to resume */
 	unsigned elicitations;      /* number of elicitations received */
