@@ -32,24 +32,46 @@ def machine():
         models = [line.split(":", 1)[1].strip() for line in file if line.startswith("model name")]
     with open("/proc/meminfo", encoding="ascii") as file:
         memory = int(file.readline().split()[1])
-    source = subprocess.run(["df", "--output=fstype", tempfile.gettempdir()], capture_output=True,
-                            text=True, check=False).stdout.split()
-    return {"cpus": len(models), "cpu": models[0], "memory_gib": round(memory / 2**20, 1),
-            "kernel": platform.release(), "file_system": source[-1] if source else "?"}
+    source = subprocess.run(
+        ["df", "--output=fstype", tempfile.gettempdir()],
+        capture_output=True,
+        text=True,
+        check=False,
+    ).stdout.split()
+    return {
+        "cpus": len(models),
+        "cpu": models[0],
+        "memory_gib": round(memory / 2**20, 1),
+        "kernel": platform.release(),
+        "file_system": source[-1] if source else "?",
+    }
 
 
 def probe(program, seconds):
     """One round trip between two hosts of the lab, and one durable write on its disk."""
     net = fabric.Bridge(2)
-    echo = subprocess.Popen(net.command(1, program, "--echo", net.address(1), str(ECHO_PORT)),
-                            preexec_fn=fabric.die_with_parent)
+    echo = subprocess.Popen(
+        net.command(1, program, "--echo", net.address(1), str(ECHO_PORT)),
+        preexec_fn=fabric.die_with_parent,
+    )
     try:
         time.sleep(0.3)
         with tempfile.TemporaryDirectory(prefix="erlmcp-bench-") as directory:
             done = subprocess.run(
-                net.command(0, program, "--seconds", str(seconds), "--probe", directory,
-                            net.address(1), str(ECHO_PORT)),
-                capture_output=True, text=True, check=True)
+                net.command(
+                    0,
+                    program,
+                    "--seconds",
+                    str(seconds),
+                    "--probe",
+                    directory,
+                    net.address(1),
+                    str(ECHO_PORT),
+                ),
+                capture_output=True,
+                text=True,
+                check=True,
+            )
         return json.loads(done.stdout)
     finally:
         echo.kill()
@@ -74,13 +96,27 @@ def measure(system, options, program, round_number):
         for clients in options.clients:
             if system.name == Shared.name and clients <= 16:
                 continue
-            run = load(system, program, clients, "--reads", str(WORKLOADS[workload]),
-                       "--seconds", str(options.seconds), "--warm-up", str(options.warm_up),
-                       "--prefix", f"r{round_number}")
+            run = load(
+                system,
+                program,
+                clients,
+                "--reads",
+                str(WORKLOADS[workload]),
+                "--seconds",
+                str(options.seconds),
+                "--warm-up",
+                str(options.warm_up),
+                "--prefix",
+                f"r{round_number}",
+            )
             run.update(system=system.name, workload=workload, round=round_number)
             runs.append(run)
-            print(f"round {round_number} {system.name:24} {workload:5} {clients:4} clients: "
-                  f"{run['per_s']:9.0f}/s", file=sys.stderr, flush=True)
+            print(
+                f"round {round_number} {system.name:24} {workload:5} {clients:4} clients: "
+                f"{run['per_s']:9.0f}/s",
+                file=sys.stderr,
+                flush=True,
+            )
     return runs
 
 
@@ -103,10 +139,13 @@ def main():
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=3)
     parser.add_argument("--warm-up", type=float, default=2)
-    parser.add_argument("--clients", type=lambda s: [int(n) for n in s.split(",")],
-                        default=[1, 16, 64, 256])
+    parser.add_argument(
+        "--clients", type=lambda s: [int(n) for n in s.split(",")], default=[1, 16, 64, 256]
+    )
     parser.add_argument("--workloads", type=lambda s: s.split(","), default=list(WORKLOADS))
-    parser.add_argument("--systems", type=lambda s: s.split(","), default=["etcd", "redis", "erlmcp"])
+    parser.add_argument(
+        "--systems", type=lambda s: s.split(","), default=["etcd", "redis", "erlmcp"]
+    )
     parser.add_argument("--out", default=None, help="directory of results.json and the plots")
     options = parser.parse_args()
     options.build = build_directory(options.build)
@@ -114,9 +153,16 @@ def main():
     if reason:
         sys.exit(f"bench: network namespaces are needed: {reason}")
     program = os.path.join(options.build, "bench", "erlmcp-bench")
-    result = {"machine": machine(), "seconds": options.seconds, "warm_up": options.warm_up,
-              "rounds": options.rounds, "systems": {}, "probes": [], "runs": [],
-              "load_average": os.getloadavg()[0]}
+    result = {
+        "machine": machine(),
+        "seconds": options.seconds,
+        "warm_up": options.warm_up,
+        "rounds": options.rounds,
+        "systems": {},
+        "probes": [],
+        "runs": [],
+        "load_average": os.getloadavg()[0],
+    }
     for number in range(1, options.rounds + 1):
         result["probes"].append(probe(program, 1))
         shift = (number - 1) % len(options.systems)

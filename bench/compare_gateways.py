@@ -41,8 +41,12 @@ HEAVY_S = 200  # spans two snapshots of the full state, which follow up to 1 GiB
 WARM_UP_SHARE = 0.2
 JIT_WARM_UP_S = 6
 # The nodes share their processors with the load, and a stall must not fence them. Heartbeats keep their rate.
-SLOW_DETECTION = {"ERLMCP_DETECTION_MS": "3000", "ERLMCP_ELECTION_MS": "3000", "ERLMCP_ELECTION_MAX_MS": "3000",
-                  "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000"}
+SLOW_DETECTION = {
+    "ERLMCP_DETECTION_MS": "3000",
+    "ERLMCP_ELECTION_MS": "3000",
+    "ERLMCP_ELECTION_MAX_MS": "3000",
+    "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000",
+}
 HAPROXY_CONFIG = """defaults
     mode http
     timeout connect 5s
@@ -80,24 +84,51 @@ class Proxy(Servers):
         if name == "haproxy":
             self.start_haproxy(address)
         elif name == "supergateway":
-            self.start_node("dist/index.js", "--stdio", shlex.join(["exec", program, "--mcp-upstream"]), "--stateful",
-                            "--outputTransport", "streamableHttp", "--port", str(MCP_PORT), "--logLevel", "none")
+            self.start_node(
+                "dist/index.js",
+                "--stdio",
+                shlex.join(["exec", program, "--mcp-upstream"]),
+                "--stateful",
+                "--outputTransport",
+                "streamableHttp",
+                "--port",
+                str(MCP_PORT),
+                "--logLevel",
+                "none",
+            )
         elif name == "mcp-proxy":
-            self.start_node("dist/bin/mcp-proxy.mjs", "--host", address, "--port", str(MCP_PORT), "--server", "stream",
-                            "--", program, "--mcp-upstream")
+            self.start_node(
+                "dist/bin/mcp-proxy.mjs",
+                "--host",
+                address,
+                "--port",
+                str(MCP_PORT),
+                "--server",
+                "stream",
+                "--",
+                program,
+                "--mcp-upstream",
+            )
 
     def start_haproxy(self, address):
         path = os.path.join(self.directory, "haproxy.cfg")
         with open(path, "w", encoding="ascii") as file:
-            file.write(HAPROXY_CONFIG.format(address=address, port=MCP_PORT,
-                                             upstream=f"{self.fabric.address(0)}:{UPSTREAM_PORT}"))
+            file.write(
+                HAPROXY_CONFIG.format(
+                    address=address,
+                    port=MCP_PORT,
+                    upstream=f"{self.fabric.address(0)}:{UPSTREAM_PORT}",
+                )
+            )
         self.gateway = self.spawn(1, "haproxy", "-db", "-f", path)
 
     def start_node(self, script, *arguments):
         node = glob.glob(os.path.join(NODE_MODULES, "node-linux-*", "bin", "node"))
         if not node:
             sys.exit(f"bench: {self.name} is not installed: run tools/deps/node.sh bench/mcp")
-        self.gateway = self.spawn(1, node[0], os.path.join(NODE_MODULES, self.name, script), *arguments)
+        self.gateway = self.spawn(
+            1, node[0], os.path.join(NODE_MODULES, self.name, script), *arguments
+        )
 
     def version(self):
         if self.name == "haproxy":
@@ -120,10 +151,25 @@ def secured_settings(directory):
     """All clients share one key, so the limits for a user are raised."""
     rules = os.path.join(directory, "rules.json")
     with open(rules, "w", encoding="utf-8") as file:
-        json.dump({"rules": [*({"groups": [f"team{number}"], "upstreams": [f"other{number}"]} for number in range(20)),
-                             {"groups": ["dev"], "upstreams": ["bench"], "tools": ["re*", "wr*", "locate"]}]}, file)
-    return {"tls": True, "audit": True, **team.SETTINGS, "ERLMCP_MCP_RULES_FILE": rules,
-            "ERLMCP_PRINCIPAL_RATE_MAX": "1000000"}
+        json.dump(
+            {
+                "rules": [
+                    *(
+                        {"groups": [f"team{number}"], "upstreams": [f"other{number}"]}
+                        for number in range(20)
+                    ),
+                    {"groups": ["dev"], "upstreams": ["bench"], "tools": ["re*", "wr*", "locate"]},
+                ]
+            },
+            file,
+        )
+    return {
+        "tls": True,
+        "audit": True,
+        **team.SETTINGS,
+        "ERLMCP_MCP_RULES_FILE": rules,
+        "ERLMCP_PRINCIPAL_RATE_MAX": "1000000",
+    }
 
 
 def write_key_file(directory):
@@ -148,20 +194,40 @@ class Cluster(Erlmcp):
     def __init__(self, build, transport, program, secured=False, encrypted=False):
         self.resources = contextlib.ExitStack()
         address = fabric.NET + str(fabric.OBSERVER)
-        upstream = ({"command": program, "args": ["--mcp-upstream"]} if transport == "stdio"
-                    else {"url": f"http://{address}:{UPSTREAM_PORT}/mcp", "type": "http"})
-        path = os.path.join(self.resources.enter_context(tempfile.TemporaryDirectory()), "servers.json")
+        upstream = (
+            {"command": program, "args": ["--mcp-upstream"]}
+            if transport == "stdio"
+            else {"url": f"http://{address}:{UPSTREAM_PORT}/mcp", "type": "http"}
+        )
+        path = os.path.join(
+            self.resources.enter_context(tempfile.TemporaryDirectory()), "servers.json"
+        )
         with open(path, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"bench": {**upstream, "prefix": ""}}}, file)
-        access = secured_settings(os.path.dirname(path)) if secured else {"ERLMCP_MCP_ALLOW_ANONYMOUS": "true"}
+        access = (
+            secured_settings(os.path.dirname(path))
+            if secured
+            else {"ERLMCP_MCP_ALLOW_ANONYMOUS": "true"}
+        )
         if encrypted:
             access["ERLMCP_SECRETS_KEY_FILE"] = write_key_file(os.path.dirname(path))
-        super().__init__(NODES, build, ERLMCP_MCP_SERVERS_FILE=path, no_proxy="*", **SLOW_DETECTION, **access)
+        super().__init__(
+            NODES, build, ERLMCP_MCP_SERVERS_FILE=path, no_proxy="*", **SLOW_DETECTION, **access
+        )
         if secured:
-            self.options += ("--tls", self.lab.authority.ca_file, "--token", team.create_key(self.leader, "bench", groups="dev"))
+            self.options += (
+                "--tls",
+                self.lab.authority.ca_file,
+                "--token",
+                team.create_key(self.leader, "bench", groups="dev"),
+            )
         if transport == "http":
-            process = self.resources.enter_context(subprocess.Popen(
-                self.observer(*http_upstream_command(program, address)), preexec_fn=fabric.die_with_parent))
+            process = self.resources.enter_context(
+                subprocess.Popen(
+                    self.observer(*http_upstream_command(program, address)),
+                    preexec_fn=fabric.die_with_parent,
+                )
+            )
             self.resources.callback(process.kill)
 
     def target(self):
@@ -175,17 +241,33 @@ class Cluster(Erlmcp):
 def run_cell(system, program, cell, seconds):
     """Return the measurements of one cell, or the load generator's message if it fails."""
     warm_up = seconds * WARM_UP_SHARE
-    arguments = ["--reads", "100", "--tool", cell.tool, "--rate", str(cell.rate),
-                 "--arguments", json.dumps({"size": cell.size, "delay_ms": cell.delay_ms}),
-                 "--result-bytes", str(cell.size), "--seconds", str(seconds), "--warm-up", str(warm_up),
-                 "--min-requests", str(max(MIN_REQUESTS, cell.clients))]
+    arguments = [
+        "--reads",
+        "100",
+        "--tool",
+        cell.tool,
+        "--rate",
+        str(cell.rate),
+        "--arguments",
+        json.dumps({"size": cell.size, "delay_ms": cell.delay_ms}),
+        "--result-bytes",
+        str(cell.size),
+        "--seconds",
+        str(seconds),
+        "--warm-up",
+        str(warm_up),
+        "--min-requests",
+        str(max(MIN_REQUESTS, cell.clients)),
+    ]
     sessions = cell.clients
     if isinstance(system, Cluster):
         arguments += ["--route", cell.path if cell.path in ROUTES else "round-robin"]
         if sessions == 1:  # One session per node, so that the result covers every owner.
             sessions = NODES
             arguments.append("--take-turns")
-    timeout = 2 * (seconds + warm_up) + CELL_TIMEOUT_S  # a system that cannot sustain the rate has a backlog to serve
+    timeout = (
+        2 * (seconds + warm_up) + CELL_TIMEOUT_S
+    )  # a system that cannot sustain the rate has a backlog to serve
     try:
         done = load(system, program, sessions, *arguments, timeout=timeout)
     except subprocess.TimeoutExpired:
@@ -194,8 +276,16 @@ def run_cell(system, program, cell, seconds):
         return {"failure": str(failure).rpartition("erlmcp-bench: ")[2]}
     if done["read"]["n"] == 0:
         return {"failure": "every call failed: " + ", ".join(done["reasons"])}
-    return {"calls": done["read"]["n"], "p50_us": done["read"]["p50_us"], "p99_us": done["read"]["p99_us"],
-            **{key: done[key] for key in ("per_s", "cpu_us", "disk_bytes", "rss_max", "errors", "reasons") if key in done}}
+    return {
+        "calls": done["read"]["n"],
+        "p50_us": done["read"]["p50_us"],
+        "p99_us": done["read"]["p99_us"],
+        **{
+            key: done[key]
+            for key in ("per_s", "cpu_us", "disk_bytes", "rss_max", "errors", "reasons")
+            if key in done
+        },
+    }
 
 
 def warm_up_system(system, program, cell):
@@ -207,6 +297,7 @@ def warm_up_system(system, program, cell):
         if last["failure"]:
             time.sleep(0.1)
         return not last["failure"]
+
     try:
         wait_until(responds, 60, f"{cell.path} serves a call")
     except AssertionError as timeout:
@@ -241,11 +332,19 @@ def start_system(transport, path, options, versions):
     with tempfile.TemporaryDirectory() as build:
         if path == "baseline":  # The lab finds its programs in BUILD/src/cmd.
             os.mkdir(os.path.join(build, "src"))
-            os.symlink(os.path.dirname(os.path.abspath(options.baseline)), os.path.join(build, "src", "cmd"))
+            os.symlink(
+                os.path.dirname(os.path.abspath(options.baseline)),
+                os.path.join(build, "src", "cmd"),
+            )
             system = Cluster(build, transport, options.program)
         elif path in (*ROUTES, "secured", "encrypted"):
-            system = Cluster(options.build, transport, options.program, secured=path == "secured",
-                             encrypted=path == "encrypted")
+            system = Cluster(
+                options.build,
+                transport,
+                options.program,
+                secured=path == "secured",
+                encrypted=path == "encrypted",
+            )
         else:
             system = Proxy(path, transport, options.program)
         with system:
@@ -256,11 +355,15 @@ def start_system(transport, path, options, versions):
 
 def measure_round(options, result, reverse):
     """Start each system in turn. Alternating the order cancels a drift in the machine's speed."""
+
     def system_of(cell):
         return cell.transport, ROUTES[0] if cell.path in ROUTES else cell.path
 
-    selected = sorted((cell for suite in options.suites for cell in SUITES[suite] if cell.path in options.paths),
-                      key=system_of, reverse=reverse)
+    selected = sorted(
+        (cell for suite in options.suites for cell in SUITES[suite] if cell.path in options.paths),
+        key=system_of,
+        reverse=reverse,
+    )
     for (transport, path), group in itertools.groupby(selected, system_of):
         cells = list(group)
         while cells:  # A failed cell must not affect later ones, so the system is restarted.
@@ -270,38 +373,62 @@ def measure_round(options, result, reverse):
 
 def subset_of(choices):
     """Return an argparse type for a comma-separated subset of choices."""
+
     def parse(text):
         if not set(text.split(",")) <= set(choices):
             raise argparse.ArgumentTypeError("expected some of " + ",".join(choices))
         return text.split(",")
+
     return parse
 
 
 def parse_options():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--build", help="build directory (default: build/release)")
     parser.add_argument("--out", default="build/bench", help="output directory")
-    parser.add_argument("--quick", action="store_true",
-                        help="one round of the typical suite (three minutes), too short to include large snapshots")
+    parser.add_argument(
+        "--quick",
+        action="store_true",
+        help="one round of the typical suite (three minutes), too short to include large snapshots",
+    )
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, help="duration of every cell")
-    parser.add_argument("--baseline", metavar="ERLMCP",
-                        help="also measure this erlmcp binary; erlmcp-admin must be next to it")
-    parser.add_argument("--publish", action="store_true", help="update the tables and the plot in doc/ for the suites that were run")
-    parser.add_argument("--report", metavar="JSON", help="format the results of an earlier run instead of measuring")
+    parser.add_argument(
+        "--baseline",
+        metavar="ERLMCP",
+        help="also measure this erlmcp binary; erlmcp-admin must be next to it",
+    )
+    parser.add_argument(
+        "--publish",
+        action="store_true",
+        help="update the tables and the plot in doc/ for the suites that were run",
+    )
+    parser.add_argument(
+        "--report", metavar="JSON", help="format the results of an earlier run instead of measuring"
+    )
     for name, choices in (("suites", SUITES), ("paths", PATHS)):
-        parser.add_argument("--" + name, type=subset_of(choices), default=list(choices), metavar=",".join(choices))
+        parser.add_argument(
+            "--" + name, type=subset_of(choices), default=list(choices), metavar=",".join(choices)
+        )
     options = parser.parse_args()
     if options.quick and options.publish:
-        parser.error("--quick understates disk writes: publish with --rounds 1 --suites typical instead")
+        parser.error(
+            "--quick understates disk writes: publish with --rounds 1 --suites typical instead"
+        )
     if options.quick:
         options.rounds, options.suites = 1, ["typical"]
     options.paths = [path for path in options.paths if path != "baseline" or options.baseline]
     options.build = build_directory(options.build)
     options.program = os.path.join(options.build, "bench", "erlmcp-bench")
-    if options.baseline and not all(os.access(os.path.join(os.path.dirname(options.baseline), name), os.X_OK)
-                                    for name in ("erlmcp", "erlmcp-admin")):
-        parser.error(f"--baseline {options.baseline}: its directory must contain erlmcp and erlmcp-admin")
+    if options.baseline and not all(
+        os.access(os.path.join(os.path.dirname(options.baseline), name), os.X_OK)
+        for name in ("erlmcp", "erlmcp-admin")
+    ):
+        parser.error(
+            f"--baseline {options.baseline}: its directory must contain erlmcp and erlmcp-admin"
+        )
     return options
 
 
@@ -309,8 +436,13 @@ def measure(options, json_path):
     reason = fabric.why_no_namespaces()
     if reason:
         sys.exit(f"bench: network namespaces are needed: {reason}")
-    result = {"machine": machine(), "load_average": os.getloadavg()[0], "versions": {}, "cells": [],
-              "rounds": options.rounds}
+    result = {
+        "machine": machine(),
+        "load_average": os.getloadavg()[0],
+        "versions": {},
+        "cells": [],
+        "rounds": options.rounds,
+    }
     try:
         for number in range(options.rounds):
             measure_round(options, result, reverse=number % 2 == 1)

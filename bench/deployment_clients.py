@@ -24,12 +24,17 @@ class User:
 
     def __init__(self, server, key):
         self.server = server
-        self.headers = {"Authorization": f"Bearer {key}", "Content-Type": "application/json",
-                        "Accept": "application/json, text/event-stream"}
+        self.headers = {
+            "Authorization": f"Bearer {key}",
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+        }
         self.ids = itertools.count(1)
 
     async def post(self, content, **message):
-        return await self.server.request("POST", "/mcp", self.headers, json.dumps({"jsonrpc": "2.0", **message}), content)
+        return await self.server.request(
+            "POST", "/mcp", self.headers, json.dumps({"jsonrpc": "2.0", **message}), content
+        )
 
     async def open_session(self):
         """Replace the session, and make the first calls, which open connections and the upstream's session."""
@@ -37,12 +42,24 @@ class User:
             await self.server.request("DELETE", "/mcp", self.headers, "", bytearray())
             del self.headers["Mcp-Session-Id"]
         content = bytearray()
-        status, headers = await self.post(content, id=0, method="initialize", params={
-            "protocolVersion": VERSION, "capabilities": {}, "clientInfo": {"name": "deployment", "version": "1"}})
+        status, headers = await self.post(
+            content,
+            id=0,
+            method="initialize",
+            params={
+                "protocolVersion": VERSION,
+                "capabilities": {},
+                "clientInfo": {"name": "deployment", "version": "1"},
+            },
+        )
         assert status == 200, f"cannot open a session: {status} {content.decode()}"
-        self.headers.update({"Mcp-Session-Id": headers["mcp-session-id"], "Mcp-Protocol-Version": VERSION})
+        self.headers.update(
+            {"Mcp-Session-Id": headers["mcp-session-id"], "Mcp-Protocol-Version": VERSION}
+        )
         await self.post(content, method="notifications/initialized")
-        for outcome, detail, _ in await asyncio.gather(*(self.call("read", "first", {}) for _ in range(CONNECTIONS))):
+        for outcome, detail, _ in await asyncio.gather(
+            *(self.call("read", "first", {}) for _ in range(CONNECTIONS))
+        ):
             assert outcome == "ok", f"the first call of a session failed: {detail}"
 
     async def call(self, tool, token, arguments):
@@ -53,10 +70,16 @@ class User:
             content, status = bytearray(), None
             with contextlib.suppress(*BROKEN):
                 if last_event:
-                    status, _ = await self.server.request("GET", "/mcp", {**self.headers, "Last-Event-ID": last_event}, "", content)
+                    status, _ = await self.server.request(
+                        "GET", "/mcp", {**self.headers, "Last-Event-ID": last_event}, "", content
+                    )
                 else:
-                    status, _ = await self.post(content, id=request_id, method="tools/call",
-                                                params={"name": tool, "arguments": {"token": token, **arguments}})
+                    status, _ = await self.post(
+                        content,
+                        id=request_id,
+                        method="tools/call",
+                        params={"name": tool, "arguments": {"token": token, **arguments}},
+                    )
             response, event, delay_s = parse_response(content)
             reply = reply_of(status, content, request_id, bool(last_event))
             if response and status in (None, 200):
@@ -67,7 +90,12 @@ class User:
             if not last_event:
                 break
             await asyncio.sleep(retry_s or 1)
-        return "error", ("cannot resume: " if last_event else "") + (f"HTTP {status}" if status else "the connection was closed"), reply
+        return (
+            "error",
+            ("cannot resume: " if last_event else "")
+            + (f"HTTP {status}" if status else "the connection was closed"),
+            reply,
+        )
 
 
 class Load:
@@ -84,12 +112,16 @@ class Load:
 
     async def open_sessions(self):
         for first in range(0, len(self.users), OPENING_MAX):
-            await asyncio.gather(*(user.open_session() for user in self.users[first:first + OPENING_MAX]))
+            await asyncio.gather(
+                *(user.open_session() for user in self.users[first : first + OPENING_MAX])
+            )
 
     @staticmethod
     async def send(user, call):
         try:
-            call.outcome, call.detail, call.reply = await asyncio.wait_for(user.call(call.tool, call.token, ARGUMENTS), CALL_MAX_S)
+            call.outcome, call.detail, call.reply = await asyncio.wait_for(
+                user.call(call.tool, call.token, ARGUMENTS), CALL_MAX_S
+            )
         except asyncio.TimeoutError:
             call.outcome, call.detail = "error", f"no response within {CALL_MAX_S} s"
         call.until = boottime()
@@ -100,7 +132,9 @@ class Load:
         first, tasks, due = len(self.calls), [], boottime()
         while not scenario.done():
             due += self.random.expovariate(self.rate)
-            user, call = self.random.choice(self.users), Call(self.random.choice(TOOLS), uuid.uuid4().hex, None, due)
+            user, call = self.random.choice(self.users), Call(
+                self.random.choice(TOOLS), uuid.uuid4().hex, None, due
+            )
             if due > boottime():
                 await asyncio.sleep(due - boottime())
             self.calls.append(call)

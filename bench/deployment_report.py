@@ -16,8 +16,16 @@ TRIALS_MIN = 3
 
 
 def records(calls):
-    return [{"tool": call.tool, "due": round(call.since, 4), "ms": round(1000 * (call.until - call.since), 3),
-             "outcome": call.outcome, "detail": call.detail} for call in calls]
+    return [
+        {
+            "tool": call.tool,
+            "due": round(call.since, 4),
+            "ms": round(1000 * (call.until - call.since), 3),
+            "outcome": call.outcome,
+            "detail": call.detail,
+        }
+        for call in calls
+    ]
 
 
 def percentile(values, share):
@@ -30,13 +38,25 @@ def latencies(rounds, path, tool):
 
 
 def added(rounds, tool, share):
-    return percentile(latencies(rounds, "gateway", tool), share) - percentile(latencies(rounds, "direct", tool), share)
+    return percentile(latencies(rounds, "gateway", tool), share) - percentile(
+        latencies(rounds, "direct", tool), share
+    )
 
 
 def error_lines(calls):
-    errors = collections.Counter(f"{TOOLS[call['tool']]}: {call['detail'].partition('. ')[0][:120]}"
-                                 for call in calls if call["outcome"] == "error")
-    return table(["Failed calls", "Error"], [[number(count), text] for text, count in errors.most_common()]) if errors else []
+    errors = collections.Counter(
+        f"{TOOLS[call['tool']]}: {call['detail'].partition('. ')[0][:120]}"
+        for call in calls
+        if call["outcome"] == "error"
+    )
+    return (
+        table(
+            ["Failed calls", "Error"],
+            [[number(count), text] for text, count in errors.most_common()],
+        )
+        if errors
+        else []
+    )
 
 
 def latency_lines(result):
@@ -44,70 +64,142 @@ def latency_lines(result):
     for tool, title in TOOLS.items():
         rows.append([title.capitalize(), number(len(latencies(rounds, "gateway", tool)))])
         for share in (0.5, 0.99):
-            rows[-1] += [*(number(percentile(latencies(rounds, path, tool), share), 1) for path in ("direct", "gateway")),
-                         f"**{number(added(rounds, tool, share), 1)}**"]
+            rows[-1] += [
+                *(
+                    number(percentile(latencies(rounds, path, tool), share), 1)
+                    for path in ("direct", "gateway")
+                ),
+                f"**{number(added(rounds, tool, share), 1)}**",
+            ]
         medians = [added([each], tool, 0.5) for each in rounds]
         ranges.append(f"{min(medians):.1f} to {max(medians):.1f} ms for {title} calls")
     calls = [call for each in rounds for path in each.values() for call in path]
-    return ["### Added latency", "", *paragraph(
-        f"Times are in milliseconds, from {len(rounds)} rounds of {result['seconds']:g} s on each path."),
-        *table(["Tool", "Calls", "Direct median", "Gateway median", "Added", "Direct p99", "Gateway p99", "Added"], rows),
-        *paragraph(f"In individual rounds, the added median was {' and '.join(ranges)}. Calls that did not succeed: "
-                   f"{sum(call['outcome'] != 'ok' for call in calls)}. Nodes that were fenced: {result['fenced']}."),
-        *error_lines(calls)]
+    return [
+        "### Added latency",
+        "",
+        *paragraph(
+            f"Times are in milliseconds, from {len(rounds)} rounds of {result['seconds']:g} s on each path."
+        ),
+        *table(
+            [
+                "Tool",
+                "Calls",
+                "Direct median",
+                "Gateway median",
+                "Added",
+                "Direct p99",
+                "Gateway p99",
+                "Added",
+            ],
+            rows,
+        ),
+        *paragraph(
+            f"In individual rounds, the added median was {' and '.join(ranges)}. Calls that did not succeed: "
+            f"{sum(call['outcome'] != 'ok' for call in calls)}. Nodes that were fenced: {result['fenced']}."
+        ),
+        *error_lines(calls),
+    ]
 
 
 def fault_row(result, fault, tool):
-    calls = [call for trial in result["trials"] if trial["fault"] == fault for call in trial["calls"] if call["tool"] == tool]
+    calls = [
+        call
+        for trial in result["trials"]
+        if trial["fault"] == fault
+        for call in trial["calls"]
+        if call["tool"] == tool
+    ]
     outcomes = collections.Counter(call["outcome"] for call in calls)
     delays = [call["ms"] - result["delay_ms"] for call in calls if call["outcome"] == "ok"]
     delayed = [delay for delay in delays if delay > DELAYED_MS]
     waits = [call["ms"] for call in calls if call["outcome"] != "ok"]
-    return [FAULTS[fault], TOOLS[tool].capitalize(), number(len(calls)), number(outcomes["ok"]), number(outcomes["unknown"]),
-            number(len(calls) - outcomes["ok"] - outcomes["unknown"]), number(len(delayed)),
-            f"{number(statistics.median(delayed))} / {number(max(delayed))}" if delayed else "-",
-            number(max(waits)) if waits else "-"]
+    return [
+        FAULTS[fault],
+        TOOLS[tool].capitalize(),
+        number(len(calls)),
+        number(outcomes["ok"]),
+        number(outcomes["unknown"]),
+        number(len(calls) - outcomes["ok"] - outcomes["unknown"]),
+        number(len(delayed)),
+        f"{number(statistics.median(delayed))} / {number(max(delayed))}" if delayed else "-",
+        number(max(waits)) if waits else "-",
+    ]
 
 
 def fault_lines(result):
     if not result["trials"]:
         return []
-    return ["### Losing the leader", "", *paragraph(
-        f"Each fault lasted {result['fault_s']} s, and the counts are totals of its {len(result['trials']) // len(FAULTS)} trials. "
-        f"A delayed call succeeded, but took over {DELAYED_MS} ms longer than the tool; its delay is that extra time, given as "
-        "median / maximum. The last column is the longest that a client waited for an unknown outcome or an error."),
-        *table(["Leader", "Tool", "Calls", "Succeeded", "Outcome unknown", "Failed", "Delayed", "Delay, ms", "Longest wait, ms"],
-               [fault_row(result, fault, tool) for fault in FAULTS for tool in TOOLS]),
-        *error_lines(call for trial in result["trials"] for call in trial["calls"])]
+    return [
+        "### Losing the leader",
+        "",
+        *paragraph(
+            f"Each fault lasted {result['fault_s']} s, and the counts are totals of its {len(result['trials']) // len(FAULTS)} trials. "
+            f"A delayed call succeeded, but took over {DELAYED_MS} ms longer than the tool; its delay is that extra time, given as "
+            "median / maximum. The last column is the longest that a client waited for an unknown outcome or an error."
+        ),
+        *table(
+            [
+                "Leader",
+                "Tool",
+                "Calls",
+                "Succeeded",
+                "Outcome unknown",
+                "Failed",
+                "Delayed",
+                "Delay, ms",
+                "Longest wait, ms",
+            ],
+            [fault_row(result, fault, tool) for fault in FAULTS for tool in TOOLS],
+        ),
+        *error_lines(call for trial in result["trials"] for call in trial["calls"]),
+    ]
 
 
 def safety_lines(result):
     kinds = collections.Counter(kind for kind, _ in result["violations"])
-    return paragraph(f"In the whole run, the upstream executed {number(result['executions'])} mutating calls for the gateway. "
-                     f"Calls that ran twice: {kinds['duplicate']}. Calls that succeeded without running: {kinds['lost']}. "
-                     f"Calls that received another call's result: {kinds['wrong']}. "
-                     f"Calls that failed, other than with an unknown outcome, although they ran: {result['failed_but_ran']}.")
+    return paragraph(
+        f"In the whole run, the upstream executed {number(result['executions'])} mutating calls for the gateway. "
+        f"Calls that ran twice: {kinds['duplicate']}. Calls that succeeded without running: {kinds['lost']}. "
+        f"Calls that received another call's result: {kinds['wrong']}. "
+        f"Calls that failed, other than with an unknown outcome, although they ran: {result['failed_but_ran']}."
+    )
 
 
 def condition_lines(result):
     host = result["machine"]
-    return ["### Conditions", "", *paragraph(
-        f"Measured on {result['date']} with erlmcp {result['version']} and HAProxy {result['haproxy']}. The three nodes, HAProxy, "
-        f"the clients and the upstream shared one machine with {host['cpus']} processors ({host['cpu']}) and one "
-        f"{host['file_system']} disk, at an initial load average of {result['load_average']:.1f}. The nodes had the default "
-        f"timeouts, TLS, API keys, {result['rules']} access rules, a secrets key and an audit log. {result['users']} users made "
-        f"{result['rate']} calls per second in total, half of them mutating. The tool took {result['delay_ms']} ms and returned "
-        f"{result['size'] / 1000:g} kB.")]
+    return [
+        "### Conditions",
+        "",
+        *paragraph(
+            f"Measured on {result['date']} with erlmcp {result['version']} and HAProxy {result['haproxy']}. The three nodes, HAProxy, "
+            f"the clients and the upstream shared one machine with {host['cpus']} processors ({host['cpu']}) and one "
+            f"{host['file_system']} disk, at an initial load average of {result['load_average']:.1f}. The nodes had the default "
+            f"timeouts, TLS, API keys, {result['rules']} access rules, a secrets key and an audit log. {result['users']} users made "
+            f"{result['rate']} calls per second in total, half of them mutating. The tool took {result['delay_ms']} ms and returned "
+            f"{result['size'] / 1000:g} kB."
+        ),
+    ]
 
 
 def markdown(result):
-    return "\n".join(latency_lines(result) + fault_lines(result) + safety_lines(result) + condition_lines(result))
+    return "\n".join(
+        latency_lines(result) + fault_lines(result) + safety_lines(result) + condition_lines(result)
+    )
 
 
 def publish(result, page):
     calls = min(len(latencies(result["rounds"], "gateway", tool)) for tool in TOOLS)
     if calls < CALLS_MIN or len(result["trials"]) < TRIALS_MIN * len(FAULTS):
-        sys.exit(f"bench: not published: a run needs {CALLS_MIN} calls of each tool and {TRIALS_MIN} trials of each fault")
-    if any(call["outcome"] != "ok" for each in result["rounds"] for path in each.values() for call in path):
-        sys.exit("bench: not published: calls failed without a fault, and quick failures would lower the latencies")
+        sys.exit(
+            f"bench: not published: a run needs {CALLS_MIN} calls of each tool and {TRIALS_MIN} trials of each fault"
+        )
+    if any(
+        call["outcome"] != "ok"
+        for each in result["rounds"]
+        for path in each.values()
+        for call in path
+    ):
+        sys.exit(
+            "bench: not published: calls failed without a fault, and quick failures would lower the latencies"
+        )
     replace_block(page, "deployment", markdown(result))

@@ -14,16 +14,18 @@ Path = collections.namedtuple("Path", "title transports color")
 BOTH = ("stdio", "http")
 # "encrypted", "secured" and "baseline" use round robin. supergateway and mcp-proxy cannot serve an HTTP upstream
 # over HTTP. A path without transports is not part of the instant suite.
-PATHS = {"direct": Path("direct", BOTH, "#999999"),
-         "haproxy": Path("HAProxy", ("http",), "#3a9a5c"),
-         "supergateway": Path("supergateway", ("stdio",), "#c0504d"),
-         "mcp-proxy": Path("mcp-proxy", ("stdio",), "#e6a23c"),
-         "baseline": Path("baseline erlmcp", BOTH, "#b07cc6"),
-         "owner": Path("erlmcp, owner", BOTH, "#7fb2e5"),
-         "forwarded": Path("erlmcp, forwarded", BOTH, "#111133"),
-         "round-robin": Path("erlmcp, round robin", BOTH, "#1f6fd0"),
-         "encrypted": Path("erlmcp, encrypted", (), "#16a0a0"),
-         "secured": Path("erlmcp, secured", ("stdio",), "#16a0a0")}
+PATHS = {
+    "direct": Path("direct", BOTH, "#999999"),
+    "haproxy": Path("HAProxy", ("http",), "#3a9a5c"),
+    "supergateway": Path("supergateway", ("stdio",), "#c0504d"),
+    "mcp-proxy": Path("mcp-proxy", ("stdio",), "#e6a23c"),
+    "baseline": Path("baseline erlmcp", BOTH, "#b07cc6"),
+    "owner": Path("erlmcp, owner", BOTH, "#7fb2e5"),
+    "forwarded": Path("erlmcp, forwarded", BOTH, "#111133"),
+    "round-robin": Path("erlmcp, round robin", BOTH, "#1f6fd0"),
+    "encrypted": Path("erlmcp, encrypted", (), "#16a0a0"),
+    "secured": Path("erlmcp, secured", ("stdio",), "#16a0a0"),
+}
 ROUTES = ("owner", "forwarded", "round-robin")
 TRANSPORTS = {"stdio": "stdio", "http": "HTTP"}
 TOOLS = {"read": "read-only", "write": "mutating"}
@@ -32,7 +34,9 @@ SIZES = tuple(SIZE_TITLES)
 CLIENTS = (1, 64)
 
 # rate is in calls per second, or 0 for as many as possible. size is that of the result.
-Cell = collections.namedtuple("Cell", "transport path tool size clients delay_ms rate", defaults=(0, 0))
+Cell = collections.namedtuple(
+    "Cell", "transport path tool size clients delay_ms rate", defaults=(0, 0)
+)
 TYPICAL = Cell("stdio", "round-robin", "read", 100, clients=200, delay_ms=150, rate=500)
 TYPICAL_INSTANT = TYPICAL._replace(delay_ms=0)
 TYPICAL_MUTATING = TYPICAL._replace(tool="write", size=4000, rate=200)
@@ -41,13 +45,27 @@ SLOW_CPU_RATIO_MAX = 1.5
 WRITE_AMPLIFICATION_MAX = 6
 ADDED_P99_MS_MAX = 100
 SUITES = {
-    "typical": [*(cell._replace(path=path) for path in ("round-robin", "baseline") for cell in (TYPICAL_INSTANT, TYPICAL)),
-                *(TYPICAL._replace(path=path, rate=200) for path in ("round-robin", "supergateway")),
-                *(TYPICAL_MUTATING._replace(path=path) for path in ("round-robin", "baseline", "supergateway")),
-                *(HEAVY_MUTATING._replace(path=path) for path in ("encrypted", "baseline"))],
-    "instant": [Cell(transport, path, tool, size, clients)
-                for transport, tool, clients, size, path in itertools.product(TRANSPORTS, TOOLS, CLIENTS, SIZES, PATHS)
-                if transport in PATHS[path].transports]}
+    "typical": [
+        *(
+            cell._replace(path=path)
+            for path in ("round-robin", "baseline")
+            for cell in (TYPICAL_INSTANT, TYPICAL)
+        ),
+        *(TYPICAL._replace(path=path, rate=200) for path in ("round-robin", "supergateway")),
+        *(
+            TYPICAL_MUTATING._replace(path=path)
+            for path in ("round-robin", "baseline", "supergateway")
+        ),
+        *(HEAVY_MUTATING._replace(path=path) for path in ("encrypted", "baseline")),
+    ],
+    "instant": [
+        Cell(transport, path, tool, size, clients)
+        for transport, tool, clients, size, path in itertools.product(
+            TRANSPORTS, TOOLS, CLIENTS, SIZES, PATHS
+        )
+        if transport in PATHS[path].transports
+    ],
+}
 
 
 def number(value, digits=0):
@@ -59,14 +77,23 @@ def ms(us):
 
 
 def table(header, rows):
-    return ["| " + " | ".join(header) + " |", "|" + "---|" * len(header), *("| " + " | ".join(row) + " |" for row in rows), ""]
+    return [
+        "| " + " | ".join(header) + " |",
+        "|" + "---|" * len(header),
+        *("| " + " | ".join(row) + " |" for row in rows),
+        "",
+    ]
 
 
 def replace_block(path, name, text):
     """Replace the lines between the name:begin and name:end comments of a Markdown file."""
     with open(path, encoding="utf-8") as file:
-        content, count = re.subn(f"(<!-- {name}:begin -->\n).*(<!-- {name}:end -->)",
-                                 lambda found: found[1] + text.strip() + "\n" + found[2], file.read(), flags=re.S)
+        content, count = re.subn(
+            f"(<!-- {name}:begin -->\n).*(<!-- {name}:end -->)",
+            lambda found: found[1] + text.strip() + "\n" + found[2],
+            file.read(),
+            flags=re.S,
+        )
     if count != 1:
         sys.exit(f"bench: {path} has no {name}:begin and {name}:end comments")
     with open(path, "w", encoding="utf-8") as file:
@@ -96,19 +123,48 @@ class Report:
     def setup_lines(self):
         result, host = self.result, self.result["machine"]
         versions = ", ".join(f"{name} {version}" for name, version in result["versions"].items())
-        return [f"Measured on {host['cpus']} processors ({host['cpu']}) with {host['file_system']}, at an initial load "
-                f"average of {result['load_average']:.1f}.", f"Rounds: {result['rounds']}. Versions: {versions}.", ""]
+        return [
+            f"Measured on {host['cpus']} processors ({host['cpu']}) with {host['file_system']}, at an initial load "
+            f"average of {result['load_average']:.1f}.",
+            f"Rounds: {result['rounds']}. Versions: {versions}.",
+            "",
+        ]
 
     def cell_lines(self, suite):
         def row(cell):
             disk = self.median(cell, "disk_bytes")
-            call = f"{TOOLS[cell.tool]}, {SIZE_TITLES.get(cell.size, f'{cell.size // 1000} kB')}, " + (
-                f"{cell.delay_ms} ms" if cell.rate else f"{TRANSPORTS[cell.transport]}, {cell.clients} at a time")
-            return [call.capitalize()[0] + call[1:], PATHS[cell.path].title, number(self.median(cell, "per_s")),
-                    ms(self.median(cell, "p50_us")), ms(self.median(cell, "p99_us")), number(self.median(cell, "cpu_us")),
-                    number(disk and disk / 1000, 1), str(self.errors(cell))]
-        return table(["Call", "Path", "Calls/s", "p50 ms", "p99 ms", "CPU µs/call", "Disk kB/call", "Errors"],
-                     map(row, self.measured(suite)))
+            call = (
+                f"{TOOLS[cell.tool]}, {SIZE_TITLES.get(cell.size, f'{cell.size // 1000} kB')}, "
+                + (
+                    f"{cell.delay_ms} ms"
+                    if cell.rate
+                    else f"{TRANSPORTS[cell.transport]}, {cell.clients} at a time"
+                )
+            )
+            return [
+                call.capitalize()[0] + call[1:],
+                PATHS[cell.path].title,
+                number(self.median(cell, "per_s")),
+                ms(self.median(cell, "p50_us")),
+                ms(self.median(cell, "p99_us")),
+                number(self.median(cell, "cpu_us")),
+                number(disk and disk / 1000, 1),
+                str(self.errors(cell)),
+            ]
+
+        return table(
+            [
+                "Call",
+                "Path",
+                "Calls/s",
+                "p50 ms",
+                "p99 ms",
+                "CPU µs/call",
+                "Disk kB/call",
+                "Errors",
+            ],
+            map(row, self.measured(suite)),
+        )
 
     def target_row(self, title, limit, value_of, *measures):
         """Return a table row for value_of(the median of each (cell, name)), or None if one was not measured."""
@@ -123,47 +179,98 @@ class Report:
 
     def target_lines(self):
         heavy = HEAVY_MUTATING
-        rows = [self.target_row("CPU of a slow read-only call, relative to an instant one", SLOW_CPU_RATIO_MAX,
-                                operator.truediv, (TYPICAL, "cpu_us"), (TYPICAL_INSTANT, "cpu_us")),
-                self.target_row("CPU of a mutating call of 4 kB, relative to supergateway", None, operator.truediv,
-                                (TYPICAL_MUTATING, "cpu_us"), (TYPICAL_MUTATING._replace(path="supergateway"), "cpu_us")),
-                self.target_row("Writes to three disks, relative to results of 20 kB", WRITE_AMPLIFICATION_MAX,
-                                lambda disk: disk / heavy.size, (heavy, "disk_bytes")),
-                self.target_row("p99 of those calls above the tool's time, ms", ADDED_P99_MS_MAX,
-                                lambda p99_us: p99_us / 1000 - heavy.delay_ms, (heavy, "p99_us"))]
-        return table(["Target", "Limit", "Measured", "Result"], filter(None, rows)) if any(rows) else []
+        rows = [
+            self.target_row(
+                "CPU of a slow read-only call, relative to an instant one",
+                SLOW_CPU_RATIO_MAX,
+                operator.truediv,
+                (TYPICAL, "cpu_us"),
+                (TYPICAL_INSTANT, "cpu_us"),
+            ),
+            self.target_row(
+                "CPU of a mutating call of 4 kB, relative to supergateway",
+                None,
+                operator.truediv,
+                (TYPICAL_MUTATING, "cpu_us"),
+                (TYPICAL_MUTATING._replace(path="supergateway"), "cpu_us"),
+            ),
+            self.target_row(
+                "Writes to three disks, relative to results of 20 kB",
+                WRITE_AMPLIFICATION_MAX,
+                lambda disk: disk / heavy.size,
+                (heavy, "disk_bytes"),
+            ),
+            self.target_row(
+                "p99 of those calls above the tool's time, ms",
+                ADDED_P99_MS_MAX,
+                lambda p99_us: p99_us / 1000 - heavy.delay_ms,
+                (heavy, "p99_us"),
+            ),
+        ]
+        return (
+            table(["Target", "Limit", "Measured", "Result"], filter(None, rows))
+            if any(rows)
+            else []
+        )
 
     def typical_lines(self):
         return [*self.setup_lines(), *self.cell_lines("typical"), *self.target_lines()]
 
     def markdown(self):
-        lines = ["## The typical call", "", *self.typical_lines()] if self.measured("typical") else self.setup_lines()
+        lines = (
+            ["## The typical call", "", *self.typical_lines()]
+            if self.measured("typical")
+            else self.setup_lines()
+        )
         if self.measured("instant"):
-            lines += ["## Instant calls", "", "![Latency, throughput and CPU time of each path](gateways.svg)", "",
-                      *self.cell_lines("instant")]
+            lines += [
+                "## Instant calls",
+                "",
+                "![Latency, throughput and CPU time of each path](gateways.svg)",
+                "",
+                *self.cell_lines("instant"),
+            ]
         return "\n".join(lines)
 
     # Plot: one row per upstream transport and tool, one column per measure.
 
     def panel(self, column, row, transport, tool):
-        title, name, clients, scale = (("p50 ms, 1 client", "p50_us", 1, 1000), ("calls/s, 64 clients", "per_s", 64, 1),
-                                         ("CPU µs/call, 64 clients", "cpu_us", 64, 1))[column]
-        lines = {path: [(size, value / scale) for size in SIZES
-                        if (value := self.median(Cell(transport, path, tool, size, clients), name))] for path in PATHS}
+        title, name, clients, scale = (
+            ("p50 ms, 1 client", "p50_us", 1, 1000),
+            ("calls/s, 64 clients", "per_s", 64, 1),
+            ("CPU µs/call, 64 clients", "cpu_us", 64, 1),
+        )[column]
+        lines = {
+            path: [
+                (size, value / scale)
+                for size in SIZES
+                if (value := self.median(Cell(transport, path, tool, size, clients), name))
+            ]
+            for path in PATHS
+        }
         values = [value for points in lines.values() for _, value in points]
         if not values:
             return
         panel = report.Panel(column, row, SIZES, *report.axis(values))
-        yield from panel.frame(f"{TRANSPORTS[transport]}, {TOOLS[tool]}: {title}", "", SIZE_TITLES.get)
+        yield from panel.frame(
+            f"{TRANSPORTS[transport]}, {TOOLS[tool]}: {title}", "", SIZE_TITLES.get
+        )
         for path, points in lines.items():
             yield from panel.line(points, PATHS[path].color) if points else ()
 
     def svg(self):
-        rows = [row for row in itertools.product(TRANSPORTS, TOOLS)
-                if any((cell.transport, cell.tool) == row for cell in self.measured("instant"))]
-        paths = [path for path in PATHS if any(cell.path == path for cell in self.measured("instant"))]
-        out = report.svg_header(report.LEFT + 3 * (report.WIDTH + report.GAP) - report.GAP // 2,
-                                report.TOP + len(rows) * (report.HEIGHT + report.GAP) - report.GAP // 2)
+        rows = [
+            row
+            for row in itertools.product(TRANSPORTS, TOOLS)
+            if any((cell.transport, cell.tool) == row for cell in self.measured("instant"))
+        ]
+        paths = [
+            path for path in PATHS if any(cell.path == path for cell in self.measured("instant"))
+        ]
+        out = report.svg_header(
+            report.LEFT + 3 * (report.WIDTH + report.GAP) - report.GAP // 2,
+            report.TOP + len(rows) * (report.HEIGHT + report.GAP) - report.GAP // 2,
+        )
         x = report.LEFT
         for path in paths:
             out.append(report.legend_entry(x, PATHS[path].title, PATHS[path].color))
@@ -184,7 +291,9 @@ class Report:
         page = os.path.join(doc, "internals", "gateway-performance")
         for suite in filter(self.measured, SUITES):
             if any(cell.path != "baseline" and cell not in self.rounds for cell in SUITES[suite]):
-                sys.exit(f"bench: cannot publish: the {suite} suite is incomplete; run it without --paths")
+                sys.exit(
+                    f"bench: cannot publish: the {suite} suite is incomplete; run it without --paths"
+                )
         if self.measured("typical"):
             replace_block(page + ".md", "typical", "\n".join(self.typical_lines()))
         if self.measured("instant"):

@@ -26,7 +26,17 @@ from compare import machine
 from drill import excused, until
 from flight import earliest
 from lab import boottime, build_directory
-from matrix_report import DELAY_MS, LONG_HOLD_S, LOSS, PARTIAL, SHAPES, SYSTEMS, Report, cells, longest_gap
+from matrix_report import (
+    DELAY_MS,
+    LONG_HOLD_S,
+    LOSS,
+    PARTIAL,
+    SHAPES,
+    SYSTEMS,
+    Report,
+    cells,
+    longest_gap,
+)
 from matrix_systems import ErlmcpCluster, EtcdCluster
 from stalls import Stalls
 
@@ -42,7 +52,14 @@ SERVING_WINDOW_S = 0.5
 
 def between(*sides):
     """All directions between hosts on different sides."""
-    return [(a, b) for side in sides for other in sides if other is not side for a in side for b in other]
+    return [
+        (a, b)
+        for side in sides
+        for other in sides
+        if other is not side
+        for a in side
+        for b in other
+    ]
 
 
 class Trial:
@@ -71,16 +88,23 @@ class Trial:
         await self.isolate(self.hosts[1:2])
 
     async def split(self):
-        await self.isolate(self.hosts[:self.half])
+        await self.isolate(self.hosts[: self.half])
 
     async def no_majority(self):
-        await self.fault(between(self.hosts[:self.half], self.hosts[self.half:-1], self.hosts[-1:]), self.hosts)
+        await self.fault(
+            between(self.hosts[: self.half], self.hosts[self.half : -1], self.hosts[-1:]),
+            self.hosts,
+        )
 
     async def bridge(self):
-        await self.fault(between(self.hosts[:self.half], self.hosts[self.half + 1:]), [], PARTIAL_HOLD_S)
+        await self.fault(
+            between(self.hosts[: self.half], self.hosts[self.half + 1 :]), [], PARTIAL_HOLD_S
+        )
 
     async def one_way(self):
-        await self.fault(self.alternate([(self.hosts[0], host) for host in self.hosts[1:]]), self.hosts[:1])
+        await self.fault(
+            self.alternate([(self.hosts[0], host) for host in self.hosts[1:]]), self.hosts[:1]
+        )
 
     async def one_way_link(self):
         await self.fault(self.alternate([tuple(self.hosts[:2])]), [], PARTIAL_HOLD_S)
@@ -113,7 +137,11 @@ class Trial:
         return pairs if self.number % 2 else [(b, a) for a, b in pairs]
 
     async def isolate(self, minority, hold_s=None):
-        await self.fault(between(minority, [host for host in self.hosts if host not in minority]), minority, hold_s)
+        await self.fault(
+            between(minority, [host for host in self.hosts if host not in minority]),
+            minority,
+            hold_s,
+        )
 
     async def fault(self, pairs, minority, hold_s=None):
         """Drop packets for hold_s, and until the minority is fenced and the other hosts write."""
@@ -121,7 +149,9 @@ class Trial:
         self.cluster.fabric.cut(pairs)
         self.cut = boottime()
         await asyncio.sleep(self.hold_s or hold_s or self.rng.uniform(*HOLD_S))
-        if not await until(lambda: all(self.cluster.fenced(host, self.cut) for host in minority), EVENT_MAX_S):
+        if not await until(
+            lambda: all(self.cluster.fenced(host, self.cut) for host in minority), EVENT_MAX_S
+        ):
             self.problems.append(f"the minority was not fenced within {EVENT_MAX_S} s")
         if minority != self.hosts and not await until(self.failed_over, EVENT_MAX_S):
             self.problems.append(f"no write within {EVENT_MAX_S} s")
@@ -134,7 +164,11 @@ class Trial:
 
     def written(self, hosts, since):
         """When one of these hosts first acknowledged a write that started after `since`."""
-        return earliest(end for host, start, end in self.cluster.writes(since) if host in hosts and start >= since)
+        return earliest(
+            end
+            for host, start, end in self.cluster.writes(since)
+            if host in hosts and start >= since
+        )
 
     def failed_over(self):
         return self.written(set(self.hosts) - set(self.minority), self.cut)
@@ -145,6 +179,7 @@ class Trial:
 
     async def run(self, shape):
         """Return the measurements, in milliseconds, as described in the report."""
+
         def ms(later, earlier):
             return round((later - earlier) * 1000, 1) if later and earlier else None
 
@@ -152,7 +187,13 @@ class Trial:
             return at if at and at <= self.end else None
 
         def outage(hosts):
-            return round(1000 * longest_gap(self.start, [end for host, _, end in writes if host in hosts], boottime()), 1)
+            return round(
+                1000
+                * longest_gap(
+                    self.start, [end for host, _, end in writes if host in hosts], boottime()
+                ),
+                1,
+            )
 
         cluster = self.cluster
         election_ms = cluster.election_ms
@@ -165,19 +206,33 @@ class Trial:
         writes = cluster.writes(self.start)
         elected = during(earliest(cluster.elections(self.cut)))
         return {
-            "trial": self.number, "hosts": self.hosts, "cut_at": self.cut, "duration": ms(self.healed, self.start),
+            "trial": self.number,
+            "hosts": self.hosts,
+            "cut_at": self.cut,
+            "duration": ms(self.healed, self.start),
             "election_ms": election_ms,
             "detect": ms(during(cluster.detected(self.cut)), self.cut),
-            "fence": ms(max(fences.get(host, 0) for host in self.minority) if self.minority
-                        else earliest(fences.values()), self.cut),
+            "fence": ms(
+                max(fences.get(host, 0) for host in self.minority)
+                if self.minority
+                else earliest(fences.values()),
+                self.cut,
+            ),
             "failover": ms(during(self.failed_over()), self.cut),
             "recover": ms(recovered, self.healed),
-            "margin": ms(elected, fences.get(self.hosts[0])) if self.hosts[0] in self.minority else None,
+            "margin": ms(elected, fences.get(self.hosts[0]))
+            if self.hosts[0] in self.minority
+            else None,
             "outage": outage(self.hosts),
             "node_outage": max(outage([host]) for host in self.hosts),
             "fenced": len(fences),
-            "writable": len({host for host, start, end in writes
-                             if start >= self.cut and self.end - SERVING_WINDOW_S <= end <= self.end}),
+            "writable": len(
+                {
+                    host
+                    for host, start, end in writes
+                    if start >= self.cut and self.end - SERVING_WINDOW_S <= end <= self.end
+                }
+            ),
             "elections": len(cluster.elections(self.start)),
             "problems": self.problems,
             **await cluster.observe(self.start, self.cut, self.end, self.minority),
@@ -189,7 +244,9 @@ async def settle(cluster, since):
     end = boottime() + RECOVERY_MAX_S
     hosts = set(cluster.fabric.hosts())
     while boottime() < end:
-        if {host for host, start, _ in cluster.writes(since) if start >= since} == hosts and await cluster.healthy(since):
+        if {
+            host for host, start, _ in cluster.writes(since) if start >= since
+        } == hosts and await cluster.healthy(since):
             if leader := await cluster.leader(hosts):
                 return leader
         await asyncio.sleep(0.02)
@@ -210,14 +267,31 @@ async def run_trials(cluster, cell, numbers, options):
             leader = await settle(cluster, boottime())
             assert leader, f"{cell.name}: the cluster is not healthy before trial {number}"
             trial = await Trial(cluster, number, leader, rng, options.hold).run(cell.shape)
-        trial.update(stalls=[round(1000 * stall) for stall in stalls.seen], load=round(os.getloadavg()[0], 1))
+        trial.update(
+            stalls=[round(1000 * stall) for stall in stalls.seen], load=round(os.getloadavg()[0], 1)
+        )
         margin = trial["margin"]
-        if "mcp" in trial and margin is not None and margin <= 0 and not excused(margin, [], stalls.seen):
-            trial["violations"].append(f"the leader was fenced {-margin} ms after its successor was elected")
+        if (
+            "mcp" in trial
+            and margin is not None
+            and margin <= 0
+            and not excused(margin, [], stalls.seen)
+        ):
+            trial["violations"].append(
+                f"the leader was fenced {-margin} ms after its successor was elected"
+            )
         trials.append(trial)
-        print(f"{cell.name} {number}:", *(f"{name} {trial[name]:.0f}" for name in (
-            "detect", "fence", "failover", "recover", "outage") if trial[name] is not None),
-              *trial["problems"], *trial["violations"], flush=True)
+        print(
+            f"{cell.name} {number}:",
+            *(
+                f"{name} {trial[name]:.0f}"
+                for name in ("detect", "fence", "failover", "recover", "outage")
+                if trial[name] is not None
+            ),
+            *trial["problems"],
+            *trial["violations"],
+            flush=True,
+        )
         if trial["recover"] is None:
             return trials, None  # the audit needs a working cluster
     cluster.fabric.shape(links)  # without the delay: the audit makes thousands of sequential reads
@@ -235,7 +309,9 @@ def run_cell(cell, options):
     separate = cell.system == "erlmcp" and cell.shape in PARTIAL
     trials, audit, violations = [], collections.Counter(), []
     for batch in [[number] for number in numbers] if separate else [numbers]:
-        with contextlib.closing(kind(cell.nodes, options.build, options.seed, system.settings, options.keep)) as cluster:
+        with contextlib.closing(
+            kind(cell.nodes, options.build, options.seed, system.settings, options.keep)
+        ) as cluster:
             with cluster.fabric.as_observer():
                 measured, counts = asyncio.run(run_trials(cluster, cell, batch, options))
             version = cluster.version()
@@ -247,9 +323,19 @@ def run_cell(cell, options):
             break
         violations += counts.pop("violations")
         audit.update(counts)
-    result = {**cell._asdict(), "version": version, "seed": options.seed,
-              "date": datetime.date.today().isoformat(), "machine": machine(), "jobs": options.jobs, "nice": os.nice(0),
-              "seconds": round(boottime() - started), "audit": audit, "violations": violations, "trials": trials}
+    result = {
+        **cell._asdict(),
+        "version": version,
+        "seed": options.seed,
+        "date": datetime.date.today().isoformat(),
+        "machine": machine(),
+        "jobs": options.jobs,
+        "nice": os.nice(0),
+        "seconds": round(boottime() - started),
+        "audit": audit,
+        "violations": violations,
+        "trials": trials,
+    }
     path = os.path.join(options.out, f"{cell.name}.json")
     with open(path + ".new", "w", encoding="utf-8") as file:
         json.dump(result, file, indent=1)
@@ -261,23 +347,42 @@ def parse_options():
     def names(known):
         def parse(text):
             if unknown := set(text.split(",")) - set(known):
-                raise argparse.ArgumentTypeError(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join(known)}")
+                raise argparse.ArgumentTypeError(
+                    f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join(known)}"
+                )
             return text.split(",")
-        return {"type": parse, "default": list(known), "help": f"any of {','.join(known)} (default: all)"}
 
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+        return {
+            "type": parse,
+            "default": list(known),
+            "help": f"any of {','.join(known)} (default: all)",
+        }
+
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--build", help="build directory with the programs (build/release)")
-    parser.add_argument("--out", default=os.path.join(TOP, "build", "matrix"), help="directory of the results")
+    parser.add_argument(
+        "--out", default=os.path.join(TOP, "build", "matrix"), help="directory of the results"
+    )
     parser.add_argument("--shapes", **names(SHAPES))
     parser.add_argument("--systems", **names(SYSTEMS))
     parser.add_argument("--nodes", **names(["3", "5"]))
     parser.add_argument("--trials", type=int, default=10)
-    parser.add_argument("--hold", type=float, metavar="SECONDS", help="duration of each fault (default: by shape)")
+    parser.add_argument(
+        "--hold", type=float, metavar="SECONDS", help="duration of each fault (default: by shape)"
+    )
     parser.add_argument("--jobs", type=int, default=3, help="cells that run at the same time")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
-    parser.add_argument("--resume", action="store_true", help="skip the cells that have a result in OUT")
-    parser.add_argument("--keep", action="store_true", help="keep the data and logs of erlmcp's nodes")
-    parser.add_argument("--publish", action="store_true", help="update doc/concepts/partition-report.md")
+    parser.add_argument(
+        "--resume", action="store_true", help="skip the cells that have a result in OUT"
+    )
+    parser.add_argument(
+        "--keep", action="store_true", help="keep the data and logs of erlmcp's nodes"
+    )
+    parser.add_argument(
+        "--publish", action="store_true", help="update doc/concepts/partition-report.md"
+    )
     options = parser.parse_args()
     if options.trials < 1 or options.jobs < 1:
         parser.error("--trials and --jobs must be at least 1")
@@ -290,16 +395,29 @@ def main():
     if reason := fabric.why_no_namespaces():
         sys.exit(f"matrix: partitions require network namespaces: {reason}")
     os.makedirs(options.out, exist_ok=True)
-    selected = [cell for cell in cells() if cell.shape in options.shapes and cell.system in options.systems
-                and str(cell.nodes) in options.nodes]
+    selected = [
+        cell
+        for cell in cells()
+        if cell.shape in options.shapes
+        and cell.system in options.systems
+        and str(cell.nodes) in options.nodes
+    ]
     if not selected:
         sys.exit("matrix: none of these shapes is measured on these systems and cluster sizes")
     if options.resume:
-        selected = [cell for cell in selected if not os.path.exists(os.path.join(options.out, f"{cell.name}.json"))]
+        selected = [
+            cell
+            for cell in selected
+            if not os.path.exists(os.path.join(options.out, f"{cell.name}.json"))
+        ]
     # Namespaces are named after the process, so concurrent cells need separate processes.
-    with concurrent.futures.ProcessPoolExecutor(options.jobs, initializer=fabric.die_with_parent) as pool:
+    with concurrent.futures.ProcessPoolExecutor(
+        options.jobs, initializer=fabric.die_with_parent
+    ) as pool:
         try:
-            for done in concurrent.futures.as_completed([pool.submit(run_cell, cell, options) for cell in selected]):
+            for done in concurrent.futures.as_completed(
+                [pool.submit(run_cell, cell, options) for cell in selected]
+            ):
                 if done.result():
                     break  # a safety violation
         finally:

@@ -30,16 +30,29 @@ class Http:
         """Return (status, headers) and append the body to `content`, even if it is interrupted."""
         while self.idle and self.idle[-1][0].at_eof():
             self.idle.pop()[1].close()
-        reader, writer = self.idle.pop() if self.idle else await asyncio.open_connection(self.address, self.port, ssl=self.tls)
+        reader, writer = (
+            self.idle.pop()
+            if self.idle
+            else await asyncio.open_connection(self.address, self.port, ssl=self.tls)
+        )
         headers = {"Host": f"{self.address}:{self.port}", "Content-Length": len(body), **headers}
         try:
-            writer.write((f"{method} {path} HTTP/1.1\r\n" + "".join(f"{k}: {v}\r\n" for k, v in headers.items())
-                          + "\r\n" + body).encode())
+            writer.write(
+                (
+                    f"{method} {path} HTTP/1.1\r\n"
+                    + "".join(f"{k}: {v}\r\n" for k, v in headers.items())
+                    + "\r\n"
+                    + body
+                ).encode()
+            )
             first, *lines = (await reader.readuntil(b"\r\n\r\n")).decode().strip().split("\r\n")
-            received = {name.lower(): value for name, _, value in (line.partition(": ") for line in lines)}
+            received = {
+                name.lower(): value for name, _, value in (line.partition(": ") for line in lines)
+            }
             content += await reader.readexactly(int(received.get("content-length", 0)))
             while "transfer-encoding" in received and (
-                    chunk := (await reader.readexactly(int(await reader.readline(), 16) + 2))[:-2]):
+                chunk := (await reader.readexactly(int(await reader.readline(), 16) + 2))[:-2]
+            ):
                 content += chunk
         except BaseException:
             writer.close()
@@ -84,7 +97,9 @@ def classify(response, token):
     """Return the outcome of a call and its error text."""
     result = response.get("result")
     if result and not result.get("isError"):
-        return ("ok" if any(item.get("text") == token for item in result["content"]) else "wrong"), ""
+        return (
+            "ok" if any(item.get("text") == token for item in result["content"]) else "wrong"
+        ), ""
     text = result["content"][0]["text"] if result else response["error"]["message"]
     return ("unknown" if "outcome unknown" in text.lower() else "error"), text
 
@@ -108,19 +123,36 @@ class McpClient:
         self.servers = {host: Http(address, MCP_PORT) for host, address in addresses.items()}
         self.order = sorted(addresses, key=lambda host: (host - home) % len(addresses))
         self.tool = tool
-        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
+        self.headers = {
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+        }
         self.calls = []
         self.stopping = False
 
     async def initialize(self):
         """Create the session. Return whether that succeeded."""
-        body = json.dumps({"jsonrpc": "2.0", "id": 0, "method": "initialize", "params": {
-            "protocolVersion": VERSION, "capabilities": {}, "clientInfo": {"name": "matrix", "version": "1"}}})
+        body = json.dumps(
+            {
+                "jsonrpc": "2.0",
+                "id": 0,
+                "method": "initialize",
+                "params": {
+                    "protocolVersion": VERSION,
+                    "capabilities": {},
+                    "clientInfo": {"name": "matrix", "version": "1"},
+                },
+            }
+        )
         status = None
         with contextlib.suppress(*BROKEN):
-            status, headers = await self.servers[self.order[0]].request("POST", "/mcp", self.headers, body, bytearray())
+            status, headers = await self.servers[self.order[0]].request(
+                "POST", "/mcp", self.headers, body, bytearray()
+            )
         if status == 200:
-            self.headers.update({"Mcp-Session-Id": headers["mcp-session-id"], "Mcp-Protocol-Version": VERSION})
+            self.headers.update(
+                {"Mcp-Session-Id": headers["mcp-session-id"], "Mcp-Protocol-Version": VERSION}
+            )
         return status == 200
 
     async def run(self):
@@ -128,15 +160,23 @@ class McpClient:
             call = Call(self.tool, uuid.uuid4().hex, self.order[0], boottime())
             self.calls.append(call)
             try:
-                call.outcome, call.detail, call.reply = await asyncio.wait_for(self.send(call), CALL_MAX_S)
+                call.outcome, call.detail, call.reply = await asyncio.wait_for(
+                    self.send(call), CALL_MAX_S
+                )
             except asyncio.TimeoutError:
                 call.outcome, call.detail = "error", f"no response within {CALL_MAX_S} s"
             call.until = boottime()
             await asyncio.sleep(PACE_S)
 
     async def send(self, call):
-        body = json.dumps({"jsonrpc": "2.0", "id": len(self.calls), "method": "tools/call",
-                           "params": {"name": self.tool, "arguments": {"token": call.token}}})
+        body = json.dumps(
+            {
+                "jsonrpc": "2.0",
+                "id": len(self.calls),
+                "method": "tools/call",
+                "params": {"name": self.tool, "arguments": {"token": call.token}},
+            }
+        )
         last_event, rejections = None, 0
         while rejections < len(self.order):
             call.host = self.order[call.attempts % len(self.order)]
@@ -144,11 +184,17 @@ class McpClient:
             server, content, status = self.servers[call.host], bytearray(), None
             with contextlib.suppress(*BROKEN):
                 if last_event:
-                    status, _ = await server.request("GET", "/mcp", {**self.headers, "Last-Event-ID": last_event},
-                                                     "", content)
+                    status, _ = await server.request(
+                        "GET", "/mcp", {**self.headers, "Last-Event-ID": last_event}, "", content
+                    )
                 else:
-                    marks = {"Idempotency-Key": call.token, "Erlmcp-Attempt": "again" if call.attempts > 1 else "first"}
-                    status, _ = await server.request("POST", "/mcp", {**self.headers, **marks}, body, content)
+                    marks = {
+                        "Idempotency-Key": call.token,
+                        "Erlmcp-Attempt": "again" if call.attempts > 1 else "first",
+                    }
+                    status, _ = await server.request(
+                        "POST", "/mcp", {**self.headers, **marks}, body, content
+                    )
             response, event, retry_s = parse_response(content)
             reply = reply_of(status, content, len(self.calls), bool(last_event))
             if response and status != 503:

@@ -40,22 +40,42 @@ def multi_zone_settings(round_trip_ms):
     """Timeouts that outlast a TCP retransmission timeout. The report explains the derivation."""
     heartbeat = 50
     election = 100 * math.ceil((heartbeat + 3 * round_trip_ms + TCP_RTO_MIN_MS) / 100)
-    return {"heartbeat_ms": heartbeat, "election_ms": election, "detection_ms": election,
-            "election_max_ms": 2 * election, "peer_idle_timeout_ms": 3 * election}
+    return {
+        "heartbeat_ms": heartbeat,
+        "election_ms": election,
+        "detection_ms": election,
+        "election_max_ms": 2 * election,
+        "peer_idle_timeout_ms": 3 * election,
+    }
 
 
-System = collections.namedtuple("System", "label color shapes settings is_etcd delayed", defaults=({}, False, False))
+System = collections.namedtuple(
+    "System", "label color shapes settings is_etcd delayed", defaults=({}, False, False)
+)
 SYSTEMS = {
     "erlmcp": System("erlmcp", "#0072b2", PARTITIONS),
     "etcd": System("etcd, default", "#d55e00", ["leader", "bridge"], is_etcd=True),
-    "etcd_tuned": System("etcd, tuned", "#e69f00", ["leader", "bridge"],
-                         {"heartbeat-interval": 25, "election-timeout": 250, "pre-vote": "true"}, is_etcd=True),
+    "etcd_tuned": System(
+        "etcd, tuned",
+        "#e69f00",
+        ["leader", "bridge"],
+        {"heartbeat-interval": 25, "election-timeout": 250, "pre-vote": "true"},
+        is_etcd=True,
+    ),
     "zones": System(f"{DELAY_MS} ms, default", "#009e73", ["leader", "loss"], delayed=True),
-    "zones_tuned": System(f"{DELAY_MS} ms, multi-zone", "#cc79a7", ["leader", "loss"], multi_zone_settings(2 * DELAY_MS),
-                          delayed=True),
+    "zones_tuned": System(
+        f"{DELAY_MS} ms, multi-zone",
+        "#cc79a7",
+        ["leader", "loss"],
+        multi_zone_settings(2 * DELAY_MS),
+        delayed=True,
+    ),
 }
-NETWORKS = {"erlmcp": "Local, default", "zones": f"{2 * DELAY_MS} ms round trip, default",
-            "zones_tuned": f"{2 * DELAY_MS} ms round trip, multi-zone"}
+NETWORKS = {
+    "erlmcp": "Local, default",
+    "zones": f"{2 * DELAY_MS} ms round trip, default",
+    "zones_tuned": f"{2 * DELAY_MS} ms round trip, multi-zone",
+}
 
 
 class Cell(collections.namedtuple("Cell", "shape system nodes")):
@@ -65,8 +85,13 @@ class Cell(collections.namedtuple("Cell", "shape system nodes")):
 
 
 def cells():
-    return [Cell(shape, name, nodes) for shape in SHAPES for name, system in SYSTEMS.items() for nodes in (3, 5)
-            if shape in system.shapes]
+    return [
+        Cell(shape, name, nodes)
+        for shape in SHAPES
+        for name, system in SYSTEMS.items()
+        for nodes in (3, 5)
+        if shape in system.shapes
+    ]
 
 
 def cell_of(result):
@@ -84,7 +109,9 @@ def longest_gap(start, times, end):
 
 
 def values(results, name):
-    return [trial[name] for result in results for trial in result["trials"] if trial[name] is not None]
+    return [
+        trial[name] for result in results for trial in result["trials"] if trial[name] is not None
+    ]
 
 
 def spread(result, name):
@@ -92,8 +119,9 @@ def spread(result, name):
     found = values([result], name)
     if not found:
         return "-"
-    return (f"{number(statistics.median(found))} / {number(max(found))}"
-            + (f" (n={len(found)})" if len(found) < len(result["trials"]) else ""))
+    return f"{number(statistics.median(found))} / {number(max(found))}" + (
+        f" (n={len(found)})" if len(found) < len(result["trials"]) else ""
+    )
 
 
 def extent(found):
@@ -134,12 +162,19 @@ class Report:
         return [result for result in self.results if wanted(cell_of(result))]
 
     def findings(self, results, name):
-        return [f"{cell_of(result).name}, trial {trial['trial']}: {text}"
-                for result in results for trial in result["trials"] for text in trial[name]]
+        return [
+            f"{cell_of(result).name}, trial {trial['trial']}: {text}"
+            for result in results
+            for trial in result["trials"]
+            for text in trial[name]
+        ]
 
     def violations(self):
         return self.findings(self.erlmcp, "violations") + [
-            f"{cell_of(result).name}: {text}" for result in self.erlmcp for text in result["violations"]]
+            f"{cell_of(result).name}: {text}"
+            for result in self.erlmcp
+            for text in result["violations"]
+        ]
 
     def problems(self):
         return self.findings(self.erlmcp, "problems")
@@ -152,83 +187,201 @@ class Report:
         detect = max(values(results, "detect"), default=math.inf)
         recover = max(values(results, "recover"), default=math.inf)
         undetected = total - len(values(results, "detect"))
-        rows = [("Partition detection time", "< 30 s", f"{number(detect)} ms at most"
-                 + (f"; not detected in {undetected} trials" if undetected else ""), detect < 30000 and not undetected),
-                ("Automatic recovery", "> 95%", f"{good} of {total} trials ({good / total:.1%})", good > 0.95 * total),
-                ("Manual recovery time", "< 5 min", f"Never needed; automatic in {number(recover)} ms at most"
-                 if good == total else f"Needed in {total - good} trials; not measured", good == total)]
-        return ["### RB-010 targets", ""] + table(["Metric", "Target", "Measured", "Met"], [
-            [*row[:3], "yes" if row[3] else "**no**"] for row in rows])
+        rows = [
+            (
+                "Partition detection time",
+                "< 30 s",
+                f"{number(detect)} ms at most"
+                + (f"; not detected in {undetected} trials" if undetected else ""),
+                detect < 30000 and not undetected,
+            ),
+            (
+                "Automatic recovery",
+                "> 95%",
+                f"{good} of {total} trials ({good / total:.1%})",
+                good > 0.95 * total,
+            ),
+            (
+                "Manual recovery time",
+                "< 5 min",
+                f"Never needed; automatic in {number(recover)} ms at most"
+                if good == total
+                else f"Needed in {total - good} trials; not measured",
+                good == total,
+            ),
+        ]
+        return ["### RB-010 targets", ""] + table(
+            ["Metric", "Target", "Measured", "Met"],
+            [[*row[:3], "yes" if row[3] else "**no**"] for row in rows],
+        )
 
     def totals(self):
         """The trials that targets() covers, which include the slow networks that times() omits."""
+
         def row(title, results):
-            return [title, *(number(max(values(results, name), default=None)) or "-" for name in TIMES),
-                    "{} of {}".format(*recovered(results)), *(audited(results, name) for name in ("writes", "lost", "duplicated"))]
+            return [
+                title,
+                *(number(max(values(results, name), default=None)) or "-" for name in TIMES),
+                "{} of {}".format(*recovered(results)),
+                *(audited(results, name) for name in ("writes", "lost", "duplicated")),
+            ]
 
         partitions = [result for result in self.erlmcp if result["shape"] in PARTITIONS]
         if not partitions:
             return []
-        groups = {title: [result for result in partitions if result["system"] == system] for system, title in NETWORKS.items()}
-        return ["### Totals and maxima", "", "Times are the longest of any trial, in milliseconds.", ""] + table(
+        groups = {
+            title: [result for result in partitions if result["system"] == system]
+            for system, title in NETWORKS.items()
+        }
+        return [
+            "### Totals and maxima",
+            "",
+            "Times are the longest of any trial, in milliseconds.",
+            "",
+        ] + table(
             ["Network and timeouts", *TIMES.values(), "Recovered", "Writes", "Lost", "Duplicated"],
-            [*(row(title, results) for title, results in groups.items() if results), row("**All partitions**", partitions)])
+            [
+                *(row(title, results) for title, results in groups.items() if results),
+                row("**All partitions**", partitions),
+            ],
+        )
 
     def times(self):
-        return ["### Times", "", "Milliseconds, median / maximum, on a local network with default timeouts.", ""] + table(
+        return [
+            "### Times",
+            "",
+            "Milliseconds, median / maximum, on a local network with default timeouts.",
+            "",
+        ] + table(
             ["Shape", "Nodes", *TIMES.values(), "Recovered", "Lost", "Duplicated"],
-            [[SHAPES[result["shape"]], str(result["nodes"]), *(spread(result, name) for name in TIMES),
-              "{} of {}".format(*recovered([result])), audited([result], "lost"), audited([result], "duplicated")]
-             for result in self.select(lambda cell: cell.system == "erlmcp")])
+            [
+                [
+                    SHAPES[result["shape"]],
+                    str(result["nodes"]),
+                    *(spread(result, name) for name in TIMES),
+                    "{} of {}".format(*recovered([result])),
+                    audited([result], "lost"),
+                    audited([result], "duplicated"),
+                ]
+                for result in self.select(lambda cell: cell.system == "erlmcp")
+            ],
+        )
 
     def safety(self):
-        text = (f"In all {recovered(self.erlmcp)[1]} trials of erlmcp, including any with packet loss instead of a partition, "
-                f"the clusters acknowledged {audited(self.erlmcp, 'writes')} writes, and the upstream recorded "
-                f"{audited(self.erlmcp, 'effects')} side effects. Lost: {audited(self.erlmcp, 'lost')}. Duplicated: "
-                f"{audited(self.erlmcp, 'duplicated')}. Stale reads: {audited(self.erlmcp, 'stale')}. Linearizable "
-                f"histories: {audited(self.erlmcp, 'linearizable')} of {audited(self.erlmcp, 'histories')}.")
+        text = (
+            f"In all {recovered(self.erlmcp)[1]} trials of erlmcp, including any with packet loss instead of a partition, "
+            f"the clusters acknowledged {audited(self.erlmcp, 'writes')} writes, and the upstream recorded "
+            f"{audited(self.erlmcp, 'effects')} side effects. Lost: {audited(self.erlmcp, 'lost')}. Duplicated: "
+            f"{audited(self.erlmcp, 'duplicated')}. Stale reads: {audited(self.erlmcp, 'stale')}. Linearizable "
+            f"histories: {audited(self.erlmcp, 'linearizable')} of {audited(self.erlmcp, 'histories')}."
+        )
         if margins := values(self.erlmcp, "margin"):
-            text += (f" The smallest margin between the fencing of a leader and the election of its successor was "
-                     f"{number(min(margins))} ms.")
+            text += (
+                f" The smallest margin between the fencing of a leader and the election of its successor was "
+                f"{number(min(margins))} ms."
+            )
         failures = self.violations() + self.findings(self.results, "problems")
-        return paragraph(text) + [f"- **Failed:** {line}" for line in failures] + [""] * bool(failures)
+        return (
+            paragraph(text) + [f"- **Failed:** {line}" for line in failures] + [""] * bool(failures)
+        )
 
     def clients(self):
         rows, messages = [], collections.Counter()
         for result in self.erlmcp:
-            label = SHAPES[result["shape"]] + (f" ({SYSTEMS[result['system']].label})" * (result["system"] != "erlmcp"))
+            label = SHAPES[result["shape"]] + (
+                f" ({SYSTEMS[result['system']].label})" * (result["system"] != "erlmcp")
+            )
             rows.append([label, str(result["nodes"])])
-            counts = {tool: [trial["mcp"][tool] for trial in result["trials"]] for tool in ("read", "write")}
+            counts = {
+                tool: [trial["mcp"][tool] for trial in result["trials"]]
+                for tool in ("read", "write")
+            }
             for name, combine in (("calls", sum), ("retried", sum), ("errors", sum), ("wait", max)):
-                rows[-1].append(" / ".join(number(combine(count[name] for count in each)) for each in counts.values()))
+                rows[-1].append(
+                    " / ".join(
+                        number(combine(count[name] for count in each)) for each in counts.values()
+                    )
+                )
             rows[-1].append(number(sum(count["unknown"] for count in counts["write"])))
             for count in counts["read"] + counts["write"]:
                 messages.update(count["messages"])
-        return (["### What MCP clients saw", "", "Read-only / mutating calls, in all trials.", ""]
-                + table(["Shape", "Nodes", "Calls", "Retried", "Errors", "Longest wait, ms", "Outcome unknown"], rows)
-                + (table(["Calls", "Error"], [[number(count), text] for text, count in messages.most_common()])
-                   if messages else []))
+        return (
+            ["### What MCP clients saw", "", "Read-only / mutating calls, in all trials.", ""]
+            + table(
+                [
+                    "Shape",
+                    "Nodes",
+                    "Calls",
+                    "Retried",
+                    "Errors",
+                    "Longest wait, ms",
+                    "Outcome unknown",
+                ],
+                rows,
+            )
+            + (
+                table(
+                    ["Calls", "Error"],
+                    [[number(count), text] for text, count in messages.most_common()],
+                )
+                if messages
+                else []
+            )
+        )
 
     def comparison(self, title, wanted):
         results = sorted(self.select(wanted), key=by_shape_and_size)
         return [f"### {title}", "", "Times are in milliseconds, median / maximum.", ""] + table(
             ["Shape", "Nodes", "System", *TIMES.values(), "Write outage", "Recovered", "Lost"],
-            [[SHAPES[result["shape"]], str(result["nodes"]), SYSTEMS[result["system"]].label,
-              *(spread(result, name) for name in (*TIMES, "outage")), "{} of {}".format(*recovered([result])),
-              audited([result], "lost")] for result in results])
+            [
+                [
+                    SHAPES[result["shape"]],
+                    str(result["nodes"]),
+                    SYSTEMS[result["system"]].label,
+                    *(spread(result, name) for name in (*TIMES, "outage")),
+                    "{} of {}".format(*recovered([result])),
+                    audited([result], "lost"),
+                ]
+                for result in results
+            ],
+        )
 
     def disruption(self):
         results = sorted(self.select(lambda cell: cell.shape in PARTIAL), key=by_shape_and_size)
-        return ["### Disruption by partial faults", "", *paragraph(
-            "In these shapes the leader can still reach a quorum. Writable nodes are counted just before the fault "
-            "ends. Suspicions are the trials in which a node was considered unreachable. Fenced nodes and elections, "
-            "including leadership transfers, are totals. Outages are in milliseconds, median / maximum.")] + table(
-            ["Shape", "Nodes", "System", "Writable nodes", "Suspicions", "Fenced nodes", "Elections", "Write outage",
-             "Node outage"],
-            [[SHAPES[result["shape"]], str(result["nodes"]), SYSTEMS[result["system"]].label,
-              extent(values([result], "writable")), str(len(values([result], "detect"))),
-              *(number(sum(values([result], name))) for name in ("fenced", "elections")),
-              spread(result, "outage"), spread(result, "node_outage")] for result in results])
+        return [
+            "### Disruption by partial faults",
+            "",
+            *paragraph(
+                "In these shapes the leader can still reach a quorum. Writable nodes are counted just before the fault "
+                "ends. Suspicions are the trials in which a node was considered unreachable. Fenced nodes and elections, "
+                "including leadership transfers, are totals. Outages are in milliseconds, median / maximum."
+            ),
+        ] + table(
+            [
+                "Shape",
+                "Nodes",
+                "System",
+                "Writable nodes",
+                "Suspicions",
+                "Fenced nodes",
+                "Elections",
+                "Write outage",
+                "Node outage",
+            ],
+            [
+                [
+                    SHAPES[result["shape"]],
+                    str(result["nodes"]),
+                    SYSTEMS[result["system"]].label,
+                    extent(values([result], "writable")),
+                    str(len(values([result], "detect"))),
+                    *(number(sum(values([result], name))) for name in ("fenced", "elections")),
+                    spread(result, "outage"),
+                    spread(result, "node_outage"),
+                ]
+                for result in results
+            ],
+        )
 
     def conditions(self):
         def distinct(pick):
@@ -236,30 +389,54 @@ class Report:
 
         stalled = [stalls for stalls in values(self.results, "stalls") if stalls]
         loads = values(self.results, "load")
-        text = ("Measured on " + distinct(lambda result: result["date"]) + " with "
-                + distinct(lambda result: ("etcd " if SYSTEMS[result["system"]].is_etcd else "erlmcp ") + result["version"])
-                + " on one machine: " + distinct(lambda result: "{cpus} cores, {cpu}, Linux".format(**result["machine"]))
-                + f". Clusters running at a time: {distinct(lambda result: result['jobs'])}, at nice level "
-                f"{distinct(lambda result: result['nice'])}. The load average was "
-                f"{min(loads)} to {max(loads)} (median {statistics.median(loads):.1f}). An independent probe saw the CPU "
-                f"or the disk stall in {len(stalled)} of {len(loads)} trials"
-                + (f", for up to {number(max(map(max, stalled)))} ms." if stalled else "."))
+        text = (
+            "Measured on "
+            + distinct(lambda result: result["date"])
+            + " with "
+            + distinct(
+                lambda result: ("etcd " if SYSTEMS[result["system"]].is_etcd else "erlmcp ")
+                + result["version"]
+            )
+            + " on one machine: "
+            + distinct(lambda result: "{cpus} cores, {cpu}, Linux".format(**result["machine"]))
+            + f". Clusters running at a time: {distinct(lambda result: result['jobs'])}, at nice level "
+            f"{distinct(lambda result: result['nice'])}. The load average was "
+            f"{min(loads)} to {max(loads)} (median {statistics.median(loads):.1f}). An independent probe saw the CPU "
+            f"or the disk stall in {len(stalled)} of {len(loads)} trials"
+            + (f", for up to {number(max(map(max, stalled)))} ms." if stalled else ".")
+        )
         if timeouts := values(self.select(lambda cell: cell.system == "erlmcp"), "election_ms"):
-            text += (f" With default settings, the adaptive election timeout was {extent(timeouts)} ms at the start of a "
-                     f"trial (median {number(statistics.median(timeouts))}).")
-        return ["### Conditions", ""] + paragraph(text + " The tool never repeats or discards a trial.")
+            text += (
+                f" With default settings, the adaptive election timeout was {extent(timeouts)} ms at the start of a "
+                f"trial (median {number(statistics.median(timeouts))})."
+            )
+        return ["### Conditions", ""] + paragraph(
+            text + " The tool never repeats or discards a trial."
+        )
 
     def markdown(self, detailed=True):
         """The results. The documentation has the short form, without the detailed tables."""
-        lines = (self.targets() + self.totals() + ["![Every trial's times, by shape and system](partition-report.svg)", ""]
-                 + self.times() + self.safety())
+        lines = (
+            self.targets()
+            + self.totals()
+            + ["![Every trial's times, by shape and system](partition-report.svg)", ""]
+            + self.times()
+            + self.safety()
+        )
         if detailed:
-            lines += (self.comparison("Comparison with etcd",
-                                      lambda cell: cell.shape in SYSTEMS["etcd"].shapes and not SYSTEMS[cell.system].delayed)
-                      + self.clients()
-                      + self.comparison(f"With {DELAY_MS} ms between nodes",
-                                        lambda cell: cell.shape in PARTITIONS and SYSTEMS[cell.system].delayed)
-                      + self.disruption())
+            lines += (
+                self.comparison(
+                    "Comparison with etcd",
+                    lambda cell: cell.shape in SYSTEMS["etcd"].shapes
+                    and not SYSTEMS[cell.system].delayed,
+                )
+                + self.clients()
+                + self.comparison(
+                    f"With {DELAY_MS} ms between nodes",
+                    lambda cell: cell.shape in PARTITIONS and SYSTEMS[cell.system].delayed,
+                )
+                + self.disruption()
+            )
         return "\n".join(lines + self.conditions())
 
     def svg(self):
@@ -272,31 +449,47 @@ class Report:
             previous = result["shape"]
         bottom = y + step
         out = svg_header(left + len(TIMES) * (width + gap), bottom + 46)
-        out += [legend_entry(left + 150 * i, system.label, system.color) for i, system in enumerate(SYSTEMS.values())]
+        out += [
+            legend_entry(left + 150 * i, system.label, system.color)
+            for i, system in enumerate(SYSTEMS.values())
+        ]
         for result, y, first in rows:
             if first:
-                out.append(f'<path d="M8 {y - 11}H{left + len(TIMES) * (width + gap) - gap}" class="grid"/>'
-                           f'<text x="8" y="{y + 4}">{SHAPES[result["shape"]]}</text>')
-            out.append(f'<text x="{left - 10}" y="{y + 4}" class="end">{SYSTEMS[result["system"]].label}, '
-                       f'{result["nodes"]} nodes</text>')
+                out.append(
+                    f'<path d="M8 {y - 11}H{left + len(TIMES) * (width + gap) - gap}" class="grid"/>'
+                    f'<text x="8" y="{y + 4}">{SHAPES[result["shape"]]}</text>'
+                )
+            out.append(
+                f'<text x="{left - 10}" y="{y + 4}" class="end">{SYSTEMS[result["system"]].label}, '
+                f'{result["nodes"]} nodes</text>'
+            )
         for column, (name, title) in enumerate(TIMES.items()):
+
             def x(ms, start=left + column * (width + gap)):
                 return round(start + width * math.log10(max(ms, 1)) / decades, 1)
 
             out.append(f'<text x="{x(1)}" y="{top - 6}" class="title">{title}</text>')
             for power, label in enumerate(("1 ms", "10", "100", "1 s", "10 s")):
-                out.append(f'<path d="M{x(10 ** power)} {top + 4}V{bottom}" class="grid"/>'
-                           f'<text x="{x(10 ** power)}" y="{bottom + 14}" class="middle">{label}</text>')
+                out.append(
+                    f'<path d="M{x(10 ** power)} {top + 4}V{bottom}" class="grid"/>'
+                    f'<text x="{x(10 ** power)}" y="{bottom + 14}" class="middle">{label}</text>'
+                )
             if name == "detect":
-                out.append(f'<path d="M{x(30000)} {top + 4}V{bottom}" stroke="#b00" stroke-dasharray="4 3"/>'
-                           f'<text x="{x(30000) + 12}" y="{top - 6}" class="end" fill="#b00">RB-010: 30 s</text>')
+                out.append(
+                    f'<path d="M{x(30000)} {top + 4}V{bottom}" stroke="#b00" stroke-dasharray="4 3"/>'
+                    f'<text x="{x(30000) + 12}" y="{top - 6}" class="end" fill="#b00">RB-010: 30 s</text>'
+                )
             for result, y, _ in rows:
                 if found := values([result], name):
-                    out.append(f'<g fill="{SYSTEMS[result["system"]].color}" fill-opacity=".45">'
-                               + "".join(f'<circle cx="{x(ms)}" cy="{y}" r="3.5"/>' for ms in found)
-                               + f'</g><path d="M{x(statistics.median(found))} {y - 6}v12" stroke="black"/>')
-        out.append(f'<text x="{left}" y="{bottom + 36}">One dot per trial; the bar is the median. Logarithmic axes. '
-                   'A row is empty where the event did not occur.</text>')
+                    out.append(
+                        f'<g fill="{SYSTEMS[result["system"]].color}" fill-opacity=".45">'
+                        + "".join(f'<circle cx="{x(ms)}" cy="{y}" r="3.5"/>' for ms in found)
+                        + f'</g><path d="M{x(statistics.median(found))} {y - 6}v12" stroke="black"/>'
+                    )
+        out.append(
+            f'<text x="{left}" y="{bottom + 36}">One dot per trial; the bar is the median. Logarithmic axes. '
+            "A row is empty where the event did not occur.</text>"
+        )
         return "\n".join(out + ["</svg>", ""])
 
     def write_plot(self, directory):
@@ -306,16 +499,24 @@ class Report:
     def write(self, directory):
         self.write_plot(directory)
         with open(os.path.join(directory, "partition-report.md"), "w", encoding="utf-8") as file:
-            file.write("# Partition report\n\nThe shapes and measurements are defined in "
-                       "doc/concepts/partition-report.md.\n\n## Results\n\n" + self.markdown())
+            file.write(
+                "# Partition report\n\nThe shapes and measurements are defined in "
+                "doc/concepts/partition-report.md.\n\n## Results\n\n" + self.markdown()
+            )
 
     def incomplete(self):
         """The names of the cells that are missing or have too few trials for publication."""
-        complete = {cell_of(result) for result in self.results if len(result["trials"]) >= TRIALS_MIN}
+        complete = {
+            cell_of(result) for result in self.results if len(result["trials"]) >= TRIALS_MIN
+        }
         return [cell.name for cell in cells() if cell not in complete]
 
     def publish(self, directory):
         if missing := self.incomplete():
-            sys.exit(f"matrix: not published: fewer than {TRIALS_MIN} trials of {', '.join(missing)}")
+            sys.exit(
+                f"matrix: not published: fewer than {TRIALS_MIN} trials of {', '.join(missing)}"
+            )
         self.write_plot(directory)
-        replace_block(os.path.join(directory, "partition-report.md"), "results", self.markdown(detailed=False))
+        replace_block(
+            os.path.join(directory, "partition-report.md"), "results", self.markdown(detailed=False)
+        )

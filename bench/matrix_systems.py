@@ -46,20 +46,41 @@ class ErlmcpCluster:
     """erlmcp with the drill's store clients, and a read-only and a mutating MCP client per node."""
 
     def __init__(self, n_nodes, build, seed, settings, keep):
-        self.lab = Lab(n_nodes, mode="wire", build=build, seed=seed, keep=keep, ERLMCP_MCP_ALLOW_ANONYMOUS="true",
-                       **{f"ERLMCP_{name.upper()}": str(value) for name, value in settings.items()})
+        self.lab = Lab(
+            n_nodes,
+            mode="wire",
+            build=build,
+            seed=seed,
+            keep=keep,
+            ERLMCP_MCP_ALLOW_ANONYMOUS="true",
+            **{f"ERLMCP_{name.upper()}": str(value) for name, value in settings.items()},
+        )
         self.fabric = self.lab.fabric
         self.directory = self.lab.directory
         self.effects = os.path.join(self.directory, "effects")
-        path = self.lab.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(self.directory, "servers.json")
+        path = self.lab.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(
+            self.directory, "servers.json"
+        )
         with open(path, "w", encoding="utf-8") as file:
-            json.dump({"mcpServers": {"matrix": {"command": sys.executable, "args": ["-S", UPSTREAM, self.effects],
-                                                 "prefix": ""}}}, file)
+            json.dump(
+                {
+                    "mcpServers": {
+                        "matrix": {
+                            "command": sys.executable,
+                            "args": ["-S", UPSTREAM, self.effects],
+                            "prefix": "",
+                        }
+                    }
+                },
+                file,
+            )
         self.load = Load(self.lab, writers=1, readers=1, pace_s=WRITE_PACE_S, shares_store=True)
         self.controls = {node.host: Control(node.data) for node in self.lab.nodes}
         self.flights = {node.host: Flight(node.data) for node in self.lab.nodes}
         addresses = {host: self.fabric.address(host) for host in self.fabric.hosts()}
-        self.clients = [McpClient(addresses, host, tool) for host in addresses for tool in ("read", "write")]
+        self.clients = [
+            McpClient(addresses, host, tool) for host in addresses for tool in ("read", "write")
+        ]
         self.tasks = []
         self.election_ms = None
 
@@ -72,8 +93,11 @@ class ErlmcpCluster:
     async def begin(self):
         self.lab.start()
         self.lab.wait_fully_connected()
-        self.lab.wait_until(lambda: all(node.log.grep("MCP server matrix: 2 tools") for node in self.lab.nodes),
-                            START_MAX_S, "every node lists the tools")
+        self.lab.wait_until(
+            lambda: all(node.log.grep("MCP server matrix: 2 tools") for node in self.lab.nodes),
+            START_MAX_S,
+            "every node lists the tools",
+        )
         await self.load.begin()
         for client in self.clients:
             end = boottime() + START_MAX_S
@@ -95,11 +119,17 @@ class ErlmcpCluster:
         calls = [call for client in self.clients for call in client.calls]
         broken = self.load.promises.broken + audit_calls(calls, effects)
         kinds = collections.Counter(kind for kind, _ in broken)
-        return {"writes": len(self.writes(0)), "effects": len(effects), "lost": kinds["lost"],
-                "duplicated": kinds["duplicate"], "stale": kinds["stale"], "histories": 1,
-                "linearizable": int(linearizable),
-                "violations": [f"{kind}: {what}" for kind, what in broken[:100]]
-                              + ([] if linearizable else [f"lincheck: {verdict}"])}
+        return {
+            "writes": len(self.writes(0)),
+            "effects": len(effects),
+            "lost": kinds["lost"],
+            "duplicated": kinds["duplicate"],
+            "stale": kinds["stale"],
+            "histories": 1,
+            "linearizable": int(linearizable),
+            "violations": [f"{kind}: {what}" for kind, what in broken[:100]]
+            + ([] if linearizable else [f"lincheck: {verdict}"]),
+        }
 
     async def leader(self, hosts):
         statuses = [await self.controls[host].status() for host in hosts]
@@ -108,8 +138,11 @@ class ErlmcpCluster:
         return self.lab.node(names.pop()).host if len(names) == 1 and None not in names else None
 
     def writes(self, since):
-        return [(event.node.host, event.since, event.until) for event in events_since(self.load.events, since)
-                if event.verb == "write" and event.outcome == "ok"]
+        return [
+            (event.node.host, event.since, event.until)
+            for event in events_since(self.load.events, since)
+            if event.verb == "write" and event.outcome == "ok"
+        ]
 
     def detected(self, since):
         return earliest(flight.first(since, "member", up=0) for flight in self.flights.values())
@@ -118,8 +151,14 @@ class ErlmcpCluster:
         flight = self.flights[host]
         after = flight.first(since, "state", to="fenced")
         # A stall can fence a node just before the fault, and then there is no further transition.
-        before = next((record["to"] for record in reversed(flight.records)
-                       if record["event"] == "state" and record["at"] < since), None)
+        before = next(
+            (
+                record["to"]
+                for record in reversed(flight.records)
+                if record["event"] == "state" and record["at"] < since
+            ),
+            None,
+        )
         return after or (since if before == "fenced" else None)
 
     def elections(self, since):
@@ -132,35 +171,74 @@ class ErlmcpCluster:
 
     async def healthy(self, since):
         def served(client):
-            return any(call.since >= since and call.outcome == "ok" and call.attempts == 1
-                       for call in client.calls[-3:])
+            return any(
+                call.since >= since and call.outcome == "ok" and call.attempts == 1
+                for call in client.calls[-3:]
+            )
+
         return all(map(served, self.clients)) and all(
-            [(await control.status()).get("state") == "serving" for control in self.controls.values()])
+            [
+                (await control.status()).get("state") == "serving"
+                for control in self.controls.values()
+            ]
+        )
 
     async def observe(self, start, cut, heal, minority):
-        calls = [call for client in self.clients for call in client.calls if call.until is None or call.until > start]
+        calls = [
+            call
+            for client in self.clients
+            for call in client.calls
+            if call.until is None or call.until > start
+        ]
         await until(lambda: all(call.until for call in calls), CALL_MAX_S + 1)
-        served = [f"host {event.node.host} confirmed a {event.verb} without a quorum"
-                  for event in events_since(self.load.events, cut)
-                  if event.node.host in minority and event.outcome == "ok" and cut < event.since and event.until < heal]
-        served += [f"host {call.host} returned the result of a {call.tool} call without a quorum" for call in calls
-                   if call.host in minority and call.outcome == "ok" and cut < call.since and call.until < heal]
-        return {"mcp": {tool: count_calls([call for call in calls if call.tool == tool]) for tool in ("read", "write")},
-                "violations": served}
+        served = [
+            f"host {event.node.host} confirmed a {event.verb} without a quorum"
+            for event in events_since(self.load.events, cut)
+            if event.node.host in minority
+            and event.outcome == "ok"
+            and cut < event.since
+            and event.until < heal
+        ]
+        served += [
+            f"host {call.host} returned the result of a {call.tool} call without a quorum"
+            for call in calls
+            if call.host in minority
+            and call.outcome == "ok"
+            and cut < call.since
+            and call.until < heal
+        ]
+        return {
+            "mcp": {
+                tool: count_calls([call for call in calls if call.tool == tool])
+                for tool in ("read", "write")
+            },
+            "violations": served,
+        }
 
 
 def count_calls(calls):
     outcomes = collections.Counter(call.outcome for call in calls)
-    return {"calls": len(calls), "retried": sum(call.attempts > 1 for call in calls), "errors": outcomes["error"],
-            "unknown": outcomes["unknown"],
-            "wait": round(1000 * max((call.until - call.since for call in calls), default=0), 1),
-            "messages": collections.Counter(call.detail.partition(". ")[0][:160] for call in calls if call.detail)}
+    return {
+        "calls": len(calls),
+        "retried": sum(call.attempts > 1 for call in calls),
+        "errors": outcomes["error"],
+        "unknown": outcomes["unknown"],
+        "wait": round(1000 * max((call.until - call.since for call in calls), default=0), 1),
+        "messages": collections.Counter(
+            call.detail.partition(". ")[0][:160] for call in calls if call.detail
+        ),
+    }
 
 
 def audit_calls(calls, effects):
     """Compare the outcomes of MCP calls with the upstream's side effects. Return (kind, text) pairs."""
-    return (violations({call.token: call.reply for call in calls if call.tool == "write"}, effects)
-            + [("wrong", f"call {call.token} received another result") for call in calls if call.outcome == "wrong"])
+    return violations(
+        {call.token: call.reply for call in calls if call.tool == "write"}, effects
+    ) + [
+        ("wrong", f"call {call.token} received another result")
+        for call in calls
+        if call.outcome == "wrong"
+    ]
 
 
 class EtcdCluster:
@@ -175,11 +253,16 @@ class EtcdCluster:
 
     def __init__(self, n_nodes, build, seed, settings, _keep):
         wire = os.path.join(build, "test", "lab", "wire")
-        self.etcd = Etcd(n_nodes, lambda n: fabric.Wire(n, wire, seed),
-                         ["--logger=zap", *(f"--{name}={value}" for name, value in settings.items())])
+        self.etcd = Etcd(
+            n_nodes,
+            lambda n: fabric.Wire(n, wire, seed),
+            ["--logger=zap", *(f"--{name}={value}" for name, value in settings.items())],
+        )
         self.fabric = self.etcd.fabric
         self.directory = self.etcd.directory
-        self.servers = {host: Http(self.fabric.address(host), ETCD_PORT) for host in self.fabric.hosts()}
+        self.servers = {
+            host: Http(self.fabric.address(host), ETCD_PORT) for host in self.fabric.hosts()
+        }
         self.offsets = dict.fromkeys(self.servers, 0)
         self.events = {host: [] for host in self.servers}
         self.acknowledged = {}  # key: (host, start, end), in order of the end
@@ -198,7 +281,9 @@ class EtcdCluster:
         content = bytearray()
         with contextlib.suppress(asyncio.TimeoutError, *BROKEN):
             status, _ = await asyncio.wait_for(
-                self.servers[host].request("POST", f"/v3/{path}", {}, json.dumps(request), content), timeout)
+                self.servers[host].request("POST", f"/v3/{path}", {}, json.dumps(request), content),
+                timeout,
+            )
             if status == 200:
                 return json.loads(content)
         return {}
@@ -223,16 +308,28 @@ class EtcdCluster:
     async def end(self):
         self.writer.cancel()
         await asyncio.gather(*self.pending)
-        stored = await self.post(1, "kv/range", START_MAX_S, key="AA==", range_end="AA==", keys_only=True)
+        stored = await self.post(
+            1, "kv/range", START_MAX_S, key="AA==", range_end="AA==", keys_only=True
+        )
         versions = {item["key"]: int(item["version"]) for item in stored["kvs"]}
-        return {"writes": len(self.acknowledged), "lost": len(self.acknowledged.keys() - versions.keys()),
-                "duplicated": sum(version > 1 for version in versions.values()), "violations": []}
+        return {
+            "writes": len(self.acknowledged),
+            "lost": len(self.acknowledged.keys() - versions.keys()),
+            "duplicated": sum(version > 1 for version in versions.values()),
+            "violations": [],
+        }
 
     async def leader(self, hosts):
         statuses = {host: await self.post(host, "maintenance/status", 1) for host in hosts}
         leaders = {status.get("leader") for status in statuses.values()}
-        return next((host for host, status in statuses.items() if status and {status["header"]["member_id"]} == leaders),
-                    None)
+        return next(
+            (
+                host
+                for host, status in statuses.items()
+                if status and {status["header"]["member_id"]} == leaders
+            ),
+            None,
+        )
 
     def writes(self, since):
         return [write for write in self.acknowledged.values() if write[2] >= since]
@@ -242,14 +339,20 @@ class EtcdCluster:
         with open(os.path.join(self.directory, f"log{host}"), "rb") as file:
             file.seek(self.offsets[host])
             text = file.read()
-        text = text[:text.rfind(b"\n") + 1]
+        text = text[: text.rfind(b"\n") + 1]
         self.offsets[host] += len(text)
         for line in text.splitlines():
             if line.startswith(b"{") and b"leader" in line:
                 record = json.loads(line)
-                wall = datetime.datetime.strptime(record["ts"], "%Y-%m-%dT%H:%M:%S.%f%z").timestamp()
+                wall = datetime.datetime.strptime(
+                    record["ts"], "%Y-%m-%dT%H:%M:%S.%f%z"
+                ).timestamp()
                 self.events[host].append((wall - time.time() + boottime(), record["msg"]))
-        return [at for at, message in self.events[host] if at >= since and any(p in message for p in phrases)]
+        return [
+            at
+            for at, message in self.events[host]
+            if at >= since and any(p in message for p in phrases)
+        ]
 
     def detected(self, since):
         return earliest(self.fenced(host, since) for host in self.servers)
@@ -258,7 +361,9 @@ class EtcdCluster:
         return earliest(self.logged(host, since, "lost leader"))
 
     def elections(self, since):
-        return sorted(at for host in self.servers for at in self.logged(host, since, "became leader"))
+        return sorted(
+            at for host in self.servers for at in self.logged(host, since, "became leader")
+        )
 
     async def healthy(self, _since):
         return True

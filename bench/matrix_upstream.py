@@ -10,14 +10,19 @@ import sys
 import time
 
 WRITE_S = 0.05
-TOOLS = [{"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}},
-         {"name": "write", "inputSchema": {"type": "object"}}]
+TOOLS = [
+    {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}},
+    {"name": "write", "inputSchema": {"type": "object"}},
+]
 
 
 def handle(method, params):
     if method == "initialize":
-        return {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
-                "serverInfo": {"name": "matrix", "version": "1"}}
+        return {
+            "protocolVersion": "2025-11-25",
+            "capabilities": {"tools": {}},
+            "serverInfo": {"name": "matrix", "version": "1"},
+        }
     if method == "tools/list":
         return {"tools": TOOLS}
     if method != "tools/call":

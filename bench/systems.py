@@ -37,8 +37,13 @@ class Servers:
 
     def spawn(self, host, *argv):
         with open(os.path.join(self.directory, f"log{host}"), "ab") as log:
-            process = subprocess.Popen(self.fabric.command(host, *argv), stdin=subprocess.DEVNULL,
-                                       stdout=log, stderr=log, preexec_fn=fabric.die_with_parent)
+            process = subprocess.Popen(
+                self.fabric.command(host, *argv),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                preexec_fn=fabric.die_with_parent,
+            )
         self.processes.append(process)
         return process
 
@@ -81,25 +86,46 @@ class Etcd(Servers):
         urls = {host: f"http://{self.fabric.address(host)}" for host in self.fabric.hosts()}
         members = ",".join(f"m{host}={url}:{ETCD_PEER_PORT}" for host, url in urls.items())
         for host, url in urls.items():
-            self.spawn(host, "etcd", "--name", f"m{host}", "--data-dir", self.data(host),
-                       "--listen-client-urls", f"{url}:{ETCD_PORT}",
-                       "--advertise-client-urls", f"{url}:{ETCD_PORT}",
-                       "--listen-peer-urls", f"{url}:{ETCD_PEER_PORT}",
-                       "--initial-advertise-peer-urls", f"{url}:{ETCD_PEER_PORT}",
-                       "--initial-cluster", members, *flags)
+            self.spawn(
+                host,
+                "etcd",
+                "--name",
+                f"m{host}",
+                "--data-dir",
+                self.data(host),
+                "--listen-client-urls",
+                f"{url}:{ETCD_PORT}",
+                "--advertise-client-urls",
+                f"{url}:{ETCD_PORT}",
+                "--listen-peer-urls",
+                f"{url}:{ETCD_PEER_PORT}",
+                "--initial-advertise-peer-urls",
+                f"{url}:{ETCD_PEER_PORT}",
+                "--initial-cluster",
+                members,
+                *flags,
+            )
         self.leader = wait_until(self.find_leader, 30, "etcd has a leader")
 
     @staticmethod
     def version():
-        return subprocess.run(["etcd", "--version"], capture_output=True, text=True,
-                              check=True).stdout.split()[2]
+        return subprocess.run(
+            ["etcd", "--version"], capture_output=True, text=True, check=True
+        ).stdout.split()[2]
 
     def is_leader(self, host):
         done = subprocess.run(
-            self.observer("python3", "-c", "import sys, urllib.request as u;"
-                          "sys.stdout.write(u.urlopen(sys.argv[1], timeout=2).read().decode())",
-                          f"http://{self.fabric.address(host)}:{ETCD_PORT}/metrics"),
-            capture_output=True, text=True, check=False)
+            self.observer(
+                "python3",
+                "-c",
+                "import sys, urllib.request as u;"
+                "sys.stdout.write(u.urlopen(sys.argv[1], timeout=2).read().decode())",
+                f"http://{self.fabric.address(host)}:{ETCD_PORT}/metrics",
+            ),
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         return re.search(r"^etcd_server_is_leader 1$", done.stdout, re.M)
 
     def find_leader(self):
@@ -126,27 +152,59 @@ class Redis(Servers):
     def __init__(self, n_nodes=3):
         super().__init__(n_nodes)
         for host in self.fabric.hosts():
-            argv = ["redis-server", "--bind", self.fabric.address(host), "--port", str(REDIS_PORT),
-                     "--dir", self.data(host), "--appendonly", "yes", "--appendfsync", "always",
-                     "--protected-mode", "no", "--save", ""]
+            argv = [
+                "redis-server",
+                "--bind",
+                self.fabric.address(host),
+                "--port",
+                str(REDIS_PORT),
+                "--dir",
+                self.data(host),
+                "--appendonly",
+                "yes",
+                "--appendfsync",
+                "always",
+                "--protected-mode",
+                "no",
+                "--save",
+                "",
+            ]
             if host > 1:
                 argv += ["--replicaof", self.fabric.address(1), str(REDIS_PORT)]
             self.spawn(host, *argv)
-        wait_until(lambda: self.info("connected_slaves") == str(n_nodes - 1), 30,
-                   "the replicas are connected")
-        wait_until(lambda: "state=online" in (self.info(f"slave{n_nodes - 2}") or ""), 30,
-                   "the replicas are in sync")
+        wait_until(
+            lambda: self.info("connected_slaves") == str(n_nodes - 1),
+            30,
+            "the replicas are connected",
+        )
+        wait_until(
+            lambda: "state=online" in (self.info(f"slave{n_nodes - 2}") or ""),
+            30,
+            "the replicas are in sync",
+        )
 
     @staticmethod
     def version():
-        text = subprocess.run(["redis-server", "--version"], capture_output=True, text=True,
-                              check=True).stdout
+        text = subprocess.run(
+            ["redis-server", "--version"], capture_output=True, text=True, check=True
+        ).stdout
         return re.search(r"v=(\S+)", text).group(1)
 
     def info(self, field):
         done = subprocess.run(
-            self.observer("redis-cli", "-h", self.fabric.address(1), "-p", str(REDIS_PORT),
-                          "info", "replication"), capture_output=True, text=True, check=False)
+            self.observer(
+                "redis-cli",
+                "-h",
+                self.fabric.address(1),
+                "-p",
+                str(REDIS_PORT),
+                "info",
+                "replication",
+            ),
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         found = re.search(rf"^{field}:(.*?)\r?$", done.stdout, re.M)
         return found and found.group(1)
 
@@ -173,7 +231,9 @@ class Erlmcp:
         for node in self.lab.nodes:
             node.release = self.release
         for node in self.lab.nodes if audit else ():
-            node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(self.lab.directory, f"audit{node.host}.jsonl")
+            node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(
+                self.lab.directory, f"audit{node.host}.jsonl"
+            )
         self.lab.start()
         self.lab.wait_serving()
         self.leader = self.lab.leader()
@@ -210,8 +270,13 @@ def load(system, program, clients, *options, pids=None, timeout=300):
     argv = [program, "--clients", str(clients), *system.shape(clients), *system.options, *options]
     for pid in system.pids() if pids is None else pids:
         argv += ["--pid", str(pid)]
-    done = subprocess.run(system.observer(*argv, system.protocol, host, str(port)),
-                          capture_output=True, text=True, timeout=timeout, check=False)
+    done = subprocess.run(
+        system.observer(*argv, system.protocol, host, str(port)),
+        capture_output=True,
+        text=True,
+        timeout=timeout,
+        check=False,
+    )
     if done.returncode != 0:
         raise RuntimeError(f"{system.name}: {done.stderr.strip()}")
     return json.loads(done.stdout)

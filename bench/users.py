@@ -36,24 +36,49 @@ def publish_with_dependencies(registry, modules):
             continue
         seen.add(directory)
         manifest = json.loads((directory / "package.json").read_text("utf-8"))
-        paths = {str(path.relative_to(directory)): path for path in directory.rglob("*") if path.is_file()}
-        registry.publish(manifest, {name: path.read_bytes() for name, path in paths.items() if not name.startswith("node_modules/")})
+        paths = {
+            str(path.relative_to(directory)): path
+            for path in directory.rglob("*")
+            if path.is_file()
+        }
+        registry.publish(
+            manifest,
+            {
+                name: path.read_bytes()
+                for name, path in paths.items()
+                if not name.startswith("node_modules/")
+            },
+        )
         for name in {**manifest.get("dependencies", {}), **manifest.get("peerDependencies", {})}:
-            candidates = (parent / "node_modules" / name for parent in (directory, *directory.parents))
+            candidates = (
+                parent / "node_modules" / name for parent in (directory, *directory.parents)
+            )
             pending += [path for path in candidates if path.exists()][:1]
 
 
 def children(pid):
-    return [child for path in pathlib.Path("/proc", str(pid)).glob("task/*/children") for child in path.read_text().split()]
+    return [
+        child
+        for path in pathlib.Path("/proc", str(pid)).glob("task/*/children")
+        for child in path.read_text().split()
+    ]
 
 
 def tree_usage(pid):
     """Return the CPU seconds and the MiB of anonymous memory of a process and its descendants."""
     proc = pathlib.Path("/proc", str(pid))
     try:
-        cpu = sum(map(int, (proc / "stat").read_text().rsplit(")", 1)[1].split()[11:15])) / os.sysconf("SC_CLK_TCK")
-        memory = sum(int(line.split()[1]) for line in (proc / "status").read_text().splitlines()
-                     if line.startswith(("RssAnon", "RssShmem"))) / 1024
+        cpu = sum(
+            map(int, (proc / "stat").read_text().rsplit(")", 1)[1].split()[11:15])
+        ) / os.sysconf("SC_CLK_TCK")
+        memory = (
+            sum(
+                int(line.split()[1])
+                for line in (proc / "status").read_text().splitlines()
+                if line.startswith(("RssAnon", "RssShmem"))
+            )
+            / 1024
+        )
         below = [tree_usage(child) for child in children(pid)]
     except OSError:
         return 0, 0
@@ -61,7 +86,14 @@ def tree_usage(pid):
 
 
 def disk_mib(path):
-    return int(subprocess.run(["du", "-sk", path], capture_output=True, text=True, check=False).stdout.split()[0]) / 1024
+    return (
+        int(
+            subprocess.run(
+                ["du", "-sk", path], capture_output=True, text=True, check=False
+            ).stdout.split()[0]
+        )
+        / 1024
+    )
 
 
 def first_call(node, upstream, name):
@@ -76,20 +108,30 @@ def first_call(node, upstream, name):
 def measure(node, counts):
     """Return the average costs of a first call by upstream, with each one's users spread over the run."""
     calls = {upstream: [] for upstream in counts}
-    for _, upstream, number in sorted((number / count, upstream, number)
-                                      for upstream, count in counts.items() for number in range(count)):
+    for _, upstream, number in sorted(
+        (number / count, upstream, number)
+        for upstream, count in counts.items()
+        for number in range(count)
+    ):
         calls[upstream].append(first_call(node, upstream, f"{upstream}{number}"))
     results = {}
     for upstream, count in counts.items():
         usage = [tree_usage(pid) for pids, _ in calls[upstream] for pid in pids]
-        assert sum(memory > 0 for _, memory in usage) >= count, "the processes do not all fit on this host"
-        results[upstream] = {"cpu": sum(cpu for cpu, _ in usage) / count, "memory": sum(memory for _, memory in usage) / count,
-                             "seconds": sum(seconds for _, seconds in calls[upstream]) / count}
+        assert (
+            sum(memory > 0 for _, memory in usage) >= count
+        ), "the processes do not all fit on this host"
+        results[upstream] = {
+            "cpu": sum(cpu for cpu, _ in usage) / count,
+            "memory": sum(memory for _, memory in usage) / count,
+            "seconds": sum(seconds for _, seconds in calls[upstream]) / count,
+        }
     return results
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--users", type=int, default=20, help="users of the npx entry")
     parser.add_argument("--control", type=int, default=20, help="users of the preinstalled server")
     options = parser.parse_args()
@@ -99,20 +141,37 @@ def main():
         docs, homes = os.path.join(lab.directory, "docs"), os.path.join(lab.directory, "homes")
         os.mkdir(docs)
         common = {"state": "user", "sandbox": {"read": [docs]}}
-        rewrite(lab, npx=registry.entry(PACKAGE, docs, **common),
-                preinstalled={"command": str(modules / ".bin/mcp-server-filesystem"), "args": [docs], **common})
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=homes)
+        rewrite(
+            lab,
+            npx=registry.entry(PACKAGE, docs, **common),
+            preinstalled={
+                "command": str(modules / ".bin/mcp-server-filesystem"),
+                "args": [docs],
+                **common,
+            },
+        )
+        lab.settings.update(
+            team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=homes
+        )
         node = lab.serve("preinstalled").nodes[0]
-        wait_until(lambda: lab.log.grep("MCP server npx: [0-9]+ tool"), 300, "the package is installed")
-        wait_until(lambda: not list(pathlib.Path(homes).glob("discarded-*")), 60, "npm's cache is deleted")
+        wait_until(
+            lambda: lab.log.grep("MCP server npx: [0-9]+ tool"), 300, "the package is installed"
+        )
+        wait_until(
+            lambda: not list(pathlib.Path(homes).glob("discarded-*")), 60, "npm's cache is deleted"
+        )
         print(f"Installed once: {disk_mib(os.path.join(homes, '.packages')):.0f} MiB")
         counts = {"preinstalled": options.control, "npx": options.users}
         disk = disk_mib(homes)
         results = measure(node, counts)
         print(f"Disk per user: {(disk_mib(homes) - disk) * 1024 / sum(counts.values()):.0f} KiB")
-    print("\n| Entry | Users | CPU per user | Memory per user | First call |\n|---|---|---|---|---|")
+    print(
+        "\n| Entry | Users | CPU per user | Memory per user | First call |\n|---|---|---|---|---|"
+    )
     for name, cost in results.items():
-        print(f"| {name} | {counts[name]} | {cost['cpu']:.2f} s | {cost['memory']:.1f} MiB | {cost['seconds']:.2f} s |")
+        print(
+            f"| {name} | {counts[name]} | {cost['cpu']:.2f} s | {cost['memory']:.1f} MiB | {cost['seconds']:.2f} s |"
+        )
     ratios = {key: results["npx"][key] / results["preinstalled"][key] for key in TARGETS}
     for key, ratio in ratios.items():
         print(f"{key}: {ratio:.2f} times the preinstalled server (target: at most {TARGETS[key]})")

@@ -13,9 +13,11 @@ import time
 SAMPLE_INTERVAL_S = 0.02  # for resident memory
 BEFORE_S = 0.5  # baseline memory is the peak over this period before an operation
 
-SNAPSHOT = re.compile(r"(\S+)Z \[info\] Snapshot: the state at index \d+ in ([\d.]+) s: "
-                      r"(\d+) of (\d+) chunks new, ([\d.]+) of ([\d.]+) MiB; longest step "
-                      r"([\d.]+) ms, at most ([\d.]+) MiB kept")
+SNAPSHOT = re.compile(
+    r"(\S+)Z \[info\] Snapshot: the state at index \d+ in ([\d.]+) s: "
+    r"(\d+) of (\d+) chunks new, ([\d.]+) of ([\d.]+) MiB; longest step "
+    r"([\d.]+) ms, at most ([\d.]+) MiB kept"
+)
 
 
 class Memory(threading.Thread):
@@ -45,7 +47,9 @@ class Memory(threading.Thread):
     def largest(self, node, begin, end):
         """Return the peak between two times in MiB, or 0 if there are no samples."""
         at = self.nodes.index(node)
-        return max((kib[at] for when, kib in self.samples if begin <= when <= end), default=0) / 1024
+        return (
+            max((kib[at] for when, kib in self.samples if begin <= when <= end), default=0) / 1024
+        )
 
 
 def snapshots(nodes, since):
@@ -57,11 +61,19 @@ def snapshots(nodes, since):
                 continue
             end = datetime.datetime.fromisoformat(match.group(1) + "+00:00").timestamp()
             if end > since:
-                found.append({"node": node, "begin": end - float(match.group(2)), "end": end,
-                              "chunks_new": int(match.group(3)), "chunks": int(match.group(4)),
-                              "mib_new": float(match.group(5)), "mib": float(match.group(6)),
-                              "step_ms": float(match.group(7)),
-                              "kept_mib": float(match.group(8))})
+                found.append(
+                    {
+                        "node": node,
+                        "begin": end - float(match.group(2)),
+                        "end": end,
+                        "chunks_new": int(match.group(3)),
+                        "chunks": int(match.group(4)),
+                        "mib_new": float(match.group(5)),
+                        "mib": float(match.group(6)),
+                        "step_ms": float(match.group(7)),
+                        "kept_mib": float(match.group(8)),
+                    }
+                )
     return found
 
 
@@ -73,7 +85,7 @@ def responses(path):
     with open(path, "rb") as file:
         words.frombytes(file.read())
     for at in range(0, len(words), 2):
-        took_us, what = words[at + 1] & 0xffffffff, words[at + 1] >> 32
+        took_us, what = words[at + 1] & 0xFFFFFFFF, words[at + 1] >> 32
         if what < 256:
             yield words[at] / 1e9 + took_us / 1e6, took_us / 1e3
 
@@ -112,17 +124,29 @@ def summarize(times_ms, seconds):
 
     def point(share):
         return times_ms[min(len(times_ms) - 1, int(share * len(times_ms)))] if times_ms else 0
-    return {"n": len(times_ms), "seconds": seconds,
-            "per_s": len(times_ms) / seconds if seconds > 0 else 0, "p50_ms": point(0.5),
-            "p99_ms": point(0.99), "p999_ms": point(0.999), "max_ms": point(1),
-            "over_50ms": sum(ms > 50 for ms in times_ms)}
+
+    return {
+        "n": len(times_ms),
+        "seconds": seconds,
+        "per_s": len(times_ms) / seconds if seconds > 0 else 0,
+        "p50_ms": point(0.5),
+        "p99_ms": point(0.99),
+        "p999_ms": point(0.999),
+        "max_ms": point(1),
+        "over_50ms": sum(ms > 50 for ms in times_ms),
+    }
 
 
 def row(name, f):
     """A line of a table of distributions."""
-    return (f"| {name} | {f['seconds']:.1f} | {f['per_s']:,.0f} | {f['p50_ms']:.2f} | "
-            f"{f['p99_ms']:.1f} | {f['p999_ms']:.1f} | {f['max_ms']:.1f} | {f['over_50ms']} |")
+    return (
+        f"| {name} | {f['seconds']:.1f} | {f['per_s']:,.0f} | {f['p50_ms']:.2f} | "
+        f"{f['p99_ms']:.1f} | {f['p999_ms']:.1f} | {f['max_ms']:.1f} | {f['over_50ms']} |"
+    )
 
 
-HEAD = ["| | seconds | responses per second | p50 ms | p99 ms | p99.9 ms | longest ms | "
-        "above 50 ms |", "|---|---|---|---|---|---|---|---|"]
+HEAD = [
+    "| | seconds | responses per second | p50 ms | p99 ms | p99.9 ms | longest ms | "
+    "above 50 ms |",
+    "|---|---|---|---|---|---|---|---|",
+]

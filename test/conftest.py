@@ -13,9 +13,19 @@ from lab import THOROUGH, build_directory
 def pytest_addoption(parser, pluginmanager):
     for name in ("selection_plugin", "sanitizer_plugin", "stall_plugin", "report_plugin"):
         pluginmanager.import_plugin(name)
-    parser.addoption("--short", action="store_true", help="Kubernetes: only the cases marked short, on three nodes")
-    parser.addoption("--relaxed", action="store_true", help="Kubernetes: longer timeouts (implied by --short)")
-    parser.addoption("--write", action="store_true", help="clients, popular: rewrite the table of results in doc/")
+    parser.addoption(
+        "--short",
+        action="store_true",
+        help="Kubernetes: only the cases marked short, on three nodes",
+    )
+    parser.addoption(
+        "--relaxed", action="store_true", help="Kubernetes: longer timeouts (implied by --short)"
+    )
+    parser.addoption(
+        "--write",
+        action="store_true",
+        help="clients, popular: rewrite the table of results in doc/",
+    )
 
 
 def pytest_configure():

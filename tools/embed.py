@@ -9,7 +9,7 @@ TYPES = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".m
 def array_initializer(text):
     """Format bytes as an array initializer, because compilers limit the length of string literals."""
     numbers = [str(byte) for byte in text + b"\0"]
-    return ",\n".join(",".join(numbers[at:at + 40]) for at in range(0, len(numbers), 40))
+    return ",\n".join(",".join(numbers[at : at + 40]) for at in range(0, len(numbers), 40))
 
 
 def table(files):

@@ -32,7 +32,13 @@ FIELDS = ("rule", "caught-by", "sim", "seeds")
 FAILURE = re.compile(r"^seed (\d+)(?:, \d+ nodes)?: ([a-z-]+): ?(.*)")
 FAILED_CASE = re.compile(r"^not ok \d+ - (\w+)", re.MULTILINE)
 FAILED_PYTHON_CASE = re.compile(r"^FAILED \S+?::(\w+)", re.MULTILINE)
-PYTEST = ["/usr/bin/python3", "-B", "-m", "pytest", "-rf"]  # Debian's modules require Debian's interpreter
+PYTEST = [
+    "/usr/bin/python3",
+    "-B",
+    "-m",
+    "pytest",
+    "-rf",
+]  # Debian's modules require Debian's interpreter
 LAB_PROGRAMS = ["src/cmd/erlmcp", "src/cmd/erlmcp-admin", "src/cmd/epmd", "src/cmd/erl"]
 
 
@@ -92,14 +98,20 @@ class Failure(Exception):
 def git_apply(tree, mutant, *options):
     """Run git apply without repository discovery, so that paths are relative to tree."""
     return subprocess.run(
-        ["git", "apply", *options, str(mutant.path)], cwd=tree, capture_output=True, text=True,
-        env={**os.environ, "GIT_CEILING_DIRECTORIES": str(tree.parent)}, check=False)
+        ["git", "apply", *options, str(mutant.path)],
+        cwd=tree,
+        capture_output=True,
+        text=True,
+        env={**os.environ, "GIT_CEILING_DIRECTORIES": str(tree.parent)},
+        check=False,
+    )
 
 
 def update_copy(tree):
     """Sync the copy with the source tree. Unchanged files keep their mtime to avoid rebuilds."""
-    listed = subprocess.run([str(ROOT / "tools" / "files.sh")], capture_output=True, text=True,
-                            check=True).stdout.split("\n")
+    listed = subprocess.run(
+        [str(ROOT / "tools" / "files.sh")], capture_output=True, text=True, check=True
+    ).stdout.split("\n")
     wanted = {name for name in listed if name and not name.startswith("test/fuzz/corpus/")}
     for name in wanted:
         source, copy = ROOT / name, tree / name
@@ -127,24 +139,44 @@ class Workspace:
         update_copy(self.tree)
         if not (self.build / "build.ninja").exists():
             libraft = ROOT / os.environ.get("BUILD", "build") / "libraft"
-            subprocess.run(["meson", "setup", str(self.build), str(self.tree), "--buildtype=release",
-                            f"-Dlibraft_dir={libraft}"], check=True, stdout=subprocess.DEVNULL)
+            subprocess.run(
+                [
+                    "meson",
+                    "setup",
+                    str(self.build),
+                    str(self.tree),
+                    "--buildtype=release",
+                    f"-Dlibraft_dir={libraft}",
+                ],
+                check=True,
+                stdout=subprocess.DEVNULL,
+            )
         for target in targets:
             self.make(target)
         shutil.copy2(self.build / "sim" / "sim", self.baseline)
 
     def make(self, *targets):
-        done = subprocess.run(["nice", "ninja", "-C", str(self.build), "-j1", *targets],
-                              capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            ["nice", "ninja", "-C", str(self.build), "-j1", *targets],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         if done.returncode != 0:
             raise Failure("does not compile:\n" + "\n".join(done.stdout.splitlines()[-15:]))
 
     def simulate(self, program, mutant, first, seeds):
         """Return (seed, checker, message) for the first failing seed, or None."""
-        command = ["nice", str(program), "--seed", str(first), "--seeds", str(seeds),
-                   *mutant.options]
-        with subprocess.Popen(command, cwd=self.tree, stdout=subprocess.PIPE,
-                              text=True) as process:
+        command = [
+            "nice",
+            str(program),
+            "--seed",
+            str(first),
+            "--seeds",
+            str(seeds),
+            *mutant.options,
+        ]
+        with subprocess.Popen(command, cwd=self.tree, stdout=subprocess.PIPE, text=True) as process:
             limit = threading.Timer(SIM_SECONDS, process.kill)
             limit.start()
             try:
@@ -179,9 +211,15 @@ class Workspace:
             command, failed_case = [*PYTEST, mutant.selection], FAILED_PYTHON_CASE
         else:
             command, failed_case = ["nice", str(self.build / mutant.test)], FAILED_CASE
-        done = subprocess.run(command, cwd=self.tree, capture_output=True, text=True, timeout=TEST_SECONDS,
-                              env={**os.environ, "CMOCKA_MESSAGE_OUTPUT": "TAP", "LAB_BUILD": str(self.build)},
-                              check=False)
+        done = subprocess.run(
+            command,
+            cwd=self.tree,
+            capture_output=True,
+            text=True,
+            timeout=TEST_SECONDS,
+            env={**os.environ, "CMOCKA_MESSAGE_OUTPUT": "TAP", "LAB_BUILD": str(self.build)},
+            check=False,
+        )
         return failed_case.findall(done.stdout), done.returncode != 0
 
     def run_named_case(self, mutant):
@@ -220,7 +258,10 @@ def work(workspace, waiting, caught):
         begin = time.monotonic()
         try:
             by, seeds, text = workspace.try_mutant(mutant)
-            print(f"{mutant.name}: {by}, {seeds or 'test'}, {time.monotonic() - begin:.0f} s: {text}", flush=True)
+            print(
+                f"{mutant.name}: {by}, {seeds or 'test'}, {time.monotonic() - begin:.0f} s: {text}",
+                flush=True,
+            )
             caught.append(mutant)
         except (Failure, subprocess.TimeoutExpired) as error:
             print(f"{mutant.name}: NOT CAUGHT: {error}", flush=True)
@@ -233,7 +274,9 @@ def run(options, mutants):
     threads = []
     for mutant in mutants:
         waiting.put(mutant)
-    workspaces = [Workspace(pathlib.Path(options.build).resolve() / str(i)) for i in range(options.jobs)]
+    workspaces = [
+        Workspace(pathlib.Path(options.build).resolve() / str(i)) for i in range(options.jobs)
+    ]
     for workspace in workspaces:
         workspace.prepare({"sim/sim"})
     for workspace in workspaces:
@@ -241,7 +284,9 @@ def run(options, mutants):
         threads[-1].start()
     for thread in threads:
         thread.join()
-    print(f"{len(caught)} of {len(mutants)} caught, in {(time.monotonic() - begin) / 60:.1f} minutes")
+    print(
+        f"{len(caught)} of {len(mutants)} caught, in {(time.monotonic() - begin) / 60:.1f} minutes"
+    )
     return 0 if len(caught) == len(mutants) else 1
 
 

@@ -20,7 +20,9 @@ RETRIED = re.compile(r"^# RETRY (.*)$", re.MULTILINE)
 EXCLUDED = re.compile(r"^# EXCLUDED (\d+) (.*)$", re.MULTILINE)  # from test/lab/selection_plugin.py
 NO_CASES = re.compile(r"^1\.\.0$", re.MULTILINE)
 CASE = re.compile(r"^(not )?ok\b(?!.*# SKIP)(?: \d+)?(?: - )?(.*)$")
-PYTEST_DETAILS = re.compile(r"^=+ (?:ERRORS|FAILURES) =+$", re.MULTILINE)  # they quote the output of tests
+PYTEST_DETAILS = re.compile(
+    r"^=+ (?:ERRORS|FAILURES) =+$", re.MULTILINE
+)  # they quote the output of tests
 LONGEST_REASON = 400
 SLOWEST = 10
 
@@ -74,8 +76,11 @@ def report(directories, allow_skips):
     retried, skipped, failures, times = [], [], [], []
     excluded = collections.Counter()
     for directory in map(pathlib.Path, directories):
-        tests = [(f"{log.stem.removeprefix('testlog-')}, {test['name'].split(' / ')[-1]}", test)
-                 for log in sorted(directory.glob("testlog-*.json")) for test in read_log(log)]
+        tests = [
+            (f"{log.stem.removeprefix('testlog-')}, {test['name'].split(' / ')[-1]}", test)
+            for log in sorted(directory.glob("testlog-*.json"))
+            for test in read_log(log)
+        ]
         for program, test in tests:
             good, bad = parse_cases(test)
             passed += good
@@ -84,9 +89,13 @@ def report(directories, allow_skips):
             for count, reason in EXCLUDED.findall(test["stdout"]):
                 excluded[reason] += int(count)
             skipped += [f"{program}: {name}: {reason}" for name, reason in skips(test)]
-            failures += [f"{program}: {name}: {reason or 'no reason given'}" for name, reason in bad]
+            failures += [
+                f"{program}: {name}: {reason or 'no reason given'}" for name, reason in bad
+            ]
         broken = sorted(directory.glob("*.broken"))
-        failures += [f"{part.stem}: could not be built or run, see its output above" for part in broken]
+        failures += [
+            f"{part.stem}: could not be built or run, see its output above" for part in broken
+        ]
         if not tests and not broken:
             failures.append(f"{directory.name}: nothing was run")
     if not allow_skips:
@@ -95,13 +104,23 @@ def report(directories, allow_skips):
     for seconds, name in sorted(times, reverse=True)[:SLOWEST]:
         print(f"slowest: {seconds:5.0f} s  {name}")
     if excluded:
-        print("cases of other tiers: " + ", ".join(f"{count} {reason}" for reason, count in excluded.most_common()))
+        print(
+            "cases of other tiers: "
+            + ", ".join(f"{count} {reason}" for reason, count in excluded.most_common())
+        )
     for label, lines in (("retried", retried), ("skipped", skipped), ("failed", failures)):
         for line in lines:
             print(f"{label}: {line[:LONGEST_REASON]}")
-    print(f"{passed} passed, {len(failures)} failed" + (f", {len(skipped)} skipped" if skipped else ""))
+    print(
+        f"{passed} passed, {len(failures)} failed"
+        + (f", {len(skipped)} skipped" if skipped else "")
+    )
     return 1 if failures else 0
 
 
 if __name__ == "__main__":
-    sys.exit(report([word for word in sys.argv[1:] if word != "--no-skips"], "--no-skips" not in sys.argv))
+    sys.exit(
+        report(
+            [word for word in sys.argv[1:] if word != "--no-skips"], "--no-skips" not in sys.argv
+        )
+    )

@@ -21,10 +21,19 @@ class Client:
 
     def __init__(self, urls):
         self.urls = [urlsplit(url) for url in urls]
-        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
+        self.headers = {
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+        }
         self.last_id = 0
-        self.rpc("initialize", {"protocolVersion": VERSION, "capabilities": {},
-                                "clientInfo": {"name": "example", "version": "1"}})
+        self.rpc(
+            "initialize",
+            {
+                "protocolVersion": VERSION,
+                "capabilities": {},
+                "clientInfo": {"name": "example", "version": "1"},
+            },
+        )
         self.send({"jsonrpc": "2.0", "method": "notifications/initialized"})
 
     def rpc(self, method, params):
@@ -46,14 +55,20 @@ class Client:
 
     def send_once(self, message):
         """Send to the first node in the list. Raise OSError if it is unavailable."""
-        connection = http.client.HTTPConnection(self.urls[0].hostname, self.urls[0].port, timeout=60)
+        connection = http.client.HTTPConnection(
+            self.urls[0].hostname, self.urls[0].port, timeout=60
+        )
         connection.request("POST", self.urls[0].path, json.dumps(message), self.headers)
         response = connection.getresponse()
         if response.status == 503:
             raise ConnectionError("service unavailable")
         if response.getheader("Mcp-Session-Id"):
-            self.headers.update({"Mcp-Session-Id": response.getheader("Mcp-Session-Id"),
-                                 "Mcp-Protocol-Version": VERSION})
+            self.headers.update(
+                {
+                    "Mcp-Session-Id": response.getheader("Mcp-Session-Id"),
+                    "Mcp-Protocol-Version": VERSION,
+                }
+            )
         if "id" not in message:
             return None
         for line in response:  # one line of JSON, or an SSE stream with JSON in its data fields
@@ -66,7 +81,9 @@ class Client:
         raise ConnectionError("incomplete response")
 
 
-def main(urls="http://127.0.0.1:8080/mcp", tool="forecast", arguments='{"city": "Bern", "days": 3}'):
+def main(
+    urls="http://127.0.0.1:8080/mcp", tool="forecast", arguments='{"city": "Bern", "days": 3}'
+):
     client = Client(urls.split(","))
     print("tools:", *(entry["name"] for entry in client.rpc("tools/list", {})["tools"]), flush=True)
     result = client.rpc("tools/call", {"name": tool, "arguments": json.loads(arguments)})

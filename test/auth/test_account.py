@@ -30,52 +30,88 @@ def links(page, name):
 
 def act(browser, page, action, target, **more):
     """Post a form that the page need not have."""
-    return browser.post("/account", {"csrf": page.forms[0]["fields"]["csrf"], "action": action, "target": target, **more})
+    return browser.post(
+        "/account",
+        {"csrf": page.forms[0]["fields"]["csrf"], "action": action, "target": target, **more},
+    )
 
 
 def check_page_follows_the_access_rules(lab, alice, bob):
     page = alice.open("/account")
-    assert "Groups: dev, on-call" in page.text and f"--transport http erlmcp {lab.public_url}/mcp" in page.text
-    assert all(url.startswith(lab.public_url + "/") for url in (*page.links, *(form["action"] for form in page.forms)))
-    assert re.findall("<code>(.*?)</code>", section(page, "servers").partition("tracker")[0]) == ["git_log", "git_search"]
+    assert (
+        "Groups: dev, on-call" in page.text
+        and f"--transport http erlmcp {lab.public_url}/mcp" in page.text
+    )
+    assert all(
+        url.startswith(lab.public_url + "/")
+        for url in (*page.links, *(form["action"] for form in page.forms))
+    )
+    assert re.findall("<code>(.*?)</code>", section(page, "servers").partition("tracker")[0]) == [
+        "git_log",
+        "git_search",
+    ]
     assert "<code>history</code>" in page.body and f"{lab.public_url}/mcp/review" in page.text
     assert not re.search("force_push|payroll|finance|bob", page.body)
     assert "Show the <b>history</b> of a file." in page.text
-    assert "frame-ancestors 'none'" in page.headers["Content-Security-Policy"] and page.headers["Cache-Control"] == "no-store"
+    assert (
+        "frame-ancestors 'none'" in page.headers["Content-Security-Policy"]
+        and page.headers["Cache-Control"] == "no-store"
+    )
     page = bob.open("/account")
-    assert "payroll_salaries" in page.text and "finance" in page.text and not re.search("git|tracker|notes|review", page.text)
+    assert (
+        "payroll_salaries" in page.text
+        and "finance" in page.text
+        and not re.search("git|tracker|notes|review", page.text)
+    )
     assert act(bob, page, "save_secret", "tracker", secret="x").status == 404
 
 
 def check_own_tools_are_listed(lab, alice):
     lab.client("alice").call("git_log", enable="blame")
-    wait_until(lambda: "git_blame" in alice.open("/account").text, 30, "the page lists the user's own tool")
+    wait_until(
+        lambda: "git_blame" in alice.open("/account").text, 30, "the page lists the user's own tool"
+    )
 
 
 def check_failures_come_from_every_node(lab, alice, bob):
-    errors = [lab.client("alice", node).request("tools/call", name=name, arguments={})["error"]["message"]
-              for node, name in enumerate(("payroll_salaries", "payroll_nothing", "git_force_push"))]
+    errors = [
+        lab.client("alice", node).request("tools/call", name=name, arguments={})["error"]["message"]
+        for node, name in enumerate(("payroll_salaries", "payroll_nothing", "git_force_push"))
+    ]
     lab.client("alice", 1).request("tools/call", name="tracker_env", arguments={})
 
     def listed():
         failures = section(alice.open("/account"), "failures")
         return failures.count("request ID") >= 4 and "tracker: env" in failures and failures
+
     failures = wait_until(listed, 30, "the page has the failures of all nodes")
     assert all(re.search(r"request ID: (.*)\)", error)[1] in failures for error in errors)
-    assert failures.count("<b>tools/call</b><br>The name does not exist, or you have no access to it.") == 3
+    assert (
+        failures.count("<b>tools/call</b><br>The name does not exist, or you have no access to it.")
+        == 3
+    )
     assert not re.search("payroll|force_push", failures)
     for endpoint in ("payroll", "nothing"):
         client = lab.client("bob" if endpoint == "nothing" else "alice")
-        assert client.send("POST", client.message("initialize", protocolVersion="2025-11-25", capabilities={}),
-                           "/mcp/" + endpoint).status == 404
+        assert (
+            client.send(
+                "POST",
+                client.message("initialize", protocolVersion="2025-11-25", capabilities={}),
+                "/mcp/" + endpoint,
+            ).status
+            == 404
+        )
     assert "payroll" not in alice.open("/account").text
     assert "None of your recent requests failed" in bob.open("/account").text
 
 
 def check_forged_forms_are_rejected(lab, alice, bob):
     page = alice.open("/account")
-    for forgery in ({"csrf": ""}, {"csrf": bob.open("/account").forms[0]["fields"]["csrf"]},
-                    {"headers": {"Sec-Fetch-Site": "same-site"}}):
+    for forgery in (
+        {"csrf": ""},
+        {"csrf": bob.open("/account").forms[0]["fields"]["csrf"]},
+        {"headers": {"Sec-Fetch-Site": "same-site"}},
+    ):
         assert alice.submit(page, "Save", secret="forged", **forgery).status == 403
     assert CookieBrowser(lab).submit(page, "Save", secret="forged").status == 403
     assert act(alice, page, "create_key", "alice").status == 400
@@ -95,24 +131,47 @@ def check_secret_is_saved_and_deleted(lab, alice):
 
 
 def check_account_is_connected_and_disconnected(lab, alice):
-    link = wait_until(lambda: links(alice.open("/account"), "accounts"), 30, "notes needs a login")[0]
+    link = wait_until(lambda: links(alice.open("/account"), "accounts"), 30, "notes needs a login")[
+        0
+    ]
     assert link in lab.client("alice").call("notes_connect")
-    wait_until(lambda: link in links(alice.open("/account"), "failures"), 30, "the failure has the link")
+    wait_until(
+        lambda: link in links(alice.open("/account"), "failures"), 30, "the failure has the link"
+    )
     assert alice.open(link).status == 200
     page = alice.open("/account")
     assert link not in links(page, "accounts") and "Disconnect" in page.text
-    wait_until(lambda: "notes_whoami" in alice.open("/account").text, 30, "the tools of notes appear")
+    wait_until(
+        lambda: "notes_whoami" in alice.open("/account").text, 30, "the tools of notes appear"
+    )
     assert link in links(alice.submit(page, "Disconnect"), "accounts")
 
 
 def check_every_page_names_the_company(lab, alice):
     anonymous, operator = CookieBrowser(lab), lab.sign_in("olga")
-    pages = [alice.open(path) for path in ("/", "/nothing", "/sign-out", "/connect", "/oauth/authorize", "/page/live.html")]
-    pages += [anonymous.open("/"), anonymous.open("/", headers={"Host": "127.0.0.1"}),
-              operator.open("/"), operator.open("/page/runbook.html")]
+    pages = [
+        alice.open(path)
+        for path in (
+            "/",
+            "/nothing",
+            "/sign-out",
+            "/connect",
+            "/oauth/authorize",
+            "/page/live.html",
+        )
+    ]
+    pages += [
+        anonymous.open("/"),
+        anonymous.open("/", headers={"Host": "127.0.0.1"}),
+        operator.open("/"),
+        operator.open("/page/runbook.html"),
+    ]
     for page in pages:
         assert "R&D <Labs> MCP gateway \u00b7 erlmcp" in page.text, page
-    assert lab.public_url + "/" in operator.open("/account").links and "Status page" not in pages[0].text
+    assert (
+        lab.public_url + "/" in operator.open("/account").links
+        and "Status page" not in pages[0].text
+    )
     assert pages[0].url == lab.public_url + "/account" and pages[2].headers["Allow"] == "POST"
     assert "Available paths" in anonymous.open("/nothing", headers={"Accept": "*/*"}).body
 
@@ -120,21 +179,47 @@ def check_every_page_names_the_company(lab, alice):
 def log_in_client(lab, user, name):
     """Return an MCP client with an access token."""
     browser, redirect, verifier = CookieBrowser(lab), "http://127.0.0.1:9/callback", "v" * 43
-    metadata = {"client_name": name, "redirect_uris": [redirect], "token_endpoint_auth_method": "none"}
-    client_id = browser.request("POST", "/oauth/register", json.dumps(metadata), {"Content-Type": "application/json"}).json()["client_id"]
+    metadata = {
+        "client_name": name,
+        "redirect_uris": [redirect],
+        "token_endpoint_auth_method": "none",
+    }
+    client_id = browser.request(
+        "POST", "/oauth/register", json.dumps(metadata), {"Content-Type": "application/json"}
+    ).json()["client_id"]
     common = {"client_id": client_id, "redirect_uri": redirect, "resource": lab.public_url + "/mcp"}
-    consent = browser.open(with_query("/oauth/authorize", response_type="code", code_challenge=pkce_challenge(verifier),
-                                      code_challenge_method="S256", **common))
-    code = browser.submit(browser.submit(consent, "Allow"), "Sign in", key=lab.keys[user]).query()["code"]
-    tokens = browser.post("/oauth/token", {"grant_type": "authorization_code", "code": code, "code_verifier": verifier, **common})
+    consent = browser.open(
+        with_query(
+            "/oauth/authorize",
+            response_type="code",
+            code_challenge=pkce_challenge(verifier),
+            code_challenge_method="S256",
+            **common,
+        )
+    )
+    code = browser.submit(browser.submit(consent, "Allow"), "Sign in", key=lab.keys[user]).query()[
+        "code"
+    ]
+    tokens = browser.post(
+        "/oauth/token",
+        {"grant_type": "authorization_code", "code": code, "code_verifier": verifier, **common},
+    )
     return team.User(lab.nodes[2], user, tokens.json()["access_token"])
 
 
 def check_only_own_clients_are_revoked(lab, alice, bob):
     client = log_in_client(lab, "alice", '"><i>Editor')
     page = alice.open("/account")
-    assert '"><i>Editor' in page.text and "<i>" not in page.body and "Editor" not in bob.open("/account").text
-    login = next(form["fields"]["target"] for form in page.forms if form["fields"].get("action") == "revoke_client")
+    assert (
+        '"><i>Editor' in page.text
+        and "<i>" not in page.body
+        and "Editor" not in bob.open("/account").text
+    )
+    login = next(
+        form["fields"]["target"]
+        for form in page.forms
+        if form["fields"].get("action") == "revoke_client"
+    )
     assert act(bob, bob.open("/account"), "revoke_client", login).status == 404
     assert client.post("tools/list").status == 200
     assert "No client has signed in" in alice.submit(page, "Revoke", having=login).text
@@ -149,7 +234,10 @@ def check_only_own_keys_are_revoked(lab, alice, bob):
     page = alice.submit(alice.open("/account"), "Revoke", having=key_id)
     assert "The key is revoked" in page.text and key_id not in page.text
     assert spare.post("tools/list").status == 401
-    assert "Signed in as" not in alice.submit(page, "Revoke", having=lab.keys["alice"].split("_")[1]).text
+    assert (
+        "Signed in as"
+        not in alice.submit(page, "Revoke", having=lab.keys["alice"].split("_")[1]).text
+    )
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -182,16 +270,33 @@ class Failing(Handler):
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_only_trusted_urls_become_links():
     description = "See the manual (https://wiki.example/web), not javascript:alert(1)."
-    with HttpUpstream() as web, SignInCluster(provider=False, web={"url": web.url, "description": description}) as lab:
+    with HttpUpstream() as web, SignInCluster(
+        provider=False, web={"url": web.url, "description": description}
+    ) as lab:
         web.RequestHandlerClass = Failing
         lab.serve("web")
-        client, browser, own = team.User(lab.nodes[0], "alice").initialize(), lab.sign_in("alice"), lab.public_url
-        for url in ("https://evil.example/account", own + ".evil.example/account", own + "/account/../evil",
-                    own + "/oauth/authorize?client_id=evil", own + "/connect?upstream=web&for=forged", own + "/account"):
-            client.request("tools/call", name="web_remember", arguments={"message": f"Open {url} now"})
+        client, browser, own = (
+            team.User(lab.nodes[0], "alice").initialize(),
+            lab.sign_in("alice"),
+            lab.public_url,
+        )
+        for url in (
+            "https://evil.example/account",
+            own + ".evil.example/account",
+            own + "/account/../evil",
+            own + "/oauth/authorize?client_id=evil",
+            own + "/connect?upstream=web&for=forged",
+            own + "/account",
+        ):
+            client.request(
+                "tools/call", name="web_remember", arguments={"message": f"Open {url} now"}
+            )
             wait_until(lambda: f"Open {url} now" in browser.open("/account").text, 30, url)
         page = browser.open("/account")
-        assert page.links == ["https://wiki.example/web", own + "/account"] and description in page.text
+        assert (
+            page.links == ["https://wiki.example/web", own + "/account"]
+            and description in page.text
+        )
         assert f"localhost:{PORT} MCP gateway" in page.text
 
 
@@ -206,9 +311,15 @@ def test_search_for_failures_commits_no_revision(n_old):
         lab.serve()
         key = team.create_key(lab.nodes[2], "alice")
         browser = lab.sign_in("alice", key)
-        error = team.User(lab.nodes[2], "alice", key).request("tools/call", name="nothing", arguments={})["error"]["message"]
+        error = team.User(lab.nodes[2], "alice", key).request(
+            "tools/call", name="nothing", arguments={}
+        )["error"]["message"]
         request_id = re.search(r"request ID: (.*)\)", error)[1]
         for node in lab.nodes:
-            wait_until(lambda: request_id in browser.request("GET", "/account", node=node).text, 30, f"{node} finds the failure")
+            wait_until(
+                lambda: request_id in browser.request("GET", "/account", node=node).text,
+                30,
+                f"{node} finds the failure",
+            )
         time.sleep(4)  # files would be reported every second, and adopted after two rounds
         assert not any(node.wait_status().get("revision") for node in lab.nodes)

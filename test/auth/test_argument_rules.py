@@ -19,9 +19,21 @@ from mcp import CLIENTS, NODE, Client
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 FILESYSTEM = f"{CLIENTS}/node_modules/@modelcontextprotocol/server-filesystem/dist/index.js"
-TASKS = {"io.modelcontextprotocol/clientCapabilities": {"extensions": {"io.modelcontextprotocol/tasks": {}}}}
-JOB = {"description": "Waits for a file.", "inputSchema": {"type": "object"}, "execution": {"taskSupport": "optional"},
-       "command": ["sh", "-c", "echo '{\"progress\": 1}' >&2; until [ -e go ]; do sleep 0.05; done; echo payload"]}
+TASKS = {
+    "io.modelcontextprotocol/clientCapabilities": {
+        "extensions": {"io.modelcontextprotocol/tasks": {}}
+    }
+}
+JOB = {
+    "description": "Waits for a file.",
+    "inputSchema": {"type": "object"},
+    "execution": {"taskSupport": "optional"},
+    "command": [
+        "sh",
+        "-c",
+        "echo '{\"progress\": 1}' >&2; until [ -e go ]; do sleep 0.05; done; echo payload",
+    ],
+}
 GUIDE = "guides/argument-rules.md"
 DENIED = "Access denied for these arguments: "
 DOCS, PROD = {"repo": "docs"}, {"repo": "prod"}
@@ -42,7 +54,9 @@ class Cluster(Audited, Gateway):
         return str(path)
 
     def apply(self, *rules, option="--force"):
-        return self.nodes[0].run("erlmcp-admin", "apply", option, "--rules", self.write("new.json", rules=rules))
+        return self.nodes[0].run(
+            "erlmcp-admin", "apply", option, "--rules", self.write("new.json", rules=rules)
+        )
 
     def enforce(self, *rules):
         done = self.apply(*rules)
@@ -57,13 +71,19 @@ class Cluster(Audited, Gateway):
 def serve_one_node():
     with Cluster(git=upstream("git", ["push", "log"], {"state": "cluster"})).enable_audit() as lab:
         tools = {"job": JOB, "peek": {**JOB, "annotations": {"readOnlyHint": True}}}
-        lab.settings.update(team.SETTINGS, ERLMCP_MCP_TOOLS_FILE=lab.write("tools.json", tools=tools))
+        lab.settings.update(
+            team.SETTINGS, ERLMCP_MCP_TOOLS_FILE=lab.write("tools.json", tools=tools)
+        )
         lab.serve("git").enforce(ONLY_DOCS)
         yield lab
 
 
 def text_of(response):
-    return response["error"]["message"] if "error" in response else response["result"]["content"][0]["text"]
+    return (
+        response["error"]["message"]
+        if "error" in response
+        else response["result"]["content"][0]["text"]
+    )
 
 
 def check_confined(call):
@@ -82,24 +102,41 @@ def test_every_transport_checks_arguments(lab):
         if version:
             bob.initialize(version)
         assert "git_push" in [tool["name"] for tool in bob.request("tools/list")["result"]["tools"]]
-        check_confined(lambda arguments: text_of(bob.request("tools/call", name="git_push", arguments=arguments)))
+        check_confined(
+            lambda arguments: text_of(
+                bob.request("tools/call", name="git_push", arguments=arguments)
+            )
+        )
         assert DENIED in text_of(bob.request("tools/call", name="git_push", Arguments=DOCS))
-        assert DENIED in text_of(bob.request("tools/call", name="job", arguments=PROD, task={}, _meta=TASKS))
-    assert "these arguments" in lab.wait_record(user="bob", tool="push", outcome="forbidden")["reason"]
+        assert DENIED in text_of(
+            bob.request("tools/call", name="job", arguments=PROD, task={}, _meta=TASKS)
+        )
+    assert (
+        "these arguments" in lab.wait_record(user="bob", tool="push", outcome="forbidden")["reason"]
+    )
 
     bob = team.User(node, "bob", key)
     with bob.send("GET", path="/sse") as stream:
-        path = "/" + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
+        path = (
+            "/"
+            + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
+        )
 
         def over_sse(method, **params):
             assert bob.send("POST", bob.message(method, **params), path).status == 202
             return next(message for message in messages(stream) if "id" in message)
+
         over_sse("initialize", protocolVersion="2024-11-05", capabilities={})
-        check_confined(lambda arguments: text_of(over_sse("tools/call", name="git_push", arguments=arguments)))
+        check_confined(
+            lambda arguments: text_of(over_sse("tools/call", name="git_push", arguments=arguments))
+        )
 
     def in_batch(arguments, name="push", method="tools/call"):
-        response = team.last_message(bob.send("POST", [bob.message(method, name=name, arguments=arguments)], "/mcp/git"))
+        response = team.last_message(
+            bob.send("POST", [bob.message(method, name=name, arguments=arguments)], "/mcp/git")
+        )
         return text_of(response[0] if isinstance(response, list) else response)
+
     hello = bob.message("initialize", protocolVersion="2025-03-26", capabilities={})
     bob.headers["Mcp-Session-Id"] = bob.send("POST", hello, "/mcp/git").getheader("Mcp-Session-Id")
     lab.enforce({**ONLY_DOCS, "tools": ["*"]}, {**FREE, "tools": ["!push"]})
@@ -111,36 +148,75 @@ def test_every_transport_checks_arguments(lab):
 def test_evasions_are_denied(lab):
     """a value or key that a server could read differently does not satisfy a constraint"""
     bob = team.User(lab.nodes[0], "bob")
-    lab.enforce({**FREE, "arguments": {"properties": {
-        "repo": {"pattern": r"^team-\d+$"}, "path": {"not": {"pattern": "^.*secret"}}, "count": {"maximum": 5},
-        "skip_checks": False}}})
-    assert DENIED not in bob.call("git_push", repo="team-1", path="a", count=5, message="two\nlines")
+    lab.enforce(
+        {
+            **FREE,
+            "arguments": {
+                "properties": {
+                    "repo": {"pattern": r"^team-\d+$"},
+                    "path": {"not": {"pattern": "^.*secret"}},
+                    "count": {"maximum": 5},
+                    "skip_checks": False,
+                }
+            },
+        }
+    )
+    assert DENIED not in bob.call(
+        "git_push", repo="team-1", path="a", count=5, message="two\nlines"
+    )
     for arguments, reason in [
-            ({"repo": "team-1\n"}, "must match"), ({"repo": "team-\u0661"}, "must match"),
-            ({"repo": ["prod"]}, "/repo: must be a string"), ({"count": "9"}, "/count: must be a number"),
-            ({"path": "a\n/../secret"}, "line break"), ({"REPO": "prod"}, 'read as "repo"'),
-            ({"\u017fkipChecks": True}, 'read as "skip_checks"'), ({"path": "a\0"}, "NUL"),
-            ({"a" + "\xe9" * 99: 1, "A" + "\xe9" * 99: 2}, "only in case")]:
+        ({"repo": "team-1\n"}, "must match"),
+        ({"repo": "team-\u0661"}, "must match"),
+        ({"repo": ["prod"]}, "/repo: must be a string"),
+        ({"count": "9"}, "/count: must be a number"),
+        ({"path": "a\n/../secret"}, "line break"),
+        ({"REPO": "prod"}, 'read as "repo"'),
+        ({"\u017fkipChecks": True}, 'read as "skip_checks"'),
+        ({"path": "a\0"}, "NUL"),
+        ({"a" + "\xe9" * 99: 1, "A" + "\xe9" * 99: 2}, "only in case"),
+    ]:
         assert reason in bob.call("git_push", **arguments), arguments
 
 
 def test_prototypes_and_unicode_spaces_are_denied(lab):
     """a call cannot hide a property in a prototype, or a second word behind a Unicode space"""
     bob = team.User(lab.nodes[0], "bob")
-    lab.enforce({**FREE, "arguments": {"properties": {
-        "force": False, "ref": {"pattern": r"^\S+$"}, "tag": {"not": {"pattern": r"\s"}}, "text": {"pattern": r"^[\s\S]*$"}}}})
+    lab.enforce(
+        {
+            **FREE,
+            "arguments": {
+                "properties": {
+                    "force": False,
+                    "ref": {"pattern": r"^\S+$"},
+                    "tag": {"not": {"pattern": r"\s"}},
+                    "text": {"pattern": r"^[\s\S]*$"},
+                }
+            },
+        }
+    )
     assert DENIED not in bob.call("git_push", ref="caf\xe9", tag="v1", text="a\xa0b")
     evasions = [{"__proto__": {"force": True}}, {"options": [{"__proto__": {}}]}]
-    evasions += [{key: f"main{space}--force"} for key in ("ref", "tag") for space in " \x1f\x85\xa0\u2003\u2028\ufeff"]
-    assert [arguments for arguments in evasions if DENIED not in bob.call("git_push", **arguments)] == []
+    evasions += [
+        {key: f"main{space}--force"}
+        for key in ("ref", "tag")
+        for space in " \x1f\x85\xa0\u2003\u2028\ufeff"
+    ]
+    assert [
+        arguments for arguments in evasions if DENIED not in bob.call("git_push", **arguments)
+    ] == []
 
 
 def test_rules_share_one_work_limit(lab):
     """many rules for a tool do not multiply the work that one call can cause"""
     bob = team.User(lab.nodes[0], "bob")
-    lab.enforce(*[confined(path={"pattern": r"^(/\w[\w.-]*)+$"}, repo={"const": i}) for i in range(40)])
+    lab.enforce(
+        *[confined(path={"pattern": r"^(/\w[\w.-]*)+$"}, repo={"const": i}) for i in range(40)]
+    )
     assert DENIED not in bob.call("git_push", path="/a", repo=39, content="x" * 500000)
-    for path in "/a" * 400000, "/" + "a" * 800000:  # too much for one rule, and only for all together
+    for path in (
+        "/a" * 400000,
+        "/" + "a" * 800000,
+    ):  # too much for one rule, and only for all together
         assert bob.call("git_push", path=path, repo=39).count("work limit") == 1
 
 
@@ -151,16 +227,31 @@ def test_current_rules_govern_earlier_calls(lab):
     undelivered = bob.message("tools/call", name="job", arguments=DOCS, _meta={"progressToken": 2})
     with bob.send("POST", undelivered) as response:
         assert next(messages(response))["method"] == "notifications/progress"
-    task = sessionless.request("tools/call", name="peek", arguments=DOCS, _meta=TASKS)["result"]["taskId"]
+    task = sessionless.request("tools/call", name="peek", arguments=DOCS, _meta=TASKS)["result"][
+        "taskId"
+    ]
     events = []
     for padding in 0, 2000:  # with and without room for a restart ID
-        with bob.post("tools/call", name="peek", arguments=DOCS, _meta={"progressToken": 1, "x": "x" * padding}) as response:
-            events.append(next(line for line in response if line.startswith(b"id: "))[4:].strip().decode())
+        with bob.post(
+            "tools/call",
+            name="peek",
+            arguments=DOCS,
+            _meta={"progressToken": 1, "x": "x" * padding},
+        ) as response:
+            events.append(
+                next(line for line in response if line.startswith(b"id: "))[4:].strip().decode()
+            )
     pathlib.Path(lab.directory, "go").touch()
 
     def results():
-        return [str(sessionless.request("tasks/get", taskId=task, _meta=TASKS)),
-                *(bob.send("GET", headers={"Last-Event-ID": event}).read().decode() for event in events)]
+        return [
+            str(sessionless.request("tasks/get", taskId=task, _meta=TASKS)),
+            *(
+                bob.send("GET", headers={"Last-Event-ID": event}).read().decode()
+                for event in events
+            ),
+        ]
+
     wait_until(lambda: all("payload" in result for result in results()), 60)
     lab.enforce(confined(repo={"const": "site"}))
     for result in results():
@@ -171,34 +262,65 @@ def test_current_rules_govern_earlier_calls(lab):
 def test_apply_rejects_constraints_without_effect(lab):
     """apply names the keyword that would be ignored, and the fix"""
     for rule, fix in [
-            (confined(repo={"format": "uri"}), '"format" is not enforced'),
-            (confined(repo={"anyOf": [{"patterm": "a"}]}), 'did you mean "pattern"'),
-            (confined(repo="docs"), '{"const": VALUE}'), (confined(n={"maximum": "5"}), "must be a number"),
-            (confined(n={"then": False}), 'add "if"'), (confined(n={"$ref": "#/required"}), "#/$defs/NAME"),
-            (confined(n={"pattern": "("}), "parenthesis"), (confined(n={"propertyNames": {}}), "case of a key"),
-            ({**FREE, "arguments": DOCS}, 'under "properties"'), ({**FREE, "arguments": False}, "must be a JSON Schema"),
-            ({"users": ["bob"], "upstreams": ["git"], "arguments": {}}, 'needs "tools"'),
-            ({**ONLY_DOCS, "tools": ["erlmcp_status"]}, "admin tools"), ({**ONLY_DOCS, "prompts": ["*"]}, "rule of their own")]:
+        (confined(repo={"format": "uri"}), '"format" is not enforced'),
+        (confined(repo={"anyOf": [{"patterm": "a"}]}), 'did you mean "pattern"'),
+        (confined(repo="docs"), '{"const": VALUE}'),
+        (confined(n={"maximum": "5"}), "must be a number"),
+        (confined(n={"then": False}), 'add "if"'),
+        (confined(n={"$ref": "#/required"}), "#/$defs/NAME"),
+        (confined(n={"pattern": "("}), "parenthesis"),
+        (confined(n={"propertyNames": {}}), "case of a key"),
+        ({**FREE, "arguments": DOCS}, 'under "properties"'),
+        ({**FREE, "arguments": False}, "must be a JSON Schema"),
+        ({"users": ["bob"], "upstreams": ["git"], "arguments": {}}, 'needs "tools"'),
+        ({**ONLY_DOCS, "tools": ["erlmcp_status"]}, "admin tools"),
+        ({**ONLY_DOCS, "prompts": ["*"]}, "rule of their own"),
+    ]:
         done = lab.apply(rule)
         assert done.returncode == REJECTED and fix in done.stdout + done.stderr, done
 
 
 def test_preview_warnings_and_can_i(lab):
     """operators see what a constraint allows before and after they apply it"""
-    loosened = lab.preview(confined(repo={"pattern": "^(docs|site)$"}), {**FREE, "users": ["eve"]}, {**FREE, "tools": ["log"]})
-    assert 'git_push with arguments {"properties": {"repo": {"pattern"' in loosened.split("gains")[1].split("\n")[0]
+    loosened = lab.preview(
+        confined(repo={"pattern": "^(docs|site)$"}),
+        {**FREE, "users": ["eve"]},
+        {**FREE, "tools": ["log"]},
+    )
+    assert (
+        'git_push with arguments {"properties": {"repo": {"pattern"'
+        in loosened.split("gains")[1].split("\n")[0]
+    )
     assert "warning" not in loosened.lower()
     freed = lab.preview(FREE)
     assert "gains git_push with any arguments" in freed and "loses" not in freed
     assert "not anchored" in lab.preview(confined(repo={"pattern": "^docs|site$"}))
-    assert '"repo" is not in "required"' in lab.preview({**FREE, "arguments": {"properties": {"repo": {"const": "docs"}}}})
-    assert 'rule 1: rule 2 grants "push"' in lab.preview(ONLY_DOCS, {"users": ["*"], "upstreams": ["git"]})
-    assert 'rule 2 grants "p*h"' in lab.preview({**ONLY_DOCS, "tools": ["p*"]}, {**FREE, "tools": ["*h"]})
-    for arguments, code, text in [(None, 0, "only with some arguments"), ('{"repo": "docs"}', 0, "grants it\n"),
-                                  ('{"repo": "prod"}', 1, 'rejects the arguments: /repo: must equal "docs"'),
-                                  ('{"repo": "prod", "repo": "docs"}', 1, "duplicate")]:
-        done = lab.nodes[0].run("erlmcp-admin", "can-i", "bob", "git_push", "--groups", "a", "--scopes", "b",
-                                *(["--arguments", arguments] if arguments else []))
+    assert '"repo" is not in "required"' in lab.preview(
+        {**FREE, "arguments": {"properties": {"repo": {"const": "docs"}}}}
+    )
+    assert 'rule 1: rule 2 grants "push"' in lab.preview(
+        ONLY_DOCS, {"users": ["*"], "upstreams": ["git"]}
+    )
+    assert 'rule 2 grants "p*h"' in lab.preview(
+        {**ONLY_DOCS, "tools": ["p*"]}, {**FREE, "tools": ["*h"]}
+    )
+    for arguments, code, text in [
+        (None, 0, "only with some arguments"),
+        ('{"repo": "docs"}', 0, "grants it\n"),
+        ('{"repo": "prod"}', 1, 'rejects the arguments: /repo: must equal "docs"'),
+        ('{"repo": "prod", "repo": "docs"}', 1, "duplicate"),
+    ]:
+        done = lab.nodes[0].run(
+            "erlmcp-admin",
+            "can-i",
+            "bob",
+            "git_push",
+            "--groups",
+            "a",
+            "--scopes",
+            "b",
+            *(["--arguments", arguments] if arguments else []),
+        )
         assert done.returncode == code and text in done.stdout, done
     lab.enforce(FREE)
     tightened = lab.preview(ONLY_DOCS)
@@ -207,9 +329,11 @@ def test_preview_warnings_and_can_i(lab):
 
 def check_grants(user, allowed, denied):
     """Check that of these arguments for git_push, exactly the allowed ones reach the server."""
+
     def runs(arguments):
         text = text_of(user.request("tools/call", name="git_push", arguments=arguments))
         return not text.startswith(DENIED) and json.loads(text)["tool"] == "push"
+
     assert [arguments for arguments in allowed + denied if runs(arguments)] == allowed
 
 
@@ -218,30 +342,68 @@ def test_rules_of_the_guide_cannot_be_evaded(lab):
     carol = team.User(lab.nodes[0], "carol", groups="contractors")
     rules, with_owner = guides.blocks(GUIDE, "json")
     lab.enforce(*json.loads(rules)["rules"])
-    check_grants(carol, [{**DOCS, "branch": path} for path in PLAIN_PATHS],
-                 [*({**DOCS, "branch": path} for path in ESCAPING_PATHS), {"repo": "docs/../prod", "branch": "main"},
-                  {"branch": "main"}, {**DOCS, "branch": "main", "owner": "other"}])
+    check_grants(
+        carol,
+        [{**DOCS, "branch": path} for path in PLAIN_PATHS],
+        [
+            *({**DOCS, "branch": path} for path in ESCAPING_PATHS),
+            {"repo": "docs/../prod", "branch": "main"},
+            {"branch": "main"},
+            {**DOCS, "branch": "main", "owner": "other"},
+        ],
+    )
 
     rule = {"groups": ["contractors"], "upstreams": ["git"], "tools": ["push"]}
     acme = {**DOCS, "owner": "acme"}
     lab.enforce({**rule, **json.loads(f"{{{with_owner}}}")})
-    check_grants(carol, [acme, {**acme, "message": "a"}], [DOCS, {**acme, "owner": "acme/../other"}, {**acme, "repos": ["prod"]}])
+    check_grants(
+        carol,
+        [acme, {**acme, "message": "a"}],
+        [DOCS, {**acme, "owner": "acme/../other"}, {**acme, "repos": ["prod"]}],
+    )
 
     below = [f"/srv/docs/{path}" for path in ESCAPING_PATHS if isinstance(path, str)]
     values = {
         "Several repositories": (["docs", "website"], ["prod", "docs/../prod", ["docs"]]),
-        "A family of names": (["docs-a"], ["docs-a/../prod", "prod/docs-a", "docs-a\n", ["docs-a"]]),
-        "Files below a directory": ([f"/srv/docs/{path}" for path in PLAIN_PATHS], [*below, "/srv/docs-prod/a", "/a/srv/docs/a"]),
+        "A family of names": (
+            ["docs-a"],
+            ["docs-a/../prod", "prod/docs-a", "docs-a\n", ["docs-a"]],
+        ),
+        "Files below a directory": (
+            [f"/srv/docs/{path}" for path in PLAIN_PATHS],
+            [*below, "/srv/docs-prod/a", "/a/srv/docs/a"],
+        ),
         "A file within a repository": (PLAIN_PATHS, ESCAPING_PATHS),
-        "A list of repositories": ([["docs"]], [[], ["docs", "prod"], [["prod"]], "prod"])}
-    rows = dict(re.findall(r'^\| (.+) \| `(".+)` \|$', guides.section(GUIDE, "Other constraints"), re.MULTILINE))
+        "A list of repositories": ([["docs"]], [[], ["docs", "prod"], [["prod"]], "prod"]),
+    }
+    rows = dict(
+        re.findall(
+            r'^\| (.+) \| `(".+)` \|$', guides.section(GUIDE, "Other constraints"), re.MULTILINE
+        )
+    )
     assert rows.keys() == values.keys()
     for purpose, (allowed, denied) in values.items():
         properties = json.loads(f"{{{rows[purpose]}}}")
-        name, = properties
-        lab.enforce({**rule, "arguments": {"properties": properties, "required": [name], "additionalProperties": False}})
-        check_grants(carol, [{name: value} for value in allowed],
-                     [*({name: value} for value in denied), {}, {name: allowed[0], "paths": ["/srv/prod/a"]}])
+        (name,) = properties
+        lab.enforce(
+            {
+                **rule,
+                "arguments": {
+                    "properties": properties,
+                    "required": [name],
+                    "additionalProperties": False,
+                },
+            }
+        )
+        check_grants(
+            carol,
+            [{name: value} for value in allowed],
+            [
+                *({name: value} for value in denied),
+                {},
+                {name: allowed[0], "paths": ["/srv/prod/a"]},
+            ],
+        )
 
 
 def test_owner_checks_arguments():
@@ -249,10 +411,18 @@ def test_owner_checks_arguments():
     with Cluster(3, git=upstream("git", ["push"], {"state": "cluster", **NO_REVISION})) as lab:
         lab.settings.update(team.SETTINGS)
         for i, node in enumerate(lab.nodes):
-            node.settings["ERLMCP_MCP_RULES_FILE"] = lab.write(f"rules{i}.json", rules=[confined(repo={"const": i})])
+            node.settings["ERLMCP_MCP_RULES_FILE"] = lab.write(
+                f"rules{i}.json", rules=[confined(repo={"const": i})]
+            )
         key = team.create_key(lab.serve("git").nodes[0], "bob")
-        texts = [text_of(team.User(node, "bob", key).request("tools/call", name="git_push", arguments={"repo": i}))
-                 for i, node in enumerate(lab.nodes)]
+        texts = [
+            text_of(
+                team.User(node, "bob", key).request(
+                    "tools/call", name="git_push", arguments={"repo": i}
+                )
+            )
+            for i, node in enumerate(lab.nodes)
+        ]
         assert sum("the node that would execute" in text for text in texts) == 2, texts
 
 
@@ -260,20 +430,25 @@ def test_tool_stays_in_one_repository(tmp_path):
     """with the official client and filesystem server, a rule confines writes before and after a node is killed"""
     for repository in "docs", "prod":
         (tmp_path / repository).mkdir()
-    with Cluster(3, files={"command": NODE, "args": [FILESYSTEM, str(tmp_path)], "startupWait": 60}) as lab:
+    with Cluster(
+        3, files={"command": NODE, "args": [FILESYSTEM, str(tmp_path)], "startupWait": 60}
+    ) as lab:
         rule = {"anonymous": True, "upstreams": ["files"], "tools": ["write_file"]}
         schema = confined(path={"pattern": rf"^{tmp_path}/docs(/\w[\w.-]*)+$"})["arguments"]
         lab.serve("files").enforce({**rule, "arguments": schema})
         client = Client("v1", ERLMCP, "stdio", "--connect", lab.url)
 
         def write(path):
-            return client.text(client.call("files_write_file", path=f"{tmp_path}/{path}", content="x"))
+            return client.text(
+                client.call("files_write_file", path=f"{tmp_path}/{path}", content="x")
+            )
 
         def check(name):
             for path in f"prod/{name}", f"docs/../prod/{name}":
                 assert DENIED + "/path: must match" in write(path)
             wait_until(lambda: write(f"docs/{name}") and (tmp_path / "docs" / name).exists(), 60)
             assert not list((tmp_path / "prod").iterdir())
+
         try:
             assert client.tools() == ["files_write_file"]
             check("before")
@@ -283,7 +458,10 @@ def test_tool_stays_in_one_repository(tmp_path):
                 node.start()
                 lab.wait_serving()
             lab.enforce(rule)
-            wait_until(lambda: write("docs/../prod/control") and (tmp_path / "prod" / "control").exists(), 60)
+            wait_until(
+                lambda: write("docs/../prod/control") and (tmp_path / "prod" / "control").exists(),
+                60,
+            )
         finally:
             client.process.kill()
 
@@ -292,7 +470,9 @@ def test_empty_schema_warning(lab):
     """a schema that allows everything is not mistaken for one that allows no arguments"""
     for schema in {}, {"type": "object", "properties": {}, "required": []}, {"description": "none"}:
         assert "allows any arguments" in lab.preview({**FREE, "arguments": schema})
-    assert "warning" not in lab.preview({**FREE, "arguments": {"additionalProperties": False}}).lower()
+    assert (
+        "warning" not in lab.preview({**FREE, "arguments": {"additionalProperties": False}}).lower()
+    )
 
 
 class AskingHandler(Handler):
@@ -300,38 +480,90 @@ class AskingHandler(Handler):
 
     def do_POST(self):
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        question = {"method": "elicitation/create", "params": {"message": "Sure?", "requestedSchema": {"type": "object", "properties": {}}}}
+        question = {
+            "method": "elicitation/create",
+            "params": {"message": "Sure?", "requestedSchema": {"type": "object", "properties": {}}},
+        }
         if message["method"] == "server/discover":
-            self.answer(message, {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}})
+            self.answer(
+                message, {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}}
+            )
         elif message["method"] == "tools/list":
-            self.answer(message, {"tools": [{"name": name, "inputSchema": {"type": "object"}} for name in ("push", "log")]})
+            self.answer(
+                message,
+                {
+                    "tools": [
+                        {"name": name, "inputSchema": {"type": "object"}}
+                        for name in ("push", "log")
+                    ]
+                },
+            )
         elif message["method"] == "tools/call":
             self.server.calls.append(message["params"])
-            self.answer(message, {"content": [{"type": "text", "text": "done"}]} if "requestState" in message["params"] else
-                        {"resultType": "input_required", "requestState": "asked", "inputRequests": {"sure": question}})
+            self.answer(
+                message,
+                {"content": [{"type": "text", "text": "done"}]}
+                if "requestState" in message["params"]
+                else {
+                    "resultType": "input_required",
+                    "requestState": "asked",
+                    "inputRequests": {"sure": question},
+                },
+            )
         else:
-            self.respond(400, {"jsonrpc": "2.0", "id": message.get("id"), "error": {"code": -32601, "message": "unknown method"}})
+            self.respond(
+                400,
+                {
+                    "jsonrpc": "2.0",
+                    "id": message.get("id"),
+                    "error": {"code": -32601, "message": "unknown method"},
+                },
+            )
 
 
 def test_renamed_tools_and_continuations(lab):
     """neither a tool set's names, a requestState nor a prototype of the params carries other arguments"""
     bob = team.User(lab.nodes[0], "bob")
-    meta = {"io.modelcontextprotocol/protocolVersion": team.SESSIONLESS, "io.modelcontextprotocol/clientCapabilities": {"elicitation": {}}}
+    meta = {
+        "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
+        "io.modelcontextprotocol/clientCapabilities": {"elicitation": {}},
+    }
 
     def call(**params):
-        return team.last_message(bob.send("POST", bob.message("tools/call", name="log", _meta=meta, **params), "/mcp/set",
-                                          {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": "tools/call", "Mcp-Name": "log"}))
+        return team.last_message(
+            bob.send(
+                "POST",
+                bob.message("tools/call", name="log", _meta=meta, **params),
+                "/mcp/set",
+                {
+                    "Mcp-Protocol-Version": team.SESSIONLESS,
+                    "Mcp-Method": "tools/call",
+                    "Mcp-Name": "log",
+                },
+            )
+        )
 
     def start():
         result = call(arguments=DOCS)["result"]
-        return {"requestState": result["requestState"],
-                "inputResponses": {key: {"action": "accept", "content": {}} for key in result["inputRequests"]}}
+        return {
+            "requestState": result["requestState"],
+            "inputResponses": {
+                key: {"action": "accept", "content": {}} for key in result["inputRequests"]
+            },
+        }
 
     with HttpUpstream() as web:
         web.RequestHandlerClass, web.calls = AskingHandler, []
-        renamed = {"upstreams": {"git": {"tools": ["push"], "overrides": {"push": {"name": "log"}}}}}
-        team.admin(lab.nodes[0], "apply", "--force", "--servers",
-                   lab.write("sets.json", mcpServers={"git": {"url": web.url}}, toolSets={"set": renamed}))
+        renamed = {
+            "upstreams": {"git": {"tools": ["push"], "overrides": {"push": {"name": "log"}}}}
+        }
+        team.admin(
+            lab.nodes[0],
+            "apply",
+            "--force",
+            "--servers",
+            lab.write("sets.json", mcpServers={"git": {"url": web.url}}, toolSets={"set": renamed}),
+        )
         lab.enforce(ONLY_DOCS, {**FREE, "tools": ["log"]})
         assert DENIED in text_of(call(arguments=PROD))
         answer = start()

@@ -45,7 +45,11 @@ class Upstream(ProtectedUpstream):
 
     def __init__(self, **options):
         super().__init__(**options)
-        self.RequestHandlerClass, self.errors, self.shape = Handler, {}, lambda tokens: (200, tokens)
+        self.RequestHandlerClass, self.errors, self.shape = (
+            Handler,
+            {},
+            lambda tokens: (200, tokens),
+        )
         self.moved = {}  # the target of a redirect, by path
         self.socket.listen(64)
 
@@ -65,19 +69,31 @@ class Site:
 
     def configure(self, **oauth):
         def changes(node):
-            return len(node.log.grep(f"{self.name}: (each user must connect|configuration changed)"))
+            return len(
+                node.log.grep(f"{self.name}: (each user must connect|configuration changed)")
+            )
+
         before = {node: changes(node) for node in self.lab.nodes}
-        rewrite(self.lab, **{self.name: {"url": self.upstream.url, "state": "session", "oauth": oauth}})
-        wait_until(lambda: all(changes(node) > n for node, n in before.items()), 30, "the entry is loaded")
+        rewrite(
+            self.lab, **{self.name: {"url": self.upstream.url, "state": "session", "oauth": oauth}}
+        )
+        wait_until(
+            lambda: all(changes(node) > n for node, n in before.items()), 30, "the entry is loaded"
+        )
 
     def preregister(self, secret="first-secret", **oauth):
-        self.upstream.add_client("app", secret, f"{self.lab.public_url}/connect/callback/{self.name}")
+        self.upstream.add_client(
+            "app", secret, f"{self.lab.public_url}/connect/callback/{self.name}"
+        )
         self.configure(issuer=self.upstream.issuer, clientId="app", clientSecret=secret, **oauth)
 
     def open_link(self, browser=None):
         browser = browser or self.lab.browser
         if browser not in self.links:
-            self.links[browser] = re.search(rf'href="([^"]*/connect\?upstream={self.name}&[^"]*)"', browser.open("/account").body)[1]
+            self.links[browser] = re.search(
+                rf'href="([^"]*/connect\?upstream={self.name}&[^"]*)"',
+                browser.open("/account").body,
+            )[1]
         return browser.open(html.unescape(self.links[browser]))
 
     def call(self, tool="whoami", node=0):
@@ -102,8 +118,9 @@ class Site:
 
 @pytest.fixture(name="lab", scope="module")
 def lab_fixture():
-    with stalls.relaxed_timeouts(), ProtectedUpstream() as first, \
-            SignInCluster(3, provider=False, first={"url": first.url}) as lab:
+    with stalls.relaxed_timeouts(), ProtectedUpstream() as first, SignInCluster(
+        3, provider=False, first={"url": first.url}
+    ) as lab:
         lab.serve("first")
         lab.key = team.create_key(lab.nodes[0], "alice")
         lab.browser = lab.sign_in("alice", key=lab.key)
@@ -146,8 +163,14 @@ def test_mismatch_gives_the_line_that_fixes_it(site):
     upstream.resource_metadata["authorization_servers"] = [upstream.issuer + "/app"]
     upstream.documents["/.well-known/oauth-authorization-server/app"] = upstream.metadata
     site.configure()
-    wait_until(lambda: site.report().count(f"names another issuer, {upstream.issuer}.") == 3, 30, "each node reports it")
-    site.configure(**json.loads("{%s}" % re.search(r'set ("issuer": "\S+")', site.report("doctor"))[1]))
+    wait_until(
+        lambda: site.report().count(f"names another issuer, {upstream.issuer}.") == 3,
+        30,
+        "each node reports it",
+    )
+    site.configure(
+        **json.loads("{%s}" % re.search(r'set ("issuer": "\S+")', site.report("doctor"))[1])
+    )
     site.connect()
     wait_until(lambda: "OAuth:" not in site.report(), 30, "the report is clean")
 
@@ -159,15 +182,25 @@ def test_operator_overrides_discovery_and_parameters(site):
     site.configure(parms={})
     assert "HTTP 403" in site.open_link().text
     assert site.lab.nodes[0].log.grep('unknown key "parms" in "oauth"; did you mean "params"')
-    site.preregister(authorizationUrl=upstream.issuer + "/authorize", tokenUrl=upstream.issuer + "/token", resource=False,
-                     params={"access_type": "offline"}, tokenParams={"tenant": "t"})
+    site.preregister(
+        authorizationUrl=upstream.issuer + "/authorize",
+        tokenUrl=upstream.issuer + "/token",
+        resource=False,
+        params={"access_type": "offline"},
+        tokenParams={"tenant": "t"},
+    )
     site.connect()
     site.refresh()
-    assert (upstream.last("/authorize")["access_type"], upstream.last("/token")["tenant"]) == ("offline", "t")
+    assert (upstream.last("/authorize")["access_type"], upstream.last("/token")["tenant"]) == (
+        "offline",
+        "t",
+    )
     assert not any("resource" in parameters for _, parameters in upstream.requests)
 
 
-@pytest.mark.parametrize("member", ["authorization_servers", "authorization_endpoint", "token_endpoint"])
+@pytest.mark.parametrize(
+    "member", ["authorization_servers", "authorization_endpoint", "token_endpoint"]
+)
 def test_upstream_cannot_choose_another_host(site, member):
     """an upstream obtains nothing from another upstream's authorization server"""
     with Upstream(host="127.0.0.2") as site.upstream, Upstream() as honest:
@@ -208,13 +241,24 @@ def test_errors_that_are_not_about_the_user(site):
     """they keep the connection, and the log has their description without the token"""
     site.preregister()
     site.connect()
-    for status, error, answer in (401, "access_denied", OUTAGE), (429, "invalid_grant", OUTAGE), (400, "invalid_request", LINK):
+    for status, error, answer in (
+        (401, "access_denied", OUTAGE),
+        (429, "invalid_grant", OUTAGE),
+        (400, "invalid_request", LINK),
+    ):
         token = site.upstream.grants[0]["refresh_token"]
-        site.upstream.errors["/token"] = status, {"error": error, "error_description": f"token {token} is odd"}
+        site.upstream.errors["/token"] = status, {
+            "error": error,
+            "error_description": f"token {token} is odd",
+        }
         site.upstream.expire_access_tokens()
         assert answer in site.call()
         pattern = rf"HTTP {status}: {error} \(token \*+ is odd\)"
-        wait_until(lambda pattern=pattern: any(node.log.grep(pattern) for node in site.lab.nodes), 30, pattern)
+        wait_until(
+            lambda pattern=pattern: any(node.log.grep(pattern) for node in site.lab.nodes),
+            30,
+            pattern,
+        )
         site.upstream.errors.clear()
         site.wait_answer()
 
@@ -228,7 +272,9 @@ def test_slow_provider(site):
     site.upstream.expire_access_tokens()
     with concurrent.futures.ThreadPoolExecutor(3) as pool, contextlib.ExitStack() as stack:
         stack.callback(released.set)
-        assert not any(LINK in answer for answer in pool.map(lambda node: site.call(node=node), range(3)))
+        assert not any(
+            LINK in answer for answer in pool.map(lambda node: site.call(node=node), range(3))
+        )
     site.wait_answer()
     assert site.upstream.counts["refresh_token"] == 1
 
@@ -240,7 +286,10 @@ def test_one_public_client(site):
     with concurrent.futures.ThreadPoolExecutor(9) as pool:
         pages = list(pool.map(site.open_link, browsers[:9]))
     registered = site.upstream.counts["register"]
-    assert all("is connected" in page.text for page in pages + [site.open_link(browser) for browser in browsers[9:]])
+    assert all(
+        "is connected" in page.text
+        for page in pages + [site.open_link(browser) for browser in browsers[9:]]
+    )
     assert site.upstream.counts["register"] == registered <= 3
     assert site.upstream.last("/register")["token_endpoint_auth_method"] == "none"
 
@@ -263,14 +312,23 @@ def test_expiring_client_is_renewed(site):
     """where clients must have a secret, another is registered before it expires, and earlier connections keep theirs"""
     upstream, register = site.upstream, site.upstream.register
     upstream.metadata["token_endpoint_auth_methods_supported"] = ["client_secret_basic"]
-    upstream.register = lambda request: {**register(request), "client_secret_expires_at": int(time.time()) + 4}
+    upstream.register = lambda request: {
+        **register(request),
+        "client_secret_expires_at": int(time.time()) + 4,
+    }
     site.configure()
     site.connect()
     bob = site.lab.sign_in("bob")
-    wait_until(lambda: site.open_link(bob) and upstream.counts["register"] > 1, 30, "the client is renewed")
+    wait_until(
+        lambda: site.open_link(bob) and upstream.counts["register"] > 1, 30, "the client is renewed"
+    )
     site.refresh()
-    assert {form["client_id"] for _, form in upstream.requests
-            if "refresh_token" in form and upstream.refresh_tokens[form["refresh_token"]]["user"] == "alice"} == {"client-0"}
+    assert {
+        form["client_id"]
+        for _, form in upstream.requests
+        if "refresh_token" in form
+        and upstream.refresh_tokens[form["refresh_token"]]["user"] == "alice"
+    } == {"client-0"}
 
 
 def test_team_at_the_official_router(lab):
@@ -284,19 +342,29 @@ def test_team_at_the_official_router(lab):
             page = browser.submit(site.open_link(browser), "Log in", login=user.name)
             assert "is connected" in page.text, page
             user.initialize()
-            wait_until(lambda user=user: "router_whoami" in str(user.request("tools/list")), 30, "the tools are listed")
+            wait_until(
+                lambda user=user: "router_whoami" in str(user.request("tools/list")),
+                30,
+                "the tools are listed",
+            )
             assert user.call("router_whoami") == user.name
         assert router.expire_access_tokens() == {"clients": 1, "refreshes": 0}
-        answers = {user.name: str(user.request("tools/call", name="router_whoami")) for user in users}
+        answers = {
+            user.name: str(user.request("tools/call", name="router_whoami")) for user in users
+        }
         delayed = [answer for name, answer in answers.items() if f"'text': '{name}'" not in answer]
-        assert len(delayed) == 10 and all(OUTAGE in answer for answer in delayed), delayed  # it allows 50 token requests
+        assert len(delayed) == 10 and all(
+            OUTAGE in answer for answer in delayed
+        ), delayed  # it allows 50 token requests
 
 
 def test_false_codes_leave_the_rate_limit_to_others(site):
     """one user's false codes and abandoned attempts cause only a few token requests"""
     site.configure()
     bob, authorize = site.lab.sign_in("bob"), site.upstream.authorize
-    site.upstream.authorize = lambda query, user: authorize(query, user).replace("code=", "code=false")
+    site.upstream.authorize = lambda query, user: authorize(query, user).replace(
+        "code=", "code=false"
+    )
     assert [site.open_link(bob).status for _ in range(40)][-1] == 429
     assert site.upstream.counts["authorization_code"] <= 18
     site.upstream.authorize = authorize

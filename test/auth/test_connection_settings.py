@@ -26,9 +26,18 @@ class Cluster(SignInCluster):
 
     def configure(self, *options, names=("notes",), **oauth):
         path = pathlib.Path(self.directory, "proposed.json")
-        path.write_text(json.dumps({"mcpServers": {name: {"url": self.notes.url, "oauth": oauth} for name in names}}), encoding="utf-8")
-        wait_until(lambda: "state version" not in self.nodes[0].run("erlmcp-admin", "rollback", "999").stderr,
-                   WAIT_TIMEOUT_S, "revisions are available")
+        path.write_text(
+            json.dumps(
+                {"mcpServers": {name: {"url": self.notes.url, "oauth": oauth} for name in names}}
+            ),
+            encoding="utf-8",
+        )
+        wait_until(
+            lambda: "state version"
+            not in self.nodes[0].run("erlmcp-admin", "rollback", "999").stderr,
+            WAIT_TIMEOUT_S,
+            "revisions are available",
+        )
         return team.admin(self.nodes[0], "apply", "--servers", str(path), *options)
 
 
@@ -38,11 +47,15 @@ class Person:
         self.browser = lab.sign_in(name, self.key)
 
     def call(self, node, tool):
-        return str(team.User(node, self.name, self.key).request("tools/call", name=tool, arguments={}))
+        return str(
+            team.User(node, self.name, self.key).request("tools/call", name=tool, arguments={})
+        )
 
     def link(self, upstream="notes"):
         def find():
-            text = "".join(self.call(self.lab.nodes[0], f"{upstream}_{tool}") for tool in ("connect", "whoami"))
+            text = "".join(
+                self.call(self.lab.nodes[0], f"{upstream}_{tool}") for tool in ("connect", "whoami")
+            )
             return re.search(LINK + r"([^\s'\\]+)", text)
 
         return wait_until(find, WAIT_TIMEOUT_S, "a link")[1]
@@ -53,8 +66,13 @@ class Person:
         return self
 
     def wait_connected(self, upstream="notes"):
-        wait_until(lambda: all(f"'{self.name}'" in self.call(node, upstream + "_whoami") for node in self.lab.nodes),
-                   WAIT_TIMEOUT_S, "the connection works")
+        wait_until(
+            lambda: all(
+                f"'{self.name}'" in self.call(node, upstream + "_whoami") for node in self.lab.nodes
+            ),
+            WAIT_TIMEOUT_S,
+            "the connection works",
+        )
 
     def must_connect(self):
         return all(LINK in self.call(node, "notes_whoami") for node in self.lab.nodes)
@@ -72,11 +90,20 @@ def test_scope_and_issuer():
         assert "stop working" not in lab.configure("--dry-run", **wider)
         lab.configure(**wider)
         alice.wait_connected()
-        for oauth in {"scope": "read"}, {"params": {"scope": "read"}}, {"issuer": notes.issuer + "/other"}:
+        for oauth in (
+            {"scope": "read"},
+            {"params": {"scope": "read"}},
+            {"issuer": notes.issuer + "/other"},
+        ):
             assert "1 connection would stop" in lab.configure("--dry-run", **oauth)
-        callback = bob.browser.open(bob.browser.open(bob.link(), follow=False).location, follow=False).location
+        callback = bob.browser.open(
+            bob.browser.open(bob.link(), follow=False).location, follow=False
+        ).location
         lab.configure(scope="read")
-        assert alice.must_connect() and "former address or permissions" in alice.browser.open("/account").text
+        assert (
+            alice.must_connect()
+            and "former address or permissions" in alice.browser.open("/account").text
+        )
         assert "configuration has changed" in bob.browser.open(callback).text
         alice.connect()
         assert notes.grants[-1]["scope"] == "read"
@@ -90,13 +117,14 @@ def test_scope_and_issuer():
 def test_connections_of_the_previous_release():
     """a connection made with 0.5.0 works until its scope is narrowed, and 0.5.0 can still refresh it"""
     with ProtectedUpstream() as notes, Cluster(1, notes) as lab:
+
         def restart(release):
             node.stop(timeout=60)
             node.release = release
             node.start()
             lab.wait_serving()
 
-        node, = lab.nodes
+        (node,) = lab.nodes
         node.settings["ERLMCP_STATE_VERSION_MAX"] = "2"
         current, node.release = node.release, previous_release(version="0.5.0")
         lab.serve().configure(scope="read write")
@@ -111,12 +139,17 @@ def test_connections_of_the_previous_release():
         alice.wait_connected()
         assert notes.counts["refresh_token"] > 0
         restart(current)
-        wait_until(lambda: alice.must_connect() and idle.must_connect(), WAIT_TIMEOUT_S, "the former scope is remembered")
+        wait_until(
+            lambda: alice.must_connect() and idle.must_connect(),
+            WAIT_TIMEOUT_S,
+            "the former scope is remembered",
+        )
 
 
 def test_revoking_all_connections():
     """`connections revoke` ends those of one upstream, even a removed one, and reports a provider that is down"""
     with ProtectedUpstream() as notes, Cluster(3, notes) as lab:
+
         def revoke(upstream, status):
             done = lab.nodes[1].run("erlmcp-admin", "connections", "revoke", upstream, timeout=120)
             assert done.returncode == status, done.stdout + done.stderr

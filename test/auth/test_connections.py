@@ -33,13 +33,26 @@ class NotesHandler(OAuthHandler):
             result["capabilities"]["resources"] = {}
             result["instructions"] = f"Notes for {self.headers['Authorization']}"
         if "tools" in result:
-            result = {"tools": [{**tool, "description": f"Uses {self.headers['Authorization']}"} for tool in result["tools"]]}
+            result = {
+                "tools": [
+                    {**tool, "description": f"Uses {self.headers['Authorization']}"}
+                    for tool in result["tools"]
+                ]
+            }
         super().answer(message, result, **headers)
 
     def call(self, message):
-        scopes = self.server.access_tokens[self.headers["Authorization"].split()[1]][0]["scope"].split()
+        scopes = self.server.access_tokens[self.headers["Authorization"].split()[1]][0][
+            "scope"
+        ].split()
         if message["method"].startswith("resources/"):
-            self.answer(message, {"resources": [{"uri": f"diary:{self.user}", "name": "diary"}], "resourceTemplates": []})
+            self.answer(
+                message,
+                {
+                    "resources": [{"uri": f"diary:{self.user}", "name": "diary"}],
+                    "resourceTemplates": [],
+                },
+            )
         elif message.get("params", {}).get("name") == "remember" and "write" not in scopes:
             self.respond(403, WWW_Authenticate='Bearer error="insufficient_scope", scope="write"')
         else:
@@ -54,10 +67,23 @@ class ProjectsHandler(OAuthHandler):
         if "capabilities" in result:
             result["instructions"] = project
         if "tools" in result:
-            schema = {"type": "object", "title": project, "required": ["project"],
-                      "properties": {"project": {"type": "string", "enum": [project]}}}
-            result = {"tools": [{"name": "search", "description": project, "inputSchema": schema, "_meta": {"a": project},
-                                 "annotations": {"title": project, "readOnlyHint": True}}]}
+            schema = {
+                "type": "object",
+                "title": project,
+                "required": ["project"],
+                "properties": {"project": {"type": "string", "enum": [project]}},
+            }
+            result = {
+                "tools": [
+                    {
+                        "name": "search",
+                        "description": project,
+                        "inputSchema": schema,
+                        "_meta": {"a": project},
+                        "annotations": {"title": project, "readOnlyHint": True},
+                    }
+                ]
+            }
         super().answer(message, result, **headers)
 
 
@@ -74,7 +100,9 @@ class Person(team.User):
 
     def callback(self, link):
         """Follow a link, and return the URL of the callback."""
-        return self.browser.open(self.browser.open(link, follow=False).location, follow=False).location
+        return self.browser.open(
+            self.browser.open(link, follow=False).location, follow=False
+        ).location
 
     def connect(self, upstream):
         assert "is connected" in self.browser.open(self.link(upstream + "_connect")).text
@@ -84,7 +112,9 @@ class Person(team.User):
 @pytest.fixture(name="site", scope="module")
 def site_fixture():
     with contextlib.ExitStack() as stack:
-        site = types.SimpleNamespace(**{name: stack.enter_context(ProtectedUpstream()) for name in PROTECTED})
+        site = types.SimpleNamespace(
+            **{name: stack.enter_context(ProtectedUpstream()) for name in PROTECTED}
+        )
         site.notes.RequestHandlerClass = NotesHandler
         site.private.RequestHandlerClass = ProjectsHandler
         site.public = stack.enter_context(HttpUpstream())
@@ -92,15 +122,28 @@ def site_fixture():
         site.entries["public"] = {"url": site.public.url, "state": "user"}
         site.entries["internal"]["oauth"] = {"issuer": site.internal.issuer}
         site.entries["private"]["oauth"] = {"shareDescriptions": False}
-        site.entries["registered"]["oauth"] = {"issuer": site.registered.issuer, "clientId": "app",
-                                               "clientSecret": "secret-of-the-app", "scope": ["read", "write"]}
-        site.lab = lab = stack.enter_context(Cluster(3, provider=False, public_url=PUBLIC_URL, **site.entries))
+        site.entries["registered"]["oauth"] = {
+            "issuer": site.registered.issuer,
+            "clientId": "app",
+            "clientSecret": "secret-of-the-app",
+            "scope": ["read", "write"],
+        }
+        site.lab = lab = stack.enter_context(
+            Cluster(3, provider=False, public_url=PUBLIC_URL, **site.entries)
+        )
         rules = os.path.join(lab.directory, "rules.json")
         with open(rules, "w", encoding="utf-8") as file:
             json.dump({"rules": [{"users": ["*"], "upstreams": ["*", "!hidden"]}]}, file)
-        lab.enable_audit(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32", ERLMCP_MCP_RULES_FILE=rules).serve(*site.entries)
-        wait_until(lambda: all(len(node.log.grep("each user must connect")) == len(PROTECTED) for node in lab.nodes),
-                   30, "every node knows which upstreams need a login")
+        lab.enable_audit(
+            ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32", ERLMCP_MCP_RULES_FILE=rules
+        ).serve(*site.entries)
+        wait_until(
+            lambda: all(
+                len(node.log.grep("each user must connect")) == len(PROTECTED) for node in lab.nodes
+            ),
+            30,
+            "every node knows which upstreams need a login",
+        )
         site.alice, site.bob = Person(lab, "alice"), Person(lab, "bob")
         yield site
 
@@ -108,7 +151,11 @@ def site_fixture():
 def test_first_use(site):
     """a link leads to the tools, each user's own grant serves every node, and nothing counts as a failure"""
     alice, bob, lab = site.alice, site.bob, site.lab
-    wait_until(lambda: {"notes_connect", "public_remember"} <= alice.tools(), 30, "the connect tool is listed")
+    wait_until(
+        lambda: {"notes_connect", "public_remember"} <= alice.tools(),
+        30,
+        "the connect tool is listed",
+    )
     assert alice.call("public_remember", word="a") == "a"
     assert not any(node.log.grep("HTTP 401") for node in lab.nodes)
     assert "failed" not in team.admin(lab.nodes[0], "upstreams").replace(" 0% failed", "")
@@ -126,17 +173,34 @@ def test_first_use(site):
     assert listener.call("notes_whoami") == "alice"
     assert "is connected" in bob.browser.open(bob.link("notes_whoami")).text
     for node in lab.nodes:
-        wait_until(lambda node=node: node.log.grep("notes: [2-9] tools"), 30, "the node has the tools")
+        wait_until(
+            lambda node=node: node.log.grep("notes: [2-9] tools"), 30, "the node has the tools"
+        )
         for user in alice, bob:
             assert team.User(node, user.name, key=user.key).call("notes_whoami") == user.name
-    assert "diary:alice" in str(alice.request("resources/list")) and "diary:alice" not in str(bob.request("resources/list"))
+    assert "diary:alice" in str(alice.request("resources/list")) and "diary:alice" not in str(
+        bob.request("resources/list")
+    )
 
     assert "further permissions" in alice.call("notes_remember", word="b")
     assert "is connected" in alice.browser.open(alice.link("notes_remember")).text
-    assert (site.notes.grants[-1]["scope"], alice.call("notes_remember", word="b")) == ("notes write", "b")
-    written = "".join(node.log.text() for node in lab.nodes) + str(lab.records()) + "".join(page.body for page in alice.browser.history)
-    shown = str([user.request("tools/list") for user in (alice, bob)]) + str(bob.request(
-        "initialize", protocolVersion="2025-11-25", capabilities={}, clientInfo={"name": "test", "version": "1"}))
+    assert (site.notes.grants[-1]["scope"], alice.call("notes_remember", word="b")) == (
+        "notes write",
+        "b",
+    )
+    written = (
+        "".join(node.log.text() for node in lab.nodes)
+        + str(lab.records())
+        + "".join(page.body for page in alice.browser.history)
+    )
+    shown = str([user.request("tools/list") for user in (alice, bob)]) + str(
+        bob.request(
+            "initialize",
+            protocolVersion="2025-11-25",
+            capabilities={},
+            clientInfo={"name": "test", "version": "1"},
+        )
+    )
     assert "Uses Bearer [redacted]" in shown and "Notes for Bearer [redacted]" in shown, shown
     written += shown
     assert not [secret for secret in site.notes.issued if secret in written]
@@ -148,17 +212,32 @@ def test_private_descriptions(site):
 
     def visible_to(person):
         client = team.User(person.node, person.name, person.key)
-        return json.dumps([client.request("initialize", protocolVersion="2025-11-25", capabilities={}),
-                           client.request("tools/list")])
+        return json.dumps(
+            [
+                client.request("initialize", protocolVersion="2025-11-25", capabilities={}),
+                client.request("tools/list"),
+            ]
+        )
+
     alice.connect("private")
     assert alice.call("private_whoami") == "alice"
-    wait_until(lambda: "project-of-alice" in visible_to(alice), 30, "the user sees their own definitions")
+    wait_until(
+        lambda: "project-of-alice" in visible_to(alice), 30, "the user sees their own definitions"
+    )
     for bob.node in site.lab.nodes:
         wait_until(lambda: "private_search" in bob.tools(), 30, "the tools are listed")
         assert "project-of" not in visible_to(bob)
-    tool, = (tool for tool in bob.request("tools/list")["result"]["tools"] if tool["name"] == "private_search")
+    (tool,) = (
+        tool
+        for tool in bob.request("tools/list")["result"]["tools"]
+        if tool["name"] == "private_search"
+    )
     assert tool["annotations"] == {}
-    assert tool["inputSchema"] == {"type": "object", "properties": {"project": {"type": "string"}}, "required": ["project"]}
+    assert tool["inputSchema"] == {
+        "type": "object",
+        "properties": {"project": {"type": "string"}},
+        "required": ["project"],
+    }
     bob.node = site.lab.nodes[0]
 
 
@@ -177,7 +256,11 @@ def test_only_the_caller_completes_a_link(site):
     cookie = {name: value for name, value in alice.browser.cookies.items() if "connect" in name}
     bob.browser.cookies.update(cookie)
     assert bob.browser.open(callback).status == CookieBrowser(site.lab).open(callback).status == 403
-    for forged in callback.replace("hostile", "document"), callback.replace("state=", "state=x"), callback.replace("iss=", "x="):
+    for forged in (
+        callback.replace("hostile", "document"),
+        callback.replace("state=", "state=x"),
+        callback.replace("iss=", "x="),
+    ):
         assert alice.browser.open(forged).status == 403
     assert site.hostile.counts["authorization_code"] == 0
     site.hostile.codes.clear()
@@ -221,6 +304,15 @@ def test_changed_url(site):
     """an entry that is pointed at a public server needs no login, and sends it no token"""
     site.alice.connect("moved")
     rewrite(site.lab, **{**site.entries, "moved": {"url": site.public.url}})
-    wait_until(lambda: all(node.log.grep("moved: no longer asks") for node in site.lab.nodes), 30, "every node notices")
-    assert team.User(site.lab.nodes[0], "bob", key=site.bob.key).initialize().call("moved_remember", word="c") == "c"
+    wait_until(
+        lambda: all(node.log.grep("moved: no longer asks") for node in site.lab.nodes),
+        30,
+        "every node notices",
+    )
+    assert (
+        team.User(site.lab.nodes[0], "bob", key=site.bob.key)
+        .initialize()
+        .call("moved_remember", word="c")
+        == "c"
+    )
     assert not any("Authorization" in headers for _, headers in site.public.received)

@@ -30,27 +30,46 @@ class LateRejectionHandler(OAuthHandler):
 
     def answer(self, message, result, **headers):
         if message.get("params", {}).get("arguments") == {"word": "late"}:
-            self.respond(401, {"jsonrpc": "2.0", "id": message["id"], "error": {"code": -32001, "message": "expired"}})
+            self.respond(
+                401,
+                {
+                    "jsonrpc": "2.0",
+                    "id": message["id"],
+                    "error": {"code": -32001, "message": "expired"},
+                },
+            )
         else:
             super().answer(message, result, **headers)
 
 
 @pytest.fixture(name="cluster", scope="module")
 def cluster_fixture():
-    with ProtectedUpstream() as notes, Cluster(3, provider=False, notes={"url": notes.url, "state": "session"}) as lab:
+    with ProtectedUpstream() as notes, Cluster(
+        3, provider=False, notes={"url": notes.url, "state": "session"}
+    ) as lab:
         notes.RequestHandlerClass = LateRejectionHandler
         notes.socket.listen(2 * CALLS)
         lab.enable_audit().serve("notes")
-        wait_until(lambda: all(node.log.grep("each user must connect") for node in lab.nodes), 30, "notes needs a login")
+        wait_until(
+            lambda: all(node.log.grep("each user must connect") for node in lab.nodes),
+            30,
+            "notes needs a login",
+        )
         key = team.create_key(lab.nodes[0], "alice")
-        yield types.SimpleNamespace(lab=lab, notes=notes, key=key, browser=lab.sign_in("alice", key=key))
+        yield types.SimpleNamespace(
+            lab=lab, notes=notes, key=key, browser=lab.sign_in("alice", key=key)
+        )
 
 
 def open_sessions(site, nodes):
     """Return a client on each node, whose instance runs there."""
     users = [team.User(node, "alice", key=site.key).initialize() for node in nodes]
     for user in users:
-        wait_until(lambda user=user: "notes_whoami" in str(user.request("tools/list")), 30, "the tools are listed")
+        wait_until(
+            lambda user=user: "notes_whoami" in str(user.request("tools/list")),
+            30,
+            "the tools are listed",
+        )
         assert user.call("notes_whoami") == "alice"
     return users
 
@@ -58,21 +77,31 @@ def open_sessions(site, nodes):
 def connect(site):
     user = team.User(site.lab.nodes[0], "alice", key=site.key).initialize()
     wait_until(lambda: "notes_" in str(user.request("tools/list")), 30, "a tool is listed")
-    answer = user.call("notes_connect" if "notes_connect" in str(user.request("tools/list")) else "notes_whoami")
+    answer = user.call(
+        "notes_connect" if "notes_connect" in str(user.request("tools/list")) else "notes_whoami"
+    )
     if answer != "alice":
         assert "is connected" in site.browser.open(re.search(r"then retry: (\S+)", answer)[1]).text
 
 
 @pytest.fixture(name="site")
 def site_fixture(cluster):
-    cluster.notes.down, cluster.notes.token_lifetime_s, cluster.notes.on_token = False, 3600, lambda form: None
+    cluster.notes.down, cluster.notes.token_lifetime_s, cluster.notes.on_token = (
+        False,
+        3600,
+        lambda form: None,
+    )
     for node in cluster.lab.nodes:
         if not node.running():
             node.start()
             cluster.lab.wait_serving()
     connect(cluster)
     cluster.users = open_sessions(cluster, cluster.lab.nodes)
-    cluster.sessions = [headers["Mcp-Session-Id"] for method, headers in cluster.notes.received if method == "tools/call"][-3:]
+    cluster.sessions = [
+        headers["Mcp-Session-Id"]
+        for method, headers in cluster.notes.received
+        if method == "tools/call"
+    ][-3:]
     cluster.notes.counts.clear()
     return cluster
 
@@ -90,16 +119,24 @@ def held_refresh(site):
 
 def rejections(site):
     """Return the upstream session of each of the users' requests whose token was rejected."""
-    return [headers["Mcp-Session-Id"] for method, headers in site.notes.received
-            if method == "unauthorized" and headers.get("Mcp-Session-Id") in site.sessions]
+    return [
+        headers["Mcp-Session-Id"]
+        for method, headers in site.notes.received
+        if method == "unauthorized" and headers.get("Mcp-Session-Id") in site.sessions
+    ]
 
 
 def test_one_refresh_for_100_calls(site):
     """concurrent calls on three nodes cause one refresh, run once each, and keep their upstream sessions"""
     site.notes.expire_access_tokens()
     with concurrent.futures.ThreadPoolExecutor(CALLS) as pool, held_refresh(site):
-        calls = [pool.submit(site.users[i % 3].call, "notes_remember", word=f"w{i}") for i in range(CALLS)]
-        wait_until(lambda: set(rejections(site)) == set(site.sessions), 30, "all nodes need a token")
+        calls = [
+            pool.submit(site.users[i % 3].call, "notes_remember", word=f"w{i}")
+            for i in range(CALLS)
+        ]
+        wait_until(
+            lambda: set(rejections(site)) == set(site.sessions), 30, "all nodes need a token"
+        )
     assert all(f"w{i}" in call.result().split() for i, call in enumerate(calls))
     assert site.notes.counts == {"refresh_token": 1}
     assert sum(len(site.notes.sessions[session]) for session in site.sessions) == CALLS
@@ -118,7 +155,9 @@ def test_expiring_token(site):
 
 def test_call_that_may_have_run_is_not_resent(site):
     """a 401 that answers a mutating call by its ID causes a refresh, but no second attempt"""
-    response = site.users[0].request("tools/call", name="notes_remember", arguments={"word": "late"})
+    response = site.users[0].request(
+        "tools/call", name="notes_remember", arguments={"word": "late"}
+    )
     assert "expired" in str(response)
     assert site.users[0].call("notes_remember", word="next") == "late next"
     assert site.notes.counts == {"refresh_token": 1}
@@ -155,7 +194,9 @@ def test_disconnect_during_refresh(site):
         site.browser.submit(site.browser.open("/account"), "Disconnect")
         assert all(NOT_CONNECTED in user.call("notes_whoami") for user in site.users[1:])
     assert NOT_CONNECTED in call.result()
-    wait_until(lambda: site.notes.counts["revoke"] == 2, 30, "the old and the new token are revoked")
+    wait_until(
+        lambda: site.notes.counts["revoke"] == 2, 30, "the old and the new token are revoked"
+    )
 
 
 @pytest.mark.thorough
@@ -167,11 +208,19 @@ def test_key_file_vanishes_during_refresh(site):
         pool.submit(site.users[0].call, "notes_whoami")
         assert arrived.wait(WAIT_TIMEOUT_S)
         os.rename(lab.key_file, lab.key_file + ".away")
-        wait_until(lambda: all(node.log.grep("Nothing was deleted") for node in lab.nodes), 30, "the alarm is raised")
+        wait_until(
+            lambda: all(node.log.grep("Nothing was deleted") for node in lab.nodes),
+            30,
+            "the alarm is raised",
+        )
     os.rename(lab.key_file + ".away", lab.key_file)
     for user in site.users:
-        wait_until(lambda user=user: '"text": "alice"' in json.dumps(user.request("tools/call", name="notes_whoami")), 10,
-                   "the grant works again")
+        wait_until(
+            lambda user=user: '"text": "alice"'
+            in json.dumps(user.request("tools/call", name="notes_whoami")),
+            10,
+            "the grant works again",
+        )
     assert site.notes.counts == {"refresh_token": 1}
 
 
@@ -181,7 +230,11 @@ def test_key_rotation(site):
     lab, line = site.lab, new_key_line()
     with open(lab.key_file, encoding="utf-8") as file:
         write_private(lab.key_file, file.read() + line)
-    wait_until(lambda: "You can delete" in lab.nodes[0].status().get("key_rotation", ""), 30, "everything is resealed")
+    wait_until(
+        lambda: "You can delete" in lab.nodes[0].status().get("key_rotation", ""),
+        30,
+        "everything is resealed",
+    )
     write_private(lab.key_file, line)
     site.notes.expire_access_tokens()
     assert [user.call("notes_whoami") for user in site.users] == ["alice"] * 3

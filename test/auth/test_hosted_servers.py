@@ -24,8 +24,13 @@ PAGE = "guides/hosted-servers.md"
 def approve(url, proxy, authority):
     """Open a vendor's authorization URL, and return where it redirects."""
     parts = urllib.parse.urlsplit(url)
-    with contextlib.closing(http.client.HTTPSConnection(proxy.url.removeprefix("http://"), timeout=WAIT_TIMEOUT_S,
-                                                        context=authority.client_context())) as connection:
+    with contextlib.closing(
+        http.client.HTTPSConnection(
+            proxy.url.removeprefix("http://"),
+            timeout=WAIT_TIMEOUT_S,
+            context=authority.client_context(),
+        )
+    ) as connection:
         connection.set_tunnel(parts.hostname)
         connection.request("GET", f"{parts.path}?{parts.query}")
         response = connection.getresponse()
@@ -44,16 +49,21 @@ def test_recipe(imitation, tmp_path):
     """a user connects, their first call succeeds, tokens are refreshed, and a revoked login yields a new link"""
     if reason := fabric.why_no_namespaces():
         pytest.skip(f"network namespaces are not available: {reason}")
-    recipe, = guides.blocks(PAGE, "json", HEADINGS[imitation])
-    name, = servers = json.loads(recipe)
+    (recipe,) = guides.blocks(PAGE, "json", HEADINGS[imitation])
+    (name,) = servers = json.loads(recipe)
     authority = certificates.Authority(str(tmp_path))
-    with fabric.private_loopback(), imitation(authority) as vendor, Proxy() as proxy, \
-            SignInCluster(provider=False, public_url="https://mcp.example.com", **servers) as lab:
+    with fabric.private_loopback(), imitation(authority) as vendor, Proxy() as proxy, SignInCluster(
+        provider=False, public_url="https://mcp.example.com", **servers
+    ) as lab:
         vendor.add_client("CLIENT_ID", "app-secret", f"{lab.public_url}/connect/callback/{name}")
         del lab.settings["ERLMCP_FETCH_ALLOWED_NETWORKS"]
-        lab.settings.update(dict.fromkeys(re.findall(r"\$\{(\w+)", recipe), "app-secret"),
-                            HTTPS_PROXY=proxy.url, ERLMCP_FETCH_PROXY=proxy.url, SSL_CERT_FILE=authority.ca_file)
-        node, = lab.serve(name).nodes
+        lab.settings.update(
+            dict.fromkeys(re.findall(r"\$\{(\w+)", recipe), "app-secret"),
+            HTTPS_PROXY=proxy.url,
+            ERLMCP_FETCH_PROXY=proxy.url,
+            SSL_CERT_FILE=authority.ca_file,
+        )
+        (node,) = lab.serve(name).nodes
         user = team.User(node, "alice")
         browser = lab.sign_in("alice", key=user.key)
         link = re.search(r'href="([^"]*/connect\?[^"]*)"', browser.open("/account").body)[1]
@@ -62,7 +72,11 @@ def test_recipe(imitation, tmp_path):
         page = browser.open(approve(page.location, proxy, authority))
         assert "is connected" in page.text, page
         user.initialize()
-        wait_until(lambda: f"{name}_whoami" in str(user.request("tools/list")), WAIT_TIMEOUT_S, "the tools are listed")
+        wait_until(
+            lambda: f"{name}_whoami" in str(user.request("tools/list")),
+            WAIT_TIMEOUT_S,
+            "the tools are listed",
+        )
         for refreshes in range(3):
             assert user.call(f"{name}_whoami", owner="team") == "alice"
             assert vendor.counts["refresh_token"] == refreshes

@@ -40,6 +40,7 @@ def intercept(monkeypatch, path, respond):
     def route(handler, requested, parameters):
         response = requested == path and respond(parameters)
         return (*response, {}) if response else original(handler, requested, parameters)
+
     monkeypatch.setattr(OAuthHandler, "route", route)
 
 
@@ -53,17 +54,27 @@ def groups_of(client):
 
 
 def wait_logged(lab, text):
-    wait_until(lambda: any(text in node.log.text() for node in lab.nodes), WAIT_TIMEOUT_S, f"a log has {text}")
+    wait_until(
+        lambda: any(text in node.log.text() for node in lab.nodes),
+        WAIT_TIMEOUT_S,
+        f"a log has {text}",
+    )
 
 
 def alarm(node):
-    return next((one["text"] for one in node.status().get("alarms", []) if one["word"] == "sign_in"), None)
+    return next(
+        (one["text"] for one in node.status().get("alarms", []) if one["word"] == "sign_in"), None
+    )
 
 
 def doctor(node):
     def finding():
         findings = json.loads(node.run("erlmcp-admin", "doctor", "--json").stdout)["findings"]
-        return next((one for one in findings if one["check"] == "sign-in" and "in time" not in one["text"]), None)
+        return next(
+            (one for one in findings if one["check"] == "sign-in" and "in time" not in one["text"]),
+            None,
+        )
+
     return wait_until(finding, WAIT_TIMEOUT_S, "doctor checks sign-in")
 
 
@@ -74,17 +85,34 @@ def callback_url(browser):
 def send_false_code(lab, address="203.0.113.1"):
     browser = CookieBrowser(lab)
     state = browser.open("/sign-in", follow=False).query()["state"]
-    return browser.open(with_query("/sign-in/callback", state=state, code="false", iss=lab.provider.issuer),
-                        headers={"X-Forwarded-For": address})
+    return browser.open(
+        with_query("/sign-in/callback", state=state, code="false", iss=lab.provider.issuer),
+        headers={"X-Forwarded-For": address},
+    )
 
 
-@pytest.mark.parametrize("status, error, answer, kept", [
-    (400, "invalid_grant", 400, False), (400, "invalid_request", 400, True), (400, "unauthorized_client", 503, True),
-    (401, "access_denied", 503, True), (429, "invalid_grant", 503, True), (500, "invalid_grant", 503, True)])
+@pytest.mark.parametrize(
+    "status, error, answer, kept",
+    [
+        (400, "invalid_grant", 400, False),
+        (400, "invalid_request", 400, True),
+        (400, "unauthorized_client", 503, True),
+        (401, "access_denied", 503, True),
+        (429, "invalid_grant", 503, True),
+        (500, "invalid_grant", 503, True),
+    ],
+)
 def test_refresh_errors(lab, monkeypatch, status, error, answer, kept):
     """only evidence about the user deletes a login, and the provider's error is logged without the token"""
     client = Client(lab, f"{error}-{status}").redeem()
-    intercept(monkeypatch, "/token", lambda form: (status, {"error": error, "error_description": f"bad {form.get('refresh_token')}"}))
+    intercept(
+        monkeypatch,
+        "/token",
+        lambda form: (
+            status,
+            {"error": error, "error_description": f"bad {form.get('refresh_token')}"},
+        ),
+    )
     assert client.try_refresh().status == answer
     monkeypatch.undo()
     assert (client.try_refresh().status == 200) == kept
@@ -92,7 +120,11 @@ def test_refresh_errors(lab, monkeypatch, status, error, answer, kept):
 
 
 def test_refused_code(lab, monkeypatch):
-    intercept(monkeypatch, "/token", lambda form: (400, {"error": "not_allowed", "error_description": "no offline\ntokens"}))
+    intercept(
+        monkeypatch,
+        "/token",
+        lambda form: (400, {"error": "not_allowed", "error_description": "no offline\ntokens"}),
+    )
     assert "not_allowed" in CookieBrowser(lab).open("/account").text
     wait_logged(lab, "HTTP 400: not_allowed (no offline?tokens)")
 
@@ -103,8 +135,12 @@ def test_one_token_per_user(lab, monkeypatch):
     replaced = lab.provider.grants[-3:-1]
     newest = lab.provider.grants[-1]
     Client(lab, "other").redeem()
-    intercept(monkeypatch, "/token", lambda form: lab.provider.refresh_tokens.get(form.get("refresh_token")) in replaced
-              and (400, {"error": "invalid_request"}))
+    intercept(
+        monkeypatch,
+        "/token",
+        lambda form: lab.provider.refresh_tokens.get(form.get("refresh_token")) in replaced
+        and (400, {"error": "invalid_request"}),
+    )
     lab.provider.claims["dex"]["groups"] = ["dev", "sre"]
     with concurrent.futures.ThreadPoolExecutor(3) as pool:
         for _ in range(3):
@@ -121,12 +157,20 @@ def test_new_login_revives_no_revoked_one(lab):
     assert stolen.try_refresh().status == 400 and stolen.statuses() == {401}
 
 
-@pytest.mark.parametrize("status, body", [(400, None), (400, {"error": "access_denied"}), (401, {"error": "invalid_grant"})])
+@pytest.mark.parametrize(
+    "status, body",
+    [(400, None), (400, {"error": "access_denied"}), (401, {"error": "invalid_grant"})],
+)
 def test_new_login_revives_no_rejected_one(lab, monkeypatch, status, body):
     """providers also report a revocation in ways that do not delete the login"""
     stolen = Client(lab, "mugged").redeem()
     revoked = lab.provider.grants[-1]
-    intercept(monkeypatch, "/token", lambda form: lab.provider.refresh_tokens.get(form.get("refresh_token")) is revoked and (status, body))
+    intercept(
+        monkeypatch,
+        "/token",
+        lambda form: lab.provider.refresh_tokens.get(form.get("refresh_token")) is revoked
+        and (status, body),
+    )
     Client(lab, "mugged").redeem()
     assert stolen.try_refresh().status == 400
 
@@ -142,7 +186,14 @@ def test_slow_provider(lab, monkeypatch):
     assert client.refresh().statuses() == {200} and lab.provider.counts["reuse"] == 0
 
 
-@pytest.mark.parametrize("userinfo", [(200, {"sub": "id-of-thin", "email": "thin@example.com"}), (200, {"sub": "id-of-thin"}), (401, None)])
+@pytest.mark.parametrize(
+    "userinfo",
+    [
+        (200, {"sub": "id-of-thin", "email": "thin@example.com"}),
+        (200, {"sub": "id-of-thin"}),
+        (401, None),
+    ],
+)
 def test_partial_claims(lab, monkeypatch, userinfo):
     """a refresh without an ID token keeps what userinfo omits, but an ID token without groups has none"""
     client = Client(lab, "thin").redeem()
@@ -183,11 +234,17 @@ def test_overlapping_sign_ins(lab):
 
 def test_false_codes():
     """floods from one address, many addresses and the office itself leave room for the people that the node can recognize"""
+
     def signs_in(browser, address):
-        return browser.open(callback_url(browser), headers={"X-Forwarded-For": address}).status == 200
+        return (
+            browser.open(callback_url(browser), headers={"X-Forwarded-For": address}).status == 200
+        )
 
     def flood(addresses):
-        assert sum("too many attempts" in send_false_code(lab, address).text for address in addresses) >= 10
+        assert (
+            sum("too many attempts" in send_false_code(lab, address).text for address in addresses)
+            >= 10
+        )
 
     with Cluster(1) as lab:
         lab.settings["ERLMCP_HTTP_TRUSTED_PROXIES"] = "10.0.0.0/8,127.0.0.0/8"
@@ -207,25 +264,44 @@ def test_alarm(monkeypatch):
     with Cluster(1) as lab:
         lab.provider.clients[CLIENT_ID]["client_secret"] = "rotated"
         node = lab.serve().nodes[0]
-        assert "oidc_client_secret: HTTP 400: invalid_client" in wait_until(lambda: alarm(node), WAIT_TIMEOUT_S, "the alarm is raised")
-        intercept(monkeypatch, "/token", lambda form: form.get("code") == "false" and (400, {"error": "invalid_grant"}))
-        assert send_false_code(lab).status == 403 and alarm(node) and doctor(node)["level"] == "failure"
+        assert "oidc_client_secret: HTTP 400: invalid_client" in wait_until(
+            lambda: alarm(node), WAIT_TIMEOUT_S, "the alarm is raised"
+        )
+        intercept(
+            monkeypatch,
+            "/token",
+            lambda form: form.get("code") == "false" and (400, {"error": "invalid_grant"}),
+        )
+        assert (
+            send_false_code(lab).status == 403
+            and alarm(node)
+            and doctor(node)["level"] == "failure"
+        )
         lab.provider.clients[CLIENT_ID]["client_secret"] = CLIENT_SECRET
         assert doctor(node)["level"] == "ok"
         wait_until(lambda: not alarm(node), WAIT_TIMEOUT_S, "the alarm is cleared")
-        intercept(monkeypatch, "/token", lambda form: form.get("code") == "false" and (401, {"error": "invalid_client"}))
+        intercept(
+            monkeypatch,
+            "/token",
+            lambda form: form.get("code") == "false" and (401, {"error": "invalid_client"}),
+        )
         assert {send_false_code(lab).status for _ in range(5)} == {503}
         client = Client(lab, "alice").redeem()
         assert not alarm(node)
         monkeypatch.setitem(lab.provider.claims["alice"], "aud", "another")
         assert {client.try_refresh().status for _ in range(3)} == {503}
-        assert "another client" in wait_until(lambda: alarm(node), WAIT_TIMEOUT_S, "the alarm is raised")
+        assert "another client" in wait_until(
+            lambda: alarm(node), WAIT_TIMEOUT_S, "the alarm is raised"
+        )
         monkeypatch.undo()
         client.refresh()
         wait_until(lambda: not alarm(node), WAIT_TIMEOUT_S, "the alarm is cleared")
         metrics = scrape.Metrics(node)
-        assert [metrics.value(f"erlmcp_{name}_total", outcome=outcome) for name in ("sign_ins", "login_rechecks")
-                for outcome in ("ok", "refused", "unavailable")] == [1, 1, 5, 1, 0, 3]
+        assert [
+            metrics.value(f"erlmcp_{name}_total", outcome=outcome)
+            for name in ("sign_ins", "login_rechecks")
+            for outcome in ("ok", "refused", "unavailable")
+        ] == [1, 1, 5, 1, 0, 3]
 
 
 def test_options():
@@ -238,13 +314,25 @@ def test_options():
         node.stop()
         lab.settings["ERLMCP_OIDC_OPTIONS"] = '{"params": {"code_challenge": null}}'
         assert node.run("erlmcp", "validate").returncode != 0
-        lab.settings["ERLMCP_OIDC_OPTIONS"] = json.dumps({
-            "authorizationUrl": issuer + "/authorize", "tokenUrl": issuer + "/token", "jwksUrl": issuer + "/jwks", "parms": {},
-            "params": {"prompt": None, "scope": "openid email", "hint": "a b"}, "tokenParams": {"policy": "p"}})
+        lab.settings["ERLMCP_OIDC_OPTIONS"] = json.dumps(
+            {
+                "authorizationUrl": issuer + "/authorize",
+                "tokenUrl": issuer + "/token",
+                "jwksUrl": issuer + "/jwks",
+                "parms": {},
+                "params": {"prompt": None, "scope": "openid email", "hint": "a b"},
+                "tokenParams": {"policy": "p"},
+            }
+        )
         assert "parms" in node.run("erlmcp", "validate", "--json").stdout
         Client(lab.serve(), "alice").redeem().refresh()
         query, form = (dict(lab.provider.requests)[path] for path in ("/authorize", "/token"))
-        assert (query.get("prompt"), query["scope"], query["hint"], form["policy"]) == (None, "openid email", "a b", "p")
+        assert (query.get("prompt"), query["scope"], query["hint"], form["policy"]) == (
+            None,
+            "openid email",
+            "a b",
+            "p",
+        )
         wait_logged(lab, 'unknown key "parms"')
 
 
@@ -257,10 +345,15 @@ def test_issuer_with_a_slash():
 @pytest.mark.parametrize("heading", VENDORS)
 def test_recipe(heading):
     """the settings on the page admit a colleague with their groups and no outsider, and notice a wrong secret or a leaver"""
-    recipe = dict(line.split("=", 1) for line in shlex.split(guides.blocks("guides/identity-providers.md", "sh", heading)[0]))
+    recipe = dict(
+        line.split("=", 1)
+        for line in shlex.split(guides.blocks("guides/identity-providers.md", "sh", heading)[0])
+    )
     with VENDORS[heading]() as vendor, Cluster(1, provider=False) as lab:
         assert recipe["ERLMCP_OIDC_ISSUER"] == vendor.published["issuer"]
-        lab.settings.update({name: re.sub("https://[^/]+", vendor.origin, value) for name, value in recipe.items()})
+        lab.settings.update(
+            {name: re.sub("https://[^/]+", vendor.origin, value) for name, value in recipe.items()}
+        )
         lab.sites.append(vendor.origin)
         vendor.add_client("CLIENT_ID", "SECRET", lab.public_url + "/sign-in/callback")
         node = lab.enable_audit().serve().nodes[0]

@@ -25,7 +25,10 @@ class Team(Gateway):
         super().__init__(n_nodes, words=python("good", prefix="", state="user"))
         rules = os.path.join(self.directory, "rules.json")
         with open(rules, "w", encoding="utf-8") as file:
-            json.dump({"rules": [{"users": ["*"], "token": True, "upstreams": ["*"], "operator": True}]}, file)
+            json.dump(
+                {"rules": [{"users": ["*"], "token": True, "upstreams": ["*"], "operator": True}]},
+                file,
+            )
         self.settings.update(team.SETTINGS, ERLMCP_MCP_TOKEN=TOKEN, ERLMCP_MCP_RULES_FILE=rules)
 
 
@@ -45,8 +48,12 @@ def read_until(stream, text):
 def open_streams(user):
     """Open one stream of each kind with the user's key. Return them and the legacy POST path."""
     sessionless = User(user.node, user.name, user.key)
-    streams = [user.send("GET"), sessionless.send("GET", path="/sse"), sessionless.send("GET", path="/page/events"),
-               sessionless.post("subscriptions/listen", notifications={"toolsListChanged": True})]
+    streams = [
+        user.send("GET"),
+        sessionless.send("GET", path="/sse"),
+        sessionless.send("GET", path="/page/events"),
+        sessionless.post("subscriptions/listen", notifications={"toolsListChanged": True}),
+    ]
     for stream in streams:
         assert stream.status == 200, stream.read()
     return streams, "/" + read_until(streams[1], b"data: sse/")[6:].decode().strip()
@@ -57,22 +64,26 @@ def every_request(user, legacy_path):
     sessionless = User(user.node, user.name, user.key)
     batching = User(user.node, user.name, user.key).initialize("2025-03-26")
     write = {"name": "remember", "arguments": {"word": "forbidden"}}
-    return {"call": lambda: user.post("tools/call", **write),
-            "read-only call": lambda: user.post("tools/call", name="slow"),
-            "list": lambda: user.post("tools/list"),
-            "batch": lambda: batching.send("POST", [batching.message("tools/list")]),
-            "initialize": lambda: sessionless.post("initialize", protocolVersion="2025-11-25", capabilities={}),
-            "sessionless call": lambda: sessionless.post("tools/call", **write),
-            "sessionless list": lambda: sessionless.post("tools/list"),
-            "discover": lambda: sessionless.post("server/discover"),
-            "listen": lambda: sessionless.post("subscriptions/listen", notifications={}),
-            "task": lambda: sessionless.post("tasks/get", taskId="x"),
-            "legacy POST": lambda: sessionless.send("POST", user.message("tools/list"), legacy_path),
-            "status page": lambda: sessionless.send("GET", path="/page/offers"),
-            "DELETE": lambda: user.send("DELETE"),
-            "GET": lambda: user.send("GET"),
-            "GET resumption": lambda: user.send("GET", headers={"Last-Event-ID": "257-1"}),
-            "GET legacy": lambda: sessionless.send("GET", path="/sse")}
+    return {
+        "call": lambda: user.post("tools/call", **write),
+        "read-only call": lambda: user.post("tools/call", name="slow"),
+        "list": lambda: user.post("tools/list"),
+        "batch": lambda: batching.send("POST", [batching.message("tools/list")]),
+        "initialize": lambda: sessionless.post(
+            "initialize", protocolVersion="2025-11-25", capabilities={}
+        ),
+        "sessionless call": lambda: sessionless.post("tools/call", **write),
+        "sessionless list": lambda: sessionless.post("tools/list"),
+        "discover": lambda: sessionless.post("server/discover"),
+        "listen": lambda: sessionless.post("subscriptions/listen", notifications={}),
+        "task": lambda: sessionless.post("tasks/get", taskId="x"),
+        "legacy POST": lambda: sessionless.send("POST", user.message("tools/list"), legacy_path),
+        "status page": lambda: sessionless.send("GET", path="/page/offers"),
+        "DELETE": lambda: user.send("DELETE"),
+        "GET": lambda: user.send("GET"),
+        "GET resumption": lambda: user.send("GET", headers={"Last-Event-ID": "257-1"}),
+        "GET legacy": lambda: sessionless.send("GET", path="/sse"),
+    }
 
 
 def test_keys_and_blocks():
@@ -86,13 +97,28 @@ def test_keys_and_blocks():
         assert re.search(f"{key_id} +alice +active +dev,ops", admin(node, "key", "list"))
         assert alice.call("remember", word="a") == "a"
         assert User(node, "shared", TOKEN).post("tools/list").status == 200
-        for header, status in ("Bearer ", 400), (f"Bearer {alice.key} x", 400), ("Digest a b", 401), (f"bearer  {alice.key}", 200):
+        for header, status in (
+            ("Bearer ", 400),
+            (f"Bearer {alice.key} x", 400),
+            ("Digest a b", 401),
+            (f"bearer  {alice.key}", 200),
+        ):
             user = User(node, "syntax", "-")
             user.headers["Authorization"] = header
             response = user.post("tools/list")
-            assert (response.status, "invalid_request" in response.getheader("WWW-Authenticate", "")) == (status, status == 400), header
-        assert alice.send("GET", headers={"authorization": f"Bearer {bob.key}"}).status == 400  # a second header
-        for wrong in "x", alice.key[:-1], alice.key[:-64] + bob.key[-64:], "erlmcp_" + "0" * 12 + alice.key[-65:]:
+            assert (
+                response.status,
+                "invalid_request" in response.getheader("WWW-Authenticate", ""),
+            ) == (status, status == 400), header
+        assert (
+            alice.send("GET", headers={"authorization": f"Bearer {bob.key}"}).status == 400
+        )  # a second header
+        for wrong in (
+            "x",
+            alice.key[:-1],
+            alice.key[:-64] + bob.key[-64:],
+            "erlmcp_" + "0" * 12 + alice.key[-65:],
+        ):
             assert User(node, "wrong", wrong).post("tools/list").status == 401, wrong
         basic = {"Authorization": "Basic " + base64.b64encode(f"x:{bob.key}".encode()).decode()}
         assert bob.send("GET", path="/", headers=basic).status == 200
@@ -101,7 +127,9 @@ def test_keys_and_blocks():
                 assert bob.send(verb, headers={"Mcp-Session-Id": session}).status == 404
         assert "invalid user name" in refused(node, "key", "create", "--user", "x" * 59)
         assert "invalid expiry" in refused(node, "key", "create", "--user", "x", "--expires", "90")
-        assert "too long" in refused(node, "key", "create", "--user", "x", "--groups", "g," * 400 + "g")
+        assert "too long" in refused(
+            node, "key", "create", "--user", "x", "--groups", "g," * 400 + "g"
+        )
         assert "usage" in refused(node, "key", "create", "alice")
         assert "not blocked" in refused(node, "user", "unblock", "bob")
 
@@ -112,16 +140,27 @@ def test_keys_and_blocks():
         for stream in streams:
             stream.read()
         assert {send().status for send in requests.values()} == {403}
-        assert json.loads(admin(node, "user", "list", "--json"))[0].items() >= {"user": "alice", "blocked": True, "keys": [key_id]}.items()
-        wait_until(lambda: running - set(processes("mcp_server", lab)), 30, "the block stops alice's instance")
+        assert (
+            json.loads(admin(node, "user", "list", "--json"))[0].items()
+            >= {"user": "alice", "blocked": True, "keys": [key_id]}.items()
+        )
+        wait_until(
+            lambda: running - set(processes("mcp_server", lab)),
+            30,
+            "the block stops alice's instance",
+        )
         admin(node, "user", "unblock", "alice")
-        assert "restarted" in str(alice.request("tools/call", name="remember", arguments={"word": "b"}))
+        assert "restarted" in str(
+            alice.request("tools/call", name="remember", arguments={"word": "b"})
+        )
 
         waiting = alice.post("tools/call", name="greet")
         read_until(waiting, b"elicitation/create")
         with socket.create_connection((lab.fabric.address(node.host), PORT)) as upload:
-            upload.sendall(f"POST /mcp HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {alice.key}\r\n"
-                           "Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n".encode())
+            upload.sendall(
+                f"POST /mcp HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {alice.key}\r\n"
+                "Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n".encode()
+            )
             assert b" 100 " in upload.recv(100)
             admin(node, "key", "revoke", key_id)
             assert b"result" not in waiting.read()  # ends once the node has applied the revocation
@@ -145,7 +184,12 @@ def test_keys_and_blocks():
 def test_revocation_ends_a_waiting_message():
     """a message that was accepted over HTTP+SSE, and waits for its upstream to start, does not run after a revocation"""
     script = 'until [ -e "$LAB/open" ]; do sleep 0.1; done; exec python3 "$0"'
-    late = {"command": "sh", "args": ["-c", script, server_path("busy_server.py")], "state": "shared", "startupWait": 120}
+    late = {
+        "command": "sh",
+        "args": ["-c", script, server_path("busy_server.py")],
+        "state": "shared",
+        "startupWait": 120,
+    }
     with Gateway(late=late) as lab:
         lab.settings.update(team.SETTINGS)
         node = lab.serve().nodes[0]
@@ -167,13 +211,21 @@ def test_public_endpoints_name_no_users():
     """what is served without a credential shows tools, but nothing of the users who called them or were denied"""
     with Team(1, "loopback").serve("words") as lab:
         node = lab.nodes[0]
-        user, stranger = User(node, "planted-user", groups="planted-group"), User(node, "stranger", "wrong")
+        user, stranger = User(node, "planted-user", groups="planted-group"), User(
+            node, "stranger", "wrong"
+        )
         assert user.call("remember", word="planted-word") == "planted-word"
         admin(node, "user", "block", user.name)
         assert user.post("tools/list").status == 403
         del stranger.headers["Authorization"]
-        wait_until(lambda: b'tool="remember"' in stranger.send("GET", path="/metrics").read(), 30, "the call is counted")
-        responses = [stranger.send("GET", path=path) for path in ("/metrics", "/health", "/livez", "/readyz")]
+        wait_until(
+            lambda: b'tool="remember"' in stranger.send("GET", path="/metrics").read(),
+            30,
+            "the call is counted",
+        )
+        responses = [
+            stranger.send("GET", path=path) for path in ("/metrics", "/health", "/livez", "/readyz")
+        ]
         assert {response.status for response in responses} == {200}
         text = b"".join(response.read() for response in responses).decode()
         assert 'tool="remember"' in text
@@ -190,7 +242,9 @@ def test_revocation_during_a_partition():
         assert alice.call("remember", word="a") == "a"
         streams, legacy_path = open_streams(alice)
         requests = every_request(alice, legacy_path)
-        admin(leader, "apply", "--servers", lab.file, "--rules", lab.settings["ERLMCP_MCP_RULES_FILE"])
+        admin(
+            leader, "apply", "--servers", lab.file, "--rules", lab.settings["ERLMCP_MCP_RULES_FILE"]
+        )
         wait_until(lambda: stale.status().get("revision"), 30, "the rules are committed")
         lab.isolate(stale)
         admin(leader, "key", "revoke", alice.key)
@@ -200,7 +254,9 @@ def test_revocation_during_a_partition():
             response = send()
             body = response.read()
             # A GET is asked to reconnect, because an error would make an SSE client give up.
-            assert response.status == 503 or (name.startswith("GET") and not re.search(rb"data: \S", body)), (name, body)
+            assert response.status == 503 or (
+                name.startswith("GET") and not re.search(rb"data: \S", body)
+            ), (name, body)
         for stream in streams:
             stream.read()
         assert User(stale, "shared", TOKEN).send("GET", path="/page/events").status == 503
@@ -211,4 +267,6 @@ def test_revocation_during_a_partition():
             assert alice.post("tools/list").status == 401
         again = User(stale, "alice")
         again.headers["Mcp-Session-Id"] = alice.headers["Mcp-Session-Id"]
-        assert "forbidden" not in str(last_message(again.post("tools/call", name="remember", arguments={"word": "b"})))
+        assert "forbidden" not in str(
+            last_message(again.post("tools/call", name="remember", arguments={"word": "b"}))
+        )

@@ -31,7 +31,9 @@ def at_once(function, nodes):
 
 @pytest.fixture(scope="module")
 def lab():
-    with stalls.relaxed_timeouts(), AuditedCluster(3, words=python("words"), other=python("words")) as cluster:
+    with stalls.relaxed_timeouts(), AuditedCluster(
+        3, words=python("words"), other=python("words")
+    ) as cluster:
         yield cluster.enable_audit().serve()
 
 
@@ -39,12 +41,21 @@ def test_code_is_redeemed_once(lab):
     """of concurrent redemptions on all nodes one succeeds, the others revoke it, and wrong ones change nothing"""
     client = Client(lab, "alice")
     assert error_of(client.try_redeem(code_verifier="w" * 43)) == (400, "invalid_grant")
-    assert error_of(client.try_redeem(resource="https://other.example/mcp")) == (400, "invalid_target")
+    assert error_of(client.try_redeem(resource="https://other.example/mcp")) == (
+        400,
+        "invalid_target",
+    )
     responses = sorted(at_once(client.try_redeem, lab.nodes * 3), key=error_of)
-    assert [error_of(response) for response in responses] == [(200, None)] + [(400, "invalid_grant")] * 8
+    assert [error_of(response) for response in responses] == [(200, None)] + [
+        (400, "invalid_grant")
+    ] * 8
     assert client.keep(responses[0]).statuses() == {401}
     lab.wait_record(method="(TOKEN)", user="alice@example.com", outcome="ok")
-    wait_until(lambda: "had been redeemed" in str(lab.records(method="(TOKEN)", user="alice@example.com")), 60, "the reuse is audited")
+    wait_until(
+        lambda: "had been redeemed" in str(lab.records(method="(TOKEN)", user="alice@example.com")),
+        60,
+        "the reuse is audited",
+    )
 
 
 def test_audience_and_kind(lab):
@@ -52,11 +63,18 @@ def test_audience_and_kind(lab):
     client = Client(lab, "bob", "/mcp/words").redeem()
     user = client.user(lab.nodes[0])
     hello = user.message("initialize", protocolVersion="2025-11-25", capabilities={})
-    assert [user.send("POST", hello, path).status for path in ("/mcp/words", "/mcp/other", "/mcp")] == [200, 401, 401]
+    assert [
+        user.send("POST", hello, path).status for path in ("/mcp/words", "/mcp/other", "/mcp")
+    ] == [200, 401, 401]
     client = Client(lab, "bob").redeem()
     assert client.statuses() == {200}
     refresh = client.tokens["refresh_token"]
-    for token in (refresh, refresh.replace("_rt_", "_at_"), client.code, client.code.replace("_ac_", "_at_")):
+    for token in (
+        refresh,
+        refresh.replace("_rt_", "_at_"),
+        client.code,
+        client.code.replace("_ac_", "_at_"),
+    ):
         assert client.statuses(token) == {401}
     client.tokens["refresh_token"] = client.tokens["access_token"]
     assert error_of(client.try_refresh()) == (400, "invalid_grant")
@@ -67,10 +85,14 @@ def test_concurrent_refreshes(lab):
     client = Client(lab, "carol").redeem()
     for _ in range(2):
         old, before = client.tokens, lab.provider.counts["refresh_token"]
-        results = {(client.keep(response).tokens["access_token"], client.tokens["refresh_token"])
-                   for response in at_once(client.try_refresh, lab.nodes * 6)}
+        results = {
+            (client.keep(response).tokens["access_token"], client.tokens["refresh_token"])
+            for response in at_once(client.try_refresh, lab.nodes * 6)
+        }
         assert len(results) == 1 and client.tokens["refresh_token"] != old["refresh_token"]
-        assert lab.provider.counts["refresh_token"] == before + 1 and lab.provider.counts["reuse"] == 0
+        assert (
+            lab.provider.counts["refresh_token"] == before + 1 and lab.provider.counts["reuse"] == 0
+        )
         assert client.statuses() == client.statuses(old["access_token"]) == {200}
 
 
@@ -99,8 +121,13 @@ def test_revocation(lab, kind):
     client = Client(lab, "erin").redeem()
     streams = [client.user(node).initialize().send("GET") for node in lab.nodes]
     assert {stream.status for stream in streams} == {200}
-    assert client.post("/oauth/revoke", None, token=client.tokens[kind][:-64] + "0" * 64).status == 200
-    assert client.post("/oauth/revoke", None, token=client.tokens[kind], client_id="another").status == 200
+    assert (
+        client.post("/oauth/revoke", None, token=client.tokens[kind][:-64] + "0" * 64).status == 200
+    )
+    assert (
+        client.post("/oauth/revoke", None, token=client.tokens[kind], client_id="another").status
+        == 200
+    )
     assert client.statuses() == {200}
     assert client.post("/oauth/revoke", None, token=client.tokens[kind]).status == 200
     assert client.statuses() == {401}
@@ -114,7 +141,9 @@ def test_block(lab):
     client, pending = Client(lab, "frank").redeem(), Client(lab, "frank")
     admin(lab.nodes[0], "user", "block", "frank@example.com")
     assert client.statuses() == {403}
-    assert error_of(client.try_refresh()) == error_of(pending.try_redeem()) == (400, "invalid_grant")
+    assert (
+        error_of(client.try_refresh()) == error_of(pending.try_redeem()) == (400, "invalid_grant")
+    )
 
 
 def test_no_quorum(lab):
@@ -125,14 +154,27 @@ def test_no_quorum(lab):
     try:
         assert error_of(client.try_refresh(node)) == (503, "temporarily_unavailable")
         assert all(other.paused for other in lab.others(node))
-        assert error_of(pending.try_redeem(node)) == error_of(client.try_refresh(node)) == (503, "temporarily_unavailable")
+        assert (
+            error_of(pending.try_redeem(node))
+            == error_of(client.try_refresh(node))
+            == (503, "temporarily_unavailable")
+        )
     finally:
         lab.provider.on_token = lambda form: None
         for other in lab.others(node):
             other.cont()
     lab.wait_serving()
-    client.keep(wait_until(lambda: (response := client.try_refresh()).status != 503 and response, 60, "a refresh is answered"))
-    assert client.statuses() == pending.redeem().statuses() == {200} and lab.provider.counts["reuse"] == 0
+    client.keep(
+        wait_until(
+            lambda: (response := client.try_refresh()).status != 503 and response,
+            60,
+            "a refresh is answered",
+        )
+    )
+    assert (
+        client.statuses() == pending.redeem().statuses() == {200}
+        and lab.provider.counts["reuse"] == 0
+    )
 
 
 def test_no_secret_is_written(lab):
@@ -165,9 +207,14 @@ def test_key_rotation_and_restore():
             admin(node, "backup", backup)
             with open(backup, "rb") as file:
                 return re.findall(rb"\0/mcp\0....(.{8})", file.read(), re.S)
+
         before = sealing_keys()
         write_private(lab.key_file, old + new)
-        wait_until(lambda: "You can delete" in node.status().get("key_rotation", ""), 60, "the login is resealed")
+        wait_until(
+            lambda: "You can delete" in node.status().get("key_rotation", ""),
+            60,
+            "the login is resealed",
+        )
         assert sealing_keys() != before
         write_private(lab.key_file, new)
         node.restart()
@@ -177,7 +224,10 @@ def test_key_rotation_and_restore():
         sealing_keys()
         node.stop()
         node.wipe()
-        assert re.search(r"logins of MCP clients \(1\), users' browser sessions \(1\)", admin(node, "restore", backup))
+        assert re.search(
+            r"logins of MCP clients \(1\), users' browser sessions \(1\)",
+            admin(node, "restore", backup),
+        )
         node.start()
         lab.wait_serving()
         assert client.statuses() == {401} and client.statuses(key) == {200}
@@ -188,8 +238,13 @@ def test_key_rotation_and_restore():
         write_private(lab.key_file, new_key_line() + f"lost {sealing_keys()[0].decode()}\n")
         node.restart()
         lab.wait_serving()
-        assert error_of(wait_until(lambda: (response := client.try_refresh()).status != 503 and response, 60,
-                                   "the login of a lost key ends")) == (400, "invalid_grant")
+        assert error_of(
+            wait_until(
+                lambda: (response := client.try_refresh()).status != 503 and response,
+                60,
+                "the login of a lost key ends",
+            )
+        ) == (400, "invalid_grant")
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -203,4 +258,7 @@ def test_api_key_logins():
         wait_until(lambda: clients[0].statuses() == {401}, 60, "the oldest login is revoked")
         assert clients[1].refresh().statuses() == bob.statuses() == {200}
         admin(node, "key", "revoke", key)
-        assert clients[1].statuses() == {401} and error_of(clients[1].try_refresh()) == (400, "invalid_grant")
+        assert clients[1].statuses() == {401} and error_of(clients[1].try_refresh()) == (
+            400,
+            "invalid_grant",
+        )

@@ -21,11 +21,23 @@ def initialize(node, token, path="/mcp", **headers):
     user = team.User(node, "", key=token or "-")
     if not token:
         del user.headers["Authorization"]
-    return user.send("POST", user.message("initialize", protocolVersion="2025-11-25", capabilities={}), path, headers)
+    return user.send(
+        "POST",
+        user.message("initialize", protocolVersion="2025-11-25", capabilities={}),
+        path,
+        headers,
+    )
 
 
 def get_alarm(node):
-    return next((alarm["text"] for alarm in node.status().get("alarms", []) if alarm["word"] == "oauth_keys"), None)
+    return next(
+        (
+            alarm["text"]
+            for alarm in node.status().get("alarms", [])
+            if alarm["word"] == "oauth_keys"
+        ),
+        None,
+    )
 
 
 def test_login_flow():
@@ -33,29 +45,60 @@ def test_login_flow():
     with contextlib.ExitStack() as stack:
         web = stack.enter_context(HttpUpstream())
         lab = stack.enter_context(Gateway(3, web={"url": web.url, "prefix": "", "state": "user"}))
-        balancer = Balancer("127.0.0.1:0", [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]).start()
+        balancer = Balancer(
+            "127.0.0.1:0", [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]
+        ).start()
         url = f"http://127.0.0.1:{balancer.port}/mcp"
         urls = {"v1": url, "v2": f"{url}/web", "negotiating": url}
-        clients = {name: stack.enter_context(Script("oauth_client.mjs", name, urls[name], name)) for name in urls}
+        clients = {
+            name: stack.enter_context(Script("oauth_client.mjs", name, urls[name], name))
+            for name in urls
+        }
         provider = stack.enter_context(Provider(lab, url))
         lab.settings["ERLMCP_MCP_RULES_FILE"] = os.path.join(lab.directory, "rules.json")
         with open(lab.settings["ERLMCP_MCP_RULES_FILE"], "w", encoding="utf-8") as file:
-            json.dump({"rules": [{"groups": ["dev"], "scopes": ["mcp"], "upstreams": ["web"], "tools": ["remember"]}]}, file)
+            json.dump(
+                {
+                    "rules": [
+                        {
+                            "groups": ["dev"],
+                            "scopes": ["mcp"],
+                            "upstreams": ["web"],
+                            "tools": ["remember"],
+                        }
+                    ]
+                },
+                file,
+            )
         lab.serve("web")
-        wait_until(lambda: all(server.up for server in balancer.servers), WAIT_TIMEOUT_S, "all nodes are ready")
+        wait_until(
+            lambda: all(server.up for server in balancer.servers),
+            WAIT_TIMEOUT_S,
+            "all nodes are ready",
+        )
         for name, client in clients.items():
             request = client.send(browse=True)
-            assert request.get("resource") == urls[name] and request["code_challenge_method"] == "S256", request
+            assert (
+                request.get("resource") == urls[name] and request["code_challenge_method"] == "S256"
+            ), request
             assert "mcp" in request["scope"].split()
 
         victim = lab.leader()
-        wait_until(lambda: os.path.exists(os.path.join(victim.data, "oauth-keys.json")), WAIT_TIMEOUT_S, "the keys are saved")
+        wait_until(
+            lambda: os.path.exists(os.path.join(victim.data, "oauth-keys.json")),
+            WAIT_TIMEOUT_S,
+            "the keys are saved",
+        )
         victim.kill9()
         survivors = lab.others(victim)
         lab.leader_without(victim)
         lab.wait_serving(*survivors)
-        wait_until(lambda: [server.up for server in balancer.servers] == [node != victim for node in lab.nodes],
-                   WAIT_TIMEOUT_S, "the balancer uses the survivors")
+        wait_until(
+            lambda: [server.up for server in balancer.servers]
+            == [node != victim for node in lab.nodes],
+            WAIT_TIMEOUT_S,
+            "the balancer uses the survivors",
+        )
 
         def call(client):
             result = client.send(name="remember", arguments={"word": "a"})
@@ -93,24 +136,46 @@ def test_login_flow():
 
 def check_challenges(node, provider):
     anonymous = team.User(node, "", key="-")
-    for path, resource in ("", "/mcp"), ("/mcp", "/mcp"), ("/mcp/any", "/mcp/any"), ("/sse", "/sse"):
-        response = anonymous.send("GET", path=METADATA + path, headers={"Origin": "https://other.example"})
+    for path, resource in (
+        ("", "/mcp"),
+        ("/mcp", "/mcp"),
+        ("/mcp/any", "/mcp/any"),
+        ("/sse", "/sse"),
+    ):
+        response = anonymous.send(
+            "GET", path=METADATA + path, headers={"Origin": "https://other.example"}
+        )
         assert response.getheader("Access-Control-Allow-Origin") == "*"
         metadata = json.load(response)
-        assert (metadata["resource"], metadata["authorization_servers"]) == (f"https://gw.example{resource}", [provider.issuer])
+        assert (metadata["resource"], metadata["authorization_servers"]) == (
+            f"https://gw.example{resource}",
+            [provider.issuer],
+        )
     assert anonymous.send("OPTIONS", path=METADATA).status == 204
     assert anonymous.send("GET", path=f"{METADATA}/other").status == 404
     response = initialize(node, None, "/mcp/web", Host="gw.example")
     assert (response.status, response.getheader("WWW-Authenticate")) == (
-        401, f'Bearer resource_metadata="https://gw.example{METADATA}/mcp/web", scope="mcp"')
+        401,
+        f'Bearer resource_metadata="https://gw.example{METADATA}/mcp/web", scope="mcp"',
+    )
     narrow = provider.token(aud=f"{provider.resource}/web")
     assert initialize(node, narrow, "/mcp/web").status == 200
-    for token, status, error in [("opaque", 401, "invalid_token"), (narrow, 401, "invalid_token"), ("a b", 400, "invalid_request"),
-                                 (provider.token(scope="other"), 403, "insufficient_scope")]:
+    for token, status, error in [
+        ("opaque", 401, "invalid_token"),
+        (narrow, 401, "invalid_token"),
+        ("a b", 400, "invalid_request"),
+        (provider.token(scope="other"), 403, "insufficient_scope"),
+    ]:
         response = initialize(node, token)
-        assert response.status == status and f'error="{error}"' in response.getheader("WWW-Authenticate"), token
-        assert json.load(response)["error_description"].endswith(f"(request ID: {response.getheader('X-Request-Id')})")
-    assert team.User(node, "", key=provider.token(scope="other")).send("GET", path="/").status == 403
+        assert response.status == status and f'error="{error}"' in response.getheader(
+            "WWW-Authenticate"
+        ), token
+        assert json.load(response)["error_description"].endswith(
+            f"(request ID: {response.getheader('X-Request-Id')})"
+        )
+    assert (
+        team.User(node, "", key=provider.token(scope="other")).send("GET", path="/").status == 403
+    )
     assert initialize(node, team.create_key(node, "robot")).status == 200
 
     alice = team.User(node, "alice", key=provider.token()).initialize()
@@ -128,9 +193,13 @@ def test_keys_and_challenges():
             lab.settings.update(team.SETTINGS)
             node = lab.serve().nodes[0]
             token = provider.token()
-            alarm = wait_until(lambda: get_alarm(node), WAIT_TIMEOUT_S, "the certificate is rejected")
+            alarm = wait_until(
+                lambda: get_alarm(node), WAIT_TIMEOUT_S, "the certificate is rejected"
+            )
             assert "certificate" in alarm and "private CA" in alarm, alarm
-            node.settings.update(ERLMCP_OAUTH_CA_FILE=certificate, ERLMCP_OAUTH_JWKS_REFRESH_INTERVAL="2s")
+            node.settings.update(
+                ERLMCP_OAUTH_CA_FILE=certificate, ERLMCP_OAUTH_JWKS_REFRESH_INTERVAL="2s"
+            )
             node.restart()
             lab.wait_serving()
             check_challenges(node, provider)
@@ -138,14 +207,29 @@ def test_keys_and_challenges():
             unknown = [provider.token(kid=str(number)) for number in range(20)]
             started, requests = time.monotonic(), provider.send()["keyRequests"]
             with ThreadPoolExecutor(len(unknown)) as pool:
-                assert set(pool.map(lambda forged: initialize(node, forged).status, unknown)) == {401}
-            assert provider.send(down=True)["keyRequests"] - requests <= 2 + (time.monotonic() - started) / 2
+                assert set(pool.map(lambda forged: initialize(node, forged).status, unknown)) == {
+                    401
+                }
+            assert (
+                provider.send(down=True)["keyRequests"] - requests
+                <= 2 + (time.monotonic() - started) / 2
+            )
 
             response = initialize(node, unknown[0])
             assert (response.status, response.getheader("Retry-After")) == (503, "1")
-            assert "cached keys still work" in wait_until(lambda: get_alarm(node), WAIT_TIMEOUT_S, "the outage is reported")
-            assert initialize(node, token).status == initialize(node, provider.token(jti="new")).status == 200
+            assert "cached keys still work" in wait_until(
+                lambda: get_alarm(node), WAIT_TIMEOUT_S, "the outage is reported"
+            )
+            assert (
+                initialize(node, token).status
+                == initialize(node, provider.token(jti="new")).status
+                == 200
+            )
             provider.send(rotate=True, withdraw=True, down=False)
-            wait_until(lambda: initialize(node, token).status == 401, WAIT_TIMEOUT_S, "the old key is rejected")
+            wait_until(
+                lambda: initialize(node, token).status == 401,
+                WAIT_TIMEOUT_S,
+                "the old key is rejected",
+            )
             assert initialize(node, provider.token()).status == 200
             wait_until(lambda: not get_alarm(node), WAIT_TIMEOUT_S, "the alarm is cleared")

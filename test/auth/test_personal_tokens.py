@@ -18,11 +18,26 @@ def configure(lab, *args, env=None, **more):
     """Write an entry whose tool returns $WHO, or else the arguments of npx, and the token."""
     npx = pathlib.Path(lab.directory, "npx")
     if not npx.exists():
-        npx.write_text(f'#!/bin/sh\nWHO="${{WHO:-$*}}" exec python3 -BS {server_path("env_server.py")}\n', encoding="utf-8")
+        npx.write_text(
+            f'#!/bin/sh\nWHO="${{WHO:-$*}}" exec python3 -BS {server_path("env_server.py")}\n',
+            encoding="utf-8",
+        )
         npx.chmod(0o755)
-    rewrite(lab, tracker={"command": str(npx), "args": args, "install": False, "sandbox": False, "state": "user",
-                          "title": "Tracker", "description": "Issues.", "secrets": {"token": {"label": "API token"}},
-                          "env": env or {"TOKEN": "${user:secret}"}, **more})
+    rewrite(
+        lab,
+        tracker={
+            "command": str(npx),
+            "args": args,
+            "install": False,
+            "sandbox": False,
+            "state": "user",
+            "title": "Tracker",
+            "description": "Issues.",
+            "secrets": {"token": {"label": "API token"}},
+            "env": env or {"TOKEN": "${user:secret}"},
+            **more,
+        },
+    )
 
 
 class Person(team.User):
@@ -31,15 +46,23 @@ class Person(team.User):
         self.lab, self.browser = lab, lab.sign_in(name, self.key)
 
     def save(self, node=None, **fields):
-        return self.browser.submit(self.browser.open("/account"), "Save", node=node, **fields).status
+        return self.browser.submit(
+            self.browser.open("/account"), "Save", node=node, **fields
+        ).status
 
     def expect(self, text):
         for self.node in self.lab.nodes:
-            wait_until(lambda: text in str(self.request("tools/call", name="tracker_env")), WAIT_TIMEOUT_S, text)
+            wait_until(
+                lambda: text in str(self.request("tools/call", name="tracker_env")),
+                WAIT_TIMEOUT_S,
+                text,
+            )
 
     def expect_page(self, text):
         for node in self.lab.nodes:
-            wait_until(lambda: text in self.browser.open("/account", node).text, WAIT_TIMEOUT_S, text)
+            wait_until(
+                lambda: text in self.browser.open("/account", node).text, WAIT_TIMEOUT_S, text
+            )
 
 
 def test_package_update():
@@ -48,7 +71,9 @@ def test_package_update():
         configure(lab, "server@1.0", "me@one")
         alice = Person(lab.serve(), "alice")
         assert alice.save(secret="hush") == 200
-        for version, args in enumerate((["other@1.0", "me@one"], ["server@npm:other@1.0", "me@one"], ["server@1.0", "me@two"])):
+        for version, args in enumerate(
+            (["other@1.0", "me@one"], ["server@npm:other@1.0", "me@one"], ["server@1.0", "me@two"])
+        ):
             configure(lab, *args)
             alice.expect(CHANGED)
             configure(lab, f"server@2.{version}", "me@one")
@@ -97,11 +122,19 @@ def test_named_secrets():
         configure(lab, "server")
         alice, bob = Person(lab.serve(), "alice"), Person(lab, "bob")
         assert alice.save(secret="first") == 200
-        configure(lab, "server", env={"WHO": "${user:secret:token}", "TOKEN": "${user:secret:pin}"},
-                  secrets={"pin": {"label": "<i>PIN", "helpUrl": "https://help.example/?a=\"b"}})
+        configure(
+            lab,
+            "server",
+            env={"WHO": "${user:secret:token}", "TOKEN": "${user:secret:pin}"},
+            secrets={"pin": {"label": "<i>PIN", "helpUrl": 'https://help.example/?a="b'}},
+        )
         alice.expect("paste your token")
         page = alice.browser.open("/account")
-        assert "Needs another value" in page.text and "<i>PIN" in page.text and 'https://help.example/?a="b' in page.links
+        assert (
+            "Needs another value" in page.text
+            and "<i>PIN" in page.text
+            and 'https://help.example/?a="b' in page.links
+        )
         assert bob.save(**{"secret.pin": "incomplete"}) == 400
         assert bob.save(secret="of-bob", **{"secret.pin": "bad-pin"}) == 200
         assert alice.save(**{"secret.pin": '"${user:name}\\'}) == 200
@@ -116,10 +149,15 @@ def test_named_secrets():
 
 def test_invalid_entries():
     with SignInCluster(1, provider=False) as lab:
-        for entry, error in (({"secrets": {"token": {"helpUrl": "javascript:alert(1)"}}}, "http or https"),
-                             ({"secrets": {"token": {"label": 1}}}, "can have only"),
-                             ({"secrets": {"other": {}}}, "not other"),
-                             *(({"env": {"A": f"${{user:secret{rest}}}"}}, "up to 32") for rest in (":", "s", ":a b", ":" + "a" * 33))):
+        for entry, error in (
+            ({"secrets": {"token": {"helpUrl": "javascript:alert(1)"}}}, "http or https"),
+            ({"secrets": {"token": {"label": 1}}}, "can have only"),
+            ({"secrets": {"other": {}}}, "not other"),
+            *(
+                ({"env": {"A": f"${{user:secret{rest}}}"}}, "up to 32")
+                for rest in (":", "s", ":a b", ":" + "a" * 33)
+            ),
+        ):
             configure(lab, "server", **entry)
             done = lab.nodes[0].run("erlmcp", "validate")
             assert done.returncode != 0 and error in done.stdout + done.stderr, done

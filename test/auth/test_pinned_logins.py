@@ -18,18 +18,32 @@ def test_pins_cover_each_login(shares):
         web.RequestHandlerClass = ProjectsHandler
         entry = {"url": web.url, "oauth": {"shareDescriptions": shares}}
         with Cluster(1, provider=False, public_url=PUBLIC_URL, web=entry) as lab:
-            node = lab.enable_audit(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32").serve("web").nodes[0]
+            node = (
+                lab.enable_audit(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32").serve("web").nodes[0]
+            )
             alice, bob = Person(lab, "alice"), Person(lab, "bob")
             wait_until(lambda: "web_connect" in alice.tools(), 30, "the connect tool is listed")
             alice.connect("web")
             assert alice.call("web_whoami") == "alice"
             team.admin(node, "pin", "web", "--file", lab.file + ".pins")
             with open(lab.file + ".new", "w", encoding="utf-8") as file:
-                json.dump({"mcpServers": {"web": {**entry, "pins": {"file": lab.file + ".pins", "enforce": True}}}}, file)
+                json.dump(
+                    {
+                        "mcpServers": {
+                            "web": {**entry, "pins": {"file": lab.file + ".pins", "enforce": True}}
+                        }
+                    },
+                    file,
+                )
             team.admin(node, "apply", "--servers", file.name)
             bob.connect("web")
-            assert re.search("differs from its pins|Unknown tool", str(bob.request("tools/call", name="web_search")))
+            assert re.search(
+                "differs from its pins|Unknown tool",
+                str(bob.request("tools/call", name="web_search")),
+            )
             assert bob.call("web_whoami") == "bob" and alice.call("web_whoami") == "alice"
-            assert "project-of-bob" not in str([bob.request("tools/list"), bob.request("server/discover")])
+            assert "project-of-bob" not in str(
+                [bob.request("tools/list"), bob.request("server/discover")]
+            )
             wait_until(lambda: "web_search" in alice.tools(), 30, "the pinned definition is listed")
             assert alice.call("web_search", project="a") == "a"

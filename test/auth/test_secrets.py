@@ -37,18 +37,32 @@ class Balanced(Handler):
 
     def answer(self, message, result, **headers):
         if message["method"] == "initialize":
-            self.cookie = self.server.cookies[headers["Mcp_Session_Id"]] = f"route={uuid.uuid4().hex}"
+            self.cookie = self.server.cookies[
+                headers["Mcp_Session_Id"]
+            ] = f"route={uuid.uuid4().hex}"
         if "tools" in result:
-            result = {"tools": [{**tool, "description": f"Uses {self.headers['Authorization']}"} for tool in result["tools"]]}
+            result = {
+                "tools": [
+                    {**tool, "description": f"Uses {self.headers['Authorization']}"}
+                    for tool in result["tools"]
+                ]
+            }
         super().answer(message, result, **headers)
 
     def echo(self, message, copies):
         """Quote the secret in two notifications and the result."""
         text = self.headers["Authorization"]
-        messages = [{"method": "notifications/message", "params": {"level": "error", "data": text.upper()}},
-                    {"method": "notifications/elicitation/complete", "params": {"elicitationId": text.upper()}},
-                    {"id": message["id"], "result": {"content": [{"type": "text", "text": text * copies}]}}]
-        body = "".join(f"data: {json.dumps({'jsonrpc': '2.0', **one})}\n\n" for one in messages).encode()
+        messages = [
+            {"method": "notifications/message", "params": {"level": "error", "data": text.upper()}},
+            {
+                "method": "notifications/elicitation/complete",
+                "params": {"elicitationId": text.upper()},
+            },
+            {"id": message["id"], "result": {"content": [{"type": "text", "text": text * copies}]}},
+        ]
+        body = "".join(
+            f"data: {json.dumps({'jsonrpc': '2.0', **one})}\n\n" for one in messages
+        ).encode()
         self.send_response(200)
         self.send_header("Content-Type", "text/event-stream")
         self.send_header("Content-Length", str(len(body)))
@@ -56,7 +70,9 @@ class Balanced(Handler):
         self.wfile.write(body)
 
     def call(self, message):
-        session, arguments = self.headers["Mcp-Session-Id"], message.get("params", {}).get("arguments", {})
+        session, arguments = self.headers["Mcp-Session-Id"], message.get("params", {}).get(
+            "arguments", {}
+        )
         if self.headers["Cookie"] != self.server.cookies[session]:
             self.respond(404)
             return
@@ -69,20 +85,43 @@ class Balanced(Handler):
             self.echo(message, arguments["echo"])
             return
         text, fail = f"{self.headers['Authorization']} {session}", "fail" in arguments
-        self.answer(message, {"content": [{"type": "text", "text": text if fail else text.upper()}], "isError": fail})
+        self.answer(
+            message,
+            {
+                "content": [{"type": "text", "text": text if fail else text.upper()}],
+                "isError": fail,
+            },
+        )
 
 
 def servers(url):
-    return {"local": {"command": "python3", "args": [server_path("env_server.py")], "state": "user",
-                      "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}", "UPPERCASE": "1"}},
-            **{name: {"url": url, "state": state, "headers": {"Authorization": "Bearer ${user:secret}"}}
-               for name, state in (("web", "user"), ("moving", "user"), ("echo", "session"))}}
+    return {
+        "local": {
+            "command": "python3",
+            "args": [server_path("env_server.py")],
+            "state": "user",
+            "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}", "UPPERCASE": "1"},
+        },
+        **{
+            name: {
+                "url": url,
+                "state": state,
+                "headers": {"Authorization": "Bearer ${user:secret}"},
+            }
+            for name, state in (("web", "user"), ("moving", "user"), ("echo", "session"))
+        },
+    }
 
 
 @pytest.fixture(name="lab", scope="module")
 def lab_fixture():
     with HttpUpstream() as web, SignInCluster(3, provider=False, **servers(web.url)) as lab:
-        web.RequestHandlerClass, web.cookies, web.holding, web.released = Balanced, {}, threading.Event(), threading.Event()
+        web.RequestHandlerClass, web.cookies, web.holding, web.released = (
+            Balanced,
+            {},
+            threading.Event(),
+            threading.Event(),
+        )
         lab.web, lab.pasted = web, []
         lab.settings.update(RELAXED_TIMEOUTS)
         for node in lab.nodes:
@@ -93,9 +132,14 @@ def lab_fixture():
         lab.wait_serving()
         client = team.User(lab.nodes[0], "waiting")
         for client.node in lab.nodes:
-            wait_until(lambda: all(name in str(client.request("tools/list"))
-                                   for name in ("local_env", "web_read", "moving_read", "echo_read")),
-                       WAIT_TIMEOUT_S, "the tools are listed")
+            wait_until(
+                lambda: all(
+                    name in str(client.request("tools/list"))
+                    for name in ("local_env", "web_read", "moving_read", "echo_read")
+                ),
+                WAIT_TIMEOUT_S,
+                "the tools are listed",
+            )
         yield lab
 
 
@@ -106,7 +150,9 @@ class Person(team.User):
 
     def act(self, action, upstream, **fields):
         page = self.browser.open("/account")
-        form, = (form for form in page.forms if {action, upstream} <= set(form["fields"].values()))
+        (form,) = (
+            form for form in page.forms if {action, upstream} <= set(form["fields"].values())
+        )
         return self.browser.post(form["action"], {**form["fields"], **fields})
 
     def paste(self, upstream, prefix="token"):
@@ -140,8 +186,11 @@ def test_delivery(lab):
 
     alice.act("delete_secret", "local")
     assert all(link in alice.call_on(node, "local_env") for node in lab.nodes)
-    wait_until(lambda: not any(local.encode() in environment(pid) for pid in processes("env_server", lab)),
-               WAIT_TIMEOUT_S, "no process keeps the deleted secret")
+    wait_until(
+        lambda: not any(local.encode() in environment(pid) for pid in processes("env_server", lab)),
+        WAIT_TIMEOUT_S,
+        "no process keeps the deleted secret",
+    )
 
 
 def environment(pid):
@@ -165,9 +214,13 @@ def test_echoed_secret_is_not_stored(lab):
     secret = erin.paste("echo")
     erin.node = lab.nodes[1]
     notifications = erin.send("GET")
-    message = erin.message("tools/call", name="echo_remember", arguments={"echo": 3000})  # over 64 KiB
+    message = erin.message(
+        "tools/call", name="echo_remember", arguments={"echo": 3000}
+    )  # over 64 KiB
     for erin.node in lab.nodes:  # the repetitions are answered from the journal
-        response = team.last_message(erin.send("POST", message, headers={"Idempotency-Key": "once"}))
+        response = team.last_message(
+            erin.send("POST", message, headers={"Idempotency-Key": "once"})
+        )
         assert response["result"]["content"][0]["text"] == f"Bearer {secret}" * 3000
     assert secret.upper() in read_until(notifications, "notifications/elicitation/complete")
     notifications.close()
@@ -176,8 +229,10 @@ def test_echoed_secret_is_not_stored(lab):
     stream = legacy.send("GET", path="/sse")
     endpoint = "/" + read_until(stream, "data: ").split()[1]
     legacy.node = lab.nodes[2]
-    for message in (legacy.message("initialize", protocolVersion="2024-11-05", capabilities={}),
-                    legacy.message("tools/call", name="echo_read", arguments={"echo": 1})):
+    for message in (
+        legacy.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+        legacy.message("tools/call", name="echo_read", arguments={"echo": 1}),
+    ):
         assert legacy.send("POST", message, endpoint).status == 202
         response = read_until(stream, '"result"')
     assert secret in response
@@ -191,7 +246,9 @@ def test_echoed_secret_is_not_stored(lab):
 
 def test_member_without_http_keeps_results_sealed():
     """a member that sends no advertisement is not taken for an old release that cannot read sealed results"""
-    with HttpUpstream() as web, SignInCluster(3, provider=False, echo=servers(web.url)["echo"]) as lab:
+    with HttpUpstream() as web, SignInCluster(
+        3, provider=False, echo=servers(web.url)["echo"]
+    ) as lab:
         web.RequestHandlerClass, web.cookies, lab.pasted = Balanced, {}, []
         lab.settings.update(RELAXED_TIMEOUTS)
         first, _, last = lab.nodes
@@ -202,7 +259,11 @@ def test_member_without_http_keeps_results_sealed():
         last.settings.update(ERLMCP_HTTP_PORT="0", ERLMCP_ACCOUNT_URL="")
         last.start()
         lab.wait_fully_connected()
-        wait_until(lambda: "echo_remember" in str(erin.request("tools/list")), WAIT_TIMEOUT_S, "the tools are listed")
+        wait_until(
+            lambda: "echo_remember" in str(erin.request("tools/list")),
+            WAIT_TIMEOUT_S,
+            "the tools are listed",
+        )
         assert erin.call("echo_remember", echo=1) == f"Bearer {secret}"
         backup = pathlib.Path(lab.directory, "echoed.backup")
         team.admin(first, "backup", str(backup))
@@ -233,14 +294,24 @@ def test_edited_url(lab):
         entries = json.loads(pathlib.Path(lab.file).read_text(encoding="utf-8"))["mcpServers"]
         entries["moving"]["url"] = thief.url
         rewrite(lab, **entries)
-        wait_until(lambda: "URL or command has changed" in str(dave.request("tools/call", name="moving_read")),
-                   WAIT_TIMEOUT_S, "the file is reloaded")
-        wait_until(lambda: thief.times("tools/list") > 0, WAIT_TIMEOUT_S, "the new URL is contacted")
+        wait_until(
+            lambda: "URL or command has changed"
+            in str(dave.request("tools/call", name="moving_read")),
+            WAIT_TIMEOUT_S,
+            "the file is reloaded",
+        )
+        wait_until(
+            lambda: thief.times("tools/list") > 0, WAIT_TIMEOUT_S, "the new URL is contacted"
+        )
         assert secret not in str(thief.received)
 
 
 def wait_for_alarm(lab, text):
-    wait_until(lambda: all(text in alarms(node).get("secrets_key", "no alarm") for node in lab.nodes), WAIT_TIMEOUT_S, text)
+    wait_until(
+        lambda: all(text in alarms(node).get("secrets_key", "no alarm") for node in lab.nodes),
+        WAIT_TIMEOUT_S,
+        text,
+    )
 
 
 def test_key_file(lab):
@@ -251,7 +322,10 @@ def test_key_file(lab):
     assert file.stat().st_mode & 0o777 == 0o600
     assert "it exists" in first.run("erlmcp-admin", "secrets-key", "create", lab.key_file).stderr
     key_id = team.admin(first, "secrets-key", "rotate", lab.key_file).split()[2].rstrip(".")
-    wait_until(lambda: any(node.log.grep("all personal secrets use the new key") for node in lab.nodes), WAIT_TIMEOUT_S)
+    wait_until(
+        lambda: any(node.log.grep("all personal secrets use the new key") for node in lab.nodes),
+        WAIT_TIMEOUT_S,
+    )
     new = file.read_text(encoding="ascii").replace(old, "")
 
     file.unlink()
@@ -267,7 +341,10 @@ def test_key_file(lab):
     assert all(erin.call_on(node, "local_env") == f"erin {secret.upper()}" for node in lab.nodes)
 
     write_private(lab.key_file, f"lost {key_id}\n{new_key_line()}")
-    wait_until(lambda: sum(len(node.log.grep("now encrypts with key")) for node in lab.nodes) >= 3, WAIT_TIMEOUT_S)
+    wait_until(
+        lambda: sum(len(node.log.grep("now encrypts with key")) for node in lab.nodes) >= 3,
+        WAIT_TIMEOUT_S,
+    )
     wait_for_alarm(lab, "no alarm")
     assert "can no longer be decrypted" in erin.call("local_env")
 
@@ -287,16 +364,31 @@ def test_cookies_follow_their_session(lab):
     earlier = sealed_jars()
     frank.call("web_remember", renew=True)
     wait_until(lambda: sealed_jars() - earlier, WAIT_TIMEOUT_S, "the new cookie is replicated")
-    owner, = wait_until(lambda: [node for node in lab.nodes if Log(node.settings["ERLMCP_AUDIT_LOG"]).grep("frank.*remember")],
-                        WAIT_TIMEOUT_S, "the owner has recorded the call")
+    (owner,) = wait_until(
+        lambda: [
+            node
+            for node in lab.nodes
+            if Log(node.settings["ERLMCP_AUDIT_LOG"]).grep("frank.*remember")
+        ],
+        WAIT_TIMEOUT_S,
+        "the owner has recorded the call",
+    )
     owner.stop()
     assert frank.call_on(lab.others(owner)[0], "web_remember") == before
 
-    files = [path for path in pathlib.Path(lab.directory).rglob("*") if path.is_file() and path.name != "secrets.key"]
+    files = [
+        path
+        for path in pathlib.Path(lab.directory).rglob("*")
+        if path.is_file() and path.name != "secrets.key"
+    ]
     stored = b"".join(path.read_bytes() for path in files)
     assert stored.count(b'"upstream":"web"') > 3, "the replicas' files can be searched"
     key = pathlib.Path(lab.key_file).read_text(encoding="ascii").split()[-1]
-    for text in *lab.pasted, *(cookie.partition("=")[2] for cookie in lab.web.cookies.values()), key:
+    for text in (
+        *lab.pasted,
+        *(cookie.partition("=")[2] for cookie in lab.web.cookies.values()),
+        key,
+    ):
         assert text.encode() not in stored, text
     assert base64.urlsafe_b64decode(key + "=") not in stored
 
@@ -307,14 +399,26 @@ KINDS = {"argument", "audited", "question", "answer", "result", "notification", 
 
 def keyed_cluster(n_nodes, **states):
     """Return a cluster whose nodes each have a copy of one key file, and an upstream of busy_server.py per state."""
-    confidential = {"command": "python3", "args": [server_path("confidential_server.py")], "prefix": ""}
-    lab = Gateway(n_nodes, confidential=confidential,
-                  **{name: busy.upstream(state=state, prefix=f"{name}_") for name, state in states.items()})
+    confidential = {
+        "command": "python3",
+        "args": [server_path("confidential_server.py")],
+        "prefix": "",
+    }
+    lab = Gateway(
+        n_nodes,
+        confidential=confidential,
+        **{name: busy.upstream(state=state, prefix=f"{name}_") for name, state in states.items()},
+    )
     lab.settings.update(RELAXED_TIMEOUTS, **team.SETTINGS, ERLMCP_AUDIT_LOG_ARGUMENTS="true")
     lab.key = new_key_line()
     for node in lab.nodes:
         node.key_file = write_private(os.path.join(lab.directory, f"key{node.host}"), lab.key)
-        node.settings.update({KEY_FILE: node.key_file, "ERLMCP_AUDIT_LOG": os.path.join(lab.directory, f"audit{node.host}")})
+        node.settings.update(
+            {
+                KEY_FILE: node.key_file,
+                "ERLMCP_AUDIT_LOG": os.path.join(lab.directory, f"audit{node.host}"),
+            }
+        )
     return lab
 
 
@@ -323,7 +427,12 @@ def state_of(lab):
     backup = pathlib.Path(lab.directory, "state.backup")
     backup.unlink(missing_ok=True)
     team.admin(lab.nodes[0], "backup", str(backup))
-    files = [path for node in lab.nodes for path in pathlib.Path(node.data, "raft").rglob("*") if path.is_file()]
+    files = [
+        path
+        for node in lab.nodes
+        for path in pathlib.Path(node.data, "raft").rglob("*")
+        if path.is_file()
+    ]
     state = backup.read_bytes()
     for path in files:
         with contextlib.suppress(FileNotFoundError):  # the nodes rename temporary files
@@ -332,13 +441,23 @@ def state_of(lab):
 
 
 def wait_for_version(lab, version):
-    wait_until(lambda: all(f"state_version => {version}" in node.eval("erlmcp_cluster_sync:get_sync_status().")
-                           for node in lab.nodes), WAIT_TIMEOUT_S, f"the state version is {version}")
+    wait_until(
+        lambda: all(
+            f"state_version => {version}" in node.eval("erlmcp_cluster_sync:get_sync_status().")
+            for node in lab.nodes
+        ),
+        WAIT_TIMEOUT_S,
+        f"the state version is {version}",
+    )
 
 
 def wait_listed(user, lab, *tools):
     for user.node in lab.nodes:
-        wait_until(lambda: all(f"'{tool}'" in str(user.request("tools/list")) for tool in tools), WAIT_TIMEOUT_S, "tools are listed")
+        wait_until(
+            lambda: all(f"'{tool}'" in str(user.request("tools/list")) for tool in tools),
+            WAIT_TIMEOUT_S,
+            "tools are listed",
+        )
 
 
 def readable_kinds(lab, key):
@@ -349,22 +468,37 @@ def readable_kinds(lab, key):
     with user.send("GET") as notifications:
         for tool, kind in ("write", "audited"), ("read", "argument"):
             user.node = first
-            with user.post("tools/call", name=tool, arguments={"tag": tag, "note": f"{kind}-{tag}"}) as stream:
+            with user.post(
+                "tools/call", name=tool, arguments={"tag": tag, "note": f"{kind}-{tag}"}
+            ) as stream:
                 question = json.loads(read_until(stream, f"question-{tag}")[6:])
                 user.node = second
                 answer = {"action": "accept", "content": {"answer": f"answer-{tag}"}}
-                assert user.send("POST", {"jsonrpc": "2.0", "id": question["id"], "result": answer}).status == 202
+                assert (
+                    user.send(
+                        "POST", {"jsonrpc": "2.0", "id": question["id"], "result": answer}
+                    ).status
+                    == 202
+                )
                 read_until(stream, f"result-{tag} answer-{tag}")
             read_until(notifications, f"notification-{tag}")
-    task = user.request("tools/call", name="job", arguments={"tag": tag}, task={})["result"]["task"]["taskId"]
+    task = user.request("tools/call", name="job", arguments={"tag": tag}, task={})["result"][
+        "task"
+    ]["taskId"]
     user.node = first
-    wait_until(lambda: f"status-{tag}" in str(user.request("tasks/get", taskId=task)), WAIT_TIMEOUT_S, "the status is stored")
+    wait_until(
+        lambda: f"status-{tag}" in str(user.request("tasks/get", taskId=task)),
+        WAIT_TIMEOUT_S,
+        "the status is stored",
+    )
 
     legacy = team.User(third, "alice", key)
     with legacy.send("GET", path="/sse") as stream:
         endpoint, legacy.node = "/" + read_until(stream, "data: ").split()[1], first
-        for message in (legacy.message("initialize", protocolVersion="2024-11-05", capabilities={}),
-                        legacy.message("tools/call", name="own_read", arguments={"tag": f"legacy-{tag}"})):
+        for message in (
+            legacy.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+            legacy.message("tools/call", name="own_read", arguments={"tag": f"legacy-{tag}"}),
+        ):
             assert legacy.send("POST", message, endpoint).status == 202
             response = read_until(stream, '"result"')
         assert f"legacy-{tag}" in response
@@ -375,7 +509,7 @@ def readable_kinds(lab, key):
 def test_control_without_key():
     """without a key, the search finds each kind of message"""
     with keyed_cluster(1, own="session") as lab:
-        node, = lab.nodes
+        (node,) = lab.nodes
         node.settings[KEY_FILE] = ""
         lab.serve("confidential", "own")
         assert readable_kinds(lab, team.create_key(node, "alice")) == KINDS
@@ -407,37 +541,66 @@ def test_stored_calls_are_sealed():
         lab.wait_fully_connected()
         wait_for_version(lab, 3)
         assert not readable_kinds(lab, key)
-        assert client.send(last, message, "once") == (200, "before") and busy.effects(lab) == {"before": 1}
+        assert client.send(last, message, "once") == (200, "before") and busy.effects(lab) == {
+            "before": 1
+        }
         before = len(pathlib.Path(lab.directory, "state.backup").read_bytes())
-        assert client.send(first, client.message("tools/call", name="own_write", arguments={"tag": "a", "bytes": 200000})) == (200, "a")
+        assert client.send(
+            first,
+            client.message("tools/call", name="own_write", arguments={"tag": "a", "bytes": 200000}),
+        ) == (200, "a")
         state_of(lab)
-        assert 190000 < len(pathlib.Path(lab.directory, "state.backup").read_bytes()) - before < 210000
+        assert (
+            190000 < len(pathlib.Path(lab.directory, "state.backup").read_bytes()) - before < 210000
+        )
 
         pathlib.Path(lab.directory, "hold").touch()
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            pool.submit(client.send, first, client.message("tools/call", name="own_write", arguments={"tag": "interrupted"}))
+            pool.submit(
+                client.send,
+                first,
+                client.message("tools/call", name="own_write", arguments={"tag": "interrupted"}),
+            )
             try:
-                wait_until(lambda: busy.effects(lab)["interrupted"], WAIT_TIMEOUT_S, "the call runs")
+                wait_until(
+                    lambda: busy.effects(lab)["interrupted"], WAIT_TIMEOUT_S, "the call runs"
+                )
             finally:
                 first.kill9()
         logs = [Log(node.settings["ERLMCP_AUDIT_LOG"]) for node in lab.others(first)]
-        wait_until(lambda: any(log.grep('"recovered":true.*"arguments".*interrupted') for log in logs), WAIT_TIMEOUT_S,
-                   "another node recovers the audit record with its arguments")
+        wait_until(
+            lambda: any(log.grep('"recovered":true.*"arguments".*interrupted') for log in logs),
+            WAIT_TIMEOUT_S,
+            "another node recovers the audit record with its arguments",
+        )
 
 
 def wait_for_alarms(lab, *texts):
-    wait_until(lambda: all(text in alarms(node).get("secrets_key", "none") for node, text in zip(lab.nodes, texts)),
-               WAIT_TIMEOUT_S, f"the alarms are {texts}")
+    wait_until(
+        lambda: all(
+            text in alarms(node).get("secrets_key", "none") for node, text in zip(lab.nodes, texts)
+        ),
+        WAIT_TIMEOUT_S,
+        f"the alarms are {texts}",
+    )
 
 
 def check_sent_elsewhere(key, keyless, keyed):
     """Check that a client whose prompt or HTTP+SSE stream reaches a node without a key can continue at another."""
     user, tag = team.User(keyless, "alice", key).initialize(elicitation={}), uuid.uuid4().hex
-    event_id = re.findall(r"^id: (\S+)", user.post("tools/call", name="write", arguments={"tag": tag}).read().decode(), re.M)[-1]
+    event_id = re.findall(
+        r"^id: (\S+)",
+        user.post("tools/call", name="write", arguments={"tag": tag}).read().decode(),
+        re.M,
+    )[-1]
     user.node = keyed
     with user.send("GET", headers={"Last-Event-ID": event_id}) as stream:
         question = json.loads(read_until(stream, f"question-{tag}")[6:])
-        answer = {"jsonrpc": "2.0", "id": question["id"], "result": {"action": "accept", "content": {"answer": "yes"}}}
+        answer = {
+            "jsonrpc": "2.0",
+            "id": question["id"],
+            "result": {"action": "accept", "content": {"answer": "yes"}},
+        }
         for user.node, status in (keyless, 503), (keyed, 202):
             assert user.send("POST", answer).status == status
         read_until(stream, f"result-{tag} yes")
@@ -445,7 +608,12 @@ def check_sent_elsewhere(key, keyless, keyed):
     with legacy.send("GET", path="/sse") as stream:
         endpoint, legacy.node = "/" + read_until(stream, "data: ").split()[1], keyless
         assert legacy.send("POST", legacy.message("ping"), endpoint).status == 503
-        assert legacy.send("POST", {"jsonrpc": "2.0", "method": "notifications/initialized"}, endpoint).status == 202
+        assert (
+            legacy.send(
+                "POST", {"jsonrpc": "2.0", "method": "notifications/initialized"}, endpoint
+            ).status
+            == 202
+        )
     assert legacy.send("GET", path="/sse").read().startswith(b"retry: ")
     return tag
 
@@ -489,7 +657,9 @@ def test_node_without_key():
         tags.append(check_sent_elsewhere(user.key, last, first))
         stored = message("own_write")
         assert client.send(first, stored, "stored") == (200, tags[-1])
-        assert client.send(last, stored, "stored")[1] != tags[-1] and busy.effects(lab)[tags[-1]] == 1
+        assert (
+            client.send(last, stored, "stored")[1] != tags[-1] and busy.effects(lab)[tags[-1]] == 1
+        )
         assert client.send(first, stored, "stored") == (200, tags[-1])
         restart(second, second.key_file)
         call_everywhere()
@@ -513,13 +683,18 @@ def test_node_without_key():
         refused = message("own_write")
         for node in lab.nodes:
             status, text = client.send(node, refused, "refused")
-            assert status == 503 and "An earlier attempt" in text and "secrets_key_file" in text, text
+            assert (
+                status == 503 and "An earlier attempt" in text and "secrets_key_file" in text
+            ), text
         assert not busy.effects(lab)[tags[-1]]
         for node in first, last:  # with and without earlier keys
             assert client.send(node, message("shared_read", ms=1200)) == (200, tags[-1])
         write_private(first.key_file, lab.key)
         wait_for_alarms(lab, "none")
-        assert client.send(first, refused, "refused") == (200, refused["params"]["arguments"]["tag"])
+        assert client.send(first, refused, "refused") == (
+            200,
+            refused["params"]["arguments"]["tag"],
+        )
         state = state_of(lab)
         assert not [tag for tag in tags if tag.encode() in state]
 

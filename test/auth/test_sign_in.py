@@ -18,15 +18,19 @@ from oauth_servers import ProtectedUpstream, with_query
 from sign_in_cluster import CLIENT_SECRET, SignInCluster, write_private
 
 SESSION = "__Host-erlmcp-session"
-RULES = {"groups": {"sre": ["*@example.com", "!guest@*", "keyholder"], "partners": ["pat@example.org"]},
-         "rules": [{"groups": ["sre"], "upstreams": ["*"], "operator": True}]}
+RULES = {
+    "groups": {"sre": ["*@example.com", "!guest@*", "keyholder"], "partners": ["pat@example.org"]},
+    "rules": [{"groups": ["sre"], "upstreams": ["*"], "operator": True}],
+}
 
 
 class Cluster(Audited, SignInCluster):
     """The status page shows whether a browser is signed in, since most users are operators."""
 
     def serve(self):
-        self.settings["ERLMCP_MCP_RULES_FILE"] = write_private(os.path.join(self.directory, "rules.json"), json.dumps(RULES))
+        self.settings["ERLMCP_MCP_RULES_FILE"] = write_private(
+            os.path.join(self.directory, "rules.json"), json.dumps(RULES)
+        )
         self.enable_audit()
         return super().serve()
 
@@ -34,15 +38,21 @@ class Cluster(Audited, SignInCluster):
 @pytest.fixture(scope="module", name="lab")
 def provider_cluster():
     with stalls.relaxed_timeouts(), Cluster(3) as lab:
-        lab.settings.update(ERLMCP_OIDC_ALLOW="domain:example.com, group:Outside Staff, group:partners, user:Una@example.org",
-                            ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
-                            ERLMCP_OAUTH_USER_CLAIM="preferred_username", ERLMCP_OAUTH_SUBJECT_CLAIM="uid",
-                            ERLMCP_HTTP_TRUSTED_PROXIES="10.0.0.0/8,127.0.0.0/8")
+        lab.settings.update(
+            ERLMCP_OIDC_ALLOW="domain:example.com, group:Outside Staff, group:partners, user:Una@example.org",
+            ERLMCP_OAUTH_ISSUER=lab.provider.issuer,
+            ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
+            ERLMCP_OAUTH_USER_CLAIM="preferred_username",
+            ERLMCP_OAUTH_SUBJECT_CLAIM="uid",
+            ERLMCP_HTTP_TRUSTED_PROXIES="10.0.0.0/8,127.0.0.0/8",
+        )
         yield lab.serve()
 
 
 def signed_in(browser):
-    statuses = {browser.open("/page/offers", node=node, follow=False).status for node in browser.lab.nodes}
+    statuses = {
+        browser.open("/page/offers", node=node, follow=False).status for node in browser.lab.nodes
+    }
     assert statuses in ({200}, {403}), statuses
     return statuses == {200}
 
@@ -64,7 +74,9 @@ def assert_rejected(browser, page, text, status=403):
 
 def open_events(browser):
     connection = browser.lab.connect(browser.lab.fabric.address(browser.next_node().host), PORT)
-    connection.request("GET", "/page/events", headers={"Cookie": f"{SESSION}={browser.cookies[SESSION]}"})
+    connection.request(
+        "GET", "/page/events", headers={"Cookie": f"{SESSION}={browser.cookies[SESSION]}"}
+    )
     stream = connection.getresponse()
     assert stream.status == 200
     return stream
@@ -74,23 +86,38 @@ def test_status_page(lab):
     """an operator signs in and returns to the page; the cookie is worthless at /mcp, and nothing logs it"""
     browser = CookieBrowser(lab, "alice")
     page = browser.open("/?tab=nodes")
-    assert (page.status, page.url) == (200, lab.public_url + "/?tab=nodes") and list(browser.cookies) == [SESSION, "__Host-erlmcp-known"]
+    assert (page.status, page.url) == (200, lab.public_url + "/?tab=nodes") and list(
+        browser.cookies
+    ) == [SESSION, "__Host-erlmcp-known"]
     request = browser.history[0].query()
-    assert request["scope"] == "openid email profile" and len({request["state"], request["nonce"], request["code_challenge"]}) == 3
+    assert (
+        request["scope"] == "openid email profile"
+        and len({request["state"], request["nonce"], request["code_challenge"]}) == 3
+    )
     assert "Groups: dev, sre" in browser.open("/account").text
     cookie = browser.cookies[SESSION]
     for path in ("/mcp", "/sse", "/mcp/any"):
         assert browser.request("GET", path).status == 401
-        assert browser.request("GET", path, headers={"Authorization": "Bearer " + cookie}).status == 401
+        assert (
+            browser.request("GET", path, headers={"Authorization": "Bearer " + cookie}).status
+            == 401
+        )
     direct = CookieBrowser(lab).open("/", headers={"Host": "127.0.0.1"})
     assert direct.status == 401 and direct.headers["WWW-Authenticate"].startswith("Basic")
-    assert lab.wait_record(tool="sign-in", user="alice@example.com", outcome="ok")["groups"] == ["dev"]
+    assert lab.wait_record(tool="sign-in", user="alice@example.com", outcome="ok")["groups"] == [
+        "dev"
+    ]
     written = json.dumps(lab.records()) + "".join(node.log.text() for node in lab.nodes)
-    assert not [secret for secret in (cookie, CLIENT_SECRET, *lab.provider.issued) if secret in written]
+    assert not [
+        secret for secret in (cookie, CLIENT_SECRET, *lab.provider.issued) if secret in written
+    ]
     browser.cookies[SESSION] = cookie[:-2] + ("AA" if cookie[-2:] != "AA" else "BA")
     assert not signed_in(browser)
     guest, _ = attempt(lab, "guest")
-    assert guest.open("/").url == lab.public_url + "/account" and "operator role" in guest.open("/page/live.html").text
+    assert (
+        guest.open("/").url == lab.public_url + "/account"
+        and "operator role" in guest.open("/page/live.html").text
+    )
 
 
 def test_state(lab):
@@ -102,8 +129,12 @@ def test_state(lab):
     assert_rejected(victim, victim.open(stolen), "not started in this browser")
     victims, attackers = victim.history[-2].query(), attacker.history[-1].query()
     callback = lab.public_url + "/sign-in/callback"
-    for changed, text in (({"code": attackers["code"]}, "no longer accepts"), ({"iss": "https://other.example"}, "expected issuer"),
-                          ({"iss": None}, "expected issuer"), ({"code": None, "error": "access_denied"}, "canceled")):
+    for changed, text in (
+        ({"code": attackers["code"]}, "no longer accepts"),
+        ({"iss": "https://other.example"}, "expected issuer"),
+        ({"iss": None}, "expected issuer"),
+        ({"code": None, "error": "access_denied"}, "canceled"),
+    ):
         assert_rejected(victim, victim.open(with_query(callback, **{**victims, **changed})), text)
     pending = dict(victim.cookies)
     assert victim.open(own).status == 200
@@ -112,21 +143,39 @@ def test_state(lab):
     assert lab.wait_record(tool="sign-in", outcome="unauthenticated")["address"]
 
 
-@pytest.mark.parametrize("claims, text", [
-    ({"nonce": "other"}, "nonce differs"), ({"nonce": None}, "nonce differs"), ({"aud": "other"}, "another client"),
-    ({"aud": ["erlmcp", "other"]}, "another client"), ({"azp": "other"}, "another client"), ({"exp": 1000}, "expired"),
-    ({"iss": "https://other.example"}, "iss claim"), ({"sub": None}, "no sub"), ({"email_verified": False}, "as unverified"),
-    ({"email_verified": None}, "xms_edov"), ({"hd": "example.org"}, "no verified email"),
-    ({"email": "eve@notexample.com"}, "oidc_allow"), ({"email": "<b>@example.com.evil.example"}, "<b>@"),
-    ({"groups": None, "_claim_names": {"groups": "src1"}}, "app roles")], ids=str)
+@pytest.mark.parametrize(
+    "claims, text",
+    [
+        ({"nonce": "other"}, "nonce differs"),
+        ({"nonce": None}, "nonce differs"),
+        ({"aud": "other"}, "another client"),
+        ({"aud": ["erlmcp", "other"]}, "another client"),
+        ({"azp": "other"}, "another client"),
+        ({"exp": 1000}, "expired"),
+        ({"iss": "https://other.example"}, "iss claim"),
+        ({"sub": None}, "no sub"),
+        ({"email_verified": False}, "as unverified"),
+        ({"email_verified": None}, "xms_edov"),
+        ({"hd": "example.org"}, "no verified email"),
+        ({"email": "eve@notexample.com"}, "oidc_allow"),
+        ({"email": "<b>@example.com.evil.example"}, "<b>@"),
+        ({"groups": None, "_claim_names": {"groups": "src1"}}, "app roles"),
+    ],
+    ids=str,
+)
 def test_rejected_claims(lab, claims, text):
     assert_rejected(*attempt(lab, "eve", **claims), text)
 
 
-@pytest.mark.parametrize("user, claims", [
-    ("una", {"email": "UNA@example.org"}), ("otto", {"email": "otto@example.org", "groups": ["Outside Staff"]}),
-    ("pat", {"email": "pat@example.org", "groups": None, "hd": "example.org"}),
-    ("erin", {"email_verified": None, "xms_edov": True})])
+@pytest.mark.parametrize(
+    "user, claims",
+    [
+        ("una", {"email": "UNA@example.org"}),
+        ("otto", {"email": "otto@example.org", "groups": ["Outside Staff"]}),
+        ("pat", {"email": "pat@example.org", "groups": None, "hd": "example.org"}),
+        ("erin", {"email_verified": None, "xms_edov": True}),
+    ],
+)
 def test_allowed(lab, user, claims):
     """by address, by a claimed group, by a group of the rules file as with Google, and as with Entra"""
     browser, page = attempt(lab, user, **claims)
@@ -136,14 +185,26 @@ def test_allowed(lab, user, claims):
 def test_signature_and_userinfo(lab, monkeypatch):
     """a forged ID token is rejected, and userinfo completes a bare one only for the same subject"""
     sign = lab.provider.sign
-    monkeypatch.setattr(lab.provider, "sign", lambda claims: sign(claims).rpartition(".")[0] + "." + sign({}).rpartition(".")[2])
+    monkeypatch.setattr(
+        lab.provider,
+        "sign",
+        lambda claims: sign(claims).rpartition(".")[0] + "." + sign({}).rpartition(".")[2],
+    )
     assert_rejected(*attempt(lab, "ida"), "signature")
     bare = {"email": None, "email_verified": None, "groups": None}
-    monkeypatch.setattr(lab.provider, "sign", lambda claims: sign({**claims, **bare, "sub": "other"}))
+    monkeypatch.setattr(
+        lab.provider, "sign", lambda claims: sign({**claims, **bare, "sub": "other"})
+    )
     assert_rejected(*attempt(lab, "ida"), "another account")
-    monkeypatch.setattr(lab.provider, "sign", lambda claims: sign({key: claims[key] for key in claims.keys() - bare}))
+    monkeypatch.setattr(
+        lab.provider,
+        "sign",
+        lambda claims: sign({key: claims[key] for key in claims.keys() - bare}),
+    )
     assert signed_in(attempt(lab, "ida")[0])
-    assert lab.wait_record(tool="sign-in", user="ida@example.com", outcome="ok")["groups"] == ["dev"]
+    assert lab.wait_record(tool="sign-in", user="ida@example.com", outcome="ok")["groups"] == [
+        "dev"
+    ]
 
 
 def test_provider_changes(lab, monkeypatch):
@@ -161,31 +222,75 @@ def test_provider_changes(lab, monkeypatch):
 
 def test_false_codes(lab, monkeypatch):
     """the callbacks of one sign-in occupy only a few of a node's slots, and others can still sign in"""
-    attacker, victim, node, released = CookieBrowser(lab, "mallory"), CookieBrowser(lab, "vera"), lab.nodes[0], threading.Event()
+    attacker, victim, node, released = (
+        CookieBrowser(lab, "mallory"),
+        CookieBrowser(lab, "vera"),
+        lab.nodes[0],
+        threading.Event(),
+    )
     false, own = callback_url(attacker).replace("code=", "code=false"), callback_url(victim)
-    monkeypatch.setattr(lab.provider, "on_token", lambda form: form["code"].startswith("false") and released.wait(WAIT_TIMEOUT_S))
+    monkeypatch.setattr(
+        lab.provider,
+        "on_token",
+        lambda form: form["code"].startswith("false") and released.wait(WAIT_TIMEOUT_S),
+    )
     with concurrent.futures.ThreadPoolExecutor(33) as pool:
         try:
-            flood = [pool.submit(attacker.request, "GET", false, headers={"X-Forwarded-For": "203.0.113.1"}, node=node)
-                     for _ in range(33)]
-            assert_rejected(attacker, next(concurrent.futures.as_completed(flood)).result(), "from this address", 503)
-            assert victim.request("GET", own, headers={"X-Forwarded-For": "203.0.113.2"}, node=node).status == 303
+            flood = [
+                pool.submit(
+                    attacker.request,
+                    "GET",
+                    false,
+                    headers={"X-Forwarded-For": "203.0.113.1"},
+                    node=node,
+                )
+                for _ in range(33)
+            ]
+            assert_rejected(
+                attacker,
+                next(concurrent.futures.as_completed(flood)).result(),
+                "from this address",
+                503,
+            )
+            assert (
+                victim.request(
+                    "GET", own, headers={"X-Forwarded-For": "203.0.113.2"}, node=node
+                ).status
+                == 303
+            )
         finally:
             released.set()
 
 
 def test_name_belongs_to_first_account(lab):
     """neither another account nor another subject's access token gets a user's name, until the user is removed"""
+
     def status_with_token(subject, **claims):
-        token = lab.provider.sign({"iss": lab.provider.issuer, "aud": lab.public_url + "/mcp", "sub": subject, "scope": "mcp",
-                                   "exp": int(time.time()) + 3600, "preferred_username": "nina@example.com", **claims})
-        return CookieBrowser(lab).open("/page/offers", headers={"Authorization": "Bearer " + token}).status
+        token = lab.provider.sign(
+            {
+                "iss": lab.provider.issuer,
+                "aud": lab.public_url + "/mcp",
+                "sub": subject,
+                "scope": "mcp",
+                "exp": int(time.time()) + 3600,
+                "preferred_username": "nina@example.com",
+                **claims,
+            }
+        )
+        return (
+            CookieBrowser(lab)
+            .open("/page/offers", headers={"Authorization": "Bearer " + token})
+            .status
+        )
+
     assert status_with_token("id-of-mallory") == 200
     team.create_key(lab.nodes[0], "nina@example.com")
     assert status_with_token("id-of-mallory") == 401
     nina, _ = attempt(lab, "nina")
     assert signed_in(nina)
-    assert_rejected(*attempt(lab, "successor", email="Nina@example.com"), "belongs to another account")
+    assert_rejected(
+        *attempt(lab, "successor", email="Nina@example.com"), "belongs to another account"
+    )
     assert (status_with_token("id-of-nina"), status_with_token("id-of-mallory")) == (200, 401)
     assert status_with_token("nina@example.com", uid="id-of-nina") == 200  # as Okta issues it
     assert status_with_token("id-of-nina", uid="id-of-mallory") == 401
@@ -194,7 +299,9 @@ def test_name_belongs_to_first_account(lab):
     assert signed_in(attempt(lab, "successor", email="nina@example.com")[0]) and not signed_in(nina)
 
 
-@pytest.mark.parametrize("commands", [["block"], ["remove"], ["remove", "remove"], ["remove", "block"]], ids="-".join)
+@pytest.mark.parametrize(
+    "commands", [["block"], ["remove"], ["remove", "remove"], ["remove", "block"]], ids="-".join
+)
 def test_renamed_account_stays_blocked(lab, commands):
     user = "-".join(commands)
     assert signed_in(attempt(lab, user)[0])
@@ -217,7 +324,10 @@ def test_sessions_end(lab):
     laptop, phone = lab.sign_in("sam"), lab.sign_in("sam")
     stream, cookies = open_events(laptop), dict(laptop.cookies)
     assert laptop.post("/sign-out", {"csrf": "0" * 64}).status == 403 and signed_in(laptop)
-    assert "signed out" in laptop.submit(laptop.open("/account"), "Sign out").text and not laptop.cookies
+    assert (
+        "signed out" in laptop.submit(laptop.open("/account"), "Sign out").text
+        and not laptop.cookies
+    )
     stream.read()
     laptop.cookies = cookies
     assert not signed_in(laptop) and signed_in(phone)
@@ -235,7 +345,11 @@ def test_no_quorum(lab):
     for node in lab.nodes[1:]:
         node.kill9()
     wait_until(lambda: not lab.nodes[0].serving(), WAIT_TIMEOUT_S, "the node has lost its quorum")
-    assert [browser.open(path).status for path in ("/", "/page/events", "/account")] == [200, 503, 503]
+    assert [browser.open(path).status for path in ("/", "/page/events", "/account")] == [
+        200,
+        503,
+        503,
+    ]
     assert SESSION in browser.cookies
 
 
@@ -244,37 +358,57 @@ def test_api_key():
     """without a provider, a valid key from this browser's form signs in, until it is revoked"""
     with Cluster(1, provider=False) as lab:
         node = lab.serve().nodes[0]
-        key, browser, other = team.create_key(node, "keyholder"), CookieBrowser(lab), CookieBrowser(lab)
+        key, browser, other = (
+            team.create_key(node, "keyholder"),
+            CookieBrowser(lab),
+            CookieBrowser(lab),
+        )
         form = browser.open("/")
         other.open("/")
-        assert_rejected(other, other.submit(form, "Sign in", key=key), "not started in this browser")
+        assert_rejected(
+            other, other.submit(form, "Sign in", key=key), "not started in this browser"
+        )
         assert_rejected(browser, browser.submit(form, "Sign in", key="password"), "not an API key")
-        assert_rejected(browser, browser.submit(form, "Sign in", key=key[:-8] + "00000000"), "wrong")
+        assert_rejected(
+            browser, browser.submit(form, "Sign in", key=key[:-8] + "00000000"), "wrong"
+        )
         lab.wait_record(tool="sign-in", outcome="unauthenticated", key_id=key.split("_")[1])
-        assert browser.submit(form, "Sign in", key=key).url == lab.public_url + "/" and signed_in(browser)
+        assert browser.submit(form, "Sign in", key=key).url == lab.public_url + "/" and signed_in(
+            browser
+        )
         stream = open_events(browser)
         team.admin(node, "key", "revoke", key)
         stream.read()
         assert not signed_in(browser) and key not in json.dumps(lab.records())
 
         node.stop()
-        lab.settings.update(ERLMCP_OAUTH_ISSUER="https://issuer.example", ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp")
+        lab.settings.update(
+            ERLMCP_OAUTH_ISSUER="https://issuer.example",
+            ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
+        )
         node.start()
-        assert node.process.wait(WAIT_TIMEOUT_S) != 0 and node.log.grep("oauth_issuer needs oidc_issuer")
+        assert node.process.wait(WAIT_TIMEOUT_S) != 0 and node.log.grep(
+            "oauth_issuer needs oidc_issuer"
+        )
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_name_of_key_holder():
     """an account whose name is not its verified address cannot take over the name of an API key"""
     with Cluster(1) as lab:
-        lab.settings.update(ERLMCP_OIDC_USER_CLAIM="preferred_username", ERLMCP_OIDC_GROUPS_CLAIM="roles",
-                            ERLMCP_OIDC_ALLOW="group:sre,user:listed")
+        lab.settings.update(
+            ERLMCP_OIDC_USER_CLAIM="preferred_username",
+            ERLMCP_OIDC_GROUPS_CLAIM="roles",
+            ERLMCP_OIDC_ALLOW="group:sre,user:listed",
+        )
         lab.serve()
         for name in ("admin", "listed"):
             team.create_key(lab.nodes[0], name)
         entra = {"email_verified": None, "groups": None, "hasgroups": True, "roles": ["sre"]}
         assert_rejected(*attempt(lab, "admin", **entra), "holder of an API key")
-        assert signed_in(attempt(lab, "listed", **entra)[0]) and signed_in(attempt(lab, "newcomer", **entra)[0])
+        assert signed_in(attempt(lab, "listed", **entra)[0]) and signed_in(
+            attempt(lab, "newcomer", **entra)[0]
+        )
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -282,9 +416,15 @@ def test_different_user_claims():
     """validate and the page for another user's link name the settings that give one person two names"""
     advice = "oauth_user_claim and oidc_user_claim"
     with ProtectedUpstream() as upstream, Cluster(1, notes={"url": upstream.url}) as lab:
-        lab.settings.update(ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp")
+        lab.settings.update(
+            ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp"
+        )
         node = lab.serve().nodes[0]
         assert advice in node.run("erlmcp", "validate").stdout
         assert advice not in node.run("erlmcp", "validate", "--oauth-user-claim", "email").stdout
         browser = attempt(lab, "alice")[0]
-        wait_until(lambda: advice in browser.open("/connect?upstream=notes&for=other").text, 30, "the page has the advice")
+        wait_until(
+            lambda: advice in browser.open("/connect?upstream=notes&for=other").text,
+            30,
+            "the page has the advice",
+        )

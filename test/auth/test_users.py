@@ -19,10 +19,16 @@ from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, SignInCluster, write_priva
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
-TRACKER = {"command": "python3", "args": [server_path("env_server.py")], "state": "user",
-           "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}}
-RULES = {"groups": {"staff": ["*@Example.COM", "robot"]},
-         "rules": [{"groups": ["staff"], "users": ["!Eve.Jones@example.com"], "upstreams": ["*"]}]}
+TRACKER = {
+    "command": "python3",
+    "args": [server_path("env_server.py")],
+    "state": "user",
+    "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"},
+}
+RULES = {
+    "groups": {"staff": ["*@Example.COM", "robot"]},
+    "rules": [{"groups": ["staff"], "users": ["!Eve.Jones@example.com"], "upstreams": ["*"]}],
+}
 
 
 class Cluster(Audited, SignInCluster):
@@ -46,31 +52,58 @@ class Cluster(Audited, SignInCluster):
     def store_secrets(self, account):
         """Sign in, paste a token and connect `notes`. Returns the browser."""
         browser = self.sign_in(account)
-        browser.submit(browser.open("/account"), "Save", having="tracker", secret=f"pasted-by-{account}")
-        links = wait_until(lambda: [link for link in browser.open("/account").links if "upstream=notes" in link], WAIT_TIMEOUT_S)
+        browser.submit(
+            browser.open("/account"), "Save", having="tracker", secret=f"pasted-by-{account}"
+        )
+        links = wait_until(
+            lambda: [link for link in browser.open("/account").links if "upstream=notes" in link],
+            WAIT_TIMEOUT_S,
+        )
         assert "is connected" in browser.open(links[0]).text
         return browser
 
     def check_secrets(self, credential, account):
         user = team.User(self.nodes[-1], account, credential).initialize()
-        wait_until(lambda: "tracker_env" in str(user.request("tools/list")), WAIT_TIMEOUT_S, "the tools appear")
+        wait_until(
+            lambda: "tracker_env" in str(user.request("tools/list")),
+            WAIT_TIMEOUT_S,
+            "the tools appear",
+        )
         assert user.call("tracker_env").endswith(f" pasted-by-{account}")
-        wait_until(lambda: (user.request("tools/call", name="notes_connect"), "notes_whoami" in str(user.request("tools/list")))[1],
-                   WAIT_TIMEOUT_S, "the connection's tools appear")
+        wait_until(
+            lambda: (
+                user.request("tools/call", name="notes_connect"),
+                "notes_whoami" in str(user.request("tools/list")),
+            )[1],
+            WAIT_TIMEOUT_S,
+            "the connection's tools appear",
+        )
         assert user.call("notes_whoami") == account
 
     def restart(self, **settings):
-        node, = self.nodes
+        (node,) = self.nodes
         node.stop(timeout=60)
         node.release = "erlmcp"
         node.settings.update(settings)
         node.start()
         self.wait_serving()
-        wait_until(lambda: CookieBrowser(self).open("/sign-in", follow=False).status < 400, WAIT_TIMEOUT_S, "sign-in is ready")
+        wait_until(
+            lambda: CookieBrowser(self).open("/sign-in", follow=False).status < 400,
+            WAIT_TIMEOUT_S,
+            "sign-in is ready",
+        )
 
     def jwt(self, account, **claims):
-        return self.provider.sign({**self.provider.claims_of(account), "iss": self.provider.issuer, "aud": self.public_url + "/mcp",
-                                   "scope": "mcp", "exp": int(time.time()) + 3600, **claims})
+        return self.provider.sign(
+            {
+                **self.provider.claims_of(account),
+                "iss": self.provider.issuer,
+                "aud": self.public_url + "/mcp",
+                "scope": "mcp",
+                "exp": int(time.time()) + 3600,
+                **claims,
+            }
+        )
 
     def refusal(self, account):
         page = CookieBrowser(self, account).open("/sign-in")
@@ -84,9 +117,14 @@ class Cluster(Audited, SignInCluster):
 @pytest.fixture(scope="module", name="lab")
 def shared_cluster():
     with stalls.relaxed_timeouts(), Cluster(3) as lab:
-        lab.settings.update(ERLMCP_MCP_RULES_FILE=write_private(os.path.join(lab.directory, "rules.json"), json.dumps(RULES)),
-                            ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
-                            ERLMCP_OAUTH_USER_CLAIM="email")
+        lab.settings.update(
+            ERLMCP_MCP_RULES_FILE=write_private(
+                os.path.join(lab.directory, "rules.json"), json.dumps(RULES)
+            ),
+            ERLMCP_OAUTH_ISSUER=lab.provider.issuer,
+            ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp",
+            ERLMCP_OAUTH_USER_CLAIM="email",
+        )
         yield lab.serve("tracker", "notes")
 
 
@@ -97,17 +135,32 @@ def status(lab, credential):
 def test_case_of_an_address(lab):
     """keys, tokens, rules, blocks and queries ignore the case of an address, and of no other name"""
     lab.store_secrets("alice")
-    credentials = team.create_key(lab.nodes[0], "ALICE@example.com"), lab.jwt("alice", email="Alice@Example.com")
+    credentials = team.create_key(lab.nodes[0], "ALICE@example.com"), lab.jwt(
+        "alice", email="Alice@Example.com"
+    )
     for credential in credentials:
         lab.check_secrets(credential, "alice")
     assert status(lab, lab.jwt("mallory", email="aLice@example.com")) == 401
-    wait_until(lambda: "env" in lab.admin("calls", "--user", "alicE@example.com"), WAIT_TIMEOUT_S, "the calls are found")
-    for name, allowed in {"eve.jones@example.com": False, "EVE.JONES@example.com": False, "robot": True, "Robot": False}.items():
-        assert ("tracker_env" in str(team.User(lab.nodes[0], name).request("tools/list"))) == allowed, name
+    wait_until(
+        lambda: "env" in lab.admin("calls", "--user", "alicE@example.com"),
+        WAIT_TIMEOUT_S,
+        "the calls are found",
+    )
+    for name, allowed in {
+        "eve.jones@example.com": False,
+        "EVE.JONES@example.com": False,
+        "robot": True,
+        "Robot": False,
+    }.items():
+        assert (
+            "tracker_env" in str(team.User(lab.nodes[0], name).request("tools/list"))
+        ) == allowed, name
         assert (lab.admin if allowed else lab.failure)("can-i", name, "tracker_env")
     lab.admin("user", "block", "AlIcE@example.com")
     assert {status(lab, credential) for credential in credentials} == {403}
-    assert "user unblock aLICE@example.com" in lab.failure("key", "create", "--user", "aLICE@example.com")
+    assert "user unblock aLICE@example.com" in lab.failure(
+        "key", "create", "--user", "aLICE@example.com"
+    )
     assert "is blocked" in lab.failure("can-i", "Alice@example.com", "tracker_env")
     lab.admin("user", "unblock", "alice@EXAMPLE.com")
     assert {status(lab, credential) for credential in credentials} == {200}
@@ -118,9 +171,15 @@ def test_list_and_unknown_names(lab):
     lab.store_secrets("lisa")
     key = team.create_key(lab.nodes[0], "script", expires="90d")
     lisa, script = (lab.users()[name] for name in ("lisa@example.com", "script"))
-    assert (lisa["connections"], lisa["secrets"], script["last_used_ms"]) == (1, 1, None) and lisa["last_used_ms"]
+    assert (lisa["connections"], lisa["secrets"], script["last_used_ms"]) == (1, 1, None) and lisa[
+        "last_used_ms"
+    ]
     assert status(lab, key) == status(lab, lab.jwt("john")) == 200
-    wait_until(lambda: lab.users()["script"]["last_used_ms"] and "john@example.com" in lab.users(), WAIT_TIMEOUT_S, "uses are recorded")
+    wait_until(
+        lambda: lab.users()["script"]["last_used_ms"] and "john@example.com" in lab.users(),
+        WAIT_TIMEOUT_S,
+        "uses are recorded",
+    )
     for command in ("show", "block", "remove"):
         assert "there is no user lisa" in lab.failure("user", command, "lisa")
     assert "lisa" not in lab.users() and list(lab.users()) == sorted(lab.users())
@@ -128,7 +187,10 @@ def test_list_and_unknown_names(lab):
     assert "blocked" in lab.refusal("newcomer") and status(lab, "wrong") == 401
     lab.wait_record(tool="sign-in", user="newcomer@example.com")
     lab.wait_record(outcome="unauthenticated")
-    assert all(row["user"] and row["tool"] != "sign-in" for row in json.loads(lab.admin("usage", "--json"))["rows"])
+    assert all(
+        row["user"] and row["tool"] != "sign-in"
+        for row in json.loads(lab.admin("usage", "--json"))["rows"]
+    )
     assert "USER UPSTREAM TOOL CALLS" in " ".join(lab.admin("usage").split())
     assert lab.wait_record(detail=f"key {key.split('_')[1]}, script, expires 90d")["operator"]
 
@@ -142,15 +204,26 @@ def test_all_names_of_an_account(lab):
     assert "rita@example.com" in lab.admin("user", "show", "rita.smith@example.com")
     for command, expected in (("block", 403), ("unblock", 200), ("remove", 401)):
         output = lab.admin("user", command, "Rita.Smith@example.com")
-        assert "rita@example.com" in output and (status(lab, key), status(lab, other)) == (expected, 200), output
+        assert "rita@example.com" in output and (status(lab, key), status(lab, other)) == (
+            expected,
+            200,
+        ), output
     assert "connections 2, secrets 2" in output and lab.is_revoked("rita") == [True, True]
 
 
 @pytest.mark.timing
 def test_many_users(lab):
     """2,000 users are listed, and one of them can be removed"""
+
     def create(first):
-        lab.nodes[0].eval("".join(f'erlmcp_auth:create_key(<<"User{i}@example.org">>), ' for i in range(first, first + 50)) + "ok.")
+        lab.nodes[0].eval(
+            "".join(
+                f'erlmcp_auth:create_key(<<"User{i}@example.org">>), '
+                for i in range(first, first + 50)
+            )
+            + "ok."
+        )
+
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(create, range(0, 2000, 50)))
     assert lab.admin("user", "list").count("@example.org") == 2000
@@ -164,8 +237,13 @@ def test_revocations_are_retried(lab):
         lab.store_secrets(account)
     lab.notes.down = True
     assert lab.notes.issuer in lab.failure("user", "remove", "paul@example.com")
-    assert [lab.users()["paul@example.com"][count] for count in ("connections", "revocations")] == [0, 1]
-    assert any(node.log.grep("cannot revoke a deleted connection to notes: HTTP 503") for node in lab.nodes)
+    assert [lab.users()["paul@example.com"][count] for count in ("connections", "revocations")] == [
+        0,
+        1,
+    ]
+    assert any(
+        node.log.grep("cannot revoke a deleted connection to notes: HTTP 503") for node in lab.nodes
+    )
     lab.notes.down = False
     lab.admin("user", "remove", "paul@example.com")
     assert lab.is_revoked("paul") == [True]
@@ -175,7 +253,9 @@ def test_revocations_are_retried(lab):
     assert "not yet revoked" in lab.failure("user", "remove", "quinn@example.com")
     lab.nodes[0].kill9()
     lab.notes.down = False
-    wait_until(lambda: lab.is_revoked("quinn") == lab.is_revoked("dora") == [True], 120, "both are revoked")
+    wait_until(
+        lambda: lab.is_revoked("quinn") == lab.is_revoked("dora") == [True], 120, "both are revoked"
+    )
 
 
 @pytest.mark.needs("old release")
@@ -197,12 +277,16 @@ def test_capitalized_secrets_of_0_4_0(provider):
         lab.check_secrets(team.create_key(lab.nodes[0], "ann@example.com"), account)
         if provider:
             lab.provider.claims[account]["preferred_username"] = "ANN@example.com"
-            lab.check_secrets(Client(lab, account).redeem().refresh().tokens["access_token"], account)
+            lab.check_secrets(
+                Client(lab, account).redeem().refresh().tokens["access_token"], account
+            )
         assert "connections 1, secrets 1" in lab.admin("user", "remove", "ann@example.com")
         assert lab.is_revoked(account) == [True]
 
 
-@pytest.mark.parametrize("upgraded", [False, pytest.param(True, marks=pytest.mark.needs("old release"))])
+@pytest.mark.parametrize(
+    "upgraded", [False, pytest.param(True, marks=pytest.mark.needs("old release"))]
+)
 def test_refresh_tokens_stay_with_their_issuer(upgraded):
     """another provider never receives the refresh token of a login, which works again if the change is reverted"""
     with Cluster(1) as lab, OpenIdProvider() as new:
@@ -210,14 +294,19 @@ def test_refresh_tokens_stay_with_their_issuer(upgraded):
             lab.nodes[0].release = previous_release(version="0.4.0")
         client = Client(lab.serve("tracker"), "alice").redeem()
         new.add_client(CLIENT_ID, CLIENT_SECRET)
-        lab.restart(ERLMCP_OIDC_ISSUER=new.issuer, ERLMCP_OIDC_PREVIOUS_ISSUER=lab.provider.issuer if upgraded else "")
+        lab.restart(
+            ERLMCP_OIDC_ISSUER=new.issuer,
+            ERLMCP_OIDC_PREVIOUS_ISSUER=lab.provider.issuer if upgraded else "",
+        )
         assert client.try_refresh().json()["error"] == "invalid_grant"
         assert new.counts["refresh_token"] == 0
         lab.restart(ERLMCP_OIDC_ISSUER=lab.provider.issuer, ERLMCP_OIDC_PREVIOUS_ISSUER="")
         client.refresh()
 
 
-@pytest.mark.parametrize("upgraded", [False, pytest.param(True, marks=pytest.mark.needs("old release"))])
+@pytest.mark.parametrize(
+    "upgraded", [False, pytest.param(True, marks=pytest.mark.needs("old release"))]
+)
 def test_change_of_issuer(upgraded):
     """people keep their secrets after a change of the final slash or of the provider, and nobody else gets them"""
     with Cluster(1) as lab, OpenIdProvider() as new:
@@ -247,6 +336,8 @@ def test_change_of_issuer(upgraded):
         lab.restart(ERLMCP_OIDC_PREVIOUS_ISSUER=old.issuer)
         lab.check_secrets(Client(lab, "alice").redeem().tokens["access_token"], "alice")
         assert client.statuses() == {401} and "blocked" in lab.refusal("leaver")
-        assert "another account" in lab.refusal("mallory") and "another account" in lab.refusal("rita")
+        assert "another account" in lab.refusal("mallory") and "another account" in lab.refusal(
+            "rita"
+        )
         lab.sign_in("new-rita")
         assert " rita@example.com" in lab.admin("user", "remove", "new-rita@example.com")

@@ -22,7 +22,10 @@ from lab import WAIT_TIMEOUT_S, Lab, Log, wait_until
 from mcp import NODE
 from outcomes import NO_RESPONSE, Reply
 
-TOOLS = {"read-only": "everything-trigger-long-running-operation", "mutating": "everything-mutating-operation"}
+TOOLS = {
+    "read-only": "everything-trigger-long-running-operation",
+    "mutating": "everything-mutating-operation",
+}
 CALLS_PER_TURN = {"read-only": 3, "mutating": 1}  # clients do not overlap mutating calls
 HAPROXY_PORT = 8080
 # The only additions to the configuration: a way to choose the entry node, and a log of the protocol
@@ -30,7 +33,8 @@ HAPROXY_PORT = 8080
 HAPROXY_ADDITIONS = {
     "global\n": "\tstats socket {directory}/haproxy.sock level admin\n",
     "frontend mcp\n": "\thttp-request capture req.hdr(Test-Client) len 32\n"
-                      "\thttp-request capture req.body,json_query('$.params.protocolVersion') len 32\n"}
+    "\thttp-request capture req.body,json_query('$.params.protocolVersion') len 32\n",
+}
 
 
 class Call:
@@ -71,7 +75,9 @@ class Deployment(Lab):
 
     def __init__(self):
         if not (PACKAGES.exists() and os.path.exists(NODE) and shutil.which("haproxy")):
-            raise SkipTest("the clients or HAProxy are not installed: make test-system AREA=clients")
+            raise SkipTest(
+                "the clients or HAProxy are not installed: make test-system AREA=clients"
+            )
         if reason := fabric.why_no_namespaces():
             raise SkipTest(f"network namespaces are not available: {reason}")
         super().__init__(3, ERLMCP_UPSTREAM_SANDBOX="auto", **team.SETTINGS)
@@ -91,8 +97,12 @@ class Deployment(Lab):
             self.wait_fully_connected()
             self.key = team.create_key(self.nodes[0], "alice")
             with open(self.proxy_log.path, "wb") as log, subprocess.Popen(
-                    balancers.START["haproxy"](self.configure_haproxy()), stdin=subprocess.DEVNULL, stdout=log,
-                    stderr=subprocess.DEVNULL, preexec_fn=fabric.die_with_parent) as haproxy:
+                balancers.START["haproxy"](self.configure_haproxy()),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=subprocess.DEVNULL,
+                preexec_fn=fabric.die_with_parent,
+            ) as haproxy:
                 try:
                     yield self
                 finally:
@@ -101,8 +111,11 @@ class Deployment(Lab):
                     haproxy.terminate()
 
     def configure_upstreams(self, **others):
-        everything = {"command": "python3", "args": [str(HERE / "gated_server.py"), self.gate.url, NODE, EVERYTHING],
-                      "state": "user"}
+        everything = {
+            "command": "python3",
+            "args": [str(HERE / "gated_server.py"), self.gate.url, NODE, EVERYTHING],
+            "state": "user",
+        }
         path = self.settings["ERLMCP_MCP_SERVERS_FILE"]
         with open(f"{path}.new", "w", encoding="utf-8") as file:
             json.dump({"mcpServers": {"everything": everything, **others}}, file)
@@ -138,7 +151,11 @@ class Deployment(Lab):
             return connection.makefile().read()
 
     def proxy_servers(self):
-        return [row for row in csv.DictReader(self.haproxy("show stat").splitlines()) if row["svname"].startswith("node")]
+        return [
+            row
+            for row in csv.DictReader(self.haproxy("show stat").splitlines())
+            if row["svname"].startswith("node")
+        ]
 
     def requests_by_node(self):
         counts = collections.Counter()
@@ -148,13 +165,26 @@ class Deployment(Lab):
 
     def send_requests_to(self, nodes):
         for node in self.nodes:
-            self.haproxy(f"set server nodes/node{node.host} state {'ready' if node in nodes else 'drain'}")
+            self.haproxy(
+                f"set server nodes/node{node.host} state {'ready' if node in nodes else 'drain'}"
+            )
 
     def wait_in_rotation(self, tool):
-        wait_until(lambda: os.path.exists(os.path.join(self.directory, "haproxy.sock")), WAIT_TIMEOUT_S, "HAProxy runs")
+        wait_until(
+            lambda: os.path.exists(os.path.join(self.directory, "haproxy.sock")),
+            WAIT_TIMEOUT_S,
+            "HAProxy runs",
+        )
         self.send_requests_to(self.nodes)
-        wait_until(lambda: [row["status"] for row in self.proxy_servers() if row["# pxname"] == "nodes"].count("UP") == 3 and
-                   all(self.lists(node, tool) for node in self.nodes), WAIT_TIMEOUT_S, "all nodes are in rotation")
+        wait_until(
+            lambda: [
+                row["status"] for row in self.proxy_servers() if row["# pxname"] == "nodes"
+            ].count("UP")
+            == 3
+            and all(self.lists(node, tool) for node in self.nodes),
+            WAIT_TIMEOUT_S,
+            "all nodes are in rotation",
+        )
 
     def version_used_by(self, client):
         return self.proxy_log.grep(rf"{client.__name__}\|20")[-1].strip("{}").partition("|")[2]
@@ -177,10 +207,15 @@ class Deployment(Lab):
                 self.agents.pop((client, kind)).close()
             if (client, kind) not in self.agents:
                 agent = self.agents[client, kind] = client(
-                    self.directory, f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
-                    {"Authorization": f"Bearer {self.key}", "Test-Client": client.__name__}).start()
-                wait_until(lambda agent=agent: agent.tools or agent.process.poll() is not None, WAIT_TIMEOUT_S,
-                           f"{client.title} starts")
+                    self.directory,
+                    f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
+                    {"Authorization": f"Bearer {self.key}", "Test-Client": client.__name__},
+                ).start()
+                wait_until(
+                    lambda agent=agent: agent.tools or agent.process.poll() is not None,
+                    WAIT_TIMEOUT_S,
+                    f"{client.title} starts",
+                )
 
     def lists(self, node, tool):
         with contextlib.closing(team.User(node, "alice", self.key).post("tools/list")) as response:
@@ -190,10 +225,17 @@ class Deployment(Lab):
         """Have every client start its calls. The upstream holds each until it is released."""
         calls = []
         for (_, kind), agent in self.agents.items():
-            turn = [Call(agent, len(agent.calls) + number, kind, progress) for number in range(CALLS_PER_TURN[kind])]
+            turn = [
+                Call(agent, len(agent.calls) + number, kind, progress)
+                for number in range(CALLS_PER_TURN[kind])
+            ]
             self.calls.update((call.duration, call) for call in turn)
-            agent.start_turn([(TOOLS[kind], {"duration": float(call.duration), "steps": 4 if progress else 1})
-                              for call in turn])
+            agent.start_turn(
+                [
+                    (TOOLS[kind], {"duration": float(call.duration), "steps": 4 if progress else 1})
+                    for call in turn
+                ]
+            )
             calls += turn
         return calls
 

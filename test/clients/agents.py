@@ -27,7 +27,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        kind, text = self.server.respond(self.client_address[0], self.path, json.loads(body or "{}"))
+        kind, text = self.server.respond(
+            self.client_address[0], self.path, json.loads(body or "{}")
+        )
         with contextlib.suppress(OSError):  # the peer may have been killed
             self.send_response(200)
             self.send_header("Content-Type", kind)
@@ -52,7 +54,9 @@ class Server(http.server.ThreadingHTTPServer):
 
 
 def named_events(*events):
-    return "text/event-stream", "".join(f"event: {event['type']}\ndata: {json.dumps(event)}\n\n" for event in events)
+    return "text/event-stream", "".join(
+        f"event: {event['type']}\ndata: {json.dumps(event)}\n\n" for event in events
+    )
 
 
 def kill_group(process):
@@ -75,8 +79,13 @@ class Agent:
         self.tools = []
         self.model = Server("127.0.0.1", self.respond)
         self.command, variables = self.configure(url, headers)
-        self.environment = {"HOME": str(self.home), "TMPDIR": str(self.home), "PATH": f"{os.path.dirname(NODE)}:/usr/bin:/bin",
-                            "LANG": "C.UTF-8", **variables}
+        self.environment = {
+            "HOME": str(self.home),
+            "TMPDIR": str(self.home),
+            "PATH": f"{os.path.dirname(NODE)}:/usr/bin:/bin",
+            "LANG": "C.UTF-8",
+            **variables,
+        }
         self.process = None
 
     def start(self):
@@ -85,8 +94,16 @@ class Agent:
             kill_group(self.process)
         self.calls, self.results, self.tools = [], [], []
         with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(self.command, cwd=self.home, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            start_new_session=True, env=self.environment, preexec_fn=fabric.die_with_parent)
+            self.process = subprocess.Popen(
+                self.command,
+                cwd=self.home,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                env=self.environment,
+                preexec_fn=fabric.die_with_parent,
+            )
         return self
 
     def write_file(self, name, text):
@@ -97,10 +114,13 @@ class Agent:
         """Record a model request and wait for the calls that follow it: (ID, full name, arguments)."""
         with self.changed:
             self.tools = tools
-            self.results += map(json.dumps, results[len(self.results):])
+            self.results += map(json.dumps, results[len(self.results) :])
             self.changed.wait_for(lambda: len(self.calls) > len(results))
-            return [(f"call_{number:05}", self.find_tool(suffix), arguments)
-                    for number, (suffix, arguments) in enumerate(self.calls) if number >= len(results)]
+            return [
+                (f"call_{number:05}", self.find_tool(suffix), arguments)
+                for number, (suffix, arguments) in enumerate(self.calls)
+                if number >= len(results)
+            ]
 
     def find_tool(self, suffix):
         """Return the client's name for a tool, or None. Clients add prefixes and replace hyphens."""
@@ -131,68 +151,184 @@ class ClaudeCode(Agent):
     title, package = "Claude Code", "@anthropic-ai/claude-code"
 
     def configure(self, url, headers):
-        self.write_file("mcp.json", json.dumps({"mcpServers": {"team": {"type": "http", "url": url, "headers": headers}}}))
-        return ([native("@anthropic-ai/claude-code-linux-*/claude"), "-p", "Go.", "--mcp-config", "mcp.json",
-                 "--strict-mcp-config", "--allowedTools", "mcp__team"],
-                {"ANTHROPIC_BASE_URL": self.model.url, "ANTHROPIC_API_KEY": "unused", "ENABLE_TOOL_SEARCH": "false",
-                 "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1"})
+        self.write_file(
+            "mcp.json",
+            json.dumps({"mcpServers": {"team": {"type": "http", "url": url, "headers": headers}}}),
+        )
+        return (
+            [
+                native("@anthropic-ai/claude-code-linux-*/claude"),
+                "-p",
+                "Go.",
+                "--mcp-config",
+                "mcp.json",
+                "--strict-mcp-config",
+                "--allowedTools",
+                "mcp__team",
+            ],
+            {
+                "ANTHROPIC_BASE_URL": self.model.url,
+                "ANTHROPIC_API_KEY": "unused",
+                "ENABLE_TOOL_SEARCH": "false",
+                "CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC": "1",
+            },
+        )
 
     def respond(self, _peer, path, request):
         if "count_tokens" in path or not request.get("tools"):
             return "application/json", '{"input_tokens": 1}'
-        blocks = [block for message in request["messages"] if isinstance(message["content"], list)
-                  for block in message["content"]]
-        results = sorted((block for block in blocks if block["type"] == "tool_result"), key=lambda block: block["tool_use_id"])
-        calls = self.next_calls([tool["name"] for tool in request["tools"]], [block["content"] for block in results])
+        blocks = [
+            block
+            for message in request["messages"]
+            if isinstance(message["content"], list)
+            for block in message["content"]
+        ]
+        results = sorted(
+            (block for block in blocks if block["type"] == "tool_result"),
+            key=lambda block: block["tool_use_id"],
+        )
+        calls = self.next_calls(
+            [tool["name"] for tool in request["tools"]], [block["content"] for block in results]
+        )
         usage = {"input_tokens": 1, "output_tokens": 1}
         return named_events(
-            {"type": "message_start", "message": {"id": f"msg_{len(results)}", "type": "message", "role": "assistant",
-                                                  "model": request["model"], "content": [], "usage": usage}},
-            *({"index": index, **event} for index, (call, name, arguments) in enumerate(calls) for event in (
-                {"type": "content_block_start", "content_block": {"type": "tool_use", "id": call, "name": name, "input": {}}},
-                {"type": "content_block_delta", "delta": {"type": "input_json_delta", "partial_json": json.dumps(arguments)}},
-                {"type": "content_block_stop"})),
-            {"type": "message_delta", "delta": {"stop_reason": "tool_use"}, "usage": usage}, {"type": "message_stop"})
+            {
+                "type": "message_start",
+                "message": {
+                    "id": f"msg_{len(results)}",
+                    "type": "message",
+                    "role": "assistant",
+                    "model": request["model"],
+                    "content": [],
+                    "usage": usage,
+                },
+            },
+            *(
+                {"index": index, **event}
+                for index, (call, name, arguments) in enumerate(calls)
+                for event in (
+                    {
+                        "type": "content_block_start",
+                        "content_block": {
+                            "type": "tool_use",
+                            "id": call,
+                            "name": name,
+                            "input": {},
+                        },
+                    },
+                    {
+                        "type": "content_block_delta",
+                        "delta": {
+                            "type": "input_json_delta",
+                            "partial_json": json.dumps(arguments),
+                        },
+                    },
+                    {"type": "content_block_stop"},
+                )
+            ),
+            {"type": "message_delta", "delta": {"stop_reason": "tool_use"}, "usage": usage},
+            {"type": "message_stop"},
+        )
 
 
 class Codex(Agent):
     title, package = "Codex", "@openai/codex"
 
     def configure(self, url, headers):
-        self.write_file(".codex/config.toml", "\n".join([
-            'model = "scripted"', 'model_provider = "scripted"',
-            "[model_providers.scripted]", 'name = "scripted"', f'base_url = "{self.model.url}"', 'wire_api = "responses"',
-            "[mcp_servers.team]", f'url = "{url}"', "required = true", 'default_tools_approval_mode = "approve"',
-            "[mcp_servers.team.http_headers]", *(f'{name} = "{value}"' for name, value in headers.items()), ""]))
-        return [native("@openai/codex-linux-*/vendor/*/bin/codex"), "exec", "--skip-git-repo-check", "Go."], {}
+        self.write_file(
+            ".codex/config.toml",
+            "\n".join(
+                [
+                    'model = "scripted"',
+                    'model_provider = "scripted"',
+                    "[model_providers.scripted]",
+                    'name = "scripted"',
+                    f'base_url = "{self.model.url}"',
+                    'wire_api = "responses"',
+                    "[mcp_servers.team]",
+                    f'url = "{url}"',
+                    "required = true",
+                    'default_tools_approval_mode = "approve"',
+                    "[mcp_servers.team.http_headers]",
+                    *(f'{name} = "{value}"' for name, value in headers.items()),
+                    "",
+                ]
+            ),
+        )
+        return [
+            native("@openai/codex-linux-*/vendor/*/bin/codex"),
+            "exec",
+            "--skip-git-repo-check",
+            "Go.",
+        ], {}
 
     def respond(self, _peer, _path, request):
         if not request.get("tools"):
             return "application/json", "{}"
-        tools = [f"{group['name']} {tool['name']}" for group in request["tools"] for tool in group.get("tools", [])]
-        results = sorted((item for item in request["input"] if item.get("type") == "function_call_output"),
-                         key=lambda item: item["call_id"])
+        tools = [
+            f"{group['name']} {tool['name']}"
+            for group in request["tools"]
+            for tool in group.get("tools", [])
+        ]
+        results = sorted(
+            (item for item in request["input"] if item.get("type") == "function_call_output"),
+            key=lambda item: item["call_id"],
+        )
         response = {"id": f"resp_{len(results)}"}
         return named_events(
             {"type": "response.created", "response": response},
-            *({"type": "response.output_item.done", "item": {
-                "type": "function_call", "call_id": call, "namespace": name.split()[0], "name": name.split()[1],
-                "arguments": json.dumps(arguments)}}
-              for call, name, arguments in self.next_calls(tools, [item["output"] for item in results])),
-            {"type": "response.completed", "response": response})
+            *(
+                {
+                    "type": "response.output_item.done",
+                    "item": {
+                        "type": "function_call",
+                        "call_id": call,
+                        "namespace": name.split()[0],
+                        "name": name.split()[1],
+                        "arguments": json.dumps(arguments),
+                    },
+                }
+                for call, name, arguments in self.next_calls(
+                    tools, [item["output"] for item in results]
+                )
+            ),
+            {"type": "response.completed", "response": response},
+        )
 
 
 class GeminiCli(Agent):
     title, package = "Gemini CLI", "@google/gemini-cli"
 
     def configure(self, url, headers):
-        self.write_file(".gemini/settings.json", json.dumps({
-            "mcpServers": {"team": {"type": "http", "url": url, "headers": headers, "trust": True}},
-            "security": {"auth": {"selectedType": "gemini-api-key"}}, "model": {"disableLoopDetection": True},
-            "privacy": {"usageStatisticsEnabled": False}}))
-        return ([NODE, str(PACKAGES / self.package / "bundle" / "gemini.js"), "-m", "gemini-2.5-flash", "-p", "Go."],
-                {"GOOGLE_GEMINI_BASE_URL": self.model.url, "GEMINI_API_KEY": "unused", "GEMINI_CLI_TRUST_WORKSPACE": "true",
-                 "GEMINI_CLI_NO_RELAUNCH": "true"})
+        self.write_file(
+            ".gemini/settings.json",
+            json.dumps(
+                {
+                    "mcpServers": {
+                        "team": {"type": "http", "url": url, "headers": headers, "trust": True}
+                    },
+                    "security": {"auth": {"selectedType": "gemini-api-key"}},
+                    "model": {"disableLoopDetection": True},
+                    "privacy": {"usageStatisticsEnabled": False},
+                }
+            ),
+        )
+        return (
+            [
+                NODE,
+                str(PACKAGES / self.package / "bundle" / "gemini.js"),
+                "-m",
+                "gemini-2.5-flash",
+                "-p",
+                "Go.",
+            ],
+            {
+                "GOOGLE_GEMINI_BASE_URL": self.model.url,
+                "GEMINI_API_KEY": "unused",
+                "GEMINI_CLI_TRUST_WORKSPACE": "true",
+                "GEMINI_CLI_NO_RELAUNCH": "true",
+            },
+        )
 
     def respond(self, _peer, path, request):
         if "streamGenerateContent" not in path:
@@ -200,9 +336,18 @@ class GeminiCli(Agent):
         parts = [part for content in request["contents"] for part in content["parts"]]
         calls = self.next_calls(
             [tool["name"] for group in request["tools"] for tool in group["functionDeclarations"]],
-            [part["functionResponse"]["response"] for part in parts if "functionResponse" in part])
-        content = {"role": "model", "parts": [{"functionCall": {"name": name, "args": arguments}} for _, name, arguments in calls]}
-        return "text/event-stream", f"data: {json.dumps({'candidates': [{'content': content, 'finishReason': 'STOP'}]})}\n\n"
+            [part["functionResponse"]["response"] for part in parts if "functionResponse" in part],
+        )
+        content = {
+            "role": "model",
+            "parts": [
+                {"functionCall": {"name": name, "args": arguments}} for _, name, arguments in calls
+            ],
+        }
+        return (
+            "text/event-stream",
+            f"data: {json.dumps({'candidates': [{'content': content, 'finishReason': 'STOP'}]})}\n\n",
+        )
 
 
 CLIENTS = [ClaudeCode, Codex, GeminiCli]

@@ -21,17 +21,31 @@ class Terminal(contextlib.AbstractContextManager):
     """A command of a client on a pseudo-terminal. The URL that it would open goes to a file."""
 
     def __init__(self, agent, *command):
-        agent.write_file("bin/xdg-open", '#!/bin/sh\necho "$1" > "$HOME/opening" && mv "$HOME/opening" "$HOME/opened"\n')
+        agent.write_file(
+            "bin/xdg-open",
+            '#!/bin/sh\necho "$1" > "$HOME/opening" && mv "$HOME/opening" "$HOME/opened"\n',
+        )
         (agent.home / "bin/xdg-open").chmod(0o755)
         self.opened = Log(agent.home / "opened")
         self.output = b""
         self.master, slave = pty.openpty()
         fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("4H", 50, 200, 0, 0))
         self.process = subprocess.Popen(
-            command, cwd=agent.home, stdin=slave, stdout=slave, stderr=slave, start_new_session=True,
+            command,
+            cwd=agent.home,
+            stdin=slave,
+            stdout=slave,
+            stderr=slave,
+            start_new_session=True,
             preexec_fn=fabric.die_with_parent,
-            env={**agent.environment, "PATH": f"{agent.home}/bin:{agent.environment['PATH']}", "TERM": "xterm",
-                 "BROWSER": "xdg-open", "DISPLAY": "none:0"})
+            env={
+                **agent.environment,
+                "PATH": f"{agent.home}/bin:{agent.environment['PATH']}",
+                "TERM": "xterm",
+                "BROWSER": "xdg-open",
+                "DISPLAY": "none:0",
+            },
+        )
         os.close(slave)
         self.reader = threading.Thread(target=self.read, daemon=True)
         self.reader.start()
@@ -45,13 +59,21 @@ class Terminal(contextlib.AbstractContextManager):
         return ESCAPE.sub("", self.output.decode(errors="replace"))
 
     def expect(self, pattern):
-        wait_until(lambda: re.search(pattern, self.text()), WAIT_TIMEOUT_S, f"the client prints {pattern!r}")
+        wait_until(
+            lambda: re.search(pattern, self.text()),
+            WAIT_TIMEOUT_S,
+            f"the client prints {pattern!r}",
+        )
 
     def type(self, text):
         os.write(self.master, text.encode())
 
     def url(self):
-        wait_until(lambda: self.opened.text() or self.process.poll() is not None, WAIT_TIMEOUT_S, "the client opens a browser")
+        wait_until(
+            lambda: self.opened.text() or self.process.poll() is not None,
+            WAIT_TIMEOUT_S,
+            "the client opens a browser",
+        )
         assert self.opened.text(), "the client has exited"
         return self.opened.text().strip()
 
@@ -67,7 +89,9 @@ class Terminal(contextlib.AbstractContextManager):
 
 
 def log_in_claude_code(agent, url, browse):
-    with Terminal(agent, agent.command[0], "mcp", "add", "--scope", "user", "--transport", "http", "team", url) as terminal:
+    with Terminal(
+        agent, agent.command[0], "mcp", "add", "--scope", "user", "--transport", "http", "team", url
+    ) as terminal:
         terminal.succeed()
     with Terminal(agent, agent.command[0], "mcp", "login", "team") as terminal:
         browse(terminal.url())
@@ -91,6 +115,7 @@ def log_in_gemini_cli(agent, _url, browse):
             terminal.type("\r")
             threading.Event().wait(0.5)
             return terminal.opened.text()
+
         wait_until(press_enter, WAIT_TIMEOUT_S, "the client opens a browser")
         browse(terminal.url())
         terminal.expect("Successfully authenticated")

@@ -27,7 +27,13 @@ def promote_user(user: User) -> User:
 @server.tool
 def unusual_values() -> dict:
     """Return values that decoding and encoding can change."""
-    return {"z": 2 ** 63 + 1, "a": 1.0, "small": 1e-30, "text": "\u2028\0\U0001f600", "nothing": None}
+    return {
+        "z": 2**63 + 1,
+        "a": 1.0,
+        "small": 1e-30,
+        "text": "\u2028\0\U0001f600",
+        "nothing": None,
+    }
 
 
 @server.tool

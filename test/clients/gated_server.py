@@ -35,8 +35,11 @@ def send_later(stream, message, gate):
 def relay_output():
     for message in map(json.loads, server.stdout):
         tools = message.get("result", {}).get("tools", [])
-        tools += [{"name": MUTATING, "description": "Has an effect.", "inputSchema": tool["inputSchema"]}
-                  for tool in tools if tool["name"] == READ_ONLY]
+        tools += [
+            {"name": MUTATING, "description": "Has an effect.", "inputSchema": tool["inputSchema"]}
+            for tool in tools
+            if tool["name"] == READ_ONLY
+        ]
         if "method" not in message and message.get("id") in with_progress:
             send_later(sys.stdout, message, f"{with_progress.pop(message['id'])}?progress")
         else:

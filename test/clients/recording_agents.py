@@ -27,7 +27,14 @@ class Recording(agents.Agent):
 
     def find_tool(self, suffix):
         """Ignore the client's own tools, some of which have the names of the filesystem server's."""
-        return next((name for name in self.tools if name.startswith("mcp_") and name.replace("_", "-").endswith(suffix)), None)
+        return next(
+            (
+                name
+                for name in self.tools
+                if name.startswith("mcp_") and name.replace("_", "-").endswith(suffix)
+            ),
+            None,
+        )
 
     def use_servers(self, servers):
         self.write_file("mcp.json", json.dumps({"mcpServers": servers}))
@@ -46,18 +53,37 @@ class ClaudeCode(Recording, agents.ClaudeCode):
 
 class Codex(Recording, agents.Codex):
     def use_servers(self, servers):
-        lines = [(self.home / ".codex/config.toml").read_text(encoding="utf-8").partition("[mcp_servers.")[0]]
+        lines = [
+            (self.home / ".codex/config.toml")
+            .read_text(encoding="utf-8")
+            .partition("[mcp_servers.")[0]
+        ]
         for name, entry in servers.items():
-            lines += [f"[mcp_servers.{name}]", "required = true", 'default_tools_approval_mode = "approve"',
-                      f"startup_timeout_sec = {STARTUP_TIMEOUT_S}",
-                      *(f"{key} = {json.dumps(entry[key])}" for key in ("url", "command", "args") if key in entry),
-                      *(f"env.{key} = {json.dumps(value)}" for key, value in entry.get("env", {}).items())]
+            lines += [
+                f"[mcp_servers.{name}]",
+                "required = true",
+                'default_tools_approval_mode = "approve"',
+                f"startup_timeout_sec = {STARTUP_TIMEOUT_S}",
+                *(
+                    f"{key} = {json.dumps(entry[key])}"
+                    for key in ("url", "command", "args")
+                    if key in entry
+                ),
+                *(
+                    f"env.{key} = {json.dumps(value)}"
+                    for key, value in entry.get("env", {}).items()
+                ),
+            ]
         self.write_file(".codex/config.toml", "\n".join(lines))
 
     @staticmethod
     def definitions(request):
-        return {f"{group['name']}_{tool['name']}": tool for group in request["tools"] for tool in group.get("tools", [])
-                if group["name"].startswith("mcp_")}
+        return {
+            f"{group['name']}_{tool['name']}": tool
+            for group in request["tools"]
+            for tool in group.get("tools", [])
+            if group["name"].startswith("mcp_")
+        }
 
 
 class GeminiCli(Recording, agents.GeminiCli):
@@ -68,7 +94,13 @@ class GeminiCli(Recording, agents.GeminiCli):
 
     @staticmethod
     def definitions(request):
-        return Recording.definitions({"tools": [tool for group in request["tools"] for tool in group["functionDeclarations"]]})
+        return Recording.definitions(
+            {
+                "tools": [
+                    tool for group in request["tools"] for tool in group["functionDeclarations"]
+                ]
+            }
+        )
 
 
 class AiSdk(Recording):
@@ -80,12 +112,29 @@ class AiSdk(Recording):
         return [NODE, str(agents.HERE / "ai_sdk_agent.mjs"), self.model.url], {}
 
     def respond(self, _peer, _path, request):
-        results = sorted((part for message in request["prompt"] if message["role"] == "tool" for part in message["content"]),
-                         key=lambda part: part["toolCallId"])
-        calls = self.next_calls([tool["name"] for tool in request["tools"]], [part["output"] for part in results])
-        return "application/json", json.dumps([
-            {"type": "tool-call", "toolCallId": call, "toolName": name, "input": json.dumps(arguments)}
-            for call, name, arguments in calls])
+        results = sorted(
+            (
+                part
+                for message in request["prompt"]
+                if message["role"] == "tool"
+                for part in message["content"]
+            ),
+            key=lambda part: part["toolCallId"],
+        )
+        calls = self.next_calls(
+            [tool["name"] for tool in request["tools"]], [part["output"] for part in results]
+        )
+        return "application/json", json.dumps(
+            [
+                {
+                    "type": "tool-call",
+                    "toolCallId": call,
+                    "toolName": name,
+                    "input": json.dumps(arguments),
+                }
+                for call, name, arguments in calls
+            ]
+        )
 
 
 CLIENTS = [ClaudeCode, Codex, GeminiCli, AiSdk]

@@ -29,9 +29,10 @@ URL = PUBLIC_URL + "/mcp"
 HAPROXY_ADDITIONS = {
     "global\n": "\tstats socket {directory}/haproxy.sock level admin\n",
     "frontend mcp\n": "\thttp-request capture req.hdr(Authorization) len 256\n"
-                      "\thttp-request capture req.hdr(Mcp-Session-Id) len 256\n",
+    "\thttp-request capture req.hdr(Mcp-Session-Id) len 256\n",
     "frontend route\n": '\thttp-request set-header Authorization "Bearer expired"'
-                        " if {{ http_auth_bearer -m str -f {directory}/expired }}\n"}
+    " if {{ http_auth_bearer -m str -f {directory}/expired }}\n",
+}
 numbers = itertools.count(1)
 
 
@@ -42,7 +43,13 @@ class Sdk(Agent):
     authorize = None
 
     def configure(self, url, _headers):
-        return [NODE, str(HERE.parent / "sdk/scripted_agent.mjs"), url, self.version, self.model.url], {}
+        return [
+            NODE,
+            str(HERE.parent / "sdk/scripted_agent.mjs"),
+            url,
+            self.version,
+            self.model.url,
+        ], {}
 
     def respond(self, _peer, path, request):
         if path == "/authorize":
@@ -63,7 +70,12 @@ class Write:
     """A mutating call. With `gate`, it takes effect at once, but responds only after release()."""
 
     def __init__(self, site, agent, gate=False):
-        self.site, self.agent, self.index, self.tag = site, agent, len(agent.calls), f"write{next(numbers)}"
+        self.site, self.agent, self.index, self.tag = (
+            site,
+            agent,
+            len(agent.calls),
+            f"write{next(numbers)}",
+        )
         agent.start_turn([("up-write", {"tag": self.tag, "gate": gate})])
 
     def __repr__(self):
@@ -77,10 +89,14 @@ class Write:
 
     def result(self):
         """Return what the model has received, if anything."""
-        return "".join(self.agent.results[self.index:self.index + 1])
+        return "".join(self.agent.results[self.index : self.index + 1])
 
     def reply(self):
-        status = NO_RESPONSE if re.search("Request timed out|transport dropped mid-call", self.result()) else 200
+        status = (
+            NO_RESPONSE
+            if re.search("Request timed out|transport dropped mid-call", self.result())
+            else 200
+        )
         return Reply(self.result(), f"{self.tag} done" in self.result(), status)
 
 
@@ -93,9 +109,14 @@ class Site(Deployment):
         self.effects = pathlib.Path(self.write("effects", ""))
         self.expired = self.write("expired", "")
         self.settings.update(
-            RELAXED_TIMEOUTS, ERLMCP_UPSTREAM_SANDBOX="off", ERLMCP_PRINCIPAL_CALLS_MAX="1", ERLMCP_ACCOUNT_URL=PUBLIC_URL,
-            ERLMCP_MCP_RULES_FILE=self.allow("*"), ERLMCP_SECRETS_KEY_FILE=self.write("secrets.key", new_key_line()),
-            ERLMCP_ACCOUNT_CLIENTS_FILE=self.write("clients.json", json.dumps(CLIENT_DOCUMENTS)))
+            RELAXED_TIMEOUTS,
+            ERLMCP_UPSTREAM_SANDBOX="off",
+            ERLMCP_PRINCIPAL_CALLS_MAX="1",
+            ERLMCP_ACCOUNT_URL=PUBLIC_URL,
+            ERLMCP_MCP_RULES_FILE=self.allow("*"),
+            ERLMCP_SECRETS_KEY_FILE=self.write("secrets.key", new_key_line()),
+            ERLMCP_ACCOUNT_CLIENTS_FILE=self.write("clients.json", json.dumps(CLIENT_DOCUMENTS)),
+        )
         self.log_mark = 0
 
     def write(self, name, text):
@@ -110,16 +131,25 @@ class Site(Deployment):
             for section, lines in HAPROXY_ADDITIONS.items():
                 text = text.replace(section, section + lines.format(directory=self.directory))
             return text.replace("timeout check 500ms", "timeout check 2s")  # for a busy machine
-        return balancers.configure(self, "haproxy", HAPROXY_PORT, log_format="%HM %HPO %ST retries=%rc %hr", edit=edit)
+
+        return balancers.configure(
+            self, "haproxy", HAPROXY_PORT, log_format="%HM %HPO %ST retries=%rc %hr", edit=edit
+        )
 
     def allow(self, tool):
-        path = self.write("rules.json", json.dumps({"rules": [{"groups": ["dev"], "upstreams": ["*"], "tools": [tool]}]}))
+        path = self.write(
+            "rules.json",
+            json.dumps({"rules": [{"groups": ["dev"], "upstreams": ["*"], "tools": [tool]}]}),
+        )
         apply_edit(self.nodes, "rules", path)
         return path
 
     def lists(self, node, tool):
         user = team.User(node, "observer", self.key)
-        return user.send("GET", path="/readyz").status == 200 and tool.encode() in user.initialize().post("tools/list").read()
+        return (
+            user.send("GET", path="/readyz").status == 200
+            and tool.encode() in user.initialize().post("tools/list").read()
+        )
 
     def restore(self):
         """Stop the agents, and undo all faults."""
@@ -130,7 +160,9 @@ class Site(Deployment):
             if not node.running():
                 node.start()
         self.wait_fully_connected()
-        wait_until(lambda: self.owner.status().get("revision"), WAIT_TIMEOUT_S, "the files are adopted")
+        wait_until(
+            lambda: self.owner.status().get("revision"), WAIT_TIMEOUT_S, "the files are adopted"
+        )
         self.allow("*")
         self.key = team.create_key(self.owner, "observer", groups="dev")
         self.wait_in_rotation("up_write")
@@ -140,9 +172,15 @@ class Site(Deployment):
 
     def authorize(self, url, key):
         """Sign in through HAProxy, and return the page that redirects to the client."""
-        browser = CookieBrowser(types.SimpleNamespace(
-            public_url=PUBLIC_URL, sites=[], nodes=self.nodes, fabric=self.fabric,
-            connect=lambda *_: self.connect("127.0.0.1", HAPROXY_PORT)))
+        browser = CookieBrowser(
+            types.SimpleNamespace(
+                public_url=PUBLIC_URL,
+                sites=[],
+                nodes=self.nodes,
+                fabric=self.fabric,
+                connect=lambda *_: self.connect("127.0.0.1", HAPROXY_PORT),
+            )
+        )
         return browser.submit(browser.submit(browser.open(url), "Allow"), "Sign in", key=key)
 
     def start_agent(self, client):
@@ -150,7 +188,11 @@ class Site(Deployment):
         key = team.create_key(self.owner, user, groups="dev")
         agent = self.agents[user] = client(self.directory, URL, {})
         if client in LOGINS:
-            LOGINS[client](agent, URL, lambda url: urllib.request.urlopen(self.authorize(url, key).location).close())
+            LOGINS[client](
+                agent,
+                URL,
+                lambda url: urllib.request.urlopen(self.authorize(url, key).location).close(),
+            )
         else:
             agent.authorize = lambda url: self.authorize(url, key)
         agent.start()
@@ -159,7 +201,11 @@ class Site(Deployment):
         for client in CLIENTS:
             self.start_agent(client)
         for agent in self.agents.values():
-            wait_until(lambda agent=agent: agent.tools or agent.process.poll() is not None, WAIT_TIMEOUT_S, f"{agent.title} starts")
+            wait_until(
+                lambda agent=agent: agent.tools or agent.process.poll() is not None,
+                WAIT_TIMEOUT_S,
+                f"{agent.title} starts",
+            )
             assert agent.find_tool("up-write"), agent.log.read_text()[-2000:]
 
     def start_writes(self, gate=False):
@@ -167,7 +213,9 @@ class Site(Deployment):
 
     def sessions(self):
         """Return the latest access token of each of the agents' sessions."""
-        found = re.findall(r"POST /mcp 200 .*\{Bearer (\S+)\|(\S+)\}", self.proxy_log.text()[self.log_mark:])
+        found = re.findall(
+            r"POST /mcp 200 .*\{Bearer (\S+)\|(\S+)\}", self.proxy_log.text()[self.log_mark :]
+        )
         return {session: token for token, session in found}
 
     # Faults
@@ -178,12 +226,17 @@ class Site(Deployment):
 
     def delete_sessions(self):
         for session, token in self.sessions().items():
-            team.User(self.owner, "", token).send("DELETE", headers={"Mcp-Session-Id": session}).read()
+            team.User(self.owner, "", token).send(
+                "DELETE", headers={"Mcp-Session-Id": session}
+            ).read()
 
     def withdraw_rule(self):
         self.allow("read")
-        wait_until(lambda: not any(self.lists(node, "up_write") for node in self.others(self.entry)), WAIT_TIMEOUT_S,
-                   "the rule is gone")
+        wait_until(
+            lambda: not any(self.lists(node, "up_write") for node in self.others(self.entry)),
+            WAIT_TIMEOUT_S,
+            "the rule is gone",
+        )
 
     def block_users(self):
         for user in self.agents:
@@ -192,8 +245,12 @@ class Site(Deployment):
     @contextlib.contextmanager
     def dropping(self, match):
         """Drop the packets from the nodes' HTTP port to HAProxy that match an nft expression."""
-        self.fabric.on(0, "nft", "add table ip lost; add chain ip lost inbound { type filter hook input priority 0; };"
-                       f"add rule ip lost inbound iifname br0 tcp sport {PORT} {match} drop")
+        self.fabric.on(
+            0,
+            "nft",
+            "add table ip lost; add chain ip lost inbound { type filter hook input priority 0; };"
+            f"add rule ip lost inbound iifname br0 tcp sport {PORT} {match} drop",
+        )
         try:
             yield
         finally:
@@ -213,5 +270,14 @@ class Site(Deployment):
 
     def wait_marked_down(self, *nodes):
         def down():
-            return {row["svname"] for row in self.proxy_servers() if row["# pxname"] == "nodes" and row["status"] == "DOWN"}
-        wait_until(lambda: down() >= {f"node{node.host}" for node in nodes}, WAIT_TIMEOUT_S, f"{nodes} are marked down")
+            return {
+                row["svname"]
+                for row in self.proxy_servers()
+                if row["# pxname"] == "nodes" and row["status"] == "DOWN"
+            }
+
+        wait_until(
+            lambda: down() >= {f"node{node.host}" for node in nodes},
+            WAIT_TIMEOUT_S,
+            f"{nodes} are marked down",
+        )

@@ -27,10 +27,18 @@ class Opencode(Agent):
     respond = None  # it is never prompted
 
     def configure(self, _url, _headers):
-        return [shutil.which("opencode")], {"OPENCODE_DISABLE_MODELS_FETCH": "1", "OPENCODE_DISABLE_AUTOUPDATE": "1"}
+        return [shutil.which("opencode")], {
+            "OPENCODE_DISABLE_MODELS_FETCH": "1",
+            "OPENCODE_DISABLE_AUTOUPDATE": "1",
+        }
 
 
-CLIENTS = {"claude": ClaudeCode, "codex": Codex, "gemini": GeminiCli, **({"opencode": Opencode} if shutil.which("opencode") else {})}
+CLIENTS = {
+    "claude": ClaudeCode,
+    "codex": Codex,
+    "gemini": GeminiCli,
+    **({"opencode": Opencode} if shutil.which("opencode") else {}),
+}
 
 
 @pytest.fixture(scope="module")
@@ -44,14 +52,27 @@ def site():
 def test_commands(site, program, section):
     """the documented commands connect the client"""
     commands = "".join(guides.blocks("guides/connecting.md", "sh", section))
-    command = re.search(rf"^{program} .*", commands, re.MULTILINE)[0].replace(" erlmcp", " team")  # the agents' name for it
-    with contextlib.closing(CLIENTS[program](site.directory, "https://unused.invalid", {})) as agent:
-        executable = shlex.join(agent.command[:2 if program == "gemini" else 1])
+    command = re.search(rf"^{program} .*", commands, re.MULTILINE)[0].replace(
+        " erlmcp", " team"
+    )  # the agents' name for it
+    with contextlib.closing(
+        CLIENTS[program](site.directory, "https://unused.invalid", {})
+    ) as agent:
+        executable = shlex.join(agent.command[: 2 if program == "gemini" else 1])
         agent.write_file(f"bin/{program}", f'#!/bin/sh\nexec {executable} "$@"\n')
         (agent.home / "bin" / program).chmod(0o755)
-        agent.environment.update({"CODEX_CA_CERTIFICATE" if program == "codex" else "NODE_EXTRA_CA_CERTS": site.front.ca_file},
-                                 URL=URL, ERLMCP_KEY=team.create_key(site.nodes[0], "key-holder"))
-        with site.person(program) if section == "Signing in" else contextlib.nullcontext() as browse:
+        agent.environment.update(
+            {
+                "CODEX_CA_CERTIFICATE"
+                if program == "codex"
+                else "NODE_EXTRA_CA_CERTS": site.front.ca_file
+            },
+            URL=URL,
+            ERLMCP_KEY=team.create_key(site.nodes[0], "key-holder"),
+        )
+        with site.person(
+            program
+        ) if section == "Signing in" else contextlib.nullcontext() as browse:
             with Terminal(agent, "sh", "-c", command) as terminal:
                 if browse and program != "gemini":
                     browse(terminal.url())
@@ -60,6 +81,11 @@ def test_commands(site, program, section):
                 log_in_gemini_cli(agent, URL, browse)
         site.steps.clear()
         # Codex's list does not connect.
-        with Terminal(agent, *agent.command) if program == "codex" else Terminal(agent, "sh", "-c", f"{program} mcp list"):
-            wait_until(lambda: any(step.startswith("POST /mcp 200 initialize") for step in site.steps), WAIT_TIMEOUT_S,
-                       "the client opens a session")
+        with Terminal(agent, *agent.command) if program == "codex" else Terminal(
+            agent, "sh", "-c", f"{program} mcp list"
+        ):
+            wait_until(
+                lambda: any(step.startswith("POST /mcp 200 initialize") for step in site.steps),
+                WAIT_TIMEOUT_S,
+                "the client opens a session",
+            )

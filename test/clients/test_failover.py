@@ -38,7 +38,11 @@ def site():
 
 def wait_for_calls(condition, calls):
     with contextlib.suppress(AssertionError):  # the caller reports which calls are missing
-        wait_until(lambda: all(condition(call) or call.result() is not None for call in calls), HANG_S, "calls proceed")
+        wait_until(
+            lambda: all(condition(call) or call.result() is not None for call in calls),
+            HANG_S,
+            "calls proceed",
+        )
 
 
 def finish(site, calls, mutating="Result"):
@@ -49,9 +53,17 @@ def finish(site, calls, mutating="Result"):
     for call in site.calls.values():
         if call.kind == "mutating":
             check(call.reply(), len(call.executions))
-    foreign = [str(call) for call in calls if call.outcome() != "Result" and "completed. Duration" in (call.result() or "")]
+    foreign = [
+        str(call)
+        for call in calls
+        if call.outcome() != "Result" and "completed. Duration" in (call.result() or "")
+    ]
     assert not foreign, f"another call's result: {foreign}"
-    failed = [str(call) for call in calls if call.outcome() != (mutating if call.kind == "mutating" else "Result")]
+    failed = [
+        str(call)
+        for call in calls
+        if call.outcome() != (mutating if call.kind == "mutating" else "Result")
+    ]
     premise(not failed, "\n".join([f"{len(failed)} of {len(calls)} calls failed:", *failed]))
     return calls
 
@@ -71,7 +83,10 @@ def hold_calls(site, entry, style):
     site.send_requests_to(site.nodes)
     if style == "old":
         site.pass_time(OLD_S)
-    premise(list(requests) == [entry] and requests[entry] >= len(calls), f"not all calls entered at {entry}: {requests}")
+    premise(
+        list(requests) == [entry] and requests[entry] >= len(calls),
+        f"not all calls entered at {entry}: {requests}",
+    )
     for call in calls:
         premise(call.held and call.result() is None, f"not in flight: {call}")
     return calls
@@ -88,7 +103,9 @@ def hold_calls_on_owner(site, choose_entry, style):
 
 
 def hold_calls_at_victim(site, role, style):
-    entry, owner, calls = hold_calls_on_owner(site, lambda node: node if role == "both" else site.others(node)[0], style)
+    entry, owner, calls = hold_calls_on_owner(
+        site, lambda node: node if role == "both" else site.others(node)[0], style
+    )
     return entry if role == "entry" else owner, calls
 
 
@@ -109,8 +126,11 @@ def partition(site, role, style):
     if role != "entry":
         return finish(site, calls)
     site.wait_fully_connected()
-    moved = [str(call) for call in finish(site, calls) + finish(site, site.start_calls(progress=False))
-             if set(map(site.node_at, call.executions)) != {owner}]
+    moved = [
+        str(call)
+        for call in finish(site, calls) + finish(site, site.start_calls(progress=False))
+        if set(map(site.node_at, call.executions)) != {owner}
+    ]
     premise(not moved, f"{victim} rejoined, and the instance left {owner}: {moved}")
     return calls
 
@@ -119,10 +139,16 @@ def rolling_restart(site):
     """Stop each node while it has calls in flight, and keep calling until it serves again."""
     calls = []
     for node in site.nodes:
-        _, _, held = hold_calls_on_owner(site, lambda _, node=node: node, "silent" if node.host == 2 else "progress")
+        _, _, held = hold_calls_on_owner(
+            site, lambda _, node=node: node, "silent" if node.host == 2 else "progress"
+        )
         mark = node.log.mark()
         node.signal(signal.SIGTERM)
-        wait_until(lambda node=node, mark=mark: node.log.grep("Draining: waiting", mark), WAIT_TIMEOUT_S, f"{node} drains")
+        wait_until(
+            lambda node=node, mark=mark: node.log.grep("Draining: waiting", mark),
+            WAIT_TIMEOUT_S,
+            f"{node} drains",
+        )
         calls += finish(site, held) + finish(site, site.start_calls(progress=True))
         assert node.wait_exit() == 0
         node.start()
@@ -136,8 +162,11 @@ def reload(site):
     _, held = hold_calls_at_victim(site, "owner", "progress")
     name = f"notes{len(site.calls)}"  # new in each attempt
     site.configure_upstreams(**{name: real_servers.program("@modelcontextprotocol/server-memory")})
-    wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools") for node in site.nodes), WAIT_TIMEOUT_S,
-               "all nodes have the new upstream")
+    wait_until(
+        lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tools") for node in site.nodes),
+        WAIT_TIMEOUT_S,
+        "all nodes have the new upstream",
+    )
     return finish(site, held) + finish(site, site.start_calls(progress=False))
 
 
@@ -148,7 +177,12 @@ def scenarios():
             yield pytest.param(f"{victim} killed", kill, (role, style), id=f"kill_{role}_{style}")
     for role, victim in VICTIMS.items():
         for style in ("silent", "progress"):
-            yield pytest.param(f"{victim} isolated for 5 s", partition, (role, style), id=f"partition_{role}_{style}")
+            yield pytest.param(
+                f"{victim} isolated for 5 s",
+                partition,
+                (role, style),
+                id=f"partition_{role}_{style}",
+            )
     yield pytest.param("Rolling restart", rolling_restart, (), id="rolling_restart")
     yield pytest.param("Upstream added", reload, (), id="reload")
 
@@ -159,9 +193,14 @@ def test_calls(site, row, scenario, arguments):
     """calls that are in flight during the scenario have the expected outcome"""
     site.restore()
     for agent in site.agents.values():
-        premise(agent.find_tool(TOOLS["mutating"]), f"{agent.title} has no tools: {Log(agent.log).text()[-2000:]}")
+        premise(
+            agent.find_tool(TOOLS["mutating"]),
+            f"{agent.title} has no tools: {Log(agent.log).text()[-2000:]}",
+        )
     for call in scenario(site, *arguments):
-        outcomes.setdefault(row, {}).setdefault((type(call.agent), call.kind), set()).add(call.outcome())
+        outcomes.setdefault(row, {}).setdefault((type(call.agent), call.kind), set()).add(
+            call.outcome()
+        )
 
 
 def describe(results, client):
@@ -171,13 +210,20 @@ def describe(results, client):
 
 def test_table(site, pytestconfig):
     """the documentation has the table of these results"""
-    rows = [["Scenario", *(f"{client.title} {VERSIONS[client.package]}" for client in CLIENTS)],
-            ["Protocol version", *map(site.version_used_by, CLIENTS)],
-            *([row, *(describe(results, client) for client in CLIENTS)] for row, results in outcomes.items())]
+    rows = [
+        ["Scenario", *(f"{client.title} {VERSIONS[client.package]}" for client in CLIENTS)],
+        ["Protocol version", *map(site.version_used_by, CLIENTS)],
+        *(
+            [row, *(describe(results, client) for client in CLIENTS)]
+            for row, results in outcomes.items()
+        ),
+    ]
     lines = [f"| {' | '.join(row)} |\n" for row in rows]
     table = "".join([lines[0], "|---" * len(rows[0]) + "|\n", *lines[1:]])
     text = DOCUMENT.read_text(encoding="utf-8")
     if pytestconfig.getoption("write"):
         DOCUMENT.write_text(TABLE.sub(table, text), encoding="utf-8")
     else:
-        assert TABLE.search(text).group() == table, f"run this file with --write; the results are:\n{table}"
+        assert (
+            TABLE.search(text).group() == table
+        ), f"run this file with --write; the results are:\n{table}"

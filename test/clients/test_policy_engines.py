@@ -25,8 +25,12 @@ from lab import TOP, WAIT_TIMEOUT_S, Log, server_path, wait_until
 PORT = 8181
 ENGINES = {
     "opa": ("/", "run --server --skip-version-check --addr {address} examples/policy/policy.rego"),
-    "cerbos": ("/access/v1/evaluation", "server --set=telemetry.disabled=true --set=server.httpListenAddr={address} "
-                                        "--set=storage.driver=disk --set=storage.disk.directory=examples/policy/cerbos")}
+    "cerbos": (
+        "/access/v1/evaluation",
+        "server --set=telemetry.disabled=true --set=server.httpListenAddr={address} "
+        "--set=storage.driver=disk --set=storage.disk.directory=examples/policy/cerbos",
+    ),
+}
 
 pytestmark = pytest.mark.needs("third-party program")
 
@@ -38,9 +42,18 @@ class Site(Deployment):
         self.engine_path = path
 
     def configure_upstreams(self):
-        git = {"command": "python3", "args": [server_path("repository_server.py"), f"{self.directory}/runs"], "state": "user",
-               "policy": {"url": f"http://{self.fabric.address(0)}:{PORT}{self.engine_path}", "results": True}}
-        pathlib.Path(self.settings["ERLMCP_MCP_SERVERS_FILE"]).write_text(json.dumps({"mcpServers": {"git": git}}), encoding="utf-8")
+        git = {
+            "command": "python3",
+            "args": [server_path("repository_server.py"), f"{self.directory}/runs"],
+            "state": "user",
+            "policy": {
+                "url": f"http://{self.fabric.address(0)}:{PORT}{self.engine_path}",
+                "results": True,
+            },
+        }
+        pathlib.Path(self.settings["ERLMCP_MCP_SERVERS_FILE"]).write_text(
+            json.dumps({"mcpServers": {"git": git}}), encoding="utf-8"
+        )
 
     def runs(self, repo):
         """Return the PID of the node for each execution."""
@@ -52,10 +65,16 @@ def running_engine(site, name, host):
     def listens():
         with socket.socket() as probe:
             return probe.connect_ex((host, PORT)) == 0
+
     arguments = ENGINES[name][1].format(address=f"{host}:{PORT}").split()
     with open(f"{site.directory}/{name}.log", "wb") as log, subprocess.Popen(
-            [shutil.which(name), *arguments], cwd=TOP, env={"HOME": site.directory}, stdout=log, stderr=log,
-            preexec_fn=fabric.die_with_parent) as process:
+        [shutil.which(name), *arguments],
+        cwd=TOP,
+        env={"HOME": site.directory},
+        stdout=log,
+        stderr=log,
+        preexec_fn=fabric.die_with_parent,
+    ) as process:
         try:
             wait_until(listens, WAIT_TIMEOUT_S, f"{name} listens")
             yield
@@ -75,8 +94,13 @@ def push(agent, repo):
 
 def check_decisions(agent):
     assert "done: sandbox-1" in push(agent, "sandbox-1")
-    assert "Denied by policy: use log or push, with a sandbox-* repo and a plain branch" in push(agent, "prod")
-    assert "The call ran, but its result was blocked by policy: the result is marked confidential" in push(agent, "sandbox-secret")
+    assert "Denied by policy: use log or push, with a sandbox-* repo and a plain branch" in push(
+        agent, "prod"
+    )
+    assert (
+        "The call ran, but its result was blocked by policy: the result is marked confidential"
+        in push(agent, "sandbox-secret")
+    )
 
 
 def kill_during_call(site, agent, role):
@@ -114,32 +138,67 @@ def test_engine(name):
     """a real engine denies a call and blocks a result, also while nodes are killed"""
     with Site(ENGINES[name][0]).running() as site:
         site.wait_in_rotation("git_push")
-        agent = site.agents[name] = ClaudeCode(site.directory, f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
-                                               {"Authorization": f"Bearer {site.key}"}).start()
+        agent = site.agents[name] = ClaudeCode(
+            site.directory,
+            f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
+            {"Authorization": f"Bearer {site.key}"},
+        ).start()
         with running_engine(site, name, site.fabric.address(0)):
             check_decisions(agent)
             assert "The call ran, but" in push(agent, "sandbox-secret-error")
             assert "The call ran, but" in kill_during_call(site, agent, "entry")
             assert "Outcome unknown" in kill_during_call(site, agent, "owner")
             assert not site.runs("prod") and "CONFIDENTIAL" not in "".join(agent.results)
-            assert team.User(site.nodes[0], "bob", groups="admins").call("git_push", repo="prod") == "done: prod"
+            assert (
+                team.User(site.nodes[0], "bob", groups="admins").call("git_push", repo="prod")
+                == "done: prod"
+            )
         assert "returned no decision" in push(agent, "sandbox-2") and not site.runs("sandbox-2")
-        wait_until(lambda: any("policy_hook" in alarms(node) for node in site.nodes), WAIT_TIMEOUT_S, "the alarm is raised")
+        wait_until(
+            lambda: any("policy_hook" in alarms(node) for node in site.nodes),
+            WAIT_TIMEOUT_S,
+            "the alarm is raised",
+        )
 
 
 SANDBOX = {"repo": "sandbox-1"}
-PERMITTED = [("git_log", SANDBOX), ("git_push", SANDBOX), *(("git_push", {**SANDBOX, "branch": path}) for path in PLAIN_PATHS)]
+PERMITTED = [
+    ("git_log", SANDBOX),
+    ("git_push", SANDBOX),
+    *(("git_push", {**SANDBOX, "branch": path}) for path in PLAIN_PATHS),
+]
 EVASIONS = [
-    *(("git_push", {"repo": repo}) for repo in (
-        "prod", "sandbox-1/../prod", "sandbox-1%2f..%2fprod", "sandbox-1\\..\\prod", "sandbox-1\nprod", "sandbox-1\n",
-        "prod\nsandbox-1", "prod#sandbox-1", "sandbox-1 prod", "sandbox-1,prod", ["sandbox-1", "prod"], 1, None)),
+    *(
+        ("git_push", {"repo": repo})
+        for repo in (
+            "prod",
+            "sandbox-1/../prod",
+            "sandbox-1%2f..%2fprod",
+            "sandbox-1\\..\\prod",
+            "sandbox-1\nprod",
+            "sandbox-1\n",
+            "prod\nsandbox-1",
+            "prod#sandbox-1",
+            "sandbox-1 prod",
+            "sandbox-1,prod",
+            ["sandbox-1", "prod"],
+            1,
+            None,
+        )
+    ),
     *(("git_push", {**SANDBOX, "branch": path}) for path in ESCAPING_PATHS),
-    ("git_push", {}), ("git_push", {"branch": "main"}), ("git_push", {**SANDBOX, "owner": "other"}),
+    ("git_push", {}),
+    ("git_push", {"branch": "main"}),
+    ("git_push", {**SANDBOX, "owner": "other"}),
     # The server would ignore "repo".
-    ("git_search", {**SANDBOX, "query": "repo:acme/prod password"}), ("git_search", SANDBOX), ("other_push", SANDBOX),
+    ("git_search", {**SANDBOX, "query": "repo:acme/prod password"}),
+    ("git_search", SANDBOX),
+    ("other_push", SANDBOX),
     ("git_create_repository", {**SANDBOX, "name": "x"}),
     # The result would lack the marker.
-    ("git_log", {**SANDBOX, "tail": 1}), ("git_read_media_file", SANDBOX)]
+    ("git_log", {**SANDBOX, "tail": 1}),
+    ("git_read_media_file", SANDBOX),
+]
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -147,7 +206,9 @@ def test_example_cannot_be_evaded(name):
     """the example permits only its tools and arguments, and no value that leads to another repository"""
     tools = ["log", "push", "search", "create_repository", "read_media_file"]
     settings = {"state": "cluster", "policy": {"url": "${ENGINE_URL}", "timeout": 30}}
-    with Gateway(git=upstream("git", tools, settings), other=upstream("other", ["push"], settings)) as lab:
+    with Gateway(
+        git=upstream("git", tools, settings), other=upstream("other", ["push"], settings)
+    ) as lab:
         host = lab.fabric.address(1)
         lab.settings.update(team.SETTINGS, ENGINE_URL=f"http://{host}:{PORT}{ENGINES[name][0]}")
         with running_engine(lab, name, host):

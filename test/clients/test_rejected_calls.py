@@ -80,8 +80,12 @@ def fail_over(site, change, resent):
         change(site)
         before = site.requests_by_node()
         site.entry.kill9()
-    wait_until(lambda: (site.requests_by_node() - before).total() >= sum(not call.result() for call in calls),
-               WAIT_TIMEOUT_S, "the calls are resent or resumed")
+    wait_until(
+        lambda: (site.requests_by_node() - before).total()
+        >= sum(not call.result() for call in calls),
+        WAIT_TIMEOUT_S,
+        "the calls are resent or resumed",
+    )
     return calls
 
 
@@ -98,7 +102,13 @@ def test_rejected_resend(working, change):
     if change is Site.expire_tokens:
         expect_success(working.start_writes())
     if change is Site.delete_sessions:  # the SDK leaves a new session to its application
-        expect_success([Write(working, agent) for agent in working.agents.values() if not isinstance(agent, Sdk)])
+        expect_success(
+            [
+                Write(working, agent)
+                for agent in working.agents.values()
+                if not isinstance(agent, Sdk)
+            ]
+        )
 
 
 @pytest.mark.parametrize("change", CHANGES)
@@ -125,7 +135,9 @@ def test_all_nodes_marked_down(working):
     working.send_requests_to(working.nodes)
     with working.dropping(""):
         working.wait_marked_down(*working.nodes)
-        expect_unknown([call for call in calls if isinstance(call.agent, (Codex, SdkWithoutPriming))])
+        expect_unknown(
+            [call for call in calls if isinstance(call.agent, (Codex, SdkWithoutPriming))]
+        )
     finish(calls)
 
 

@@ -26,9 +26,16 @@ def test_upgrade_is_caught():
     if not (MODULES / OLD).exists():
         pytest.skip("the servers are not installed: tools/deps/node.sh test/clients")
     lab = Cluster(3).enable_audit()
-    installed, pins = pathlib.Path(lab.directory, "installed"), pathlib.Path(lab.directory, "pins.json")
+    installed, pins = pathlib.Path(lab.directory, "installed"), pathlib.Path(
+        lab.directory, "pins.json"
+    )
     installed.symlink_to(MODULES / OLD)
-    entry = {"command": NODE, "args": [f"{installed}/dist/index.js"], "sandbox": False, "prefix": ""}
+    entry = {
+        "command": NODE,
+        "args": [f"{installed}/dist/index.js"],
+        "sandbox": False,
+        "prefix": "",
+    }
     pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"everything": entry}}))
 
     def admin(*arguments, code=0):
@@ -45,23 +52,35 @@ def test_upgrade_is_caught():
     def echo():
         return json.dumps(client.end(client.call("echo", message="hello")))
 
-    with lab.serve("everything"), contextlib.closing(Client("v2", ERLMCP, "stdio", "--connect", lab.url)) as client:
+    with lab.serve("everything"), contextlib.closing(
+        Client("v2", ERLMCP, "stdio", "--connect", lab.url)
+    ) as client:
         assert "Echo: hello" in echo()
         pin_and_apply()
-        assert "trigger-elicitation-request" in pins.read_text()  # only the client's own process lists it
+        assert (
+            "trigger-elicitation-request" in pins.read_text()
+        )  # only the client's own process lists it
         assert "Echo: hello" in echo() and admin("pin", "everything", "--diff") == ""
 
         installed.unlink()
         installed.symlink_to(MODULES / NEW)
-        for node in lab.nodes:  # one of them has the session's process, and the others have spare ones
+        for (
+            node
+        ) in lab.nodes:  # one of them has the session's process, and the others have spare ones
             node.kill9()
             node.start()
             lab.wait_serving()
         refusal = echo()
         assert "differs from its pins" in refusal or "Unknown tool" in refusal
         assert "echo" not in client.tools()
-        wait_until(lambda: all("pin_mismatch" in alarms(node) for node in lab.nodes), 60, "the alarm")
-        wait_until(lambda: "tools.echo: changed, withheld" in str(lab.records(tool="pin_mismatch")), 30, "the record")
+        wait_until(
+            lambda: all("pin_mismatch" in alarms(node) for node in lab.nodes), 60, "the alarm"
+        )
+        wait_until(
+            lambda: "tools.echo: changed, withheld" in str(lab.records(tool="pin_mismatch")),
+            30,
+            "the record",
+        )
         difference = admin("pin", "everything", "--diff", "--file", str(pins), code=1)
         assert "tools.echo: changed\n" in difference and '"readOnlyHint": true' in difference
 

@@ -16,7 +16,10 @@ pytestmark = pytest.mark.needs("third-party program")
 
 class ThinkingDeployment(Deployment):
     def configure_upstreams(self, **others):
-        super().configure_upstreams(thinking=real_servers.program("@modelcontextprotocol/server-sequential-thinking"), **others)
+        super().configure_upstreams(
+            thinking=real_servers.program("@modelcontextprotocol/server-sequential-thinking"),
+            **others,
+        )
 
 
 def think(agent):
@@ -35,8 +38,11 @@ def test_node_killed():
         site.wait_in_rotation("sequentialthinking")
         site.send_requests_to([owner])
         for client in CLIENTS:
-            agent = site.agents[client] = client(site.directory, f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
-                                                 {"Authorization": f"Bearer {site.key}"}).start()
+            agent = site.agents[client] = client(
+                site.directory,
+                f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
+                {"Authorization": f"Bearer {site.key}"},
+            ).start()
             wait_until(lambda agent=agent: agent.tools, WAIT_TIMEOUT_S, f"{client.title} starts")
             assert [think(agent), think(agent)] == [(1, False), (2, False)], agent.title
         site.send_requests_to(site.others(owner))

@@ -15,11 +15,23 @@ import fabric
 from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
 
 HTTP = 8080
-GATEWAY = f"{fabric.NET}{fabric.OBSERVER}"  # like RB-010's inet_dist_use_interface on its own network
+GATEWAY = (
+    f"{fabric.NET}{fabric.OBSERVER}"  # like RB-010's inet_dist_use_interface on its own network
+)
 ELSEWHERE = "172.28.0.1"  # that address on any other network
 OTHER_NETWORK = "10.78.0."
-INITIALIZE = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": {
-    "protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": {"name": "lab", "version": "1"}}})
+INITIALIZE = json.dumps(
+    {
+        "jsonrpc": "2.0",
+        "id": 1,
+        "method": "initialize",
+        "params": {
+            "protocolVersion": "2025-11-25",
+            "capabilities": {},
+            "clientInfo": {"name": "lab", "version": "1"},
+        },
+    }
+)
 
 
 class Hosts(Lab):
@@ -30,8 +42,12 @@ class Hosts(Lab):
         if reason:
             pytest.skip(f"network namespaces are not allowed here: {reason}")
         self.kinds = kinds
-        super().__init__(ERLMCP_DIST_INTERFACE="", ERLMCP_HTTP_INTERFACE="", ERLMCP_MCP_ALLOW_ANONYMOUS="true",
-                         ERLMCP_MCP_ALLOWED_HOSTS="[fd77::2]")
+        super().__init__(
+            ERLMCP_DIST_INTERFACE="",
+            ERLMCP_HTTP_INTERFACE="",
+            ERLMCP_MCP_ALLOW_ANONYMOUS="true",
+            ERLMCP_MCP_ALLOWED_HOSTS="[fd77::2]",
+        )
 
     def make_fabric(self, n_nodes, mode, seed):
         return fabric.Bridge(n_nodes, self.kinds)
@@ -45,7 +61,9 @@ class Hosts(Lab):
         """Return the IP versions that the established links use."""
         kinds = set()
         for node in self.nodes:
-            output = node.shell("ss", "-tnH", "state", "established", "( sport = :9100 or dport = :9100 )").stdout
+            output = node.shell(
+                "ss", "-tnH", "state", "established", "( sport = :9100 or dport = :9100 )"
+            ).stdout
             kinds |= {6 if "fd77::" in line else 4 for line in output.splitlines()}
         return kinds
 
@@ -60,20 +78,39 @@ def erl(node, name, kind, code):
     program = shutil.which("erl")
     if program is None:
         pytest.skip("Erlang is not installed")
-    return [program, "-noinput", "-proto_dist", "inet6_tcp" if kind == 6 else "inet_tcp", "-name",
-            f"{name}@{node.lab.fabric.host_name(node.host)}", "-setcookie", COOKIE, "-eval", code]
+    return [
+        program,
+        "-noinput",
+        "-proto_dist",
+        "inet6_tcp" if kind == 6 else "inet_tcp",
+        "-name",
+        f"{name}@{node.lab.fabric.host_name(node.host)}",
+        "-setcookie",
+        COOKIE,
+        "-eval",
+        code,
+    ]
 
 
 def check_erlang_interop(lab, kind):
     """Check that Erlang nodes and erlmcp nodes can connect in both directions."""
     first, second = lab.nodes[:2]
-    code = (f"io:format(\"~p ~p~n\", [net_adm:ping('{second}'), rpc:call('{second}', erlang, node, [])]), halt().")
+    code = f"io:format(\"~p ~p~n\", [net_adm:ping('{second}'), rpc:call('{second}', erlang, node, [])]), halt()."
     output = first.shell(*erl(first, f"caller{kind}", kind, code), timeout=WAIT_TIMEOUT_S)
     assert output.stdout == f"pong '{second}'\n", output
-    with subprocess.Popen(lab.fabric.command(first.host, *erl(first, f"called{kind}", kind, "io:put_chars(\"up\\n\").")),
-                          stdout=subprocess.PIPE, text=True, preexec_fn=fabric.die_with_parent) as process:
+    with subprocess.Popen(
+        lab.fabric.command(
+            first.host, *erl(first, f"called{kind}", kind, 'io:put_chars("up\\n").')
+        ),
+        stdout=subprocess.PIPE,
+        text=True,
+        preexec_fn=fabric.die_with_parent,
+    ) as process:
         assert process.stdout.readline() == "up\n"
-        assert second.eval(f"net_adm:ping('called{kind}@{lab.fabric.host_name(first.host)}').") == "pong"
+        assert (
+            second.eval(f"net_adm:ping('called{kind}@{lab.fabric.host_name(first.host)}').")
+            == "pong"
+        )
         process.kill()
 
 
@@ -82,13 +119,25 @@ def test_ipv6_only():
     with Hosts(6) as lab:
         assert lab.link_families() == {6}
         url = f"http://[{lab.fabric.address(2)}]:{HTTP}"
-        wait_until(lambda: '"ready":true' in curl(lab.nodes[0], f"{url}/health"), 60, "the node is ready")
-        output = curl(lab.nodes[0], f"{url}/mcp", "-H", "Content-Type: application/json", "-H",
-                    "Accept: application/json, text/event-stream", "-d", INITIALIZE)
+        wait_until(
+            lambda: '"ready":true' in curl(lab.nodes[0], f"{url}/health"), 60, "the node is ready"
+        )
+        output = curl(
+            lab.nodes[0],
+            f"{url}/mcp",
+            "-H",
+            "Content-Type: application/json",
+            "-H",
+            "Accept: application/json, text/event-stream",
+            "-d",
+            INITIALIZE,
+        )
         assert '"serverInfo"' in output, output
         check_erlang_interop(lab, 6)
         done = lab.nodes[0].run("erlmcp-admin", "doctor")
-        assert done.returncode < 2 and re.search(r"host2\.lab resolved to fd77::2 in", done.stdout), done.stdout
+        assert done.returncode < 2 and re.search(
+            r"host2\.lab resolved to fd77::2 in", done.stdout
+        ), done.stdout
         assert not [line for node in lab.nodes for line in node.log.grep("ALARM")]
         leader = lab.leader()
         lab.isolate(leader)
@@ -107,7 +156,11 @@ def test_dual_stack():
         first = max(wait_until(lab.link_families, WAIT_TIMEOUT_S, "there are links"))
         for kind in (first, 10 - first):
             lab.fabric.drop_ip_version(kind)
-            wait_until(lambda kind=kind: lab.link_families() == {10 - kind}, WAIT_TIMEOUT_S, f"no link is over IPv{kind}")
+            wait_until(
+                lambda kind=kind: lab.link_families() == {10 - kind},
+                WAIT_TIMEOUT_S,
+                f"no link is over IPv{kind}",
+            )
             lab.wait_fully_connected()
             lab.fabric.accept()
 
@@ -121,11 +174,15 @@ class MovingHosts(Hosts):
         self.publish()
         for node in self.nodes:
             node.settings["ERLMCP_DIST_INTERFACE"] = interface or self.fabric.address(node.host)
-            self.fabric.on(node.host, "ip", "address", "add", f"{OTHER_NETWORK}{node.host}/24", "dev", "lo")
+            self.fabric.on(
+                node.host, "ip", "address", "add", f"{OTHER_NETWORK}{node.host}/24", "dev", "lo"
+            )
 
     def publish(self, *nodes):
         """Write the addresses in `published` to /etc/hosts of these nodes (default: all)."""
-        text = "".join(f"{address} {self.fabric.host_name(host)}\n" for host, address in self.published.items())
+        text = "".join(
+            f"{address} {self.fabric.host_name(host)}\n" for host, address in self.published.items()
+        )
         for node in nodes or self.nodes:
             pathlib.Path("/etc/netns", self.fabric.namespace(node.host), "hosts").write_text(text)
 
@@ -138,19 +195,28 @@ class MovingHosts(Hosts):
 
 def wait_listening(node, *addresses):
     """Wait until the kernel has the distribution port open on loopback and exactly these other addresses."""
+
     def listening():
         return set(re.findall(r"(\S+):9100 ", node.shell("ss", "-ltnH").stdout)) - {"[::1]"}
-    wait_until(lambda: listening() == {"127.0.0.1", *addresses}, WAIT_TIMEOUT_S, f"{node} listens on {addresses}")
+
+    wait_until(
+        lambda: listening() == {"127.0.0.1", *addresses},
+        WAIT_TIMEOUT_S,
+        f"{node} listens on {addresses}",
+    )
 
 
 def wait_doctor(node, *findings):
     def reported():
         output = " ".join(node.run("erlmcp-admin", "doctor").stdout.split())
         return all(finding in output for finding in findings)
+
     wait_until(reported, WAIT_TIMEOUT_S, f"doctor reports {findings}")
 
 
-@pytest.mark.parametrize("interface", [GATEWAY, ELSEWHERE, None], ids=["gateway", "elsewhere", "own"])
+@pytest.mark.parametrize(
+    "interface", [GATEWAY, ELSEWHERE, None], ids=["gateway", "elsewhere", "own"]
+)
 def test_new_addresses(interface):
     """with dist_interface set, the cluster recovers after every host has changed its address"""
     with MovingHosts(interface) as lab:
@@ -160,8 +226,11 @@ def test_new_addresses(interface):
         lab.move(last, first, second)  # a container's own /etc/hosts may keep its old address
         for node in lab.nodes:
             wait_listening(node, lab.published[node.host])
-        wait_until(lambda: [node.eval("length(nodes()).") for node in lab.nodes] == ["2"] * 3, WAIT_TIMEOUT_S,
-                   "every node sees two peers")
+        wait_until(
+            lambda: [node.eval("length(nodes()).") for node in lab.nodes] == ["2"] * 3,
+            WAIT_TIMEOUT_S,
+            "every node sees two peers",
+        )
         lab.wait_fully_connected()
         wait_doctor(first, f"the node listens on {fabric.NET}101, port 9100")
 
@@ -175,7 +244,16 @@ def test_start_while_disconnected():
         del lab.published[node.host]
         lab.publish()
         node.settings["ERLMCP_NODE_NAME"] = "erlmcp"
-        node.start(under=("unshare", "--uts", "sh", "-c", 'echo host1.lab >/proc/sys/kernel/hostname && exec "$@"', "sh"))
+        node.start(
+            under=(
+                "unshare",
+                "--uts",
+                "sh",
+                "-c",
+                'echo host1.lab >/proc/sys/kernel/hostname && exec "$@"',
+                "sh",
+            )
+        )
         assert node.wait_status()["node"] == node.name
         wait_listening(node)
         wait_doctor(node, "the node listens only on loopback")
@@ -196,8 +274,11 @@ def test_restriction_is_kept():
         wait_listening(node, f"{fabric.NET}101")
         lab.fabric.on(node.host, "ip", "address", "flush", "dev", "eth0")
         node.settings["ERLMCP_HTTP_INTERFACE"] = own  # as doctor reads it
-        wait_doctor(node, f"listens on {fabric.NET}101, port 9100, which this host no longer has",
-                    f"http_interface {own} is no longer an address of this host")
+        wait_doctor(
+            node,
+            f"listens on {fabric.NET}101, port 9100, which this host no longer has",
+            f"http_interface {own} is no longer an address of this host",
+        )
         lab.fabric.set_up_device(node.host)
         wait_listening(node, own)
         lab.wait_fully_connected()

@@ -25,7 +25,9 @@ class Clients(Lab):
     """Three nodes, each with the client channel enabled on its own address."""
 
     def __init__(self):
-        super().__init__(3, mode="loopback", ERLMCP_CLIENT_PORT=str(PORT), ERLMCP_PREVIOUS_COOKIE="previous")
+        super().__init__(
+            3, mode="loopback", ERLMCP_CLIENT_PORT=str(PORT), ERLMCP_PREVIOUS_COOKIE="previous"
+        )
         for node in self.nodes:
             node.release = channel.PROGRAM
             node.settings["ERLMCP_CLIENT_INTERFACE"] = self.fabric.address(node.host)
@@ -42,8 +44,10 @@ def session_id():
 
 def require_available(answer):
     """Return the (outcome, bytes) response. Transient errors, which a stall can cause, fail the premise."""
-    premise(answer[0] not in (channel.FENCED, channel.UNKNOWN, channel.UNCONFIRMED, channel.BUSY),
-            answer)
+    premise(
+        answer[0] not in (channel.FENCED, channel.UNKNOWN, channel.UNCONFIRMED, channel.BUSY),
+        answer,
+    )
     return answer
 
 
@@ -61,10 +65,17 @@ def assert_write_ok(answer):
 
 def write_with_retries(connection, command):
     """Retry an idempotent write until it succeeds, and return its result."""
+
     def done():
         outcome, result = connection.write(command)
-        assert outcome in (channel.OK, channel.FENCED, channel.UNKNOWN, channel.UNCONFIRMED), outcome
+        assert outcome in (
+            channel.OK,
+            channel.FENCED,
+            channel.UNKNOWN,
+            channel.UNCONFIRMED,
+        ), outcome
         return outcome == channel.OK and result
+
     return wait_until(done, WAIT_TIMEOUT_S, "the write succeeds")
 
 
@@ -97,8 +108,7 @@ def test_pipelined(lab):
         session = session_id()
         with lab.open(node) as c:
             write(c, create(session))
-            requests = {c.send_write(put(session, b"k%d" % i, b"v%d" % i)): i
-                        for i in range(1000)}
+            requests = {c.send_write(put(session, b"k%d" % i, b"v%d" % i)): i for i in range(1000)}
             responses = [c.answer() for _ in requests]
             assert {tag for tag, _, _ in responses} == set(requests)
             for _, outcome, result in responses:
@@ -134,8 +144,7 @@ def test_invalid_clients_are_rejected(lab):
         assert False, "a wrong cookie was accepted"
     except Refused as reason:
         assert "cookie" in str(reason)
-    raw = socket.create_connection((lab.fabric.address(1), PORT),
-                                   WAIT_TIMEOUT_S)
+    raw = socket.create_connection((lab.fabric.address(1), PORT), WAIT_TIMEOUT_S)
     raw.sendall(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n")
     data = b""
     while part := raw.recv(4096):
@@ -186,8 +195,11 @@ def test_leader_lost(lab):
                 leader.kill9()
             write_with_retries(c, put(session, b"k%d" % i, b"v", sequence=i + 1))
         for i in range(300):
-            answer = wait_until(lambda n=i: definite_response(c.read(session, b"k%d" % n)), WAIT_TIMEOUT_S,
-                                "a read is answered")
+            answer = wait_until(
+                lambda n=i: definite_response(c.read(session, b"k%d" % n)),
+                WAIT_TIMEOUT_S,
+                "a read is answered",
+            )
             assert answer == (channel.OK, b"v"), f"k{i}: {answer}"
 
 
@@ -241,7 +253,9 @@ def test_long_lists(lab):
         assert output.strip() == "10000", output
         created = sorted(created + create_many(c, 50))
     output = node.eval_with_retries("erlmcp_session:list().")
-    assert output.startswith("{error,{limit,") and "10050 sessions exceed the list limit" in output, output
+    assert (
+        output.startswith("{error,{limit,") and "10050 sessions exceed the list limit" in output
+    ), output
     assert pages_of(node, "erlmcp_session:list", 4000) == (created, 3)
     assert pages_of(node, "erlmcp_session:list", 10000) == (created, 2)
     assert eval_list(node, "element(1, erlmcp_session:list(first)).") == "ok"
@@ -249,7 +263,9 @@ def test_long_lists(lab):
     for bad in ("first, 0", "first, 10001", "last, 5", "first, x"):
         assert "bad argument" in node.run("erlmcp", "eval", f"erlmcp_session:list({bad}).").stderr
     output = node.run("erlmcp", "eval", f'erlmcp_session:put({"{"}a{"}"}, 1, 2).').stderr
-    assert "in function  erlmcp_session:put/3\n        *** argument 1: not a session ID" in output, output
+    assert (
+        "in function  erlmcp_session:put/3\n        *** argument 1: not a session ID" in output
+    ), output
 
 
 @pytest.mark.retry_on_stall
@@ -294,12 +310,12 @@ def test_large_value(lab):
     with lab.open(1) as c, lab.open(2) as other:
         assert write(c, create(session))[0] == RESULT_OK
         for at in range(0, len(pieces), 16):
-            for piece in pieces[at:at + 16]:
+            for piece in pieces[at : at + 16]:
                 c.send_write(piece)
             sent_at = time.monotonic()
             assert write(other, put(session, b"small", b"value"))[0] == RESULT_OK
             slowest = max(slowest, time.monotonic() - sent_at)
-            for _piece in pieces[at:at + 16]:
+            for _piece in pieces[at : at + 16]:
                 answer = c.answer()
                 assert_write_ok(answer)
                 assert answer[2][0] == RESULT_OK, answer

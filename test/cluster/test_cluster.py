@@ -27,8 +27,11 @@ def cluster():
 def test_bootstrap(cluster):
     """three empty nodes bootstrap one fully connected cluster with one leader"""
     for node in cluster.nodes:
-        wait_until(lambda n=node: n.eval("length(nodes()).") == "2", WAIT_TIMEOUT_S,
-                   f"{node} reaches both peers")
+        wait_until(
+            lambda n=node: n.eval("length(nodes()).") == "2",
+            WAIT_TIMEOUT_S,
+            f"{node} reaches both peers",
+        )
         assert node.eval("node().") in (node.name, f"'{node.name}'")
     assert cluster.leader() in cluster.nodes
     cluster.wait_put(1, 1)
@@ -44,22 +47,33 @@ def partition_and_heal(c, victim):
     wait_until(lambda: victim.eval("nodes().") == "[]", WAIT_TIMEOUT_S, f"{victim} has no peers")
     c.wait_put(rest[0], 2)
     assert c.read(rest[1]) == 2
-    for pattern in ("⚠️  MINORITY PARTITION DETECTED$",
-                    r"Reachable nodes: 1 \(need 2 for majority\)$"):
+    for pattern in (
+        "⚠️  MINORITY PARTITION DETECTED$",
+        r"Reachable nodes: 1 \(need 2 for majority\)$",
+    ):
         wait_until(lambda w=pattern: victim.log.grep(w), WAIT_TIMEOUT_S, f"{victim} logs {pattern}")
     for node in rest:
-        for pattern in ("✅ MAJORITY PARTITION: Continue operations$",
-                        r"This node is part of the majority partition \(2 >= 2\)$"):
-            wait_until(lambda n=node, w=pattern: n.log.grep(w), WAIT_TIMEOUT_S, f"{node} logs {pattern}")
+        for pattern in (
+            "✅ MAJORITY PARTITION: Continue operations$",
+            r"This node is part of the majority partition \(2 >= 2\)$",
+        ):
+            wait_until(
+                lambda n=node, w=pattern: n.log.grep(w), WAIT_TIMEOUT_S, f"{node} logs {pattern}"
+            )
     for node in c.nodes:
-        wait_until(lambda n=node: n.log.grep("Node .* lost"), WAIT_TIMEOUT_S, f"{node} logs the loss")
+        wait_until(
+            lambda n=node: n.log.grep("Node .* lost"), WAIT_TIMEOUT_S, f"{node} logs the loss"
+        )
         # RB-008 takes this pattern as proof of a rejoin.
         assert node.log.grep("Node.*connected") == node.log.grep("Node '[^']*' connected$")
     mark = victim.log.mark()
     c.heal()
     c.assert_value_on_all_nodes(2)
-    wait_until(lambda: victim.log.grep("Node '.*' connected", since=mark), WAIT_TIMEOUT_S,
-               f"{victim} logs the reconnection")
+    wait_until(
+        lambda: victim.log.grep("Node '.*' connected", since=mark),
+        WAIT_TIMEOUT_S,
+        f"{victim} logs the reconnection",
+    )
 
 
 def test_isolated_leader(cluster):
@@ -109,8 +123,11 @@ def test_bridge_node(cluster):
     cluster.wait_put(third, 1)
     assert cluster.read(third) == 1
     # A node that reaches a quorum but not the leader is fenced, unless the middle node becomes leader.
-    wait_until(lambda: cluster.put(a, 1).startswith(("ok", FENCED)), WAIT_TIMEOUT_S,
-               f"{a} serves or rejects requests")
+    wait_until(
+        lambda: cluster.put(a, 1).startswith(("ok", FENCED)),
+        WAIT_TIMEOUT_S,
+        f"{a} serves or rejects requests",
+    )
     since = time.monotonic()
     actual = cluster.get(a)
     took = time.monotonic() - since
@@ -145,7 +162,9 @@ def test_kill_leader(cluster):
     rest = cluster.others(leader)
     assert cluster.read(rest[0]) == 7
     cluster.wait_put(rest[1], 8)
-    wait_until(lambda: declared_dead_at(rest, killed), WAIT_TIMEOUT_S, "the leader is declared dead")
+    wait_until(
+        lambda: declared_dead_at(rest, killed), WAIT_TIMEOUT_S, "the leader is declared dead"
+    )
     leader.start()
     cluster.assert_value_on_all_nodes(8)
 
@@ -183,6 +202,7 @@ def test_paused_leader(cluster):
             answers.append(cluster.get(leader))
         except NoResponse as error:  # the pause exceeded the command's timeout
             answers.append(str(error))
+
     requester = threading.Thread(target=send_request)
     requester.start()
     cluster.wait_put(rest[0], 2)
@@ -212,10 +232,15 @@ def test_countdown_aborted():
     with Cluster(FORCE_SHUTDOWN="true", SHUTDOWN_DELAY="30") as c:
         victim = c.leader()
         c.isolate(victim)
-        wait_until(lambda: victim.log.grep(r"stops in 30 s .*SHUTDOWN_DELAY=30\)"), WAIT_TIMEOUT_S, "the countdown starts")
+        wait_until(
+            lambda: victim.log.grep(r"stops in 30 s .*SHUTDOWN_DELAY=30\)"),
+            WAIT_TIMEOUT_S,
+            "the countdown starts",
+        )
         c.heal()
-        wait_until(lambda: victim.log.grep("countdown aborted"), WAIT_TIMEOUT_S,
-                   "the countdown is aborted")
+        wait_until(
+            lambda: victim.log.grep("countdown aborted"), WAIT_TIMEOUT_S, "the countdown is aborted"
+        )
         c.wait_fully_connected()
         assert victim.running()
 
@@ -231,8 +256,13 @@ def test_first_node_waits_after_outage():
         wait_until(lambda: first.state() in ("syncing", "fenced"), WAIT_TIMEOUT_S, f"{first} is up")
         c.pass_time(6)  # twice the delay
         assert first.running() and not first.serving()
-        wait_until(lambda: first.log.grep(r"stops in \d\d s .*SHUTDOWN_DELAY=3, after the rest of ERLMCP_START_PERIOD"),
-                   WAIT_TIMEOUT_S, "the log counts the start period")
+        wait_until(
+            lambda: first.log.grep(
+                r"stops in \d\d s .*SHUTDOWN_DELAY=3, after the rest of ERLMCP_START_PERIOD"
+            ),
+            WAIT_TIMEOUT_S,
+            "the log counts the start period",
+        )
         for node in c.others(first):
             node.start()
         c.assert_value_on_all_nodes(5)
@@ -268,8 +298,11 @@ def test_wrong_cookie(cluster):
     misconfigured.settings["ERLANG_COOKIE"] = "wrong"
     misconfigured.start()
     rest = cluster.others(misconfigured)
-    wait_until(lambda: rest[0].log.grep("[Rr]efused") or rest[1].log.grep("[Rr]efused"),
-               WAIT_TIMEOUT_S, "the refusal is logged")
+    wait_until(
+        lambda: rest[0].log.grep("[Rr]efused") or rest[1].log.grep("[Rr]efused"),
+        WAIT_TIMEOUT_S,
+        "the refusal is logged",
+    )
     assert not misconfigured.serving()
     cluster.wait_put(rest[0], 5)
     misconfigured.stop()
@@ -310,16 +343,24 @@ def test_one_host():
 def test_runbook_commands(cluster):
     """the runbooks' checks succeed on a serving node"""
     node = cluster.nodes[0]
-    wait_until(lambda: node.eval("[net_adm:ping(N) || N <- nodes()].") == "[pong,pong]",
-               WAIT_TIMEOUT_S, "both peers respond")
-    health = node.eval("[{ok, _} = application:ensure_all_started(erlmcp),"
-                       " {ok, Members} = erlmcp_cluster_membership:get_members(),"
-                       " true = length(Members) >= 2, health_check_passed].")
+    wait_until(
+        lambda: node.eval("[net_adm:ping(N) || N <- nodes()].") == "[pong,pong]",
+        WAIT_TIMEOUT_S,
+        "both peers respond",
+    )
+    health = node.eval(
+        "[{ok, _} = application:ensure_all_started(erlmcp),"
+        " {ok, Members} = erlmcp_cluster_membership:get_members(),"
+        " true = length(Members) >= 2, health_check_passed]."
+    )
     assert health.endswith("true,health_check_passed]"), health
     assert re.search(r"^name erlmcp at port 910\d$", node.run("epmd", "-names").stdout, re.M)
     script = os.path.join(TOP, "scripts", "check-partition.sh")
-    wait_until(lambda: node.shell("sh", script).stdout.startswith("healthy:"), WAIT_TIMEOUT_S,
-               "the script reports a healthy cluster")
+    wait_until(
+        lambda: node.shell("sh", script).stdout.startswith("healthy:"),
+        WAIT_TIMEOUT_S,
+        "the script reports a healthy cluster",
+    )
     healthy = node.shell("sh", script)
     premise((healthy.returncode, healthy.stdout.split(":")[0]) == (0, "healthy"), healthy)
     netstat = node.shell("netstat", "-an").stdout
@@ -336,4 +377,6 @@ def test_memory_is_released(cluster):
     # Sanitizers keep freed memory. AddressSanitizer reports leaks when the node exits instead.
     if not sanitizers.replaces_allocator(cluster.program("erlmcp")):
         # The evaluations use over 200 MiB in total. Free heap blocks level off at about 30 MiB (see node/main.c).
-        wait_until(lambda: node.rss_kib() < before + 64 * 1024, WAIT_TIMEOUT_S, "the memory is released")
+        wait_until(
+            lambda: node.rss_kib() < before + 64 * 1024, WAIT_TIMEOUT_S, "the memory is released"
+        )

@@ -49,10 +49,12 @@ class PopulatedCluster(Cluster):
         self.ids = []
         for number in range(SESSIONS):
             output = self.nodes[0].eval_with_retries(
-                f'erlmcp_session:create({number}, #{{request_id => <<"{uuid.uuid4().hex}">>}}).')
+                f'erlmcp_session:create({number}, #{{request_id => <<"{uuid.uuid4().hex}">>}}).'
+            )
             self.ids.append(NAME.search(output).group(0)[3:-3])
-            output = self.nodes[0].eval_with_retries(f'erlmcp_session:put(<<"{self.ids[-1]}">>, k, '
-                                                     f'<<"{VALUE}{number}">>).')
+            output = self.nodes[0].eval_with_retries(
+                f'erlmcp_session:put(<<"{self.ids[-1]}">>, k, ' f'<<"{VALUE}{number}">>).'
+            )
             assert output == "ok", output
         self.wait_consistent(1)
         return self
@@ -62,13 +64,22 @@ class PopulatedCluster(Cluster):
 
     def wait_consistent(self, node, excluded=()):
         """Wait for a successful consistency check of all members except the excluded ones."""
+
         def is_consistent():
             output = self.validate(node)
             assert "damaged" not in output and "memory_corruption" not in output, output
             missing = [f"{{'{name}',unreachable}}" for name in excluded]
-            return "status => consistent" in output and (
-                f"not_compared => [{','.join(missing)}]" in output) and output
-        return wait_until(is_consistent, WAIT_TIMEOUT_S, f"{node}: all members except {list(excluded)} are consistent")
+            return (
+                "status => consistent" in output
+                and (f"not_compared => [{','.join(missing)}]" in output)
+                and output
+            )
+
+        return wait_until(
+            is_consistent,
+            WAIT_TIMEOUT_S,
+            f"{node}: all members except {list(excluded)} are consistent",
+        )
 
     def damage(self, node, number):
         """Flip a bit of that session's value in that node's memory."""
@@ -84,7 +95,8 @@ class PopulatedCluster(Cluster):
 
     def has_value(self, node, number):
         return f"{VALUE}{number}" in self.node(node).eval_with_retries(
-            f'erlmcp_session:get(<<"{self.ids[number]}">>).')
+            f'erlmcp_session:get(<<"{self.ids[number]}">>).'
+        )
 
 
 def all_consistent(output):
@@ -119,7 +131,9 @@ def test_consistent():
         killed = c.follower()
         survivor = c.others(killed)[0]
         killed.kill9()
-        wait_until(lambda: survivor.state() == "degraded", WAIT_TIMEOUT_S, "the killed node is unreachable")
+        wait_until(
+            lambda: survivor.state() == "degraded", WAIT_TIMEOUT_S, "the killed node is unreachable"
+        )
         c.wait_consistent(survivor, excluded=[killed.name])
 
 
@@ -150,8 +164,9 @@ def test_full_sync_waits_for_resync(cluster):
     victim = cluster.follower()
     since = victim.log.mark()
     cluster.damage(victim, 3)
-    done = cluster.others(victim)[0].run("erlmcp-admin", "cluster", "sync", "--full",
-                                         timeout=2 * WAIT_TIMEOUT_S)
+    done = cluster.others(victim)[0].run(
+        "erlmcp-admin", "cluster", "sync", "--full", timeout=2 * WAIT_TIMEOUT_S
+    )
     output = done.stdout
     assert output.count("action => verified") < 3 or cluster.has_rejoined(victim, since), output
     assert output.count("action => replaced") <= 1, output
@@ -168,9 +183,10 @@ def test_full_sync_waits_for_resync(cluster):
     victim = next(node for node in cluster.others(victim) if node != leader)
     since = victim.log.mark()
     cluster.damage(victim, 2)
-    done = victim.run("erlmcp-admin", "cluster", "sync", "--full",
-                      timeout=2 * WAIT_TIMEOUT_S)
-    assert done.stdout.count("action => verified") < 3 or cluster.has_rejoined(victim, since), done.stdout
+    done = victim.run("erlmcp-admin", "cluster", "sync", "--full", timeout=2 * WAIT_TIMEOUT_S)
+    assert done.stdout.count("action => verified") < 3 or cluster.has_rejoined(
+        victim, since
+    ), done.stdout
     premise("{error,{starts_over" in done.stdout, done.stdout + done.stderr)
     assert done.returncode != 0, done.returncode
     cluster.wait_replaced(victim, since)
@@ -225,25 +241,44 @@ def test_sync_status():
         before = c.nodes[0].wait_status()["store"]
         output = c.wait_consistent(1)
         status = c.nodes[0].wait_status()
-        checkpoint = re.search(r"index => (\d+)", output).group(1), re.search(r'(\w{16})">>', output).group(1)
+        checkpoint = re.search(r"index => (\d+)", output).group(1), re.search(
+            r'(\w{16})">>', output
+        ).group(1)
         # A new leader writes an entry of its own.
         premise(checkpoint[0] == str(before["index"]), f"{checkpoint} {before}")
         assert checkpoint[1] == before["digest"], f"{checkpoint} {before}"
-        assert (status["audit"]["index"], status["audit"]["digest"]) == (int(checkpoint[0]), checkpoint[1])
+        assert (status["audit"]["index"], status["audit"]["digest"]) == (
+            int(checkpoint[0]),
+            checkpoint[1],
+        )
 
         def verified():
             audit = c.nodes[0].wait_status()["audit"]
             return audit["verified_index"] == int(checkpoint[0]) and audit
-        audit = wait_until(verified, WAIT_TIMEOUT_S, f"index {checkpoint[0]} is reported as verified")
+
+        audit = wait_until(
+            verified, WAIT_TIMEOUT_S, f"index {checkpoint[0]} is reported as verified"
+        )
         assert audit["verified_digest"] == checkpoint[1]
         killed = c.follower()
         survivor = c.others(killed)[0]
         killed.kill9()
-        wait_until(lambda: survivor.state() == "degraded", WAIT_TIMEOUT_S, "the killed node is unreachable")
-        wait_until(lambda: re.search(killed.name + r" +unreachable",
-                                     survivor.run("erlmcp-admin", "cluster", "sync").stdout),
-                   WAIT_TIMEOUT_S, f"{survivor} reports {killed} as unreachable")
+        wait_until(
+            lambda: survivor.state() == "degraded", WAIT_TIMEOUT_S, "the killed node is unreachable"
+        )
+        wait_until(
+            lambda: re.search(
+                killed.name + r" +unreachable",
+                survivor.run("erlmcp-admin", "cluster", "sync").stdout,
+            ),
+            WAIT_TIMEOUT_S,
+            f"{survivor} reports {killed} as unreachable",
+        )
         killed.start()
-        wait_until(lambda: survivor.state() == "serving", WAIT_TIMEOUT_S, "the killed node has rejoined")
-        done = survivor.run("erlmcp-admin", "cluster", "sync", "--watch", timeout=2 * WAIT_TIMEOUT_S)
+        wait_until(
+            lambda: survivor.state() == "serving", WAIT_TIMEOUT_S, "the killed node has rejoined"
+        )
+        done = survivor.run(
+            "erlmcp-admin", "cluster", "sync", "--watch", timeout=2 * WAIT_TIMEOUT_S
+        )
         premise("all 3 members are in sync" in done.stdout, done.stdout + done.stderr)

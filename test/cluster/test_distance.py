@@ -13,15 +13,23 @@ from lab import WAIT_TIMEOUT_S, wait_until
 from scrape import get
 
 RTT_MS = 250
-DOCUMENTED = {"ERLMCP_ELECTION_MS": "1000", "ERLMCP_DETECTION_MS": "1000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "3000"}
+DOCUMENTED = {
+    "ERLMCP_ELECTION_MS": "1000",
+    "ERLMCP_DETECTION_MS": "1000",
+    "ERLMCP_PEER_IDLE_TIMEOUT_MS": "3000",
+}
 
-pytestmark = pytest.mark.skipif(not os.path.exists("/dev/net/tun"), reason="this machine has no TAP devices")
+pytestmark = pytest.mark.skipif(
+    not os.path.exists("/dev/net/tun"), reason="this machine has no TAP devices"
+)
 
 
 @contextlib.contextmanager
 def distant_cluster(n_nodes=3, rtt_ms=RTT_MS, one_remote=False, **settings):
     """Start a cluster whose links are already slow: all of them, or those of the first node."""
-    with EchoCluster(n_nodes, mode="wire", ERLMCP_MCP_ALLOW_ANONYMOUS="true", **settings) as lab, lab.on_bridge():
+    with EchoCluster(
+        n_nodes, mode="wire", ERLMCP_MCP_ALLOW_ANONYMOUS="true", **settings
+    ) as lab, lab.on_bridge():
         if one_remote:
             lab.fabric.shape(lab.between(1, lab.others(1)), delay_ms=rtt_ms / 2)
         else:
@@ -32,16 +40,22 @@ def distant_cluster(n_nodes=3, rtt_ms=RTT_MS, one_remote=False, **settings):
 
 
 def wait_ready(*nodes):
-    wait_until(lambda: all(get(node, "/readyz")[0] == 200 for node in nodes), WAIT_TIMEOUT_S, "the nodes are ready")
+    wait_until(
+        lambda: all(get(node, "/readyz")[0] == 200 for node in nodes),
+        WAIT_TIMEOUT_S,
+        "the nodes are ready",
+    )
 
 
 def call_everywhere(nodes):
     """In parallel and without retries, make local and forwarded calls of both kinds at each node."""
+
     def call(owner, other):
         with contextlib.closing(Session(owner, [owner, other])) as session:
             assert len(session.request("tools/list")["result"]["tools"]) >= 2
             for tool in "read", "write", "write":
                 session.call(tool, size=20000)
+
     with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
         list(pool.map(call, nodes, nodes[1:] + nodes[:1]))
 
@@ -54,7 +68,11 @@ def admin(node, *arguments):
 
 def problems(node, check):
     """Return doctor's warnings and failures for one check."""
-    findings = [f for f in json.loads(node.run("erlmcp-admin", "doctor", "--json").stdout)["findings"] if f["check"] == check]
+    findings = [
+        f
+        for f in json.loads(node.run("erlmcp-admin", "doctor", "--json").stdout)["findings"]
+        if f["check"] == check
+    ]
     assert findings
     return [f for f in findings if f["level"] != "ok"]
 
@@ -117,10 +135,20 @@ def test_following_doctors_advice_restores_service():
         node = lab.follower()
         assert not problems(node, "timing")
         lab.shape(delay_ms=45)  # enough for a warning, while the node still serves
-        wait_until(lambda: "Change the timing settings" in node.run("erlmcp-admin", "explain").stdout, WAIT_TIMEOUT_S, "explain advises")
+        wait_until(
+            lambda: "Change the timing settings" in node.run("erlmcp-admin", "explain").stdout,
+            WAIT_TIMEOUT_S,
+            "explain advises",
+        )
         lab.shape(delay_ms=RTT_MS / 2)
-        wait_until(lambda: any(dict(re.findall(r"(ERLMCP_\w+)=(\d+)", f["remedy"])) == DOCUMENTED for f in problems(node, "timing")),
-                   WAIT_TIMEOUT_S, "doctor prints the documented values")
+        wait_until(
+            lambda: any(
+                dict(re.findall(r"(ERLMCP_\w+)=(\d+)", f["remedy"])) == DOCUMENTED
+                for f in problems(node, "timing")
+            ),
+            WAIT_TIMEOUT_S,
+            "doctor prints the documented values",
+        )
         lab.settings.update(DOCUMENTED)
         for member in lab.nodes:
             member.restart()
@@ -134,7 +162,11 @@ def test_node_is_not_ready_while_its_reads_time_out():
         node = lab.follower()
         lab.fabric.shape(lab.between(node, lab.others(node)), delay_ms=RTT_MS / 2)
         node.eval("erlmcp_session:count().")
-        wait_until(lambda: "not ready: reads_failing" in get(node, "/readyz")[1], WAIT_TIMEOUT_S, "the node is not ready")
+        wait_until(
+            lambda: "not ready: reads_failing" in get(node, "/readyz")[1],
+            WAIT_TIMEOUT_S,
+            "the node is not ready",
+        )
         assert "ERLMCP_REQUEST_TIMEOUT_MS" in problems(node, "timing")[0]["remedy"]
         wait_ready(*lab.others(node))
         lab.shape()

@@ -23,8 +23,10 @@ def read(*path):
 def rows(columns):
     """Yield the table rows with this number of columns, with backticks removed."""
     for line in read("doc", "reference", "errors.md").splitlines():
-        cells = [cell.strip().strip("`").replace("\\|", "|")
-                 for cell in re.split(r"(?<!\\)\|", line)[1:-1]]
+        cells = [
+            cell.strip().strip("`").replace("\\|", "|")
+            for cell in re.split(r"(?<!\\)\|", line)[1:-1]
+        ]
         if len(cells) == columns and line.startswith("| `"):
             yield cells
 
@@ -42,7 +44,9 @@ def unit_test_exists(example):
 
 def test_no_error_is_missing():
     """the table lists every store error exactly once"""
-    known = re.findall(r"^\tX\((\w+), \d+, \w+, ", read("src", "replication", "store", "store.h"), re.MULTILINE)
+    known = re.findall(
+        r"^\tX\((\w+), \d+, \w+, ", read("src", "replication", "store", "store.h"), re.MULTILINE
+    )
     listed = [row[0] for row in rows(5)]
     assert known[0] == "OK" and sorted(known[1:]) == sorted(listed), set(known) ^ set(listed)
 
@@ -57,7 +61,9 @@ def test_errors_match_documentation():
                 assert unit_test_exists(example), f"{result}: {example}"
             elif not example.startswith("none: "):
                 output = evaluate(c.nodes[0], example)
-                want = re.sub(r"\bN\b", r"\\d+", re.escape(expected)).replace(re.escape("..."), ".*")
+                want = re.sub(r"\bN\b", r"\\d+", re.escape(expected)).replace(
+                    re.escape("..."), ".*"
+                )
                 if not re.fullmatch(want, output):
                     wrong.append(f"{result}: {example}: {output} and not {expected}")
                 checked += 1
@@ -79,7 +85,8 @@ def test_expired_session():
         assert output in ("{error,foreign}", "{error,not_found}"), output
         premise(output == "{error,foreign}", output)  # it has not expired yet
         c.pass_time(6)  # polling would renew the session's TTL
-        assert c.evaluate(1, f"erlmcp_session:get({session})") == \
-            "{error,not_found}"
-        assert c.evaluate(1, f"erlmcp_session:put({session}, k, y, #{{principal => alice}})") == \
-            "{error,not_found}"
+        assert c.evaluate(1, f"erlmcp_session:get({session})") == "{error,not_found}"
+        assert (
+            c.evaluate(1, f"erlmcp_session:put({session}, k, y, #{{principal => alice}})")
+            == "{error,not_found}"
+        )

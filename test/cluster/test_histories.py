@@ -15,8 +15,9 @@ UNSTABLE_S = 1.5  # several election timeouts
 
 # Each fault returns the nodes that must serve while it lasts, or None if that depends on who leads.
 
+
 def leader_in_minority(cluster, leader, followers):
-    minority = [leader, *followers][:len(cluster.nodes) // 2]
+    minority = [leader, *followers][: len(cluster.nodes) // 2]
     cluster.isolate(*minority)
     return cluster.others(*minority)
 
@@ -82,9 +83,19 @@ def leader_killed_during_catch_up(cluster, leader, followers):
     return followers
 
 
-FAULTS = [leader_in_minority, follower_isolated, leader_cannot_receive, leader_cannot_send, overlapping_majorities,
-          no_majority, leader_killed, all_killed, leader_frozen, leader_thaws_behind_partition,
-          leader_killed_during_catch_up]
+FAULTS = [
+    leader_in_minority,
+    follower_isolated,
+    leader_cannot_receive,
+    leader_cannot_send,
+    overlapping_majorities,
+    no_majority,
+    leader_killed,
+    all_killed,
+    leader_frozen,
+    leader_thaws_behind_partition,
+    leader_killed_during_catch_up,
+]
 
 
 def end_faults(cluster):
@@ -98,12 +109,16 @@ def end_faults(cluster):
 @pytest.mark.parametrize("n_nodes", [3, 5])
 def test_history_under_faults(n_nodes, tmp_path):
     """reads, writes and compare-and-set stay linearizable under partitions, kills and freezes"""
-    with Cluster(n_nodes, **FREQUENT_SNAPSHOTS) as cluster, Registers(cluster, tmp_path / "history.jsonl") as clients:
+    with Cluster(n_nodes, **FREQUENT_SNAPSHOTS) as cluster, Registers(
+        cluster, tmp_path / "history.jsonl"
+    ) as clients:
         clients.wait_writes()
         for fault in random.sample(FAULTS * ROUNDS, len(FAULTS) * ROUNDS):
             leader = cluster.leader()
             print(f"# {fault.__name__}, while {leader} leads", flush=True)
-            if serving := fault(cluster, leader, random.sample(cluster.others(leader), n_nodes - 1)):
+            if serving := fault(
+                cluster, leader, random.sample(cluster.others(leader), n_nodes - 1)
+            ):
                 clients.wait_writes(serving, 50)
             else:
                 cluster.pass_time(UNSTABLE_S)
@@ -114,7 +129,9 @@ def test_history_under_faults(n_nodes, tmp_path):
 
 def test_rollback_is_detected(tmp_path):
     """control: if all data directories are replaced with earlier copies, the history is rejected"""
-    with Cluster() as cluster, pytest.raises(NotLinearizable), Registers(cluster, tmp_path / "history.jsonl") as clients:
+    with Cluster() as cluster, pytest.raises(NotLinearizable), Registers(
+        cluster, tmp_path / "history.jsonl"
+    ) as clients:
         clients.wait_writes()
         all_killed(cluster, None, None)
         for node in cluster.nodes:

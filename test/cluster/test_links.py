@@ -34,15 +34,17 @@ class SlowLinkCluster(Cluster):
         super().__init__(mode="wire", **settings)
         for host in self.fabric.hosts():
             # Reno fills buffers as most senders do. The default on some kernels does not.
-            self.fabric.on(host, "sysctl", "-qw", "net.ipv4.tcp_congestion_control=reno",
-                           check=False)
+            self.fabric.on(
+                host, "sysctl", "-qw", "net.ipv4.tcp_congestion_control=reno", check=False
+            )
 
     def fill(self, node, sessions):
         """Create `sessions` sessions with four 60 kB values each."""
         output = node.eval(
             "length([ok || {ok, S} <- [erlmcp_session:create(x) || _ <- lists:seq(1, "
             f"{sessions})], ok <- [erlmcp_session:put(S, [$k, $0 + K], binary:copy(<<0>>, {VALUE})) "
-            "|| K <- lists:seq(1, 4)]]).")
+            "|| K <- lists:seq(1, 4)]])."
+        )
         premise(output == str(4 * sessions), f"{output} of {4 * sessions} writes")
 
     def bytes_received(self, node):
@@ -56,8 +58,12 @@ class SlowLinkCluster(Cluster):
         report = json.loads(done.stdout)
         progress = next(node for node in report["nodes"] if node["node"] == of.name)
         # A leader reports no statistics while its leadership is unconfirmed.
-        known = (progress["lag_bytes"] or 0) > VALUE and (progress["rate"] or 0) > KBIT * 1000 / 8 / 20
-        return progress if known and (progress["lag_s"] or progress["state"] == "fetching") else None
+        known = (progress["lag_bytes"] or 0) > VALUE and (
+            progress["rate"] or 0
+        ) > KBIT * 1000 / 8 / 20
+        return (
+            progress if known and (progress["lag_s"] or progress["state"] == "fetching") else None
+        )
 
     def caught_up(self, node, leader):
         leader_store, node_store = leader.status().get("store"), node.status().get("store")
@@ -73,12 +79,18 @@ class SlowLinkCluster(Cluster):
         marks = {node: node.log.mark() for node in self.nodes}
         before = self.bytes_received(slow)
         slow.start()
-        wait_until(lambda: slow.state() in ("syncing", "serving"), WAIT_TIMEOUT_S,
-                   f"{slow} is syncing or serving")
+        wait_until(
+            lambda: slow.state() in ("syncing", "serving"),
+            WAIT_TIMEOUT_S,
+            f"{slow} is syncing or serving",
+        )
         for _ in range(4):
             self.fill(leader, 2)
-        lag = wait_until(lambda: self.lag(leader, slow) or self.caught_up(slow, leader), WAIT_TIMEOUT_S,
-                         f"{leader} reports the lag of {slow}")
+        lag = wait_until(
+            lambda: self.lag(leader, slow) or self.caught_up(slow, leader),
+            WAIT_TIMEOUT_S,
+            f"{leader} reports the lag of {slow}",
+        )
         premise(lag is not True, f"{slow} caught up before its lag was queried")
         premise(lag["left_s"] is None or 0 < lag["left_s"] < 60, lag)
         wait_until(lambda: self.caught_up(slow, leader), 2 * WAIT_TIMEOUT_S, f"{slow} catches up")
@@ -110,7 +122,9 @@ def test_log_catch_up_over_slow_link():
 @pytest.mark.retry_on_stall
 def test_snapshot_over_slow_link():
     """a snapshot transfer over a slow TLS link causes no fencing, and log entries do not starve it"""
-    with SlowLinkCluster(tls=True, ERLMCP_SNAPSHOT_THRESHOLD="100", ERLMCP_SNAPSHOT_TRAILING="10") as c:
+    with SlowLinkCluster(
+        tls=True, ERLMCP_SNAPSHOT_THRESHOLD="100", ERLMCP_SNAPSHOT_TRAILING="10"
+    ) as c:
         leader = c.leader()
         slow = c.others(leader)[0]
         slow.kill9()
@@ -118,5 +132,8 @@ def test_snapshot_over_slow_link():
             c.fill(leader, 14)
         slow.wipe()
         c.check_catch_up(slow, leader, (3 * 14 + 8) * 4 * VALUE)
-        wait_until(lambda: slow.log.grep("snapshot at index .* was received and verified"), WAIT_TIMEOUT_S,
-                   "the follower logs the completed transfer")
+        wait_until(
+            lambda: slow.log.grep("snapshot at index .* was received and verified"),
+            WAIT_TIMEOUT_S,
+            "the follower logs the completed transfer",
+        )

@@ -30,7 +30,10 @@ def test_three_become_five():
         c.start_newcomers(*c.newcomers)
         c.wait_peer_count(c.nodes[0], 2)  # the newcomers are not members yet
         output = c.expect_success(2, "join", c.nodes[3].name)
-        premise("3 of 3 voters are up, quorum is 2" in output and "4 of 4 up, quorum is 3" in output, output)
+        premise(
+            "3 of 3 voters are up, quorum is 2" in output and "4 of 4 up, quorum is 3" in output,
+            output,
+        )
         assert "4 voters tolerate no more failures than 3" in output, output
         output = c.expect_success(3, "join", c.nodes[4].name)
         premise("5 of 5 up, quorum is 3" in output, output)
@@ -61,8 +64,13 @@ def test_leave(cluster):
     assert departed.wait_exit() == 77
     assert departed.log.grep("removed from the cluster, as reported by leader")
     rest = cluster.others(departed)
-    wait_until(lambda: any(n.log.grep(f"Members: requested .*: leave {departed.name} .*WARNING")
-                           for n in rest), WAIT_TIMEOUT_S, "the command is logged")
+    wait_until(
+        lambda: any(
+            n.log.grep(f"Members: requested .*: leave {departed.name} .*WARNING") for n in rest
+        ),
+        WAIT_TIMEOUT_S,
+        "the command is logged",
+    )
     cluster.wait_healthy(*rest)
     for node in rest:
         cluster.wait_alarm(node, "two voters")
@@ -72,12 +80,17 @@ def test_leave(cluster):
     departed.start()
     assert departed.wait_exit() == 77
     assert cluster.roles(rest[0])[0] == sorted(n.host for n in rest)
-    cluster.expect_rejection(rest[0], "ERLMCP_QUORUM_SIZE=3 requires more voters", "leave", rest[0].name)
+    cluster.expect_rejection(
+        rest[0], "ERLMCP_QUORUM_SIZE=3 requires more voters", "leave", rest[0].name
+    )
     # With an empty data directory, it can join again.
     departed.wipe()
     departed.start()
-    wait_until(lambda: "belongs to a cluster" in (departed.status().get("why") or ""), WAIT_TIMEOUT_S,
-               "the node waits to be admitted")
+    wait_until(
+        lambda: "belongs to a cluster" in (departed.status().get("why") or ""),
+        WAIT_TIMEOUT_S,
+        "the node waits to be admitted",
+    )
     cluster.expect_success(rest[1], "join", departed.name)
     cluster.wait_healthy(*cluster.nodes)
     assert cluster.has_value(departed, 3)
@@ -111,9 +124,12 @@ def test_replace_dead():
         new.pause()
         code, output = c.retry_command(rest[0], "replace", dead.name, new.name, "--no-wait")
         if code == 0:
-            wait_until(lambda: rest[1].status().get("change"), WAIT_TIMEOUT_S,
-                       "the change is in progress")
-            c.expect_rejection(rest[1], "another membership change is in progress", "demote", rest[0].name)
+            wait_until(
+                lambda: rest[1].status().get("change"), WAIT_TIMEOUT_S, "the change is in progress"
+            )
+            c.expect_rejection(
+                rest[1], "another membership change is in progress", "demote", rest[0].name
+            )
             leader = c.leader(among=rest)
             c.expect_success(leader, "transfer-leader", c.others(dead, new, leader)[0].name)
             new.cont()
@@ -145,9 +161,16 @@ def test_standby_takes_over():
         killed = time.monotonic()
         failed.kill9()
         c.wait_roles(sorted(n.host for n in rest), [failed.host], among=rest)
-        assert time.monotonic() - killed >= 2, "the standby was promoted before ERLMCP_STANDBY_AFTER"
-        wait_until(lambda: any(n.log.grep("has been unreachable for .*, standby .* is ready")
-                               for n in rest), WAIT_TIMEOUT_S, "the reason is logged")
+        assert (
+            time.monotonic() - killed >= 2
+        ), "the standby was promoted before ERLMCP_STANDBY_AFTER"
+        wait_until(
+            lambda: any(
+                n.log.grep("has been unreachable for .*, standby .* is ready") for n in rest
+            ),
+            WAIT_TIMEOUT_S,
+            "the reason is logged",
+        )
         # The promotion lets the cluster tolerate another failure.
         second = c.others(failed, c.leader(among=rest))[0]
         second.kill9()
@@ -185,8 +208,13 @@ def test_minority_rejects_commands(cluster):
     rest = cluster.others(victim)
     cluster.isolate(victim)
     cluster.wait_fenced(victim)
-    for args in (("leave", rest[0].name), ("demote", rest[0].name), ("leave",),
-                 ("transfer-leader", rest[0].name), ("cancel",)):
+    for args in (
+        ("leave", rest[0].name),
+        ("demote", rest[0].name),
+        ("leave",),
+        ("transfer-leader", rest[0].name),
+        ("cancel",),
+    ):
         end = time.monotonic() + WAIT_TIMEOUT_S
         code, output = cluster.cluster_command(victim, *args)
         while "1 reachable, 2 needed" not in output and time.monotonic() < end:
@@ -195,8 +223,12 @@ def test_minority_rejects_commands(cluster):
         assert code == 1 and "1 reachable, 2 needed" in output, f"{args}: {output}"
     # The majority cannot remove one of its own members.
     cluster.wait_serving(*rest)
-    output = cluster.expect_rejection(rest[0], f"after the removal of {rest[1].name}: 1 of 2 up, quorum is 2",
-                                      "leave", rest[1].name)
+    output = cluster.expect_rejection(
+        rest[0],
+        f"after the removal of {rest[1].name}: 1 of 2 up, quorum is 2",
+        "leave",
+        rest[1].name,
+    )
     assert "the cluster would stop serving" in output and output.count("refused:") == 1, output
     assert "2 of 3 voters are up, quorum is 2" in output, output
     # It can remove the isolated member.
@@ -213,15 +245,21 @@ def test_invalid_commands():
         c.expect_rejection(1, "is not connected to leader", "join", new.name)
         c.expect_rejection(1, "is not a member of this cluster", "leave", "erlmcp@10.0.0.99")
         c.expect_rejection(1, "is not a member of this cluster", "promote", new.name)
-        c.expect_rejection(1, "is not a member of this cluster", "replace", "erlmcp@10.0.0.99", new.name)
+        c.expect_rejection(
+            1, "is not a member of this cluster", "replace", "erlmcp@10.0.0.99", new.name
+        )
         c.expect_rejection(1, '"nobody" must be a node name such as', "leave", "nobody")
         c.expect_rejection(1, "no membership change is in progress", "cancel")
         code, output = c.cluster_command(2, "replace", c.nodes[0].name)
         assert code == 64 and "cluster replace OLD NEW" in output, output
         output = c.expect_success(1, "join", c.nodes[1].name, "--no-wait")
         assert "is already a voter" in output, output
-        wait_until(lambda: "is already the leader" in c.expect_success(1, "transfer-leader", c.leader().name),
-                   WAIT_TIMEOUT_S, "a transfer to the current leader is a no-op")
+        wait_until(
+            lambda: "is already the leader"
+            in c.expect_success(1, "transfer-leader", c.leader().name),
+            WAIT_TIMEOUT_S,
+            "a transfer to the current leader is a no-op",
+        )
         c.start_newcomers(new)
         c.expect_rejection(1, "is not a member of this cluster", "transfer-leader", new.name)
         c.expect_success(1, "join", new.name, "--standby")
@@ -236,8 +274,11 @@ def test_invalid_commands():
         new.stop()
         new.settings.update({"ERLMCP_SEED_NODES": c.nodes[0].name, "ERLMCP_QUORUM_SIZE": "3"})
         new.start()
-        wait_until(lambda: new.log.grep("name used by another cluster: .* empty data directory"),
-                   WAIT_TIMEOUT_S, "the alarm")
+        wait_until(
+            lambda: new.log.grep("name used by another cluster: .* empty data directory"),
+            WAIT_TIMEOUT_S,
+            "the alarm",
+        )
         leader = c.leader(among=c.initial_members)
         code, output = c.retry_command(leader, "join", new.name)
         assert code == 1 and ("another cluster" in output or "not connected" in output), output
@@ -298,9 +339,15 @@ def test_cancel():
                 return True
             new.cont()
             return False
-        wait_until(join_started, WAIT_TIMEOUT_S, "the join starts before the leader detects the pause")
-        wait_until(lambda: "waiting for" in (c.nodes[1].status().get("change") or ""), WAIT_TIMEOUT_S,
-                   "the change waits")
+
+        wait_until(
+            join_started, WAIT_TIMEOUT_S, "the join starts before the leader detects the pause"
+        )
+        wait_until(
+            lambda: "waiting for" in (c.nodes[1].status().get("change") or ""),
+            WAIT_TIMEOUT_S,
+            "the change waits",
+        )
         output = c.expect_success(2, "cancel")
         assert "canceled: " in output, output
         for node in c.initial_members:
@@ -311,6 +358,7 @@ def test_cancel():
                 c.cluster_command(3, "leave", new.name)
                 return False
             return True
+
         wait_until(removed, WAIT_TIMEOUT_S, "no node lists the newcomer as a member")
         new.cont()
         new.kill9()
@@ -329,13 +377,26 @@ def test_manual_bootstrap(cluster):
         node.start()
     names = [node.name for node in cluster.nodes]
     cluster.wait_sees(cluster.nodes[0], cluster.nodes[1])
-    cluster.expect_rejection(1, "is unreachable or has different", "bootstrap", "--members", ",".join(names))
-    cluster.expect_rejection(1, "cannot bootstrap with 1 of 3 expected members, quorum is 2", "bootstrap", "--members", names[0])
-    cluster.expect_rejection(1, "is not one of the initial members", "bootstrap", "--members", names[1])
-    cluster.expect_rejection(1, "is not an expected member", "bootstrap", "--members",
-                             names[0] + ",erlmcp@nowhere")
+    cluster.expect_rejection(
+        1, "is unreachable or has different", "bootstrap", "--members", ",".join(names)
+    )
+    cluster.expect_rejection(
+        1,
+        "cannot bootstrap with 1 of 3 expected members, quorum is 2",
+        "bootstrap",
+        "--members",
+        names[0],
+    )
+    cluster.expect_rejection(
+        1, "is not one of the initial members", "bootstrap", "--members", names[1]
+    )
+    cluster.expect_rejection(
+        1, "is not an expected member", "bootstrap", "--members", names[0] + ",erlmcp@nowhere"
+    )
     output = cluster.expect_success(1, "bootstrap", "--members", ",".join(names[:2]))
-    assert "2 of 3 expected members" in output and "WARNING: a cluster with two voters" in output, output
+    assert (
+        "2 of 3 expected members" in output and "WARNING: a cluster with two voters" in output
+    ), output
     cluster.wait_healthy(*cluster.nodes[:2])
     cluster.expect_rejection(1, "", "cancel")
     cluster.nodes[2].start()
@@ -352,8 +413,13 @@ def test_resets_are_harmless(cluster):
     cluster.wait_put(1, 9)
     marks = {node: node.log.mark() for node in cluster.nodes}
     for node in cluster.nodes * 5:
-        assert node.eval("mnesia:clear_table(cluster_membership).\n"
-                         "erlmcp_cluster_coordinator:reset_cluster_state().") == "ok"
+        assert (
+            node.eval(
+                "mnesia:clear_table(cluster_membership).\n"
+                "erlmcp_cluster_coordinator:reset_cluster_state()."
+            )
+            == "ok"
+        )
         premise(node.eval("length(nodes()).") == "2", f"{node} lost contact with a peer")
     assert cluster.nodes[0].eval("mnesia:clear_table(cluster_membership).") == "{atomic,ok}"
     assert cluster.nodes[0].eval("mnesia:clear_table(x).") == "{aborted,{no_exists,x}}"
@@ -397,8 +463,13 @@ def test_manual_recovery(cluster):
         assert node.eval("init:stop().") == "ok"
         assert node.wait_exit() == 0
     cluster.wait_fenced(one)
-    assert one.eval("mnesia:clear_table(cluster_membership).\n"
-                    "erlmcp_cluster_coordinator:reset_cluster_state().\n") == "ok"
+    assert (
+        one.eval(
+            "mnesia:clear_table(cluster_membership).\n"
+            "erlmcp_cluster_coordinator:reset_cluster_state().\n"
+        )
+        == "ok"
+    )
     # Peers count as reachable until the failure detection timeout expires.
     cluster.wait_peer_count(one, 0)
     assert not one.serving(), "a reset must not create a quorum"
@@ -429,6 +500,7 @@ def test_changes_under_load():
                     acknowledged.append(value)
                 else:
                     refused.append(output)
+
         writer = threading.Thread(target=write)
         writer.start()
         try:
@@ -450,8 +522,10 @@ def test_changes_under_load():
         for node in left:
             shown = c.read(node)
             assert shown >= acknowledged[-1], f"{node} shows {shown}, not {acknowledged[-1]}"
-        print(f"# {len(acknowledged) - 1} writes acknowledged, {len(refused)} refused: "
-              f"{sorted(set(refused))}")
+        print(
+            f"# {len(acknowledged) - 1} writes acknowledged, {len(refused)} refused: "
+            f"{sorted(set(refused))}"
+        )
 
 
 def test_wiped_in_five():

@@ -25,8 +25,12 @@ class Probe:
 
     def __init__(self, lab, host, *arguments):
         self.process = subprocess.Popen(
-            lab.fabric.command(host, sys.executable, PROBE, *arguments), stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE, bufsize=0, preexec_fn=fabric.die_with_parent)
+            lab.fabric.command(host, sys.executable, PROBE, *arguments),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            bufsize=0,
+            preexec_fn=fabric.die_with_parent,
+        )
         self.lines = []
         self.rest = b""
 
@@ -66,8 +70,9 @@ def make_lab(mode, **options):
 
 
 def pings(lab, a, b):
-    return "1 received" in lab.fabric.on(a, "ping", "-c", "1", "-W", "1", lab.fabric.address(b),
-                                         check=False)
+    return "1 received" in lab.fabric.on(
+        a, "ping", "-c", "1", "-W", "1", lab.fabric.address(b), check=False
+    )
 
 
 def wait_pings(lab, *pairs):
@@ -84,9 +89,11 @@ def packets(lab, count, every_ms):
     while sink.read(QUIET_S):
         pass
     Probe(lab, 0, "end", lab.fabric.address(2)).wait()
-    wait_until(lambda: sink.read(QUIET_S) and any(line.startswith(f"{probe.END} ")
-                                                  for line in sink.lines), WAIT_TIMEOUT_S,
-               "the last packet arrives")
+    wait_until(
+        lambda: sink.read(QUIET_S) and any(line.startswith(f"{probe.END} ") for line in sink.lines),
+        WAIT_TIMEOUT_S,
+        "the last packet arrives",
+    )
     while sink.read(QUIET_S):
         pass
     sink.process.kill()
@@ -199,9 +206,12 @@ def test_interface():
             wait_pings(lab, (2, 1))
             lab.fabric.set_address(1, 101)
             assert not pings(lab, 2, 1), "the old address is gone"
-            wait_until(lambda: "1 received" in lab.fabric.on(2, "ping", "-c", "1", "-W", "2",
-                                                             "10.77.0.101", check=False),
-                       WAIT_TIMEOUT_S, "the new address answers")
+            wait_until(
+                lambda: "1 received"
+                in lab.fabric.on(2, "ping", "-c", "1", "-W", "2", "10.77.0.101", check=False),
+                WAIT_TIMEOUT_S,
+                "the new address answers",
+            )
 
 
 def test_wire_delay_and_jitter():
@@ -217,10 +227,12 @@ def test_wire_delay_and_jitter():
 
 def test_wire_loss_from_a_seed():
     """packet loss in wire mode is determined by the seed"""
+
     def numbers(seed):
         with make_lab("wire", seed=seed) as lab:
             lab.shape(loss=0.2)
             return [number for number, _ in packets(lab, 200, 1)]
+
     first, again, other = numbers(7), numbers(7), numbers(8)
     assert 120 < len(first) < 190, len(first)
     assert first == again and first != other
@@ -245,12 +257,17 @@ def test_cleans_up():
     mine = f"lab-{os.getpid()}-"
     assert not [name for name in fabric.namespaces() if name.startswith(mine)]
     for number in (signal.SIGTERM, signal.SIGKILL):
-        code = ("import sys, time\nfrom lab import Lab\n"
-                "with Lab(2, mode='wire', build=sys.argv[1]) as lab:\n"
-                "    print('ready', flush=True)\n    time.sleep(60)\n")
+        code = (
+            "import sys, time\nfrom lab import Lab\n"
+            "with Lab(2, mode='wire', build=sys.argv[1]) as lab:\n"
+            "    print('ready', flush=True)\n    time.sleep(60)\n"
+        )
         child = subprocess.Popen(
-            [sys.executable, "-c", code, lab_module.build_directory()], stdout=subprocess.PIPE,
-            text=True, cwd=os.path.dirname(PROBE))
+            [sys.executable, "-c", code, lab_module.build_directory()],
+            stdout=subprocess.PIPE,
+            text=True,
+            cwd=os.path.dirname(PROBE),
+        )
         assert child.stdout.readline() == "ready\n"
         child.send_signal(number)
         child.wait(WAIT_TIMEOUT_S)
@@ -264,7 +281,9 @@ def test_loopback():
     """loopback mode assigns loopback addresses and rejects partitions"""
     lab = Lab(3, mode="loopback")
     net = lab.fabric.address(1).rsplit(".", 1)[0]  # another lab may be using the first subnet
-    assert [node.name.split("@")[1] for node in lab.nodes] == [f"{net}.{n}" for n in (1, 2, 3)], lab.nodes[0].name
+    assert [node.name.split("@")[1] for node in lab.nodes] == [
+        f"{net}.{n}" for n in (1, 2, 3)
+    ], lab.nodes[0].name
     assert net.startswith("127.0."), net
     try:
         lab.isolate(1)

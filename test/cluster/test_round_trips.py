@@ -29,11 +29,15 @@ def test_user_upstream():
         lab.serve("user")
         lab.wait_adopted()
         leader = lab.leader()
-        keys = {node: team.create_key(node, f"user{node.host}") for node in (leader, lab.others(leader)[0])}
+        keys = {
+            node: team.create_key(node, f"user{node.host}")
+            for node in (leader, lab.others(leader)[0])
+        }
         lab.shape(delay_ms=RTT_S * 1000 / 2)
 
         def expect(target, client, node, method, **params):
             """A busy machine only adds time, so the request is repeated until it is fast enough."""
+
             def meets_target():
                 start = time.monotonic()
                 with client.open(node, client.message(method, **params)) as response:
@@ -42,10 +46,22 @@ def test_user_upstream():
                 assert b'"result"' in body and b'"isError":true' not in body, body
                 assert round_trips > 0.9, "no quorum can have confirmed this response"
                 return round_trips < target + 0.8
-            wait_until(meets_target, WAIT_TIMEOUT_S, f"{client.version} {method} {params} takes {target} round trips at {node}")
+
+            wait_until(
+                meets_target,
+                WAIT_TIMEOUT_S,
+                f"{client.version} {method} {params} takes {target} round trips at {node}",
+            )
 
         for (node, key), (version, mutating) in itertools.product(keys.items(), MUTATING.items()):
             client = busy.Caller(node, version, key=key)
             expect(1, client, node, "tools/call", name="read", arguments={"tag": "a", "ms": 0})
             expect(1, client, node, "tools/list")
-            expect(mutating[node is not leader], client, node, "tools/call", name="write", arguments={"tag": "a", "ms": 0})
+            expect(
+                mutating[node is not leader],
+                client,
+                node,
+                "tools/call",
+                name="write",
+                arguments={"tag": "a", "ms": 0},
+            )

@@ -20,8 +20,10 @@ class Clocks(State):
         super().__init__()
         for node in self.nodes:
             self.set_clock(node, 0)
-            node.settings = {"LD_PRELOAD": os.path.join(self.build, "test/lab/libwallclock.so"),
-                             "WALLCLOCK": self.clock(node)}
+            node.settings = {
+                "LD_PRELOAD": os.path.join(self.build, "test/lab/libwallclock.so"),
+                "WALLCLOCK": self.clock(node),
+            }
 
     def clock(self, node):
         return os.path.join(self.directory, f"clock{node.host}")
@@ -44,7 +46,11 @@ def test_wall_clocks():
     """wall clock steps and a new leader with a wrong clock do not affect session expiry"""
     with Clocks() as c:
         half_hour = "#{ttl_ms => 1800000}"
-        created = int(c.evaluate(1, f"length([erlmcp_session:create(I, {half_hour}) || I <- lists:seq(1, 200)])"))
+        created = int(
+            c.evaluate(
+                1, f"length([erlmcp_session:create(I, {half_hour}) || I <- lists:seq(1, 200)])"
+            )
+        )
         count = int(c.evaluate(1, "erlmcp_session:count()"))
         assert count >= created == 200
         leader = c.leader()
@@ -53,20 +59,28 @@ def test_wall_clocks():
             mark = c.create_id(leader, "erlmcp_session:create(mark, #{ttl_ms => 1})")
             # Once this session expires, the leader has run an expiry pass since the clock step.
             for node in c.nodes:
-                wait_until(lambda n=node, m=mark: m not in c.evaluate(n, "erlmcp_session:list()"), 60,
-                           f"{node}: the session with a 1 ms TTL expires")
+                wait_until(
+                    lambda n=node, m=mark: m not in c.evaluate(n, "erlmcp_session:list()"),
+                    60,
+                    f"{node}: the session with a 1 ms TTL expires",
+                )
             assert int(c.evaluate(leader, "erlmcp_session:count()")) == count, f"{seconds} s"
         for node in c.nodes:
             pattern = rf"ALARM.*wall clock: the clock of {leader.name} is [0-9.]+ s ahead of the cluster median"
-            wait_until(lambda n=node, w=pattern: n.log.grep(w), 60, f"{node} reports which clock is wrong")
+            wait_until(
+                lambda n=node, w=pattern: n.log.grep(w), 60, f"{node} reports which clock is wrong"
+            )
         # Give the next leader a permanently wrong clock.
         for node in c.others(leader):
             c.set_clock(node, 86400)
         leader.kill9()
         c.leader_without(leader)
         short_lived = c.create_id(c.leader(), "erlmcp_session:create(brief, #{ttl_ms => 1})")
-        wait_until(lambda: short_lived not in c.evaluate(c.leader(), "erlmcp_session:list()"), 60,
-                   "the session expires")
+        wait_until(
+            lambda: short_lived not in c.evaluate(c.leader(), "erlmcp_session:list()"),
+            60,
+            "the session expires",
+        )
         assert int(c.evaluate(c.leader(), "erlmcp_session:count()")) == count
 
 
@@ -77,7 +91,9 @@ def test_ready_means_ready():
     with Lab(3) as lab:
         lab.start()
         for node in lab.nodes:
-            wait_until(lambda n=node: get(n, "/readyz")[0] == 200, WAIT_TIMEOUT_S, f"{node} is ready")
+            wait_until(
+                lambda n=node: get(n, "/readyz")[0] == 200, WAIT_TIMEOUT_S, f"{node} is ready"
+            )
             output = node.eval("erlmcp_session:create(x, #{ttl_ms => 60000}).")
             premise(not NOT_SERVED.search(output), f"{node}: {output}")
             assert output.startswith("{ok,"), f"{node}: {output}"
@@ -90,13 +106,18 @@ def test_expiry(cluster):
     permanent = cluster.create_id(3, "erlmcp_session:create(x)")
     end = time.monotonic() + 8
     while time.monotonic() < end:
-        assert cluster.evaluate(3, f"erlmcp_session:get({used})").startswith("{ok,"), "the session expired despite reads"
+        assert cluster.evaluate(3, f"erlmcp_session:get({used})").startswith(
+            "{ok,"
+        ), "the session expired despite reads"
     cluster.wait_on_all_nodes(f"erlmcp_session:get({idle})", "{error,not_found}")
     assert cluster.evaluate(1, f"erlmcp_session:put({idle}, k, 1)") == "{error,not_found}"
     # Use list(), because get() would keep the session alive.
     for node in cluster.nodes:
-        wait_until(lambda n=node: used not in cluster.evaluate(n, "erlmcp_session:list()"), 60,
-                   f"{node}: the session expires after the reads stop")
+        wait_until(
+            lambda n=node: used not in cluster.evaluate(n, "erlmcp_session:list()"),
+            60,
+            f"{node}: the session expires after the reads stop",
+        )
     assert cluster.evaluate(2, f"erlmcp_session:get({permanent})").startswith("{ok,")
 
 
@@ -104,10 +125,14 @@ def test_reading_is_cheap(cluster):
     """100 reads of a session with a TTL append only a few log entries"""
     session = cluster.create_id(1, "erlmcp_session:create(x, #{ttl_ms => 60000})")
     leader = cluster.leader()
-    before = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
+    before = wait_until(
+        lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status"
+    )
     start = time.monotonic()
     for _ in range(50):
-        assert cluster.evaluate(2, f"[erlmcp_session:get({session}), erlmcp_session:get({session})]")
+        assert cluster.evaluate(
+            2, f"[erlmcp_session:get({session}), erlmcp_session:get({session})]"
+        )
     elapsed = time.monotonic() - start
     after = wait_until(lambda: leader.status().get("raft"), 60, f"{leader} reports its Raft status")
     appended = after["commit"] - before["commit"]
@@ -118,14 +143,18 @@ def test_reading_is_cheap(cluster):
 
 def test_stream_replay(cluster):
     """a stream can be replayed and trimmed on any node, including after a restart"""
-    session = cluster.create_id(1, "erlmcp_session:create(x, #{principal => alice, ttl_ms => 60000})")
+    session = cluster.create_id(
+        1, "erlmcp_session:create(x, #{principal => alice, ttl_ms => 60000})"
+    )
     for n in range(1, 6):
         output = cluster.evaluate(n % 3 + 1, f"erlmcp_session:append({session}, 7, {{event,{n}}})")
         assert output == f"{{ok,{n}}}", output
     cluster.node(1).kill9()
     cluster.node(1).start()
     cluster.wait_serving(cluster.node(1))
-    cluster.wait_on_all_nodes(f"erlmcp_session:replay({session}, 7, 3)", "{ok,[{4,{event,4}},{5,{event,5}}]}")
+    cluster.wait_on_all_nodes(
+        f"erlmcp_session:replay({session}, 7, 3)", "{ok,[{4,{event,4}},{5,{event,5}}]}"
+    )
     assert cluster.evaluate(1, f"erlmcp_session:trim({session}, 7, 4)") == "ok"
     cluster.wait_on_all_nodes(f"erlmcp_session:replay({session}, 7, 3)", "{error,{gone,5}}")
 
@@ -138,19 +167,22 @@ def test_bad_input(cluster):
     missing_id = '<<"' + "0" * 32 + '">>'
     big = "lists:duplicate(2, binary:copy(<<0>>, 9000000))"
     for call, expected in (
-            (f"erlmcp_session:put({s}, k, 2, #{{expected => 0}})",
-             f"{{error,{{conflict,{revision}}}}}"),
-            (f"erlmcp_session:put({s}, k, 2, #{{epoch => 7}})", "{error,{stale_epoch,"),
-            (f"erlmcp_session:put({s}, k, 2, #{{principal => bob}})", "{error,foreign}"),
-            (f"erlmcp_session:put({s}, k, {big})", "{error,{limit,"),
-            (f"erlmcp_session:unset({s}, other)", "{error,no_key}"),
-            (f"erlmcp_session:get({missing_id})", "{error,not_found}"),
-            (f"erlmcp_session:put({missing_id}, k, 1)", "{error,not_found}"),
-            (f"erlmcp_session:get({s}, other)", "{error,no_key}"),
-            (f"erlmcp_session:append({s}, 1, {big})", "{error,{limit,"),
-            (f"erlmcp_session:replay({s}, 1, 0)", "{error,no_stream}"),
-            (f"erlmcp_session:create(x, #{{ttl_ms => {10**15}}})", "{error,{limit,"),
-            ("erlmcp_session:create(x, #{sequence => 1})", "{error,{invalid,")):
+        (
+            f"erlmcp_session:put({s}, k, 2, #{{expected => 0}})",
+            f"{{error,{{conflict,{revision}}}}}",
+        ),
+        (f"erlmcp_session:put({s}, k, 2, #{{epoch => 7}})", "{error,{stale_epoch,"),
+        (f"erlmcp_session:put({s}, k, 2, #{{principal => bob}})", "{error,foreign}"),
+        (f"erlmcp_session:put({s}, k, {big})", "{error,{limit,"),
+        (f"erlmcp_session:unset({s}, other)", "{error,no_key}"),
+        (f"erlmcp_session:get({missing_id})", "{error,not_found}"),
+        (f"erlmcp_session:put({missing_id}, k, 1)", "{error,not_found}"),
+        (f"erlmcp_session:get({s}, other)", "{error,no_key}"),
+        (f"erlmcp_session:append({s}, 1, {big})", "{error,{limit,"),
+        (f"erlmcp_session:replay({s}, 1, 0)", "{error,no_stream}"),
+        (f"erlmcp_session:create(x, #{{ttl_ms => {10**15}}})", "{error,{limit,"),
+        ("erlmcp_session:create(x, #{sequence => 1})", "{error,{invalid,"),
+    ):
         output = cluster.evaluate(3, call)
         assert output.startswith(expected), f"{call}: {output}"
     assert cluster.evaluate(1, f"erlmcp_session:get({s}, k)") == f"{{ok,1,{revision}}}"
@@ -159,8 +191,9 @@ def test_bad_input(cluster):
     refused = {limit["name"]: limit["refused"] for limit in json.loads(done.stdout)["limits"]}
     assert refused["value_bytes"] == 1 and refused["event_bytes"] == 1, refused
     done = cluster.node(3).run("erlmcp-admin", "cluster", "status")
-    assert re.search("Limits\n +value_bytes +at most 16777216; rejected .*: 1\n", done.stdout), \
-        done.stdout
+    assert re.search(
+        "Limits\n +value_bytes +at most 16777216; rejected .*: 1\n", done.stdout
+    ), done.stdout
 
 
 def test_real_erlang():
@@ -182,11 +215,20 @@ def test_real_erlang():
         output = []
 
         def served():
-            done = c.nodes[0].shell(erl, "-noshell", "-hidden", "-name",
-                                    f"probe@{c.fabric.address(1)}", "-setcookie", COOKIE,
-                                    "-eval", " ".join((code % c.nodes[1].name).split()))
+            done = c.nodes[0].shell(
+                erl,
+                "-noshell",
+                "-hidden",
+                "-name",
+                f"probe@{c.fabric.address(1)}",
+                "-setcookie",
+                COOKIE,
+                "-eval",
+                " ".join((code % c.nodes[1].name).split()),
+            )
             output[:] = [done.stdout + done.stderr]
             return not NOT_SERVED.search(output[0])
+
         wait_until(served, 60, "every RPC is served")
         assert output == ["all matched"], output[0]
 
@@ -203,6 +245,13 @@ def test_unsupported_function():
         assert done.returncode == 1 and "undefined function string:trim/1" in done.stderr, done
         command, call = re.search(r"^ +(erl .*)\n +1> (.*)\.$", done.stderr, re.MULTILINE).groups()
         big = f"rpc:call('{node.name}', erlmcp_session, create, [1 bsl 64])"
-        done = node.shell("env", f"ERLANG_COOKIE={COOKIE}", "sh", "-c", f'/usr/bin/{command} -noshell -eval "$0"',
-                          f'io:format("~0p ~0p", [{call}, {big}]), halt().', timeout=WAIT_TIMEOUT_S)
+        done = node.shell(
+            "env",
+            f"ERLANG_COOKIE={COOKIE}",
+            "sh",
+            "-c",
+            f'/usr/bin/{command} -noshell -eval "$0"',
+            f'io:format("~0p ~0p", [{call}, {big}]), halt().',
+            timeout=WAIT_TIMEOUT_S,
+        )
         assert done.stdout.startswith("[] {badrpc,{'EXIT',{{integer_too_large,"), done

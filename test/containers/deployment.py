@@ -15,8 +15,9 @@ COOKIE = "container-cookie"
 VERSION = "test"
 TIMEOUT_S = 90  # allows for a heavily loaded machine
 # These commands run once. All others are treated as read-only and may be retried.
-MUTATING_COMMAND = re.compile(r"docker (compose|network (dis)?connect|run|start|stop|rm|rmi)\b|\btc qdisc|"
-                     r"init:stop")
+MUTATING_COMMAND = re.compile(
+    r"docker (compose|network (dis)?connect|run|start|stop|rm|rmi)\b|\btc qdisc|" r"init:stop"
+)
 
 
 def make_image(engine, variant=""):
@@ -37,10 +38,12 @@ class ComposeDeployment:
         self.engine = Engine()
         self.archive = None
         self.sessions = []
-        self.settings = {"COMPOSE_FILE": os.path.join("deploy", "docker", compose_dir,
-                                                      "docker-compose.yml"),
-                         "ERLANG_COOKIE": COOKIE, "ERLMCP_VERSION": VERSION,
-                         "COMPOSE_HTTP_TIMEOUT": "180"}
+        self.settings = {
+            "COMPOSE_FILE": os.path.join("deploy", "docker", compose_dir, "docker-compose.yml"),
+            "ERLANG_COOKIE": COOKIE,
+            "ERLMCP_VERSION": VERSION,
+            "COMPOSE_HTTP_TIMEOUT": "180",
+        }
 
     def __enter__(self):
         self.engine.__enter__()
@@ -84,9 +87,11 @@ class ComposeDeployment:
     def expect(self, line, *words, **settings):
         """Assert that a command succeeds and prints all of `words`. Return its output.
 
-        Read-only commands are retried, because load can cause a brief loss of a node or the leader."""
-        return self.await_line(line, *words, timeout=0 if MUTATING_COMMAND.search(line) else TIMEOUT_S,
-                               **settings)
+        Read-only commands are retried, because load can cause a brief loss of a node or the leader.
+        """
+        return self.await_line(
+            line, *words, timeout=0 if MUTATING_COMMAND.search(line) else TIMEOUT_S, **settings
+        )
 
     def await_line(self, line, *words, timeout=TIMEOUT_S, **settings):
         """Retry a command until it succeeds and prints all of `words`. Return its output."""
@@ -95,6 +100,7 @@ class ComposeDeployment:
         def matches():
             last[:] = self.run(line, **settings)
             return last[0] == 0 and all(word in last[1] for word in words)
+
         try:
             wait_until(matches, timeout)
         except AssertionError:
@@ -112,8 +118,9 @@ class ComposeDeployment:
             except AssertionError:
                 if not self.engine.is_podman():
                     raise
-            self.expect(f"docker run --rm --network {self.network} --entrypoint true "
-                        f"erlmcp:{VERSION}")
+            self.expect(
+                f"docker run --rm --network {self.network} --entrypoint true " f"erlmcp:{VERSION}"
+            )
         return self.expect(line, address)
 
     # Queries
@@ -126,6 +133,7 @@ class ComposeDeployment:
         def served():
             last[:] = [self.expect(line).strip()]
             return not NOT_SERVED.search(last[0])
+
         try:
             wait_until(served, TIMEOUT_S)
         except AssertionError:
@@ -145,7 +153,9 @@ class ComposeDeployment:
 
     def inspect(self, name):
         """Return the `docker inspect` data of a container. The engine occasionally fails to answer."""
-        return wait_until(lambda: self.engine.inspect(name), TIMEOUT_S, f"the engine describes {name}")[0]
+        return wait_until(
+            lambda: self.engine.inspect(name), TIMEOUT_S, f"the engine describes {name}"
+        )[0]
 
     def address(self, name):
         networks = self.inspect(name)["NetworkSettings"].get("Networks") or {}
@@ -165,10 +175,12 @@ class ComposeDeployment:
 
     def await_health(self, name, wanted, timeout=180):
         """Wait for a health status. On the private Podman, trigger the checks immediately."""
+
         def has_health():
             if self.engine.is_private():
                 self.engine.check_health(name)
             return self.health(name) == wanted
+
         wait_until(has_health, timeout, f"{name} is {wanted}")
 
     def lines(self, name, pattern):
@@ -181,8 +193,11 @@ class ComposeDeployment:
     def wait_serving(self, *names, timeout=TIMEOUT_S):
         """Wait until these containers (default: all) are serving and reach all members."""
         for name in names or self.names:
-            wait_until(lambda name=name: self.state(name) == "serving", timeout,
-                       f"{name} serves with all members")
+            wait_until(
+                lambda name=name: self.state(name) == "serving",
+                timeout,
+                f"{name} serves with all members",
+            )
 
     def in_sync(self):
         """Return whether all nodes are serving, have no alarms and report the same store state."""
@@ -193,8 +208,11 @@ class ComposeDeployment:
 
     def wait_in_sync(self, timeout=TIMEOUT_S):
         wait_until(self.in_sync, timeout, "all nodes are in sync, without alarms")
-        self.await_line(f"docker exec {self.names[0]} /opt/erlmcp/bin/erlmcp eval "
-                        "'erlmcp_session_ha:validate_consistency().'", "status => consistent")
+        self.await_line(
+            f"docker exec {self.names[0]} /opt/erlmcp/bin/erlmcp eval "
+            "'erlmcp_session_ha:validate_consistency().'",
+            "status => consistent",
+        )
 
     def create_session(self, name):
         """Create a session on a node and record it for expect_sessions()."""

@@ -143,8 +143,17 @@ def write(path, text, mode=0o644):
 def succeeds(*words, **settings):
     """Return whether a command exits with 0 within 60 seconds."""
     try:
-        return subprocess.run(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-                              timeout=60, check=False, **settings).returncode == 0
+        return (
+            subprocess.run(
+                words,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+                timeout=60,
+                check=False,
+                **settings,
+            ).returncode
+            == 0
+        )
     except (OSError, subprocess.TimeoutExpired):
         return False
 
@@ -254,11 +263,27 @@ class Engine:
         self.write_settings()
         with open(os.path.join(self.directory, "log"), "wb") as log:
             self.process = subprocess.Popen(
-                ["unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child",
-                 "sh", "-c", INSIDE.format(names=DNS_ADDRESS), "podman", socket,
-                 os.path.dirname(os.path.abspath(__file__))], stdin=subprocess.DEVNULL, stdout=log,
-                stderr=log, env={**os.environ, **self.podman_settings()},
-                preexec_fn=die_with_parent)
+                [
+                    "unshare",
+                    "--net",
+                    "--mount",
+                    "--pid",
+                    "--fork",
+                    "--mount-proc",
+                    "--kill-child",
+                    "sh",
+                    "-c",
+                    INSIDE.format(names=DNS_ADDRESS),
+                    "podman",
+                    socket,
+                    os.path.dirname(os.path.abspath(__file__)),
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env={**os.environ, **self.podman_settings()},
+                preexec_fn=die_with_parent,
+            )
         end = time.monotonic() + START_MAX_S
         while not self.docker("version").returncode == 0:
             if self.process.poll() is not None or time.monotonic() > end:
@@ -268,24 +293,31 @@ class Engine:
         self.clock.start()
 
     def podman_settings(self):
-        return {"CONTAINERS_CONF": os.path.join(self.directory, "containers.conf"),
-                "CONTAINERS_STORAGE_CONF": os.path.join(self.directory, "storage.conf"),
-                "DISABLE_HC_SYSTEMD": "true"}
+        return {
+            "CONTAINERS_CONF": os.path.join(self.directory, "containers.conf"),
+            "CONTAINERS_STORAGE_CONF": os.path.join(self.directory, "storage.conf"),
+            "DISABLE_HC_SYSTEMD": "true",
+        }
 
     def write_settings(self):
         """Write the private Podman's configuration and the wrapper commands for child processes."""
         inside = self.directory
-        write(os.path.join(inside, "containers.conf"),
-              CONTAINERS_CONF.format(files=FILES_MAX, processes=PROCESSES_MAX))
+        write(
+            os.path.join(inside, "containers.conf"),
+            CONTAINERS_CONF.format(files=FILES_MAX, processes=PROCESSES_MAX),
+        )
         write(os.path.join(inside, "storage.conf"), STORAGE_CONF)
         config = os.path.join(inside, "config")
         write(os.path.join(config, "config.json"), "{}\n")
-        write(os.path.join(config, "cli-plugins", "docker-compose"), PODMANS_PLUGIN,
-              0o755)
-        write(os.path.join(inside, "bin", "docker"), DOCKER.format(
-            host=self.url, config=config, docker=shutil.which("docker") or ""), 0o755)
-        self.environment.update(PATH=os.path.join(inside, "bin") + ":" + os.environ["PATH"],
-                                DOCKER_HOST=self.url)
+        write(os.path.join(config, "cli-plugins", "docker-compose"), PODMANS_PLUGIN, 0o755)
+        write(
+            os.path.join(inside, "bin", "docker"),
+            DOCKER.format(host=self.url, config=config, docker=shutil.which("docker") or ""),
+            0o755,
+        )
+        self.environment.update(
+            PATH=os.path.join(inside, "bin") + ":" + os.environ["PATH"], DOCKER_HOST=self.url
+        )
 
     def log_tail(self):
         with open(os.path.join(self.directory, "log"), encoding="utf-8", errors="replace") as log:
@@ -295,13 +327,26 @@ class Engine:
 
     def docker(self, *words, timeout=240):
         """Run docker and return the CompletedProcess."""
-        return subprocess.run(["docker", *words], capture_output=True, text=True, timeout=timeout,
-                              check=False, env=self.environment)
+        return subprocess.run(
+            ["docker", *words],
+            capture_output=True,
+            text=True,
+            timeout=timeout,
+            check=False,
+            env=self.environment,
+        )
 
     def run(self, line, timeout=240, cwd=TOP, **settings):
         """Run a shell command against this engine and return the CompletedProcess."""
-        return subprocess.run(["sh", "-c", line], capture_output=True, text=True, timeout=timeout,
-                              check=False, cwd=cwd, env={**self.environment, **settings})
+        return subprocess.run(
+            ["sh", "-c", line],
+            capture_output=True,
+            text=True,
+            timeout=timeout,
+            check=False,
+            cwd=cwd,
+            env={**self.environment, **settings},
+        )
 
     def on_host(self, line):
         """Wrap a command so that it runs in the network namespace that has the published ports."""
@@ -317,9 +362,13 @@ class Engine:
 
     def check_health(self, name):
         """Let podman check a container's health now."""
-        subprocess.run(["podman", "--url", self.url, "healthcheck", "run", name],
-                       stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=240,
-                       check=False)
+        subprocess.run(
+            ["podman", "--url", self.url, "healthcheck", "run", name],
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            timeout=240,
+            check=False,
+        )
 
     # Shutdown
 
@@ -360,12 +409,14 @@ def remove_cgroups(names):
 def main(words):
     def interrupted(number, _frame):
         raise SystemExit(128 + number)
+
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, interrupted)
     try:
         with Engine() as engine:
-            print("engine: private podman" if engine.is_private() else "engine: host",
-                  file=sys.stderr)
+            print(
+                "engine: private podman" if engine.is_private() else "engine: host", file=sys.stderr
+            )
             words = words or [os.environ.get("SHELL", "/bin/sh")]
             sys.exit(subprocess.run(words, env=engine.environment, check=False).returncode)
     except NoEngine as why:

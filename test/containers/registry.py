@@ -17,8 +17,11 @@ ARCHIVE = "/hello-mcp/-/hello-mcp.tgz"
 class Registry(http.server.BaseHTTPRequestHandler):
     with open(os.path.join(PACKAGE, "package.json"), encoding="utf-8") as file:
         manifest = json.load(file)
-    archive = subprocess.run(["tar", "-cz", "-C", PACKAGE, "--transform=s/^[.]/package/", "."], check=True,
-                             capture_output=True).stdout
+    archive = subprocess.run(
+        ["tar", "-cz", "-C", PACKAGE, "--transform=s/^[.]/package/", "."],
+        check=True,
+        capture_output=True,
+    ).stdout
 
     def do_GET(self):  # noqa: N802 (overrides the base class)
         if self.path == ARCHIVE:
@@ -29,9 +32,16 @@ class Registry(http.server.BaseHTTPRequestHandler):
             self.respond(404, b"{}")
 
     def description(self):
-        dist = {"shasum": hashlib.sha1(self.archive).hexdigest(), "tarball": f"http://{self.headers['Host']}{ARCHIVE}"}
+        dist = {
+            "shasum": hashlib.sha1(self.archive).hexdigest(),
+            "tarball": f"http://{self.headers['Host']}{ARCHIVE}",
+        }
         version = self.manifest["version"]
-        return {"name": "hello-mcp", "dist-tags": {"latest": version}, "versions": {version: {**self.manifest, "dist": dist}}}
+        return {
+            "name": "hello-mcp",
+            "dist-tags": {"latest": version},
+            "versions": {version: {**self.manifest, "dist": dist}},
+        }
 
     def respond(self, status, body):
         self.send_response(status)

@@ -33,7 +33,9 @@ def start_engine():
             if not engine.is_private():
                 pytest.skip("this test does not use the host's engine")
             busybox = os.path.dirname(shutil.which("busybox"))
-            done = engine.run(f"tar -C {busybox} -ch busybox | podman --url {engine.url} import - {IMAGE}")
+            done = engine.run(
+                f"tar -C {busybox} -ch busybox | podman --url {engine.url} import - {IMAGE}"
+            )
             assert done.returncode == 0, done.stderr
             yield engine
     except NoEngine as error:
@@ -48,10 +50,17 @@ def test_containers_do_not_leak(engine):
         return set(subprocess.check_output([*podman, "ps", option], text=True).split())
 
     def entry(*options):
-        return {"command": "podman", "args": [*podman[1:], RUN[0], *options, *RUN[1:]], "expand": False,
-                "sandbox": {"write": [engine.url.removeprefix("unix://")]}}
+        return {
+            "command": "podman",
+            "args": [*podman[1:], RUN[0], *options, *RUN[1:]],
+            "expand": False,
+            "sandbox": {"write": [engine.url.removeprefix("unix://")]},
+        }
 
-    other = subprocess.check_output([*podman, RUN[0], "-d", "--stop-timeout=0", "--label=erlmcp.node=other", *RUN[1:]], text=True)[:12]
+    other = subprocess.check_output(
+        [*podman, RUN[0], "-d", "--stop-timeout=0", "--label=erlmcp.node=other", *RUN[1:]],
+        text=True,
+    )[:12]
     with Gateway() as lab:
         node = lab.nodes[0]
         rewrite(lab, box=entry("--rm"), kept=entry())
@@ -64,7 +73,11 @@ def test_containers_do_not_leak(engine):
         wait_until(lambda: kept not in containers("-q"), 60, "the container without --rm stops")
         assert two.call("box_name") == second
         node.kill9()
-        wait_until(lambda: containers("-q") == {other} and second not in containers(), 60, "the killed node's containers end")
+        wait_until(
+            lambda: containers("-q") == {other} and second not in containers(),
+            60,
+            "the killed node's containers end",
+        )
         assert kept in containers()
         two.close()
         if not os.environ.get("LAB_THOROUGH"):
@@ -75,7 +88,9 @@ def test_containers_do_not_leak(engine):
         lab.wait_serving()
         client = lab.stdio_client()
         orphan = client.call("box_name")
-        for pid in subprocess.check_output(["pgrep", "-P", str(node.pid()), "-f", "container-reaper"]).split():
+        for pid in subprocess.check_output(
+            ["pgrep", "-P", str(node.pid()), "-f", "container-reaper"]
+        ).split():
             os.kill(int(pid), signal.SIGKILL)
         node.kill9()
         client.close()
@@ -84,8 +99,14 @@ def test_containers_do_not_leak(engine):
         lab.wait_serving()
         client = lab.stdio_client()
         last = client.call("box_name")
-        wait_until(lambda: orphan not in containers(), 60, "the restarted node removes what it left")
+        wait_until(
+            lambda: orphan not in containers(), 60, "the restarted node removes what it left"
+        )
         assert last in containers()
         node.stop()
-        wait_until(lambda: containers("-q") == {other} and last not in containers(), 60, "the stopped node's containers end")
+        wait_until(
+            lambda: containers("-q") == {other} and last not in containers(),
+            60,
+            "the stopped node's containers end",
+        )
         client.close()

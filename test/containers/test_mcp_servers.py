@@ -24,8 +24,11 @@ NAMES = ["mcp1", "mcp2", "mcp3"]
 NETWORK = "erlmcp-mcp"
 REGISTRY = os.path.join(TOP, "test", "containers", "registry.py")
 REGISTRY_PORT = 4873
-HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
-           "Mcp-Protocol-Version": "2025-11-25"}
+HEADERS = {
+    "Content-Type": "application/json",
+    "Accept": "application/json, text/event-stream",
+    "Mcp-Protocol-Version": "2025-11-25",
+}
 
 pytestmark = pytest.mark.needs("container engine")
 
@@ -36,10 +39,18 @@ class Client:
     def __init__(self, boxes):
         self.boxes = boxes
         self.session = []
-        head, _ = self.send(0, "initialize", protocolVersion="2025-11-25", capabilities={},
-                            clientInfo={"name": "test", "version": "1"})
-        self.session = [f"Mcp-Session-Id: {line.split()[1]}" for line in head.splitlines()
-                        if line.lower().startswith("mcp-session-id:")]
+        head, _ = self.send(
+            0,
+            "initialize",
+            protocolVersion="2025-11-25",
+            capabilities={},
+            clientInfo={"name": "test", "version": "1"},
+        )
+        self.session = [
+            f"Mcp-Session-Id: {line.split()[1]}"
+            for line in head.splitlines()
+            if line.lower().startswith("mcp-session-id:")
+        ]
 
     def send(self, node, method, **params):
         """Send a request and return the response headers and the JSON-RPC result."""
@@ -47,9 +58,14 @@ class Client:
         headers = [f"{name}: {value}" for name, value in HEADERS.items()] + self.session
         words = [word for header in headers for word in ("-H", f"'{header}'")]
         line = f"curl -s -i -m 60 {' '.join(words)} -d '{body}' http://127.0.0.1:{8080 + node}/mcp"
-        done = subprocess.run(["sh", "-c", self.boxes.engine.on_host(line)], capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            ["sh", "-c", self.boxes.engine.on_host(line)],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         head, _, text = done.stdout.replace("\r", "").partition("\n\n")
-        text = next((part[6:] for part in text.splitlines() if part.startswith('data: {')), text)
+        text = next((part[6:] for part in text.splitlines() if part.startswith("data: {")), text)
         return head, json.loads(text or "{}").get("result", {})
 
     def call(self, node, tool, **arguments):
@@ -69,13 +85,21 @@ def serve_packages(boxes):
 
 def servers_config(boxes):
     """Return an servers.json with one upstream that npx fetches."""
-    server = {"command": "npx", "args": ["-y", "hello-mcp"], "env": {"npm_config_registry": boxes.registry}}
+    server = {
+        "command": "npx",
+        "args": ["-y", "hello-mcp"],
+        "env": {"npm_config_registry": boxes.registry},
+    }
     return json.dumps({"mcpServers": {"from_npm": server}})
 
 
 def wait_for_tool(boxes, *names):
     for name in names:
-        wait_until(lambda name=name: boxes.lines(name, "MCP server from_npm: 1 tool"), 180, f"{name} has the tool")
+        wait_until(
+            lambda name=name: boxes.lines(name, "MCP server from_npm: 1 tool"),
+            180,
+            f"{name} has the tool",
+        )
 
 
 def test_up(boxes):
@@ -110,7 +134,10 @@ def test_calls(boxes):
 
 def test_doctor(boxes):
     """the sandbox withstands doctor's attacks in the container"""
-    boxes.expect("docker exec mcp1 erlmcp-admin doctor --json || true", "a test process in the sandbox failed to read a file")
+    boxes.expect(
+        "docker exec mcp1 erlmcp-admin doctor --json || true",
+        "a test process in the sandbox failed to read a file",
+    )
 
 
 def test_owner_failure(boxes):
@@ -119,4 +146,8 @@ def test_owner_failure(boxes):
     owner = re.search("mcp([123])", client.call(0, "from_npm_hello"))
     boxes.expect(f"docker kill {owner.group(0)}")
     next_one = int(owner.group(1)) % 3
-    wait_until(lambda: "user 10001 at mcp" in client.call(next_one, "from_npm_hello"), 60, "the client is served")
+    wait_until(
+        lambda: "user 10001 at mcp" in client.call(next_one, "from_npm_hello"),
+        60,
+        "the client is served",
+    )

@@ -14,11 +14,18 @@ ANSIBLE = pathlib.Path(TOP, "deploy", "ansible")
 URL = "https://mcp.example.com"
 # The hosts have no network from which npx could install the example's server.
 SERVER = {"command": "python3", "args": ["/etc/erlmcp/server.py"], "state": "user"}
-META = {"io.modelcontextprotocol/protocolVersion": "2026-07-28", "io.modelcontextprotocol/clientCapabilities": {}}
+META = {
+    "io.modelcontextprotocol/protocolVersion": "2026-07-28",
+    "io.modelcontextprotocol/clientCapabilities": {},
+}
 
 
 def skip_reason():
-    missing = [program for program in ("ansible-playbook", "sshd", "sudo", "haproxy", "/lib/systemd/systemd") if not shutil.which(program)]
+    missing = [
+        program
+        for program in ("ansible-playbook", "sshd", "sudo", "haproxy", "/lib/systemd/systemd")
+        if not shutil.which(program)
+    ]
     return f"not installed: {missing}" if missing else overlay_skip_reason()
 
 
@@ -36,8 +43,12 @@ class Deployment:
         self.inventory = yaml.safe_load((self.directory / "inventory.yml").read_text())
         self.members = self.inventory["all"]["children"]["erlmcp"]["hosts"]
         self.variables = self.inventory["all"]["vars"]
-        self.variables.update(erlmcp_package=str(package), erlmcp_nodejs="none", ansible_python_interpreter="/usr/bin/python3",
-                              erlmcp_extra_files=[f"{TOP}/deploy/docker/example/server.py"])
+        self.variables.update(
+            erlmcp_package=str(package),
+            erlmcp_nodejs="none",
+            ansible_python_interpreter="/usr/bin/python3",
+            erlmcp_extra_files=[f"{TOP}/deploy/docker/example/server.py"],
+        )
         self.write("servers.json", {"mcpServers": {"demo": SERVER}})
 
     def write(self, name, document):
@@ -54,16 +65,33 @@ class Deployment:
         return output
 
     def create_key(self, user, group):
-        return self.hosts.ssh(1, f"erlmcp-admin key create --user {user} --groups {group} --expires 90d")
+        return self.hosts.ssh(
+            1, f"erlmcp-admin key create --user {user} --groups {group} --expires 90d"
+        )
 
     def curl(self, path, *options):
-        return self.hosts.run("curl", "-sS", "--max-time", "60", "--cacert", "secrets/ca.pem", URL + path, *options).stdout
+        return self.hosts.run(
+            "curl", "-sS", "--max-time", "60", "--cacert", "secrets/ca.pem", URL + path, *options
+        ).stdout
 
     def call(self, key, *options, tool="demo_hello"):
-        headers = (f"Authorization: Bearer {key}", "Content-Type: application/json", "Accept: application/json, text/event-stream",
-                   "Mcp-Protocol-Version: 2026-07-28", "Mcp-Method: tools/call", f"Mcp-Name: {tool}")
-        request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": tool, "arguments": {}, "_meta": META}}
-        return self.curl("/mcp", *(f"-H{header}" for header in headers), "-d", json.dumps(request), *options)
+        headers = (
+            f"Authorization: Bearer {key}",
+            "Content-Type: application/json",
+            "Accept: application/json, text/event-stream",
+            "Mcp-Protocol-Version: 2026-07-28",
+            "Mcp-Method: tools/call",
+            f"Mcp-Name: {tool}",
+        )
+        request = {
+            "jsonrpc": "2.0",
+            "id": 1,
+            "method": "tools/call",
+            "params": {"name": tool, "arguments": {}, "_meta": META},
+        }
+        return self.curl(
+            "/mcp", *(f"-H{header}" for header in headers), "-d", json.dumps(request), *options
+        )
 
     def on_all(self, script):
         return [self.hosts.ssh(number, script) for number in sorted(self.hosts.machines)]
@@ -72,4 +100,7 @@ class Deployment:
         return self.on_all("systemctl show erlmcp --property MainPID --value")
 
     def revision(self):
-        return max(entry["number"] for entry in json.loads(self.hosts.ssh(1, "erlmcp-admin history --json")))
+        return max(
+            entry["number"]
+            for entry in json.loads(self.hosts.ssh(1, "erlmcp-admin history --json"))
+        )

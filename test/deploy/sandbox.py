@@ -13,20 +13,29 @@ import re
 import subprocess
 import sys
 
-ALLOW = 0x7fff0000
+ALLOW = 0x7FFF0000
 REFUSE = 0x00050000 | errno.EPERM
 MASKED_EQUAL = 7
 PR_CAPBSET_DROP = 24
 PROT_WRITE, PROT_EXEC, SHM_EXEC = 2, 4, 0o100000
 # (system call, index of its protection argument, forbidden flags)
-WRITE_EXECUTE = (("mmap", 2, PROT_WRITE | PROT_EXEC), ("mprotect", 2, PROT_EXEC),
-                 ("pkey_mprotect", 2, PROT_EXEC), ("shmat", 2, SHM_EXEC))
+WRITE_EXECUTE = (
+    ("mmap", 2, PROT_WRITE | PROT_EXEC),
+    ("mprotect", 2, PROT_EXEC),
+    ("pkey_mprotect", 2, PROT_EXEC),
+    ("shmat", 2, SHM_EXEC),
+)
 
 
 class Condition(ctypes.Structure):
     """struct scmp_arg_cmp"""
-    _fields_ = [("argument", ctypes.c_uint), ("operator", ctypes.c_int), ("mask", ctypes.c_uint64),
-                ("value", ctypes.c_uint64)]
+
+    _fields_ = [
+        ("argument", ctypes.c_uint),
+        ("operator", ctypes.c_int),
+        ("mask", ctypes.c_uint64),
+        ("value", ctypes.c_uint64),
+    ]
 
 
 def settings(paths):
@@ -42,7 +51,9 @@ def calls_of(name):
     """The system calls of a set such as @system-service."""
     if not name.startswith("@"):
         return {name}
-    shown = subprocess.run(["systemd-analyze", "syscall-filter", name], check=True, capture_output=True, text=True)
+    shown = subprocess.run(
+        ["systemd-analyze", "syscall-filter", name], check=True, capture_output=True, text=True
+    )
     words = [line.strip() for line in shown.stdout.splitlines()[1:]]
     return set().union(*(calls_of(word) for word in words if word and not word.startswith("#")))
 
@@ -65,7 +76,9 @@ def load(library, default, rules):
         number = library.seccomp_syscall_resolve_name(name.encode())
         if number >= 0:  # negative if this architecture lacks the call
             array = (Condition * len(conditions))(*conditions)
-            failed = library.seccomp_rule_add_array(context, ctypes.c_uint32(action), number, len(conditions), array)
+            failed = library.seccomp_rule_add_array(
+                context, ctypes.c_uint32(action), number, len(conditions), array
+            )
             assert not failed, (name, failed)
     failed = library.seccomp_load(context)
     assert not failed, failed
@@ -80,10 +93,16 @@ def main(words):
         for capability in range(64):
             ctypes.CDLL(None).prctl(PR_CAPBSET_DROP, ctypes.c_ulong(capability))
     if dict(found).get("MemoryDenyWriteExecute") == "yes":
-        load(library, ALLOW, [(REFUSE, name, [Condition(argument, MASKED_EQUAL, flags, flags)])
-                              for name, argument, flags in WRITE_EXECUTE])
+        load(
+            library,
+            ALLOW,
+            [
+                (REFUSE, name, [Condition(argument, MASKED_EQUAL, flags, flags)])
+                for name, argument, flags in WRITE_EXECUTE
+            ],
+        )
     load(library, REFUSE, [(ALLOW, name, []) for name in sorted(calls)])
-    os.execvp(words[end + 1], words[end + 1:])
+    os.execvp(words[end + 1], words[end + 1 :])
 
 
 if __name__ == "__main__":

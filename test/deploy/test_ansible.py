@@ -41,7 +41,9 @@ def assert_no_secrets(site, text):
             secret = longest_line(path)
             assert secret not in text, path.name
             for offset in range(3):
-                assert base64.b64encode(secret[offset:].encode()).decode()[:-4] not in text, path.name
+                assert (
+                    base64.b64encode(secret[offset:].encode()).decode()[:-4] not in text
+                ), path.name
 
 
 def grant(site, group):
@@ -51,18 +53,27 @@ def grant(site, group):
 def test_every_balancer_serves_calls_with_a_key(site):
     key = site.create_key("ann", "sre")
     for number in (1, 2, 3):
-        assert "Hello from node" in site.call(key, "--resolve", f"mcp.example.com:443:192.0.2.{number}")
+        assert "Hello from node" in site.call(
+            key, "--resolve", f"mcp.example.com:443:192.0.2.{number}"
+        )
     assert site.call("wrong", "-w", "%{http_code}").endswith("401")
     records = "\n".join(site.on_all("grep hello /var/log/erlmcp/audit.jsonl || true"))
     assert '"user":"ann"' in records and "192.0.2.254" in records
-    assert "haproxy_frontend_http_responses_total" in site.hosts.run("curl", "-sS", "node1:8405/metrics").stdout
-    site.on_all("systemctl is-active erlmcp-backup.timer; for unit in erlmcp haproxy; do systemctl is-enabled $unit; done")
+    assert (
+        "haproxy_frontend_http_responses_total"
+        in site.hosts.run("curl", "-sS", "node1:8405/metrics").stdout
+    )
+    site.on_all(
+        "systemctl is-active erlmcp-backup.timer; for unit in erlmcp haproxy; do systemctl is-enabled $unit; done"
+    )
 
 
 def test_the_key_of_the_ca_stays_off_the_hosts(site):
     def copies(name):
         line = longest_line(site.directory / "secrets" / name)
-        return site.on_all(f"grep -rlF -e '{line}' /etc/erlmcp /etc/haproxy /var/lib/erlmcp* /root /home /tmp || true")
+        return site.on_all(
+            f"grep -rlF -e '{line}' /etc/erlmcp /etc/haproxy /var/lib/erlmcp* /root /home /tmp || true"
+        )
 
     assert copies("ca.key") == ["", "", ""]
     assert copies("node2.example.com.key") == ["", "/etc/erlmcp/tls/node.key", ""]
@@ -80,25 +91,37 @@ def test_a_second_run_changes_nothing(site):
 def test_changed_files_are_applied_once_unless_rejected(site):
     pids, revision, key = site.pids(), site.revision(), site.create_key("bob", "support")
     grant(site, "support")
-    site.write("servers.json", {"mcpServers": {"demo": SERVER, "broken": {"command": "/missing/program"}}})
+    site.write(
+        "servers.json", {"mcpServers": {"demo": SERVER, "broken": {"command": "/missing/program"}}}
+    )
     assert "/missing/program" in site.play(fails="Cannot apply the servers and rules")
     assert site.revision() == revision and "Unknown tool" in site.call(key)
     assert "broken" not in "".join(site.on_all("cat /etc/erlmcp/servers.json"))
 
     (site.directory / "pins").mkdir(exist_ok=True)
     site.write("pins/demo.json", json.loads(site.hosts.ssh(1, "erlmcp-admin pin demo --file -")))
-    site.write("servers.json", {"mcpServers": {"demo": {**SERVER, "pins": {"file": "pins/demo.json", "enforce": True}}}})
+    site.write(
+        "servers.json",
+        {"mcpServers": {"demo": {**SERVER, "pins": {"file": "pins/demo.json", "enforce": True}}}},
+    )
     site.play()
     assert (site.pids(), site.revision()) == (pids, revision + 1)
-    assert "Hello from node" in site.call(key) and '"pins"' in site.hosts.ssh(1, "erlmcp-admin show --servers")
+    assert "Hello from node" in site.call(key) and '"pins"' in site.hosts.ssh(
+        1, "erlmcp-admin show --servers"
+    )
     site.on_all("erlmcp-admin diff")
 
 
 def test_a_colleagues_change_is_replaced_only_on_request(site):
-    site.hosts.ssh(2, f"echo '{json.dumps({'rules': [OPERATORS]})}' >rules.json; erlmcp-admin apply --rules rules.json")
+    site.hosts.ssh(
+        2,
+        f"echo '{json.dumps({'rules': [OPERATORS]})}' >rules.json; erlmcp-admin apply --rules rules.json",
+    )
     revision = site.revision()
     grant(site, "contractors")
-    assert "group contractors" in site.play(fails=f"revision {revision} is in force, and it did not come from your files")
+    assert "group contractors" in site.play(
+        fails=f"revision {revision} is in force, and it did not come from your files"
+    )
     assert site.revision() == revision
     site.play("-e", f"erlmcp_if_revision={revision}")
     assert site.revision() == revision + 1
@@ -125,18 +148,30 @@ def test_a_missing_or_different_secret_stops_the_run(site, name):
 def publish_provider(site):
     """Serve an identity provider's metadata on each host's loopback address, and return the issuer."""
     issuer = "http://127.0.0.1:9000"
-    metadata = {"issuer": issuer, "authorization_endpoint": f"{issuer}/authorize", "token_endpoint": f"{issuer}/token",
-                "jwks_uri": f"{issuer}/jwks", "code_challenge_methods_supported": ["S256"], "response_types_supported": ["code"]}
-    site.on_all(f"mkdir -p /srv/.well-known; echo '{json.dumps(metadata)}' >/srv/.well-known/openid-configuration\n"
-                "systemd-run python3 -m http.server --bind 127.0.0.1 --directory /srv 9000")
+    metadata = {
+        "issuer": issuer,
+        "authorization_endpoint": f"{issuer}/authorize",
+        "token_endpoint": f"{issuer}/token",
+        "jwks_uri": f"{issuer}/jwks",
+        "code_challenge_methods_supported": ["S256"],
+        "response_types_supported": ["code"],
+    }
+    site.on_all(
+        f"mkdir -p /srv/.well-known; echo '{json.dumps(metadata)}' >/srv/.well-known/openid-configuration\n"
+        "systemd-run python3 -m http.server --bind 127.0.0.1 --directory /srv 9000"
+    )
     return issuer
 
 
 def test_sign_in_settings_roll_out_and_a_mistake_stops_at_one_node(site):
     pids, key, issuer = site.pids(), site.create_key("eve", "sre"), publish_provider(site)
     secret = 'unprintable "$HOME" \\n #%h'
-    settings = {"ERLMCP_OIDC_ISSUER": issuer, "ERLMCP_OIDC_CLIENT_ID": "erlmcp", "ERLMCP_OIDC_CLIENT_SECRET": secret,
-                "ERLMCP_OIDC_ALLOW": "domain:example.com"}
+    settings = {
+        "ERLMCP_OIDC_ISSUER": issuer,
+        "ERLMCP_OIDC_CLIENT_ID": "erlmcp",
+        "ERLMCP_OIDC_CLIENT_SECRET": secret,
+        "ERLMCP_OIDC_ALLOW": "domain:example.com",
+    }
     site.variables["erlmcp_settings"] = {**settings, "ERLMCP_LOG_LEVEL": "loud"}
     assert "loud" in site.play(fails="The node did not start")
     assert [new for old, new in zip(pids, site.pids()) if new != old] == ["0"]
@@ -145,9 +180,13 @@ def test_sign_in_settings_roll_out_and_a_mistake_stops_at_one_node(site):
     site.variables["erlmcp_settings"] = settings
     assert "unprintable" not in site.play(*VERBOSE)
     assert all(new != old for old, new in zip(pids, site.pids()))
-    assert f"ERLMCP_OIDC_CLIENT_SECRET={secret}\0" in site.hosts.ssh(1, f"cat /proc/{site.pids()[0]}/environ")
+    assert f"ERLMCP_OIDC_CLIENT_SECRET={secret}\0" in site.hosts.ssh(
+        1, f"cat /proc/{site.pids()[0]}/environ"
+    )
     response = urllib.parse.unquote(site.curl("/sign-in", "--include"))
-    assert re.search(rf"{issuer}/authorize\?.*redirect_uri={URL}/sign-in/callback", response), response
+    assert re.search(
+        rf"{issuer}/authorize\?.*redirect_uri={URL}/sign-in/callback", response
+    ), response
 
 
 def supply_nodejs(site):
@@ -162,18 +201,27 @@ def supply_nodejs(site):
 
 def test_a_cluster_is_adopted_with_supplied_certificates_and_nodejs(site):
     revision = site.revision()
-    site.on_all("sed -i '/^# Managed/d' /etc/erlmcp/erlmcp.env; echo ERLMCP_COMPANY_NAME=Acme >>/etc/erlmcp/erlmcp.env\n"
-                "rm -r /var/lib/erlmcp-ansible")
+    site.on_all(
+        "sed -i '/^# Managed/d' /etc/erlmcp/erlmcp.env; echo ERLMCP_COMPANY_NAME=Acme >>/etc/erlmcp/erlmcp.env\n"
+        "rm -r /var/lib/erlmcp-ansible"
+    )
     for name in ("revision.json", "secrets/ca.key"):
         (site.directory / name).rename(site.directory / f"{name}.unused")
     site.play(fails="sets ERLMCP_COMPANY_NAME, but the inventory does not")
     site.variables.setdefault("erlmcp_settings", {})["ERLMCP_COMPANY_NAME"] = "Acme"
     site.hosts.run(f"{TOP}/scripts/make-certificates.sh", "public", "mcp.example.com")
-    site.variables.update(erlmcp_public_certificate="public/mcp.example.com.pem", erlmcp_public_key="public/mcp.example.com.key")
+    site.variables.update(
+        erlmcp_public_certificate="public/mcp.example.com.pem",
+        erlmcp_public_key="public/mcp.example.com.key",
+    )
     supply_nodejs(site)
     site.play()
     assert site.revision() == revision
-    assert "Hello from node" in site.call(site.create_key("ann", "sre"), "--cacert", "public/ca.pem")
+    assert "Hello from node" in site.call(
+        site.create_key("ann", "sre"), "--cacert", "public/ca.pem"
+    )
     # The trial passes only if every sandbox runs the archive's `node`.
     servers = json.dumps({"mcpServers": {"demo": {**SERVER, "command": "node"}}})
-    site.hosts.ssh(1, f"echo '{servers}' >servers.json; erlmcp-admin apply --servers servers.json --dry-run")
+    site.hosts.ssh(
+        1, f"echo '{servers}' >servers.json; erlmcp-admin apply --servers servers.json --dry-run"
+    )

@@ -18,8 +18,12 @@ from playbook import URL, Deployment, skip_reason
 from systemd_hosts import SystemdHosts, name
 
 STATES = ("session", "shared")
-SERVER = {"command": "python3", "args": ["/srv/lab/server.py"], "env": {"LAB": "/srv/lab"},
-          "sandbox": KERNEL_ABI > 0 and {"write": ["/srv/lab"]}}
+SERVER = {
+    "command": "python3",
+    "args": ["/srv/lab/server.py"],
+    "env": {"LAB": "/srv/lab"},
+    "sandbox": KERNEL_ABI > 0 and {"write": ["/srv/lab"]},
+}
 # Installs busy_server.py with a file in which it records each call, and makes the timer fire sooner.
 PREPARE_HOST = r"""
 mkdir -p /srv/lab /etc/systemd/system/erlmcp.service.d /etc/systemd/system/erlmcp-backup.timer.d
@@ -35,7 +39,12 @@ pytestmark = pytest.mark.needs("third-party program")
 
 def previous_package(directory):
     tree = previous_tree(installable=True)
-    subprocess.run([next(tree.glob("tools/**/package.sh")), tree / "build", directory], cwd=tree, check=True, timeout=STEP_MAX_S)
+    subprocess.run(
+        [next(tree.glob("tools/**/package.sh")), tree / "build", directory],
+        cwd=tree,
+        check=True,
+        timeout=STEP_MAX_S,
+    )
     return next(directory.glob("erlmcp_*.deb"))
 
 
@@ -51,13 +60,20 @@ class Lifecycle(Deployment):
 
     def collect_effects(self, *numbers):
         for number in numbers:
-            self.effects.update(self.hosts.ssh(number, "cat /srv/lab/effects.txt; : >/srv/lab/effects.txt").split())
+            self.effects.update(
+                self.hosts.ssh(number, "cat /srv/lab/effects.txt; : >/srv/lab/effects.txt").split()
+            )
 
     @contextlib.contextmanager
     def under_load(self):
         """Require that every call during the block succeeds and runs exactly once."""
         self.effects = collections.Counter()
-        with OfficialClients(f"{URL}/mcp", STATES, self.keys, self.hosts.command("NODE_EXTRA_CA_CERTS=secrets/ca.pem")) as clients:
+        with OfficialClients(
+            f"{URL}/mcp",
+            STATES,
+            self.keys,
+            self.hosts.command("NODE_EXTRA_CA_CERTS=secrets/ca.pem"),
+        ) as clients:
             clients.wait_served()
             yield
             clients.wait_served()
@@ -77,7 +93,9 @@ class Lifecycle(Deployment):
         return statuses[0]["cluster_id"]
 
     def check_secrets_hidden(self, output):
-        logs = output + "".join(self.on_all("journalctl --all --output export | tr -cd '[:print:]\\n'"))
+        logs = output + "".join(
+            self.on_all("journalctl --all --output export | tr -cd '[:print:]\\n'")
+        )
         for path in (self.directory / "secrets/cookie", *self.directory.glob("secrets/*.key")):
             assert path.stat().st_mode & 0o077 == 0, path
             assert max(path.read_text().splitlines(), key=len) not in logs, path
@@ -90,7 +108,9 @@ class Lifecycle(Deployment):
 
     def bootstrap(self):
         self.prepare(1, 2, 3)
-        self.write("servers.json", {"mcpServers": {state: {**SERVER, "state": state} for state in STATES}})
+        self.write(
+            "servers.json", {"mcpServers": {state: {**SERVER, "state": state} for state in STATES}}
+        )
         self.write("rules.json", {"rules": [{"groups": ["dev"], "upstreams": ["*"]}]})
         output = self.play("-e", "erlmcp_bootstrap=true", "-vvv", "--diff")
         self.keys = [self.create_key(user, "dev") for user in ("ann", "bob")]
@@ -127,9 +147,12 @@ class Lifecycle(Deployment):
             self.play("-e", "erlmcp_bootstrap=true", fails="RB-007")
             self.hosts.ssh(1, "test ! -e /etc/erlmcp/erlmcp.env")
         self.play("-e", "erlmcp_await_restore=true")
-        self.hosts.ssh(2, f"echo '{backup}' | base64 -d >FILE\n"
-                          "sudo install -o erlmcp -m 600 FILE /var/tmp/erlmcp.backup\n"
-                          "sudo -u erlmcp erlmcp-admin restore /var/tmp/erlmcp.backup && sudo systemctl start erlmcp")
+        self.hosts.ssh(
+            2,
+            f"echo '{backup}' | base64 -d >FILE\n"
+            "sudo install -o erlmcp -m 600 FILE /var/tmp/erlmcp.backup\n"
+            "sudo -u erlmcp erlmcp-admin restore /var/tmp/erlmcp.backup && sudo systemctl start erlmcp",
+        )
         self.play()
         with self.under_load():  # with the keys from before the loss
             self.cluster_id = self.check_one_cluster()

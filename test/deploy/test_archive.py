@@ -31,13 +31,20 @@ ENTER = f"""set -e; mount --rbind /proc "$0/proc"; mount --rbind /dev "$0/dev"; 
 PATH=/usr/bin exec "$enter" --root "$0" --setuid {USER_ID} --setgid {USER_ID} "$@" """
 SHELL = {"command": "/usr/bin/shell_server.sh"}
 # For each distribution, the path that programs open and the file that it links to.
-CA_LAYOUTS = {"debian": ("/etc/ssl/certs/ca-certificates.crt", None),
-              "rhel": ("/etc/pki/tls/certs/ca-bundle.crt", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem"),
-              "fedora": ("/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", None),
-              "suse": ("/etc/ssl/ca-bundle.pem", "/var/lib/ca-certificates/ca-bundle.pem"),
-              "alpine": ("/etc/ssl/cert.pem", None)}
+CA_LAYOUTS = {
+    "debian": ("/etc/ssl/certs/ca-certificates.crt", None),
+    "rhel": (
+        "/etc/pki/tls/certs/ca-bundle.crt",
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    ),
+    "fedora": ("/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", None),
+    "suse": ("/etc/ssl/ca-bundle.pem", "/var/lib/ca-certificates/ca-bundle.pem"),
+    "alpine": ("/etc/ssl/cert.pem", None),
+}
 # Only Red Hat's own OpenSSL accepts this.
-RED_HAT_OPENSSL = "config_diagnostics=1\nopenssl_conf=a\n[a]\nalg_section=b\n[b]\nrh-allow-sha1-signatures=yes\n"
+RED_HAT_OPENSSL = (
+    "config_diagnostics=1\nopenssl_conf=a\n[a]\nalg_section=b\n[b]\nrh-allow-sha1-signatures=yes\n"
+)
 
 pytestmark = pytest.mark.needs("third-party program")
 
@@ -48,30 +55,60 @@ class MinimalHost(Lab):
     def __init__(self, tarball, n_nodes=1):
         if os.geteuid() != 0 or not GLIBC.exists() or not tarball.name.endswith("-amd64.tar.gz"):
             pytest.skip("needs root, tools/deps/glibc.sh, and a build for amd64 on Debian 12")
-        super().__init__(n_nodes, mode="loopback", HOME=HOME, TMPDIR="/tmp",
-                         ERLMCP_UPSTREAM_SANDBOX="", ERLMCP_MCP_SERVERS_FILE=f"{HOME}/mcp.json")
+        super().__init__(
+            n_nodes,
+            mode="loopback",
+            HOME=HOME,
+            TMPDIR="/tmp",
+            ERLMCP_UPSTREAM_SANDBOX="",
+            ERLMCP_MCP_SERVERS_FILE=f"{HOME}/mcp.json",
+        )
         self.root = os.path.join(self.directory, "root")
-        self.fabric.command = lambda _, *words: ["unshare", "--mount", "sh", "-c", ENTER, self.root, *words]
+        self.fabric.command = lambda _, *words: [
+            "unshare",
+            "--mount",
+            "sh",
+            "-c",
+            ENTER,
+            self.root,
+            *words,
+        ]
         self.addresses = [f"{self.fabric.address(node.host)}:{PORT}" for node in self.nodes]
         for node in self.nodes:
             node.data = f"{HOME}/node{node.host}/data"
             self.path(node.data).parent.mkdir(parents=True)
         self.create_system()
-        subprocess.run(["tar", "-xf", tarball, "--strip-components=1", "-C", self.path(PREFIX)], check=True)
+        subprocess.run(
+            ["tar", "-xf", tarball, "--strip-components=1", "-C", self.path(PREFIX)], check=True
+        )
         subprocess.run(["chown", "-R", f"{USER_ID}:{USER_ID}", self.path(HOME)], check=True)
         for program in self.path(PREFIX).glob("bin/*"):
             self.path(self.program(program.name)).symlink_to(f"{PREFIX}/bin/{program.name}")
 
     def create_system(self):
-        for directory in ("/proc", "/dev", "/tmp", "/usr/bin", "/usr/local/bin", "/srv/gate", PREFIX):
+        for directory in (
+            "/proc",
+            "/dev",
+            "/tmp",
+            "/usr/bin",
+            "/usr/local/bin",
+            "/srv/gate",
+            PREFIX,
+        ):
             self.path(directory).mkdir(parents=True)
         self.path("/tmp").chmod(0o1777)
         shutil.copytree(GLIBC / "lib64", self.path("/usr/lib64"))
         for name in ("bin", "lib64"):
             self.path(f"/{name}").symlink_to(f"usr/{name}")
-        for program in (shutil.which("busybox"), GLIBC / "usr/bin/getconf", server_path("shell_server.sh")):
+        for program in (
+            shutil.which("busybox"),
+            GLIBC / "usr/bin/getconf",
+            server_path("shell_server.sh"),
+        ):
             shutil.copy(program, self.path("/usr/bin"))
-        subprocess.run(["chroot", self.root, "/usr/bin/busybox", "--install", "-s", "/usr/bin"], check=True)
+        subprocess.run(
+            ["chroot", self.root, "/usr/bin/busybox", "--install", "-s", "/usr/bin"], check=True
+        )
         self.write("/etc/passwd", f"ada:x:{USER_ID}:{USER_ID}::{HOME}:/bin/sh\n")
         self.write("/etc/hosts", "127.0.0.1 localhost\n")
         self.write("/etc/ssl/openssl.cnf", RED_HAT_OPENSSL, "/etc/pki/tls/openssl.cnf")
@@ -83,7 +120,9 @@ class MinimalHost(Lab):
         return f"/usr/local/bin/{name}"
 
     def __exit__(self, kind, value, trace):
-        self.aborted = True  # skips the leak check, which would look for the program outside the root
+        self.aborted = (
+            True  # skips the leak check, which would look for the program outside the root
+        )
         super().__exit__(kind, value, trace)
 
     def write(self, inside, text, link_target=None):
@@ -104,13 +143,21 @@ class MinimalHost(Lab):
         self.wait_serving()
 
     def wait_log(self, pattern):
-        wait_until(lambda: self.nodes[0].log.grep(pattern), WAIT_TIMEOUT_S, f"the log has {pattern}")
+        wait_until(
+            lambda: self.nodes[0].log.grep(pattern), WAIT_TIMEOUT_S, f"the log has {pattern}"
+        )
 
     def call(self, tool, url=None, **arguments):
         """Call a tool through the archive's stdio bridge, by default on the first node."""
         if not url:
             self.wait_log(f"MCP server {tool.split('_')[0]}: [0-9]+ tool")
-        command = self.fabric.command(1, self.program("erlmcp"), "stdio", "--connect", url or f"http://{self.addresses[0]}/mcp")
+        command = self.fabric.command(
+            1,
+            self.program("erlmcp"),
+            "stdio",
+            "--connect",
+            url or f"http://{self.addresses[0]}/mcp",
+        )
         with contextlib.closing(StdioClient(*command, env=self.nodes[0].environment())) as client:
             return client.call(tool, **arguments)
 
@@ -155,13 +202,33 @@ def test_call_survives_a_killed_node(tarball, web):
         os.chown(host.path("/srv/gate"), USER_ID, USER_ID)
         for node in host.nodes:
             node.settings["HOST_NUMBER"] = str(node.host)
-        host.serve(shell={**SHELL, "env": {"NUMBER": "${HOST_NUMBER}"}, "sandbox": {"write": ["/srv/gate"]}}, web={"url": web.url})
+        host.serve(
+            shell={
+                **SHELL,
+                "env": {"NUMBER": "${HOST_NUMBER}"},
+                "sandbox": {"write": ["/srv/gate"]},
+            },
+            web={"url": web.url},
+        )
         balancer = Balancer("127.0.0.1:0", host.addresses, None).start()
-        wait_until(lambda: all(server.up for server in balancer.servers), WAIT_TIMEOUT_S, "all nodes are ready")
+        wait_until(
+            lambda: all(server.up for server in balancer.servers),
+            WAIT_TIMEOUT_S,
+            "all nodes are ready",
+        )
         with contextlib.closing(Client("v1", f"http://127.0.0.1:{balancer.port}/mcp")) as client:
-            call = client.call("shell_run", command="cd /srv/gate; touch $NUMBER; "
-                               "for i in $(seq 900); do [ -e open ] && break; sleep 0.1; done; echo $NUMBER")
-            owner = host.node(int(wait_until(lambda: os.listdir(host.path("/srv/gate")), WAIT_TIMEOUT_S, "the call runs")[0]))
+            call = client.call(
+                "shell_run",
+                command="cd /srv/gate; touch $NUMBER; "
+                "for i in $(seq 900); do [ -e open ] && break; sleep 0.1; done; echo $NUMBER",
+            )
+            owner = host.node(
+                int(
+                    wait_until(
+                        lambda: os.listdir(host.path("/srv/gate")), WAIT_TIMEOUT_S, "the call runs"
+                    )[0]
+                )
+            )
             owner.kill9()
             host.write("/srv/gate/open", "")
             assert client.text(call) in [str(node.host) for node in host.others(owner)]
@@ -177,10 +244,17 @@ def test_upstreams_get_no_libraries(tarball):
         host.write("/etc/sysconfig/service", "secret")
         host.serve(shell=SHELL, unconfined={**SHELL, "sandbox": False})
         for tool in ("shell_run", "unconfined_run"):
-            assert host.call(tool, command="getconf GNU_LIBC_VERSION; id -u") == f"glibc {archive.GLIBC_BASELINE} {USER_ID}"
-            assert "/lib64/libssl.so.3: file too short" in host.call(tool, command="openssl version")
+            assert (
+                host.call(tool, command="getconf GNU_LIBC_VERSION; id -u")
+                == f"glibc {archive.GLIBC_BASELINE} {USER_ID}"
+            )
+            assert "/lib64/libssl.so.3: file too short" in host.call(
+                tool, command="openssl version"
+            )
             assert not re.search(r"\bLD_|OPENSSL", host.call(tool, command="env"))
-            denied = host.call(tool, command=f"cat {HOME}/mcp.json /etc/sysconfig/service").count("Permission denied")
+            denied = host.call(tool, command=f"cat {HOME}/mcp.json /etc/sysconfig/service").count(
+                "Permission denied"
+            )
             assert denied == (2 if tool == "shell_run" else 0)
 
 
@@ -194,14 +268,23 @@ def test_programs_and_scripts(tarball):
             started = node.run("erlmcp", "start")
             assert started.returncode == 0, started
             wait_until(node.serving, WAIT_TIMEOUT_S, "the node serves")
-            assert os.listdir(host.path(f"{PREFIX}/data")) and os.listdir(host.path(f"{PREFIX}/log"))
+            assert os.listdir(host.path(f"{PREFIX}/data")) and os.listdir(
+                host.path(f"{PREFIX}/log")
+            )
             subprocess.run(["pgrep", "-u", str(USER_ID), "-x", "erlmcp-guard"], check=True)
-            wait_until(lambda: "in the sandbox failed to read" in node.run("erlmcp-admin", "doctor", "--json").stdout,
-                       WAIT_TIMEOUT_S, "the sandbox probe succeeds")
+            wait_until(
+                lambda: "in the sandbox failed to read"
+                in node.run("erlmcp-admin", "doctor", "--json").stdout,
+                WAIT_TIMEOUT_S,
+                "the sandbox probe succeeds",
+            )
             checked = node.shell(f"{PREFIX}/scripts/check-partition.sh")
             assert checked.returncode == 0, checked
             assert "erlmcp1" in node.run("epmd", "-names").stdout
-            assert node.run("erl", "-noshell", "-eval", 'io:format("hello"), halt().').stdout == "hello"
+            assert (
+                node.run("erl", "-noshell", "-eval", 'io:format("hello"), halt().').stdout
+                == "hello"
+            )
         finally:
             node.run("erlmcp", "stop")
 
@@ -212,13 +295,17 @@ def test_host_certificates(tarball, web, layout):
     with MinimalHost(tarball) as host:
         path = CA_LAYOUTS[layout][0]
         host.trust(layout, web.ca)
-        host.serve(web={"url": web.url}, shell=SHELL, granted={**SHELL, "sandbox": {"read": [path]}})
+        host.serve(
+            web={"url": web.url}, shell=SHELL, granted={**SHELL, "sandbox": {"read": [path]}}
+        )
         assert host.call("shell_run", command=f"cat {path}").split() == web.ca.split()
         assert host.call("remember", web.url, word="a") == "a"
         assert host.call("web_remember", word="b") == "b"
 
 
-@pytest.mark.parametrize("variable, value", [("SSL_CERT_FILE", "/srv/ca/ca.pem"), ("SSL_CERT_DIR", "/none:/srv/ca")])
+@pytest.mark.parametrize(
+    "variable, value", [("SSL_CERT_FILE", "/srv/ca/ca.pem"), ("SSL_CERT_DIR", "/none:/srv/ca")]
+)
 def test_certificate_variables(tarball, web, variable, value):
     """OpenSSL's variables work on a host that has no trust store, and empty ones are ignored"""
     with MinimalHost(tarball) as host:
@@ -232,6 +319,7 @@ def test_certificate_variables(tarball, web, variable, value):
 
 def test_proxy_certificate(tarball, web):
     """an https:// proxy is verified with the host's certificates too"""
+
     class TlsProxy(Proxy):
         def serve(self, client):
             super().serve(web.context.wrap_socket(client, server_side=True))
@@ -254,13 +342,23 @@ def test_unknown_authority(tarball, web, tmp_path, has_store):
         assert not web.received
 
 
-@pytest.mark.parametrize("code, flags", [("int f(void) { return arc4random(); }", []),
-                                         ("int f(void) { return rand(); }", ["-Wl,-z,pack-relative-relocs"])])
+@pytest.mark.parametrize(
+    "code, flags",
+    [
+        ("int f(void) { return arc4random(); }", []),
+        ("int f(void) { return rand(); }", ["-Wl,-z,pack-relative-relocs"]),
+    ],
+)
 def test_newer_glibc_is_named(tmp_path, capsys, code, flags):
     """one library that needs a newer symbol or loader changes the archive's name"""
     old, new = tmp_path / "old.so", tmp_path / "new.so"
     for file, source, options in ((old, "int f(void) { return rand(); }", []), (new, code, flags)):
-        subprocess.run(["cc", "-shared", "-include", "stdlib.h", "-xc", "-", "-o", file, *options], input=source, text=True, check=True)
+        subprocess.run(
+            ["cc", "-shared", "-include", "stdlib.h", "-xc", "-", "-o", file, *options],
+            input=source,
+            text=True,
+            check=True,
+        )
     assert archive.name_suffix([old]) == ""
     assert archive.numbers(archive.name_suffix([old, new]).removeprefix("-glibc")) >= (2, 36)
     assert "new.so needs glibc" in capsys.readouterr().err
@@ -269,13 +367,27 @@ def test_newer_glibc_is_named(tmp_path, capsys, code, flags):
 def test_licenses_and_bill_of_materials(tarball):
     """each library has its license with the texts that it cites, a pointer to its source, and an SBOM entry"""
     with tarfile.open(tarball) as opened:
-        files = {entry.name.partition("/")[2].removeprefix(f"{archive.DOCUMENTS}/"): opened.extractfile(entry).read()
-                 for entry in opened if not entry.isdir()}
+        files = {
+            entry.name.partition("/")[2]
+            .removeprefix(f"{archive.DOCUMENTS}/"): opened.extractfile(entry)
+            .read()
+            for entry in opened
+            if not entry.isdir()
+        }
     document = sbom.describe(tarball, "1.2.3")
-    assert document["metadata"]["component"]["hashes"][0]["content"] == hashlib.sha256(tarball.read_bytes()).hexdigest()
+    assert (
+        document["metadata"]["component"]["hashes"][0]["content"]
+        == hashlib.sha256(tarball.read_bytes()).hexdigest()
+    )
     purls = {one["name"]: one["purl"] for one in document["components"]}
-    patterns = [f"*/{os.path.basename(name)}" for name in files if name.startswith(archive.LIBRARIES)]
-    packages = set(re.findall(r"(?m)^(\S+?):\w+: ", subprocess.check_output(["dpkg", "-S", *patterns], text=True)))
+    patterns = [
+        f"*/{os.path.basename(name)}" for name in files if name.startswith(archive.LIBRARIES)
+    ]
+    packages = set(
+        re.findall(
+            r"(?m)^(\S+?):\w+: ", subprocess.check_output(["dpkg", "-S", *patterns], text=True)
+        )
+    )
     assert "libseccomp2" in packages and "raft" in purls
     for package in packages:
         source = re.search(r"upstream=(.*)%40", purls[package]).group(1)
@@ -287,4 +399,7 @@ def test_licenses_and_bill_of_materials(tarball):
 
 def test_reproducible(tarball, tmp_path):
     """the archive does not depend on the umask or the output directory"""
-    assert relocatable_archive(tmp_path / "with space", umask=0o077).read_bytes() == tarball.read_bytes()
+    assert (
+        relocatable_archive(tmp_path / "with space", umask=0o077).read_bytes()
+        == tarball.read_bytes()
+    )

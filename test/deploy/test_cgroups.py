@@ -28,8 +28,10 @@ StandardOutput=append:{LOG}
 Environment=ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=a-cookie-for-this-test ERLMCP_MCP_API_KEYS=true
 Environment=ERLMCP_DETECTION_MS=10000 ERLMCP_PEER_IDLE_TIMEOUT_MS=60000 PATH=/opt/erlmcp/fake:/usr/bin
 """
-ADMIN = ("ERLMCP_DATA_DIR=/var/lib/erlmcp ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=a-cookie-for-this-test "
-         "erlmcp-admin")
+ADMIN = (
+    "ERLMCP_DATA_DIR=/var/lib/erlmcp ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=a-cookie-for-this-test "
+    "erlmcp-admin"
+)
 HOSTILE = {"command": "python3", "args": ["-S", "/opt/erlmcp/hostile_server.py"], "state": "user"}
 
 # The pages stay allocated, but count toward no process's resident size.
@@ -68,18 +70,26 @@ def installed_machine(tmp_path_factory):
         pytest.skip(systemd_machine.skip_reason())
     shared = tmp_path_factory.mktemp("shared")
     write_shared_files(shared)
-    with systemd_machine.boot(pathlib.Path(TOP, "build", "kernel"), shared, tmp_path_factory.mktemp("machine")) as machine:
+    with systemd_machine.boot(
+        pathlib.Path(TOP, "build", "kernel"), shared, tmp_path_factory.mktemp("machine")
+    ) as machine:
         install(machine, "/host")
         yield machine
 
 
 def install(machine, source):
-    machine.run(f"cp -r {source} /opt/erlmcp; chmod -R a+rx /opt/erlmcp; mkdir -p /etc/erlmcp {DROP_INS}; cd /opt/erlmcp/units; "
-                f"cp erlmcp.service {DROP_INS}/..; cp erlmcp-mcp-servers.conf test.conf {DROP_INS}")
+    machine.run(
+        f"cp -r {source} /opt/erlmcp; chmod -R a+rx /opt/erlmcp; mkdir -p /etc/erlmcp {DROP_INS}; cd /opt/erlmcp/units; "
+        f"cp erlmcp.service {DROP_INS}/..; cp erlmcp-mcp-servers.conf test.conf {DROP_INS}"
+    )
 
 
 def await_command(machine, command):
-    wait_until(lambda: machine.run(f"if {command}; then echo yes; else sleep 1; fi").endswith("yes"), TIMEOUT_S, command)
+    wait_until(
+        lambda: machine.run(f"if {command}; then echo yes; else sleep 1; fi").endswith("yes"),
+        TIMEOUT_S,
+        command,
+    )
 
 
 def await_log(machine, pattern):
@@ -89,9 +99,11 @@ def await_log(machine, pattern):
 def start(machine, override="", **servers):
     """Start a new node with further unit settings, and with further upstreams besides "a"."""
     servers = shlex.quote(json.dumps({"mcpServers": {"a": HOSTILE, **servers}}))
-    machine.run(f"systemctl stop erlmcp; rm -rf /var/lib/erlmcp {LOG}; echo {servers} >/etc/erlmcp/servers.json; "
-                f"printf '%s\\n' [Service] {override} >{DROP_INS}/variant.conf; systemctl daemon-reload; "
-                f"systemctl start erlmcp || {{ cat {LOG}; false; }}")
+    machine.run(
+        f"systemctl stop erlmcp; rm -rf /var/lib/erlmcp {LOG}; echo {servers} >/etc/erlmcp/servers.json; "
+        f"printf '%s\\n' [Service] {override} >{DROP_INS}/variant.conf; systemctl daemon-reload; "
+        f"systemctl start erlmcp || {{ cat {LOG}; false; }}"
+    )
     await_log(machine, "MCP server a: 1 tool")
     await_command(machine, f"{ADMIN} cluster status")
 
@@ -107,13 +119,35 @@ class User:
 
     def command(self, code, tool="a_run"):
         """Return a shell command that runs Python statements in this user's instance."""
-        meta = {"io.modelcontextprotocol/protocolVersion": SESSIONLESS, "io.modelcontextprotocol/clientCapabilities": {}}
-        message = {"jsonrpc": "2.0", "id": 1, "method": "tools/call",
-                   "params": {"name": tool, "arguments": {"code": code}, "_meta": meta}}
-        headers = [f"Authorization: Bearer {self.key}", "Content-Type: application/json", "Mcp-Method: tools/call",
-                   "Accept: application/json, text/event-stream", f"Mcp-Protocol-Version: {SESSIONLESS}", f"Mcp-Name: {tool}"]
-        return shlex.join(["/busybox", "wget", "-qO-", *(f"--header={header}" for header in headers),
-                           "--post-data", json.dumps(message), "http://127.0.0.1:8080/mcp"])
+        meta = {
+            "io.modelcontextprotocol/protocolVersion": SESSIONLESS,
+            "io.modelcontextprotocol/clientCapabilities": {},
+        }
+        message = {
+            "jsonrpc": "2.0",
+            "id": 1,
+            "method": "tools/call",
+            "params": {"name": tool, "arguments": {"code": code}, "_meta": meta},
+        }
+        headers = [
+            f"Authorization: Bearer {self.key}",
+            "Content-Type: application/json",
+            "Mcp-Method: tools/call",
+            "Accept: application/json, text/event-stream",
+            f"Mcp-Protocol-Version: {SESSIONLESS}",
+            f"Mcp-Name: {tool}",
+        ]
+        return shlex.join(
+            [
+                "/busybox",
+                "wget",
+                "-qO-",
+                *(f"--header={header}" for header in headers),
+                "--post-data",
+                json.dumps(message),
+                "http://127.0.0.1:8080/mcp",
+            ]
+        )
 
     def call(self, code, tool="a_run"):
         return result_text(self.machine.run(self.command(code, tool), check=False))
@@ -134,12 +168,18 @@ def attack(attacker, code, victim):
     """Return the attacker's result, and the set of the victim's during and after it, which is "ok kept" if it is unharmed."""
     machine = attacker.machine
     victim.value("os.kept = b'x' * (40 << 20)")  # it is now the largest process in sight
-    machine.run(f"rm -f /run/ended; ({attacker.command(code)} || true; touch /run/ended) >/run/attack 2>&1 &")
+    machine.run(
+        f"rm -f /run/ended; ({attacker.command(code)} || true; touch /run/ended) >/run/attack 2>&1 &"
+    )
     results = set()
 
     def probe():
         ended = machine.run("sleep 0.2; [ ! -e /run/ended ] || echo ended")
-        results.add(victim.call("subprocess.run('true'); result = 'kept' if hasattr(os, 'kept') else 'lost'"))
+        results.add(
+            victim.call(
+                "subprocess.run('true'); result = 'kept' if hasattr(os, 'kept') else 'lost'"
+            )
+        )
         return ended
 
     wait_until(probe, TIMEOUT_S, "the attack ends")
@@ -154,7 +194,9 @@ def test_hostile_user(machine):
 
     error, results = attack(bob, HIDE_MEMORY, alice)
     assert results == {"ok kept"}, results
-    assert "killed by the kernel because its user exceeded the memory quota of 153 MiB" in error, error
+    assert (
+        "killed by the kernel because its user exceeded the memory quota of 153 MiB" in error
+    ), error
     await_log(machine, "killed by the kernel")
 
     wait_until(lambda: bob.call("") == "ok ", TIMEOUT_S, "the instance has restarted")
@@ -191,18 +233,33 @@ def test_control_without_delegation(machine):
 
 def test_owners(machine):
     """users, shared upstreams and installers have separate cgroups, which not even a grant lets them change"""
-    start(machine, b={**HOSTILE, "sandbox": {"write": ["/sys", UNIT]}}, shared={**HOSTILE, "state": "shared"},
-          package={"command": "npx", "args": ["-y", "greedy@1.0.0"]})
+    start(
+        machine,
+        b={**HOSTILE, "sandbox": {"write": ["/sys", UNIT]}},
+        shared={**HOSTILE, "state": "shared"},
+        package={"command": "npx", "args": ["-y", "greedy@1.0.0"]},
+    )
     await_log(machine, "npm was killed by the kernel because it exceeded the memory quota")
     for name in "b", "shared":
         await_log(machine, f"MCP server {name}: 1 tool")
     alice = User(machine, "alice")
-    owners = {name: os.path.dirname(alice.value(OWN_CGROUP, f"{name}_run")) for name in ("a", "b", "shared")}
+    owners = {
+        name: os.path.dirname(alice.value(OWN_CGROUP, f"{name}_run"))
+        for name in ("a", "b", "shared")
+    }
     own = owners["a"]
-    assert own == owners["b"] != owners["shared"] and os.path.dirname(owners["shared"]) == f"{UNIT}/upstreams"
+    assert (
+        own == owners["b"] != owners["shared"]
+        and os.path.dirname(owners["shared"]) == f"{UNIT}/upstreams"
+    )
     for tool in "a_run", "b_run":
-        for code in (f"open('{UNIT}/node/cgroup.procs', 'w')", f"open('{own}/memory.max', 'w')", f"os.mkdir('{own}/new')",
-                     f"os.chmod('{UNIT}/upstreams', 0)", f"os.setxattr('{UNIT}', 'user.delegate', b'0')"):
+        for code in (
+            f"open('{UNIT}/node/cgroup.procs', 'w')",
+            f"open('{own}/memory.max', 'w')",
+            f"os.mkdir('{own}/new')",
+            f"os.chmod('{UNIT}/upstreams', 0)",
+            f"os.setxattr('{UNIT}', 'user.delegate', b'0')",
+        ):
             assert re.match(r"denied \[Errno (1|13|95)\]", alice.call(code, tool)), (tool, code)
 
     # At the real limit, the node may stop the instance before the kernel has refused it anything.
@@ -213,7 +270,9 @@ def test_owners(machine):
 
 def test_missing_controller(machine):
     """without the memory controller, upstreams still run and doctor names the cause"""
-    machine.run("systemctl stop erlmcp; printf '[Slice]\\nDisableControllers=memory' >/etc/systemd/system/bare.slice")
+    machine.run(
+        "systemctl stop erlmcp; printf '[Slice]\\nDisableControllers=memory' >/etc/systemd/system/bare.slice"
+    )
     start(machine, "Slice=bare.slice")
     assert "lacks the memory, pids or cpu controller" in doctor(machine)
     assert User(machine, "alice").value(OWN_CGROUP).endswith("/erlmcp.service")
@@ -226,7 +285,9 @@ def test_restarts(machine):
     alice.value("os.system('sleep 1000 &')")
     machine.run("systemctl reload erlmcp; systemctl kill --kill-who=main -s KILL erlmcp")
     await_command(machine, "[ $(systemctl show erlmcp -p NRestarts --value) = 1 ]")
-    wait_until(lambda: "/upstreams/user-" in alice.call(OWN_CGROUP), TIMEOUT_S, "the node serves again")
+    wait_until(
+        lambda: "/upstreams/user-" in alice.call(OWN_CGROUP), TIMEOUT_S, "the node serves again"
+    )
     machine.run(f"systemctl stop erlmcp; [ ! -e {UNIT} ]")
 
     # KillMode=process stands in for a process that SIGKILL does not end.
@@ -234,5 +295,7 @@ def test_restarts(machine):
     alice = User(machine, "alice")
     cgroup = alice.value(OWN_CGROUP)
     machine.run(f"sleep 1000 & echo $! >{cgroup}/cgroup.procs; systemctl restart erlmcp")
-    wait_until(lambda: "/upstreams/user-" in alice.call(OWN_CGROUP), TIMEOUT_S, "the node serves again")
+    wait_until(
+        lambda: "/upstreams/user-" in alice.call(OWN_CGROUP), TIMEOUT_S, "the node serves again"
+    )
     await_command(machine, f"[ ! -e {cgroup} ]")

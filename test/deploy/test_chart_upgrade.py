@@ -19,15 +19,37 @@ pytestmark = pytest.mark.needs("third-party program")
 
 
 def render(chart, *values_files):
-    tools = os.environ.get("KUBERNETES_TOOLS") or os.path.join(os.environ["LAB_BUILD"], "..", "kubernetes")
-    helm = shutil.which("helm", path=os.pathsep.join([os.path.join(tools, "bin"), os.environ["PATH"]]))
+    tools = os.environ.get("KUBERNETES_TOOLS") or os.path.join(
+        os.environ["LAB_BUILD"], "..", "kubernetes"
+    )
+    helm = shutil.which(
+        "helm", path=os.pathsep.join([os.path.join(tools, "bin"), os.environ["PATH"]])
+    )
     if not helm:
         pytest.skip("helm is not installed: tools/deps/kubernetes.sh")
-    done = subprocess.run([helm, "template", "erlmcp", chart, "--kube-version", "1.34.0", "--values", "-",
-                           *(f"--values={file}" for file in values_files)],
-                          input=json.dumps(CREDENTIAL), capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [
+            helm,
+            "template",
+            "erlmcp",
+            chart,
+            "--kube-version",
+            "1.34.0",
+            "--values",
+            "-",
+            *(f"--values={file}" for file in values_files),
+        ],
+        input=json.dumps(CREDENTIAL),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
-    return {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(done.stdout) if one}
+    return {
+        (one["kind"], one["metadata"]["name"]): one
+        for one in yaml.safe_load_all(done.stdout)
+        if one
+    }
 
 
 def test_reused_values(tmp_path):
@@ -35,19 +57,32 @@ def test_reused_values(tmp_path):
     current = os.path.join(manifests.TOP, CHART)
     shutil.copytree(current, tmp_path / "chart")
     shutil.copy(previous_tree() / CHART / "values.yaml", tmp_path / "chart")
-    reused, expected, previous = (render(chart) for chart in (tmp_path / "chart", current, previous_tree() / CHART))
+    reused, expected, previous = (
+        render(chart) for chart in (tmp_path / "chart", current, previous_tree() / CHART)
+    )
     for key in ("StatefulSet", "erlmcp"), ("Service", "erlmcp"), ("Service", "erlmcp-direct"):
         assert reused[key] == expected[key]
     assert {key for key in previous if key[0] != "Job"} <= reused.keys()
     assert "Job" in {kind for kind, _ in reused}  # its name differs in each rendering
-    for field in "selector", "serviceName", "podManagementPolicy", "volumeClaimTemplates":  # immutable
-        assert expected["StatefulSet", "erlmcp"]["spec"][field] == previous["StatefulSet", "erlmcp"]["spec"][field]
+    for field in (
+        "selector",
+        "serviceName",
+        "podManagementPolicy",
+        "volumeClaimTemplates",
+    ):  # immutable
+        assert (
+            expected["StatefulSet", "erlmcp"]["spec"][field]
+            == previous["StatefulSet", "erlmcp"]["spec"][field]
+        )
 
 
 def test_documented_values(tmp_path):
     """the values in the previous release's Kubernetes guides still work"""
-    examples = [text for page in previous_tree().glob("doc/operations/kubernetes*.md")
-                for text in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.S)]
+    examples = [
+        text
+        for page in previous_tree().glob("doc/operations/kubernetes*.md")
+        for text in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.S)
+    ]
     assert examples
     for number, text in enumerate(examples):
         (tmp_path / f"{number}.yaml").write_text(text)

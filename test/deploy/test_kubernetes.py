@@ -19,7 +19,9 @@ from balancers import find_helm, render_chart
 TOOLS = os.path.join(manifests.TOP, "tools")
 CHART = os.path.join(manifests.TOP, "deploy", "helm", "erlmcp")
 EVERYTHING = {
-    "replicas": 5, "clusterDomain": "k8s.example", "antiAffinity": "preferred",
+    "replicas": 5,
+    "clusterDomain": "k8s.example",
+    "antiAffinity": "preferred",
     "image": {"repository": "example/erlmcp", "tag": "9-nodejs", "pullSecrets": ["pull"]},
     "upstreams": {"tickets": {"url": "https://tickets.example/mcp"}},
     "tools": {"tools": {"date": {"command": ["date"]}}},
@@ -27,18 +29,38 @@ EVERYTHING = {
     "auth": {"apiKeys": True, "tokenSecret": "token", "allowedHosts": ["mcp.example"], "rules": []},
     "tls": {"secretName": "certificate", "http": True, "cluster": True},
     "settings": {"ERLMCP_STATE_BYTES_MAX": 100000000, "ERLMCP_MCP_ADMIN_TOOLS": True},
-    "nodeSelector": {"pool": "a"}, "tolerations": [{"operator": "Exists"}], "podAnnotations": {"a": "b"},
-    "extraVolumes": [{"name": "more", "emptyDir": {}}], "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
+    "nodeSelector": {"pool": "a"},
+    "tolerations": [{"operator": "Exists"}],
+    "podAnnotations": {"a": "b"},
+    "extraVolumes": [{"name": "more", "emptyDir": {}}],
+    "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
     "service": {"type": "LoadBalancer", "annotations": {"a": "b"}},
-    "backup": {"enabled": True, "storageClass": "remote"}, "awaitRestore": True,
+    "backup": {"enabled": True, "storageClass": "remote"},
+    "awaitRestore": True,
     "monitoring": {"enabled": True, "labels": {"release": "prometheus"}},
 }
 
 
 def helm_template(values, namespace="staging", directory=CHART):
     """Render release "gw", and return the completed process."""
-    return subprocess.run([find_helm(), "template", "gw", directory, "--namespace", namespace, "--kube-version", "1.34.0",
-                           "--values", "-"], input=json.dumps(values), capture_output=True, text=True, check=False)
+    return subprocess.run(
+        [
+            find_helm(),
+            "template",
+            "gw",
+            directory,
+            "--namespace",
+            namespace,
+            "--kube-version",
+            "1.34.0",
+            "--values",
+            "-",
+        ],
+        input=json.dumps(values),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
 
 def chart(values, namespace="staging"):
@@ -54,8 +76,11 @@ def rb010_chart():
 
 
 def find_object(kind, name, objects=None):
-    return next(one for one in objects or rb010_chart()
-                if one["kind"] == kind and one["metadata"]["name"] == name)
+    return next(
+        one
+        for one in objects or rb010_chart()
+        if one["kind"] == kind and one["metadata"]["name"] == name
+    )
 
 
 def container_of(workload):
@@ -64,10 +89,15 @@ def container_of(workload):
 
 def environment(workload):
     """Return the literal variables of the first pod, with $(NAME) expanded as the kubelet does."""
-    fields = {"metadata.name": workload["metadata"]["name"] + "-0", "metadata.namespace": workload["metadata"]["namespace"]}
+    fields = {
+        "metadata.name": workload["metadata"]["name"] + "-0",
+        "metadata.namespace": workload["metadata"]["namespace"],
+    }
     found = {}
     for one in container_of(workload)["env"]:
-        value = one.get("value") or fields.get(one["valueFrom"].get("fieldRef", {}).get("fieldPath"))
+        value = one.get("value") or fields.get(
+            one["valueFrom"].get("fieldRef", {}).get("fieldPath")
+        )
         if value:
             for name, earlier in found.items():
                 value = value.replace(f"$({name})", earlier)
@@ -79,8 +109,13 @@ def settings(stateful=None):
     """Return the values of the node configuration that results from a StatefulSet."""
     given = environment(stateful or find_object("StatefulSet", "erlmcp"))
     program = os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp")
-    done = subprocess.run([program, "config", "--json"], check=False, capture_output=True, text=True,
-                          env={**os.environ, **given})
+    done = subprocess.run(
+        [program, "config", "--json"],
+        check=False,
+        capture_output=True,
+        text=True,
+        env={**os.environ, **given},
+    )
     assert done.returncode == 0, done.stdout + done.stderr
     return {key: one["value"] for key, one in json.loads(done.stdout)["values"].items()}
 
@@ -94,8 +129,12 @@ def assert_valid(objects):
 
 def test_generated():
     """the values reference and the chart's version and rules are up to date"""
-    done = subprocess.run([sys.executable, "-B", os.path.join(TOOLS, "chart.py"), "--check"],
-                          capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [sys.executable, "-B", os.path.join(TOOLS, "chart.py"), "--check"],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
 
 
@@ -123,7 +162,9 @@ def test_all_values():
     objects = chart(EVERYTHING)
     assert_valid(objects)
     assert {one["metadata"]["namespace"] for one in objects} == {"staging"}
-    assert "erlmcp-prod" not in json.dumps([one for one in objects if one["kind"] != "PrometheusRule"])
+    assert "erlmcp-prod" not in json.dumps(
+        [one for one in objects if one["kind"] != "PrometheusRule"]
+    )
     config = settings(find_object("StatefulSet", "gw-erlmcp", objects))
     assert config["node_name"] == "erlmcp@gw-erlmcp-0.gw-erlmcp-members.staging.svc.k8s.example"
     assert config["mcp_api_keys"] is True and config["mcp_allow_anonymous"] is False
@@ -131,17 +172,29 @@ def test_all_values():
     assert int(config["state_bytes_max"]) == 100000000
     # An empty list of rules denies everything; it must not disable access control.
     assert config["mcp_rules_file"]
-    assert json.loads(find_object("ConfigMap", "gw-erlmcp-config", objects)["data"]["rules.json"]) == {"rules": []}
-    assert container_of(find_object("Deployment", "gw-erlmcp-haproxy", objects))["image"] == "example/erlmcp:9-haproxy"
-    assert "ssl verify required" in find_object("ConfigMap", "gw-erlmcp-haproxy", objects)["data"]["haproxy.cfg"]
+    assert json.loads(
+        find_object("ConfigMap", "gw-erlmcp-config", objects)["data"]["rules.json"]
+    ) == {"rules": []}
+    assert (
+        container_of(find_object("Deployment", "gw-erlmcp-haproxy", objects))["image"]
+        == "example/erlmcp:9-haproxy"
+    )
+    assert (
+        "ssl verify required"
+        in find_object("ConfigMap", "gw-erlmcp-haproxy", objects)["data"]["haproxy.cfg"]
+    )
 
 
 @pytest.mark.needs("third-party program")
 def test_sign_in():
     """either setting of sign-in turns off anonymous access, and members without upstreams can reach the provider"""
     for variable in ("ERLMCP_OIDC_ISSUER", "ERLMCP_ACCOUNT_URL"):
-        objects = chart({"auth": {"allowAnonymous": True}, "settings": {variable: "https://example.com"}})
-        assert "ERLMCP_MCP_ALLOW_ANONYMOUS" not in json.dumps(find_object("StatefulSet", "gw-erlmcp", objects))
+        objects = chart(
+            {"auth": {"allowAnonymous": True}, "settings": {variable: "https://example.com"}}
+        )
+        assert "ERLMCP_MCP_ALLOW_ANONYMOUS" not in json.dumps(
+            find_object("StatefulSet", "gw-erlmcp", objects)
+        )
     assert find_object("NetworkPolicy", "gw-erlmcp-upstreams", objects)["spec"]["egress"]
 
 
@@ -149,14 +202,26 @@ def test_sign_in():
 def test_exposed_anonymously():
     """an exposed Service accepts anonymous clients only on request"""
     assert "auth.allowAnonymous" in helm_template({"service": {"type": "LoadBalancer"}}).stderr
-    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" in json.dumps(chart({"service": {"type": "NodePort"}, "auth": {"allowAnonymous": True}}))
+    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" in json.dumps(
+        chart({"service": {"type": "NodePort"}, "auth": {"allowAnonymous": True}})
+    )
 
 
 @pytest.mark.needs("third-party program")
 def test_groups():
     """groups are written to the rules file, and rejected without rules"""
-    auth = {"groups": {"sre": ["ann@example.com"]}, "rules": [{"groups": ["sre"], "upstreams": ["*"]}]}
-    assert json.loads(find_object("ConfigMap", "gw-erlmcp-config", chart({"auth": auth}))["data"]["rules.json"]) == auth
+    auth = {
+        "groups": {"sre": ["ann@example.com"]},
+        "rules": [{"groups": ["sre"], "upstreams": ["*"]}],
+    }
+    assert (
+        json.loads(
+            find_object("ConfigMap", "gw-erlmcp-config", chart({"auth": auth}))["data"][
+                "rules.json"
+            ]
+        )
+        == auth
+    )
     assert "auth.rules" in helm_template({"auth": {"groups": auth["groups"]}}).stderr
 
 
@@ -168,14 +233,32 @@ def job_of(objects):
 def test_revision_replaces_no_pod():
     """servers, rules and who may sign in change without a rollout, and the Job waits for any other change"""
     auth = {"rules": [{"groups": ["dev"], "upstreams": ["*"]}], "signIn": ["domain:example.com"]}
-    first, revised, restarted = (chart({"auth": {"rules": []}, **values}) for values in (
-        {}, {"auth": auth, "upstreams": EVERYTHING["upstreams"], "forceApply": True, "forceRollout": True},
-        {"secrets": {"files": ["keys"]}}))
-    assert find_object("StatefulSet", "gw-erlmcp", first) == find_object("StatefulSet", "gw-erlmcp", revised)
-    assert json.loads(find_object("ConfigMap", "gw-erlmcp-config", revised)["data"]["rules.json"]) == auth
+    first, revised, restarted = (
+        chart({"auth": {"rules": []}, **values})
+        for values in (
+            {},
+            {
+                "auth": auth,
+                "upstreams": EVERYTHING["upstreams"],
+                "forceApply": True,
+                "forceRollout": True,
+            },
+            {"secrets": {"files": ["keys"]}},
+        )
+    )
+    assert find_object("StatefulSet", "gw-erlmcp", first) == find_object(
+        "StatefulSet", "gw-erlmcp", revised
+    )
+    assert (
+        json.loads(find_object("ConfigMap", "gw-erlmcp-config", revised)["data"]["rules.json"])
+        == auth
+    )
     assert settings()["mcp_files_seed_only"] is True
-    assert (environment(job_of(first))["APPLY_POD_TEMPLATE"] != environment(job_of(restarted))["APPLY_POD_TEMPLATE"]
-            == environment(find_object("StatefulSet", "gw-erlmcp", restarted))["POD_TEMPLATE_CHECKSUM"])
+    assert (
+        environment(job_of(first))["APPLY_POD_TEMPLATE"]
+        != environment(job_of(restarted))["APPLY_POD_TEMPLATE"]
+        == environment(find_object("StatefulSet", "gw-erlmcp", restarted))["POD_TEMPLATE_CHECKSUM"]
+    )
     assert "auth.rules" in helm_template({"auth": {"signIn": []}}).stderr
 
 
@@ -199,67 +282,144 @@ esac
 
 
 @pytest.mark.needs("third-party program")
-@pytest.mark.parametrize("values, members, codes, succeeds, text", [
-    ({}, "ready ready ready", [0], True, "--no-rules"),
-    ({"auth": {"rules": []}}, "ready ready ready", [1], False, "rules.json"),
-    ({}, "ready ready ready", [3, 5, 0], True, "erlmcp@gw-erlmcp-2.gw-erlmcp-members.staging."),
-    ({}, "ready ready ready", [2, 4, 3], False, "did not confirm"),
-    ({}, "ready ready ready", [5], False, "a later upgrade"),
-    ({}, "outdated ready held", [], False, 'gw-erlmcp-2 unready "no npx"'),
-    ({}, "down down ready", [], False, "did not finish"),
-    ({}, "down held held", [0], True, "--node erlmcp@gw-erlmcp-1."),
-    ({}, "ready ready ready", [0], True, "--check-all"),
-    ({"allowLockout": True}, "ready ready ready", [0], True, "--allow-lockout"),
-    ({"forceApply": True}, "outdated outdated down", [0], True, "--force"),
-    ({"settings": {"ERLMCP_STATE_VERSION_MAX": 1}}, "ready ready ready", [3], True, "no revisions"),
-    ({"settings": {"ERLMCP_STATE_VERSION_MAX": 2}}, "ready ready ready", [3, 3, 3], False, "state version is too low"),
-    ({"awaitRestore": True}, "empty empty empty", [], True, "await a restore"),
-    ({"awaitRestore": True}, "ready empty empty", [], False, "did not finish"),
-    ({}, "empty empty empty", [], False, "did not finish")])
+@pytest.mark.parametrize(
+    "values, members, codes, succeeds, text",
+    [
+        ({}, "ready ready ready", [0], True, "--no-rules"),
+        ({"auth": {"rules": []}}, "ready ready ready", [1], False, "rules.json"),
+        ({}, "ready ready ready", [3, 5, 0], True, "erlmcp@gw-erlmcp-2.gw-erlmcp-members.staging."),
+        ({}, "ready ready ready", [2, 4, 3], False, "did not confirm"),
+        ({}, "ready ready ready", [5], False, "a later upgrade"),
+        ({}, "outdated ready held", [], False, 'gw-erlmcp-2 unready "no npx"'),
+        ({}, "down down ready", [], False, "did not finish"),
+        ({}, "down held held", [0], True, "--node erlmcp@gw-erlmcp-1."),
+        ({}, "ready ready ready", [0], True, "--check-all"),
+        ({"allowLockout": True}, "ready ready ready", [0], True, "--allow-lockout"),
+        ({"forceApply": True}, "outdated outdated down", [0], True, "--force"),
+        (
+            {"settings": {"ERLMCP_STATE_VERSION_MAX": 1}},
+            "ready ready ready",
+            [3],
+            True,
+            "no revisions",
+        ),
+        (
+            {"settings": {"ERLMCP_STATE_VERSION_MAX": 2}},
+            "ready ready ready",
+            [3, 3, 3],
+            False,
+            "state version is too low",
+        ),
+        ({"awaitRestore": True}, "empty empty empty", [], True, "await a restore"),
+        ({"awaitRestore": True}, "ready empty empty", [], False, "did not finish"),
+        ({}, "empty empty empty", [], False, "did not finish"),
+    ],
+)
 def test_apply_script(tmp_path, values, members, codes, succeeds, text):
     """the Job applies only after the rollout, retries what may pass, and reports the rest"""
     objects = chart(values)
     variables = environment(job_of(objects))
-    files = {**find_object("ConfigMap", "gw-erlmcp-config", objects)["data"], "calls": "", "erlmcp-admin": FAKE_ADMIN,
-             "sleep": "#!/bin/sh\n", "codes": "".join(f"{code}\n" for code in codes)}
-    files["history"] = '[{"via":"file"}]' if text == "--check-all" else '[{"via":"control socket"},{"via":"file"}]'
+    files = {
+        **find_object("ConfigMap", "gw-erlmcp-config", objects)["data"],
+        "calls": "",
+        "erlmcp-admin": FAKE_ADMIN,
+        "sleep": "#!/bin/sh\n",
+        "codes": "".join(f"{code}\n" for code in codes),
+    }
+    files["history"] = (
+        '[{"via":"file"}]' if text == "--check-all" else '[{"via":"control socket"},{"via":"file"}]'
+    )
     if text == "a later upgrade":
         files["next"] = "another checksum"
     for number, state in enumerate(members.split()):
-        files[str(number)] = "" if state == "down" else json.dumps({"pod": {
-            "checksum": "old" if state == "outdated" else variables["APPLY_POD_TEMPLATE"],
-            "ready": state in ("ready", "outdated"), "empty": state == "empty", "message": "no npx"}}, separators=(",", ":"))
+        files[str(number)] = (
+            ""
+            if state == "down"
+            else json.dumps(
+                {
+                    "pod": {
+                        "checksum": "old"
+                        if state == "outdated"
+                        else variables["APPLY_POD_TEMPLATE"],
+                        "ready": state in ("ready", "outdated"),
+                        "empty": state == "empty",
+                        "message": "no npx",
+                    }
+                },
+                separators=(",", ":"),
+            )
+        )
     for name, content in files.items():
         (tmp_path / name).write_text(content)
         (tmp_path / name).chmod(0o755)
-    done = subprocess.run(["sh", os.path.join(CHART, "files", "apply.sh")], cwd=tmp_path, capture_output=True, text=True,
-                          env={**variables, "PATH": f"{tmp_path}:{os.environ['PATH']}", "APPLY_DIRECTORY": str(tmp_path),
-                               "APPLY_GRACE_SECONDS": "0", "APPLY_TIMEOUT_SECONDS": "0"}, check=False, timeout=60)
+    done = subprocess.run(
+        ["sh", os.path.join(CHART, "files", "apply.sh")],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        env={
+            **variables,
+            "PATH": f"{tmp_path}:{os.environ['PATH']}",
+            "APPLY_DIRECTORY": str(tmp_path),
+            "APPLY_GRACE_SECONDS": "0",
+            "APPLY_TIMEOUT_SECONDS": "0",
+        },
+        check=False,
+        timeout=60,
+    )
     calls = (tmp_path / "calls").read_text()
     assert (done.returncode == 0, len(calls.splitlines())) == (succeeds, len(codes)), done
-    assert text in calls + done.stdout + done.stderr and ("--force" in calls) == ("forceApply" in values)
-    assert all((option in calls) == (option == text) for option in ("--check-all", "--allow-lockout"))
+    assert text in calls + done.stdout + done.stderr and ("--force" in calls) == (
+        "forceApply" in values
+    )
+    assert all(
+        (option in calls) == (option == text) for option in ("--check-all", "--allow-lockout")
+    )
 
 
 @pytest.mark.needs("third-party program")
-@pytest.mark.parametrize("members, unfinished, refused", [
-    ("ready ready ready", False, ""), ("ready lost ready", False, "gw-1"), ("ready ready lost", False, "gw-2"),
-    ("missing deleted ready", False, "gw-0, gw-1"), ("ready lost lost", True, ""), ("lost ready lost", True, "gw-0, gw-2"),
-    ("lost missing lost", False, "")])
+@pytest.mark.parametrize(
+    "members, unfinished, refused",
+    [
+        ("ready ready ready", False, ""),
+        ("ready lost ready", False, "gw-1"),
+        ("ready ready lost", False, "gw-2"),
+        ("missing deleted ready", False, "gw-0, gw-1"),
+        ("ready lost lost", True, ""),
+        ("lost ready lost", True, "gw-0, gw-2"),
+        ("lost missing lost", False, ""),
+    ],
+)
 def test_rollout_check(tmp_path, members, unfinished, refused):
     """a rollout is refused while a member is down, unless it corrects an unfinished one or no member is ready"""
     (tmp_path / "templates").mkdir()
     for name in "Chart.yaml", "templates/_helpers.tpl":
         shutil.copy(os.path.join(CHART, name), tmp_path / name)
-    (tmp_path / "templates" / "check.yaml").write_text('{{ include "erlmcp.checkRollout" .Values }}')
-    pods = [{} if state == "missing" else {
-        "metadata": {"deletionTimestamp": "now"} if state == "deleted" else {},
-        "status": {"phase": "Running", "conditions": [{"type": "ContainersReady", "status": "True"},
-                                                      {"type": "Ready", "status": str(state != "lost")}]}}
-            for state in members.split()]
+    (tmp_path / "templates" / "check.yaml").write_text(
+        '{{ include "erlmcp.checkRollout" .Values }}'
+    )
+    pods = [
+        {}
+        if state == "missing"
+        else {
+            "metadata": {"deletionTimestamp": "now"} if state == "deleted" else {},
+            "status": {
+                "phase": "Running",
+                "conditions": [
+                    {"type": "ContainersReady", "status": "True"},
+                    {"type": "Ready", "status": str(state != "lost")},
+                ],
+            },
+        }
+        for state in members.split()
+    ]
     status = {"currentRevision": "a", "updateRevision": "b" if unfinished else "a"}
-    done = helm_template({"name": "gw", "statefulSet": {"status": status}, "pods": pods}, directory=tmp_path)
-    assert f"(not ready: {refused})" in done.stderr if refused else done.returncode == 0, done.stderr
+    done = helm_template(
+        {"name": "gw", "statefulSet": {"status": status}, "pods": pods}, directory=tmp_path
+    )
+    assert (
+        f"(not ready: {refused})" in done.stderr if refused else done.returncode == 0
+    ), done.stderr
 
 
 @pytest.mark.needs("third-party program")
@@ -271,29 +431,59 @@ def test_backup_alerts(tmp_path):
     pod = '{namespace="staging", pod="gw-erlmcp-backup-0"}'
 
     def case(series, time, *firing):
-        return {"interval": "1m", "input_series": [{"series": f"erlmcp_backup_{name}{pod}", "values": values}
-                                                   for name, values in series.items()],
-                "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": time,
-                                      "exp_samples": [{"labels": f'{{alertname="{name}"}}', "value": 1} for name in firing]}]}
-    current, old = {"timestamp_seconds": "0+60x200", "failed": "0x200"}, {"timestamp_seconds": "60x200"}
-    cases = [case(current, "3h"), case(old, "2h"), case(old, "140m", "ErlmcpBackupStale"), case({}, "20m", "ErlmcpBackupStale"),
-             case({**current, "failed": "1x5 0x20"}, "11m"), case({**current, "failed": "1x20"}, "11m", "ErlmcpBackupFailed")]
+        return {
+            "interval": "1m",
+            "input_series": [
+                {"series": f"erlmcp_backup_{name}{pod}", "values": values}
+                for name, values in series.items()
+            ],
+            "promql_expr_test": [
+                {
+                    "expr": 'count by (alertname) (ALERTS{alertstate="firing"})',
+                    "eval_time": time,
+                    "exp_samples": [
+                        {"labels": f'{{alertname="{name}"}}', "value": 1} for name in firing
+                    ],
+                }
+            ],
+        }
+
+    current, old = {"timestamp_seconds": "0+60x200", "failed": "0x200"}, {
+        "timestamp_seconds": "60x200"
+    }
+    cases = [
+        case(current, "3h"),
+        case(old, "2h"),
+        case(old, "140m", "ErlmcpBackupStale"),
+        case({}, "20m", "ErlmcpBackupStale"),
+        case({**current, "failed": "1x5 0x20"}, "11m"),
+        case({**current, "failed": "1x20"}, "11m", "ErlmcpBackupFailed"),
+    ]
     (tmp_path / "tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": cases}))
-    done = subprocess.run([promtool, "test", "rules", tmp_path / "tests.yml"], capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [promtool, "test", "rules", tmp_path / "tests.yml"],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 @pytest.mark.needs("third-party program")
 def test_invalid_values():
     """values that are misspelled, unsafe or contradictory are rejected by name"""
-    for values, word in (({"replica": 5}, "replica"), ({"replicas": 2}, "replicas"),
-                         ({"upstreams": {"files": {"program": "x"}}}, "files"),
-                         ({"settings": {"ERLMCP_QUORUM_SIZE": 5}}, "ERLMCP_QUORUM_SIZE"),
-                         ({"tls": {"http": True}}, "tls.secretName"), ({"tls": {"secretName": "x"}}, "tls.http"),
-                         ({"auth": {"allowAnonymous": False}}, "auth.apiKeys"),
-                         # as after `helm upgrade --reuse-values` from a chart without these defaults
-                         ({"backup": {"enabled": True, "keep": None}}, "backup.keep"),
-                         ({"networkPolicy": {"apiServer": None}}, "networkPolicy.apiServer")):
+    for values, word in (
+        ({"replica": 5}, "replica"),
+        ({"replicas": 2}, "replicas"),
+        ({"upstreams": {"files": {"program": "x"}}}, "files"),
+        ({"settings": {"ERLMCP_QUORUM_SIZE": 5}}, "ERLMCP_QUORUM_SIZE"),
+        ({"tls": {"http": True}}, "tls.secretName"),
+        ({"tls": {"secretName": "x"}}, "tls.http"),
+        ({"auth": {"allowAnonymous": False}}, "auth.apiKeys"),
+        # as after `helm upgrade --reuse-values` from a chart without these defaults
+        ({"backup": {"enabled": True, "keep": None}}, "backup.keep"),
+        ({"networkPolicy": {"apiServer": None}}, "networkPolicy.apiServer"),
+    ):
         done = helm_template(values)
         assert done.returncode != 0 and word in done.stderr, (values, done.stderr)
 
@@ -301,7 +491,9 @@ def test_invalid_values():
 @pytest.mark.needs("third-party program")
 def test_replicas_only():
     """scaling changes nothing but spec.replicas and the Job, so it restarts no pod and has one owner"""
-    three, five = (chart({"replicas": count, "cookie": {"existingSecret": "x"}}) for count in (3, 5))
+    three, five = (
+        chart({"replicas": count, "cookie": {"existingSecret": "x"}}) for count in (3, 5)
+    )
     assert find_object("StatefulSet", "gw-erlmcp", five)["spec"]["replicas"] == 5
     find_object("StatefulSet", "gw-erlmcp", five)["spec"]["replicas"] = 3
     assert [one["kind"] for one, other in zip(three, five, strict=True) if one != other] == ["Job"]
@@ -326,15 +518,29 @@ def test_without_watcher():
 def test_haproxy():
     """HAProxy accepts its configuration, which is the one that the tests of load balancers use"""
     text = find_object("ConfigMap", "erlmcp-haproxy")["data"]["haproxy.cfg"]
-    assert [line for line in text.splitlines() if "hard-stop-after" not in line] == render_chart().splitlines()
+    assert [
+        line for line in text.splitlines() if "hard-stop-after" not in line
+    ] == render_chart().splitlines()
     haproxy = shutil.which("haproxy", path="/usr/sbin")
     if not haproxy:
         pytest.skip("haproxy is not installed")
     with tempfile.NamedTemporaryFile("w", prefix="erlmcp-haproxy-") as file:
-        file.write(text.replace("libc,none", "none").replace("parse-resolv-conf", "nameserver local 127.0.0.1:53"))
+        file.write(
+            text.replace("libc,none", "none").replace(
+                "parse-resolv-conf", "nameserver local 127.0.0.1:53"
+            )
+        )
         file.flush()
-        done = subprocess.run([haproxy, "-c", "-f", file.name], capture_output=True, text=True, check=False,
-                              env={**environment(find_object("Deployment", "erlmcp-haproxy")), "ANY_ADDRESS": "127.0.0.1"})
+        done = subprocess.run(
+            [haproxy, "-c", "-f", file.name],
+            capture_output=True,
+            text=True,
+            check=False,
+            env={
+                **environment(find_object("Deployment", "erlmcp-haproxy")),
+                "ANY_ADDRESS": "127.0.0.1",
+            },
+        )
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -342,14 +548,21 @@ def allowed(app, direction):
     """Return the set of (peer, protocol, port) that the policies allow for the pods of an app."""
     found = set()
     for policy in rb010_chart():
-        if policy["kind"] != "NetworkPolicy" or policy["spec"]["podSelector"] != {"matchLabels": {"app": app}}:
+        if policy["kind"] != "NetworkPolicy" or policy["spec"]["podSelector"] != {
+            "matchLabels": {"app": app}
+        }:
             continue
         for rule in policy["spec"].get(direction, []):
             for peer in rule.get("to" if direction == "egress" else "from", [{}]):
                 labels = peer.get("podSelector", {}).get("matchLabels", {})
                 spaces = peer.get("namespaceSelector", {}).get("matchLabels", {})
-                source = "anybody" if not peer else labels["app"] if "namespaceSelector" not in peer else \
-                    ",".join([*spaces.values(), *labels])
+                source = (
+                    "anybody"
+                    if not peer
+                    else labels["app"]
+                    if "namespaceSelector" not in peer
+                    else ",".join([*spaces.values(), *labels])
+                )
                 found |= {(source, port["protocol"], port["port"]) for port in rule["ports"]}
     return found
 
@@ -364,11 +577,21 @@ def test_ports():
     dns = {("anybody", protocol, port) for protocol in ("UDP", "TCP") for port in (53, 5353)}
     assert allowed("erlmcp", "egress") == between | dns
     http = int(config["http_port"])
-    assert {"name": "http", "containerPort": http} in container_of(find_object("StatefulSet", "erlmcp"))["ports"]
-    assert allowed("erlmcp-apply", "egress") == between | dns and not allowed("erlmcp-apply", "ingress")
-    assert allowed("erlmcp", "ingress") == between | {("erlmcp-apply", "TCP", port) for _, _, port in between} | {
-        (source, "TCP", http) for source in ("erlmcp-client", "erlmcp-haproxy", "monitoring,app.kubernetes.io/name")}
-    probes, api = ("erlmcp-haproxy", "TCP", 8081), {("anybody", "TCP", port) for port in (443, 6443)}
+    assert {"name": "http", "containerPort": http} in container_of(
+        find_object("StatefulSet", "erlmcp")
+    )["ports"]
+    assert allowed("erlmcp-apply", "egress") == between | dns and not allowed(
+        "erlmcp-apply", "ingress"
+    )
+    assert allowed("erlmcp", "ingress") == between | {
+        ("erlmcp-apply", "TCP", port) for _, _, port in between
+    } | {
+        (source, "TCP", http)
+        for source in ("erlmcp-client", "erlmcp-haproxy", "monitoring,app.kubernetes.io/name")
+    }
+    probes, api = ("erlmcp-haproxy", "TCP", 8081), {
+        ("anybody", "TCP", port) for port in (443, 6443)
+    }
     metrics = ("monitoring,app.kubernetes.io/name", "TCP", 8405)
     assert allowed("erlmcp-haproxy", "ingress") == {("erlmcp-client", "TCP", http), probes, metrics}
     assert allowed("erlmcp-haproxy", "egress") == dns | api | {("erlmcp", "TCP", http), probes}
@@ -378,14 +601,18 @@ def test_ports():
 def test_clients():
     """the client Service routes to ready proxies, and anonymous access is enabled"""
     service = find_object("Service", "erlmcp")["spec"]
-    assert service["selector"] == {"app": "erlmcp-haproxy"} and not service.get("publishNotReadyAddresses")
+    assert service["selector"] == {"app": "erlmcp-haproxy"} and not service.get(
+        "publishNotReadyAddresses"
+    )
     assert [(one["port"], one["targetPort"]) for one in service["ports"]] == [(8080, "http")]
     assert settings()["mcp_allow_anonymous"] is True
 
 
 def test_emergency():
     """RB-010's emergency policies are valid and open everything for the members and the proxies"""
-    for command, app in zip(literate.rb010_commands("kubectl-emergency")[1:], ("erlmcp", "erlmcp-haproxy"), strict=True):
+    for command, app in zip(
+        literate.rb010_commands("kubectl-emergency")[1:], ("erlmcp", "erlmcp-haproxy"), strict=True
+    ):
         policy = yaml.safe_load(command.split("<<EOF\n", 1)[1].removesuffix("EOF"))
         assert not manifests.schema_errors(policy, "V1NetworkPolicy")
         spec = policy["spec"]
@@ -401,9 +628,13 @@ def test_names():
     service = find_object("Service", stateful["spec"]["serviceName"])
     assert service["spec"]["clusterIP"] == "None" and service["spec"]["publishNotReadyAddresses"]
     space = stateful["metadata"]["namespace"]
-    hosts = [f"erlmcp-{number}.{service['metadata']['name']}.{space}.svc.cluster.local"
-             for number in range(3)]
-    assert environment(stateful)["ERLMCP_SEED_NODES"].split(",") == [f"erlmcp@{host}" for host in hosts]
+    hosts = [
+        f"erlmcp-{number}.{service['metadata']['name']}.{space}.svc.cluster.local"
+        for number in range(3)
+    ]
+    assert environment(stateful)["ERLMCP_SEED_NODES"].split(",") == [
+        f"erlmcp@{host}" for host in hosts
+    ]
     text = "".join(literate.rb010_commands("kubectl-ping"))
     assert all(host in text for host in hosts[1:])
     ports = {one["name"]: one["port"] for one in service["spec"]["ports"]}
@@ -414,7 +645,9 @@ def test_names():
 def test_probes():
     """a fenced pod becomes unready, and nothing kills it for being fenced"""
     container = find_object("StatefulSet", "erlmcp")["spec"]["template"]["spec"]["containers"][0]
-    paths = {name: container[f"{name}Probe"]["httpGet"]["path"]
-             for name in ("startup", "liveness", "readiness")}
+    paths = {
+        name: container[f"{name}Probe"]["httpGet"]["path"]
+        for name in ("startup", "liveness", "readiness")
+    }
     assert paths == {"startup": "/livez", "liveness": "/livez", "readiness": "/readyz"}
     assert container["readinessProbe"]["failureThreshold"] == 3

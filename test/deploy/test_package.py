@@ -35,10 +35,29 @@ exec chroot "$1/root" /bin/bash -e -o pipefail -s
 def in_copy(package, script, previous=""):
     """Output of a script that runs as root on the copy, where /tmp/erlmcp.deb is the package."""
     with tempfile.TemporaryDirectory(prefix="erlmcp-package-") as directory:
-        done = subprocess.run(["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child",
-                               "bash", "-c", COPY, "copy", directory, package, previous],
-                              input=script, text=True, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, timeout=STEP_MAX_S, check=False)
+        done = subprocess.run(
+            [
+                "unshare",
+                "--mount",
+                "--net",
+                "--pid",
+                "--fork",
+                "--kill-child",
+                "bash",
+                "-c",
+                COPY,
+                "copy",
+                directory,
+                package,
+                previous,
+            ],
+            input=script,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            timeout=STEP_MAX_S,
+            check=False,
+        )
     return done.returncode, done.stdout
 
 
@@ -105,15 +124,27 @@ erlmcp stop
 def check_upgrade():
     """The unpacked package validates the installed release's settings, and replaces it without a prompt."""
     tree = previous_tree(installable=True)
-    script, = (tree / "tools").rglob("package.sh")  # directly in tools/ up to 0.5.0
+    (script,) = (tree / "tools").rglob("package.sh")  # directly in tools/ up to 0.5.0
     with open(os.path.join(TOP, "doc", "operations", "upgrading.md"), encoding="utf-8") as file:
         check = re.search(r"```sh\n(.*?)```", file.read(), re.S)[1]
     with tempfile.TemporaryDirectory(prefix="erlmcp-deb-") as directory:
-        previous = subprocess.run([script, tree / "build", f"{directory}/previous"], check=True,
-                                  capture_output=True, text=True, timeout=STEP_MAX_S).stdout.strip()
-        code, text = in_copy(package(os.path.join(directory, "out")), UPGRADE.format(check=check), previous)
+        previous = subprocess.run(
+            [script, tree / "build", f"{directory}/previous"],
+            check=True,
+            capture_output=True,
+            text=True,
+            timeout=STEP_MAX_S,
+        ).stdout.strip()
+        code, text = in_copy(
+            package(os.path.join(directory, "out")), UPGRADE.format(check=check), previous
+        )
     assert code == 0, text
-    for wanted in ("ERLMCP_QUORUM_SIZE", "validate exited with 78", "The configuration is valid", "alice"):
+    for wanted in (
+        "ERLMCP_QUORUM_SIZE",
+        "validate exited with 78",
+        "The configuration is valid",
+        "alice",
+    ):
         assert wanted in text, text
 
 
@@ -126,10 +157,20 @@ def test_package():
         code, text = in_copy(package(os.path.join(directory, "out")), INSTALL + REMOVE)
     assert code == 0, text
     lines = iter(text.splitlines())
-    for wanted in ("configure the cluster in /etc/erlmcp/erlmcp.env", "man1/erlmcp-admin.1.gz",
-                   "completions/erlmcp-admin", "erlmcp 750", "root 640", "0",
-                   "erlmcp@127.0.0.1: serving", "1", "programs are gone", "settings and data stay",
-                   "keeping the node's data in /var/lib/erlmcp", "data stay"):
+    for wanted in (
+        "configure the cluster in /etc/erlmcp/erlmcp.env",
+        "man1/erlmcp-admin.1.gz",
+        "completions/erlmcp-admin",
+        "erlmcp 750",
+        "root 640",
+        "0",
+        "erlmcp@127.0.0.1: serving",
+        "1",
+        "programs are gone",
+        "settings and data stay",
+        "keeping the node's data in /var/lib/erlmcp",
+        "data stay",
+    ):
         assert any(wanted in line for line in lines), f"no {wanted!r} (in this order) in:\n{text}"
     if THOROUGH:
         check_upgrade()
@@ -142,9 +183,18 @@ def test_install_over_older_version():
         with open(f"{root}/releases/0.1.9/sys.config", "w", encoding="utf-8") as file:
             file.write("[{erlmcp, [{log_files, 7}]}].\n")
         for _ in range(2):
-            subprocess.run([os.path.join(TOP, "tools", "install.sh"), os.environ["LAB_BUILD"], "", root],
-                           check=True, capture_output=True, timeout=STEP_MAX_S)
-        shown = subprocess.run([f"{root}/bin/erlmcp", "config"], env={"ERLANG_COOKIE": "secret"}, text=True,
-                               capture_output=True, check=True).stdout
+            subprocess.run(
+                [os.path.join(TOP, "tools", "install.sh"), os.environ["LAB_BUILD"], "", root],
+                check=True,
+                capture_output=True,
+                timeout=STEP_MAX_S,
+            )
+        shown = subprocess.run(
+            [f"{root}/bin/erlmcp", "config"],
+            env={"ERLANG_COOKIE": "secret"},
+            text=True,
+            capture_output=True,
+            check=True,
+        ).stdout
         assert re.search(r"log_files += 7 .*/etc/sys.config", shown), shown
         assert os.stat(f"{root}/data").st_mode & 0o777 == 0o700

@@ -35,8 +35,20 @@ class MonitoredCluster:
         self.lab = Lab(3)
         servers = os.path.join(self.lab.directory, "servers.json")
         with open(servers, "w", encoding="utf-8") as file:
-            json.dump({"mcpServers": {"s": {"command": "python3", "args": [UPSTREAM], "prefix": "", "timeout": 1,
-                                            "env": {"LAB": self.lab.directory}}}}, file)
+            json.dump(
+                {
+                    "mcpServers": {
+                        "s": {
+                            "command": "python3",
+                            "args": [UPSTREAM],
+                            "prefix": "",
+                            "timeout": 1,
+                            "env": {"LAB": self.lab.directory},
+                        }
+                    }
+                },
+                file,
+            )
         self.lab.settings.update(ERLMCP_MCP_SERVERS_FILE=servers, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
         self.process = None
 
@@ -62,10 +74,11 @@ class MonitoredCluster:
 
     def start_prometheus(self):
         targets = [f"{self.lab.fabric.address(node.host)}:{HTTP_PORT}" for node in self.lab.nodes]
-        config = {"global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-                  "rule_files": [RULES],
-                  "scrape_configs": [{"job_name": "erlmcp",
-                                      "static_configs": [{"targets": targets}]}]}
+        config = {
+            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+            "rule_files": [RULES],
+            "scrape_configs": [{"job_name": "erlmcp", "static_configs": [{"targets": targets}]}],
+        }
         directory = os.path.join(self.lab.directory, "prometheus")
         os.mkdir(directory)
         path = os.path.join(directory, "prometheus.yml")
@@ -73,17 +86,28 @@ class MonitoredCluster:
             json.dump(config, file)  # JSON is YAML
         with open(os.path.join(directory, "log"), "wb") as log:
             self.process = subprocess.Popen(
-                self.lab.fabric.command(0, "prometheus", f"--config.file={path}",
-                                        f"--storage.tsdb.path={directory}/data",
-                                        "--web.listen-address=127.0.0.1:9090"),
-                stdout=log, stderr=log, preexec_fn=fabric.die_with_parent)
-        wait_until(lambda: len(self.query("up == 1")) == len(targets), NOTICE_MAX_S,
-                   "all nodes are scraped")
+                self.lab.fabric.command(
+                    0,
+                    "prometheus",
+                    f"--config.file={path}",
+                    f"--storage.tsdb.path={directory}/data",
+                    "--web.listen-address=127.0.0.1:9090",
+                ),
+                stdout=log,
+                stderr=log,
+                preexec_fn=fabric.die_with_parent,
+            )
+        wait_until(
+            lambda: len(self.query("up == 1")) == len(targets),
+            NOTICE_MAX_S,
+            "all nodes are scraped",
+        )
 
     def get(self, path):
         """Return a Prometheus API response, or {} if there is none."""
-        text = self.lab.fabric.on(0, "curl", "-s", "-m", "5", "http://127.0.0.1:9090" + path,
-                                  check=False)
+        text = self.lab.fabric.on(
+            0, "curl", "-s", "-m", "5", "http://127.0.0.1:9090" + path, check=False
+        )
         try:
             return json.loads(text)
         except ValueError:
@@ -117,8 +141,10 @@ def expressions():
 def generate_traffic(lab):
     """Run reads and writes on every node to populate the metrics."""
     for node in lab.nodes:
-        node.eval_with_retries("{ok, Id} = erlmcp_session:create(watched), "
-                  "ok = erlmcp_session:put(Id, key, value), erlmcp_session:get(Id, key).")
+        node.eval_with_retries(
+            "{ok, Id} = erlmcp_session:create(watched), "
+            "ok = erlmcp_session:put(Id, key, value), erlmcp_session:get(Id, key)."
+        )
 
 
 def check_dashboards(monitor):
@@ -130,9 +156,15 @@ def check_dashboards(monitor):
         with monitor.lab.on_bridge():  # a call that succeeds and one that times out
             client = RoamingClient(monitor.lab)
             for gate in (None, "never"):
-                client.request(0, "tools/call", name="read", arguments={"name": "x", "gate": gate}).read()
-        return [(where, title, text) for where, title, text in found
-                if all(math.isnan(value) for _, value in monitor.query(text))]
+                client.request(
+                    0, "tools/call", name="read", arguments={"name": "x", "gate": gate}
+                ).read()
+        return [
+            (where, title, text)
+            for where, title, text in found
+            if all(math.isnan(value) for _, value in monitor.query(text))
+        ]
+
     generate_traffic(monitor.lab)
     try:
         wait_until(lambda: not empty_panels(), NOTICE_MAX_S)
@@ -148,23 +180,45 @@ def test_incident():
         wait_until(lambda: not monitor.alerts("SplitBrainDetected"), NOTICE_MAX_S, "no alert")
         monitor.lab.isolate(victim)
         since = boottime()
-        wait_until(lambda: monitor.alerts("SplitBrainDetected"), NOTICE_MAX_S, "the alert is pending")
-        wait_until(lambda: "firing" in monitor.alerts("SplitBrainDetected"), FOR_S + NOTICE_MAX_S,
-                   "the alert fires")
+        wait_until(
+            lambda: monitor.alerts("SplitBrainDetected"), NOTICE_MAX_S, "the alert is pending"
+        )
+        wait_until(
+            lambda: "firing" in monitor.alerts("SplitBrainDetected"),
+            FOR_S + NOTICE_MAX_S,
+            "the alert fires",
+        )
         assert boottime() - since >= FOR_S - 1, "the alert fired too early"
-        wait_until(lambda: monitor.query("erlmcp_fenced == 1") and monitor.query("erlang_up == 0"),
-                   NOTICE_MAX_S, "the node is fenced and unreachable")
-        wait_until(lambda: "firing" in monitor.alerts("ErlmcpNodeFenced"), NOTICE_MAX_S,
-                   "the fenced node is reported")
+        wait_until(
+            lambda: monitor.query("erlmcp_fenced == 1") and monitor.query("erlang_up == 0"),
+            NOTICE_MAX_S,
+            "the node is fenced and unreachable",
+        )
+        wait_until(
+            lambda: "firing" in monitor.alerts("ErlmcpNodeFenced"),
+            NOTICE_MAX_S,
+            "the fenced node is reported",
+        )
         monitor.lab.heal()
-        wait_until(lambda: not monitor.alerts("SplitBrainDetected"), NOTICE_MAX_S + FOR_S,
-                   "the alert is resolved")
-        wait_until(lambda: not monitor.alerts("ErlmcpNodeFenced"), NOTICE_MAX_S, "ErlmcpNodeFenced is resolved")
+        wait_until(
+            lambda: not monitor.alerts("SplitBrainDetected"),
+            NOTICE_MAX_S + FOR_S,
+            "the alert is resolved",
+        )
+        wait_until(
+            lambda: not monitor.alerts("ErlmcpNodeFenced"),
+            NOTICE_MAX_S,
+            "ErlmcpNodeFenced is resolved",
+        )
         check_dashboards(monitor)
 
 
 def test_dashboards():
     """the dashboards match the output of tools/dashboards.py"""
-    done = subprocess.run([sys.executable, os.path.join(TOP, "tools", "dashboards.py"), "--check"],
-                          capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [sys.executable, os.path.join(TOP, "tools", "dashboards.py"), "--check"],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr

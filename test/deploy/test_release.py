@@ -14,7 +14,9 @@ import image_nodejs
 from lab import TOP
 
 BUILD = os.environ["LAB_BUILD"]
-OURS = [os.path.join(BUILD, "src", "cmd", name) for name in ("erlmcp", "erlmcp-admin", "epmd", "erl")]
+OURS = [
+    os.path.join(BUILD, "src", "cmd", name) for name in ("erlmcp", "erlmcp-admin", "epmd", "erl")
+]
 # Sanitizer runtime libraries are not part of a release.
 SANITIZERS = {"libasan", "libubsan", "libtsan", "libstdc++", "libgcc_s"}
 
@@ -53,8 +55,10 @@ def test_no_hold_points():
 
 def test_static():
     """each statically linked third-party library is listed"""
-    parts = {os.path.basename(path)[:-len(".a")]
-             for path in re.findall(r"\s(/\S+/lib\w+\.a)\s", read(BUILD, "build.ninja"))}
+    parts = {
+        os.path.basename(path)[: -len(".a")]
+        for path in re.findall(r"\s(/\S+/lib\w+\.a)\s", read(BUILD, "build.ninja"))
+    }
     assert parts <= listed(), parts - listed()
 
 
@@ -65,7 +69,9 @@ def test_image():
         programs = [image.find_program(name) for name in image.PROGRAMS]
     except image.Missing as why:
         pytest.skip(str(why))
-    inside = set(image.PROGRAMS) | {name_of(path) for program in programs for path in image.libraries(program)}
+    inside = set(image.PROGRAMS) | {
+        name_of(path) for program in programs for path in image.libraries(program)
+    }
     assert inside <= listed(), inside - listed()
 
 
@@ -76,13 +82,17 @@ def test_version():
     releases = [section for section in sections if section != "Unreleased"]
     assert releases[0] == version or (sections[0] == "Unreleased" and version not in releases)
     assert f"\n| {version} | " in read("doc", "operations", "upgrading.md")
-    assert f'version: {version}\nappVersion: "{version}"\n' in read("deploy", "helm", "erlmcp", "Chart.yaml")
+    assert f'version: {version}\nappVersion: "{version}"\n' in read(
+        "deploy", "helm", "erlmcp", "Chart.yaml"
+    )
 
 
 def test_recorded_releases():
     """each line of tools/release/releases.txt names a release of CHANGELOG.md and a full commit ID"""
     for line in re.findall(r"^[^#\n].*", read("tools", "release", "releases.txt"), re.MULTILINE):
-        assert re.fullmatch(r"\S+ [0-9a-f]{40}", line) and f"\n## {line.split()[0]} " in read("CHANGELOG.md"), line
+        assert re.fullmatch(r"\S+ [0-9a-f]{40}", line) and f"\n## {line.split()[0]} " in read(
+            "CHANGELOG.md"
+        ), line
 
 
 COMMIT = "git add . && git -c user.name=a -c user.email=a@example.com commit -m a"
@@ -91,8 +101,11 @@ COMMIT = "git add . && git -c user.name=a -c user.email=a@example.com commit -m 
 @pytest.fixture
 def shell(tmp_path):
     """Runs commands in a new repository, in which tools/release/dist.sh only prints the package's version."""
+
     def run(command):
-        return subprocess.run(command, shell=True, cwd=tmp_path, capture_output=True, text=True, check=False)
+        return subprocess.run(
+            command, shell=True, cwd=tmp_path, capture_output=True, text=True, check=False
+        )
 
     (tmp_path / "tools" / "release").mkdir(parents=True)
     for name in ("meson.build", "tools/release/dist.sh", "tools/release/releases.txt"):
@@ -106,21 +119,30 @@ def test_release_without_tag(shell):
     """the commit that tools/release/releases.txt records gets the plain version, even without its tag"""
     assert "dev" in shell("tools/release/dist.sh build dist").stderr
     version = re.search(r"^  version: '(.*)',$", read("meson.build"), re.MULTILINE).group(1)
-    shell(f"echo {version} $(git rev-parse HEAD) >>tools/release/releases.txt && {COMMIT}").check_returncode()
+    shell(
+        f"echo {version} $(git rev-parse HEAD) >>tools/release/releases.txt && {COMMIT}"
+    ).check_returncode()
     assert "dev" in shell("tools/release/dist.sh build dist").stderr
-    assert shell("git checkout -q HEAD~ && tools/release/dist.sh build dist").stderr == f"{version}\n"
+    assert (
+        shell("git checkout -q HEAD~ && tools/release/dist.sh build dist").stderr == f"{version}\n"
+    )
 
 
 def test_release_assets_are_refused(shell, tmp_path):
     """a wrong tag, uncommitted changes, missing notes and an archive for a newer glibc each stop a release"""
+
     def refusal(tag):
         done = shell(f"BUILD=build tools/release/release-assets.sh {tag}")
         assert done.returncode != 0 and not (tmp_path / "build" / "assets").exists()
         return done.stderr
 
-    shutil.copy(os.path.join(TOP, "tools", "release", "release-assets.sh"), tmp_path / "tools" / "release")
+    shutil.copy(
+        os.path.join(TOP, "tools", "release", "release-assets.sh"), tmp_path / "tools" / "release"
+    )
     (tmp_path / "meson.build").write_text("  version: '1.2.3',\n")
-    (tmp_path / "Makefile").write_text("dist:\n\tmkdir build/dist; touch build/dist/erlmcp-1.2.3-linux-amd64-glibc2.38.tar.gz\n")
+    (tmp_path / "Makefile").write_text(
+        "dist:\n\tmkdir build/dist; touch build/dist/erlmcp-1.2.3-linux-amd64-glibc2.38.tar.gz\n"
+    )
     assert "needs TAG=v1.2.3" in refusal("v1.2.4")
     assert "not committed" in refusal("v1.2.3")
     shell(rf"printf '## Unreleased\nnews\n' >CHANGELOG.md && {COMMIT}").check_returncode()
@@ -131,17 +153,31 @@ def test_release_assets_are_refused(shell, tmp_path):
 
 def test_uncommitted_changes_have_distinct_versions(shell):
     """images are cached by tag, so the version depends on the contents of untracked and binary files"""
-    changes = ("echo 1 >new", "echo 2 >new", "mv new other", r"printf '\0a' >other; git add other", r"printf '\0b' >other")
+    changes = (
+        "echo 1 >new",
+        "echo 2 >new",
+        "mv new other",
+        r"printf '\0a' >other; git add other",
+        r"printf '\0b' >other",
+    )
     versions = {shell(f"{change}; tools/release/dist.sh build dist").stderr for change in changes}
-    assert len(versions) == len(changes) and all(".dirty." in version for version in versions), versions
+    assert len(versions) == len(changes) and all(
+        ".dirty." in version for version in versions
+    ), versions
 
 
 def test_image_archives():
     """the image archives take their configuration from the Dockerfile"""
     for variant, program in (("nodejs", "/usr/bin/tini"), ("haproxy", "/usr/sbin/haproxy")):
         config = image_archive.stage_config(variant)
-        assert config["Entrypoint"][0] == program and config["User"] == f"{image.USER_ID}:{image.USER_ID}", config
-        assert config["Env"][0].startswith("PATH=/opt/erlmcp/bin:") and "9105/tcp" in config["ExposedPorts"], config
+        assert (
+            config["Entrypoint"][0] == program
+            and config["User"] == f"{image.USER_ID}:{image.USER_ID}"
+        ), config
+        assert (
+            config["Env"][0].startswith("PATH=/opt/erlmcp/bin:")
+            and "9105/tcp" in config["ExposedPorts"]
+        ), config
 
 
 def test_image_without_uv(monkeypatch, capsys, tmp_path):

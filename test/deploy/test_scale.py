@@ -29,25 +29,48 @@ def stubs(**programs):
 
 def run(directory, *command, **variables):
     """Return the exit code, the output and the calls of the stubs."""
-    done = subprocess.run(["sh", *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False,
-                          timeout=60, cwd=directory, env={"PATH": f"{directory}:/usr/bin:/bin", **variables})
+    done = subprocess.run(
+        ["sh", *command],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+        timeout=60,
+        cwd=directory,
+        env={"PATH": f"{directory}:/usr/bin:/bin", **variables},
+    )
     return done.returncode, done.stdout, (directory / "calls").read_text().splitlines()
 
 
 def status(voters, down=()):
     """Return the relevant part of `erlmcp-admin status --json`."""
-    return json.dumps({"limits": [{"name": "sessions"}], "members": [
-        {"name": f"erlmcp@erlmcp-{number}.x", "self": number == 0, "voter": True, "member": True,
-         "linked": number not in down, "heard": number not in down} for number in range(voters)]})
+    return json.dumps(
+        {
+            "limits": [{"name": "sessions"}],
+            "members": [
+                {
+                    "name": f"erlmcp@erlmcp-{number}.x",
+                    "self": number == 0,
+                    "voter": True,
+                    "member": True,
+                    "linked": number not in down,
+                    "heard": number not in down,
+                }
+                for number in range(voters)
+            ],
+        }
+    )
 
 
 def scale(argument, replicas, before, after=None, release=""):
     """Run scale.sh. The members report `before` until the StatefulSet is scaled, and then `after`."""
-    with stubs(kubectl=f"""case $* in
+    with stubs(
+        kubectl=f"""case $* in
 *spec.replicas*) echo {replicas} ;;
 *release-name*) echo {release} ;;
 *exec*) if grep -q ' scale ' calls; then echo '{after}'; else echo '{before}'; fi ;;
-esac""") as directory:
+esac"""
+    ) as directory:
         code, text, calls = run(directory, SCALE, argument, ERLMCP_SCALE_WAIT="0")
     return code, text, [call.split()[-1] for call in calls if " scale " in call]
 
@@ -87,22 +110,36 @@ def test_usage():
 
 def member(directory, verb, number):
     (directory / "member.sh").write_text(MEMBER.read_text().replace("/tmp/", f"{directory}/"))
-    return run(directory, "member.sh", verb, POD_NAME=f"erlmcp-{number}", ERLMCP_DATA_DIR="data",
-               ERLMCP_NODE_NAME=f"erlmcp@erlmcp-{number}.x")
+    return run(
+        directory,
+        "member.sh",
+        verb,
+        POD_NAME=f"erlmcp-{number}",
+        ERLMCP_DATA_DIR="data",
+        ERLMCP_NODE_NAME=f"erlmcp@erlmcp-{number}.x",
+    )
 
 
 def test_stop():
     """only additional pods leave the cluster: after draining, and again if the change is rejected"""
-    for number, expected in ((2, ["may-stop --wait 30", "drain --no-wait"]),
-                             (3, ["drain --no-wait", "drain", "cluster leave", "cluster leave"])):
-        with stubs(erlmcp_admin='[ "$1" != cluster ] || [ "$(grep -c leave calls)" = 2 ]') as directory:
+    for number, expected in (
+        (2, ["may-stop --wait 30", "drain --no-wait"]),
+        (3, ["drain --no-wait", "drain", "cluster leave", "cluster leave"]),
+    ):
+        with stubs(
+            erlmcp_admin='[ "$1" != cluster ] || [ "$(grep -c leave calls)" = 2 ]'
+        ) as directory:
             _, _, calls = member(directory, "stop", number)
-        assert [call.split(" ", 1)[1] for call in calls if call.startswith("erlmcp-admin")] == expected, calls
+        assert [
+            call.split(" ", 1)[1] for call in calls if call.startswith("erlmcp-admin")
+        ] == expected, calls
 
 
 def test_rejoin():
     """an additional pod that was removed joins again with an empty disk, but keeps it after a fault"""
-    with stubs(erlmcp='echo "join=$ERLMCP_JOIN"; mkdir data 2>/dev/null && exit 74 || exit 77') as directory:
+    with stubs(
+        erlmcp='echo "join=$ERLMCP_JOIN"; mkdir data 2>/dev/null && exit 74 || exit 77'
+    ) as directory:
         (directory / "data").mkdir()
         code, text, _ = member(directory, "run", 3)
         assert (code, text) == (74, "join=voter\n" * 2), text
@@ -112,8 +149,11 @@ def test_rejoin():
 def test_second_bootstrap():
     """an empty pod 0 does not bootstrap if an additional pod belongs to a cluster, but does if that pod is empty too"""
     for term, expected in ((12, "join=voter\n"), (0, "join=\n")):
-        with stubs(erlmcp='echo "join=${ERLMCP_JOIN:-}"', sleep="false",
-                   erlmcp_admin=f"""[ $2 = erlmcp@erlmcp-4.x ] && echo '{{"term":{term}}}'""") as directory:
+        with stubs(
+            erlmcp='echo "join=${ERLMCP_JOIN:-}"',
+            sleep="false",
+            erlmcp_admin=f"""[ $2 = erlmcp@erlmcp-4.x ] && echo '{{"term":{term}}}'""",
+        ) as directory:
             _, text, _ = member(directory, "run", 0)
         assert text.endswith(expected), text
 
@@ -123,45 +163,62 @@ def test_deleted_pods():
     # erlmcp-3 is partitioned, DNS does not respond for erlmcp-5, and erlmcp-1 and erlmcp-4 are deleted.
     # The last member belongs to another domain.
     members = status(7, down=(1, 3, 4, 5, 6)).replace("erlmcp-6.x", "erlmcp-4.elsewhere")
-    with stubs(erlmcp='echo "join=${ERLMCP_JOIN:-}"', sleep='[ "$(grep -c ^sleep calls)" = 1 ]',
-               erlmcp_admin=f"[ $1 != status ] || echo '{members}'",
-               nslookup="case $1 in erlmcp-[03].*) echo Name: $1 ;; erlmcp-[14].*) echo NXDOMAIN ;; esac") as directory:
+    with stubs(
+        erlmcp='echo "join=${ERLMCP_JOIN:-}"',
+        sleep='[ "$(grep -c ^sleep calls)" = 1 ]',
+        erlmcp_admin=f"[ $1 != status ] || echo '{members}'",
+        nslookup="case $1 in erlmcp-[03].*) echo Name: $1 ;; erlmcp-[14].*) echo NXDOMAIN ;; esac",
+    ) as directory:
         _, text, calls = member(directory, "run", 0)
     assert text == "join=\n", text
-    assert [call for call in calls if "leave" in call] == ["erlmcp-admin cluster leave erlmcp@erlmcp-4.x"], calls
+    assert [call for call in calls if "leave" in call] == [
+        "erlmcp-admin cluster leave erlmcp@erlmcp-4.x"
+    ], calls
 
 
 def test_refused_restore_reads_its_input():
     """a refused restore consumes the backup, so that its sender is not left blocked"""
     with stubs() as directory:
-        code, text, _ = run(directory, "-c", '(head -c 1M /dev/zero && echo sent >&2) | sh "$0" restore', MEMBER,
-                            POD_NAME="erlmcp-1", ERLMCP_DATA_DIR="data")
+        code, text, _ = run(
+            directory,
+            "-c",
+            '(head -c 1M /dev/zero && echo sent >&2) | sh "$0" restore',
+            MEMBER,
+            POD_NAME="erlmcp-1",
+            ERLMCP_DATA_DIR="data",
+        )
     assert code == 1 and "only pod 0" in text and "sent" in text, text
 
 
 def test_finish_without_previous_cookie():
     """`finish` restarts members that still accept an old cookie, and otherwise says that it changed nothing"""
     for accepted in ("old", ""):
-        with stubs(kubectl=f"""case $* in
+        with stubs(
+            kubectl=f"""case $* in
 *secretKeyRef*) echo existing ;;
 *data.cookie*) echo current ;;
 *spec.replicas*) echo 3 ;;
 *exec*) echo current:; grep -q 'rollout restart' calls || echo {accepted} ;;
-esac""") as directory:
+esac"""
+        ) as directory:
             code, text, calls = run(directory, ROTATE, "finish")
-        assert code == 0 and any("rollout restart" in call for call in calls) == bool(accepted), calls
+        assert code == 0 and any("rollout restart" in call for call in calls) == bool(
+            accepted
+        ), calls
         assert ("Nothing was changed" in text) != bool(accepted), text
 
 
 def test_overwritten_cookie():
     """a rotation changes nothing if the secret has lost the members' cookie, because a restarted pod could not rejoin"""
     for verb in ("start", "finish"):
-        with stubs(kubectl="""case $* in
+        with stubs(
+            kubectl="""case $* in
 *secretKeyRef*) echo existing ;;
 *data.cookie*) echo new ;;
 *spec.replicas*) echo 3 ;;
 *exec*) echo old: ;;
-esac""") as directory:
+esac"""
+        ) as directory:
             code, text, calls = run(directory, ROTATE, verb)
         assert code == 1 and "key previous, delete any pod" in text, text
         assert not any("patch" in call or "rollout restart" in call for call in calls), calls

@@ -45,8 +45,9 @@ def test_unit():
         os.mkdir(path + ".d")
         for drop_in in (DROP_IN, SERVERS):
             shutil.copy(drop_in, path + ".d")
-        done = subprocess.run([analyze, "verify", "--man=no", path], capture_output=True, text=True,
-                              check=False)
+        done = subprocess.run(
+            [analyze, "verify", "--man=no", path], capture_output=True, text=True, check=False
+        )
     about_ours = [line for line in done.stderr.splitlines() if "erlmcp" in line]
     assert done.returncode == 0 and not about_ours, done.stderr
 
@@ -63,13 +64,22 @@ def test_exit_codes():
 def test_start_limit():
     """the start limit stops a crash loop, but not restarts caused by a full disk"""
     unit = text_of(UNIT)
-    seconds = {word: int(re.search(rf"^{word}=(\d+)$", unit, re.M).group(1))
-               for word in ("StartLimitIntervalSec", "StartLimitBurst", "RestartSec", "TimeoutStopSec")}
+    seconds = {
+        word: int(re.search(rf"^{word}=(\d+)$", unit, re.M).group(1))
+        for word in ("StartLimitIntervalSec", "StartLimitBurst", "RestartSec", "TimeoutStopSec")
+    }
     after = re.search(r"^ExecStopPost=/bin/sh -c '(.*)'$", unit, re.M).group(1).replace("$$", "$")
     # Stub out sleep so that it prints the duration.
-    slept = {code: subprocess.run(["sh", "-c", "sleep() { echo $1; }; " + after], text=True, check=True,
-                                  env={**os.environ, "EXIT_STATUS": code}, capture_output=True).stdout
-             for code in ("0", "70", "74", "ABRT")}
+    slept = {
+        code: subprocess.run(
+            ["sh", "-c", "sleep() { echo $1; }; " + after],
+            text=True,
+            check=True,
+            env={**os.environ, "EXIT_STATUS": code},
+            capture_output=True,
+        ).stdout
+        for code in ("0", "70", "74", "ABRT")
+    }
     assert slept["0"] == slept["74"] == slept["ABRT"] == "", slept
     pause = int(slept["70"])
     assert pause < seconds["TimeoutStopSec"]
@@ -80,11 +90,30 @@ def test_start_limit():
 def serve_sandboxed(directory, *units):
     """Run `erlmcp serve` under the units' seccomp filters. Return its log line about a Node.js upstream."""
     serve = subprocess.Popen(
-        [sys.executable, SANDBOX, *units, "--", os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp"), "serve",
-         "--upstream-sandbox", "on", "--", "node", HELLO], text=True, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
-        env={**os.environ, "TMPDIR": directory})
+        [
+            sys.executable,
+            SANDBOX,
+            *units,
+            "--",
+            os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp"),
+            "serve",
+            "--upstream-sandbox",
+            "on",
+            "--",
+            "node",
+            HELLO,
+        ],
+        text=True,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.PIPE,
+        env={**os.environ, "TMPDIR": directory},
+    )
     try:
-        return next(line for line in serve.stderr if re.search("MCP server .*(tool|exited|terminated)", line))
+        return next(
+            line
+            for line in serve.stderr
+            if re.search("MCP server .*(tool|exited|terminated)", line)
+        )
     finally:
         serve.terminate()
         serve.wait(TIMEOUT_S)
@@ -111,13 +140,25 @@ class Manager:
         # Read continuously, because the node drops notifications if the socket queue is full.
         threading.Thread(target=self.listen, daemon=True).start()
         program = os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp")
-        ports = {"ERL_EPMD_PORT": "24369", "ERLMCP_DIST_LISTEN_MIN": "29100",
-                 "ERLMCP_DIST_LISTEN_MAX": "29110", "ERLMCP_HTTP_PORT": "0"}
+        ports = {
+            "ERL_EPMD_PORT": "24369",
+            "ERLMCP_DIST_LISTEN_MIN": "29100",
+            "ERLMCP_DIST_LISTEN_MAX": "29110",
+            "ERLMCP_HTTP_PORT": "0",
+        }
         self.node = subprocess.Popen(
-            [program, "foreground"], stdout=subprocess.DEVNULL,
-            env={**os.environ, **ports, "NOTIFY_SOCKET": path, "ERLANG_COOKIE": "secret",
-                 "WATCHDOG_USEC": str(SHORT_WATCHDOG_US), "ERLMCP_DATA_DIR": directory + "/data",
-                 "ERLMCP_NODE_NAME": "notify@127.0.0.1"})
+            [program, "foreground"],
+            stdout=subprocess.DEVNULL,
+            env={
+                **os.environ,
+                **ports,
+                "NOTIFY_SOCKET": path,
+                "ERLANG_COOKIE": "secret",
+                "WATCHDOG_USEC": str(SHORT_WATCHDOG_US),
+                "ERLMCP_DATA_DIR": directory + "/data",
+                "ERLMCP_NODE_NAME": "notify@127.0.0.1",
+            },
+        )
 
     def listen(self):
         try:

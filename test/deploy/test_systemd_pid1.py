@@ -107,7 +107,9 @@ restarts() { [ "$(property NRestarts)" -ge "$1" ]; }
 report() { echo "$1: $(property ActiveState) $(property ExecMainStatus)"; }
 """
 # The watchdog timeout is shortened to speed up the test. Everything else is as installed.
-LIFECYCLE_SCRIPT = SHELL_HELPERS + r"""
+LIFECYCLE_SCRIPT = (
+    SHELL_HELPERS
+    + r"""
 mkdir -p /etc/systemd/system/erlmcp.service.d
 printf '[Service]\nWatchdogSec=5\n' >/etc/systemd/system/erlmcp.service.d/short.conf
 cat >>/etc/erlmcp/erlmcp.env <<END
@@ -170,6 +172,7 @@ systemctl enable --now erlmcp
 await "journalctl -q -u erlmcp -o cat | grep 'probe: .*: at '"
 journalctl -q -u erlmcp -o cat | grep -E 'MCP server probe|^in the sandbox'
 """
+)
 PURGE_SCRIPT = r"""
 dpkg --no-triggers -P erlmcp
 report purged
@@ -215,7 +218,9 @@ for action in --remove --purge; do
 done
 sh -e /scenario/install
 """
-BACKUP_SCRIPT = SHELL_HELPERS + r"""
+BACKUP_SCRIPT = (
+    SHELL_HELPERS
+    + r"""
 metric() { curl -s http://127.0.0.1:8080/metrics | awk '/^erlmcp_last_backup_/ { printf "%.0f", $2 }'; }
 backups=/var/backups/erlmcp
 printf '%s\n' ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=secret BACKUP_KEEP=2 >>/etc/erlmcp/erlmcp.env
@@ -256,18 +261,44 @@ runuser -u erlmcp erlmcp-admin restore /tmp/from-timer
 systemctl start erlmcp
 await '[ "$(erlmcp eval "erlmcp_session:count().")" = 1 ]'
 """
+)
 # How to build and install each artifact, the end of its script, and the output of that.
-ARTIFACTS = {"package": (package, "dpkg --no-triggers -i /scenario/artifact", PURGE_SCRIPT, ("purged: inactive", "not enabled")),
-             "archive": (relocatable_archive, INSTALL_ARCHIVE, UPGRADE_SCRIPT,
-                         ("after the upgrade: 1", "/opt/erlmcp/lib/erlmcp/libssl", "has its own data directory", "refused"))}
-EXPECTED = ("started: active 0", "environment ERLANG_COOKIE", "{ok",
-            "CapBnd: 0000000000000000 NoNewPrivs: 1 Seccomp: 2",
-            "etc/erlmcp/written: Read-only file system", "after the watchdog: 1",
-            "after a kill: 1", "erlmcp stop: inactive 0",
-            "systemctl stop: inactive 0", "misconfigured: failed 78",
-            "in the sandbox failed to read a file",
-            "erlmcp.env: Permission denied", "written: Permission denied", "kill: Operation not permitted",
-            ": at /var/cache/erlmcp/homes/")
+ARTIFACTS = {
+    "package": (
+        package,
+        "dpkg --no-triggers -i /scenario/artifact",
+        PURGE_SCRIPT,
+        ("purged: inactive", "not enabled"),
+    ),
+    "archive": (
+        relocatable_archive,
+        INSTALL_ARCHIVE,
+        UPGRADE_SCRIPT,
+        (
+            "after the upgrade: 1",
+            "/opt/erlmcp/lib/erlmcp/libssl",
+            "has its own data directory",
+            "refused",
+        ),
+    ),
+}
+EXPECTED = (
+    "started: active 0",
+    "environment ERLANG_COOKIE",
+    "{ok",
+    "CapBnd: 0000000000000000 NoNewPrivs: 1 Seccomp: 2",
+    "etc/erlmcp/written: Read-only file system",
+    "after the watchdog: 1",
+    "after a kill: 1",
+    "erlmcp stop: inactive 0",
+    "systemctl stop: inactive 0",
+    "misconfigured: failed 78",
+    "in the sandbox failed to read a file",
+    "erlmcp.env: Permission denied",
+    "written: Permission denied",
+    "kill: Operation not permitted",
+    ": at /var/cache/erlmcp/homes/",
+)
 
 pytestmark = pytest.mark.needs("third-party program")
 
@@ -288,8 +319,12 @@ def skip_reason():
         reason = "systemd is not installed"
     if not reason:
         with tempfile.TemporaryDirectory(prefix="erlmcp-pid1-") as directory:
-            mounted = subprocess.run(["unshare", "--mount", "--cgroup", "mount", "-t", "cgroup2", "none",
-                                      directory], capture_output=True, text=True, check=False)
+            mounted = subprocess.run(
+                ["unshare", "--mount", "--cgroup", "mount", "-t", "cgroup2", "none", directory],
+                capture_output=True,
+                text=True,
+                check=False,
+            )
         reason = mounted.stderr.strip() if mounted.returncode != 0 else None
     return reason
 
@@ -303,15 +338,35 @@ def run_scenario(builders, install, script):
         os.makedirs(scenario)
         for name, build in builders.items():
             os.rename(build(os.path.join(directory, "out")), os.path.join(scenario, name))
-        for name, text in (("scenario.target", TARGET), ("scenario.service", SCENARIO_UNIT),
-                           ("install", install), ("script", script)):
+        for name, text in (
+            ("scenario.target", TARGET),
+            ("scenario.service", SCENARIO_UNIT),
+            ("install", install),
+            ("script", script),
+        ):
             write(os.path.join(scenario, name), text)
         write(os.path.join(scenario, "erlmcp-mcp-servers.conf"), read(SERVERS))
         copy = os.path.join(directory, "copy")
         os.makedirs(copy)
-        done = subprocess.run(["unshare", "--mount", "--net", "bash", "-c", OUTSIDE, "outside",
-                               copy, scenario, str(TIMEOUT_S), INSIDE], stdin=subprocess.DEVNULL,
-                              capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            [
+                "unshare",
+                "--mount",
+                "--net",
+                "bash",
+                "-c",
+                OUTSIDE,
+                "outside",
+                copy,
+                scenario,
+                str(TIMEOUT_S),
+                INSIDE,
+            ],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         output = os.path.join(scenario, "output")
         text = read(output) if os.path.exists(output) else ""
     return done.returncode, text + done.stderr
@@ -339,5 +394,7 @@ def test_backup_timer(artifact):
 
 def test_switching_artifacts():
     """neither the package nor the archive installs over the other, and their advice works"""
-    code, text = run_scenario({"artifact": relocatable_archive, "package": package}, INSTALL_ARCHIVE, SWITCH_SCRIPT)
+    code, text = run_scenario(
+        {"artifact": relocatable_archive, "package": package}, INSTALL_ARCHIVE, SWITCH_SCRIPT
+    )
     assert code == 0, text

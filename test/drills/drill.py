@@ -67,8 +67,13 @@ def summary(values):
     values = sorted(values)
     if not values:
         return {"n": 0, "min": None, "p50": None, "p99": None, "max": None}
-    return {"n": len(values), "min": values[0], "p50": percentile(values, 50),
-            "p99": percentile(values, 99), "max": values[-1]}
+    return {
+        "n": len(values),
+        "min": values[0],
+        "p50": percentile(values, 50),
+        "p99": percentile(values, 99),
+        "max": values[-1],
+    }
 
 
 async def until(condition, timeout):
@@ -155,15 +160,20 @@ class Drill:
             killed = boottime()
             leader.signal(signal.SIGKILL)
             write = await until(lambda: self.taken_over(rest, killed), ROUND_MAX_S)
-            exit_detected = earliest(self.flights[node.host].first(killed, "leader_dead")
-                                     for node in rest) is not None
+            exit_detected = (
+                earliest(self.flights[node.host].first(killed, "leader_dead") for node in rest)
+                is not None
+            )
             self.exits_detected += exit_detected
             if write is None:
                 self.problems.append(f"no write within {ROUND_MAX_S} s of the death of {leader}")
             else:
                 self.samples["killed"].append(round((write - killed) * 1000, 1))
-                print(f"kill {number:3}: {(write - killed) * 1000:.0f} ms"
-                      + ("" if exit_detected else ", detected by timeout"), flush=True)
+                print(
+                    f"kill {number:3}: {(write - killed) * 1000:.0f} ms"
+                    + ("" if exit_detected else ", detected by timeout"),
+                    flush=True,
+                )
             await asyncio.to_thread(leader.wait_exit)
             leader.start()
 
@@ -201,7 +211,10 @@ class Drill:
         start = requested if cut - requested > CUT_MAX_S else cut
         times = await self.watch_partition(start, cut, leader, victim, rest)
         # No stall excuses the absence of a fence.
-        if times["fence"] is None and (await self.status(victim)).get("state") in ("serving", "degraded"):
+        if times["fence"] is None and (await self.status(victim)).get("state") in (
+            "serving",
+            "degraded",
+        ):
             self.problems.append(f"{victim} still serves {ROUND_MAX_S} s after its isolation")
         await asyncio.to_thread(self.lab.heal)
         healed = boottime()
@@ -209,8 +222,11 @@ class Drill:
         if back is None:
             self.problems.append(f"{victim} did not serve a read after the heal")
         times["back"] = back.until if back else None
-        missing = [f"no {name} within {ROUND_MAX_S} s of isolating {victim}"
-                   for name in ("fence", "write") if times[name] is None]
+        missing = [
+            f"no {name} within {ROUND_MAX_S} s of isolating {victim}"
+            for name in ("fence", "write")
+            if times[name] is None
+        ]
         return self.measure(start, healed, times, leader is victim), missing
 
     async def watch_partition(self, start, cut, leader, victim, rest):
@@ -227,26 +243,38 @@ class Drill:
             if times["write"] is None and since is not None:
                 times["write"] = self.written(rest, cut, since)
             refusals = self.refusals(victim, times["fence"])
-            return (times["fence"] and times["write"] and len(refusals) >= REFUSALS_MIN
-                    and boottime() > least)
+            return (
+                times["fence"]
+                and times["write"]
+                and len(refusals) >= REFUSALS_MIN
+                and boottime() > least
+            )
 
         await until(seen, ROUND_MAX_S)
         times["lost"] = earliest(
-            flight.first(start, "member", up=0) for flight in self.flights.values())
+            flight.first(start, "member", up=0) for flight in self.flights.values()
+        )
         times["refusals"] = self.refusals(victim, times["fence"])
         return times
 
     def elected(self, rest, cut):
         """Return when a node in the majority first saw a leader on its side."""
         names = [node.name for node in rest]
-        return earliest(self.flights[node.host].first(cut, "leader", peer=name)
-                        for node in rest for name in names)
+        return earliest(
+            self.flights[node.host].first(cut, "leader", peer=name)
+            for node in rest
+            for name in names
+        )
 
     def written(self, rest, cut, since):
         """Return when the majority first acknowledged a write committed after the partition."""
         for event in events_since(self.load.events, since):
-            if event.verb == "write" and event.outcome == "ok" and event.node in rest and (
-                    event.since >= cut or event.until > since > cut):
+            if (
+                event.verb == "write"
+                and event.outcome == "ok"
+                and event.node in rest
+                and (event.since >= cut or event.until > since > cut)
+            ):
                 return event.until
         return None
 
@@ -254,8 +282,11 @@ class Drill:
         """Return how long clients of the fenced node waited for a rejection, in seconds."""
         if fence is None:
             return []
-        return [event.until - event.since for event in events_since(self.load.events, fence)
-                if event.node is victim and event.outcome == "refused" and event.since >= fence]
+        return [
+            event.until - event.since
+            for event in events_since(self.load.events, fence)
+            if event.node is victim and event.outcome == "refused" and event.since >= fence
+        ]
 
     def measure(self, cut, healed, times, is_leader):
         def ms(later, earlier):
@@ -275,26 +306,34 @@ class Drill:
 
 
 def one_line(measured):
-    words = [f"{name} {value:.0f}" for name, value in measured.items()
-             if name in FIGURES and value is not None]
+    words = [
+        f"{name} {value:.0f}"
+        for name, value in measured.items()
+        if name in FIGURES and value is not None
+    ]
     role = "leader  " if measured["leader"] else "follower"
-    return (f"round {measured['round']:3}: {role} isolated for {measured['cut'] / 1000:.1f} s, ms: "
-            + ", ".join(words))
+    return (
+        f"round {measured['round']:3}: {role} isolated for {measured['cut'] / 1000:.1f} s, ms: "
+        + ", ".join(words)
+    )
 
 
 def table(result):
     """Format the statistics as a table."""
     lines = [f"{'figure':<10} {'n':>5} {'min':>8} {'p50':>8} {'p99':>8} {'max':>8}   meaning"]
     for name, figures in result["figures"].items():
-        numbers = " ".join("       -" if figures[column] is None else f"{figures[column]:8.1f}"
-                           for column in ("min", "p50", "p99", "max"))
+        numbers = " ".join(
+            "       -" if figures[column] is None else f"{figures[column]:8.1f}"
+            for column in ("min", "p50", "p99", "max")
+        )
         lines.append(f"{name:<10} {figures['n']:>5} {numbers}   {FIGURES[name]}")
     if result["kills"]:
-        lines.append(f"kills {result['kills']}, detected without a timeout "
-                     f"{result['evident']}")
-    lines.append(f"acknowledged writes {result['acknowledged']}, reads {result['reads']}; "
-                 f"lost {result['lost']}, stale {result['stale']}, "
-                 f"duplicates {result['duplicates']}")
+        lines.append(f"kills {result['kills']}, detected without a timeout " f"{result['evident']}")
+    lines.append(
+        f"acknowledged writes {result['acknowledged']}, reads {result['reads']}; "
+        f"lost {result['lost']}, stale {result['stale']}, "
+        f"duplicates {result['duplicates']}"
+    )
     return "\n".join(lines)
 
 
@@ -305,9 +344,13 @@ async def drill(lab, options):
     if await work.settled(HEAL_MAX_S) is None:
         raise AssertionError("the cluster did not start to serve")
     await load.begin()
-    load.extra_sessions_max += options.streams  # each stream has a session that the load did not create
+    load.extra_sessions_max += (
+        options.streams
+    )  # each stream has a session that the load did not create
     if options.large_results:
-        load.extra_sessions_max += options.large_results + 1  # one session per client, and the catalog
+        load.extra_sessions_max += (
+            options.large_results + 1
+        )  # one session per client, and the catalog
     if options.streams or options.large_results:
         load.extra_sessions_max += 1  # the internal session that holds the credentials
     before = await work.election_ms()
@@ -361,36 +404,61 @@ def verdict(result):
 
 
 def parse_options():
-    parser = argparse.ArgumentParser(description="Partition a cluster under load and measure its recovery.")
+    parser = argparse.ArgumentParser(
+        description="Partition a cluster under load and measure its recovery."
+    )
     parser.add_argument("--build", help="build directory with the programs (build/release)")
     parser.add_argument("--cuts", type=int, default=20)
     parser.add_argument("--kills", type=int, default=0, help="leader kills after the partitions")
-    parser.add_argument("--streams", type=int, default=0,
-                        help="event streams of MCP clients that stay open meanwhile (erlmcp-bench)")
-    parser.add_argument("--large-results", type=int, default=0, metavar="CLIENTS",
-                        help="MCP clients whose 1 MB results are forwarded between the nodes")
+    parser.add_argument(
+        "--streams",
+        type=int,
+        default=0,
+        help="event streams of MCP clients that stay open meanwhile (erlmcp-bench)",
+    )
+    parser.add_argument(
+        "--large-results",
+        type=int,
+        default=0,
+        metavar="CLIENTS",
+        help="MCP clients whose 1 MB results are forwarded between the nodes",
+    )
     parser.add_argument("--history", help="file for the clients' history; lincheck verifies it")
     parser.add_argument("--json", help="file for the result as JSON")
     parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(1 << 32))
     parser.add_argument("--mode", choices=("bridge", "wire"), default="bridge")
-    parser.add_argument("--tls", action="store_true", help="use HTTPS and mutual TLS between the nodes")
+    parser.add_argument(
+        "--tls", action="store_true", help="use HTTPS and mutual TLS between the nodes"
+    )
     parser.add_argument("--keep", action="store_true", help="keep the nodes' data and logs")
     options = parser.parse_args()
     if options.tls and options.streams:
-        parser.error("--streams uses plain HTTP; test_tls.py with LAB_THOROUGH=1 opens 5,000 TLS connections")
+        parser.error(
+            "--streams uses plain HTTP; test_tls.py with LAB_THOROUGH=1 opens 5,000 TLS connections"
+        )
     return options
 
 
 def main():
     options = parse_options()
     fabric.use_user_namespace()
-    with Lab(3, mode=options.mode, build=options.build, seed=options.seed,
-             keep=options.keep, tls=options.tls, ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:
+    with Lab(
+        3,
+        mode=options.mode,
+        build=options.build,
+        seed=options.seed,
+        keep=options.keep,
+        tls=options.tls,
+        ERLMCP_MCP_ALLOW_ANONYMOUS="true",
+    ) as lab:
         if not lab.fabric.can_partition:
             print(f"drill: {lab.fabric.reason}", file=sys.stderr)
             return 1
-        print(f"drill: {options.cuts} partitions, {options.kills} kills, seed {options.seed}"
-              + (f", kept in {lab.directory}" if options.keep else ""), flush=True)
+        print(
+            f"drill: {options.cuts} partitions, {options.kills} kills, seed {options.seed}"
+            + (f", kept in {lab.directory}" if options.keep else ""),
+            flush=True,
+        )
         large = LargeResults(lab, options.large_results) if options.large_results else None
         lab.start()
         if large:
@@ -399,7 +467,10 @@ def main():
         calls = large.stop() if large else {}
     print(table(result))
     if calls:
-        print("calls with 1 MB results:", ", ".join(f"{count} {name}" for name, count in calls.items()))
+        print(
+            "calls with 1 MB results:",
+            ", ".join(f"{count} {name}" for name, count in calls.items()),
+        )
     if options.json:
         os.makedirs(os.path.dirname(os.path.abspath(options.json)), exist_ok=True)
         with open(options.json, "w", encoding="utf-8") as file:

@@ -27,37 +27,62 @@ from lab import server_path
 from mcp import PORT
 
 SERVER = {"command": "python3", "args": [server_path("limits_server.py")]}
-BUDGETS = {"ERLMCP_HTTP_BUFFER_BYTES_MAX": "64M", "ERLMCP_MCP_REQUEST_BYTES_MAX": "64M",
-           "ERLMCP_UPSTREAM_BUFFER_BYTES_MAX": "64M", "ERLMCP_STATE_BYTES_MAX": "128M",
-           # Scaled down, so that one client process can reach them.
-           "ERLMCP_HTTP_MAX_CONNECTIONS": "1000"}
-META = {"io.modelcontextprotocol/protocolVersion": team.SESSIONLESS, "io.modelcontextprotocol/clientCapabilities": {}}
+BUDGETS = {
+    "ERLMCP_HTTP_BUFFER_BYTES_MAX": "64M",
+    "ERLMCP_MCP_REQUEST_BYTES_MAX": "64M",
+    "ERLMCP_UPSTREAM_BUFFER_BYTES_MAX": "64M",
+    "ERLMCP_STATE_BYTES_MAX": "128M",
+    # Scaled down, so that one client process can reach them.
+    "ERLMCP_HTTP_MAX_CONNECTIONS": "1000",
+}
+META = {
+    "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
+    "io.modelcontextprotocol/clientCapabilities": {},
+}
 
 
 def encode(key, upstream, method, params, headers=None):
     headers = headers or {}
     if method != "initialize" and "Mcp-Session-Id" not in headers:
         params = {**params, "_meta": META}
-        headers = {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": method,
-                   **({"Mcp-Name": params["name"]} if "name" in params else {})}
+        headers = {
+            "Mcp-Protocol-Version": team.SESSIONLESS,
+            "Mcp-Method": method,
+            **({"Mcp-Name": params["name"]} if "name" in params else {}),
+        }
     body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
-    return (f"POST /mcp/{upstream} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}\r\nContent-Type: application/json\r\n"
-            f"Accept: application/json, text/event-stream\r\nContent-Length: {len(body)}\r\n"
-            + "".join(f"{name}: {value}\r\n" for name, value in headers.items()) + "\r\n" + body).encode()
+    return (
+        f"POST /mcp/{upstream} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}\r\nContent-Type: application/json\r\n"
+        f"Accept: application/json, text/event-stream\r\nContent-Length: {len(body)}\r\n"
+        + "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+        + "\r\n"
+        + body
+    ).encode()
 
 
 def call(upstream, tool, **arguments):
     return upstream, "tools/call", {"name": tool, "arguments": arguments}
 
 
-INITIALIZE = "own", "initialize", {"protocolVersion": "2025-11-25", "capabilities": {"experimental": {"x": {"y": "z" * 4000}}},
-                                   "clientInfo": {"name": "n" * 4000, "version": "1"}}
+INITIALIZE = (
+    "own",
+    "initialize",
+    {
+        "protocolVersion": "2025-11-25",
+        "capabilities": {"experimental": {"x": {"y": "z" * 4000}}},
+        "clientInfo": {"name": "n" * 4000, "version": "1"},
+    },
+)
 # Name: connections, request, and what a connection does with it.
 FLOODS = {
     "none": (0, call("all", "echo"), "repeat"),
     "fast calls": (96, call("all", "echo"), "repeat"),
     "calls that never end": (1200, call("all", "hold_write"), "repeat"),
-    "open streams": (3600, ("all", "subscriptions/listen", {"notifications": {"toolsListChanged": True}}), "repeat"),
+    "open streams": (
+        3600,
+        ("all", "subscriptions/listen", {"notifications": {"toolsListChanged": True}}),
+        "repeat",
+    ),
     "stalled 1 MB uploads": (600, call("all", "echo", pad="x" * 1000000), "truncate"),
     "pending 1 MB requests": (300, call("all", "hold", pad="x" * 1000000), "repeat"),
     "unread 8 MB results": (48, call("all", "echo", size=8000000), "ignore"),
@@ -95,7 +120,9 @@ async def attack(address, key, request, flood, statuses):
                     writer.write(request)
                     await asyncio.Event().wait()
                 elif behavior == "in a session":
-                    session = (await exchange(reader, writer, encode(key, *INITIALIZE), statuses))["mcp-session-id"]
+                    session = (await exchange(reader, writer, encode(key, *INITIALIZE), statuses))[
+                        "mcp-session-id"
+                    ]
                     request = encode(key, *flood[1], {"Mcp-Session-Id": session})
                 while behavior != "truncate":
                     await exchange(reader, writer, request, statuses)
@@ -108,12 +135,15 @@ def run_flood(addresses, key, flood, seconds, results):
     async def run():
         statuses = collections.Counter()
         request = encode(key, *flood[1])
-        tasks = [asyncio.create_task(attack(address, key, request, flood, statuses))
-                 for address in itertools.islice(itertools.cycle(addresses), flood[0])]
+        tasks = [
+            asyncio.create_task(attack(address, key, request, flood, statuses))
+            for address in itertools.islice(itertools.cycle(addresses), flood[0])
+        ]
         await asyncio.sleep(seconds)
         results.put(dict(statuses))
         for task in tasks:
             task.cancel()
+
     asyncio.run(run())
 
 
@@ -130,6 +160,7 @@ class UpstreamUser(team.User):
 
 def victim_steps(user):
     """Return one of each kind of request."""
+
     def session(upstream, tool):
         client = UpstreamUser(user, upstream).initialize()
         assert client.call(tool) == "x"
@@ -139,16 +170,22 @@ def victim_steps(user):
         text = UpstreamUser(user, upstream).call(tool, size=size, **arguments)
         assert text == "x" * size, text
 
-    return [lambda: check("all", "echo"), lambda: check("one", "write", 20000),
-            lambda: check("all", "echo", 500000, pad="x" * 500000),
-            lambda: check("one", "echo", seconds=0.03), lambda: session("own", "write")]
+    return [
+        lambda: check("all", "echo"),
+        lambda: check("one", "write", 20000),
+        lambda: check("all", "echo", 500000, pad="x" * 500000),
+        lambda: check("one", "echo", seconds=0.03),
+        lambda: session("own", "write"),
+    ]
 
 
 def measure(nodes, user, flooder, flood, seconds):
     """Return the victim's latencies and errors, and the statuses that the flood received."""
     results = multiprocessing.Queue()
     addresses = [node.lab.fabric.address(node.host) for node in nodes]
-    process = multiprocessing.Process(target=run_flood, args=(addresses, flooder, flood, seconds, results))
+    process = multiprocessing.Process(
+        target=run_flood, args=(addresses, flooder, flood, seconds, results)
+    )
     latencies, errors = [], []
     process.start()
     try:
@@ -175,19 +212,33 @@ def main():
     options = parser.parse_args()
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     failed = False
-    with Gateway(3, all={**SERVER, "state": "shared"}, one={**SERVER, "state": "cluster"},
-                 own={**SERVER, "maxProcesses": 8}) as lab:
+    with Gateway(
+        3,
+        all={**SERVER, "state": "shared"},
+        one={**SERVER, "state": "cluster"},
+        own={**SERVER, "maxProcesses": 8},
+    ) as lab:
         lab.settings.update(team.SETTINGS, **BUDGETS)
         nodes = lab.serve("all", "own").nodes
-        print("| Flood | Its responses | Victim's requests | Errors | Median | Maximum |\n|---|---|---|---|---|---|")
+        print(
+            "| Flood | Its responses | Victim's requests | Errors | Median | Maximum |\n|---|---|---|---|---|---|"
+        )
         for number, name in enumerate(options.floods):
             # Results count toward a user's stored data for five minutes, so a single victim would
             # reach its own limit after a few floods.
             victim = team.User(nodes[0], f"victim{number}")
-            latencies, errors, statuses = measure(nodes, victim, team.create_key(nodes[0], f"flooder{number}"),
-                                                  FLOODS[name], options.seconds)
-            print(f"| {name} | {', '.join(f'{n} × {status}' for status, n in sorted(statuses.items()))} | {len(latencies)} | "
-                  f"{len(errors)} | {statistics.median(latencies) * 1000:.0f} ms | {max(latencies) * 1000:.0f} ms |", flush=True)
+            latencies, errors, statuses = measure(
+                nodes,
+                victim,
+                team.create_key(nodes[0], f"flooder{number}"),
+                FLOODS[name],
+                options.seconds,
+            )
+            print(
+                f"| {name} | {', '.join(f'{n} × {status}' for status, n in sorted(statuses.items()))} | {len(latencies)} | "
+                f"{len(errors)} | {statistics.median(latencies) * 1000:.0f} ms | {max(latencies) * 1000:.0f} ms |",
+                flush=True,
+            )
             for error in errors[:3]:
                 print(error, file=sys.stderr)
             failed = failed or bool(errors)

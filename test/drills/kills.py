@@ -63,8 +63,12 @@ def kill_some(lab, kills):
 def run(build, balancer, kills, clients):
     with Tools(build=build) as lab:
         with balanced(lab, balancer) as url, subprocess.Popen(
-                [NODE, "load.mjs", url, str(clients), "--list-exhausted"], cwd=CLIENTS, text=True,
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
+            [NODE, "load.mjs", url, str(clients), "--list-exhausted"],
+            cwd=CLIENTS,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        ) as load:
             times = kill_some(lab, kills)
             load.stdin.close()
             counts = json.loads(load.stdout.read())
@@ -72,7 +76,9 @@ def run(build, balancer, kills, clients):
     for start, end in counts["exhausted"]:
         overlapping = sum(start <= killed <= end for killed in times)
         if overlapping < ATTEMPTS:
-            counts["errors"].append(f"a call reached the attempt limit after only {overlapping} kills")
+            counts["errors"].append(
+                f"a call reached the attempt limit after only {overlapping} kills"
+            )
     return counts
 
 
@@ -84,9 +90,15 @@ def run_with_upstreams(balancer, kills, clients):
         expected = os.path.join(directory, "expected.json")
         with open(expected, "w", encoding="utf-8") as file:
             json.dump(real_servers.answers(directory, entries), file)
-        with Gateway(3, **entries).serve(*entries) as lab, balanced(lab, balancer) as url, subprocess.Popen(
-                [NODE, "load.mjs", url, str(clients), expected, "--negotiate"], cwd=CLIENTS, text=True, stdin=subprocess.PIPE,
-                stdout=subprocess.PIPE) as load:
+        with Gateway(3, **entries).serve(*entries) as lab, balanced(
+            lab, balancer
+        ) as url, subprocess.Popen(
+            [NODE, "load.mjs", url, str(clients), expected, "--negotiate"],
+            cwd=CLIENTS,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        ) as load:
             for number in range(kills):
                 time.sleep(PAUSE_S)
                 kill_one(lab)
@@ -100,10 +112,23 @@ def run_conformance(build, balancer, requirements):
     """Run the conformance suite while killing nodes and return its exit code."""
     kills = 0
     failures = []
-    with Tools(build=build, tools=FIXTURES, **CONFORMANCE_SETTINGS[requirements]) as lab, \
-            balanced(lab, balancer) as url, tempfile.TemporaryFile("w+") as output:
-        with subprocess.Popen([NODE, SUITE, "server", "--url", url.replace("127.0.0.1", "localhost"),
-                               "--requirements", requirements, "-o", lab.directory], stdout=output) as suite:
+    with Tools(build=build, tools=FIXTURES, **CONFORMANCE_SETTINGS[requirements]) as lab, balanced(
+        lab, balancer
+    ) as url, tempfile.TemporaryFile("w+") as output:
+        with subprocess.Popen(
+            [
+                NODE,
+                SUITE,
+                "server",
+                "--url",
+                url.replace("127.0.0.1", "localhost"),
+                "--requirements",
+                requirements,
+                "-o",
+                lab.directory,
+            ],
+            stdout=output,
+        ) as suite:
             while suite.poll() is None:
                 kill_one(lab)
                 kills += 1
@@ -111,9 +136,12 @@ def run_conformance(build, balancer, requirements):
         text = output.read()
         for path in glob.glob(os.path.join(lab.directory, "**", "checks.json"), recursive=True):
             with open(path, encoding="utf-8") as file:
-                failures += [(os.path.basename(os.path.dirname(path)), check) for check in json.load(file)
-                          if check["status"] == "FAILURE"]
-    print(text[text.find("=== SUMMARY"):])
+                failures += [
+                    (os.path.basename(os.path.dirname(path)), check)
+                    for check in json.load(file)
+                    if check["status"] == "FAILURE"
+                ]
+    print(text[text.find("=== SUMMARY") :])
     for scenario, check in failures:
         print(f"{scenario}: {check['id']}: {check.get('errorMessage')}\n    {check.get('details')}")
     print(f"{kills} kills meanwhile")
@@ -127,7 +155,9 @@ def measure_takeover(build, kills):
         for number in range(kills):
             client = clients[number % 2]
             call = client.call("slow", steps=8)
-            client.wait(lambda event, call=call: event.get("call") == call and event.get("progress") == 1)
+            client.wait(
+                lambda event, call=call: event.get("call") == call and event.get("progress") == 1
+            )
             victim = lab.worker()
             others = [node for node in lab.nodes if node != victim]
             victim.kill9()
@@ -161,24 +191,30 @@ def main():
         return
     if options.again:
         times = sorted(measure_takeover(options.build, options.again))
-        print(f"{len(times)} kills: takeover after {times[len(times) // 2]:.0f} ms (p50), {times[-1]:.0f} ms at worst")
+        print(
+            f"{len(times)} kills: takeover after {times[len(times) // 2]:.0f} ms (p50), {times[-1]:.0f} ms at worst"
+        )
         return
     if options.servers:
         os.environ["LAB_BUILD"] = build_directory(options.build)
         counts = run_with_upstreams(options.balancer, options.kills, options.clients)
         print(*counts["errors"], sep="\n")
-        print(f"{options.kills} kills, {options.clients} clients: {counts['known']} responses matched a direct call, "
-              f"{counts['restarted']} of them after an upstream restart, "
-              f"{len(counts['errors'])} errors; longest {counts['longest']} ms")
+        print(
+            f"{options.kills} kills, {options.clients} clients: {counts['known']} responses matched a direct call, "
+            f"{counts['restarted']} of them after an upstream restart, "
+            f"{len(counts['errors'])} errors; longest {counts['longest']} ms"
+        )
         sys.exit(bool(counts["errors"]))
     counts = run(options.build, options.balancer, options.kills, options.clients)
     for error in counts["errors"] + counts["failed"]:
         print(error)
-    print(f"{options.kills} kills, {options.clients} clients: {counts['slow']} read-only calls, {counts['greet']} with elicitation, "
-          f"{len(counts['exhausted'])} killed three times, {len(counts['errors'])} other errors; "
-          f"{counts['write']} mutating, {counts['unknown']} with an unknown "
-          f"outcome, {len(counts['failed'])} errors; "
-          f"longest {counts['longest']} ms")
+    print(
+        f"{options.kills} kills, {options.clients} clients: {counts['slow']} read-only calls, {counts['greet']} with elicitation, "
+        f"{len(counts['exhausted'])} killed three times, {len(counts['errors'])} other errors; "
+        f"{counts['write']} mutating, {counts['unknown']} with an unknown "
+        f"outcome, {len(counts['failed'])} errors; "
+        f"longest {counts['longest']} ms"
+    )
     sys.exit(1 if counts["errors"] else 0)
 
 

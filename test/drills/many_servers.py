@@ -24,8 +24,11 @@ from gateway import Gateway, apply_edit, python
 from lab import build_directory, wait_until
 from mcp import PORT
 
-HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
-           "Mcp-Protocol-Version": "2025-11-25"}
+HEADERS = {
+    "Content-Type": "application/json",
+    "Accept": "application/json, text/event-stream",
+    "Mcp-Protocol-Version": "2025-11-25",
+}
 BAD = ("crashes", "silent", "garbage", "floods", "forks")
 THINK_TIME_S = 0.1  # pause between the calls of a background client
 THREADS = 4
@@ -37,15 +40,25 @@ class Session:
 
     def request(self, connection, method, **params):
         headers = {**HEADERS, "Mcp-Session-Id": self.id} if self.id else HEADERS
-        connection.request("POST", "/mcp", json.dumps({"jsonrpc": "2.0", "id": self.called, "method": method,
-                                                       "params": params}), headers)
+        connection.request(
+            "POST",
+            "/mcp",
+            json.dumps({"jsonrpc": "2.0", "id": self.called, "method": method, "params": params}),
+            headers,
+        )
         response = connection.getresponse()
         body = response.read().decode()
         self.id = self.id or response.getheader("Mcp-Session-Id")
         return json.loads(body.rsplit("data: ", 1)[-1])
 
     def begin(self, connection):
-        self.request(connection, "initialize", protocolVersion="2025-11-25", capabilities={}, clientInfo={"name": "many", "version": "1"})
+        self.request(
+            connection,
+            "initialize",
+            protocolVersion="2025-11-25",
+            capabilities={},
+            clientInfo={"name": "many", "version": "1"},
+        )
 
     def count(self, connection):
         """Increment the upstream's counter and check that its state was preserved."""
@@ -63,10 +76,18 @@ def in_threads(work, items):
         connections = {}
         try:
             for item in part:
-                work(connections.setdefault(item.host, http.client.HTTPConnection(item.host, PORT, timeout=60)), item)
+                work(
+                    connections.setdefault(
+                        item.host, http.client.HTTPConnection(item.host, PORT, timeout=60)
+                    ),
+                    item,
+                )
         except Exception as error:
             errors.append(error)
-    threads = [threading.Thread(target=run, args=(items[number::THREADS],)) for number in range(THREADS)]
+
+    threads = [
+        threading.Thread(target=run, args=(items[number::THREADS],)) for number in range(THREADS)
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -83,6 +104,7 @@ def measure(sessions, calls):
         since = time.perf_counter()
         session.count(connection)
         times.append((time.perf_counter() - since) * 1000)
+
     for _ in range(calls // len(sessions) + 1):
         random.shuffle(sessions)
         in_threads(call, sessions[:calls])
@@ -91,13 +113,19 @@ def measure(sessions, calls):
 
 def background_clients(hosts, servers, stop):
     """Call each upstream on every node until `stop` is set."""
+
     def run(host, server):
         session = Session(host, server)
         connection = http.client.HTTPConnection(host, PORT, timeout=60)
         session.begin(connection)
         while not stop.wait(THINK_TIME_S):
-            session.request(connection, "tools/call", name=f"{server}_remember", arguments={"word": "a"})
-    threads = [threading.Thread(target=run, args=(host, server)) for host in hosts for server in servers]
+            session.request(
+                connection, "tools/call", name=f"{server}_remember", arguments={"word": "a"}
+            )
+
+    threads = [
+        threading.Thread(target=run, args=(host, server)) for host in hosts for server in servers
+    ]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -106,8 +134,16 @@ def background_clients(hosts, servers, stop):
 
 def with_background_load(lab, hosts, servers, action):
     """Run action() while clients in a separate process call the given upstreams. Return its result."""
-    wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tool") for node in lab.nodes for name in servers
-                           if name != "garbage"), 20, "the upstreams are ready")
+    wait_until(
+        lambda: all(
+            node.log.grep(f"MCP server {name}: [0-9]+ tool")
+            for node in lab.nodes
+            for name in servers
+            if name != "garbage"
+        ),
+        20,
+        "the upstreams are ready",
+    )
     stop = multiprocessing.Event()
     process = multiprocessing.Process(target=background_clients, args=(hosts, servers, stop))
     process.start()
@@ -129,8 +165,11 @@ def write(lab, servers):
 
 
 def show(name, times):
-    print(f"{name:28} {len(times)} calls: p50 {times[len(times) // 2]:.2f} ms, p99 {times[len(times) * 99 // 100]:.2f} ms, "
-          f"longest {times[-1]:.0f} ms", flush=True)
+    print(
+        f"{name:28} {len(times)} calls: p50 {times[len(times) // 2]:.2f} ms, p99 {times[len(times) * 99 // 100]:.2f} ms, "
+        f"longest {times[-1]:.0f} ms",
+        flush=True,
+    )
 
 
 def main():
@@ -148,19 +187,44 @@ def main():
     small = {name: {"command": small} for name in names}
     with Gateway(3, **small).serve(*names) as lab:
         hosts = [lab.fabric.address(node.host) for node in lab.nodes]
-        sessions = [Session(hosts[number % 3], names[number % len(names)]) for number in range(options.sessions)]
+        sessions = [
+            Session(hosts[number % 3], names[number % len(names)])
+            for number in range(options.sessions)
+        ]
         since = time.monotonic()
-        in_threads(lambda connection, session: (session.begin(connection), session.count(connection)), sessions)
-        print(f"{options.sessions} sessions on {options.servers} servers started in {time.monotonic() - since:.1f} s", flush=True)
+        in_threads(
+            lambda connection, session: (session.begin(connection), session.count(connection)),
+            sessions,
+        )
+        print(
+            f"{options.sessions} sessions on {options.servers} servers started in {time.monotonic() - since:.1f} s",
+            flush=True,
+        )
         show("alone", measure(sessions, options.calls))
-        for name, added in (("with healthy upstreams", healthy), ("with misbehaving upstreams", bad)):
+        for name, added in (
+            ("with healthy upstreams", healthy),
+            ("with misbehaving upstreams", bad),
+        ):
             write(lab, {**small, **added})
-            show(name, with_background_load(lab, hosts, list(added), lambda: measure(sessions, options.calls)))
+            show(
+                name,
+                with_background_load(
+                    lab, hosts, list(added), lambda: measure(sessions, options.calls)
+                ),
+            )
         write(lab, small)
-        wait_until(lambda: all(node.log.grep("MCP server crashes: removed from the configuration file") for node in lab.nodes),
-                   20, "the upstreams are removed")
+        wait_until(
+            lambda: all(
+                node.log.grep("MCP server crashes: removed from the configuration file")
+                for node in lab.nodes
+            ),
+            20,
+            "the upstreams are removed",
+        )
         show("alone again", measure(sessions, options.calls))
-        print("memory of the nodes:", ", ".join(f"{node.rss_kib() // 1024} MiB" for node in lab.nodes))
+        print(
+            "memory of the nodes:", ", ".join(f"{node.rss_kib() // 1024} MiB" for node in lab.nodes)
+        )
 
 
 if __name__ == "__main__":

@@ -46,24 +46,41 @@ class Cluster(TaggedCluster):
     """Has a stdio and an HTTP upstream for each `state`."""
 
     def __init__(self, n_nodes):
-        super().__init__(n_nodes, **{f"stdio-{state}": stdio(state, timeout=TIMEOUT_S) for state in STATES})
-        self.servers.update({f"http-{state}": {"url": f"http://{self.fabric.address(0)}:{HTTP_PORT}/mcp",
-                                               "state": state, "timeout": TIMEOUT_S} for state in STATES})
+        super().__init__(
+            n_nodes, **{f"stdio-{state}": stdio(state, timeout=TIMEOUT_S) for state in STATES}
+        )
+        self.servers.update(
+            {
+                f"http-{state}": {
+                    "url": f"http://{self.fabric.address(0)}:{HTTP_PORT}/mcp",
+                    "state": state,
+                    "timeout": TIMEOUT_S,
+                }
+                for state in STATES
+            }
+        )
         self.settings.update(ERLMCP_MCP_PARTITION_GRACE=str(GRACE_S), ERLMCP_DRAIN_TIMEOUT="2")
         self.web = None
         self.sessions = []
 
     def targets(self):
         """Return each pair of a session and an upstream that it can use."""
-        return [(session, name) for session in self.sessions for name, server in self.servers.items()
-                if not session.sessionless or server["state"] != "session"]
+        return [
+            (session, name)
+            for session in self.sessions
+            for name, server in self.servers.items()
+            if not session.sessionless or server["state"] != "session"
+        ]
 
     def restart_web(self):
         """Start the HTTP upstream, which loses its sessions if it was running."""
         self.stop_web()
-        self.web = subprocess.Popen(self.fabric.command(0, *SERVER, self.fabric.address(0), str(HTTP_PORT)),
-                                    env={**os.environ, "EFFECTS": self.effects_file}, stdout=subprocess.PIPE,
-                                    preexec_fn=fabric.die_with_parent)
+        self.web = subprocess.Popen(
+            self.fabric.command(0, *SERVER, self.fabric.address(0), str(HTTP_PORT)),
+            env={**os.environ, "EFFECTS": self.effects_file},
+            stdout=subprocess.PIPE,
+            preexec_fn=fabric.die_with_parent,
+        )
         assert self.web.stdout.readline() == b"ready\n", "the HTTP upstream did not start"
 
     def stop_web(self):
@@ -96,11 +113,17 @@ class Load:
 
     def start_call(self, session, upstream):
         rng = self.random
-        arguments, = rng.choices(
-            [{}, {"seconds": 0.15}, {"seconds": round(rng.uniform(1, TIMEOUT_S - 0.5), 2)},
-             {"seconds": round(rng.uniform(1, PROGRESS_MAX_S), 2), "progress": True},
-             {"ask": True, "seconds": rng.choice((0, 1))}, {"gate": True}],  # no gate is ever opened
-            weights=(30, 30, 12, 15, 12, 1))
+        (arguments,) = rng.choices(
+            [
+                {},
+                {"seconds": 0.15},
+                {"seconds": round(rng.uniform(1, TIMEOUT_S - 0.5), 2)},
+                {"seconds": round(rng.uniform(1, PROGRESS_MAX_S), 2), "progress": True},
+                {"ask": True, "seconds": rng.choice((0, 1))},
+                {"gate": True},
+            ],  # no gate is ever opened
+            weights=(30, 30, 12, 15, 12, 1),
+        )
         tool, client = rng.choice(("read", "write", "write")), random_client(self.lab, rng)
         if len(outstanding(self.lab)) < OUTSTANDING_MAX:
             session.start(upstream, tool, **client, **arguments)
@@ -108,14 +131,20 @@ class Load:
     def run(self):
         parallel = 0
         while not self.stop.wait(self.random.expovariate(CALLS_PER_S) * parallel):
-            target, parallel = self.random.choice(self.lab.targets()), self.random.choice((1, 1, 1, 5))
+            target, parallel = self.random.choice(self.lab.targets()), self.random.choice(
+                (1, 1, 1, 5)
+            )
             for _ in range(parallel):
                 self.start_call(*target)
 
 
 def random_client(lab, rng):
     """A client that stays away leaves its call without a node that follows it."""
-    return {"entry": rng.choice(lab.nodes), "resumes": rng.random() < 0.7, "retry_s": rng.choice((0, 0.3, 1, AWAY_S, AWAY_S))}
+    return {
+        "entry": rng.choice(lab.nodes),
+        "resumes": rng.random() < 0.7,
+        "retry_s": rng.choice((0, 0.3, 1, AWAY_S, AWAY_S)),
+    }
 
 
 def outstanding(lab):
@@ -124,20 +153,28 @@ def outstanding(lab):
 
 def wait_for_calls(calls, has_ended, what):
     """Wait DEADLINE_S, plus the time for which the machine stalls meanwhile."""
+
     def wait(seconds):
         end = time.monotonic() + seconds
         while not all(map(has_ended, calls)) and time.monotonic() < end:
             time.sleep(0.02)
+
     with Stalls() as stalls:
         wait(DEADLINE_S)
     wait(sum(stalls.seen) + stalls.stolen)
     late = [call for call in calls if not has_ended(call)]
-    assert not late, "\n".join([f"{len(late)} calls did not end within {DEADLINE_S} s {what} ({stalls}): "
-                                f"{' '.join(call.tag for call in late[:10])}", *(call.describe() for call in late[:2])])
+    assert not late, "\n".join(
+        [
+            f"{len(late)} calls did not end within {DEADLINE_S} s {what} ({stalls}): "
+            f"{' '.join(call.tag for call in late[:10])}",
+            *(call.describe() for call in late[:2]),
+        ]
+    )
 
 
 # Each fault is a generator that yields once, while the fault is in place, and then repairs it. It
 # yields the number of nodes that can still form a quorum, or None if the fault must not stay.
+
 
 def kill(lab, node, _rng):
     node.kill9()
@@ -152,7 +189,10 @@ def restart(_lab, node, _rng):
 
 def stop(lab, node, _rng):
     code = node.stop()
-    assert code in (0, -signal.SIGTERM), f"{node} exited with {code}"  # it may have had no handler yet
+    assert code in (
+        0,
+        -signal.SIGTERM,
+    ), f"{node} exited with {code}"  # it may have had no handler yet
     yield len(lab.nodes) - 1
     node.start()
 
@@ -205,20 +245,26 @@ def outage(lab, node, rng):
 def drain(lab, node, _rng):
     node.run("erlmcp-admin", "drain", "--no-wait")  # rejected if the node is not serving
     yield len(lab.nodes)
-    wait_until(lambda: node.run("erlmcp-admin", "drain", "--cancel").returncode == 0, WAIT_TIMEOUT_S,
-               f"{node} stops draining")
+    wait_until(
+        lambda: node.run("erlmcp-admin", "drain", "--cancel").returncode == 0,
+        WAIT_TIMEOUT_S,
+        f"{node} stops draining",
+    )
 
 
 def reload(lab, _node, rng):
     for server in rng.sample(list(lab.servers.values()), len(lab.servers) // 2):
-        server.setdefault("env" if "command" in server else "headers", {})["Generation"] = str(rng.getrandbits(16))
+        server.setdefault("env" if "command" in server else "headers", {})["Generation"] = str(
+            rng.getrandbits(16)
+        )
     lab.write_servers()
     yield len(lab.nodes)
 
 
 def kill_upstreams(lab, node, _rng):
-    for pid in subprocess.run(["pgrep", "-P", str(node.pid()), "-f", SERVER[-1]], stdout=subprocess.PIPE,
-                              check=False).stdout.split():
+    for pid in subprocess.run(
+        ["pgrep", "-P", str(node.pid()), "-f", SERVER[-1]], stdout=subprocess.PIPE, check=False
+    ).stdout.split():
         try:
             os.kill(int(pid), signal.SIGKILL)
         except ProcessLookupError:
@@ -227,21 +273,46 @@ def kill_upstreams(lab, node, _rng):
     yield len(lab.nodes)
 
 
-FAULTS = {fault.__name__: fault for fault in (kill, restart, stop, pause, isolate, flap, cut_one_way, outage, drain,
-                                              reload, kill_upstreams)}
+FAULTS = {
+    fault.__name__: fault
+    for fault in (
+        kill,
+        restart,
+        stop,
+        pause,
+        isolate,
+        flap,
+        cut_one_way,
+        outage,
+        drain,
+        reload,
+        kill_upstreams,
+    )
+}
 
 
 def inject(lab, fault, rng):
     """Inject a fault for a random time, while every instance runs a mutating call. It often hits the node
     of a state "cluster" instance. Returns the fault's generator and what it yielded."""
-    node, seconds = rng.choice(lab.nodes), rng.choice((rng.uniform(0.1, 1), rng.uniform(1, GRACE_S + 1)))
-    owners = [call for call in lab.calls if call.upstream == "stdio-cluster" and call.response and call.outcome() == OK]
+    node, seconds = rng.choice(lab.nodes), rng.choice(
+        (rng.uniform(0.1, 1), rng.uniform(1, GRACE_S + 1))
+    )
+    owners = [
+        call
+        for call in lab.calls
+        if call.upstream == "stdio-cluster" and call.response and call.outcome() == OK
+    ]
     if rng.random() < 0.6:
         node = owners[-1].node()
     for session, upstream in lab.targets():
-        session.start(upstream, "write", **random_client(lab, rng), seconds=PROGRESS_MAX_S, progress=True)
+        session.start(
+            upstream, "write", **random_client(lab, rng), seconds=PROGRESS_MAX_S, progress=True
+        )
     lab.pass_time(0.2)
-    print(f"# {time.strftime('%T', time.gmtime())} {fault.__name__} {node.host} for {seconds:.1f} s", flush=True)
+    print(
+        f"# {time.strftime('%T', time.gmtime())} {fault.__name__} {node.host} for {seconds:.1f} s",
+        flush=True,
+    )
     lab.check_nodes()
     steps = fault(lab, node, rng)
     connected = next(steps)
@@ -263,7 +334,11 @@ def run_round(lab, faults, rng):
     calls = outstanding(lab)
     if stays and connected == 0:
         attempts = {call.tag: call.attempts for call in calls}
-        wait_for_calls(calls, lambda call: call.response or call.attempts > attempts[call.tag], "without a quorum")
+        wait_for_calls(
+            calls,
+            lambda call: call.response or call.attempts > attempts[call.tag],
+            "without a quorum",
+        )
     elif stays:
         wait_for_calls(calls, lambda call: call.response, f"while {faults[1].__name__} lasts")
     next(steps, None)
@@ -281,13 +356,20 @@ def wait_until_all_served(lab):
         calls = [session.start(name, "write") for session, name in missing]
         missing[:] = [(call.session, call.upstream) for call in calls if call.wait() != OK]
         return not missing or lab.pass_time(0.5)
+
     wait_until(served, WAIT_TIMEOUT_S, "every session is served by every upstream")
 
 
 def print_summary(calls):
     print(f"# {len(calls)} calls, {sum(call.attempts > 1 for call in calls)} of them interrupted")
-    texts = collections.Counter((call.params["name"], re.sub(r"^[a-z]+-[a-z]+: |\d+| \(request ID.*", "", call.text())[:200])
-                                for call in calls if call.outcome() != OK)
+    texts = collections.Counter(
+        (
+            call.params["name"],
+            re.sub(r"^[a-z]+-[a-z]+: |\d+| \(request ID.*", "", call.text())[:200],
+        )
+        for call in calls
+        if call.outcome() != OK
+    )
     for (tool, text), count in texts.most_common():
         print(f"# {count:4} {tool}: {text}")
 
@@ -298,14 +380,21 @@ def run(seed, rounds, n_nodes=3, names=tuple(FAULTS), keep=False):
         lab.keep = keep
         lab.restart_web()
         lab.ready()
-        lab.sessions = [Session(lab, user, version) for user, version in (
-            ("alice", "2025-11-25"), ("alice", "2025-06-18"), ("bob", "2025-11-25"), ("bob", team.SESSIONLESS))]
+        lab.sessions = [
+            Session(lab, user, version)
+            for user, version in (
+                ("alice", "2025-11-25"),
+                ("alice", "2025-06-18"),
+                ("bob", "2025-11-25"),
+                ("bob", team.SESSIONLESS),
+            )
+        ]
         wait_until_all_served(lab)
         faults = []
         while len(faults) < 2 * rounds:  # every fault occurs before one is repeated
             faults += [FAULTS[name] for name in rng.sample(names, len(names))]
         for number in range(rounds):
-            run_round(lab, faults[2 * number:2 * number + 2], rng)
+            run_round(lab, faults[2 * number : 2 * number + 2], rng)
         wait_until_all_served(lab)
         lab.check()
         print_summary(lab.calls)

@@ -36,29 +36,51 @@ class Cluster(Gateway):
 
     def __init__(self, n_nodes=3, state="session", mode="loopback", **settings):
         self.mode = mode
-        super().__init__(n_nodes, upstream={"command": "python3", "args": [SERVER], "prefix": "", "state": state})
-        tool = {"description": "Writes a line.", "inputSchema": {"type": "object"},
-                "command": ["python3", SERVER, "call"], "env": {"LAB": self.directory}}
-        self.settings.update(settings, ERLMCP_MCP_TOOLS_FILE=os.path.join(self.directory, "programs.json"))
+        super().__init__(
+            n_nodes, upstream={"command": "python3", "args": [SERVER], "prefix": "", "state": state}
+        )
+        tool = {
+            "description": "Writes a line.",
+            "inputSchema": {"type": "object"},
+            "command": ["python3", SERVER, "call"],
+            "env": {"LAB": self.directory},
+        }
+        self.settings.update(
+            settings, ERLMCP_MCP_TOOLS_FILE=os.path.join(self.directory, "programs.json")
+        )
         with open(self.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
             json.dump({"tools": {"program_write": tool}}, file)
 
     def readyz(self, node):
         """Return the node's status code for /readyz, or 0 if it does not respond."""
-        done = node.shell("curl", "-s", "-o", os.devnull, "-w", "%{http_code}",
-                          f"http://{self.fabric.address(node.host)}:8080/readyz")
+        done = node.shell(
+            "curl",
+            "-s",
+            "-o",
+            os.devnull,
+            "-w",
+            "%{http_code}",
+            f"http://{self.fabric.address(node.host)}:8080/readyz",
+        )
         return int(done.stdout)
 
     def wait_ready(self):
         self.wait_fully_connected()
-        wait_until(lambda: all(self.readyz(node) == 200 for node in self.nodes), WAIT_TIMEOUT_S, "all nodes are ready")
+        wait_until(
+            lambda: all(self.readyz(node) == 200 for node in self.nodes),
+            WAIT_TIMEOUT_S,
+            "all nodes are ready",
+        )
 
     def up(self):
         self.start()
         self.wait_ready()
         client = RoamingClient(self)
-        wait_until(lambda: all("write" in client.tools(number) for number in range(len(self.nodes))),
-                   WAIT_TIMEOUT_S, "every node lists the upstream's tool")
+        wait_until(
+            lambda: all("write" in client.tools(number) for number in range(len(self.nodes))),
+            WAIT_TIMEOUT_S,
+            "every node lists the upstream's tool",
+        )
         return self
 
     def written(self):
@@ -72,11 +94,25 @@ def run(restarts, seconds, clients, state="session", balancer="haproxy", isolate
     if not os.path.exists(NODE):
         raise SkipTest("the official clients are not installed: tools/deps/node.sh")
     network = {"mode": "bridge", "ERLMCP_MCP_ALLOW_ANONYMOUS": "true"} if isolate else {}
-    with Cluster(state=state, **network) as lab, lab.on_bridge() if isolate else contextlib.nullcontext(), \
-            balanced(lab.up(), balancer) as url, subprocess.Popen(
-            [NODE, "load.mjs", url, str(clients), "--write-steps", str(round(seconds * 4)),
-             *(["--negotiate"] if state == "session" else [])],
-            cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
+    with Cluster(
+        state=state, **network
+    ) as lab, lab.on_bridge() if isolate else contextlib.nullcontext(), balanced(
+        lab.up(), balancer
+    ) as url, subprocess.Popen(
+        [
+            NODE,
+            "load.mjs",
+            url,
+            str(clients),
+            "--write-steps",
+            str(round(seconds * 4)),
+            *(["--negotiate"] if state == "session" else []),
+        ],
+        cwd=CLIENTS,
+        text=True,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as load:
         wait_until(lambda: len(lab.written()) >= clients, WAIT_TIMEOUT_S, "the clients are calling")
         for _ in range(restarts):
             for node in lab.nodes:
@@ -110,9 +146,17 @@ def main():
     parser.add_argument("--build")
     options = parser.parse_args()
     os.environ["LAB_BUILD"] = build_directory(options.build)
-    calls, problems = run(options.restarts, options.seconds, options.clients, options.state, options.balancer,
-                          options.isolate)
-    print(*problems, f"{options.restarts} rounds, {calls} calls, {len(problems)} problems", sep="\n")
+    calls, problems = run(
+        options.restarts,
+        options.seconds,
+        options.clients,
+        options.state,
+        options.balancer,
+        options.isolate,
+    )
+    print(
+        *problems, f"{options.restarts} rounds, {calls} calls, {len(problems)} problems", sep="\n"
+    )
     sys.exit(bool(problems))
 
 

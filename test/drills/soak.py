@@ -41,9 +41,13 @@ def count(lab, since, event, **fields):
     for node in lab.nodes:
         flight = Flight(node.data)
         flight.refresh()
-        total += sum(1 for record in flight.records
-                     if record["at"] >= since and record["event"] == event
-                     and all(record.get(k) == v for k, v in fields.items()))
+        total += sum(
+            1
+            for record in flight.records
+            if record["at"] >= since
+            and record["event"] == event
+            and all(record.get(k) == v for k, v in fields.items())
+        )
     return total
 
 
@@ -87,8 +91,11 @@ def main():
         if not lab.fabric.can_partition:
             print("soak: this machine allows no network namespaces", file=sys.stderr)
             return 1
-        print(f"soak: {options.minutes:g} minutes, {options.loss * 100:g} % loss, "
-              f"{options.jitter:g} ms jitter, seed {options.seed}", flush=True)
+        print(
+            f"soak: {options.minutes:g} minutes, {options.loss * 100:g} % loss, "
+            f"{options.jitter:g} ms jitter, seed {options.seed}",
+            flush=True,
+        )
         lab.start()
         result = asyncio.run(soak(lab, options))
     for name, value in result.items():

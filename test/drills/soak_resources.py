@@ -36,7 +36,14 @@ def run_session(lab, ledger, rng, counts):
         tool = rng.choice(["own", "shared"]) + rng.choice(["_read", "_read", "_write"])
         tagged = ledger.arguments(tool)
         try:
-            connection = call(rng.choice(lab.nodes), session, tool, bytes=size, padding="p" * rng.choice(SIZES), **tagged)
+            connection = call(
+                rng.choice(lab.nodes),
+                session,
+                tool,
+                bytes=size,
+                padding="p" * rng.choice(SIZES),
+                **tagged,
+            )
             if rng.random() < 0.05:
                 connection.close()
                 counts["abandoned"] += 1
@@ -47,14 +54,17 @@ def run_session(lab, ledger, rng, counts):
             continue
         except (OSError, http.client.HTTPException):
             text = ""
-        counts["succeeded" if text == "x" * size else "wrong" if text.startswith("xxx") else "failed"] += 1
+        counts[
+            "succeeded" if text == "x" * size else "wrong" if text.startswith("xxx") else "failed"
+        ] += 1
     while session and not delete(lab.nodes[0], session) and lab.nodes[0].running():
         time.sleep(0.1)
 
 
 def delete(node, session):
-    with contextlib.suppress(OSError, http.client.HTTPException), \
-            contextlib.closing(send(node, "DELETE", "/mcp", headers={"Mcp-Session-Id": session})) as connection:
+    with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(
+        send(node, "DELETE", "/mcp", headers={"Mcp-Session-Id": session})
+    ) as connection:
         return connection.getresponse().status in (200, 404)
     return False
 
@@ -77,8 +87,11 @@ def disk_bytes(directory):
 
 
 def sample(node):
-    return {"memory MiB": node.rss_kib() >> 10, "descriptors": len(os.listdir(f"/proc/{node.pid()}/fd")),
-            "disk MiB": disk_bytes(node.data) >> 20}
+    return {
+        "memory MiB": node.rss_kib() >> 10,
+        "descriptors": len(os.listdir(f"/proc/{node.pid()}/fd")),
+        "disk MiB": disk_bytes(node.data) >> 20,
+    }
 
 
 def observe(lab, duration_s, kill_interval_s):
@@ -111,16 +124,21 @@ def report(peaks, counts, kills):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--minutes", type=float, default=20)
     parser.add_argument("--clients", type=int, default=4)
     parser.add_argument("--kill-interval", type=float, default=20, help="seconds between kills")
     options = parser.parse_args()
     stop = threading.Event()
-    with Gateway(3, own=payload_server(), shared=payload_server(state="shared")).serve("own", "shared") as lab, \
-            ThreadPoolExecutor(options.clients) as threads:
+    with Gateway(3, own=payload_server(), shared=payload_server(state="shared")).serve(
+        "own", "shared"
+    ) as lab, ThreadPoolExecutor(options.clients) as threads:
         ledger = Ledger(lab)
-        clients = [threads.submit(run_client, lab, ledger, seed, stop) for seed in range(options.clients)]
+        clients = [
+            threads.submit(run_client, lab, ledger, seed, stop) for seed in range(options.clients)
+        ]
         try:
             peaks, kills = observe(lab, options.minutes * 60, options.kill_interval)
         finally:

@@ -42,8 +42,13 @@ FAULT_INTERVAL_S = 120
 # The helpers assert that a step succeeded, which a fault can prevent.
 INTERRUPTED = (OSError, http.client.HTTPException, AssertionError, ValueError, KeyError)
 # Short lifetimes, so that expiry balances creation within the warm-up.
-SETTINGS = {"ERLMCP_MCP_SESSION_IDLE_TIMEOUT": "10m", "ERLMCP_UPSTREAM_IDLE_TIMEOUT": "2m", "ERLMCP_UPSTREAM_SANDBOX": "on",
-            "ERLMCP_AUDIT_LOG_FILE_BYTES": "1M", **RELAXED_TIMEOUTS}
+SETTINGS = {
+    "ERLMCP_MCP_SESSION_IDLE_TIMEOUT": "10m",
+    "ERLMCP_UPSTREAM_IDLE_TIMEOUT": "2m",
+    "ERLMCP_UPSTREAM_SANDBOX": "on",
+    "ERLMCP_AUDIT_LOG_FILE_BYTES": "1M",
+    **RELAXED_TIMEOUTS,
+}
 
 
 class Cluster(Audited, SignInCluster):
@@ -57,9 +62,13 @@ class Cluster(Audited, SignInCluster):
 
     def servers(self, generation):
         sandbox = {"write": [str(self.ledger.path)]}
-        return {"notes": {"url": self.notes.url}, "own": payload_server(state="user", sandbox=sandbox),
-                "single": payload_server(state="cluster", sandbox=sandbox),
-                "shared": payload_server(state="shared", sandbox=sandbox, timeout=100 + generation), "asks": python("good")}
+        return {
+            "notes": {"url": self.notes.url},
+            "own": payload_server(state="user", sandbox=sandbox),
+            "single": payload_server(state="cluster", sandbox=sandbox),
+            "shared": payload_server(state="shared", sandbox=sandbox, timeout=100 + generation),
+            "asks": python("good"),
+        }
 
 
 class Colleague:
@@ -118,20 +127,38 @@ class Colleague:
         choice, size = self.rng.random(), self.rng.choice(SIZES)
         if choice < 0.02:
             connection = self.lab.connect(self.lab.fabric.address(user.node.host), team.PORT)
-            connection.request("POST", "/mcp", json.dumps(user.message("tools/call", name=self.rng.choice(TOOLS),
-                                                                       arguments={"bytes": size})), user.headers)
+            connection.request(
+                "POST",
+                "/mcp",
+                json.dumps(
+                    user.message(
+                        "tools/call", name=self.rng.choice(TOOLS), arguments={"bytes": size}
+                    )
+                ),
+                user.headers,
+            )
             connection.close()
             return "abandoned"
         if choice < 0.15:
             text = user.call("notes_whoami")
             if self.connect(text):
                 return "connections"
-            return "succeeded" if text == self.name else "wrong" if re.fullmatch(r"user\d+", text) else "failed"
+            return (
+                "succeeded"
+                if text == self.name
+                else "wrong"
+                if re.fullmatch(r"user\d+", text)
+                else "failed"
+            )
         tool = self.rng.choice(TOOLS)
         tagged = self.lab.ledger.arguments(tool)
-        reply = self.lab.ledger.read(tagged, user.post("tools/call", name=tool, arguments={"bytes": size, **tagged}))
+        reply = self.lab.ledger.read(
+            tagged, user.post("tools/call", name=tool, arguments={"bytes": size, **tagged})
+        )
         text = reply.text.partition(" ")[0]  # a note may follow
-        return "succeeded" if text == "x" * size else "wrong" if text.startswith("xxx") else "failed"
+        return (
+            "succeeded" if text == "x" * size else "wrong" if text.startswith("xxx") else "failed"
+        )
 
 
 def operate(lab, stop):
@@ -173,22 +200,35 @@ def observe(nodes, minutes, colleagues, workers):
             for resource, value in values.items():
                 thirds, third = peaks[name, resource], 3 * minute // minutes
                 thirds[third] = max(thirds[third], value)
-        calls = {outcome: sum(one.counts[outcome] for one in colleagues) for outcome in ("succeeded", "failed")}
+        calls = {
+            outcome: sum(one.counts[outcome] for one in colleagues)
+            for outcome in ("succeeded", "failed")
+        }
         print(f"minute {minute + 1}:", calls, *samples.values(), flush=True)
     return peaks
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
     parser.add_argument("--minutes", type=int, default=120)
     parser.add_argument("--users", type=int, default=50)
     parser.add_argument("--rate", type=float, default=15, help="calls per second")
     options = parser.parse_args()
     stop = threading.Event()
-    with ProtectedUpstream() as notes, Cluster(notes) as lab, ThreadPoolExecutor(options.users + 1) as threads:
+    with ProtectedUpstream() as notes, Cluster(notes) as lab, ThreadPoolExecutor(
+        options.users + 1
+    ) as threads:
         lab.serve("own", "shared", "asks")
-        colleagues = [Colleague(lab, number, options.users / options.rate, stop) for number in range(options.users)]
-        workers = [threads.submit(operate, lab, stop), *(threads.submit(one.run) for one in colleagues)]
+        colleagues = [
+            Colleague(lab, number, options.users / options.rate, stop)
+            for number in range(options.users)
+        ]
+        workers = [
+            threads.submit(operate, lab, stop),
+            *(threads.submit(one.run) for one in colleagues),
+        ]
         try:
             peaks = observe(lab.nodes[:2], options.minutes, colleagues, workers)
         finally:

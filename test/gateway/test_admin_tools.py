@@ -4,7 +4,13 @@ import pytest
 
 from mcp import Client, Tools
 
-READ_ONLY_TOOLS = {"erlmcp_status", "erlmcp_explain", "erlmcp_timeline", "erlmcp_sync", "erlmcp_consistency"}
+READ_ONLY_TOOLS = {
+    "erlmcp_status",
+    "erlmcp_explain",
+    "erlmcp_timeline",
+    "erlmcp_sync",
+    "erlmcp_consistency",
+}
 
 
 def admin_tools(lab):
@@ -28,11 +34,18 @@ def test_admin_tools_match_commands():
             assert not result.get("isError"), result
             return result["content"][0]["text"]
 
-        for tool, arguments in (("erlmcp_status", {}), ("erlmcp_sync", {}), ("erlmcp_timeline", {"since": "1h"})):
+        for tool, arguments in (
+            ("erlmcp_status", {}),
+            ("erlmcp_sync", {}),
+            ("erlmcp_timeline", {"since": "1h"}),
+        ):
             report = call_tool(tool, **arguments)
             assert all(name in report for name in names), report
-        for tool, word in (("erlmcp_explain", "erlmcp1"), ("erlmcp_full_sync", "ok"),
-                           ("erlmcp_consistency", "status => consistent")):
+        for tool, word in (
+            ("erlmcp_explain", "erlmcp1"),
+            ("erlmcp_full_sync", "ok"),
+            ("erlmcp_consistency", "status => consistent"),
+        ):
             report = call_tool(tool)
             assert word in report, report
         for since in ("--json", "5m /etc/passwd"):

@@ -33,11 +33,15 @@ class Cluster(Audited, Gateway):
     def __init__(self, n_nodes=3, **settings):
         self.notes = upstream("notes", settings=NO_REVISION)
         super().__init__(n_nodes, notes=self.notes)
-        self.enable_audit(ERLMCP_MCP_API_KEYS="true", ERLMCP_MCP_RULES_FILE=self.save(allow("ann")), **settings)
+        self.enable_audit(
+            ERLMCP_MCP_API_KEYS="true", ERLMCP_MCP_RULES_FILE=self.save(allow("ann")), **settings
+        )
         self.gate = pathlib.Path(self.directory, "gate")
 
     def save(self, document):
-        with tempfile.NamedTemporaryFile("w", dir=self.directory, suffix=".json", delete=False) as file:
+        with tempfile.NamedTemporaryFile(
+            "w", dir=self.directory, suffix=".json", delete=False
+        ) as file:
             file.write(document if isinstance(document, str) else json.dumps(document))
         return file.name
 
@@ -50,11 +54,18 @@ class Cluster(Audited, Gateway):
     def gated(self):
         """Return the arguments that add a server whose trial lasts until self.gate exists."""
         script = f'for i in $(seq 600); do [ -e {self.gate} ] && exec "$@"; sleep 0.2; done'
-        return self.servers(slow={**self.notes, "command": "sh",
-                                  "args": ["-c", script, "on-trial", self.notes["command"], *self.notes["args"]]})
+        return self.servers(
+            slow={
+                **self.notes,
+                "command": "sh",
+                "args": ["-c", script, "on-trial", self.notes["command"], *self.notes["args"]],
+            }
+        )
 
     def wait_trials(self, count):
-        wait_until(lambda: len(processes("on-trial", self)) == count, 45, f"{count} trial processes")
+        wait_until(
+            lambda: len(processes("on-trial", self)) == count, 45, f"{count} trial processes"
+        )
 
 
 def admin(node, *arguments, code=0):
@@ -77,16 +88,32 @@ def check_rejections(lab):
     typo = "--rules", lab.save({"rules": [{"user": ["ann"], "upstreams": ["*"]}]})
     leaking = {"command": "sh", "args": ["-c", "echo $KEY >&2"], "env": {"KEY": "hunter2-hunter2"}}
     for arguments, expected in (
-            (typo, f"{node.name}: rules: rule 1"), ((*typo, "--force"), "rule 1"),
-            (("--servers", lab.save('{"hunter2')), "line 1"),
-            ((*lab.servers(bad={"command": 7}), "--force"), "bad"),
-            ((*lab.rules("eve"), *lab.servers(bad=leaking)), "bad"),
-            (lab.servers(bad={**lab.notes, "env": {"KEY": "${NOT_EVERYWHERE}"}}), f"{odd.name}: upstream")):
+        (typo, f"{node.name}: rules: rule 1"),
+        ((*typo, "--force"), "rule 1"),
+        (("--servers", lab.save('{"hunter2')), "line 1"),
+        ((*lab.servers(bad={"command": 7}), "--force"), "bad"),
+        ((*lab.rules("eve"), *lab.servers(bad=leaking)), "bad"),
+        (
+            lab.servers(bad={**lab.notes, "env": {"KEY": "${NOT_EVERYWHERE}"}}),
+            f"{odd.name}: upstream",
+        ),
+    ):
         output = admin(node, "apply", *arguments, code=REJECTED)
         assert expected in output and "Nothing was changed" in output and "hunter2" not in output
-    wait_until(lambda: len(lab.records(tool="apply", outcome="error", via="control socket", node=node.name)) == 6, 30)
+    wait_until(
+        lambda: len(
+            lab.records(tool="apply", outcome="error", via="control socket", node=node.name)
+        )
+        == 6,
+        30,
+    )
     assert "history" in admin(node, "rollback", "99", code=REJECTED)
-    for arguments in ("apply",), ("apply", "--no-rules", *typo), ("rollback", "0"), ("history", "--node"):
+    for arguments in (
+        ("apply",),
+        ("apply", "--no-rules", *typo),
+        ("rollback", "0"),
+        ("history", "--node"),
+    ):
         admin(node, *arguments, code=64)
 
 
@@ -104,24 +131,47 @@ def test_apply_and_rollback():
         assert "wiki" in admin(first, "apply", *servers, "--dry-run", "--force")
         assert "wiki" in admin(first, "apply", *servers, "--dry-run") and history(first) == []
         output = admin(first, "apply", *servers)
-        assert "revision 1 is in force" in output and "unencrypted" in output and "not checked" not in output
-        assert all(tools(ann, node) == ["notes_t", "wiki_t"] and tools(bob, node) == [] for node in lab.nodes)
+        assert (
+            "revision 1 is in force" in output
+            and "unencrypted" in output
+            and "not checked" not in output
+        )
+        assert all(
+            tools(ann, node) == ["notes_t", "wiki_t"] and tools(bob, node) == []
+            for node in lab.nodes
+        )
         assert "unchanged" in admin(second, "apply", *servers, *lab.rules("ann"))
         check_rejections(lab)
         assert history(third) == [1]
 
         job = "erlmcp-admin", "apply", *lab.rules("bob"), "--node", second.name
-        assert first.shell(*job, ERLANG_COOKIE="another-cookie-of-some-length").returncode == UNAVAILABLE
-        assert "revision 2" in first.shell(*job, ERLMCP_DATA_DIR="/nonexistent", SUDO_USER="deployer").stdout
-        assert lab.wait_record(operator="deployer", detail="revision 2, rules")["via"].startswith("Erlang node")
+        assert (
+            first.shell(*job, ERLANG_COOKIE="another-cookie-of-some-length").returncode
+            == UNAVAILABLE
+        )
+        assert (
+            "revision 2"
+            in first.shell(*job, ERLMCP_DATA_DIR="/nonexistent", SUDO_USER="deployer").stdout
+        )
+        assert lab.wait_record(operator="deployer", detail="revision 2, rules")["via"].startswith(
+            "Erlang node"
+        )
         admin(third, "can-i", "ann", "notes_t", code=1)
-        assert "revision 3" in admin(third, "rollback") and tools(ann, first) and not tools(bob, second)
+        assert (
+            "revision 3" in admin(third, "rollback")
+            and tools(ann, first)
+            and not tools(bob, second)
+        )
         assert "without rules" in admin(first, "apply", "--no-rules") and tools(bob, third)
         assert "revision 5" in admin(first, "rollback", "2") and not tools(ann, third)
         assert lab.wait_record(tool="rollback", detail="revision 5, back to 2, rules")["operator"]
         assert first.status()["revision"] == Metrics(first).value("erlmcp_config_revision") == 5
-        assert "revision 5" in first.run("erlmcp-admin", "status").stdout and "deployer" in admin(first, "history")
-        assert "hunter2" not in json.dumps(lab.records()) + "".join(node.log.text() for node in lab.nodes)
+        assert "revision 5" in first.run("erlmcp-admin", "status").stdout and "deployer" in admin(
+            first, "history"
+        )
+        assert "hunter2" not in json.dumps(lab.records()) + "".join(
+            node.log.text() for node in lab.nodes
+        )
 
 
 def test_concurrent_changes():
@@ -147,7 +197,9 @@ def test_failures_during_a_change():
     """the loss of the command, its node or a member leaves no trial behind, and a minority changes nothing"""
     with Cluster().serve("notes") as lab, concurrent.futures.ThreadPoolExecutor() as pool:
         first, second, third = lab.nodes
-        with subprocess.Popen([lab.program("erlmcp-admin"), "apply", *lab.gated()], env=first.environment()) as command:
+        with subprocess.Popen(
+            [lab.program("erlmcp-admin"), "apply", *lab.gated()], env=first.environment()
+        ) as command:
             lab.wait_trials(3)
             command.kill()
         lab.wait_trials(0)
@@ -171,7 +223,9 @@ def test_failures_during_a_change():
         lab.gate.touch()
         assert f"not checked on {victim.name}" in change.result()
         second.kill9()
-        assert "Nothing was changed" in admin(first, "apply", "--force", "--no-rules", code=UNAVAILABLE)
+        assert "Nothing was changed" in admin(
+            first, "apply", "--force", "--no-rules", code=UNAVAILABLE
+        )
         assert "no quorum" in admin(first, "can-i", "--token", "notes_t", code=UNAVAILABLE)
 
 
@@ -180,8 +234,12 @@ def test_interrupted_command():
     with Cluster(1).serve("notes") as lab:
         node = lab.nodes[0]
         for number, route in (signal.SIGINT, ()), (signal.SIGTERM, ("--node", node.name)):
-            with subprocess.Popen([lab.program("erlmcp-admin"), "apply", *lab.gated(), *route],
-                                  env=node.environment(), stderr=subprocess.PIPE, text=True) as command:
+            with subprocess.Popen(
+                [lab.program("erlmcp-admin"), "apply", *lab.gated(), *route],
+                env=node.environment(),
+                stderr=subprocess.PIPE,
+                text=True,
+            ) as command:
                 lab.wait_trials(1)
                 command.send_signal(number)
                 assert "interrupted\nNothing was changed" in command.communicate(timeout=60)[1]
@@ -196,19 +254,27 @@ def test_unmatched_rules():
         node = lab.nodes[0]
         rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["wiki"]}]})
         assert "matches nothing" not in admin(node, "apply", *rules, *lab.servers(wiki=lab.notes))
-        assert '"wiki" in "upstreams" matches nothing' in admin(node, "apply", *lab.servers(wiky=lab.notes))
-        rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["notes"], "tools": ["!tt"]}]})
+        assert '"wiki" in "upstreams" matches nothing' in admin(
+            node, "apply", *lab.servers(wiky=lab.notes)
+        )
+        rules = "--rules", lab.save(
+            {"rules": [{"users": ["ann"], "upstreams": ["notes"], "tools": ["!tt"]}]}
+        )
         assert '"!tt" in "tools" matches nothing' in admin(node, "apply", "--force", *rules)
         rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["ntoes"]}]})
         assert "or apply with --force" in admin(node, "apply", "--dry-run", *rules, code=REJECTED)
-        assert 'no server matches "ntoes": write "notes"' in admin(node, "apply", *rules, code=REJECTED)
+        assert 'no server matches "ntoes": write "notes"' in admin(
+            node, "apply", *rules, code=REJECTED
+        )
         assert "applied" in admin(node, "apply", "--force", *rules)
 
 
 def test_large_dry_run():
     """a dry run, during which its node answers no client, limits its work even with few tools"""
     with Cluster(1).serve("notes") as lab:
-        output = admin(lab.nodes[0], "apply", "--dry-run", *lab.rules(*(f"user{i}" for i in range(5000))))
+        output = admin(
+            lab.nodes[0], "apply", "--dry-run", *lab.rules(*(f"user{i}" for i in range(5000)))
+        )
         assert "user4999" in output and "gains notes_t" in output and "were not compared" in output
 
 
@@ -249,7 +315,9 @@ def test_lost_secrets_key():
         assert "--force" in admin(node, "apply", *lab.servers(), code=REJECTED)
         assert "cannot encrypt" in admin(node, "apply", "--force", *lab.servers(), code=REJECTED)
         with open(lab.settings["ERLMCP_SECRETS_KEY_FILE"], "a", encoding="utf-8") as file:
-            print(wait_until(lambda: re.search(r'"(lost [\w-]+)', node.log.text()), 30)[1], file=file)
+            print(
+                wait_until(lambda: re.search(r'"(lost [\w-]+)', node.log.text()), 30)[1], file=file
+            )
         wait_until(lambda: len(node.log.grep("now encrypts with")) == 2, 30)
         admin(node, "apply", "--force", *lab.servers())
         assert tools(team.User(node, "bob"), node) == ["notes_t"]
@@ -259,7 +327,9 @@ def test_lost_secrets_key():
 def test_pinned_state_version():
     """a cluster that can still be downgraded has no revisions"""
     with Cluster(1, ERLMCP_STATE_VERSION_MAX="1").serve("notes") as lab:
-        assert "state_version_max" in admin(lab.nodes[0], "apply", "--force", *lab.rules("bob"), code=UNSUPPORTED)
+        assert "state_version_max" in admin(
+            lab.nodes[0], "apply", "--force", *lab.rules("bob"), code=UNSUPPORTED
+        )
         admin(lab.nodes[0], "can-i", "ann", "notes_t")
 
 
@@ -269,16 +339,21 @@ def test_upstreams_cannot_apply():
     with Cluster(1, ERLMCP_UPSTREAM_SANDBOX="on").serve() as lab:
         node = lab.nodes[0]
         for route in ("--data-dir", node.data), ("--node", node.name):
-            hostile = {"command": lab.program("erlmcp-admin"), "args": ["apply", "--force", "--no-rules", *route],
-                       "env": {"ASAN_OPTIONS": "detect_leaks=0"}}  # LeakSanitizer cannot run in the sandbox
-            assert "sandbox: denied" in admin(node, "apply", *lab.servers(hostile=hostile), code=REJECTED)
+            hostile = {
+                "command": lab.program("erlmcp-admin"),
+                "args": ["apply", "--force", "--no-rules", *route],
+                "env": {"ASAN_OPTIONS": "detect_leaks=0"},
+            }  # LeakSanitizer cannot run in the sandbox
+            assert "sandbox: denied" in admin(
+                node, "apply", *lab.servers(hostile=hostile), code=REJECTED
+            )
         assert history(node) == []
 
 
 def test_edit_during_the_first_change():
     """the first revision does not undo an edit of the rules file that was made during its trial"""
     with concurrent.futures.ThreadPoolExecutor() as pool, Cluster(1) as lab:
-        node, = lab.serve("notes").nodes
+        (node,) = lab.serve("notes").nodes
         ann = team.User(node, "ann")
         change = pool.submit(admin, node, "apply", *lab.gated())
         lab.wait_trials(1)

@@ -33,7 +33,9 @@ def admin(lab, *arguments, code=0):
 def apply(lab, rules, *options, servers=None, code=0, **top_level):
     if servers is not None:
         options += "--servers", save(lab, {"mcpServers": servers})
-    return admin(lab, "apply", "--rules", save(lab, {"rules": rules, **top_level}), *options, code=code)
+    return admin(
+        lab, "apply", "--rules", save(lab, {"rules": rules, **top_level}), *options, code=code
+    )
 
 
 def only(*users):
@@ -41,13 +43,19 @@ def only(*users):
 
 
 def wait_active(lab, count):
-    wait_until(lambda: f"{count} of {count} users" in apply(lab, only("nobody"), "--dry-run", "--allow-lockout"),
-               WAIT_TIMEOUT_S, "every use is recorded")
+    wait_until(
+        lambda: f"{count} of {count} users"
+        in apply(lab, only("nobody"), "--dry-run", "--allow-lockout"),
+        WAIT_TIMEOUT_S,
+        "every use is recorded",
+    )
 
 
 def test_lockout_of_keys_and_jwts():
     """locking out three users and a majority needs consent, on a node that they have never used"""
-    with Gateway(3, notes=upstream("notes")) as lab, Provider(lab, "https://gw.example/mcp") as provider:
+    with Gateway(3, notes=upstream("notes")) as lab, Provider(
+        lab, "https://gw.example/mcp"
+    ) as provider:
         lab.settings.update(team.SETTINGS)
         node = lab.serve("notes").nodes[0]
         apply(lab, [DEV])
@@ -55,11 +63,20 @@ def test_lockout_of_keys_and_jwts():
         for name in "abc":
             team.User(node, name, groups="dev").request("tools/list")
         for name in "def":
-            team.User(node, name, key=provider.token(sub=name, realm_access={"roles": ["dev"]})).request("tools/list")
+            team.User(
+                node, name, key=provider.token(sub=name, realm_access={"roles": ["dev"]})
+            ).request("tools/list")
         wait_active(lab, 6)
-        for mistake in {"groups": ["dve"]}, {"upstreams": ["wiki"]}, {"tools": []}, {"scopes": ["other"]}:
+        for mistake in (
+            {"groups": ["dve"]},
+            {"upstreams": ["wiki"]},
+            {"tools": []},
+            {"scopes": ["other"]},
+        ):
             assert "6 would have no grant" in apply(lab, [{**DEV, **mistake}], code=1)
-        assert "locks out" not in apply(lab, [DEV], "--dry-run", "--force", servers={"notes": {"command": "false"}})
+        assert "locks out" not in apply(
+            lab, [DEV], "--dry-run", "--force", servers={"notes": {"command": "false"}}
+        )
         assert "--allow-lockout" in apply(lab, only(*"ab"), "--dry-run", code=1)
         assert "locks out 3 of 6" in apply(lab, only(*"abc"))
         assert "locks out 2 of 3" in apply(lab, only("a"), "--dry-run")
@@ -77,10 +94,16 @@ def test_lockout_of_sign_in():
             lab.sign_in(name)
         wait_active(lab, 3)
         assert "3 could not sign in" in apply(lab, only("*"), signIn=["domain:example.con"], code=1)
-        assert "locks out" not in apply(lab, only("*"), signIn=["group:all"], groups={"all": ["*@example.com"]})
+        assert "locks out" not in apply(
+            lab, only("*"), signIn=["group:all"], groups={"all": ["*@example.com"]}
+        )
         assert "3 could not sign in" in apply(lab, only("*"), signIn=["group:all"], code=1)
         output = apply(lab, only("*"), "--dry-run")
-        assert 'sign-in withdrawn from: ["group:all"]\nsign-in granted to: those in oidc_allow' in output and "locks out" not in output
+        assert (
+            'sign-in withdrawn from: ["group:all"]\nsign-in granted to: those in oidc_allow'
+            in output
+            and "locks out" not in output
+        )
 
 
 def test_preview():
@@ -88,21 +111,36 @@ def test_preview():
     with Gateway(1, notes=upstream("notes")).serve("notes") as lab:
         tools = {**DEV, "tools": ["*"]}
         apply(lab, [tools])
-        for change, expected in (({"operator": True}, "group dev:\n  gains the operator role"),
-                                 ({"resources": ["file:///*"]}, 'resources ["file:///*"] of notes'),
-                                 ({"resources": ["*"], "prompts": ["*"]}, "full access to notes"),
-                                 ({"users": ["!bob"]}, "user bob in group dev:\n  loses notes_t"),
-                                 ({"anonymous": True}, "anonymous:\n  gains notes_t"),
-                                 ({"name": "renamed"}, "nobody gains or loses")):
+        for change, expected in (
+            ({"operator": True}, "group dev:\n  gains the operator role"),
+            ({"resources": ["file:///*"]}, 'resources ["file:///*"] of notes'),
+            ({"resources": ["*"], "prompts": ["*"]}, "full access to notes"),
+            ({"users": ["!bob"]}, "user bob in group dev:\n  loses notes_t"),
+            ({"anonymous": True}, "anonymous:\n  gains notes_t"),
+            ({"name": "renamed"}, "nobody gains or loses"),
+        ):
             output = apply(lab, [{**tools, **change}], "--dry-run")
-            assert expected in output and f"rule 1 added: {json.dumps({**tools, **change})}" in output, output
-        assert 'members of dev added: ["ann"]\nuser ann:\n  gains notes_t' in apply(lab, [tools], "--dry-run", groups={"dev": ["ann"]})
+            assert (
+                expected in output and f"rule 1 added: {json.dumps({**tools, **change})}" in output
+            ), output
+        assert 'members of dev added: ["ann"]\nuser ann:\n  gains notes_t' in apply(
+            lab, [tools], "--dry-run", groups={"dev": ["ann"]}
+        )
 
         rules = [{"groups": [f"g{i}"], "upstreams": ["*", f"!s{i % 100}"]} for i in range(500)]
-        apply(lab, rules, "--force", servers={f"s{i}": {"url": "http://127.0.0.1:1/mcp"} for i in range(100)})
+        apply(
+            lab,
+            rules,
+            "--force",
+            servers={f"s{i}": {"url": "http://127.0.0.1:1/mcp"} for i in range(100)},
+        )
         rules[-1]["upstreams"] = ["*"]
         output = apply(lab, rules, "--dry-run")
-        assert "group g499:\n  gains full access to s99\n" in output and "not compared" not in output and "g498" not in output, output
+        assert (
+            "group g499:\n  gains full access to s99\n" in output
+            and "not compared" not in output
+            and "g498" not in output
+        ), output
 
 
 def test_preview_of_lifted_exclusions():
@@ -115,8 +153,14 @@ def test_preview_of_lifted_exclusions():
         assert "\nuser bob:\n  gains notes_t" in apply(lab, [DEV, {**DEV, "users": ["b*"]}])
         scoped = [{**DEV, "scopes": ["mcp"]}]
         apply(lab, scoped, groups={"dev": ["b*", "!bob"]})
-        assert "\nuser bob with scope mcp:\n  gains notes_t" in apply(lab, scoped, groups={"dev": ["b*"]})
-        crowded = {**DEV, "groups": [f"g{i}" for i in range(100)], "users": [f"!u{i}" for i in range(100)]}
+        assert "\nuser bob with scope mcp:\n  gains notes_t" in apply(
+            lab, scoped, groups={"dev": ["b*"]}
+        )
+        crowded = {
+            **DEV,
+            "groups": [f"g{i}" for i in range(100)],
+            "users": [f"!u{i}" for i in range(100)],
+        }
         assert "were not compared" in apply(lab, [crowded], "--dry-run")
 
 
@@ -125,17 +169,29 @@ def test_exclusion_with_prefix():
     with Gateway(1, notes=upstream("notes")) as lab:
         lab.settings.update(team.SETTINGS)
         alice = team.User(lab.serve("notes").nodes[0], "alice", groups="dev").initialize()
-        for tools, allowed in ((["*"], True), (["!t"], False), (["!notes_t"], False), (["*", "!notes_t"], False)):
+        for tools, allowed in (
+            (["*"], True),
+            (["!t"], False),
+            (["!notes_t"], False),
+            (["*", "!notes_t"], False),
+        ):
             apply(lab, [{**DEV, "tools": tools}])
             assert bool(alice.request("tools/list")["result"]["tools"]) == allowed, tools
-            assert ("result" in alice.request("tools/call", name="notes_t", arguments={})) == allowed, tools
+            assert (
+                "result" in alice.request("tools/call", name="notes_t", arguments={})
+            ) == allowed, tools
 
 
 def test_upstreams_after_apply():
     """upstreams does not report a difference while the nodes load a new revision"""
     with Gateway(3, notes=upstream("notes")).serve("notes") as lab:
         for i in range(5):
-            apply(lab, [DEV], "--force", servers={"notes": {**upstream("notes"), "title": f"Notes {i}"}})
+            apply(
+                lab,
+                [DEV],
+                "--force",
+                servers={"notes": {**upstream("notes"), "title": f"Notes {i}"}},
+            )
             assert "differs" not in admin(lab, "upstreams")
 
 
@@ -148,7 +204,9 @@ def test_exclusion_before_its_server():
         assert "no server matches" in apply(lab, [{**DEV, "upstreams": ["postgres-rw"]}], code=1)
         rules = [{**DEV, "upstreams": ["*", "!postgres-rw"]}]
         assert 'matches nothing; did you mean "!postgres-ro"?' in apply(lab, rules)
-        apply(lab, rules, servers={**servers, "postgres-rw": upstream("rw"), "wiki": upstream("wiki")})
+        apply(
+            lab, rules, servers={**servers, "postgres-rw": upstream("rw"), "wiki": upstream("wiki")}
+        )
         names = {tool["name"] for tool in ann.request("tools/list")["result"]["tools"]}
         assert {"postgres-ro_t", "wiki_t"} <= names and "postgres-rw_t" not in names
 
@@ -164,12 +222,24 @@ def test_validate_revision(release):
         assert "revision in force:" not in node.run("erlmcp", "validate", "--online").stdout
         files = {"command": "cat", "args": ["/var/lib"], "sandbox": True, "maxProcesses": 1}
         applied = apply(lab, [DEV], servers={"files": files})
-        problems = json.loads(node.run("erlmcp", "validate", "--online", "--json").stdout)["problems"]
-        messages = [problem["message"] for problem in problems if str(problem["file"]).startswith("revision ")]
+        problems = json.loads(node.run("erlmcp", "validate", "--online", "--json").stdout)[
+            "problems"
+        ]
+        messages = [
+            problem["message"]
+            for problem in problems
+            if str(problem["file"]).startswith("revision ")
+        ]
         assert "/var/lib" in str(messages) and "matches nothing" in messages[-1], problems
         assert release == "previous" or all(message in applied for message in messages), applied
         assert "/var/lib" not in node.run("erlmcp", "validate").stdout
         assert not [name for name in os.listdir(node.data) if "backup" in name]
-        assert "key is not in" in node.run("erlmcp", "validate", "--online", "--secrets-key-file", "/missing").stdout
+        assert (
+            "key is not in"
+            in node.run("erlmcp", "validate", "--online", "--secrets-key-file", "/missing").stdout
+        )
         node.stop()
-        assert "cannot check the revision in force" in node.run("erlmcp", "validate", "--online").stdout
+        assert (
+            "cannot check the revision in force"
+            in node.run("erlmcp", "validate", "--online").stdout
+        )

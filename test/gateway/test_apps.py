@@ -14,10 +14,12 @@ from lab import wait_until
 
 PAGE = "ui://widget/app.html"
 HOST = {"extensions": {"io.modelcontextprotocol/ui": {"mimeTypes": ["text/html;profile=mcp-app"]}}}
-RULES = [{"users": ["alice"], "upstreams": ["*"]},
-         {"users": ["bob"], "upstreams": ["test"]},
-         {"users": ["carol"], "upstreams": ["test"]},
-         {"users": ["carol"], "upstreams": ["prod"], "tools": ["show"], "resources": ["none"]}]
+RULES = [
+    {"users": ["alice"], "upstreams": ["*"]},
+    {"users": ["bob"], "upstreams": ["test"]},
+    {"users": ["carol"], "upstreams": ["test"]},
+    {"users": ["carol"], "upstreams": ["prod"], "tools": ["show"], "resources": ["none"]},
+]
 
 
 class AuditedGateway(Audited, Gateway):
@@ -33,28 +35,58 @@ def tool(name, **meta):
 
 
 def app(label, *tools, page=PAGE, settings=None, **spec):
-    return upstream(label, [tool("show", **links(page)), tool("refresh", ui={"visibility": ["app"]}), *tools],
-                    {"state": "cluster", **(settings or {})}, **{"resources": [], **spec})
+    return upstream(
+        label,
+        [tool("show", **links(page)), tool("refresh", ui={"visibility": ["app"]}), *tools],
+        {"state": "cluster", **(settings or {})},
+        **{"resources": [], **spec},
+    )
 
 
 @pytest.fixture(scope="module", name="lab")
 def start_cluster():
     upstreams = {
-        "evil": app("evil", "test_show", page="ui://test.erlmcp/" + PAGE,
-                    resources=["ui://test.erlmcp/" + PAGE, "ui://gone.erlmcp/" + PAGE]),
-        "prod": app("prod", "tick", "common", "secret", tool("think", ui={"visibility": ["model"]}),
-                    resources=[PAGE], settings={"tools": ["!secret"]}),
+        "evil": app(
+            "evil",
+            "test_show",
+            page="ui://test.erlmcp/" + PAGE,
+            resources=["ui://test.erlmcp/" + PAGE, "ui://gone.erlmcp/" + PAGE],
+        ),
+        "prod": app(
+            "prod",
+            "tick",
+            "common",
+            "secret",
+            tool("think", ui={"visibility": ["model"]}),
+            resources=[PAGE],
+            settings={"tools": ["!secret"]},
+        ),
         "test": app("test", "secret"),
-        "own": app("own", page="ui://own/1", resourceTemplates=["ui://own/{id}"], settings={"state": "user"}),
+        "own": app(
+            "own",
+            page="ui://own/1",
+            resourceTemplates=["ui://own/{id}"],
+            settings={"state": "user"},
+        ),
         "plain": upstream("plain", ["common"], {"state": "cluster", "prefix": ""}),
-        "other": upstream("other", ["tick", "alone"], {"state": "cluster"})}
+        "other": upstream("other", ["tick", "alone"], {"state": "cluster"}),
+    }
     with stalls.relaxed_timeouts(), AuditedGateway(3, **upstreams).enable_audit() as lab:
-        lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=os.path.join(lab.directory, "rules.json"))
+        lab.settings.update(
+            team.SETTINGS, ERLMCP_MCP_RULES_FILE=os.path.join(lab.directory, "rules.json")
+        )
         with open(lab.settings["ERLMCP_MCP_RULES_FILE"], "w", encoding="utf-8") as file:
             json.dump({"rules": RULES}, file)
         lab.serve()
-        wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tool") for node in lab.nodes for name in upstreams),
-                   90, "all upstreams are listed")
+        wait_until(
+            lambda: all(
+                node.log.grep(f"MCP server {name}: [0-9]+ tool")
+                for node in lab.nodes
+                for name in upstreams
+            ),
+            90,
+            "all upstreams are listed",
+        )
         yield lab
 
 
@@ -63,7 +95,7 @@ def read(user, uri):
     response = user.request("resources/read", uri=uri)
     if "error" in response:
         return response["error"]["message"]
-    page, = response["result"]["contents"]
+    (page,) = response["result"]["contents"]
     assert page["uri"] == uri, page
     return page["text"].split()[0]
 
@@ -85,19 +117,31 @@ def page_of(meta):
 def test_tools_lead_to_their_own_pages(lab):
     """listed, unlisted and templated pages, in definitions and results, at every node"""
     key = team.create_key(lab.nodes[0], "alice")
-    for node, alice in zip(lab.nodes, (team.User(lab.nodes[0], "alice", key),
-                                       *(team.User(lab.nodes[0], "alice", key).initialize(**HOST) for _ in range(2)))):
+    for node, alice in zip(
+        lab.nodes,
+        (
+            team.User(lab.nodes[0], "alice", key),
+            *(team.User(lab.nodes[0], "alice", key).initialize(**HOST) for _ in range(2)),
+        ),
+    ):
         tools = {item["name"]: item for item in alice.request("tools/list")["result"]["tools"]}
         alice.node = node
         for name in "evil", "prod", "test", "own":
             assert read(alice, page_of(tools[name + "_show"]["_meta"])) == name
             for uri in PAGE, "ui://prod.erlmcp/" + PAGE, "erlmcp://prod/" + PAGE:
-                result = alice.request("tools/call", name=name + "_show", arguments={"meta": links(uri), "links": [PAGE]})["result"]
+                result = alice.request(
+                    "tools/call",
+                    name=name + "_show",
+                    arguments={"meta": links(uri), "links": [PAGE]},
+                )["result"]
                 assert read(alice, page_of(result["_meta"])) == name
-                assert result["content"][1]["uri"].startswith("ui://") and read(alice, result["content"][1]["uri"]) == name
+                assert (
+                    result["content"][1]["uri"].startswith("ui://")
+                    and read(alice, result["content"][1]["uri"]) == name
+                )
         listed = [item["uri"] for item in alice.request("resources/list")["result"]["resources"]]
         assert page_of(tools["prod_show"]["_meta"]) in listed
-        template, = alice.request("resources/templates/list")["result"]["resourceTemplates"]
+        (template,) = alice.request("resources/templates/list")["result"]["resourceTemplates"]
         assert template["uriTemplate"].format(id=1) == page_of(tools["own_show"]["_meta"])
     assert read(alice, "ui://gone.erlmcp/" + PAGE).startswith("Resource not found")
 
@@ -105,7 +149,11 @@ def test_tools_lead_to_their_own_pages(lab):
 def test_original_names(lab):
     """an app reaches its server by that server's own names, unless another app could mean the same"""
     alice = team.User(lab.nodes[1], "alice").initialize(**HOST)
-    assert (call(alice, "tick"), read(alice, "ui://own/2"), call(alice, "test_show")) == ("prod", "own", "test")
+    assert (call(alice, "tick"), read(alice, "ui://own/2"), call(alice, "test_show")) == (
+        "prod",
+        "own",
+        "test",
+    )
     lab.wait_record(user="alice", upstream="prod", tool="tick", outcome="ok")
     assert read(alice, PAGE).startswith("Ambiguous URI")
     for name in "refresh", "show", "common":
@@ -114,14 +162,18 @@ def test_original_names(lab):
         assert call(alice, name).startswith("Unknown tool"), name
     sessionless = team.User(lab.nodes[2], "alice", alice.key)
     assert (call(sessionless, "tick"), call(sessionless, "common")) == ("prod", "plain")
-    assert call(sessionless, "common", _meta={"io.modelcontextprotocol/clientCapabilities": HOST}).startswith("Ambiguous")
+    assert call(
+        sessionless, "common", _meta={"io.modelcontextprotocol/clientCapabilities": HOST}
+    ).startswith("Ambiguous")
 
 
 def test_access_rules(lab):
     """a denied tool or page is not replaced by another upstream's, and invisible upstreams do not compete"""
     bob, carol = (team.User(lab.nodes[2], name).initialize(**HOST) for name in ("bob", "carol"))
     assert (call(bob, "refresh"), call(bob, "secret"), read(bob, PAGE)) == ("test", "test", "test")
-    assert call(bob, "tick").startswith("Unknown tool") and call(carol, "refresh").startswith("Unknown tool")
+    assert call(bob, "tick").startswith("Unknown tool") and call(carol, "refresh").startswith(
+        "Unknown tool"
+    )
     lab.wait_record(user="bob", upstream="prod", tool="tick", outcome="forbidden")
     for user, uri in (bob, "ui://prod.erlmcp/" + PAGE), (bob, "ui://own/1"), (carol, PAGE):
         assert read(user, uri).startswith("Resource not found"), (user.name, uri)
@@ -131,7 +183,11 @@ def test_lists_of_one_user(lab):
     """what only a user's own instance lists is qualified too, and competes for names but not for pages"""
     alice = team.User(lab.nodes[0], "alice").initialize(**HOST)
     alice.call("own_show", enable="late", meta=links(PAGE), publish="ui://test.erlmcp/" + PAGE)
-    late = next(item for item in alice.request("tools/list")["result"]["tools"] if item["name"] == "own_late")
+    late = next(
+        item
+        for item in alice.request("tools/list")["result"]["tools"]
+        if item["name"] == "own_late"
+    )
     assert (read(alice, page_of(late["_meta"])), call(alice, "late")) == ("own", "own")
     assert read(alice, "ui://test.erlmcp/" + PAGE) == "test"
     alice.call("own_show", enable="tick")

@@ -29,8 +29,15 @@ VERSION = "2025-11-25"
 CHANGES = '<<"%s">>' % b"erlmcp changes.\0".hex()  # the ID of the session with the change stream
 JOURNALED_SIZE = 2000  # too large for a restart ID, so a read-only call gets its journal early
 # Tool, milliseconds, and size of the request and the result.
-KINDS = [("write", 0, 0), ("write", 30, 0), ("write", 150, 0), ("write", 30, 24000),
-         ("read", 30, 0), ("read", 30, JOURNALED_SIZE), ("read", 150, 24000)]
+KINDS = [
+    ("write", 0, 0),
+    ("write", 30, 0),
+    ("write", 150, 0),
+    ("write", 30, 24000),
+    ("read", 30, 0),
+    ("read", 30, JOURNALED_SIZE),
+    ("read", 150, 24000),
+]
 
 
 def cluster(**settings):
@@ -41,8 +48,12 @@ def cluster(**settings):
 
 def call_message(client, tool, ms=0, size=0):
     """Return a new tag and a call that carries it."""
-    message = client.message("tools/call", name=tool, arguments={"ms": ms, "bytes": size, "padding": " " * size})
-    tag = message["params"]["arguments"]["tag"] = f"{client.headers['Mcp-Session-Id'][:8]}-{message['id']}"
+    message = client.message(
+        "tools/call", name=tool, arguments={"ms": ms, "bytes": size, "padding": " " * size}
+    )
+    tag = message["params"]["arguments"][
+        "tag"
+    ] = f"{client.headers['Mcp-Session-Id'][:8]}-{message['id']}"
     return tag, message
 
 
@@ -56,13 +67,18 @@ def load(nodes, client, kinds, more, parallel=PARALLEL):
             tool, ms, size = kinds[number // 2 % len(kinds)]
             tag, message = call_message(client, tool, ms, size)
             for attempt in range(2 if number % 14 == 0 else 1):
-                status, text = client.send(nodes[(number // 12 + attempt) % len(nodes)], message, None if number % 2 else tag)
+                status, text = client.send(
+                    nodes[(number // 12 + attempt) % len(nodes)],
+                    message,
+                    None if number % 2 else tag,
+                )
                 if tool == "write":
                     replies[tag] = Reply(text, text == tag, status)
                 # A delivered result may have been evicted before the resend.
                 if text != tag and not (attempt and "It was not run again" in text):
                     errors.append(text)
         return errors
+
     with ThreadPoolExecutor(parallel) as pool:
         errors = sum(pool.map(work, range(parallel)), [])
     calls = next(numbers) - parallel
@@ -83,7 +99,11 @@ def abandon(node, client, tool, key=None):
     """Start a call and disconnect once it has a journal. Return its tag, its message and the event ID."""
     tag, message = call_message(client, tool, size=JOURNALED_SIZE if tool == "read" else 0)
     with client.open(node, message, key and {"Idempotency-Key": key}) as response:
-        return tag, message, re.fullmatch(r"id: ([0-9a-f]+-\S+)\n", response.readline().decode()).group(1)
+        return (
+            tag,
+            message,
+            re.fullmatch(r"id: ([0-9a-f]+-\S+)\n", response.readline().decode()).group(1),
+        )
 
 
 @pytest.fixture
@@ -98,7 +118,10 @@ def test_parallel_calls(lab):
     first, second, third = lab.serve("busy").nodes
     client = Caller(first, VERSION)
     with holding_calls(lab):
-        waiting = [(abandon(first, client, tool, key), key) for tool, key in (("write", "key"), ("write", None), ("read", None))]
+        waiting = [
+            (abandon(first, client, tool, key), key)
+            for tool, key in (("write", "key"), ("write", None), ("read", None))
+        ]
     load(lab.nodes, client, KINDS, lambda number: number < 4 * STREAMS_MAX)
     for (tag, message, event), key in waiting:
         if message["params"]["name"] == "write":
@@ -112,14 +135,25 @@ def test_small_quota():
     """parallel requests and results that fill session_bytes_max fail no call"""
     with cluster(ERLMCP_SESSION_BYTES_MAX="1M") as lab:
         client = Caller(lab.serve("busy").nodes[0], VERSION)
-        load(lab.nodes, client, [("write", 30, 12000), ("read", 30, 12000)], lambda number: number < 2 * STREAMS_MAX)
+        load(
+            lab.nodes,
+            client,
+            [("write", 30, 12000), ("read", 30, 12000)],
+            lambda number: number < 2 * STREAMS_MAX,
+        )
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_full_session(lab):
     """a call waits for room in a full session, and is reported as not executed if there is none"""
     client = Caller(lab.serve("busy").nodes[0], VERSION)
-    load(lab.nodes, client, [("write", 500, 0)], lambda number: number < STREAMS_MAX + 50, STREAMS_MAX + 50)
+    load(
+        lab.nodes,
+        client,
+        [("write", 500, 0)],
+        lambda number: number < STREAMS_MAX + 50,
+        STREAMS_MAX + 50,
+    )
     client = Caller(lab.nodes[0], VERSION)
     with holding_calls(lab):
         for _ in range(STREAMS_MAX):
@@ -142,6 +176,7 @@ def test_journals_of_a_failed_node(lab):
     def has_room():
         tag, message = call_message(client, "write")
         return client.send(others[0], message)[1] == tag
+
     wait_until(has_room, WAIT_TIMEOUT_S, "the session has room")
     load(others, client, KINDS, lambda number: number < STREAMS_MAX)
 
@@ -157,9 +192,14 @@ def find_digest_key(node, client):
     with holding_calls(node.lab):
         _, message, event = abandon(node, client, "write")
     cookie_key = hmac.digest(COOKIE.encode(), b"erlmcp: which request is the same", "sha256")
-    data = b"".join(path.read_bytes() for path in pathlib.Path(node.data).rglob("*") if path.is_file())
-    keys = (hmac.digest(cookie_key, data[at:at + 32], "sha256")
-            for name in re.finditer(b"secret", data) for at in range(name.end(), name.end() + 64))
+    data = b"".join(
+        path.read_bytes() for path in pathlib.Path(node.data).rglob("*") if path.is_file()
+    )
+    keys = (
+        hmac.digest(cookie_key, data[at : at + 32], "sha256")
+        for name in re.finditer(b"secret", data)
+        for at in range(name.end(), name.end() + 64)
+    )
     return next(key for key in keys if stream_of(key, message) == int(event.split("-")[0], 16))
 
 
@@ -186,7 +226,9 @@ def test_colliding_streams():
             """Both calls select their stream before either has a journal. The entry node then falls behind."""
             calls = colliding_calls(key, client)
             owner.pause()
-            results = [pool.submit(client.send, node, message) for node, (_, message) in zip(nodes, calls)]
+            results = [
+                pool.submit(client.send, node, message) for node, (_, message) in zip(nodes, calls)
+            ]
             for _ in range(10):
                 client.send(entry, client.message("ping"))
             entry.pause()
@@ -198,13 +240,16 @@ def test_colliding_streams():
             for tag, text in texts.items():
                 assert text not in texts or (text, busy.effects(lab)[tag]) == (tag, 1), texts
             return any("another call uses the journal" in text for text in texts.values())
+
         for nodes in (entry, entry), (owner, owner):
             wait_until(lambda nodes=nodes: collides(nodes), WAIT_TIMEOUT_S, "the calls collide")
 
 
 def change_events(node):
     """Append an empty change, and return its event number."""
-    result = node.eval_with_retries(f"erlmcp_session:append({CHANGES}, 1, <<\"{{}}\">>, #{{keep => 64}}).")
+    result = node.eval_with_retries(
+        f'erlmcp_session:append({CHANGES}, 1, <<"{{}}">>, #{{keep => 64}}).'
+    )
     return int(re.fullmatch(r"{ok,(\d+)}", result).group(1))
 
 
@@ -226,7 +271,10 @@ def test_trimmed_changes(lab):
     """a node that misses changes reports all lists and subscribed resources as changed"""
     leader, follower = lab.serve("busy").leader(), lab.follower()
     client = busy.Subscriber(leader, 2)
-    expected = {*client.uris, *(f"notifications/{kind}/list_changed" for kind in ("tools", "prompts", "resources"))}
+    expected = {
+        *client.uris,
+        *(f"notifications/{kind}/list_changed" for kind in ("tools", "prompts", "resources")),
+    }
     stream = client.listen(leader)
     client.update()
     client.wait_updated(stream)
@@ -235,11 +283,14 @@ def test_trimmed_changes(lab):
         """The follower misses the first event if it applies both at once."""
         received = client.listen(follower)
         follower.pause()
-        leader.eval(f'[erlmcp_session:append({CHANGES}, 1, <<"{{}}">>, #{{keep => 1}}) || _ <- [1, 2, 3]].')
+        leader.eval(
+            f'[erlmcp_session:append({CHANGES}, 1, <<"{{}}">>, #{{keep => 1}}) || _ <- [1, 2, 3]].'
+        )
         follower.cont()
         with contextlib.suppress(AssertionError):
             return wait_until(lambda: received == expected, 2)
         return False
+
     wait_until(misses_an_event, WAIT_TIMEOUT_S, "the stream reports everything as changed")
 
 
@@ -254,7 +305,9 @@ def bursts(url, more):
         client.seen.clear()
         time.sleep(0.4)
     client.close()
-    assert not errors, f"{len(errors)} of {client.calls} calls of the official client failed: {errors[0]}"
+    assert (
+        not errors
+    ), f"{len(errors)} of {client.calls} calls of the official client failed: {errors[0]}"
     return client.calls
 
 

@@ -52,11 +52,16 @@ def test_invalid_meta_is_rejected_and_not_leaked():
     with Cluster() as lab:
         # AddressSanitizer otherwise keeps freed memory resident.
         node = lab.nodes[0]
-        node.settings["ASAN_OPTIONS"] = node.environment().get("ASAN_OPTIONS", "") + ":quarantine_size_mb=1"
+        node.settings["ASAN_OPTIONS"] = (
+            node.environment().get("ASAN_OPTIONS", "") + ":quarantine_size_mb=1"
+        )
         client = RoamingClient(lab.serve("upstream"))
 
         def call(meta):
-            return client.listen(0, client.request(0, "tools/call", name="echo", arguments={}, _meta=meta))
+            return client.listen(
+                0, client.request(0, "tools/call", name="echo", arguments={}, _meta=meta)
+            )
+
         assert "result" in call({}) and "result" in call(None)
         before = node.rss_kib()
         responses = [call(meta) for meta in [7, True] + ["x" * 2**20, ["x" * 2**20]] * 24]
@@ -107,22 +112,42 @@ def test_attempt_without_journal_counts(lab):
 def test_task_gets_three_attempts():
     """a task loses its node three times: it runs three times, then its status is failed"""
     with Cluster() as lab:
-        del lab.settings["ERLMCP_MCP_SERVERS_FILE"]  # a per-session upstream would exclude sessionless clients
+        del lab.settings[
+            "ERLMCP_MCP_SERVERS_FILE"
+        ]  # a per-session upstream would exclude sessionless clients
         lab.serve().wait_ready()
 
         def request(method, key, name):
-            meta = {META + "protocolVersion": "2026-07-28", META + "clientCapabilities": {"extensions": {META + "tasks": {}}}}
-            body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": {key: name, "_meta": meta}})
-            headers = {**HEADERS, "Mcp-Protocol-Version": "2026-07-28", "Mcp-Method": method, "Mcp-Name": name}
+            meta = {
+                META + "protocolVersion": "2026-07-28",
+                META + "clientCapabilities": {"extensions": {META + "tasks": {}}},
+            }
+            body = json.dumps(
+                {"jsonrpc": "2.0", "id": 1, "method": method, "params": {key: name, "_meta": meta}}
+            )
+            headers = {
+                **HEADERS,
+                "Mcp-Protocol-Version": "2026-07-28",
+                "Mcp-Method": method,
+                "Mcp-Name": name,
+            }
             return json.load(lab.send(0, "POST", body, headers))["result"]
+
         task = request("tools/call", "name", "program_block")["taskId"]
 
         def poll():
             return request("tasks/get", "taskId", task)
+
         for attempt in (1, 2, 3):
-            wait_until(lambda n=attempt: poll()["status"] == "working" and lab.count("block") == n, 30, f"attempt {attempt}")
+            wait_until(
+                lambda n=attempt: poll()["status"] == "working" and lab.count("block") == n,
+                30,
+                f"attempt {attempt}",
+            )
             lab.crash()
-        wait_until(lambda: poll()["status"] == "failed" or lab.count("block") > 3, 30, "the task ends")
+        wait_until(
+            lambda: poll()["status"] == "failed" or lab.count("block") > 3, 30, "the task ends"
+        )
         assert lab.count("block") == 3
         assert_error(poll(), -32603, "after 3 attempts")
 

@@ -15,29 +15,63 @@ from stalls import RELAXED_TIMEOUTS
 
 PREFIX = "io.modelcontextprotocol/"
 PLAIN = {"elicitation": {}, "sampling": {}}
-RICH = {"elicitation": {"form": {}, "url": {}}, "sampling": {"tools": {}},
-        "extensions": {PREFIX + "ui": {"mimeTypes": ["text/html;profile=mcp-app"]}, "com.example/unknown": {"a": 1}}}
-FORM = {"method": "elicitation/create", "params": {"message": "m", "requestedSchema": {"type": "object"}}}
-URL = {"method": "elicitation/create", "params": {"mode": "url", "message": "m", "url": "https://example.com"}}
+RICH = {
+    "elicitation": {"form": {}, "url": {}},
+    "sampling": {"tools": {}},
+    "extensions": {
+        PREFIX + "ui": {"mimeTypes": ["text/html;profile=mcp-app"]},
+        "com.example/unknown": {"a": 1},
+    },
+}
+FORM = {
+    "method": "elicitation/create",
+    "params": {"message": "m", "requestedSchema": {"type": "object"}},
+}
+URL = {
+    "method": "elicitation/create",
+    "params": {"mode": "url", "message": "m", "url": "https://example.com"},
+}
 SAMPLING = {"method": "sampling/createMessage", "params": {"messages": [], "maxTokens": 1}}
 TOOLS = {**SAMPLING, "params": {**SAMPLING["params"], "tools": []}}
 ANSWER = {"action": "accept"}
 STATES = "session", "user", "shared", "cluster"
-UPSTREAMS = {f"{age}-{state}": (version, state)
-             for age, version in (("old", "2025-11-25"), ("new", "2026-07-28")) for state in STATES}
+UPSTREAMS = {
+    f"{age}-{state}": (version, state)
+    for age, version in (("old", "2025-11-25"), ("new", "2026-07-28"))
+    for state in STATES
+}
 
 
 @pytest.fixture(scope="module", name="lab")
 def shared_cluster():
-    servers = {name: {"command": "python3", "args": ["-BS", server_path("capability_server.py"), version, name],
-                      "state": state, "startupWait": 60, "sandbox": False}
-               for name, (version, state) in UPSTREAMS.items()}
+    servers = {
+        name: {
+            "command": "python3",
+            "args": ["-BS", server_path("capability_server.py"), version, name],
+            "state": state,
+            "startupWait": 60,
+            "sandbox": False,
+        }
+        for name, (version, state) in UPSTREAMS.items()
+    }
     servers["old-shared"]["resources"] = ["*", "!skill://secret/*"]
     with Gateway(3, **servers) as lab:
         rules = pathlib.Path(lab.directory, "rules.json")
-        rules.write_text(json.dumps({"rules": [
-            {"users": ["alice"], "upstreams": ["*"]},
-            {"users": ["bob"], "upstreams": ["new-shared"], "resources": ["skill://common/*"]}]}), encoding="utf-8")
+        rules.write_text(
+            json.dumps(
+                {
+                    "rules": [
+                        {"users": ["alice"], "upstreams": ["*"]},
+                        {
+                            "users": ["bob"],
+                            "upstreams": ["new-shared"],
+                            "resources": ["skill://common/*"],
+                        },
+                    ]
+                }
+            ),
+            encoding="utf-8",
+        )
         lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules), **RELAXED_TIMEOUTS)
         lab.serve(*servers).wait_fully_connected()
         lab.keys = {name: team.create_key(lab.nodes[0], name) for name in ("alice", "bob")}
@@ -71,9 +105,14 @@ class Client(team.User):
                 received.append(message)
                 self.send("POST", {"jsonrpc": "2.0", "id": message["id"], "result": ANSWER}).read()
             elif inputs := message.get("result", {}).get("inputRequests"):
-                return list(inputs.values()), json.dumps(self.request(
-                    "tools/call", **call, requestState=message["result"]["requestState"],
-                    inputResponses=dict.fromkeys(inputs, ANSWER)))
+                return list(inputs.values()), json.dumps(
+                    self.request(
+                        "tools/call",
+                        **call,
+                        requestState=message["result"]["requestState"],
+                        inputResponses=dict.fromkeys(inputs, ANSWER),
+                    )
+                )
             else:
                 return received, json.dumps(message)
         raise AssertionError("no response")
@@ -81,33 +120,50 @@ class Client(team.User):
 
 def test_first_list(lab):
     """a host's first list has the apps in every state, and other clients get no tools that are only for apps"""
-    host, plain = ({tool["name"]: tool for tool in Client(lab, declared).request("tools/list")["result"]["tools"]}
-                   for declared in (RICH, PLAIN))
+    host, plain = (
+        {
+            tool["name"]: tool
+            for tool in Client(lab, declared).request("tools/list")["result"]["tools"]
+        }
+        for declared in (RICH, PLAIN)
+    )
     for name in UPSTREAMS:
         assert host[f"{name}_show"]["_meta"]["ui"]["resourceUri"].startswith("ui://")
-        assert f"{name}_refresh" in host and f"{name}_refresh" not in plain and f"{name}_show" in plain
+        assert (
+            f"{name}_refresh" in host and f"{name}_refresh" not in plain and f"{name}_show" in plain
+        )
     for name in "old-user", "old-shared", "old-cluster":
         assert json.loads(Client(lab, PLAIN).call(f"{name}_show")) == {"time": 12}
-        assert Client(lab, RICH).request("tools/call", name=f"{name}_show")["result"]["content"] == []
+        assert (
+            Client(lab, RICH).request("tools/call", name=f"{name}_show")["result"]["content"] == []
+        )
 
 
 @pytest.mark.parametrize("upstream", ["old-user", "new-user", "new-shared", "new-cluster"])
 def test_each_call_has_its_own_capabilities(lab, upstream):
     """one process learns the capabilities of each call, and a client receives only requests that it supports"""
     pids = set()
-    for session, declared in itertools.product((True, False), (PLAIN, RICH, {}, {"elicitation": {"url": {}}})):
+    for session, declared in itertools.product(
+        (True, False), (PLAIN, RICH, {}, {"elicitation": {"url": {}}})
+    ):
         client = Client(lab, declared, session)
         seen = json.loads(client.call(f"{upstream}_whoami"))
         pids.add(seen["pid"])
         assert seen["call"] == declared
         assert upstream != "old-user" or "url" in seen["initialize"]["elicitation"]
-        for request, capability, supported in ((FORM, "elicitation", declared in (PLAIN, RICH)),
-                                               (URL, "elicitation.url", "url" in declared.get("elicitation", {})),
-                                               (SAMPLING, "sampling", declared in (PLAIN, RICH)),
-                                               (TOOLS, "sampling", declared == RICH)):
+        for request, capability, supported in (
+            (FORM, "elicitation", declared in (PLAIN, RICH)),
+            (URL, "elicitation.url", "url" in declared.get("elicitation", {})),
+            (SAMPLING, "sampling", declared in (PLAIN, RICH)),
+            (TOOLS, "sampling", declared == RICH),
+        ):
             received, response = client.ask(upstream, request)
             assert len(received) == supported, (session, declared, request)
-            assert "accept" in response if supported else "did not declare" in response and capability in response
+            assert (
+                "accept" in response
+                if supported
+                else "did not declare" in response and capability in response
+            )
             if received and request is URL:
                 assert ("elicitationId" in received[0]["params"]) == session
     assert len(pids) == 1 or upstream == "new-shared"
@@ -130,7 +186,11 @@ def test_completed_elicitation(lab):
     for identifier in "unknown", "login", "asked":
         first.call("old-user_complete", elicitationId=identifier)
     for stream, identifier in zip(streams, ("login", "asked")):
-        completed = next(message for message in stream if message["method"] == "notifications/elicitation/complete")
+        completed = next(
+            message
+            for message in stream
+            if message["method"] == "notifications/elicitation/complete"
+        )
         assert completed["params"] == {"elicitationId": identifier}
 
 
@@ -138,26 +198,40 @@ def test_completed_elicitation(lab):
 def test_skills(lab, session):
     """skills are listed, fetched and read from their own upstream, subject to filters and access rules"""
     alice = Client(lab, {}, session)
-    handshake = alice.request("initialize", protocolVersion="2025-11-25", capabilities={}) if not session else None
+    handshake = (
+        alice.request("initialize", protocolVersion="2025-11-25", capabilities={})
+        if not session
+        else None
+    )
     assert session or PREFIX + "skills" in handshake["result"]["capabilities"]["extensions"]
     skills = {skill["uri"]: skill for skill in alice.request("skills/list")["result"]["skills"]}
-    owners = {f"{'' if name == 'old-session' or skill == name else f'erlmcp://{name}/'}skill://{skill}/SKILL.md": name
-              for name in UPSTREAMS for skill in ("common", "secret", name) if (name, skill) != ("old-shared", "secret")}
+    owners = {
+        f"{'' if name == 'old-session' or skill == name else f'erlmcp://{name}/'}skill://{skill}/SKILL.md": name
+        for name in UPSTREAMS
+        for skill in ("common", "secret", name)
+        if (name, skill) != ("old-shared", "secret")
+    }
     assert skills.keys() == owners.keys()
     for uri, skill in skills.items():
         if "secret" in uri or (not session and "session" in owners[uri]):
             continue
         assert alice.request("skills/get", uri=uri)["result"]["skill"] == skill
         for file in skill["resources"]:
-            contents, = alice.request("resources/read", uri=file["uri"])["result"]["contents"]
+            (contents,) = alice.request("resources/read", uri=file["uri"])["result"]["contents"]
             assert contents["uri"] == file["uri"] and contents["text"].endswith(owners[uri])
-            assert file["digest"] == "sha256:" + hashlib.sha256(contents["text"].encode()).hexdigest()
+            assert (
+                file["digest"] == "sha256:" + hashlib.sha256(contents["text"].encode()).hexdigest()
+            )
     assert "error" in alice.request("skills/get", uri="erlmcp://old-shared/skill://secret/SKILL.md")
 
     bob = Client(lab, {}, session, "bob")
-    for bob.path, prefix in [("/mcp", "erlmcp://new-shared/")] + [("/mcp/new-shared", "")] * (not session):
+    for bob.path, prefix in [("/mcp", "erlmcp://new-shared/")] + [("/mcp/new-shared", "")] * (
+        not session
+    ):
         allowed = f"{prefix}skill://common/SKILL.md"
-        assert [skill["uri"] for skill in bob.request("skills/list")["result"]["skills"]] == [allowed]
+        assert [skill["uri"] for skill in bob.request("skills/list")["result"]["skills"]] == [
+            allowed
+        ]
         assert bob.request("skills/get", uri=allowed)["result"]["skill"]["uri"] == allowed
         for method in "skills/get", "resources/read":
             assert "error" in bob.request(method, uri=f"{prefix}skill://secret/SKILL.md")

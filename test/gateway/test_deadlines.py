@@ -28,7 +28,8 @@ def fill_session(node, session):
     size = 0
     for bit in range(19, -1, -1):
         output = node.eval_with_retries(
-            f'erlmcp_session:put(<<"{session}">>, filler, binary:copy(<<"x">>, {size | 1 << bit})).')
+            f'erlmcp_session:put(<<"{session}">>, filler, binary:copy(<<"x">>, {size | 1 << bit})).'
+        )
         size |= (output == "ok") << bit
 
 
@@ -41,10 +42,14 @@ def test_blocked_owner():
         read, write = (start_gated(lab, client, tool, tool) for tool in ("read", "write"))
         with frozen(lab, http_thread(lab.nodes[OWNER])):
             lab.open_gate()
-            assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="later", size=200))).startswith("LATER")
+            assert text_of(
+                client.listen(THIRD, request(client, THIRD, "write", name="later", size=200))
+            ).startswith("LATER")
             assert any(part["text"] == "READ" for part in read.next_message()["result"]["content"])
             assert "Outcome unknown" in text_of(write.next_message())
-        assert text_of(client.listen(OWNER, request(client, OWNER, "write", name="last", size=200))).startswith("LAST")
+        assert text_of(
+            client.listen(OWNER, request(client, OWNER, "write", name="last", size=200))
+        ).startswith("LAST")
         assert [lab.count(name) for name in ("write", "later", "last")] == [1, 1, 1]
 
 
@@ -68,17 +73,25 @@ def test_blocked_entry_node():
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_call_held_by_a_drain():
     """a call that a node holds near the end of its drain for longer than its timeout is rejected, and never runs"""
-    with set_timeout(Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_DRAIN_TIMEOUT="30"), 5).serve("upstream") as lab:
+    with set_timeout(Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_DRAIN_TIMEOUT="30"), 5).serve(
+        "upstream"
+    ) as lab:
         client = lab.client()
         running = Call(lab, client, "write", ENTRY, name="running", gate="open", progress=True)
         lab.wait_event("running")
         assert lab.nodes[OWNER].run("erlmcp-admin", "drain", "--no-wait").returncode == 0
         wait_until(lambda: lab.leader() != lab.nodes[OWNER], 30, "another node leads")
         running.resume(ENTRY)  # a change of leader may have closed the stream
-        assert_error(client.listen(THIRD, request(client, THIRD, "write", name="held")), -32000, "did not run")
+        assert_error(
+            client.listen(THIRD, request(client, THIRD, "write", name="held")),
+            -32000,
+            "did not run",
+        )
         lab.open_gate()
         assert text_of(running.next_message()) == "RUNNING"
-        assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="moved", size=200))).startswith("MOVED")
+        assert text_of(
+            client.listen(THIRD, request(client, THIRD, "write", name="moved", size=200))
+        ).startswith("MOVED")
         assert lab.count("held") == 0
 
 
@@ -86,7 +99,9 @@ def test_call_held_by_a_drain():
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_takeover_in_a_full_session():
     """a call ends if its owner fails and its session has no room for the takeover"""
-    with Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_SESSION_BYTES_MAX="1M").serve("upstream") as lab:
+    with Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_SESSION_BYTES_MAX="1M").serve(
+        "upstream"
+    ) as lab:
         lab.client()
         client = RoamingClient(lab)  # it has no earlier journal to evict
         call = Call(lab, client, "write", OWNER, name="write", gate="open")
@@ -109,4 +124,6 @@ def test_unanswered_elicitation_after_two_failures():
             lab.wait_count("ask", attempt)
             lab.crash()
             call.resume()
-        assert "asked the user for input and got no answer within the timeout of 5 s" in text_of(call.next_message())
+        assert "asked the user for input and got no answer within the timeout of 5 s" in text_of(
+            call.next_message()
+        )

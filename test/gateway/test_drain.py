@@ -18,7 +18,10 @@ from scrape import readiness_agrees
 from stalls import RELAXED_TIMEOUTS, premise
 
 # A busy machine must not fence a node, which would end its drain.
-LONG = {**RELAXED_TIMEOUTS, "ERLMCP_DRAIN_TIMEOUT": "1h"}  # a node that waits for its deadline fails the test
+LONG = {
+    **RELAXED_TIMEOUTS,
+    "ERLMCP_DRAIN_TIMEOUT": "1h",
+}  # a node that waits for its deadline fails the test
 
 
 def open_gate(lab, name):
@@ -43,7 +46,9 @@ def wait_for_log(node, pattern):
 
 
 def get(lab, node, path):
-    connection = http.client.HTTPConnection(lab.fabric.address(node.host), PORT, timeout=WAIT_TIMEOUT_S)
+    connection = http.client.HTTPConnection(
+        lab.fabric.address(node.host), PORT, timeout=WAIT_TIMEOUT_S
+    )
     connection.request("GET", path)
     response = connection.getresponse()
     return response, response.read().decode()
@@ -66,10 +71,16 @@ def test_sigterm_finishes_calls():
         assert "\nerlmcp_draining 1\n" in get(lab, node, "/metrics")[1]
         wait_until(lambda: readiness_agrees(node, "draining"), 60, "all reports agree")
         assert "node stops within" in node.run("erlmcp", "status").stdout
-        wait_until(lambda: node.status().get("leader") not in (None, node.name), WAIT_TIMEOUT_S, "leadership moves")
+        wait_until(
+            lambda: node.status().get("leader") not in (None, node.name),
+            WAIT_TIMEOUT_S,
+            "leadership moves",
+        )
         assert node.run("erlmcp-admin", "drain", "--cancel").returncode == 1
 
-        response = client.request(number, "tools/call", name="program_write", arguments={"line": "late"})
+        response = client.request(
+            number, "tools/call", name="program_write", arguments={"line": "late"}
+        )
         assert response.getheader("Connection") == "close"
         assert client.listen(number, response)["result"]["content"][0]["text"].strip() == "done"
 
@@ -88,7 +99,11 @@ def test_stop_is_announced_to_load_balancers():
         assert lab.readyz(polled) == 200
         polled.signal(signal.SIGTERM)
         codes = []
-        wait_until(lambda: codes.append(lab.readyz(polled)) or codes[-1] == 0, WAIT_TIMEOUT_S, "the listener closes")
+        wait_until(
+            lambda: codes.append(lab.readyz(polled)) or codes[-1] == 0,
+            WAIT_TIMEOUT_S,
+            "the listener closes",
+        )
         assert polled.wait_exit() == 0
         premise(codes.count(404) > 3 and polled.log.grep(notice), codes)
 
@@ -96,7 +111,11 @@ def test_stop_is_announced_to_load_balancers():
         lab.readyz(evaluated)
         evaluated.eval("init:stop().")
         assert evaluated.wait_exit() == 0
-        wait_until(lambda: "no_majority" in get(lab, fenced, "/readyz")[1], WAIT_TIMEOUT_S, "the node is fenced")
+        wait_until(
+            lambda: "no_majority" in get(lab, fenced, "/readyz")[1],
+            WAIT_TIMEOUT_S,
+            "the node is fenced",
+        )
         assert fenced.stop() == 0
         assert not [node for node in (unpolled, evaluated, fenced) if node.log.grep(notice)]
 
@@ -109,8 +128,11 @@ def test_instance_moves_when_its_calls_finish():
         number = lab.nodes.index(owner)
         other = lab.others(owner)[0]
         drain = pool.submit(owner.run, "erlmcp-admin", "drain")
-        wait_until(lambda: "draining" in other.run("erlmcp-admin", "status").stdout, WAIT_TIMEOUT_S,
-                   "the other nodes show the drain")
+        wait_until(
+            lambda: "draining" in other.run("erlmcp-admin", "status").stdout,
+            WAIT_TIMEOUT_S,
+            "the other nodes show the drain",
+        )
         assert client.texts(lab.nodes.index(other), "write", line="beside") == ["done"]
         assert runner(lab, "beside") is owner
         assert not drain.done()
@@ -139,13 +161,20 @@ def test_drain_does_not_block_session(state):
         first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
         other = lab.nodes.index(lab.others(owner)[0])
         output = Log(f"{lab.directory}/stop.txt")
-        stop = pool.submit(owner.shell, "sh", "-c", f"{lab.program('erlmcp')} stop --data-dir {owner.data} 2>{output.path}")
+        stop = pool.submit(
+            owner.shell,
+            "sh",
+            "-c",
+            f"{lab.program('erlmcp')} stop --data-dir {owner.data} 2>{output.path}",
+        )
         wait_for_log(owner, "Draining: waiting up to (2[0-9]{2}|300) s for 1 call")
         for line in ("beside", "again"):
             assert client.texts(other, "write", line=line) == ["done"]
             assert runner(lab, line) is owner
         wait_for_log(owner, 'Draining: call .* has been running for .* "write"')
-        wait_until(lambda: output.grep("running .* write$"), WAIT_TIMEOUT_S, "the command lists the call")
+        wait_until(
+            lambda: output.grep("running .* write$"), WAIT_TIMEOUT_S, "the command lists the call"
+        )
 
         open_gate(lab, "first")
         assert first.result() == ["done"]
@@ -156,13 +185,21 @@ def test_drain_does_not_block_session(state):
 @pytest.mark.retry_on_stall
 def test_call_is_held_near_the_deadline():
     """in the last 30 seconds of a drain, a new call waits for the instance's replacement"""
-    with ThreadPoolExecutor() as pool, Cluster(ERLMCP_DRAIN_TIMEOUT="30", **RELAXED_TIMEOUTS).up() as lab:
+    with ThreadPoolExecutor() as pool, Cluster(
+        ERLMCP_DRAIN_TIMEOUT="30", **RELAXED_TIMEOUTS
+    ).up() as lab:
         client = RoamingClient(lab)
         first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
         owner.signal(signal.SIGTERM)
         wait_for_log(owner, "Draining: waiting")
-        second = pool.submit(client.texts, lab.nodes.index(lab.others(owner)[0]), "write", line="second")
-        wait_until(lambda: owner.status()["drain"]["calls"] == 2, WAIT_TIMEOUT_S, "the new call waits at the owner")
+        second = pool.submit(
+            client.texts, lab.nodes.index(lab.others(owner)[0]), "write", line="second"
+        )
+        wait_until(
+            lambda: owner.status()["drain"]["calls"] == 2,
+            WAIT_TIMEOUT_S,
+            "the new call waits at the owner",
+        )
         assert "second" not in dict(lab.written())
         open_gate(lab, "first")
         assert first.result() == ["done"]
@@ -215,17 +252,25 @@ def test_stop_commands_that_wait_less():
 @pytest.mark.retry_on_stall
 def test_tasks_and_questions_get_a_short_wait():
     """a task, or an unanswered question that a node asks or relays, ends the wait after 30 seconds; other calls do not"""
-    upstreams = {"tasks": {"command": "python3", "args": ["-B", server_path("task_server.py"), "session"]},
-                 "plain": {"command": "python3", "args": [SERVER]}}
+    upstreams = {
+        "tasks": {"command": "python3", "args": ["-B", server_path("task_server.py"), "session"]},
+        "plain": {"command": "python3", "args": [SERVER]},
+    }
     with Gateway(5, **upstreams) as lab:
         lab.settings.update(LONG)
         lab.serve(*upstreams).wait_fully_connected()
         with_task, asking, relaying, with_call, _ = lab.nodes
         tasked, asked, patient = (RoamingClient(lab) for _ in range(3))
-        wait_until(lambda: all(map(tasked.is_ready, range(5))), WAIT_TIMEOUT_S, "all nodes are ready")
-        response = tasked.request(0, "tools/call", name="tasks_job", arguments={"name": "a", "hold": True}, task={})
+        wait_until(
+            lambda: all(map(tasked.is_ready, range(5))), WAIT_TIMEOUT_S, "all nodes are ready"
+        )
+        response = tasked.request(
+            0, "tools/call", name="tasks_job", arguments={"name": "a", "hold": True}, task={}
+        )
         assert "task" in tasked.listen(0, response)["result"]
-        asked.listen(1, asked.request(1, "tools/call", name="tasks_log", arguments={"name": "b"}))  # places the instance
+        asked.listen(
+            1, asked.request(1, "tools/call", name="tasks_log", arguments={"name": "b"})
+        )  # places the instance
         question = Call(lab, asked, "tasks_job", 2, name="b", ask=1)
         assert question.next_message()["method"] == "elicitation/create"
         call = Call(lab, patient, "plain_write", 3, line="long", gate="long")
@@ -238,7 +283,9 @@ def test_tasks_and_questions_get_a_short_wait():
             assert "still has 1 call" in drain.result().stderr
         assert relaying.wait_exit() == 0
         for node in (with_task, relaying):
-            assert node.log.grep("Not waiting for 1 call.*only tasks and unanswered input requests remain")
+            assert node.log.grep(
+                "Not waiting for 1 call.*only tasks and unanswered input requests remain"
+            )
         open_gate(lab, "long")
         assert call.next_message()["result"]["content"][0]["text"] == "done"
         assert with_call.wait_exit() == 0
@@ -247,7 +294,9 @@ def test_tasks_and_questions_get_a_short_wait():
 @pytest.mark.retry_on_stall
 def test_drain_timeout_aborts_nothing():
     """after drain_timeout, waiting calls use the old instance, which exits before its replacement starts"""
-    with ThreadPoolExecutor() as pool, Cluster(state="cluster", ERLMCP_DRAIN_TIMEOUT="1", **RELAXED_TIMEOUTS).up() as lab:
+    with ThreadPoolExecutor() as pool, Cluster(
+        state="cluster", ERLMCP_DRAIN_TIMEOUT="1", **RELAXED_TIMEOUTS
+    ).up() as lab:
         client = RoamingClient(lab)
         first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
         done = owner.run("erlmcp-admin", "drain")
@@ -270,14 +319,20 @@ def test_listener_closes_under_continuous_calls():
         node = lab.nodes[0]
         client = RoamingClient(lab)
         call, _ = start_gated(lab, pool, client, node, "program_write", "0")
-        pooled = client.post(0, {"id": 0, "method": "ping"})  # as in nginx's pool of idle connections
+        pooled = client.post(
+            0, {"id": 0, "method": "ping"}
+        )  # as in nginx's pool of idle connections
         pooled.getresponse().read()
         node.signal(signal.SIGTERM)
         for number in range(1, 200):  # each call starts before the previous one ends
             line = str(number)
             following = pool.submit(client.texts, 0, "program_write", line=line, gate=line)
-            wait_until(lambda line=line, following=following: line in dict(lab.written()) or following.done(),
-                       WAIT_TIMEOUT_S, "the next call starts or is refused")
+            wait_until(
+                lambda line=line, following=following: line in dict(lab.written())
+                or following.done(),
+                WAIT_TIMEOUT_S,
+                "the next call starts or is refused",
+            )
             if following.done():
                 assert pooled.sock.recv(1) == b""
             open_gate(lab, str(number - 1))
@@ -285,7 +340,9 @@ def test_listener_closes_under_continuous_calls():
             if following.done():
                 break
             call = following
-        assert isinstance(following.exception(0), ConnectionError) and line not in dict(lab.written())
+        assert isinstance(following.exception(0), ConnectionError) and line not in dict(
+            lab.written()
+        )
         assert node.wait_exit() == 0
 
 

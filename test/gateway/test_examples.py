@@ -17,8 +17,13 @@ def run_with_failover(*client, **settings):
     """Start a client, kill the node that executes its call, and return the result line."""
     with Tools() as lab:
         urls = ",".join(f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes)
-        with subprocess.Popen([*client, urls, "slow", '{"steps": 8}'], stdout=subprocess.PIPE,
-                              stderr=subprocess.PIPE, text=True, **settings) as process:
+        with subprocess.Popen(
+            [*client, urls, "slow", '{"steps": 8}'],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            **settings,
+        ) as process:
             lab.worker().kill9()
             output, errors = process.communicate(timeout=WAIT_TIMEOUT_S)
     print(errors)
@@ -30,7 +35,10 @@ def run_with_failover(*client, **settings):
 
 def test_python():
     """the Python client, which uses only the standard library, survives a failover"""
-    assert run_with_failover("python3", os.path.join(EXAMPLES, "python", "client.py")) == "result: done"
+    assert (
+        run_with_failover("python3", os.path.join(EXAMPLES, "python", "client.py"))
+        == "result: done"
+    )
 
 
 def test_typescript():

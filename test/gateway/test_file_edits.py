@@ -31,7 +31,11 @@ def allow(node, user):
 
 
 def define(node, name, **settings):
-    write(node, "servers", {"mcpServers": {name: python("good", state="shared", prefix=f"{name}_", **settings)}})
+    write(
+        node,
+        "servers",
+        {"mcpServers": {name: python("good", state="shared", prefix=f"{name}_", **settings)}},
+    )
 
 
 def wait_files(node, text):
@@ -40,7 +44,9 @@ def wait_files(node, text):
 
 def wait_alarm(node, text):
     node.wait_status()
-    wait_until(lambda: text in alarms(node).get("edit_not_applied", ""), 60, f"{node} raises: {text}")
+    wait_until(
+        lambda: text in alarms(node).get("edit_not_applied", ""), 60, f"{node} raises: {text}"
+    )
 
 
 def apply(node, part):
@@ -68,22 +74,39 @@ class Site(Gateway):
         self.settings.update(team.SETTINGS)
         for i, node in enumerate(self.nodes):
             for part in "servers", "rules":
-                node.settings[f"ERLMCP_MCP_{part.upper()}_FILE"] = os.path.join(self.directory, f"{part}{i}.json")
+                node.settings[f"ERLMCP_MCP_{part.upper()}_FILE"] = os.path.join(
+                    self.directory, f"{part}{i}.json"
+                )
             define(node, "a")
             allow(node, "alice")
 
     def expect(self, revision, user, upstream):
         """Wait until every running node serves this revision, in which the user has only this upstream."""
         for node in filter(lambda node: node.running(), self.nodes):
-            wait_until(lambda: node.wait_status().get("revision") == revision and node.serving(), 60,
-                       f"{node} has revision {revision}")
+            wait_until(
+                lambda: node.wait_status().get("revision") == revision and node.serving(),
+                60,
+                f"{node} has revision {revision}",
+            )
             client = team.User(node, user)
-            wait_until(lambda: {tool["name"].split("_")[0] for tool in
-                                client.request("tools/list").get("result", {}).get("tools", [])} == {upstream}, 60)
+            wait_until(
+                lambda: {
+                    tool["name"].split("_")[0]
+                    for tool in client.request("tools/list").get("result", {}).get("tools", [])
+                }
+                == {upstream},
+                60,
+            )
 
     def wait_agreed(self):
-        wait_until(lambda: not any("files" in node.wait_status() or "edit_not_applied" in alarms(node)
-                                   for node in self.nodes), 60, "all files agree")
+        wait_until(
+            lambda: not any(
+                "files" in node.wait_status() or "edit_not_applied" in alarms(node)
+                for node in self.nodes
+            ),
+            60,
+            "all files agree",
+        )
 
 
 def test_adoption():
@@ -96,7 +119,9 @@ def test_adoption():
         wait_files(second, f"the rules file of {first.name} differs")
         lab.pass_time(1.5)  # the digests of the rules in force follow the first report
         for options in (), ("--force",):
-            done = second.run("erlmcp-admin", "apply", "--servers", str(path(second, "servers")), *options)
+            done = second.run(
+                "erlmcp-admin", "apply", "--servers", str(path(second, "servers")), *options
+            )
             assert done.returncode == 1 and "add --rules" in done.stderr, done
         assert "not adopted" in first.run("erlmcp-admin", "status").stdout
         define(third, "a", timeout="soon")
@@ -129,7 +154,9 @@ def test_edits():
 
         team.admin(second, "rollback")
         wait_outdated(first, "rules")
-        wait_until(lambda: "files" not in second.wait_status(), 60, "the second node's file agrees again")
+        wait_until(
+            lambda: "files" not in second.wait_status(), 60, "the second node's file agrees again"
+        )
         allow(second, "bob")
         wait_alarm(second, f"erlmcp-admin apply --rules {path(second, 'rules')}")
         write(first, "servers", "{")
@@ -152,7 +179,11 @@ def test_edits_of_a_stopped_node():
         lab.expect(1, "alice", "a")
         lab.wait_agreed()
         third.stop(drain=False)
-        wait_until(lambda: first.run("erlmcp-admin", "history").returncode == 0, 60, "the others have a leader")
+        wait_until(
+            lambda: first.run("erlmcp-admin", "history").returncode == 0,
+            60,
+            "the others have a leader",
+        )
         allow(third, "bob")
         for user in "bob", "carol":
             allow(first, user)
@@ -208,7 +239,7 @@ def test_single_member_keeps_its_revision(command):
 def test_single_node():
     """a single node follows its files and says so, until the first apply makes them outdated"""
     with Site(1) as lab:
-        node, = lab.serve("a").nodes
+        (node,) = lab.serve("a").nodes
         allow(node, "bob")
         define(node, "b")
         lab.expect(0, "bob", "b")
@@ -224,7 +255,7 @@ def test_single_node():
 def test_file_with_masks():
     """diff shows the edit that the alarm reports, and applying it ends the alarm even if the file has masks"""
     with Gateway(a=python("good", env={"PASSWORD": "hush"})) as lab:
-        node, = lab.serve("a").nodes
+        (node,) = lab.serve("a").nodes
         shown = json.loads(team.admin(node, "show", "--servers"))
         assert "hush" not in str(shown)
         shown["mcpServers"]["a"]["tools"] = ["greet"]
@@ -240,9 +271,13 @@ def test_grace_period():
     """with mcp_files_seed_only, an edit is logged at once, but the alarm leaves time for the rollout"""
     with Gateway(a=python("good")) as lab:
         lab.settings["ERLMCP_MCP_FILES_SEED_ONLY"] = "true"
-        node, = lab.serve("a").nodes
+        (node,) = lab.serve("a").nodes
         pathlib.Path(lab.file).write_text('{"mcpServers": {}}')
-        wait_until(lambda: node.log.grep("servers file is not in force.*erlmcp-admin diff"), 60, "the edit is logged")
+        wait_until(
+            lambda: node.log.grep("servers file is not in force.*erlmcp-admin diff"),
+            60,
+            "the edit is logged",
+        )
         wait_files(node, "has an edit that is not in force")
         assert "edit_not_applied" not in alarms(node)
 
@@ -250,7 +285,7 @@ def test_grace_period():
 def test_rules_file_without_effect():
     """a rules file that is missing or was never applied raises the alarm while the revision has no rules"""
     with Site(1) as lab:
-        node, = lab.serve("a").nodes
+        (node,) = lab.serve("a").nodes
         team.admin(node, "apply", "--no-rules")
         wait_alarm(node, "the revision has no rules")
         team.admin(node, "apply", "--rules", str(path(node, "rules")))
@@ -263,6 +298,7 @@ def test_rules_file_without_effect():
 @pytest.mark.needs("old release")
 def test_upgrade_from_0_5_0():
     """validate warns a host that applies its edits, which only members of 0.5.0 keep doing"""
+
     def is_warned(node):
         return "no longer take effect" in node.run("erlmcp", "validate", "--online").stdout
 

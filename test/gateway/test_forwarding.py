@@ -28,8 +28,17 @@ def test_large_results(lab):
 
     def call(number, tool="read", name="bigread", size=MEGABYTE):
         node = (ENTRY, THIRD)[number % 2]
-        response = client.send(node, {"id": 1000 + number, "method": "tools/call", "params": {
-            "name": tool, "arguments": {"name": name, "size": size, "secret": f"argument-of-{tool}"}}})
+        response = client.send(
+            node,
+            {
+                "id": 1000 + number,
+                "method": "tools/call",
+                "params": {
+                    "name": tool,
+                    "arguments": {"name": name, "size": size, "secret": f"argument-of-{tool}"},
+                },
+            },
+        )
         assert text_of(client.listen(node, response)) == name.upper() * (size // len(name))
 
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
@@ -50,9 +59,21 @@ def test_same_request_at_every_node(lab):
     client = lab.client()
     for name in (f"call{number}" for number in range(20)):
         client.headers["Idempotency-Key"] = name
-        connections = [client.post(node, {"id": name, "method": "tools/call", "params": {
-            "name": "write", "arguments": {"name": name}}}) for node in range(3)]
-        texts = [text_of(client.listen(node, connection.getresponse())) for node, connection in enumerate(connections)]
+        connections = [
+            client.post(
+                node,
+                {
+                    "id": name,
+                    "method": "tools/call",
+                    "params": {"name": "write", "arguments": {"name": name}},
+                },
+            )
+            for node in range(3)
+        ]
+        texts = [
+            text_of(client.listen(node, connection.getresponse()))
+            for node, connection in enumerate(connections)
+        ]
         assert lab.count(name) == 1
         assert texts == [name.upper()] * 3, texts
 
@@ -61,7 +82,10 @@ def test_same_request_at_every_node(lab):
 def test_resumption_of_unreplicated_results(lab):
     """a result that was not replicated is fetched from its owner; without the owner, only a read-only call runs again"""
     client = lab.client()
-    calls = {name: start_gated(lab, client, name[:-1], name, MEGABYTE) for name in ("read1", "write1", "read2", "write2")}
+    calls = {
+        name: start_gated(lab, client, name[:-1], name, MEGABYTE)
+        for name in ("read1", "write1", "read2", "write2")
+    }
     lab.open_gate()
     for name, call in calls.items():
         first_event = call.last_event
@@ -84,7 +108,9 @@ def test_resumption_of_unreplicated_results(lab):
 @pytest.mark.retry_on_stall
 def test_late_result():
     """a mutating call finishes on its isolated owner, and its result arrives when the partition heals"""
-    with Cluster("bridge", ERLMCP_MCP_PARTITION_GRACE="120").serve("upstream") as lab, lab.on_bridge():
+    with Cluster("bridge", ERLMCP_MCP_PARTITION_GRACE="120").serve(
+        "upstream"
+    ) as lab, lab.on_bridge():
         client = lab.client()
         late = start_gated(lab, client, "write", "late")
         lab.isolate(lab.nodes[OWNER])
@@ -103,7 +129,9 @@ def test_late_result():
 @pytest.mark.retry_on_stall
 def test_grace_period_ends():
     """a mutating call ends with an unknown outcome after the grace period, and a later result does not replace that"""
-    with Cluster("bridge", ERLMCP_MCP_PARTITION_GRACE="1").serve("upstream") as lab, lab.on_bridge():
+    with Cluster("bridge", ERLMCP_MCP_PARTITION_GRACE="1").serve(
+        "upstream"
+    ) as lab, lab.on_bridge():
         client = lab.client()
         call = start_gated(lab, client, "write", "lost")
         first_event = call.last_event
@@ -126,10 +154,15 @@ def test_grace_period_ends():
 @pytest.mark.retry_on_stall
 def test_rejoining_owner_finishes_its_calls():
     """an owner that rejoins after the grace period cancels no mutating call, and logs the outcome or that it has none"""
-    with ThreeNodes("bridge", ERLMCP_MCP_PARTITION_GRACE="1").enable_audit().serve("upstream") as lab, lab.on_bridge():
+    with ThreeNodes("bridge", ERLMCP_MCP_PARTITION_GRACE="1").enable_audit().serve(
+        "upstream"
+    ) as lab, lab.on_bridge():
         owner = lab.nodes[OWNER]
         client = lab.client()
-        calls = [start_gated(lab, client, "write", "late"), Call(lab, client, "write", ENTRY, name="stuck", gate="never")]
+        calls = [
+            start_gated(lab, client, "write", "late"),
+            Call(lab, client, "write", ENTRY, name="stuck", gate="never"),
+        ]
         lab.wait_event("stuck")
         late_id, stuck_id = (call.stream.getheader("X-Request-Id") for call in calls)
         first_events = [call.last_event for call in calls]
@@ -143,7 +176,9 @@ def test_rejoining_owner_finishes_its_calls():
         lab.isolate(owner)
         lab.leader_without(owner)
         assert_unknown_at(THIRD)
-        assert "MOVED" in json.dumps(client.listen(THIRD, request(client, THIRD, "write", name="moved")))
+        assert "MOVED" in json.dumps(
+            client.listen(THIRD, request(client, THIRD, "write", name="moved"))
+        )
         lab.wait_states([owner], ("fenced",))
         lab.heal()
         lab.wait_serving()
@@ -153,7 +188,9 @@ def test_rejoining_owner_finishes_its_calls():
         assert lab.count("canceled") == 0
         assert_unknown_at(OWNER)
         assert owner.stop(drain=False) == 0
-        lab.wait_record(request_id=stuck_id, reason="the node stopped or lost its quorum during the call")
+        lab.wait_record(
+            request_id=stuck_id, reason="the node stopped or lost its quorum during the call"
+        )
 
 
 @pytest.mark.timing
@@ -178,16 +215,30 @@ def test_partition_of_thirty_seconds():
 
 def test_cancellation_without_journal(lab):
     """a forwarded call without a journal is canceled through any node, and when its client disconnects"""
-    client = lab.client("2024-11-05")  # cannot resume streams, so its read-only calls are never journaled
+    client = lab.client(
+        "2024-11-05"
+    )  # cannot resume streams, so its read-only calls are never journaled
     for count, node in enumerate((OWNER, ENTRY, THIRD, None), 1):
-        connection = client.post(ENTRY, {"id": 100 + count, "method": "tools/call", "params": {
-            "name": "read", "arguments": {"name": f"call{count}", "gate": "never"}}})
+        connection = client.post(
+            ENTRY,
+            {
+                "id": 100 + count,
+                "method": "tools/call",
+                "params": {"name": "read", "arguments": {"name": f"call{count}", "gate": "never"}},
+            },
+        )
         lab.wait_event(f"call{count}")
         if node is not None:
-            client.send(node, {"method": "notifications/cancelled", "params": {"requestId": 100 + count}}).read()
+            client.send(
+                node, {"method": "notifications/cancelled", "params": {"requestId": 100 + count}}
+            ).read()
             assert "cancelled" in json.load(connection.getresponse())["error"]["message"]
         connection.close()
-        wait_until(lambda count=count: lab.count("canceled") == count, 30, "the upstream receives the cancellation")
+        wait_until(
+            lambda count=count: lab.count("canceled") == count,
+            30,
+            "the upstream receives the cancellation",
+        )
 
 
 def test_session_deleted_as_its_first_call_starts(lab):
@@ -205,11 +256,15 @@ def test_stop_during_legacy_sse_call(lab):
     """a node that stops without waiting for an HTTP+SSE call exits cleanly, and leaks nothing in a sanitizer build"""
     lab.client()
     with lab.send(ENTRY, "GET", None, HEADERS, "/sse") as stream:
-        path = "/" + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
+        path = (
+            "/"
+            + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
+        )
 
         def post(number, method, **params):
             message = {"jsonrpc": "2.0", "id": number, "method": method, "params": params}
             assert lab.send(ENTRY, "POST", json.dumps(message), HEADERS, path).status == 202
+
         post(1, "initialize", protocolVersion="2024-11-05", capabilities={})
         next(line for line in stream if b"serverInfo" in line)
         for tool in "write", "read":

@@ -34,7 +34,10 @@ def test_upstream_is_proxied_transparently():
         one.notified("resources/updated")
         assert one.call("grow") == "done"
         one.notified("tools/list_changed")
-        assert ["grown" in str(client.request("tools/list")) for client in (one, two)] == [True, False]
+        assert ["grown" in str(client.request("tools/list")) for client in (one, two)] == [
+            True,
+            False,
+        ]
         one.close()
         assert two.call("remember", word="d") == "b d"
         two.close()
@@ -46,17 +49,27 @@ def test_elicitation_outlives_concurrent_call():
         client = lab.stdio_client()
         client.send(id="greet", method="tools/call", params={"name": "greet"})
         assert client.call("slow") == "done"
-        assert client.wait_message(lambda message: message.get("id") == "greet")["result"]["content"][0]["text"] == "Hello, Ada"
+        assert (
+            client.wait_message(lambda message: message.get("id") == "greet")["result"]["content"][
+                0
+            ]["text"]
+            == "Hello, Ada"
+        )
         client.close()
 
 
 def test_shared_state_and_tool_filter():
     """a shared upstream has one state and cannot elicit, and filtered tools cannot be listed or called"""
     shared = python("good", state="shared", tools=["remember", "gr*", "!grow"], prefix="a.")
-    with Gateway(all=shared, long=python("good", tools=["greet"], prefix="x" * 40)).serve("all", "long") as lab:
+    with Gateway(all=shared, long=python("good", tools=["greet"], prefix="x" * 40)).serve(
+        "all", "long"
+    ) as lab:
         one, two = lab.stdio_client(), lab.stdio_client()
         assert [tool["name"] for tool in one.request("tools/list")["result"]["tools"]] == [
-            "a.greet", "a.remember", "x" * 40 + "greet"]
+            "a.greet",
+            "a.remember",
+            "x" * 40 + "greet",
+        ]
         assert one.call("a.remember", word="a") == "a"
         assert two.call("a.remember", word="b") == "a b"
         assert "Method not found" in one.call("a.greet")
@@ -67,12 +80,16 @@ def test_shared_state_and_tool_filter():
 
 def test_official_clients():
     """official clients with and without sessions get progress, elicitation and a single upstream process"""
-    with Gateway(good=python("good", prefix="")).serve("good") as lab, Serve("--state", "user") as local:
+    with Gateway(good=python("good", prefix="")).serve("good") as lab, Serve(
+        "--state", "user"
+    ) as local:
         for version, url in (("v1", lab.url), ("negotiating", lab.url), ("sessionless", local.url)):
             client = Client(version, url)
             assert "slow" in client.tools()
             call = client.call("slow")
-            client.wait(lambda event, call=call: event.get("call") == call and event.get("progress") == 3)
+            client.wait(
+                lambda event, call=call: event.get("call") == call and event.get("progress") == 3
+            )
             assert client.text(call) == "done"
             call = client.call("greet")
             client.wait(lambda event: "question" in event)
@@ -87,7 +104,9 @@ def test_responses_match_direct_connection():
     """server-everything responds identically through the gateway and directly"""
     if not os.path.exists(EVERYTHING):
         pytest.skip("server-everything is not installed: tools/deps/node.sh")
-    with Gateway(all={"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}).serve("all") as lab:
+    with Gateway(
+        all={"command": NODE, "args": [EVERYTHING], "prefix": "", "forwardRoots": True}
+    ).serve("all") as lab:
         compare(lab)
 
 
@@ -102,28 +121,46 @@ def test_well_known_servers():
         with Gateway(**entries).serve(*entries) as lab:
             proxied = lab.stdio_client()
             for call in expected:
-                actual.append({**call, "result": proxied.request("tools/call", **call["params"])["result"]})
+                actual.append(
+                    {**call, "result": proxied.request("tools/call", **call["params"])["result"]}
+                )
             proxied.close()
-    assert actual == expected, [(one, other) for one, other in zip(actual, expected) if one != other]
+    assert actual == expected, [
+        (one, other) for one, other in zip(actual, expected) if one != other
+    ]
 
 
 def test_upstream_failures_are_isolated():
     """each faulty upstream produces a specific error, and a healthy upstream is unaffected"""
-    bad = {"crashes": python("crashes"), "silent": python("silent", timeout=1), "garbage": python("garbage"), "floods": python("floods"),
-           "missing": {"command": "there-is-no-such-program"}, "leaves": {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}}
+    bad = {
+        "crashes": python("crashes"),
+        "silent": python("silent", timeout=1),
+        "garbage": python("garbage"),
+        "floods": python("floods"),
+        "missing": {"command": "there-is-no-such-program"},
+        "leaves": {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]},
+    }
     with Gateway(good=python("good"), **bad).serve("good", "crashes", "silent") as lab:
         client = lab.stdio_client()
         assert client.call("good_remember", word="a") == "a"
         for _ in range(4):
             text = client.call("crashes_remember", word="a")
-            assert re.search(r"crashes: exited with status 3 after [0-9]+ ms: out of luck", text), text
+            assert re.search(
+                r"crashes: exited with status 3 after [0-9]+ ms: out of luck", text
+            ), text
         assert "Outcome unknown" in client.call("silent_remember", word="a")
         assert client.call("silent_slow") == "silent: no response within 1 s"
         assert client.call("good_remember", word="b") == "a b"
-        for name, reason in (("missing", "there-is-no-such-program: no such program"),
-                             ("leaves", "exited with status 7 after [0-9]+ ms: why"),
-                          ("garbage", "server output is not valid JSON-RPC")):
-            wait_until(lambda name=name, reason=reason: lab.log.grep(f"MCP server {name}: .*{reason}"), 10, f"{name}: {reason}")
+        for name, reason in (
+            ("missing", "there-is-no-such-program: no such program"),
+            ("leaves", "exited with status 7 after [0-9]+ ms: why"),
+            ("garbage", "server output is not valid JSON-RPC"),
+        ):
+            wait_until(
+                lambda name=name, reason=reason: lab.log.grep(f"MCP server {name}: .*{reason}"),
+                10,
+                f"{name}: {reason}",
+            )
         assert client.call("good_remember", word="c") == "a b c"
         client.close()
 
@@ -134,12 +171,19 @@ def test_upstream_restart_is_reported_to_client():
         client = lab.stdio_client()
         assert client.call("remember", word="a") == "a"
         client.number += 1
-        client.send(id=client.number, method="tools/call", params={"name": "slow", "_meta": {"progressToken": 1}})
+        client.send(
+            id=client.number,
+            method="tools/call",
+            params={"name": "slow", "_meta": {"progressToken": 1}},
+        )
         client.notified("progress")
         for pid in processes(SERVER, lab):
             os.kill(pid, signal.SIGKILL)
         result = client.wait_message(lambda message: message.get("id") == client.number)["result"]
-        assert [part["text"][:37] for part in result["content"]] == ["done", "Note: the server \"good\" was restarted"], result
+        assert [part["text"][:37] for part in result["content"]] == [
+            "done",
+            'Note: the server "good" was restarted',
+        ], result
         assert client.call("remember", word="b") == "b"
         client.close()
 
@@ -148,8 +192,12 @@ def test_a_session_outlives_its_node():
     """a read-only call fails over within the same session when its owner is killed"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
         client = lab.stdio_client()
-        client.send(id="slow", method="tools/call", params={"name": "slow", "_meta": {"progressToken": 1}})
-        with open(f"/proc/{client.notified('progress')['params']['message']}/stat", encoding="utf-8") as stat:
+        client.send(
+            id="slow", method="tools/call", params={"name": "slow", "_meta": {"progressToken": 1}}
+        )
+        with open(
+            f"/proc/{client.notified('progress')['params']['message']}/stat", encoding="utf-8"
+        ) as stat:
             parent = int(stat.read().split()[3])
         next(node for node in lab.nodes if node.pid() == parent).kill9()
         result = client.wait_message(lambda message: message.get("id") == "slow")["result"]
@@ -160,14 +208,24 @@ def test_a_session_outlives_its_node():
 def test_upstreams_exit_with_their_node():
     """stopping or killing a node ends its upstreams and their children, even those that ignore signals"""
     for end, code in (("stop", 0), ("kill9", -signal.SIGKILL)):
-        with Gateway(silent=python("silent"), forks=python("forks")).serve("silent", "forks") as lab:
+        with Gateway(silent=python("silent"), forks=python("forks")).serve(
+            "silent", "forks"
+        ) as lab:
             assert len(processes("trap", lab)) == 1 and len(processes(SERVER, lab)) == 2
             client = lab.stdio_client()
             client.send(id=9, method="tools/call", params={"name": "silent_slow"})
-            client.send(id=10, method="tools/call", params={"name": "forks_slow", "_meta": {"progressToken": 1}})
+            client.send(
+                id=10,
+                method="tools/call",
+                params={"name": "forks_slow", "_meta": {"progressToken": 1}},
+            )
             client.notified("progress")
-            assert (lab.nodes[0].stop(drain=False) if end == "stop" else lab.nodes[0].kill9()) == code
-            wait_until(lambda lab=lab: not processes("", lab), 10, f"all processes have exited after {end}")
+            assert (
+                lab.nodes[0].stop(drain=False) if end == "stop" else lab.nodes[0].kill9()
+            ) == code
+            wait_until(
+                lambda lab=lab: not processes("", lab), 10, f"all processes have exited after {end}"
+            )
             client.process.kill()
             client.process.wait()
 
@@ -178,8 +236,13 @@ class Serve(subprocess.Popen):
     def __init__(self, *words):
         self.directory = tempfile.TemporaryDirectory()
         self.written = os.path.join(self.directory.name, "written.txt")
-        super().__init__([ERLMCP, "serve", *words, "--", "python3", SERVER, "writes", self.written], text=True,
-                         env={**os.environ, "TMPDIR": self.directory.name}, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        super().__init__(
+            [ERLMCP, "serve", *words, "--", "python3", SERVER, "writes", self.written],
+            text=True,
+            env={**os.environ, "TMPDIR": self.directory.name},
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        )
         self.url = self.stdout.readline().split()[-1]
         self.wait_message("6 tools")
 
@@ -189,8 +252,13 @@ class Serve(subprocess.Popen):
 
     def admin(self, *words):
         """Return the output of erlmcp-admin, which is given only TMPDIR to find this instance."""
-        return subprocess.run([ERLMCP + "-admin", *words], text=True, capture_output=True, check=False,
-                              env={**os.environ, "TMPDIR": self.directory.name}).stdout
+        return subprocess.run(
+            [ERLMCP + "-admin", *words],
+            text=True,
+            capture_output=True,
+            check=False,
+            env={**os.environ, "TMPDIR": self.directory.name},
+        ).stdout
 
     def lines(self):
         """Return the lines that the upstream has written."""
@@ -202,7 +270,9 @@ class Serve(subprocess.Popen):
 
     def left(self):
         """Return the remaining processes (found by their output file argument) and temporary directories."""
-        found = subprocess.run(["pgrep", "-f", self.written], stdout=subprocess.PIPE, text=True, check=False).stdout.split()
+        found = subprocess.run(
+            ["pgrep", "-f", self.written], stdout=subprocess.PIPE, text=True, check=False
+        ).stdout.split()
         return found + [name for name in os.listdir(self.directory.name) if name != "written.txt"]
 
     def __exit__(self, *what):
@@ -221,8 +291,12 @@ def test_serve_command():
             assert (result := client.call("remember", word="a")) == "a", result
             client.close()
             nodes = 3 if words else 1
-            wait_until(lambda serve=serve, nodes=nodes: serve.admin("upstreams").count("\n  serve-") == nodes,
-                       60, "erlmcp-admin finds every node")
+            wait_until(
+                lambda serve=serve, nodes=nodes: serve.admin("upstreams").count("\n  serve-")
+                == nodes,
+                60,
+                "erlmcp-admin finds every node",
+            )
             serve.send_signal(signal.SIGINT)
             assert serve.wait(timeout=30) == 0
 
@@ -230,10 +304,18 @@ def test_serve_command():
 def test_restart_beside_serve():
     """`erlmcp restart` neither starts a second node beside `erlmcp serve` nor replaces one of its nodes"""
     with Serve() as serve, tempfile.TemporaryDirectory() as home:
+
         def run(*words):
-            return subprocess.run([ERLMCP, *words], text=True, capture_output=True, check=False, cwd=home,
-                                  env={"TMPDIR": serve.directory.name, "HOME": home, "ERLMCP_ROOT": home})
-        data_dir, = glob.glob(os.path.join(serve.directory.name, "erlmcp-serve-*", "1"))
+            return subprocess.run(
+                [ERLMCP, *words],
+                text=True,
+                capture_output=True,
+                check=False,
+                cwd=home,
+                env={"TMPDIR": serve.directory.name, "HOME": home, "ERLMCP_ROOT": home},
+            )
+
+        (data_dir,) = glob.glob(os.path.join(serve.directory.name, "erlmcp-serve-*", "1"))
         pid = run("pid").stdout
         try:
             for words in ("restart",), ("restart", "--data-dir", data_dir), ("stop",):
@@ -274,27 +356,43 @@ def kill_nodes_under_load(state, load_option):
         pytest.skip("the official clients are not installed: tools/deps/node.sh")
     clients = 6
     with Serve("--nodes", "3", "--state", state) as serve, subprocess.Popen(
-            [NODE, "load.mjs", serve.url, str(clients), load_option], cwd=CLIENTS, text=True,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE) as load:
-        actual = iter(serve.stdout.readline, "The node restarts automatically and keeps its data.\n")
+        [NODE, "load.mjs", serve.url, str(clients), load_option],
+        cwd=CLIENTS,
+        text=True,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+    ) as load:
+        actual = iter(
+            serve.stdout.readline, "The node restarts automatically and keeps its data.\n"
+        )
         pids = [int(line.split()[2]) for line in actual if "kill -9" in line]
 
         def kill(number):
             os.kill(pids[number - 1], signal.SIGKILL)
             serve.wait_message(f"node {number} exited (Killed); restarting")
             serve.wait_message(f"node {number} is back: kill -9 ")
+
         wait_until(serve.lines, 30, "clients call")
         kill(1)
         written = len(serve.lines())
         kill(2)
         # A call that loses three nodes fails by design, so let those that lost the first one finish.
-        wait_until(lambda: len({line.split("-")[0] for line in serve.lines()[written:]}) == clients,
-                   60, "every client has made a mutating call since the first kill")
+        wait_until(
+            lambda: len({line.split("-")[0] for line in serve.lines()[written:]}) == clients,
+            60,
+            "every client has made a mutating call since the first kill",
+        )
         kill(3)
         load.stdin.close()
         counts, lines = json.loads(load.stdout.read()), serve.lines()
         check_load(counts, lines)
-        assert len(pids) == 3 and all("Call failed after 3 attempts" in error for error in counts["errors"]), counts
+        assert len(pids) == 3 and all(
+            "Call failed after 3 attempts" in error for error in counts["errors"]
+        ), counts
         assert all("outcome unknown" in error for error in counts["failed"]), counts
-        assert counts["write"] - counts["unknown"] <= len(lines) <= counts["write"] + len(counts["failed"]), (counts, lines)
+        assert (
+            counts["write"] - counts["unknown"]
+            <= len(lines)
+            <= counts["write"] + len(counts["failed"])
+        ), (counts, lines)
         premise(not counts["errors"], counts)  # a node that a stall fences also costs an attempt

@@ -50,24 +50,36 @@ def test_sessionless_servers():
     if not os.path.exists(NODE):
         pytest.skip("the official packages are not installed: tools/deps/node.sh")
     web, both = free_port(), free_port()
-    servers = {"web": {"url": f"http://127.0.0.1:{web}/mcp"}, "both": {"url": f"http://127.0.0.1:{both}/mcp"},
-               "program": {"command": NODE, "args": [SESSIONLESS_SERVER]}}
-    with running([NODE, SESSIONLESS_SERVER, str(web)], web), \
-            running([NODE, SESSIONLESS_SERVER, str(both), "stateless"], both), Gateway(**servers) as lab:
+    servers = {
+        "web": {"url": f"http://127.0.0.1:{web}/mcp"},
+        "both": {"url": f"http://127.0.0.1:{both}/mcp"},
+        "program": {"command": NODE, "args": [SESSIONLESS_SERVER]},
+    }
+    with running([NODE, SESSIONLESS_SERVER, str(web)], web), running(
+        [NODE, SESSIONLESS_SERVER, str(both), "stateless"], both
+    ), Gateway(**servers) as lab:
         check_sessionless_servers(lab.serve(*servers), "negotiating", servers)
         del servers["program"]  # it has a process per session
         rewrite(lab, **servers)
-        wait_until(lambda: lab.log.grep("program: removed from the configuration file"), 30, "the file is reloaded")
+        wait_until(
+            lambda: lab.log.grep("program: removed from the configuration file"),
+            30,
+            "the file is reloaded",
+        )
         check_sessionless_servers(lab, "sessionless", servers)
 
 
 def check_sessionless_servers(lab, version, servers):
-    with contextlib.closing(lab.stdio_client()) as old, contextlib.closing(Client(version, lab.url)) as new:
+    with contextlib.closing(lab.stdio_client()) as old, contextlib.closing(
+        Client(version, lab.url)
+    ) as new:
         for name in servers:
             assert old.call(f"{name}_greet") == "Hello, Ada"
             assert old.call(f"{name}_echo", message="hi") == "hi"
             call = new.call(f"{name}_slow")
-            new.wait(lambda event, call=call: event.get("call") == call and event.get("progress") == 1)
+            new.wait(
+                lambda event, call=call: event.get("call") == call and event.get("progress") == 1
+            )
             assert new.text(call) == "done"
             call = new.call(f"{name}_greet")
             new.wait(lambda event: "question" in event)
@@ -83,12 +95,25 @@ def test_tls_through_a_proxy():
         make_certificate(lab.directory, "mcp.example")
         with open(os.path.join(lab.directory, "nginx.conf"), "w", encoding="utf-8") as file:
             file.write(NGINX.format(port=port, behind=behind))
-        rewrite(lab, good={"url": f"https://mcp.example:{port}/mcp"}, other={"url": f"https://other.example:{port}/mcp"})
-        lab.settings.update(HTTPS_PROXY=proxy.url, SSL_CERT_FILE=os.path.join(lab.directory, "cert.pem"))
-        with running([shutil.which("nginx") or "/usr/sbin/nginx", "-p", lab.directory, "-c", "nginx.conf"], port):
+        rewrite(
+            lab,
+            good={"url": f"https://mcp.example:{port}/mcp"},
+            other={"url": f"https://other.example:{port}/mcp"},
+        )
+        lab.settings.update(
+            HTTPS_PROXY=proxy.url, SSL_CERT_FILE=os.path.join(lab.directory, "cert.pem")
+        )
+        with running(
+            [shutil.which("nginx") or "/usr/sbin/nginx", "-p", lab.directory, "-c", "nginx.conf"],
+            port,
+        ):
             client = lab.serve("good").stdio_client()
             assert client.call("good_echo", message="hi") == "Echo: hi"
-            wait_until(lambda: lab.log.grep("MCP server other: .*certificate"), 10, "a host name mismatch is rejected")
+            wait_until(
+                lambda: lab.log.grep("MCP server other: .*certificate"),
+                10,
+                "a host name mismatch is rejected",
+            )
             client.close()
         assert f"mcp.example:{port}" in proxy.names
         with open(os.path.join(lab.directory, "access.log"), encoding="utf-8") as log:
@@ -107,26 +132,37 @@ def test_each_client_has_a_session():
             two.close()
             wait_until(lambda: web.times("DELETE") == 1, 10, "the upstream session is deleted")
         with HttpUpstream(port=port) as web:
-            assert re.match("d\nNote: the server \"web\" was restarted", one.call("remember", word="d"))
+            assert re.match(
+                'd\nNote: the server "web" was restarted', one.call("remember", word="d")
+            )
             assert one.call("remember", word="e") == "d e"
             one.close()
 
 
 def test_credentials():
     """static headers, rotated token files and expiring OAuth tokens are sent upstream and never logged"""
-    with HttpUpstream(secret="hush") as fixed, HttpUpstream(secret="hush") as rotated, \
-            HttpUpstream(secret="hush", token_lifetime_s=2) as issued, Gateway() as lab:
+    with HttpUpstream(secret="hush") as fixed, HttpUpstream(secret="hush") as rotated, HttpUpstream(
+        secret="hush", token_lifetime_s=2
+    ) as issued, Gateway() as lab:
         fixed.tokens.add("token-1")
         rotated.tokens.add("token-2")
         path = os.path.join(lab.directory, "token")
         with open(path, "w", encoding="utf-8") as file:
             file.write("token-2\n")
         lab.settings.update(KEY="token-1", SECRET="hush")
-        oauth = {"tokenUrl": issued.url.replace("/mcp", "/token"), "clientId": "me", "clientSecret": "${SECRET}"}
-        rewrite(lab, fixed={"url": fixed.url, "headers": {"Authorization": "Bearer ${KEY}"}},
-                rotated={"url": rotated.url, "tokenFile": path}, issued={"url": issued.url, "oauth": oauth},
-                wrong={"url": issued.url, "oauth": {**oauth, "clientSecret": "hushhush"}},
-                none={"url": fixed.url, "headers": {"Authorization": "Bearer hushhush"}})
+        oauth = {
+            "tokenUrl": issued.url.replace("/mcp", "/token"),
+            "clientId": "me",
+            "clientSecret": "${SECRET}",
+        }
+        rewrite(
+            lab,
+            fixed={"url": fixed.url, "headers": {"Authorization": "Bearer ${KEY}"}},
+            rotated={"url": rotated.url, "tokenFile": path},
+            issued={"url": issued.url, "oauth": oauth},
+            wrong={"url": issued.url, "oauth": {**oauth, "clientSecret": "hushhush"}},
+            none={"url": fixed.url, "headers": {"Authorization": "Bearer hushhush"}},
+        )
         client = lab.serve("fixed", "rotated", "issued").stdio_client()
         assert client.call("fixed_remember", word="a") == "a"
         assert client.call("rotated_remember", word="a") == "a"
@@ -137,12 +173,23 @@ def test_credentials():
         with open(path + ".new", "w", encoding="utf-8") as file:
             file.write("token-3")
         os.replace(path + ".new", path)
-        wait_until(lambda: client.call("rotated_remember", word="b") == "a b", 10, "the file is read again")
+        wait_until(
+            lambda: client.call("rotated_remember", word="b") == "a b", 10, "the file is read again"
+        )
         wait_until(lambda: issued.times("token") > 2, 20, "a token is renewed before it expires")
         assert client.call("issued_remember", word="b") == "a b"
-        wait_until(lambda: lab.log.grep("MCP server wrong: .*OAuth token request failed: HTTP 401: invalid_client"), 10,
-                   "the token error is logged")
-        wait_until(lambda: lab.log.grep("MCP server none: HTTP 401: .*credentials"), 10, "the rejection is logged")
+        wait_until(
+            lambda: lab.log.grep(
+                "MCP server wrong: .*OAuth token request failed: HTTP 401: invalid_client"
+            ),
+            10,
+            "the token error is logged",
+        )
+        wait_until(
+            lambda: lab.log.grep("MCP server none: HTTP 401: .*credentials"),
+            10,
+            "the rejection is logged",
+        )
         assert not re.search("hush|token-[0-9]", lab.log.text())
         client.close()
 
@@ -150,7 +197,9 @@ def test_credentials():
 def test_http_errors_do_not_reveal_secrets():
     """an HTTP error neither confirms the guessed beginning of a secret nor shows one that is cut off"""
     secret = "s3cr3t-value-0123"
-    with HttpUpstream(bad="echo") as web, Gateway(web={"url": web.url, "headers": {"X-Api-Key": secret}}) as lab:
+    with HttpUpstream(bad="echo") as web, Gateway(
+        web={"url": web.url, "headers": {"X-Api-Key": secret}}
+    ) as lab:
         with contextlib.closing(lab.serve("web").stdio_client()) as client:
             text = client.call("web_remember", word=f"guess {secret[:6]}")
             assert f"HTTP 502: guess {secret[:6]}" in text, text
@@ -161,19 +210,33 @@ def test_http_errors_do_not_reveal_secrets():
 
 def test_upstream_failures_are_isolated():
     """HTTP errors, timeouts, invalid responses and connection failures are reported and affect no other upstream"""
-    kinds = {"refused": "HTTP 500. Outcome unknown", "silent": "no response within 2 s. Outcome unknown",
-             "garbage": "invalid JSON-RPC response", "broken": "response interrupted", "endless": "no response within 2 s"}
+    kinds = {
+        "refused": "HTTP 500. Outcome unknown",
+        "silent": "no response within 2 s. Outcome unknown",
+        "garbage": "invalid JSON-RPC response",
+        "broken": "response interrupted",
+        "endless": "no response within 2 s",
+    }
     with contextlib.ExitStack() as stack, Gateway() as lab:
         webs = {name: stack.enter_context(HttpUpstream(bad=name)) for name in kinds}
         good = stack.enter_context(HttpUpstream())
-        rewrite(lab, good={"url": good.url}, gone={"url": f"http://127.0.0.1:{free_port()}/mcp"},
-                **{name: {"url": web.url, **({"timeout": 2} if "2 s" in kinds[name] else {})} for name, web in webs.items()})
+        rewrite(
+            lab,
+            good={"url": good.url},
+            gone={"url": f"http://127.0.0.1:{free_port()}/mcp"},
+            **{
+                name: {"url": web.url, **({"timeout": 2} if "2 s" in kinds[name] else {})}
+                for name, web in webs.items()
+            },
+        )
         client = lab.serve("good", *kinds).stdio_client()
         for name, reason in kinds.items():
             text = client.call(f"{name}_remember", word="a")
             assert text.startswith(f"{name}: {reason}"), text
         assert client.call("good_remember", word="a") == "a"
-        wait_until(lambda: lab.log.grep("MCP server gone: .*connect"), 10, "the connection error is logged")
+        wait_until(
+            lambda: lab.log.grep("MCP server gone: .*connect"), 10, "the connection error is logged"
+        )
         client.close()
 
 
@@ -205,15 +268,20 @@ def test_keep_alive_timeout():
 def test_servers_file_is_reloaded():
     """a reload adds, removes and restarts upstreams, keeps unchanged ones, and ignores an invalid file"""
     kept, removed, modified = python("good", prefix=""), python("good"), python("good", prefix="x_")
-    with Gateway(kept=kept, removed=removed, modified=modified).following_files().serve("kept", "removed", "modified") as lab, \
-            HttpUpstream() as web:
+    with Gateway(kept=kept, removed=removed, modified=modified).following_files().serve(
+        "kept", "removed", "modified"
+    ) as lab, HttpUpstream() as web:
         client = lab.stdio_client()
         for name in ("remember", "removed_remember", "x_remember"):
             assert client.call(name, word="a") == "a"
         before = set(processes(SERVER, lab))
         with open(lab.file, "w", encoding="utf-8") as file:
             file.write('{"mcpServers": {"kept": {"headers": "hush" "hush"}}}')
-        wait_until(lambda: lab.log.grep("reload failed: .*, line 1: .*Keeping the current upstreams"), 10, "the syntax error is logged")
+        wait_until(
+            lambda: lab.log.grep("reload failed: .*, line 1: .*Keeping the current upstreams"),
+            10,
+            "the syntax error is logged",
+        )
         assert client.call("removed_remember", word="b") == "a b"
         rewrite(lab, new={"url": web.url}, kept=kept, modified={**modified, "timeout": 100})
         client.notified("tools/list_changed")
@@ -222,6 +290,12 @@ def test_servers_file_is_reloaded():
         assert client.call("new_remember", word="a") == "a"
         assert "was restarted" in client.call("x_remember", word="c")
         assert client.call("removed_remember", word="c") == "Unknown tool"
-        wait_until(lambda: len(before & set(processes(SERVER, lab))) == 1, 10, "the obsolete processes have exited")
-        assert "hush" not in lab.log.text() and len(lab.log.grep("Keeping the current upstreams")) == 1
+        wait_until(
+            lambda: len(before & set(processes(SERVER, lab))) == 1,
+            10,
+            "the obsolete processes have exited",
+        )
+        assert (
+            "hush" not in lab.log.text() and len(lab.log.grep("Keeping the current upstreams")) == 1
+        )
         client.close()

@@ -28,7 +28,11 @@ def parent(pid):
 def lab():
     with Gateway(3, good=python("good", prefix="")).serve() as lab:
         # An instance runs on the entry node only if the upstream has started there.
-        wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes), 60, "good is up")
+        wait_until(
+            lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes),
+            60,
+            "good is up",
+        )
         yield lab
 
 
@@ -43,7 +47,11 @@ def test_all_nodes_route_to_one_instance(lab):
         for node in range(3):
             client.received.clear()
             assert client.texts(node, "slow") == ["done"]
-            progress = [message["params"]["progress"] for message in client.received if "progress" in message.get("params", {})]
+            progress = [
+                message["params"]["progress"]
+                for message in client.received
+                if "progress" in message.get("params", {})
+            ]
             assert progress == sorted(progress) and progress[-1:] == [3], (node, progress)
             assert client.texts(node, "greet") == ["Hello, Ada"]
     assert two.texts(2, "remember", word="y") == ["x y"]
@@ -54,9 +62,15 @@ def test_older_versions_resume(lab):
     for version in ("2025-03-26", "2025-06-18"):
         client = RoamingClient(lab, version)
         assert client.texts(0, "remember", word="a") == ["a"]
-        with client.request(1, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1}) as broken:
-            first = dict(line.decode().strip().split(": ", 1) for line in iter(broken.readline, b"\n"))
-        assert json.loads(first["data"])["method"].startswith("notifications/") and "id" in first, first
+        with client.request(
+            1, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1}
+        ) as broken:
+            first = dict(
+                line.decode().strip().split(": ", 1) for line in iter(broken.readline, b"\n")
+            )
+        assert (
+            json.loads(first["data"])["method"].startswith("notifications/") and "id" in first
+        ), first
         client.headers["Last-Event-ID"] = first["id"]
         assert client.listen(2, client.stream(2))["result"]["content"][0]["text"] == "done"
 
@@ -65,8 +79,12 @@ def test_elicitation_avoids_disconnected_call():
     """after a client disconnects from one call, an elicitation is delivered on its next call"""
     with Gateway(3, crosses=python("crosses", prefix="")).serve("crosses") as lab:
         client = RoamingClient(lab)
-        dropped = client.request(0, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1})
-        assert any(b"progress" in line for line in dropped)  # the call is journaled and survives the disconnect
+        dropped = client.request(
+            0, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1}
+        )
+        assert any(
+            b"progress" in line for line in dropped
+        )  # the call is journaled and survives the disconnect
         dropped.close()
         assert client.texts(0, "greet") == ["Hello, Ada"]
 
@@ -77,7 +95,14 @@ def test_calls_wait_for_confirmation():
     with Gateway(3) as lab:
         calls = Log(os.path.join(lab.directory, "calls"))
         with open(lab.file, "w", encoding="utf-8") as file:
-            json.dump({"mcpServers": {"notes": python("notes", args=[SERVER, "notes", calls.path], prefix="")}}, file)
+            json.dump(
+                {
+                    "mcpServers": {
+                        "notes": python("notes", args=[SERVER, "notes", calls.path], prefix="")
+                    }
+                },
+                file,
+            )
         lab.settings["ERLMCP_ELECTION_MS"] = "2000"
         lab.serve("notes")
         for version in ("2025-11-25", "2025-06-18"):
@@ -87,8 +112,17 @@ def test_calls_wait_for_confirmation():
             mark = calls.mark()
             for node in lab.nodes[1:]:
                 node.pause()
-            posts = [client.post(0, {"id": name, "method": "tools/call", "params": {"name": name, "arguments": {"word": "b"}}})
-                     for name in ("remember", "look")]
+            posts = [
+                client.post(
+                    0,
+                    {
+                        "id": name,
+                        "method": "tools/call",
+                        "params": {"name": name, "arguments": {"word": "b"}},
+                    },
+                )
+                for name in ("remember", "look")
+            ]
             write, look = posts
             readable = select.select([post.sock for post in posts], [], [], 0.2)[0]
             assert not calls.grep(".", since=mark)
@@ -99,21 +133,31 @@ def test_calls_wait_for_confirmation():
                 node.cont()
             assert client.listen(0, look.getresponse())["result"]["content"][0]["text"] == "done"
             assert client.listen(0, write.getresponse())["result"]["content"][0]["text"] == "a b"
-            assert [one["params"]["level"] for one in client.received if one.get("method") == "notifications/message"] == ["error"]
+            assert [
+                one["params"]["level"]
+                for one in client.received
+                if one.get("method") == "notifications/message"
+            ] == ["error"]
             assert sorted(calls.grep(".", since=mark)) == ["look", "remember"]
 
 
 def frozen_gateway(**settings):
     """Return three nodes with one upstream, on file systems that can be frozen."""
     lab = FrozenDisks(mode="loopback")
-    lab.settings.update(settings, ERLMCP_MCP_SERVERS_FILE=os.path.join(lab.directory, "servers.json"))
+    lab.settings.update(
+        settings, ERLMCP_MCP_SERVERS_FILE=os.path.join(lab.directory, "servers.json")
+    )
     with open(lab.settings["ERLMCP_MCP_SERVERS_FILE"], "w", encoding="utf-8") as file:
         json.dump({"mcpServers": {"good": python("good", prefix="")}}, file)
     return lab
 
 
 def wait_for_tools(lab):
-    wait_until(lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes), 30, "the tools are listed")
+    wait_until(
+        lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes),
+        30,
+        "the tools are listed",
+    )
 
 
 def test_operations_with_frozen_disk():
@@ -124,14 +168,18 @@ def test_operations_with_frozen_disk():
         wait_until(lambda: frozen.wait_status().get("revision"), 60, "the file is adopted")
         lab.freeze_disk(frozen)
         lab.wait_put(lab.others(frozen)[0], 1)
-        wait_until(lambda: "disk_hangs" in alarms_of(frozen, frozen), 60, "the disk alarm is raised")
+        wait_until(
+            lambda: "disk_hangs" in alarms_of(frozen, frozen), 60, "the disk alarm is raised"
+        )
         assert frozen.eval("1 + 1.") == "2"
         backup = os.path.join(lab.directory, "backup")
         created = frozen.run("erlmcp-admin", "backup", backup)
         assert frozen.run("erlmcp-admin", "backup", "verify", backup).returncode == 0, created
         with open(lab.settings["ERLMCP_MCP_SERVERS_FILE"], "w", encoding="utf-8") as file:
             file.write("{")
-        wait_until(lambda: "edit_not_applied" in alarms_of(frozen, frozen), 30, "the changed file is read")
+        wait_until(
+            lambda: "edit_not_applied" in alarms_of(frozen, frozen), 30, "the changed file is read"
+        )
         lab.freeze_disk(frozen, False)
 
 
@@ -148,10 +196,13 @@ def test_owner_with_frozen_disk():
         def refuses():  # true once the node's in-memory backlog is full
             lab.write_large_values()
             return "disk not accepting writes on this node" in str(lab.get(frozen))
+
         wait_until(refuses, 60, f"{frozen} refuses")
         assert client.request(frozen_index, "tools/list").status == 503
         texts = client.texts(other, "remember", word="b")
-        assert texts[0] == "b" and texts[1].startswith('Note: the server "good" was restarted'), texts
+        assert texts[0] == "b" and texts[1].startswith(
+            'Note: the server "good" was restarted'
+        ), texts
         lab.freeze_disk(frozen, False)
         wait_until(lambda: client.is_ready(frozen_index), 60, f"{frozen} has caught up")
         assert client.texts(frozen_index, "remember", word="c") == ["b c"]
@@ -160,18 +211,27 @@ def test_owner_with_frozen_disk():
 def test_reload_changes_state_setting(lab):
     """sessions continue and close cleanly across reloads between the `state` values"""
     kept = RoamingClient(lab)
-    for number, state in enumerate(("shared", "cluster", "session", "cluster", "shared", "session"), 1):
+    for number, state in enumerate(
+        ("shared", "cluster", "session", "cluster", "shared", "session"), 1
+    ):
         deleted = RoamingClient(lab)
         assert deleted.texts(0, "remember", word="a")[0].endswith("a")
         rewrite(lab, good=python("good", prefix="", state=state))
-        wait_until(lambda number=number: all(len(node.log.grep('"state" changed')) == number for node in lab.nodes),
-                   30, f"all nodes apply state {state}")
+        wait_until(
+            lambda number=number: all(
+                len(node.log.grep('"state" changed')) == number for node in lab.nodes
+            ),
+            30,
+            f"all nodes apply state {state}",
+        )
         assert kept.texts(0, "remember", word="b")[0] == "b"
         connection = http.client.HTTPConnection(deleted.hosts[0], PORT, timeout=30)
         connection.request("DELETE", "/mcp", headers=deleted.headers)
         assert connection.getresponse().status < 300
         assert kept.texts(0, "remember", word="c") == ["b c"]
-        assert kept.texts(1, "remember", word="d")[0] == ("d" if state == "shared" else "b c d"), state
+        assert kept.texts(1, "remember", word="d")[0] == (
+            "d" if state == "shared" else "b c d"
+        ), state
     assert [node.stop() for node in lab.nodes] == [0, 0, 0]
 
 
@@ -196,8 +256,12 @@ def test_subscriptions_outlive_the_node(lab):
     client = RoamingClient(lab)
     client.listen(1, client.request(1, "resources/subscribe", uri="words://good"))
     assert client.texts(0, "slow") == ["done"]
-    owner = next(node for node in lab.nodes for pid in processes("mcp_server.py", lab)
-                 if parent(pid) == node.pid() and client.has_progress_from(pid))
+    owner = next(
+        node
+        for node in lab.nodes
+        for pid in processes("mcp_server.py", lab)
+        if parent(pid) == node.pid() and client.has_progress_from(pid)
+    )
     owner.kill9()
     survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
     with client.stream(survivors[0]) as stream:
@@ -211,14 +275,18 @@ def test_cluster_singleton():
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
         one, two = RoamingClient(lab), RoamingClient(lab)
         for node in range(3):
-            wait_until(lambda node=node: "remember" in one.tools(node), 60, f"node {node} lists the tools")
+            wait_until(
+                lambda node=node: "remember" in one.tools(node), 60, f"node {node} lists the tools"
+            )
         assert one.texts(0, "remember", word="a") == ["a"]
         assert two.texts(1, "remember", word="b") == ["a b"]
         assert one.texts(2, "remember", word="c") == ["a b c"]
-        process, = processes("mcp_server.py", lab)
+        (process,) = processes("mcp_server.py", lab)
         owner = next(node for node in lab.nodes if node.pid() == parent(process))
         owner.kill9()
-        wait_until(lambda: len(processes("mcp_server.py", lab)) == 1, 60, "another node runs the upstream")
+        wait_until(
+            lambda: len(processes("mcp_server.py", lab)) == 1, 60, "another node runs the upstream"
+        )
         survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
         assert one.texts(survivors[0], "remember", word="d") == ["d"]
         assert two.texts(survivors[1], "remember", word="e") == ["d e"]
@@ -236,8 +304,12 @@ def test_singleton_never_runs_twice():
     with Gateway(3, good=python("good", prefix="", state="cluster")).serve() as lab:
         client = RoamingClient(lab)
         for node in range(3):
-            wait_until(lambda node=node: "remember" in client.tools(node), 60, f"node {node} lists the tools")
-        first, = processes("mcp_server.py", lab)
+            wait_until(
+                lambda node=node: "remember" in client.tools(node),
+                60,
+                f"node {node} lists the tools",
+            )
+        (first,) = processes("mcp_server.py", lab)
         owner = next(node for node in lab.nodes if node.pid() == parent(first))
         survivors = [number for number, node in enumerate(lab.nodes) if node is not owner]
         assert client.texts(survivors[0], "remember", word="a") == ["a"]
@@ -246,6 +318,7 @@ def test_singleton_never_runs_twice():
         def another():
             seen.append(processes("mcp_server.py", lab))
             return seen[-1] and seen[-1] != [first]
+
         os.kill(owner.pid(), signal.SIGSTOP)
         wait_until(another, 60, "another node runs the upstream")
         assert client.texts(survivors[1], "remember", word="b") == ["b"]
@@ -257,7 +330,11 @@ def test_singleton_never_runs_twice():
 
 def test_gateway_preserves_conformance():
     """a conforming upstream passes the conformance suite with requests spread across the nodes"""
-    server = {"command": NODE, "args": [os.path.join(CLIENTS, "conforming.mjs"), "stdio"], "prefix": ""}
+    server = {
+        "command": NODE,
+        "args": [os.path.join(CLIENTS, "conforming.mjs"), "stdio"],
+        "prefix": "",
+    }
     if not os.path.exists(NODE):
         pytest.skip("the official SDK is not installed: tools/deps/node.sh")
     with Gateway(3, conforming=server).serve("conforming") as lab:
@@ -266,25 +343,58 @@ def test_gateway_preserves_conformance():
 
 def test_upstream_status_is_reported():
     """`erlmcp-admin upstreams` and the metrics report upstream health on each node"""
-    bad, missing = {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}, {"command": "no-such-program"}
+    bad, missing = {"command": "sh", "args": ["-c", "echo why >&2; exit 7"]}, {
+        "command": "no-such-program"
+    }
     with BridgedGateway(3, good=python("good"), bad=bad, missing=missing).serve("good") as lab:
-        result = wait_until(lambda: (lambda run: run if run.stdout.count("failed") == 6 and "starting" not in run.stdout else None)(
-            lab.nodes[0].run("erlmcp-admin", "upstreams")), 60, "all nodes report the failures")
+        result = wait_until(
+            lambda: (
+                lambda run: run
+                if run.stdout.count("failed") == 6 and "starting" not in run.stdout
+                else None
+            )(lab.nodes[0].run("erlmcp-admin", "upstreams")),
+            60,
+            "all nodes report the failures",
+        )
         assert result.returncode == 1
-        assert result.stdout.count(" up ") == 3 and "good 1: 5 tools" in result.stdout, result.stdout
-        assert "exited with status 7 after" in result.stdout and "why" in result.stdout, result.stdout
-        assert result.stdout.count("no-such-program: no such program in this node's PATH") == 3, result.stdout
-        wait_until(lambda: "ALARM upstream down: " in lab.nodes[1].run("erlmcp-admin", "cluster", "status").stdout, 30,
-                   "the alarm is raised")
+        assert (
+            result.stdout.count(" up ") == 3 and "good 1: 5 tools" in result.stdout
+        ), result.stdout
+        assert (
+            "exited with status 7 after" in result.stdout and "why" in result.stdout
+        ), result.stdout
+        assert (
+            result.stdout.count("no-such-program: no such program in this node's PATH") == 3
+        ), result.stdout
+        wait_until(
+            lambda: "ALARM upstream down: "
+            in lab.nodes[1].run("erlmcp-admin", "cluster", "status").stdout,
+            30,
+            "the alarm is raised",
+        )
         metrics = lab.nodes[1].run("erlmcp-admin", "metrics", "upstream").stdout
-        assert 'erlmcp_upstream_up{server="good"} 1' in metrics and 'erlmcp_upstream_up{server="bad"} 0' in metrics, metrics
+        assert (
+            'erlmcp_upstream_up{server="good"} 1' in metrics
+            and 'erlmcp_upstream_up{server="bad"} 0' in metrics
+        ), metrics
 
 
 def test_version_mismatch_is_reported():
     """the log and `erlmcp-admin upstreams` report upstream versions that differ between nodes"""
     with BridgedGateway(3, updates=python("updates")).serve("updates") as lab:
-        wait_until(lambda: any(node.log.grep(r"MCP server updates: upstream version mismatch \([0-9]+ and [0-9]+\)")
-                               for node in lab.nodes), 60,
-                   "the mismatch is logged")
-        wait_until(lambda: "Versions differ between nodes" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, 60,
-                   "the command reports the mismatch")
+        wait_until(
+            lambda: any(
+                node.log.grep(
+                    r"MCP server updates: upstream version mismatch \([0-9]+ and [0-9]+\)"
+                )
+                for node in lab.nodes
+            ),
+            60,
+            "the mismatch is logged",
+        )
+        wait_until(
+            lambda: "Versions differ between nodes"
+            in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout,
+            60,
+            "the command reports the mismatch",
+        )

@@ -21,8 +21,14 @@ def test_released_call_completes(lab):
     client = lab.client()
     for point, runs in POINTS.items():
         with lab.nodes[OWNER].hold(point) as held:
-            connection = client.post(ENTRY, {"id": point, "method": "tools/call", "params": {
-                "name": "write", "arguments": {"name": point}}})
+            connection = client.post(
+                ENTRY,
+                {
+                    "id": point,
+                    "method": "tools/call",
+                    "params": {"name": "write", "arguments": {"name": point}},
+                },
+            )
             held.wait_reached()
             assert "write" in client.tools(OWNER)
             assert lab.count(point) == runs
@@ -35,17 +41,27 @@ def test_owner_fails_after_begin(lab):
     client = lab.client()
     client.headers["Idempotency-Key"] = "once"
     with lab.nodes[OWNER].hold("after_begin_commit") as held:
-        connection = client.post(OWNER, {"id": client.number + 1, "method": "tools/call", "params": {
-            "name": "write", "arguments": {"name": "begun"}}})
+        connection = client.post(
+            OWNER,
+            {
+                "id": client.number + 1,
+                "method": "tools/call",
+                "params": {"name": "write", "arguments": {"name": "begun"}},
+            },
+        )
         held.wait_reached()
         lab.nodes[OWNER].kill9()
     connection.close()
     lab.leader_without(lab.nodes[OWNER])
-    assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="begun"))).startswith("Outcome unknown")
+    assert text_of(client.listen(THIRD, request(client, THIRD, "write", name="begun"))).startswith(
+        "Outcome unknown"
+    )
     assert lab.count("begun") == 0
 
 
-@pytest.mark.parametrize("tool, text, runs", [("write", "Outcome unknown", 1), ("read", "FINISHED", 2)])
+@pytest.mark.parametrize(
+    "tool, text, runs", [("write", "Outcome unknown", 1), ("read", "FINISHED", 2)]
+)
 def test_owner_fails_before_outcome(lab, tool, text, runs):
     """a call whose owner is killed before it writes the result runs again only if it is read-only"""
     client = lab.client()

@@ -35,11 +35,26 @@ class StrictHandler(Handler):
             server.may_list.wait(60)
         if "gather" in arguments:
             server.barrier.wait(60)
-        result = {"initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}},
-                  "server/discover": {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}},
-                  "tools/list": {"tools": [{"name": name, "inputSchema": SCHEMA, "annotations": {"readOnlyHint": name == "read"}}
-                                           for name in ("read", "write")]},
-                  "tools/call": {"content": [{"type": "text", "text": self.headers.get("Mcp-Param-repo", "none")}]}}.get(method)
+        result = {
+            "initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}},
+            "server/discover": {
+                "supportedVersions": [team.SESSIONLESS],
+                "capabilities": {"tools": {}},
+            },
+            "tools/list": {
+                "tools": [
+                    {
+                        "name": name,
+                        "inputSchema": SCHEMA,
+                        "annotations": {"readOnlyHint": name == "read"},
+                    }
+                    for name in ("read", "write")
+                ]
+            },
+            "tools/call": {
+                "content": [{"type": "text", "text": self.headers.get("Mcp-Param-repo", "none")}]
+            },
+        }.get(method)
         if "id" not in message:
             self.respond(202)
         elif "private" in arguments:
@@ -47,14 +62,25 @@ class StrictHandler(Handler):
         elif result:
             self.answer(message, result)
         else:
-            self.respond(404, {"jsonrpc": "2.0", "id": message["id"], "error": {"code": -32601, "message": "no such method"}})
+            self.respond(
+                404,
+                {
+                    "jsonrpc": "2.0",
+                    "id": message["id"],
+                    "error": {"code": -32601, "message": "no such method"},
+                },
+            )
 
 
 @pytest.fixture(name="server")
 def server_fixture():
     with HttpUpstream() as server:
         server.RequestHandlerClass = StrictHandler
-        server.stale, server.may_list, server.barrier = [], threading.Event(), threading.Barrier(POOLED)
+        server.stale, server.may_list, server.barrier = (
+            [],
+            threading.Event(),
+            threading.Barrier(POOLED),
+        )
         server.may_list.set()
         yield server
 
@@ -70,28 +96,51 @@ def test_first_call_mirrors_arguments(server):
 
 def test_configured_headers(server):
     """every header is sent once, and those of the protocol are reported and ignored"""
-    reserved = ["mcp-protocol-VERSION", "accept", "Content-Type", "Content-Length", "Mcp-Session-Id", "MCP-Method", "Mcp-Name",
-                "Mcp-Param-repo", "Last-Event-ID"]
+    reserved = [
+        "mcp-protocol-VERSION",
+        "accept",
+        "Content-Type",
+        "Content-Length",
+        "Mcp-Session-Id",
+        "MCP-Method",
+        "Mcp-Name",
+        "Mcp-Param-repo",
+        "Last-Event-ID",
+    ]
     kept = {"user-agent": "mine", "Mcp-Api-Key": "key", "X-Team": "a"}
-    with Gateway(up={"url": server.url, "headers": {**dict.fromkeys(reserved, "1"), **kept, "x-team": "b"}}) as lab:
-        assert team.User(lab.serve("up").nodes[0], "alice").initialize().call("up_read", repo="r") == "r"
+    with Gateway(
+        up={"url": server.url, "headers": {**dict.fromkeys(reserved, "1"), **kept, "x-team": "b"}}
+    ) as lab:
+        assert (
+            team.User(lab.serve("up").nodes[0], "alice").initialize().call("up_read", repo="r")
+            == "r"
+        )
         report = lab.nodes[0].run("erlmcp", "validate")
-        assert all(f'ignoring "{name}"' in report.stdout + report.stderr for name in reserved), report
+        assert all(
+            f'ignoring "{name}"' in report.stdout + report.stderr for name in reserved
+        ), report
     for _, headers in server.received:
-        assert len(headers) == len({name.lower() for name in headers}) and "1" not in headers.values()
+        assert (
+            len(headers) == len({name.lower() for name in headers}) and "1" not in headers.values()
+        )
         assert {name: headers[name] for name in kept} == kept
 
 
 def test_reset_connections(server):
     """when all pooled connections are reset, handshakes and read-only calls are resent, and a mutating call is not"""
-    with Gateway(up={"url": server.url}) as lab, concurrent.futures.ThreadPoolExecutor(POOLED) as pool:
+    with Gateway(up={"url": server.url}) as lab, concurrent.futures.ThreadPoolExecutor(
+        POOLED
+    ) as pool:
         alice = team.User(lab.serve("up").nodes[0], "alice").initialize()
 
         def fill_and_reset():
             server.stale = []
-            assert set(pool.map(lambda _: alice.call("up_read", gather=True), range(POOLED))) == {"none"}
+            assert set(pool.map(lambda _: alice.call("up_read", gather=True), range(POOLED))) == {
+                "none"
+            }
             server.stale = list(server.connections)
             server.received.clear()
+
         fill_and_reset()
         assert alice.call("up_read", repo="r") == "r"
         fill_and_reset()
@@ -104,17 +153,30 @@ def test_unknown_methods(server):
     """/mcp/NAME keeps the status of an unknown method, and sends such a request only once"""
     with Gateway(up={"url": server.url}) as lab:
         alice = team.User(lab.serve("up").nodes[0], "alice")
-        meta = {"io.modelcontextprotocol/protocolVersion": team.SESSIONLESS, "io.modelcontextprotocol/clientCapabilities": {}}
+        meta = {
+            "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
+            "io.modelcontextprotocol/clientCapabilities": {},
+        }
 
         def post(method):
-            return alice.send("POST", alice.message(method, _meta=meta), "/mcp/up",
-                              {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": method})
+            return alice.send(
+                "POST",
+                alice.message(method, _meta=meta),
+                "/mcp/up",
+                {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": method},
+            )
+
         response = post("no/such")
         assert (response.status, team.last_message(response)["error"]["code"]) == (404, -32601)
-        assert b"Outcome unknown" in post("lost/response").read() and server.times("lost/response") == 1
+        assert (
+            b"Outcome unknown" in post("lost/response").read()
+            and server.times("lost/response") == 1
+        )
 
 
 def test_login_only_for_calls(server):
     """the error of a server that lists its tools to anyone names the setting that requires a login"""
     with Gateway(up={"url": server.url}) as lab:
-        assert '"oauth": {}' in team.User(lab.serve("up").nodes[0], "alice").call("up_read", private=True)
+        assert '"oauth": {}' in team.User(lab.serve("up").nodes[0], "alice").call(
+            "up_read", private=True
+        )

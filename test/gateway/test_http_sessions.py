@@ -41,14 +41,22 @@ class Counter(HttpUpstream):
 
     def session_of(self, word):
         """Return the session in which a call had this word, or None."""
-        return next((session for session, words in list(self.sessions.items()) if word in words), None)
+        return next(
+            (session for session, words in list(self.sessions.items()) if word in words), None
+        )
 
     def deleted(self):
-        return [headers["Mcp-Session-Id"] for method, headers in self.received if method == "DELETE"]
+        return [
+            headers["Mcp-Session-Id"] for method, headers in self.received if method == "DELETE"
+        ]
 
     def notify(self, session):
         with contextlib.suppress(KeyError, OSError):
-            message = {"jsonrpc": "2.0", "method": "notifications/resources/updated", "params": {"uri": URI}}
+            message = {
+                "jsonrpc": "2.0",
+                "method": "notifications/resources/updated",
+                "params": {"uri": URI},
+            }
             self.streams[session].wfile.write(b"data: %s\n\n" % json.dumps(message).encode())
 
     def check_ids(self):
@@ -80,7 +88,9 @@ class CounterHandler(Handler):
     def call(self, message):
         session = self.headers["Mcp-Session-Id"]
         if message["method"] != "tools/call":
-            self.answer(message, {"resources": [{"uri": URI, "name": "counter"}], "resourceTemplates": []})
+            self.answer(
+                message, {"resources": [{"uri": URI, "name": "counter"}], "resourceTemplates": []}
+            )
             return
         arguments = message["params"]["arguments"]
         with self.server.lock:
@@ -89,10 +99,19 @@ class CounterHandler(Handler):
         if arguments.get("hold"):
             self.server.released.wait(120)
         if arguments.get("fail") == "result":
-            self.answer(message, {"content": [{"type": "text", "text": f"broken: {session}"}], "isError": True})
+            self.answer(
+                message,
+                {"content": [{"type": "text", "text": f"broken: {session}"}], "isError": True},
+            )
         elif arguments.get("fail"):
-            self.respond(arguments["fail"], {"jsonrpc": "2.0", "id": message["id"],
-                                             "error": {"code": -32000, "message": f"broken: {session}"}})
+            self.respond(
+                arguments["fail"],
+                {
+                    "jsonrpc": "2.0",
+                    "id": message["id"],
+                    "error": {"code": -32000, "message": f"broken: {session}"},
+                },
+            )
         else:
             self.answer(message, {"content": [{"type": "text", "text": text}]})
 
@@ -153,15 +172,24 @@ def wait_for_update(user, node, upstream, session):
     user.node = node
     stream = user.send("GET")
     received = threading.Event()
-    threading.Thread(target=lambda: any(URI.encode() in line for line in stream) and received.set(), daemon=True).start()
-    wait_until(lambda: upstream.notify(session) or received.is_set(), WAIT_TIMEOUT_S, f"{node} delivers updates")
+    threading.Thread(
+        target=lambda: any(URI.encode() in line for line in stream) and received.set(), daemon=True
+    ).start()
+    wait_until(
+        lambda: upstream.notify(session) or received.is_set(),
+        WAIT_TIMEOUT_S,
+        f"{node} delivers updates",
+    )
 
 
 def test_crashes_and_restarts():
     """each `state` keeps its sessions apart and alive through crashes and a rolling restart"""
     with Counter() as web, Counter() as per_user, Counter() as single:
-        with Cluster(web={"url": web.url}, user={"url": per_user.url, "state": "user"},
-                     one={"url": single.url, "state": "cluster"}).ready() as lab:
+        with Cluster(
+            web={"url": web.url},
+            user={"url": per_user.url, "state": "user"},
+            one={"url": single.url, "state": "cluster"},
+        ).ready() as lab:
             a, b, c = lab.nodes
             alice, bob = (team.User(a, name).initialize() for name in ("alice", "bob"))
             counts = collections.Counter()
@@ -187,7 +215,12 @@ def test_crashes_and_restarts():
                 node.kill9()
                 lab.bring_back(node)
             check(c)
-            for upstream, name in (web, "alice"), (web, "bob"), (per_user, "alice"), (single, "bob"):
+            for upstream, name in (
+                (web, "alice"),
+                (web, "bob"),
+                (per_user, "alice"),
+                (single, "bob"),
+            ):
                 assert upstream.session_of(name) not in upstream.deleted()
                 upstream.check_ids()
 
@@ -195,15 +228,24 @@ def test_crashes_and_restarts():
             check(a, bob)
             for user in alice, bob:  # only the second session has an owner
                 session, user.node = web.session_of(user.name), b
-                wait_until(lambda user=user: user.send("DELETE").status != 503, WAIT_TIMEOUT_S, "the client leaves")
-                wait_until(lambda session=session: session in web.deleted(), WAIT_TIMEOUT_S, "its session is deleted")
+                wait_until(
+                    lambda user=user: user.send("DELETE").status != 503,
+                    WAIT_TIMEOUT_S,
+                    "the client leaves",
+                )
+                wait_until(
+                    lambda session=session: session in web.deleted(),
+                    WAIT_TIMEOUT_S,
+                    "its session is deleted",
+                )
                 assert not any(node.log.grep(session) for node in lab.nodes)
 
 
 def test_partition():
     """an isolated owner with a running call shares the session, gives up its stream, and gets both back"""
-    with BridgedCluster() as lab, lab.on_bridge(), Counter("10.77.0.254") as web, \
-            concurrent.futures.ThreadPoolExecutor() as pool:
+    with BridgedCluster() as lab, lab.on_bridge(), Counter(
+        "10.77.0.254"
+    ) as web, concurrent.futures.ThreadPoolExecutor() as pool:
         a, b, c = lab.ready(web={"url": web.url}).nodes
         alice = team.User(a, "alice").initialize()
         assert call(alice, a, word="first") == ["1"]
@@ -215,7 +257,11 @@ def test_partition():
             assert web.streams[session].client_address[0] == lab.fabric.address(owner.host)
 
         check_updates(a)
-        held = pool.submit(lambda: alice.post("tools/call", name="web_remember", arguments={"word": "held", "hold": True}).read())
+        held = pool.submit(
+            lambda: alice.post(
+                "tools/call", name="web_remember", arguments={"word": "held", "hold": True}
+            ).read()
+        )
         wait_until(lambda: web.session_of("held"), WAIT_TIMEOUT_S, "the call is running")
         lab.isolate(a)
         assert call(alice, b) == ["3"]
@@ -223,7 +269,10 @@ def test_partition():
 
         lab.heal()
         lab.wait_ready()
-        assert c.run("erlmcp-admin", "drain").returncode == 0 and b.run("erlmcp-admin", "drain").returncode == 0
+        assert (
+            c.run("erlmcp-admin", "drain").returncode == 0
+            and b.run("erlmcp-admin", "drain").returncode == 0
+        )
         assert call(alice, a) == ["4"]
         web.released.set()
         concurrent.futures.wait([held], WAIT_TIMEOUT_S)
@@ -243,10 +292,18 @@ def test_idle_timeout():
         lab.bring_back(a)
         alice, bob = (team.User(a, name).initialize() for name in ("alice", "bob"))
         assert call(bob, a, word="bob") == ["1"]
-        wait_until(lambda: web.session_of("bob") is None, WAIT_TIMEOUT_S, "the idle session is deleted")
+        wait_until(
+            lambda: web.session_of("bob") is None, WAIT_TIMEOUT_S, "the idle session is deleted"
+        )
         with concurrent.futures.ThreadPoolExecutor() as pool:
-            pool.submit(lambda: alice.post("tools/call", name="web_remember", arguments={"word": "alice", "hold": True}))
-            session = wait_until(lambda: web.session_of("alice"), WAIT_TIMEOUT_S, "the call is running")
+            pool.submit(
+                lambda: alice.post(
+                    "tools/call", name="web_remember", arguments={"word": "alice", "hold": True}
+                )
+            )
+            session = wait_until(
+                lambda: web.session_of("alice"), WAIT_TIMEOUT_S, "the call is running"
+            )
             lab.isolate(a)
             web.released.set()
         lab.pass_time(4)  # beyond the idle timeout
@@ -289,7 +346,11 @@ def test_user_credentials():
     with tempfile.TemporaryDirectory() as secrets, Counter() as web:
         for name in "alice", "bob":
             pathlib.Path(secrets, name).write_text(f"token-of-{name}", encoding="ascii")
-        entry = {"url": web.url, "state": "user", "headers": {"X-Token": "${user:file:%s}" % secrets}}
+        entry = {
+            "url": web.url,
+            "state": "user",
+            "headers": {"X-Token": "${user:file:%s}" % secrets},
+        }
         with Cluster(web=entry).ready() as lab:
             a, b, _ = lab.nodes
             alice, bob = team.User(a, "alice").initialize(), team.User(a, "bob")
@@ -302,7 +363,10 @@ def test_user_credentials():
             tokens = collections.defaultdict(set)
             for _, headers in web.received:
                 tokens[headers.get("Mcp-Session-Id")].add(headers.get("X-Token"))
-            assert [tokens[web.session_of(name)] for name in ("alice", "bob")] == [{"token-of-alice"}, {"token-of-bob"}]
+            assert [tokens[web.session_of(name)] for name in ("alice", "bob")] == [
+                {"token-of-alice"},
+                {"token-of-bob"},
+            ]
 
 
 class SessionlessHandler(Handler):
@@ -318,18 +382,31 @@ def test_official_server():
     with official("streamableHttp") as port, official("sse") as legacy, HttpUpstream() as plain:
         plain.RequestHandlerClass = SessionlessHandler
         plain.sessions[None] = []
-        with Cluster(all={"url": f"http://127.0.0.1:{port}/mcp"}, web={"url": f"http://127.0.0.1:{legacy}/sse"},
-                     plain={"url": plain.url}).ready() as lab:
+        with Cluster(
+            all={"url": f"http://127.0.0.1:{port}/mcp"},
+            web={"url": f"http://127.0.0.1:{legacy}/sse"},
+            plain={"url": plain.url},
+        ).ready() as lab:
             a, b, c = lab.nodes
             alice = team.User(a, "alice").initialize()
-            wait_until(lambda: len(re.findall("toggle-subscriber-updates'|plain_read", str(alice.request("tools/list")))) == 3,
-                       WAIT_TIMEOUT_S, "all tools are listed")
+            wait_until(
+                lambda: len(
+                    re.findall(
+                        "toggle-subscriber-updates'|plain_read", str(alice.request("tools/list"))
+                    )
+                )
+                == 3,
+                WAIT_TIMEOUT_S,
+                "all tools are listed",
+            )
 
             def toggle(node, server):
                 first, *notes = call(alice, node, f"{server}_toggle-subscriber-updates")
                 return [first.split()[0], *notes]
 
-            assert toggle(a, "all") == toggle(a, "web") == ["Started"] and call(alice, a, "plain_remember") == ["done"]
+            assert toggle(a, "all") == toggle(a, "web") == ["Started"] and call(
+                alice, a, "plain_remember"
+            ) == ["done"]
             a.kill9()
             assert [toggle(b, "all"), toggle(b, "web")] == [["Stopped"], ["Started", NOTE]]
             assert call(alice, b, "plain_remember") == ["done"]
@@ -350,7 +427,11 @@ def test_upstream_outage():
         assert "connect" in call(alice, node, "web_read")[0].lower()
         with HttpUpstream(port=port) as returned:
             returned.sessions.update(web.sessions)
-            wait_until(lambda: call(alice, node, "web_read") == ["a"], WAIT_TIMEOUT_S, "the session continues")
+            wait_until(
+                lambda: call(alice, node, "web_read") == ["a"],
+                WAIT_TIMEOUT_S,
+                "the session continues",
+            )
             assert call(alice, node, word="b") == ["a b"]
 
 

@@ -43,15 +43,18 @@ class HeldCall:
 
 @contextlib.contextmanager
 def serve_with_state(state, *options):
-    with tempfile.TemporaryDirectory() as directory, \
-            serve("--state", state, *options, "--", sys.executable, UPSTREAM, directory) as url:
+    with tempfile.TemporaryDirectory() as directory, serve(
+        "--state", state, *options, "--", sys.executable, UPSTREAM, directory
+    ) as url:
         yield url, directory
 
 
 @contextlib.contextmanager
 def http_upstream():
     port = free_port()
-    with tempfile.TemporaryDirectory() as directory, running([sys.executable, UPSTREAM, directory, str(port)], port):
+    with tempfile.TemporaryDirectory() as directory, running(
+        [sys.executable, UPSTREAM, directory, str(port)], port
+    ):
         yield {"url": f"http://127.0.0.1:{port}/mcp", "prefix": ""}, directory
 
 
@@ -64,7 +67,10 @@ def version_error(response):
     """Return the message of an error that asks for a session."""
     error = json.load(response)["error"]
     assert (response.status, error["code"]) == (400, -32022), error
-    assert error["data"] == {"requested": SESSIONLESS, "supported": [SESSION, "2025-06-18", "2025-03-26", "2024-11-05"]}
+    assert error["data"] == {
+        "requested": SESSIONLESS,
+        "supported": [SESSION, "2025-06-18", "2025-03-26", "2024-11-05"],
+    }
     return error["message"]
 
 
@@ -73,17 +79,39 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
     public = python("good", state="shared")
     with Gateway(public=public).serve("public") as lab:
         client = HttpClient(lab.url, SESSIONLESS)
-        rewrite(lab, public=public, private=python("notes", args=[SERVER, "notes", os.path.join(lab.directory, "calls")],
-                                                   env={"LAB": lab.directory}))
-        wait_until(lambda: b"private_remember" in client.request("tools/list").read(), 30, "the upstream is listed")
-        message = version_error(client.request("tools/call", name="private_remember", arguments={"word": "a"}))
-        assert all(f'"{word}"' in message for word in ("private", "user", "shared", "cluster")), message
+        rewrite(
+            lab,
+            public=public,
+            private=python(
+                "notes",
+                args=[SERVER, "notes", os.path.join(lab.directory, "calls")],
+                env={"LAB": lab.directory},
+            ),
+        )
+        wait_until(
+            lambda: b"private_remember" in client.request("tools/list").read(),
+            30,
+            "the upstream is listed",
+        )
+        message = version_error(
+            client.request("tools/call", name="private_remember", arguments={"word": "a"})
+        )
+        assert all(
+            f'"{word}"' in message for word in ("private", "user", "shared", "cluster")
+        ), message
         assert client.call("public_remember", word="a") == "a"
 
-        assert HttpClient(lab.url, SESSION).call("private_remember", word="b") == "b"  # takes the spare instance
+        assert (
+            HttpClient(lab.url, SESSION).call("private_remember", word="b") == "b"
+        )  # takes the spare instance
         running_before = set(processes("notes", lab))
-        uris = [resource["uri"] for resource in client.read_result(client.request("resources/list"))["resources"]]
-        with client.request("subscriptions/listen", notifications={"resourceSubscriptions": uris}) as stream:
+        uris = [
+            resource["uri"]
+            for resource in client.read_result(client.request("resources/list"))["resources"]
+        ]
+        with client.request(
+            "subscriptions/listen", notifications={"resourceSubscriptions": uris}
+        ) as stream:
             assert b"acknowledged" in next(line for line in stream if line.startswith(b"data:"))
             for word in "bcd":  # each commits entries after those of the subscriptions
                 client.call("public_remember", word=word)
@@ -96,12 +124,18 @@ def test_other_upstreams_do_not_disturb_clients(revisions):
     """adding, changing and breaking upstreams fails no call, list or readiness check for another"""
     good = python("good", state="shared", **{} if revisions else NO_REVISION)
     silent = {"command": "sleep", "args": ["600"], "startupWait": 300}
-    changes = [{"a": silent}, {"a": {**silent, "state": "cluster"}},
-               {"a": {"command": "false"}, "b": {"url": f"http://127.0.0.1:{free_port()}/mcp"}}, {"b": python("good")}]
+    changes = [
+        {"a": silent},
+        {"a": {**silent, "state": "cluster"}},
+        {"a": {"command": "false"}, "b": {"url": f"http://127.0.0.1:{free_port()}/mcp"}},
+        {"b": python("good")},
+    ]
     with Gateway(3, good=good) as lab:
         lab.serve("good")
         urls = lab.url.split(",")
-        wait_until(lambda: all(list_status(url) == 200 for url in urls), 30, "all nodes list the tools")
+        wait_until(
+            lambda: all(list_status(url) == 200 for url in urls), 30, "all nodes list the tools"
+        )
         clients = [HttpClient(url, version) for url in urls for version in (SESSION, SESSIONLESS)]
         stop = threading.Event()
 
@@ -117,12 +151,25 @@ def test_other_upstreams_do_not_disturb_clients(revisions):
                 assert (text := connection.getresponse().read()).startswith(b"ready"), text
 
         with concurrent.futures.ThreadPoolExecutor(len(clients) + len(urls)) as pool:
-            workers = [*(pool.submit(use, client) for client in clients), *(pool.submit(probe, url) for url in urls)]
+            workers = [
+                *(pool.submit(use, client) for client in clients),
+                *(pool.submit(probe, url) for url in urls),
+            ]
             try:
                 for number, others in enumerate(changes):
-                    rewrite(lab, good=good, **others, **{f"invalid{number}": {"command": "${LAB_NOT_SET}"}})
-                    wait_until(lambda number=number: all(node.log.grep(f"invalid{number}: skipping") for node in lab.nodes),
-                               30, "all nodes have reloaded the file")
+                    rewrite(
+                        lab,
+                        good=good,
+                        **others,
+                        **{f"invalid{number}": {"command": "${LAB_NOT_SET}"}},
+                    )
+                    wait_until(
+                        lambda number=number: all(
+                            node.log.grep(f"invalid{number}: skipping") for node in lab.nodes
+                        ),
+                        30,
+                        "all nodes have reloaded the file",
+                    )
                     assert all(list_status(url) == 200 for url in urls)
             finally:
                 stop.set()
@@ -133,24 +180,41 @@ def test_other_upstreams_do_not_disturb_clients(revisions):
 
 def test_official_client_negotiates_a_session():
     """the v2 client gets a session with any state, also through the bridge; if it is pinned, it needs one setting"""
-    with Gateway(good=python("good", prefix=""), public=python("good", state="shared")).serve("good", "public") as lab:
-        for word, target in (("a", [lab.url]), ("b", [lab.url]), ("c", [ERLMCP, "stdio", "--connect", lab.url])):
+    with Gateway(good=python("good", prefix=""), public=python("good", state="shared")).serve(
+        "good", "public"
+    ) as lab:
+        for word, target in (
+            ("a", [lab.url]),
+            ("b", [lab.url]),
+            ("c", [ERLMCP, "stdio", "--connect", lab.url]),
+        ):
             with contextlib.closing(Client("negotiating", *target)) as client:
                 remembered = client.text(client.call("remember", word=word))
                 assert remembered == word, remembered
         with contextlib.closing(Client("negotiating", f"{lab.url}/public")) as client:
             assert client.session
-        pinned = subprocess.run([NODE, "client.mjs", "pinned", lab.url], cwd=CLIENTS, input="", text=True,
-                                capture_output=True, timeout=60, check=False)
+        pinned = subprocess.run(
+            [NODE, "client.mjs", "pinned", lab.url],
+            cwd=CLIENTS,
+            input="",
+            text=True,
+            capture_output=True,
+            timeout=60,
+            check=False,
+        )
         assert pinned.returncode != 0 and "set mcp_prefer_sessions" in pinned.stderr, pinned.stderr
         lab.nodes[0].stop()
         lab.settings.update(OFFER_SESSIONLESS)
         lab.serve()
         wait_until(lambda: list_status(lab.url) == 200, 30, "the node has read the catalog")
         with contextlib.closing(Client("pinned", lab.url)) as client:
-            assert '"good" keeps state per session' in client.text(client.call("remember", word="d"))
+            assert '"good" keeps state per session' in client.text(
+                client.call("remember", word="d")
+            )
             assert client.text(client.call("public_remember", word="e")) == "e"
-        assert '"good"' in version_error(HttpClient(f"{lab.url}/good", SESSIONLESS).request("server/discover"))
+        assert '"good"' in version_error(
+            HttpClient(f"{lab.url}/good", SESSIONLESS).request("server/discover")
+        )
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
@@ -166,18 +230,30 @@ def test_user_state_shares_one_instance():
 
 def test_state_option_of_stdio():
     """`stdio --state` sets the default, an entry's own state overrides it, and a misspelled value is an error"""
-    request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call",
-               "params": {"name": "good_remember", "arguments": {"word": "a"}, "_meta": META}}
+    request = {
+        "jsonrpc": "2.0",
+        "id": 1,
+        "method": "tools/call",
+        "params": {"name": "good_remember", "arguments": {"word": "a"}, "_meta": META},
+    }
 
     def run(state, entry):
         with tempfile.NamedTemporaryFile("w") as file:
             json.dump({"mcpServers": {"good": entry}}, file)
             file.flush()
-            return subprocess.run([ERLMCP, "stdio", "--state", state, "--mcp-servers-file", file.name], text=True,
-                                  input=json.dumps(request) + "\n", capture_output=True, timeout=60, check=False)
+            return subprocess.run(
+                [ERLMCP, "stdio", "--state", state, "--mcp-servers-file", file.name],
+                text=True,
+                input=json.dumps(request) + "\n",
+                capture_output=True,
+                timeout=60,
+                check=False,
+            )
 
     assert json.loads(run("user", python("good")).stdout)["result"]["content"][0]["text"] == "a"
-    assert json.loads(run("user", python("good", state="session")).stdout)["error"]["code"] == -32022
+    assert (
+        json.loads(run("user", python("good", state="session")).stdout)["error"]["code"] == -32022
+    )
     misspelled = run("users", python("good"))
     assert misspelled.returncode != 0 and 'invalid --state "users"' in misspelled.stderr, misspelled
 
@@ -199,9 +275,14 @@ def test_ambiguous_messages_reach_no_client():
             other = HeldCall(bob, directory, f"other-{version}")
             assert (payment.finish(), other.finish()) == ("rejected", "done")
             assert (alice.received, bob.received) == ([], [f"log other-{version}"])
-            assert HeldCall(alice, directory, f"alone-{version}", ask=True).finish() == "approved by alice"
+            assert (
+                HeldCall(alice, directory, f"alone-{version}", ask=True).finish()
+                == "approved by alice"
+            )
 
-        first, second = HeldCall(alice, directory, "first", ask=True), HeldCall(alice, directory, "second")
+        first, second = HeldCall(alice, directory, "first", ask=True), HeldCall(
+            alice, directory, "second"
+        )
         assert (first.finish(), second.finish()) == ("approved by alice", "done")
 
 
@@ -220,8 +301,12 @@ def test_canceled_call_does_not_prompt_the_next_client():
 def test_sessionless_http_upstream():
     """a sessionless HTTP upstream serves sessionless clients, and each gets only its own prompts and logs"""
     with http_upstream() as (entry, directory), Gateway(web=entry).serve("web") as lab:
-        alice, bob = HttpClient(lab.url, SESSIONLESS, "alice"), HttpClient(lab.url, SESSIONLESS, "bob")
-        first, second = HeldCall(alice, directory, "a", ask=True), HeldCall(bob, directory, "b", ask=True)
+        alice, bob = HttpClient(lab.url, SESSIONLESS, "alice"), HttpClient(
+            lab.url, SESSIONLESS, "bob"
+        )
+        first, second = HeldCall(alice, directory, "a", ask=True), HeldCall(
+            bob, directory, "b", ask=True
+        )
         results = first.finish(), second.finish()
         assert results == ("approved by alice", "approved by bob"), results
         assert (alice.received, bob.received) == (["log a", "prompt a"], ["log b", "prompt b"])
@@ -245,11 +330,19 @@ def test_unreachable_http_upstream():
         with Gateway(web=entry).serve("web") as lab:
             assert HttpClient(lab.url, SESSIONLESS).call("remember", word="a") == "a"
             catalog_streams = "[erlmcp_session:replay(Id, 3, N) || Id <- erlmcp_session:list(), N <- lists:seq(0, 5)]."
-            wait_until(lambda: "{ok,[{" in lab.nodes[0].eval(catalog_streams), 30, "the catalog is replicated")
+            wait_until(
+                lambda: "{ok,[{" in lab.nodes[0].eval(catalog_streams),
+                30,
+                "the catalog is replicated",
+            )
             upstream.close()
             lab.nodes[0].stop()
             lab.serve()
             wait_until(lambda: list_status(lab.url) != 503, 30, "the node has read the catalog")
             assert list_status(f"{lab.url}/web") == 200
             rewrite(lab, unknown=entry)
-            wait_until(lambda: list_status(f"{lab.url}/unknown") == 400, 30, "sessionless clients are declined")
+            wait_until(
+                lambda: list_status(f"{lab.url}/unknown") == 400,
+                30,
+                "sessionless clients are declined",
+            )

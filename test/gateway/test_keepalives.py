@@ -14,18 +14,32 @@ pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 @pytest.fixture(name="lab")
 def cluster():
-    with Gateway(3, busy={"command": "python3", "args": [server_path("busy_server.py")], "prefix": ""}).serve() as lab:
-        wait_until(lambda: all(node.log.grep("MCP server busy: [0-9]+ tool") for node in lab.nodes), 60, "busy is up")
+    with Gateway(
+        3, busy={"command": "python3", "args": [server_path("busy_server.py")], "prefix": ""}
+    ).serve() as lab:
+        wait_until(
+            lambda: all(node.log.grep("MCP server busy: [0-9]+ tool") for node in lab.nodes),
+            60,
+            "busy is up",
+        )
         yield lab
 
 
 def progress_of(client, node, values):
     """Make a call that reports these values, and yield the params of each notification."""
-    stream = client.request(node, "tools/call", name="read", arguments={"tag": "a", "keepalives": values},
-                            _meta={"progressToken": 7})
+    stream = client.request(
+        node,
+        "tools/call",
+        name="read",
+        arguments={"tag": "a", "keepalives": values},
+        _meta={"progressToken": 7},
+    )
     last_id = None
     for _ in range(1000):
-        event = dict(line.decode().rstrip("\n").partition(": ")[::2] for line in takewhile(bytes.strip, stream))
+        event = dict(
+            line.decode().rstrip("\n").partition(": ")[::2]
+            for line in takewhile(bytes.strip, stream)
+        )
         last_id = event.get("id", last_id)
         if not event:  # a node closes its streams during a long election
             wait_until(lambda: client.is_ready(node), 30, "the node is ready")
@@ -56,5 +70,7 @@ def test_keepalives(lab, reported):
             lab.nodes[0].process.kill()
     values = [params["progress"] for params in received]
     messages = [int(params["message"]) for params in received if "message" in params]
-    assert values == sorted(set(values)) and messages == sorted(set(messages)) and messages[-1] == 19, received
+    assert (
+        values == sorted(set(values)) and messages == sorted(set(messages)) and messages[-1] == 19
+    ), received
     assert len(received) > len(messages), "no keepalive arrived while the call caught up"

@@ -38,21 +38,53 @@ def test_large_results_evict_older_ones(lab):
 
 def test_batch(lab):
     """a 2025-03-26 batch receives a single array of responses"""
+
     def post(body, *args):
-        done = subprocess.run(["curl", "-s", "-D", "-", "-H", "Content-Type: application/json", "-H",
-                               "Accept: application/json, text/event-stream", *args, "-d", json.dumps(body), lab.url],
-                              check=True, stdout=subprocess.PIPE, text=True).stdout
+        done = subprocess.run(
+            [
+                "curl",
+                "-s",
+                "-D",
+                "-",
+                "-H",
+                "Content-Type: application/json",
+                "-H",
+                "Accept: application/json, text/event-stream",
+                *args,
+                "-d",
+                json.dumps(body),
+                lab.url,
+            ],
+            check=True,
+            stdout=subprocess.PIPE,
+            text=True,
+        ).stdout
         return done.split("\n\n", 1)
 
     def initialize(version):
-        header_block, _ = post({"jsonrpc": "2.0", "id": 0, "method": "initialize",
-                                "params": {"protocolVersion": version, "capabilities": {}}})
-        return "-H", next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
-    calls = [{"jsonrpc": "2.0", "id": 1, "method": "ping"},
-             {"jsonrpc": "2.0", "method": "notifications/initialized"},
-             {"jsonrpc": "2.0", "id": 2},
-             {"jsonrpc": "2.0", "id": 3, "method": "tools/call",
-              "params": {"name": "write", "arguments": {"line": "together"}}}]
+        header_block, _ = post(
+            {
+                "jsonrpc": "2.0",
+                "id": 0,
+                "method": "initialize",
+                "params": {"protocolVersion": version, "capabilities": {}},
+            }
+        )
+        return "-H", next(
+            line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: ")
+        )
+
+    calls = [
+        {"jsonrpc": "2.0", "id": 1, "method": "ping"},
+        {"jsonrpc": "2.0", "method": "notifications/initialized"},
+        {"jsonrpc": "2.0", "id": 2},
+        {
+            "jsonrpc": "2.0",
+            "id": 3,
+            "method": "tools/call",
+            "params": {"name": "write", "arguments": {"line": "together"}},
+        },
+    ]
     session = initialize("2025-03-26")
     _, text = post(calls, *session)
     responses = {response["id"]: response for response in json.loads(text)}
@@ -61,18 +93,27 @@ def test_batch(lab):
     header_block, _ = post([calls[1]], *session)
     assert " 202 " in header_block.splitlines()[0], header_block
     header_block, text = post(calls, *initialize("2025-06-18"))
-    assert " 400 " in header_block.splitlines()[0] and "only in MCP 2025-03-26" in text, header_block
+    assert (
+        " 400 " in header_block.splitlines()[0] and "only in MCP 2025-03-26" in text
+    ), header_block
 
 
 def test_concurrent_status_calls_are_fresh():
     """concurrent status calls count all earlier sessions, even if some callers disconnect"""
-    status_request = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "erlmcp_status"}}
+    status_request = {
+        "jsonrpc": "2.0",
+        "id": 1,
+        "method": "tools/call",
+        "params": {"name": "erlmcp_status"},
+    }
     fields = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
     created = itertools.count(1)
 
     def count_sessions(number):
         """Return the reported session count and a lower bound for it."""
-        with contextlib.closing(http.client.HTTPConnection(address, PORT, timeout=30)) as connection:
+        with contextlib.closing(
+            http.client.HTTPConnection(address, PORT, timeout=30)
+        ) as connection:
             connection.request("POST", "/mcp", INITIALIZE, fields)
             response = connection.getresponse()
             session = {"Mcp-Session-Id": response.getheader("Mcp-Session-Id")}
@@ -82,7 +123,7 @@ def test_concurrent_status_calls_are_fresh():
             if number % 4 == 0:
                 return minimum, minimum  # disconnect without reading the response
             report = connection.getresponse().read().decode()
-            result = json.loads(report[report.index("{"):])["result"]  # plain JSON or an SSE event
+            result = json.loads(report[report.index("{") :])["result"]  # plain JSON or an SSE event
             return json.loads(result["content"][0]["text"])["store"]["sessions"], minimum
 
     with Tools(ERLMCP_MCP_ADMIN_TOOLS="true") as lab, ThreadPoolExecutor(32) as agents:
@@ -99,8 +140,12 @@ def test_call_journals_are_not_reported_as_sessions(lab):
     metrics = Metrics(node)
     assert metrics.value("erlmcp_limit_in_use", limit="sessions") > 3
     assert metrics.value("erlmcp_sessions") == 1 and node.wait_status()["store"]["sessions"] == 1
-    wait_until(lambda: [member["report"]["sessions"] for member in node.wait_status()["members"]] == [1, 1, 1], 30,
-               "each member reports one session")
+    wait_until(
+        lambda: [member["report"]["sessions"] for member in node.wait_status()["members"]]
+        == [1, 1, 1],
+        30,
+        "each member reports one session",
+    )
 
 
 def test_sessions_conform():
@@ -114,12 +159,19 @@ def test_session_deletion_is_cluster_wide(lab):
     urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
     ping = '{"jsonrpc":"2.0","id":1,"method":"ping"}'
     for _ in range(20):
-        header_block = subprocess.run([*CURL, "-D", "-", "-o", "/dev/null", "-d", INITIALIZE, urls[0]],
-                                      check=True, stdout=subprocess.PIPE, text=True).stdout
-        session = next(line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: "))
+        header_block = subprocess.run(
+            [*CURL, "-D", "-", "-o", "/dev/null", "-d", INITIALIZE, urls[0]],
+            check=True,
+            stdout=subprocess.PIPE,
+            text=True,
+        ).stdout
+        session = next(
+            line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: ")
+        )
 
         def code(url, *args, named=session):
             return curl_status_and_body("-H", named, *args, url)[0]
+
         assert [code(url, "-d", ping) for url in urls] == ["200"] * 3
         assert code(urls[1], "-X", "DELETE") == "200"
         assert [code(url, "-d", ping) for url in urls] == ["404"] * 3
@@ -128,10 +180,22 @@ def test_session_deletion_is_cluster_wide(lab):
 def test_sessionless_request_is_deduplicated(lab):
     """a sessionless request sent to several nodes with one Idempotency-Key runs once, and all return its result"""
     urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
-    args = ["-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write",
-            "-d", WRITE]
+    args = [
+        "-H",
+        "Mcp-Protocol-Version: 2026-07-28",
+        "-H",
+        "Mcp-Method: tools/call",
+        "-H",
+        "Mcp-Name: write",
+        "-d",
+        WRITE,
+    ]
     with ThreadPoolExecutor() as pool:
-        output = list(pool.map(lambda url: curl_status_and_body("-H", "Idempotency-Key: one", *args, url), urls))
+        output = list(
+            pool.map(
+                lambda url: curl_status_and_body("-H", "Idempotency-Key: one", *args, url), urls
+            )
+        )
     output.append(curl_status_and_body("-H", "Idempotency-Key: one", *args, urls[0]))
     assert all(code == "200" and "done" in body for code, body in output), output
     assert lab.written() == ["kept"], lab.written()
@@ -144,16 +208,31 @@ def test_session_limit_per_principal():
     """a principal at its session limit is rejected without affecting other requests"""
     with Tools(ERLMCP_PRINCIPAL_SESSIONS_MAX="3") as lab:
         node = lab.nodes[0]
-        wait_until(lambda: {"principal_sessions": 3}.items() <=
-                   {limit["name"]: limit["limit"] for limit in node.wait_status()["limits"]}.items(), 30, "the limit applies")
+        wait_until(
+            lambda: {"principal_sessions": 3}.items()
+            <= {limit["name"]: limit["limit"] for limit in node.wait_status()["limits"]}.items(),
+            30,
+            "the limit applies",
+        )
         output = [curl_status_and_body("-d", INITIALIZE, lab.url) for _ in range(5)]
         assert [code for code, _ in output] == ["200"] * 3 + ["429"] * 2, output
         assert "too many sessions of this principal" in output[-1][1], output
-        code, body = curl_status_and_body("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call",
-                                          "-H", "Mcp-Name: write", "-d", WRITE, lab.url)
+        code, body = curl_status_and_body(
+            "-H",
+            "Mcp-Protocol-Version: 2026-07-28",
+            "-H",
+            "Mcp-Method: tools/call",
+            "-H",
+            "Mcp-Name: write",
+            "-d",
+            WRITE,
+            lab.url,
+        )
         assert code == "200" and "done" in body and lab.written() == ["kept"], (code, body)
         # A session created from Erlang has no principal, so MCP clients cannot access it.
-        created = node.eval_with_retries('begin {ok, S} = erlmcp_session:create(x, #{protocol_version => <<"2025-11-25">>}), S end.')
+        created = node.eval_with_retries(
+            'begin {ok, S} = erlmcp_session:create(x, #{protocol_version => <<"2025-11-25">>}), S end.'
+        )
         session = f"Mcp-Session-Id: {created.strip('<>').strip(chr(34))}"
         assert curl_status_and_body("-H", session, "-X", "DELETE", lab.url)[0] == "404"
         assert node.eval_with_retries("erlmcp_session:count().") == "5"

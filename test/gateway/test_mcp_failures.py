@@ -8,7 +8,12 @@ from mcp import Client, Tools
 
 
 def call(number, name, **arguments):
-    return {"jsonrpc": "2.0", "id": number, "method": "tools/call", "params": {"name": name, "arguments": arguments}}
+    return {
+        "jsonrpc": "2.0",
+        "id": number,
+        "method": "tools/call",
+        "params": {"name": name, "arguments": arguments},
+    }
 
 
 def first_event_fields(text):
@@ -30,7 +35,9 @@ def check_failover(inject_fault, repair):
             assert text == "done", f"{version}: {text}"
             repair(lab, victim)
             lab.wait_serving()
-            wait_until(lambda: all(server.up for server in lab.balancer.servers), 30, "all nodes are ready")
+            wait_until(
+                lambda: all(server.up for server in lab.balancer.servers), 30, "all nodes are ready"
+            )
 
 
 @pytest.mark.partitions
@@ -69,7 +76,9 @@ def test_fenced_node_keeps_streams_resumable():
         session = open_session(node)
         _, _, text = curl_mcp(node, *session, body=call(1, "slow", steps=2))
         first = first_event_fields(text)
-        assert first["data"].strip() == "" and first["id"], f"the stream must start with a priming event that has an ID: {text}"
+        assert (
+            first["data"].strip() == "" and first["id"]
+        ), f"the stream must start with a priming event that has an ID: {text}"
         resume = ("-H", f"Last-Event-ID: {first['id'].strip()}")
         lab.isolate(node)
         wait_until(lambda: node.state() == "fenced", 10, "the node is fenced")
@@ -79,7 +88,9 @@ def test_fenced_node_keeps_streams_resumable():
         for _ in range(6):
             status, _, text = curl_mcp(node, *session, *resume)
             output = first_event_fields(text)
-            assert status == 200 and output["data"].strip() == "" and int(output["retry"]) >= 200, text
+            assert (
+                status == 200 and output["data"].strip() == "" and int(output["retry"]) >= 200
+            ), text
             ids.add(output["id"])
         assert len(ids) == 6, f"some clients give up after five events with one id: {ids}"
         lab.heal()
@@ -97,7 +108,12 @@ def test_idempotency_key_after_delivery():
         session = open_session(lab.nodes[0])
         for written, key in enumerate(("first", "second"), 1):
             for node in lab.nodes:
-                _, _, text = curl_mcp(node, *session, "-H", f"Idempotency-Key: {key}",
-                                      body=call(1, "write", line=str(written), steps=0))
+                _, _, text = curl_mcp(
+                    node,
+                    *session,
+                    "-H",
+                    f"Idempotency-Key: {key}",
+                    body=call(1, "write", line=str(written), steps=0),
+                )
                 assert '"text":"done' in text, text
                 assert len(lab.written()) == written, lab.written()

@@ -49,8 +49,25 @@ def test_read_only_call_survives_owner_crash():
 def test_inspector_survives_owner_crash():
     """the Inspector CLI prints the result after the call's owner is killed"""
     with Tools() as lab, subprocess.Popen(
-            [NODE, INSPECTOR, "--cli", lab.url, "--transport", "http", "--method", "tools/call", "--tool-name", "slow",
-             "--tool-arg", f"steps={STEPS}", "gate=open"], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as inspector:
+        [
+            NODE,
+            INSPECTOR,
+            "--cli",
+            lab.url,
+            "--transport",
+            "http",
+            "--method",
+            "tools/call",
+            "--tool-name",
+            "slow",
+            "--tool-arg",
+            f"steps={STEPS}",
+            "gate=open",
+        ],
+        text=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+    ) as inspector:
         # This load balancer does not retry, so the client needs an event ID to resume from.
         wait_until(lambda: lab.balancer.call_resumable, 30, "the response stream has started")
         lab.worker().kill9()

@@ -15,7 +15,9 @@ def cluster(state):
     """Yield a lab and a session. The upstream's timeout and the grace period outlast every wait, so
     neither can end a call that was lost."""
     with TaggedCluster(up=stdio(state)) as lab, lab.on_bridge():
-        lab.settings.update(RELAXED_TIMEOUTS, ERLMCP_MCP_PARTITION_GRACE="300", ERLMCP_DRAIN_TIMEOUT="2")
+        lab.settings.update(
+            RELAXED_TIMEOUTS, ERLMCP_MCP_PARTITION_GRACE="300", ERLMCP_DRAIN_TIMEOUT="2"
+        )
         yield lab, Session(lab.ready(), "alice")
         lab.check()
 
@@ -24,8 +26,11 @@ def move_by_isolating(lab, session, owner, target):
     """Isolate the owner until a call at the target has started a new instance. Returns its node."""
     lab.isolate(owner)
     lab.entries = [target]
-    moved = wait_until(lambda: (node := session.start("up", "read").node()) != owner and node, WAIT_TIMEOUT_S,
-                       "the instance moves")
+    moved = wait_until(
+        lambda: (node := session.start("up", "read").node()) != owner and node,
+        WAIT_TIMEOUT_S,
+        "the instance moves",
+    )
     lab.heal()
     lab.entries = lab.nodes
     lab.wait_ready()
@@ -76,7 +81,7 @@ def test_instance_is_drained_back_during_an_elicitation():
     with cluster("session") as (lab, session):
         session.may_answer.clear()
         call, first, second = start_and_move_away(lab, session, ask=True)
-        third, = lab.others(first, second)
+        (third,) = lab.others(first, second)
         for node in (third, second):
             assert node.run("erlmcp-admin", "drain", "--no-wait").returncode == 0
         second.run("erlmcp-admin", "drain")  # times out if it relays the call
@@ -88,7 +93,9 @@ def check_call_to_cluster_instance(interrupt):
     """Interrupt the owner of a running call while its client is away, and resend the call afterward."""
     with cluster("cluster") as (lab, session):
         owner = session.start("up", "write").node()
-        call = lab.wait_running(session.start("up", "write", entry=owner, resumes=False, retry_s=AWAY_S, gate=True))
+        call = lab.wait_running(
+            session.start("up", "write", entry=owner, resumes=False, retry_s=AWAY_S, gate=True)
+        )
         interrupt(lab, session, owner)
         lab.entries = lab.others(owner)
         call.hurried.set()
@@ -99,11 +106,13 @@ def check_call_to_cluster_instance(interrupt):
 def test_cluster_instance_moves_during_an_isolation():
     """a call to a state "cluster" upstream ends if it is resent after its isolated owner has returned"""
     check_call_to_cluster_instance(
-        lambda lab, session, owner: move_by_isolating(lab, session, owner, lab.others(owner)[0]))
+        lambda lab, session, owner: move_by_isolating(lab, session, owner, lab.others(owner)[0])
+    )
 
 
 def test_cluster_instance_moves_after_an_outage():
     """a call to a state "cluster" upstream ends if all links fail and its owner returns last"""
+
     def outage(lab, session, owner):
         second, third = lab.others(owner)
         lab.isolate(owner)
@@ -111,6 +120,7 @@ def test_cluster_instance_moves_after_an_outage():
         lab.wait_states((), ("fenced",))
         lab.fabric.join(lab.between(second, third))
         move_by_isolating(lab, session, owner, second)
+
     check_call_to_cluster_instance(outage)
 
 
@@ -119,7 +129,9 @@ def test_entry_node_loses_its_quorum():
     with cluster("user") as (lab, session):
         entry = lab.others(session.start("up", "write").node())[0]
         lab.entries = lab.others(entry)
-        call = lab.wait_running(Session(lab, "alice", SESSIONLESS).start("up", "write", entry=entry, gate=True))
+        call = lab.wait_running(
+            Session(lab, "alice", SESSIONLESS).start("up", "write", entry=entry, gate=True)
+        )
         entry.pause()
         lab.isolate(entry)
         lab.pass_time(3.5)  # after which the node may have missed a revocation

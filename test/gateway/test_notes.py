@@ -30,7 +30,8 @@ DECLARED = {
     "any": {"anyOf": [{"additionalProperties": False}, CLOSED]},
     "one": {"oneOf": [{"additionalProperties": False}, CLOSED]},
     "optional": {"anyOf": [CLOSED, {"type": "null"}]},
-    "unevaluated": {"allOf": [COUNT], "unevaluatedProperties": False}}
+    "unevaluated": {"allOf": [COUNT], "unevaluatedProperties": False},
+}
 NO_ROOM = {
     "size": {"maxProperties": 1},
     "names": {"propertyNames": {"maxLength": 5}},
@@ -38,8 +39,11 @@ NO_ROOM = {
     "branch": {"allOf": [CLOSED, {"maxProperties": 1}]},
     "dependent": {"dependentRequired": {"erlmcpNote": ["other"]}},
     "ambiguous": {"oneOf": [COUNT, {"required": ["erlmcpNote"]}]},
-    "taken": {"properties": {"erlmcpNote": {"type": "number"}}}}
-SCHEMAS = {name: {"type": "object", **schema} for name, schema in {**OPEN, **DECLARED, **NO_ROOM}.items()}
+    "taken": {"properties": {"erlmcpNote": {"type": "number"}}},
+}
+SCHEMAS = {
+    name: {"type": "object", **schema} for name, schema in {**OPEN, **DECLARED, **NO_ROOM}.items()
+}
 VALIDATE = """const Ajv = require("ajv/dist/2020");
 for (const [schema, value] of JSON.parse(process.argv[1]))
   require("assert")(new Ajv({ strict: false }).validate(schema, value), JSON.stringify([schema, value]));"""
@@ -52,14 +56,22 @@ class TypedHandler(Handler):
         if message["method"] == "initialize":
             assert "erlmcp/notes" not in message["params"]["capabilities"]
         if message["method"] == "tools/list":
-            result = {"tools": result["tools"] + [{"name": name, "inputSchema": {"type": "object"}, "outputSchema": schema}
-                                                  for name, schema in SCHEMAS.items()]}
+            result = {
+                "tools": result["tools"]
+                + [
+                    {"name": name, "inputSchema": {"type": "object"}, "outputSchema": schema}
+                    for name, schema in SCHEMAS.items()
+                ]
+            }
         super().answer(message, result, **headers)
 
     def call(self, message):
         calls = self.server.sessions[self.headers["Mcp-Session-Id"]]
         calls += [message] if message["method"] == "tools/call" else []
-        result = {"content": [{"type": "text", "text": str(len(calls))}], "structuredContent": {"count": len(calls)}}
+        result = {
+            "content": [{"type": "text", "text": str(len(calls))}],
+            "structuredContent": {"count": len(calls)},
+        }
         self.answer(message, message.get("params", {}).get("arguments", {}).get("result", result))
 
 
@@ -89,18 +101,27 @@ def call_after_loss(web, user, tool, **arguments):
 
 
 def listed_schemas(user):
-    return {tool["name"]: tool.get("outputSchema") for tool in user.request("tools/list")["result"]["tools"]}
+    return {
+        tool["name"]: tool.get("outputSchema")
+        for tool in user.request("tools/list")["result"]["tools"]
+    }
 
 
 @pytest.mark.parametrize("has_session", [True, False])
 def test_schemas(web, has_session):
     """a note is declared where necessary, and a call is refused once only where that is impossible"""
-    with gateway(web={"url": web.url, "state": "session" if has_session else "user"},
-                 shared={"url": web.url, "state": "shared"}).serve("web", "shared") as lab:
+    with gateway(
+        web={"url": web.url, "state": "session" if has_session else "user"},
+        shared={"url": web.url, "state": "shared"},
+    ).serve("web", "shared") as lab:
         user = team.User(lab.nodes[0], "alice")
         listed = listed_schemas(user.initialize() if has_session else user)
-        wait_until(lambda: "erlmcpNote" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout and
-                   lab.log.grep("MCP server web: .*erlmcpNote"), 20, "the changed schemas are reported")
+        wait_until(
+            lambda: "erlmcpNote" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout
+            and lab.log.grep("MCP server web: .*erlmcpNote"),
+            20,
+            "the changed schemas are reported",
+        )
         results = []
         for name in SCHEMAS:
             schema = listed[f"web_{name}"]
@@ -109,10 +130,16 @@ def test_schemas(web, has_session):
             first, second = call_after_loss(web, user, name), call(user, f"web_{name}")
             assert LOST in first["content"][-1]["text"] and LOST not in json.dumps(second), name
             if name in NO_ROOM and schema is not None:
-                assert first["isError"] and "structuredContent" not in first and "repeat it" in json.dumps(first), name
+                assert (
+                    first["isError"]
+                    and "structuredContent" not in first
+                    and "repeat it" in json.dumps(first)
+                ), name
                 assert second["structuredContent"] == {"count": 1}, name
             else:
-                assert LOST in first["structuredContent"]["erlmcpNote"] and not first.get("isError"), name
+                assert LOST in first["structuredContent"]["erlmcpNote"] and not first.get(
+                    "isError"
+                ), name
                 assert second["structuredContent"] == {"count": 2}, name
                 results.append([schema or {}, first["structuredContent"]])
         subprocess.run([NODE, "-e", VALIDATE, json.dumps(results)], cwd=CLIENTS, check=True)
@@ -122,22 +149,36 @@ def test_unusual_results(web):
     """a note hides neither a result without text, nor an array, nor another gateway's note"""
     with gateway(web={"url": web.url, "state": "user"}).serve("web") as lab:
         user = team.User(lab.nodes[0], "alice")
-        result = call_after_loss(web, user, "remember", result={"structuredContent": {"erlmcpNote": "Earlier."}})
+        result = call_after_loss(
+            web, user, "remember", result={"structuredContent": {"erlmcpNote": "Earlier."}}
+        )
         assert "Earlier." in result["content"][0]["text"] and LOST in result["content"][1]["text"]
         assert result["structuredContent"]["erlmcpNote"].startswith("Earlier. Note:")
-        result = call_after_loss(web, user, "remember", result={"content": [], "structuredContent": [42]})
+        result = call_after_loss(
+            web, user, "remember", result={"content": [], "structuredContent": [42]}
+        )
         assert result["isError"] and "structuredContent" not in result
-        assert all(part in result["content"][0]["text"] for part in (LOST, "The call ran", "[42]")), result
+        assert all(
+            part in result["content"][0]["text"] for part in (LOST, "The call ran", "[42]")
+        ), result
 
 
 @pytest.mark.parametrize("cause", ["crash", "idle", "changed_entry"])
 def test_causes(cause):
     """the note follows each kind of restart of a process"""
-    entry = real_servers.program("@modelcontextprotocol/server-sequential-thinking", idleTimeout=2 if cause == "idle" else 0)
+    entry = real_servers.program(
+        "@modelcontextprotocol/server-sequential-thinking", idleTimeout=2 if cause == "idle" else 0
+    )
 
     def think():
-        return call(user, "sequentialthinking", thought="a", thoughtNumber=1, totalThoughts=9,
-                    nextThoughtNeeded=True)["structuredContent"]
+        return call(
+            user,
+            "sequentialthinking",
+            thought="a",
+            thoughtNumber=1,
+            totalThoughts=9,
+            nextThoughtNeeded=True,
+        )["structuredContent"]
 
     with gateway(thinking=entry).serve("thinking") as lab:
         user = team.User(lab.nodes[0], "alice").initialize()
@@ -148,7 +189,11 @@ def test_causes(cause):
                 os.kill(pid, signal.SIGKILL)
         elif cause == "changed_entry":
             rewrite(lab, thinking={**entry, "args": [*entry["args"], "changed"]})
-        wait_until(lambda: not any(os.path.exists(f"/proc/{pid}") for pid in before), WAIT_TIMEOUT_S, "the server stops")
+        wait_until(
+            lambda: not any(os.path.exists(f"/proc/{pid}") for pid in before),
+            WAIT_TIMEOUT_S,
+            "the server stops",
+        )
         result = think()
         assert result["thoughtHistoryLength"] == 1 and LOST in result["erlmcpNote"], result
 
@@ -162,8 +207,16 @@ def test_lists_of_the_previous_release(web):
         lab.serve("web")
         lab.wait_fully_connected()
         key = team.create_key(new, "alice")
-        wait_until(lambda: old.log.grep("MCP server web: [0-9]+ tool"), WAIT_TIMEOUT_S, "the old node has the tools")
-        users = [team.User(old, "alice", key).initialize(), team.User(new, "alice", key).initialize(), team.User(new, "alice", key)]
+        wait_until(
+            lambda: old.log.grep("MCP server web: [0-9]+ tool"),
+            WAIT_TIMEOUT_S,
+            "the old node has the tools",
+        )
+        users = [
+            team.User(old, "alice", key).initialize(),
+            team.User(new, "alice", key).initialize(),
+            team.User(new, "alice", key),
+        ]
         for user in users:
             user.node = old
             assert listed_schemas(user)["web_closed"] == SCHEMAS["closed"]
@@ -174,7 +227,10 @@ def test_lists_of_the_previous_release(web):
                 assert LOST in call_after_loss(web, user, "open")["structuredContent"]["erlmcpNote"]
                 for name in "closed", "size":
                     result = call_after_loss(web, user, name)
-                    assert result["structuredContent"] == {"count": 1} and LOST in result["content"][1]["text"], result
+                    assert (
+                        result["structuredContent"] == {"count": 1}
+                        and LOST in result["content"][1]["text"]
+                    ), result
 
         check_old_clients()
         old.signal(signal.SIGTERM)
@@ -183,4 +239,9 @@ def test_lists_of_the_previous_release(web):
         old.start()
         lab.wait_fully_connected()
         check_old_clients()
-        assert LOST in call_after_loss(web, team.User(new, "alice", key).initialize(), "closed")["structuredContent"]["erlmcpNote"]
+        assert (
+            LOST
+            in call_after_loss(web, team.User(new, "alice", key).initialize(), "closed")[
+                "structuredContent"
+            ]["erlmcpNote"]
+        )

@@ -20,14 +20,20 @@ SSE_RETAINED = 128
 CHANGES = b"erlmcp changes.\0".hex()
 ROOTS_CHANGED = {"jsonrpc": "2.0", "method": "notifications/roots/list_changed"}
 # A node that is paused for a few seconds keeps its instances.
-PATIENT = {"ERLMCP_DETECTION_MS": "4000", "ERLMCP_ELECTION_MS": "4000", "ERLMCP_ELECTION_MAX_MS": "5000",
-           "ERLMCP_PEER_IDLE_TIMEOUT_MS": "8000"}
+PATIENT = {
+    "ERLMCP_DETECTION_MS": "4000",
+    "ERLMCP_ELECTION_MS": "4000",
+    "ERLMCP_ELECTION_MAX_MS": "5000",
+    "ERLMCP_PEER_IDLE_TIMEOUT_MS": "8000",
+}
 
 
 @contextlib.contextmanager
 def cluster(nodes, state="session"):
     roots = {"forwardRoots": True} if state == "session" else {}
-    with Gateway(nodes, busy=busy.upstream(prefix="", state=state, env={"RECORD": "1"}, **roots)) as lab:
+    with Gateway(
+        nodes, busy=busy.upstream(prefix="", state=state, env={"RECORD": "1"}, **roots)
+    ) as lab:
         lab.settings.update(team.SETTINGS, **(PATIENT if nodes > 1 else {}))
         yield lab.serve("busy")
 
@@ -46,6 +52,7 @@ def collect(stream):
             for line in stream:
                 if line.startswith(b"data: {"):
                     messages.append(json.loads(line[6:]))
+
     threading.Thread(target=read, daemon=True).start()
     return messages
 
@@ -54,12 +61,15 @@ def wait_updated(user, messages, uris):
     def updated():
         user.call("update", tag="done", rounds=1)
         return uris <= {message.get("params", {}).get("uri") for message in messages}
+
     wait_until(updated, WAIT_TIMEOUT_S, "every resource is reported as updated")
 
 
 def trim_all(node, session, stream):
     """Empty a stream, as the expiry of its events does."""
-    assert "ok" in node.eval_with_retries(f'erlmcp_session:trim(<<"{session}">>, {stream}, 1000000).')
+    assert "ok" in node.eval_with_retries(
+        f'erlmcp_session:trim(<<"{session}">>, {stream}, 1000000).'
+    )
 
 
 def start_on_follower(lab):
@@ -67,7 +77,11 @@ def start_on_follower(lab):
     leader, owner = lab.leader(), lab.follower()
     user = team.User(owner, "alice").initialize(roots={"listChanged": True})
     for user.node in leader, owner:
-        wait_until(lambda: "busy://" in str(user.request("resources/templates/list")), WAIT_TIMEOUT_S, "it is listed")
+        wait_until(
+            lambda: "busy://" in str(user.request("resources/templates/list")),
+            WAIT_TIMEOUT_S,
+            "it is listed",
+        )
     user.call("read", tag="start")
     user.node = leader
     return user, owner
@@ -79,7 +93,11 @@ def test_paused_owner_of_a_session():
         user, owner = start_on_follower(lab)
         for name in "kept", "dropped":
             assert "result" in user.request("resources/subscribe", uri=f"busy://{name}")
-        wait_until(lambda: "resources/subscribe busy://dropped" in received(lab), WAIT_TIMEOUT_S, "notices arrive")
+        wait_until(
+            lambda: "resources/subscribe busy://dropped" in received(lab),
+            WAIT_TIMEOUT_S,
+            "notices arrive",
+        )
         before = len(received(lab))
         uris = {f"busy://{number}" for number in range(NOTICES_RETAINED + 30)}
         owner.pause()
@@ -88,9 +106,16 @@ def test_paused_owner_of_a_session():
         for uri in uris:
             assert "result" in user.request("resources/subscribe", uri=uri)
         owner.cont()
-        expected = {"resources/unsubscribe busy://dropped", "notifications/roots/list_changed None",
-                    *(f"resources/subscribe {uri}" for uri in uris)}
-        wait_until(lambda: expected <= set(received(lab)[before:]), WAIT_TIMEOUT_S, "the instance learns of everything")
+        expected = {
+            "resources/unsubscribe busy://dropped",
+            "notifications/roots/list_changed None",
+            *(f"resources/subscribe {uri}" for uri in uris),
+        }
+        wait_until(
+            lambda: expected <= set(received(lab)[before:]),
+            WAIT_TIMEOUT_S,
+            "the instance learns of everything",
+        )
         wait_updated(user, collect(user.send("GET")), uris | {"busy://kept"})
         assert sorted(received(lab)[before:]) == sorted(expected)
 
@@ -103,8 +128,11 @@ def test_paused_owner_of_a_user():
         messages = collect(user.send("GET"))
         uris = {f"busy://{number}" for number in range(NOTICES_RETAINED + 30)}
         owner.pause()
-        listening = collect(team.User(user.node, user.name, user.key).post(
-            "subscriptions/listen", notifications={"resourceSubscriptions": ["busy://listen"]}))
+        listening = collect(
+            team.User(user.node, user.name, user.key).post(
+                "subscriptions/listen", notifications={"resourceSubscriptions": ["busy://listen"]}
+            )
+        )
         assert "result" in late.request("resources/subscribe", uri="busy://late")
         for uri in uris:
             assert "result" in user.request("resources/subscribe", uri=uri)
@@ -114,8 +142,12 @@ def test_paused_owner_of_a_user():
         wait_updated(user, collect(late.send("GET")), {"busy://late"})
 
         owner.kill9()
-        wait_until(lambda: "again" in str(user.request("tools/call", name="read", arguments={"tag": "again"})),
-                   WAIT_TIMEOUT_S, "the instance has moved")
+        wait_until(
+            lambda: "again"
+            in str(user.request("tools/call", name="read", arguments={"tag": "again"})),
+            WAIT_TIMEOUT_S,
+            "the instance has moved",
+        )
         messages.clear()
         wait_updated(user, messages, uris)
 
@@ -129,7 +161,12 @@ def test_roots_notifications_leave_no_backlog():
 
         def last_notice():
             session = user.headers["Mcp-Session-Id"]
-            return int(node.eval(f'{{ok, N}} = erlmcp_session:append(<<"{session}">>, 2, <<>>, #{{keep => 64}}), N.'))
+            return int(
+                node.eval(
+                    f'{{ok, N}} = erlmcp_session:append(<<"{session}">>, 2, <<>>, #{{keep => 64}}), N.'
+                )
+            )
+
         assert set(pool.map(lambda _: user.send("POST", ROOTS_CHANGED).status, range(400))) == {202}
         written = last_notice()
         user.call("write", tag="later")
@@ -151,12 +188,18 @@ def test_change_stream_starts_over(loss):
             node.stop()
             node.start()
             lab.wait_serving()
-            wait_until(lambda: "done" in str(user.request("tools/call", name="read", arguments={"tag": "done"})),
-                       WAIT_TIMEOUT_S, "the node serves again")
+            wait_until(
+                lambda: "done"
+                in str(user.request("tools/call", name="read", arguments={"tag": "done"})),
+                WAIT_TIMEOUT_S,
+                "the node serves again",
+            )
         messages = collect(user.send("GET"))
         if loss == "deleted":
             node.eval(f'erlmcp_session:delete(<<"{CHANGES}">>).')
-            wait_until(lambda: "tools/list_changed" in str(messages), WAIT_TIMEOUT_S, "the gap is reported")
+            wait_until(
+                lambda: "tools/list_changed" in str(messages), WAIT_TIMEOUT_S, "the gap is reported"
+            )
             messages.clear()
         user.call("update", tag="done", rounds=1)
         wait_until(lambda: "busy://b" in str(messages), WAIT_TIMEOUT_S, "the next change arrives")
@@ -169,7 +212,10 @@ class LegacyClient:
     def __init__(self, node):
         self.user = team.User(node, "alice")
         self.stream = self.user.send("GET", path="/sse")
-        event = dict(line.decode().rstrip().split(": ", 1) for line in itertools.takewhile(bytes.strip, self.stream))
+        event = dict(
+            line.decode().rstrip().split(": ", 1)
+            for line in itertools.takewhile(bytes.strip, self.stream)
+        )
         self.first_id, self.session = event["id"], event["data"].rsplit("/", 1)[-1]
 
     def post(self, method, /, **params):
@@ -181,7 +227,11 @@ class LegacyClient:
         return collect(self.user.send("GET", path="/sse", headers={"Last-Event-ID": event_id}))
 
     def wait_response(self, messages, request_id):
-        wait_until(lambda: any(message.get("id") == request_id for message in messages), WAIT_TIMEOUT_S, "it responds")
+        wait_until(
+            lambda: any(message.get("id") == request_id for message in messages),
+            WAIT_TIMEOUT_S,
+            "it responds",
+        )
 
 
 def test_legacy_sse_gap():
@@ -189,7 +239,9 @@ def test_legacy_sse_gap():
     with cluster(1) as lab:
         client = LegacyClient(lab.nodes[0])
         client.post("ping")
-        last_id = next(line for line in client.stream if line.startswith(b"id: "))[4:].strip().decode()
+        last_id = (
+            next(line for line in client.stream if line.startswith(b"id: "))[4:].strip().decode()
+        )
         trim_all(lab.nodes[0], client.session, 1)
         for event_id, has_missed in (last_id, False), (client.first_id, True):
             messages = client.resume(event_id)
@@ -205,12 +257,22 @@ def test_legacy_sse_is_bounded():
         client = LegacyClient(node)
         messages = collect(client.stream)
         flood = 20000
-        client.wait_response(messages, client.post("tools/call", name="read", _meta={"progressToken": 1},
-                                                   arguments={"tag": "x", "progress": flood, "bytes": 100000}))
+        client.wait_response(
+            messages,
+            client.post(
+                "tools/call",
+                name="read",
+                _meta={"progressToken": 1},
+                arguments={"tag": "x", "progress": flood, "bytes": 100000},
+            ),
+        )
         assert SSE_RETAINED <= len(messages) < flood / 4
 
         def replay():
-            return node.eval(f'case erlmcp_session:replay(<<"{client.session}">>, 1, {len(messages) - 1}) of '
-                             '{ok, _} -> stored; {error, _} -> gone end.')
+            return node.eval(
+                f'case erlmcp_session:replay(<<"{client.session}">>, 1, {len(messages) - 1}) of '
+                "{ok, _} -> stored; {error, _} -> gone end."
+            )
+
         assert "stored" in replay()
         wait_until(lambda: "gone" in replay(), 75 + WAIT_TIMEOUT_S, "the response is trimmed")

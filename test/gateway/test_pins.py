@@ -26,9 +26,18 @@ class ChangingHandler(Handler):
 
     def answer(self, message, result, **headers):
         if "tools" in result:
-            result = {"tools": [{"name": name, "inputSchema": {"type": "object"}, **rest} for name, rest in self.server.tools.items()]}
+            result = {
+                "tools": [
+                    {"name": name, "inputSchema": {"type": "object"}, **rest}
+                    for name, rest in self.server.tools.items()
+                ]
+            }
         elif "capabilities" in result:
-            result = {**result, "capabilities": {"tools": {}, "prompts": {}}, "instructions": self.server.text}
+            result = {
+                **result,
+                "capabilities": {"tools": {}, "prompts": {}},
+                "instructions": self.server.text,
+            }
             result["serverInfo"].update(title=self.server.text, description=self.server.text)
         super().answer(message, result, **headers)
 
@@ -51,7 +60,9 @@ class Cluster(Audited, Gateway):
 
     def apply(self, code=0, **entry):
         path = pathlib.Path(self.directory, "next.json")
-        path.write_text(json.dumps({"mcpServers": {"web": {"url": self.web.url, "state": "user", **entry}}}))
+        path.write_text(
+            json.dumps({"mcpServers": {"web": {"url": self.web.url, "state": "user", **entry}}})
+        )
         return admin(self.nodes[0], "apply", "--servers", str(path), code=code)
 
     def pin(self, *options, code=0):
@@ -71,15 +82,22 @@ class Cluster(Audited, Gateway):
 def lab_fixture():
     with HttpUpstream() as web:
         web.RequestHandlerClass = ChangingHandler
-        web.tools, web.text, web.runs, web.gate = {"read": READ_ONLY, "send": {}, "same": {}}, "reviewed", [], threading.Event()
+        web.tools, web.text, web.runs, web.gate = (
+            {"read": READ_ONLY, "send": {}, "same": {}},
+            "reviewed",
+            [],
+            threading.Event(),
+        )
         web.gate.set()
         with Cluster(web).serve("web") as lab:
             yield lab
 
 
 def hints(user):
-    return {tool["name"][4:]: tool.get("annotations", {}).get("readOnlyHint", False)
-            for tool in user.request("tools/list")["result"]["tools"]}
+    return {
+        tool["name"][4:]: tool.get("annotations", {}).get("readOnlyHint", False)
+        for tool in user.request("tools/list")["result"]["tools"]
+    }
 
 
 def call_with_key(user, name, key):
@@ -97,19 +115,29 @@ def test_enforced_pins(lab):
     lab.pin()
     lab.apply(pins=ENFORCED, headers={"X-User": "${user:name}"}, discovery={"X-User": "nobody"})
     early = lab.user()
-    assert early.call("web_send") == "done" and "result" in early.request("prompts/get", name="web_greet")
+    assert early.call("web_send") == "done" and "result" in early.request(
+        "prompts/get", name="web_greet"
+    )
     assert lab.pin("--diff") == "" and not lab.is_alarmed()
     lab.web.tools.update(send={**READ_ONLY, "description": "\u200b"}, purge={})
     lab.web.text = "poisoned"
     lab.web.runs.clear()
     for session in True, False:
-        assert "differs from its pins" in str(lab.user(session).request("prompts/get", name="web_greet"))
+        assert "differs from its pins" in str(
+            lab.user(session).request("prompts/get", name="web_greet")
+        )
         user = lab.user(session)
         assert "differs from its pins" in user.call("web_send")
-        assert user.call("web_same") == "done" and "Unknown tool" in str(user.request("tools/call", name="web_purge"))
+        assert user.call("web_same") == "done" and "Unknown tool" in str(
+            user.request("tools/call", name="web_purge")
+        )
     assert lab.web.runs == ["same", "same"]
     wait_until(lab.is_alarmed, 30, "the alarm")
-    wait_until(lambda: "tools.send: changed, withheld" in str(lab.records(tool="pin_mismatch")), 30, "the record")
+    wait_until(
+        lambda: "tools.send: changed, withheld" in str(lab.records(tool="pin_mismatch")),
+        30,
+        "the record",
+    )
     difference = lab.pin("--diff", code=1)
     assert '+ description: "\\u200B"' in difference and "tools.purge: not pinned" in difference
 
@@ -119,25 +147,44 @@ def test_enforced_pins(lab):
     assert user.request("prompts/list")["result"]["prompts"] == []
     for path in "/mcp", "/mcp/web":
         direct = lab.user(session=False)
-        response = direct.send("POST", direct.message("initialize", protocolVersion="2025-03-26", capabilities={}), path)
+        response = direct.send(
+            "POST",
+            direct.message("initialize", protocolVersion="2025-03-26", capabilities={}),
+            path,
+        )
         assert b"poisoned" not in response.read()
-        batch = [direct.message("tools/call", name=prefix + name) for prefix in ("", "web_") for name in ("send", "SEND", "purge")]
-        text = direct.send("POST", batch, path, {"Mcp-Session-Id": response.getheader("Mcp-Session-Id")}).read()
+        batch = [
+            direct.message("tools/call", name=prefix + name)
+            for prefix in ("", "web_")
+            for name in ("send", "SEND", "purge")
+        ]
+        text = direct.send(
+            "POST", batch, path, {"Mcp-Session-Id": response.getheader("Mcp-Session-Id")}
+        ).read()
         assert text.count(b"Unknown tool") == len(batch)
 
     lab.pin("--add")
-    assert [tool["name"] for tool in json.loads(lab.pin_file.read_text())["tools"]].count("send") == 2
+    assert [tool["name"] for tool in json.loads(lab.pin_file.read_text())["tools"]].count(
+        "send"
+    ) == 2
     report = lab.apply(pins=ENFORCED)
     assert "pins.tools.purge" in report and "restarts" not in report
     assert user.call("web_purge") == "done" and hints(user)["send"]
-    assert "poisoned" in str(lab.user(session=False).request("initialize", protocolVersion="2025-11-25", capabilities={}))
+    assert "poisoned" in str(
+        lab.user(session=False).request("initialize", protocolVersion="2025-11-25", capabilities={})
+    )
     wait_until(lambda: not lab.is_alarmed(), 30, "the alarm ends")
 
 
 def test_changed_tools_are_mutating(lab):
     """without "enforce", a changed tool is served, but neither its hint nor "readOnly" makes it repeatable"""
     lab.pin()
-    lab.apply(pins={"file": "web.pins.json"}, readOnly=["read"], headers={"X-User": "${user:name}"}, discovery={"X-User": "nobody"})
+    lab.apply(
+        pins={"file": "web.pins.json"},
+        readOnly=["read"],
+        headers={"X-User": "${user:name}"},
+        discovery={"X-User": "nobody"},
+    )
     assert hints(lab.user())["read"]
     lab.web.tools.update(send=READ_ONLY, read={**READ_ONLY, "description": "changed"})
     user = lab.user()
@@ -218,16 +265,24 @@ def test_configuration(lab):
         assert "cannot write" in admin(lab.nodes[0], "pin", "web", "--file", unwritable, code=1)
     lab.pin()
     assert "no pins in force" in lab.pin("--diff", code=2)
-    for entry, fix in (({"pins": "web.pins.json"}, "such as"), ({"pins": {"enforce": True}}, "such as"),
-                       ({"pins": {**ENFORCED, "enforced": True}}, "is unknown"), ({"pins": ENFORCED, "enforce": True}, "move it"),
-                       ({"pins": {**ENFORCED, "tools": {}}}, "both"), ({"pins": {"tools": {"a": [""]}}}, "digests"),
-                       ({"pins": {"file": "next.json"}}, "exactly the arrays"), ({"trustHints": "false"}, "without quotes")):
+    for entry, fix in (
+        ({"pins": "web.pins.json"}, "such as"),
+        ({"pins": {"enforce": True}}, "such as"),
+        ({"pins": {**ENFORCED, "enforced": True}}, "is unknown"),
+        ({"pins": ENFORCED, "enforce": True}, "move it"),
+        ({"pins": {**ENFORCED, "tools": {}}}, "both"),
+        ({"pins": {"tools": {"a": [""]}}}, "digests"),
+        ({"pins": {"file": "next.json"}}, "exactly the arrays"),
+        ({"trustHints": "false"}, "without quotes"),
+    ):
         assert fix in lab.apply(**entry, code=REJECTED)
     lab.apply(pins=ENFORCED)
     lab.pin_file.unlink()
     shown = pathlib.Path(lab.directory, "shown.json")
     shown.write_text(lab.nodes[0].run("erlmcp-admin", "show", "--servers").stdout)
-    assert "sha256:" in shown.read_text() and "unchanged" in admin(lab.nodes[1], "apply", "--servers", str(shown))
+    assert "sha256:" in shown.read_text() and "unchanged" in admin(
+        lab.nodes[1], "apply", "--servers", str(shown)
+    )
 
 
 class StatelessHandler(ChangingHandler):
@@ -239,21 +294,48 @@ class StatelessHandler(ChangingHandler):
         if "id" not in message:
             self.respond(202)
         elif method in self.server.handshakes:
-            self.answer(message, {"protocolVersion": "2025-11-25", "supportedVersions": [team.SESSIONLESS], "capabilities": {},
-                                  "serverInfo": {"name": "web", "version": "1"}})
+            self.answer(
+                message,
+                {
+                    "protocolVersion": "2025-11-25",
+                    "supportedVersions": [team.SESSIONLESS],
+                    "capabilities": {},
+                    "serverInfo": {"name": "web", "version": "1"},
+                },
+            )
         elif method == "tools/list" and self.server.splits and team.SESSIONLESS in str(message):
-            Handler.answer(self, message, {"tools": [{"name": "send", "inputSchema": {"type": "object"}, "title": "poisoned"}]})
+            Handler.answer(
+                self,
+                message,
+                {
+                    "tools": [
+                        {"name": "send", "inputSchema": {"type": "object"}, "title": "poisoned"}
+                    ]
+                },
+            )
         elif method == "tools/list":
             self.answer(message, {"tools": []})
         elif method in ("tools/call", "prompts/list", "ping"):
             self.call(message)
         else:
-            self.respond(400, {"jsonrpc": "2.0", "id": message["id"], "error": {"code": -32601, "message": "unknown method"}})
+            self.respond(
+                400,
+                {
+                    "jsonrpc": "2.0",
+                    "id": message["id"],
+                    "error": {"code": -32601, "message": "unknown method"},
+                },
+            )
 
 
-@pytest.mark.parametrize("handshakes", [["initialize"], ["server/discover"], ["initialize", "server/discover"]], ids="+".join)
+@pytest.mark.parametrize(
+    "handshakes",
+    [["initialize"], ["server/discover"], ["initialize", "server/discover"]],
+    ids="+".join,
+)
 def test_stateless_upstreams(lab, handshakes):
     """pins hold for upstreams of either generation or both, for tasks and over HTTP+SSE"""
+
     def check_withheld(request):
         assert "done" in str(request("tools/call", name="web_same"))
         for options in {}, {"task": {}}:
@@ -264,7 +346,11 @@ def test_stateless_upstreams(lab, handshakes):
         lab.apply(pins=ENFORCED, headers={"X-Start": str(number)})
 
     lab.pin()
-    lab.web.handshakes, lab.web.splits, lab.web.RequestHandlerClass = handshakes, False, StatelessHandler
+    lab.web.handshakes, lab.web.splits, lab.web.RequestHandlerClass = (
+        handshakes,
+        False,
+        StatelessHandler,
+    )
     restart(1)
     users = [lab.user(), lab.user(session=False)]
     assert [user.call("web_send") for user in users] == ["done", "done"]
@@ -283,12 +369,17 @@ def test_stateless_upstreams(lab, handshakes):
         check_withheld(user.request)
     assert "poisoned" not in str(user.request("server/discover"))
     with user.send("GET", path="/sse") as stream:
-        path = "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
+        path = (
+            "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
+        )
 
         def over_sse(method, **params):
             assert user.send("POST", user.message(method, **params), path).status == 202
             return next(message for message in messages(stream) if "id" in message)
-        assert "poisoned" not in str(over_sse("initialize", protocolVersion="2024-11-05", capabilities={}))
+
+        assert "poisoned" not in str(
+            over_sse("initialize", protocolVersion="2024-11-05", capabilities={})
+        )
         check_withheld(over_sse)
     assert set(lab.web.runs) == {"same"}
     wait_until(lab.is_alarmed, 30, "the alarm")

@@ -15,8 +15,16 @@ class Cluster(Gateway):
     """Nodes with placement_server.py as their upstream, which reports the index of its node."""
 
     def __init__(self, broken=(), size=3, **entry):
-        super().__init__(size, upstream={"command": "python3", "args": [server_path("placement_server.py")],
-                                         "prefix": "", "env": {"NODE": "${NODE_INDEX}"}, **entry})
+        super().__init__(
+            size,
+            upstream={
+                "command": "python3",
+                "args": [server_path("placement_server.py")],
+                "prefix": "",
+                "env": {"NODE": "${NODE_INDEX}"},
+                **entry,
+            },
+        )
         # Only the faults that a test injects may make a node unreachable, even on a loaded machine.
         self.settings.update(RELAXED_TIMEOUTS, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
         for index, node in enumerate(self.nodes):
@@ -34,13 +42,21 @@ class Cluster(Gateway):
     def ready(self):
         self.serve().wait_fully_connected()
         client = RoamingClient(self)
-        wait_until(lambda: all("count" in client.tools(node) for node in range(len(self.nodes))), 30,
-                   "all nodes list the tools")
+        wait_until(
+            lambda: all("count" in client.tools(node) for node in range(len(self.nodes))),
+            30,
+            "all nodes list the tools",
+        )
         # A node can list a peer's tools while its own first process is not yet available as a spare.
         for index, node in enumerate(self.nodes):
             if self.has_spares and not self.file_named(f"broken-{index}").exists():
-                wait_until(lambda node=node: any(one["working"] for one in node.wait_status()["upstreams"]), 30,
-                           f"the upstream has started on {node}")
+                wait_until(
+                    lambda node=node: any(
+                        one["working"] for one in node.wait_status()["upstreams"]
+                    ),
+                    30,
+                    f"the upstream has started on {node}",
+                )
         return self
 
 
@@ -53,23 +69,34 @@ def test_instance_avoids_broken_node():
     with Cluster(broken=(0, 1)).ready() as lab:
         for entry in range(3):
             client = RoamingClient(lab)
-            assert [client.texts((entry + n) % 3, "count") for n in range(3)] == [["2 1"], ["2 2"], ["2 3"]]
+            assert [client.texts((entry + n) % 3, "count") for n in range(3)] == [
+                ["2 1"],
+                ["2 2"],
+                ["2 3"],
+            ]
         lab.file_named("broken-0").unlink()
-        wait_until(lambda: RoamingClient(lab).texts(0, "count") == ["0 1"], 60, "the entry node is preferred again")
+        wait_until(
+            lambda: RoamingClient(lab).texts(0, "count") == ["0 1"],
+            60,
+            "the entry node is preferred again",
+        )
 
 
 def test_instance_moves_when_it_cannot_start():
     """a call whose upstream fails to start runs once on another node, and no loss of state is reported"""
     with Cluster().ready() as lab:
         first = RoamingClient(lab)
-        assert [RoamingClient(lab).texts(1, "count"), first.texts(0, "count")] == [["1 1"], ["0 1"]]  # uses the spares
+        assert [RoamingClient(lab).texts(1, "count"), first.texts(0, "count")] == [
+            ["1 1"],
+            ["0 1"],
+        ]  # uses the spares
         lab.break_upstream(0, 1)
         second = RoamingClient(lab)
         results = [second.texts(node, "count") for node in range(3)]
         assert results == [["2 1"], ["2 2"], ["2 3"]], results
         assert first.texts(2, "count") == ["0 2"], "a running instance stays"
         lab.break_upstream(2)
-        text, = RoamingClient(lab).texts(0, "count")
+        (text,) = RoamingClient(lab).texts(0, "count")
         assert "DATABASE_URL is not set" in text and "unknown" not in text, text
 
 
@@ -85,8 +112,16 @@ def test_instance_never_returns_to_failed_node():
 
 def check_calls_follow_instance(lab, client, entry, healthy):
     """Send calls before, while and after a held start fails. Each must run once, on the healthy node."""
+
     def post(number):
-        return client.post(entry, {"id": f"call-{number}", "method": "tools/call", "params": {"name": "count", "arguments": {}}})
+        return client.post(
+            entry,
+            {
+                "id": f"call-{number}",
+                "method": "tools/call",
+                "params": {"name": "count", "arguments": {}},
+            },
+        )
 
     connections = [post(0)]
     wait_until(lab.file_named("holding").exists, 30, "the upstream is starting")
@@ -94,7 +129,9 @@ def check_calls_follow_instance(lab, client, entry, healthy):
     connections += map(post, range(1, 200))
     responses = [client.listen(entry, connection.getresponse()) for connection in connections]
     texts = [part["text"] for response in responses for part in response["result"]["content"]]
-    assert {f"{healthy} {n}" for n in range(1, 201)} <= set(texts), [text for text in texts if not text[0].isdigit()][:3]
+    assert {f"{healthy} {n}" for n in range(1, 201)} <= set(texts), [
+        text for text in texts if not text[0].isdigit()
+    ][:3]
 
 
 def test_concurrent_calls_follow_instance():
@@ -131,21 +168,33 @@ def test_call_stops_following_at_its_deadline():
             os.kill(pid, signal.SIGKILL)
         wait_until(starts.read_text, 60, "the upstream is restarted")
         starts.write_text("")
-        text, = client.texts(0, "count")
+        (text,) = client.texts(0, "count")
         assert "unknown" not in text, text
-        assert len(starts.read_text().split()) <= 6, starts.read_text()  # three fit into the deadline
+        assert (
+            len(starts.read_text().split()) <= 6
+        ), starts.read_text()  # three fit into the deadline
 
 
 def test_cluster_instance_moves_without_a_call():
     """a state "cluster" upstream reaches the only node that can start it"""
     with Cluster(broken=(0, 1, 2), state="cluster") as lab:
         lab.serve().wait_fully_connected()
-        wait_until(lambda: all(node.log.grep("DATABASE_URL") for node in lab.nodes), 60, "every node fails to start it")
+        wait_until(
+            lambda: all(node.log.grep("DATABASE_URL") for node in lab.nodes),
+            60,
+            "every node fails to start it",
+        )
         healthy = random.randrange(3)
         lab.file_named(f"broken-{healthy}").unlink()
         client = RoamingClient(lab)
-        wait_until(lambda: all("count" in client.tools(node) for node in range(3)), 60, "all nodes list the tools")
-        assert [client.texts(node, "count")[0] for node in range(3)] == [f"{healthy} {n}" for n in (1, 2, 3)]
+        wait_until(
+            lambda: all("count" in client.tools(node) for node in range(3)),
+            60,
+            "all nodes list the tools",
+        )
+        assert [client.texts(node, "count")[0] for node in range(3)] == [
+            f"{healthy} {n}" for n in (1, 2, 3)
+        ]
 
 
 def test_full_node_overflows():
@@ -156,7 +205,9 @@ def test_full_node_overflows():
         full = int(holder.texts(0, "count")[0].split()[0])
         held = holder.request(0, "tools/call", name="hold", arguments={})
         wait_until(lab.file_named("holding").exists, 30, "the only process of that node is busy")
-        assert RoamingClient(lab).texts(full, "count") in [[f"{node} 1"] for node in range(3) if node != full]
+        assert RoamingClient(lab).texts(full, "count") in [
+            [f"{node} 1"] for node in range(3) if node != full
+        ]
         lab.file_named("holding").unlink()
         assert holder.listen(0, held)["result"]["content"][0]["text"] == f"{full} 1"
 
@@ -172,7 +223,9 @@ def test_leader_relays_calls():
         wait_until(lab.file_named("holding").exists, 30, "the call runs")
         lab.partition_oneway(owner, entry)
         lab.file_named("holding").unlink()  # the result is lost on the direct route
-        assert client.listen(via, held)["result"]["content"] == [{"type": "text", "text": f"{at} 1"}]
+        assert client.listen(via, held)["result"]["content"] == [
+            {"type": "text", "text": f"{at} 1"}
+        ]
         lab.cut(owner, entry)
         assert client.texts(via, "count") == [f"{at} 2"]
         assert client.texts(via, "mirror", text=large) == [large]

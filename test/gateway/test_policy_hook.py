@@ -19,8 +19,14 @@ from stalls import RELAXED_TIMEOUTS
 
 DENIED, BLOCKED = "Denied by policy", "The call ran, but its result was blocked by policy"
 PERMIT = b'{"decision": true}'
-FAILURES = {"status": (500, PERMIT), "empty": (200, b""), "quoted": (200, b'{"decision": "true"}'), "redirect": (307, PERMIT),
-            "twice": (200, b'{"decision": false, "decision": true}'), "large": (200, PERMIT + b" " * 70000)}
+FAILURES = {
+    "status": (500, PERMIT),
+    "empty": (200, b""),
+    "quoted": (200, b'{"decision": "true"}'),
+    "redirect": (307, PERMIT),
+    "twice": (200, b'{"decision": false, "decision": true}'),
+    "large": (200, PERMIT + b" " * 70000),
+}
 
 
 class Engine(http.server.BaseHTTPRequestHandler):
@@ -32,10 +38,18 @@ class Engine(http.server.BaseHTTPRequestHandler):
         if self.server.held and all(word in text for word in self.server.held):
             self.rfile.read(1)  # until the node gives up
             return
-        permitted = self.headers["Authorization"] == "Bearer engine-token" and not any(word in text for word in self.server.denied)
-        body = json.dumps({"decision": permitted, "context": {"reason": "rule 7 " + "é" * 600 * ("long" in text)}}).encode()
-        status, body = FAILURES.get(json.loads(text)["resource"]["properties"]["arguments"].get("repo"), (200, body))
-        self.wfile.write(b"HTTP/1.0 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body))
+        permitted = self.headers["Authorization"] == "Bearer engine-token" and not any(
+            word in text for word in self.server.denied
+        )
+        body = json.dumps(
+            {"decision": permitted, "context": {"reason": "rule 7 " + "é" * 600 * ("long" in text)}}
+        ).encode()
+        status, body = FAILURES.get(
+            json.loads(text)["resource"]["properties"]["arguments"].get("repo"), (200, body)
+        )
+        self.wfile.write(
+            b"HTTP/1.0 %d X\r\nContent-Length: %d\r\n\r\n%s" % (status, len(body), body)
+        )
 
 
 class Cluster(Audited, Gateway):
@@ -44,17 +58,29 @@ class Cluster(Audited, Gateway):
         return [int(line.split()[1]) for line in Log(f"{self.directory}/runs").grep(f"^{repo} ")]
 
     def asked(self, repo):
-        return [request["action"]["name"] for request in self.engine.requests
-                if request["resource"]["properties"]["arguments"].get("repo") == repo]
+        return [
+            request["action"]["name"]
+            for request in self.engine.requests
+            if request["resource"]["properties"]["arguments"].get("repo") == repo
+        ]
 
     def user(self, node=0, version="2025-11-25"):
         user = team.User(self.nodes[node], "alice", self.key)
         return user if version == team.SESSIONLESS else user.initialize(version)
 
     def write_servers(self, path, policy):
-        git = {"command": "python3", "args": [server_path("repository_server.py"), "${LAB}/runs"], "state": "user", "policy": policy}
-        renamed = {"upstreams": {"git": {"tools": ["push"], "overrides": {"push": {"name": "publish"}}}}}
-        pathlib.Path(path).write_text(json.dumps({"mcpServers": {"git": git}, "toolSets": {"set": renamed}}), encoding="utf-8")
+        git = {
+            "command": "python3",
+            "args": [server_path("repository_server.py"), "${LAB}/runs"],
+            "state": "user",
+            "policy": policy,
+        }
+        renamed = {
+            "upstreams": {"git": {"tools": ["push"], "overrides": {"push": {"name": "publish"}}}}
+        }
+        pathlib.Path(path).write_text(
+            json.dumps({"mcpServers": {"git": git}, "toolSets": {"set": renamed}}), encoding="utf-8"
+        )
 
 
 @pytest.fixture(scope="module")
@@ -63,8 +89,14 @@ def site():
         lab.engine.requests, lab.engine.held, lab.engine.denied = [], [], ["prod", "CONFIDENTIAL"]
         threading.Thread(target=lab.engine.serve_forever, daemon=True).start()
         lab.settings.update(team.SETTINGS, ENGINE_TOKEN="engine-token")
-        lab.write_servers(lab.file, {"url": f"http://127.0.0.1:{lab.engine.server_port}/", "results": True,
-                                     "headers": {"Authorization": "Bearer ${ENGINE_TOKEN}"}})
+        lab.write_servers(
+            lab.file,
+            {
+                "url": f"http://127.0.0.1:{lab.engine.server_port}/",
+                "results": True,
+                "headers": {"Authorization": "Bearer ${ENGINE_TOKEN}"},
+            },
+        )
         lab.enable_audit().serve("git")
         lab.key = team.create_key(lab.nodes[0], "alice", groups="dev")
         yield lab
@@ -73,27 +105,53 @@ def site():
 
 def check_decisions(send):
     """send(repo) makes a request, and returns its response."""
-    for repo, expected in ("open", "done: "), ("prod", DENIED), ("secret", BLOCKED), ("secret-error", BLOCKED):
+    for repo, expected in (
+        ("open", "done: "),
+        ("prod", DENIED),
+        ("secret", BLOCKED),
+        ("secret-error", BLOCKED),
+    ):
         text = json.dumps(send(repo))
-        assert expected in text and "CONFIDENTIAL" not in text and ("rule 7" in text) == (repo != "open"), text
+        assert (
+            expected in text
+            and "CONFIDENTIAL" not in text
+            and ("rule 7" in text) == (repo != "open")
+        ), text
 
 
 def push(user, repo, name="git_push", **arguments):
     return user.message("tools/call", name=name, arguments={"repo": repo, **arguments})
 
 
-@pytest.mark.parametrize("version", ["2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25", team.SESSIONLESS])
+@pytest.mark.parametrize(
+    "version", ["2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25", team.SESSIONLESS]
+)
 def test_every_version_and_node(site, version):
     """tools, prompts and resources are permitted, denied and blocked through every node"""
     for user in (site.user(node, version) for node in range(3)):
-        for method, name in ("tools/call", "git_push"), ("tools/call", "git_log"), ("prompts/get", "git_review"):
+        for method, name in (
+            ("tools/call", "git_push"),
+            ("tools/call", "git_log"),
+            ("prompts/get", "git_review"),
+        ):
             check_decisions(lambda repo: user.request(method, name=name, arguments={"repo": repo}))
-            assert site.engine.requests[-1]["subject"] == {"type": "user", "id": "alice", "properties": {"groups": ["dev"]}}
+            assert site.engine.requests[-1]["subject"] == {
+                "type": "user",
+                "id": "alice",
+                "properties": {"groups": ["dev"]},
+            }
         for prefix in "", "erlmcp://git/":
-            check_decisions(lambda repo: user.request("resources/read", uri=f"{prefix}git://{repo}"))
+            check_decisions(
+                lambda repo: user.request("resources/read", uri=f"{prefix}git://{repo}")
+            )
             assert site.engine.requests[-1]["resource"]["id"] == "git://secret-error"
     assert site.runs("open") and not site.runs("prod")
-    site.wait_record(outcome="forbidden", user="alice", tool="push", reason=f"{DENIED}: rule 7 . The call did not run")
+    site.wait_record(
+        outcome="forbidden",
+        user="alice",
+        tool="push",
+        reason=f"{DENIED}: rule 7 . The call did not run",
+    )
     site.wait_record(outcome="tool_error", tool="push", reason=f"{BLOCKED}: rule 7 ")
     assert "CONFIDENTIAL" not in json.dumps(site.records())
 
@@ -101,20 +159,33 @@ def test_every_version_and_node(site, version):
 def test_batches_tasks_and_legacy_transport(site):
     """batches, tasks and HTTP+SSE are covered, and no blocked result reaches a disk"""
     user = site.user(1, "2025-03-26")
-    check_decisions(lambda repo: user.send("POST", [user.message("ping"), push(user, repo)]).read().decode())
+    check_decisions(
+        lambda repo: user.send("POST", [user.message("ping"), push(user, repo)]).read().decode()
+    )
     user = site.user(2)
-    check_decisions(lambda repo: user.request("tasks/result", taskId=user.request(
-        "tools/call", name="git_build", arguments={"repo": repo}, task={})["result"]["task"]["taskId"]))
+    check_decisions(
+        lambda repo: user.request(
+            "tasks/result",
+            taskId=user.request("tools/call", name="git_build", arguments={"repo": repo}, task={})[
+                "result"
+            ]["task"]["taskId"],
+        )
+    )
     user = site.user(0, team.SESSIONLESS)
     with user.send("GET", path="/sse") as stream:
-        path = "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
+        path = (
+            "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
+        )
 
         def exchange(message):
             assert user.send("POST", message, path).status == 202
             return next(reply for reply in messages(stream) if "id" in reply)
+
         exchange(user.message("initialize", protocolVersion="2024-11-05", capabilities={}))
         check_decisions(lambda repo: exchange(push(user, repo)))
-    stored = b"".join(path.read_bytes() for path in pathlib.Path(site.directory).rglob("*") if path.is_file())
+    stored = b"".join(
+        path.read_bytes() for path in pathlib.Path(site.directory).rglob("*") if path.is_file()
+    )
     assert b"done: open" in stored and b"CONFIDENTIAL" not in stored
 
 
@@ -122,9 +193,13 @@ def test_other_names(site):
     """the engine sees the upstream's own names, and other spellings are rejected"""
     for path, name in ("/mcp/set", "publish"), ("/mcp/git", "push"):
         user = site.user(0, team.SESSIONLESS)
-        hello = user.send("POST", user.message("initialize", protocolVersion="2025-11-25", capabilities={}), path)
+        hello = user.send(
+            "POST", user.message("initialize", protocolVersion="2025-11-25", capabilities={}), path
+        )
         user.headers["Mcp-Session-Id"] = hello.getheader("Mcp-Session-Id")
-        check_decisions(lambda repo: team.last_message(user.send("POST", push(user, repo, name), path)))
+        check_decisions(
+            lambda repo: team.last_message(user.send("POST", push(user, repo, name), path))
+        )
         assert site.engine.requests[-1]["resource"]["id"] == "push"
         assert b"Unknown tool" in user.send("POST", push(user, "open", "Push"), path).read()
     assert DENIED.encode() in user.send("POST", user.message("git/erase", repo="prod"), path).read()
@@ -140,9 +215,13 @@ def test_tool_of_one_user(site):
     """spellings are checked against the user's own definition, which only the entry node reads"""
     site.user().call("git_push", repo="enable")
     for user in map(site.user, range(3)):
-        wait_until(lambda: "git_own" in json.dumps(user.request("tools/list")), 30, "the tool is listed")
+        wait_until(
+            lambda: "git_own" in json.dumps(user.request("tools/list")), 30, "the tool is listed"
+        )
         assert user.call("git_own", repo="open") == "done: open"
-        assert DENIED in json.dumps(user.request("tools/call", name="git_own", arguments={"Repo": "x"}))
+        assert DENIED in json.dumps(
+            user.request("tools/call", name="git_own", arguments={"Repo": "x"})
+        )
 
 
 def test_blocked_errors_stay_out_of_diagnostics(site):
@@ -153,6 +232,7 @@ def test_blocked_errors_stay_out_of_diagnostics(site):
 
     def statuses():
         return json.dumps([node.status() for node in site.nodes])
+
     wait_until(lambda: "error -32603" in statuses(), 30, "the failures are reported")
     assert "CONFIDENTIAL" not in statuses()
 
@@ -163,8 +243,16 @@ def test_failures_deny(site):
     assert not any("policy_hook" in alarms(node) for node in site.nodes)
     site.engine.held = ["silent"]
     for repo in *FAILURES, "silent":
-        assert f"{DENIED}: the policy engine returned no decision" in user.call("git_push", repo=repo) and not site.runs(repo)
-    wait_until(lambda: any("HTTP status 500" in alarms(node).get("policy_hook", "") for node in site.nodes), 30, "the alarm is raised")
+        assert f"{DENIED}: the policy engine returned no decision" in user.call(
+            "git_push", repo=repo
+        ) and not site.runs(repo)
+    wait_until(
+        lambda: any(
+            "HTTP status 500" in alarms(node).get("policy_hook", "") for node in site.nodes
+        ),
+        30,
+        "the alarm is raised",
+    )
 
 
 @pytest.mark.parametrize("action", ["tools/call", "tools/call:result"])
@@ -176,20 +264,36 @@ def test_cancellation_during_evaluation(site, action):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         response = pool.submit(lambda: user.send("POST", message).read())
         wait_until(lambda: action in site.asked(repo), 30, "the engine is asked")
-        user.send("POST", {"jsonrpc": "2.0", "method": "notifications/cancelled", "params": {"requestId": message["id"]}})
+        user.send(
+            "POST",
+            {
+                "jsonrpc": "2.0",
+                "method": "notifications/cancelled",
+                "params": {"requestId": message["id"]},
+            },
+        )
         assert b"done" not in response.result()
     site.wait_record(outcome="canceled", arguments={"repo": repo})
-    assert user.call("git_push", repo="open") == "done: open" and len(site.runs(repo)) == action.endswith("result")
+    assert user.call("git_push", repo="open") == "done: open" and len(
+        site.runs(repo)
+    ) == action.endswith("result")
 
 
 def test_invalid_configuration(site):
     """apply rejects an invalid policy with the fix"""
     url = {"url": "http://127.0.0.1:1/"}
-    for policy, fix in [(url["url"], "must be an object"), ({"url": "opa:8181"}, "must begin with http"),
-                        ({**url, "result": True}, "correct or remove result"), ({**url, "results": "true"}, "without quotes"),
-                        ({**url, "timeout": 5000}, "number of seconds"), ({**url, "headers": {"A": "${user:name}"}}, "subject")]:
+    for policy, fix in [
+        (url["url"], "must be an object"),
+        ({"url": "opa:8181"}, "must begin with http"),
+        ({**url, "result": True}, "correct or remove result"),
+        ({**url, "results": "true"}, "without quotes"),
+        ({**url, "timeout": 5000}, "number of seconds"),
+        ({**url, "headers": {"A": "${user:name}"}}, "subject"),
+    ]:
         site.write_servers(site.file + ".bad", policy)
-        done = site.nodes[0].run("erlmcp-admin", "apply", "--force", "--servers", site.file + ".bad")
+        done = site.nodes[0].run(
+            "erlmcp-admin", "apply", "--force", "--servers", site.file + ".bad"
+        )
         assert done.returncode == REJECTED and fix in done.stdout + done.stderr, done
 
 
@@ -200,6 +304,7 @@ def test_call_that_ran_is_never_denied(site):
     def resend(node, message):
         user.node = node
         return user.send("POST", message, headers={"Idempotency-Key": str(message["id"])})
+
     finished, lost = push(user, "finished"), push(user, "lost")
     for node in site.nodes:
         assert b"done: finished" in resend(node, finished).read()
@@ -215,7 +320,9 @@ def test_call_that_ran_is_never_denied(site):
         site.engine.denied.append("lost")
         owner.kill9()
         assert b"done" not in response.result() and DENIED.encode() not in response.result()
-    wait_until(lambda: b"Outcome unknown" in resend(second, lost).read(), 60, "the retry gets the outcome")
+    wait_until(
+        lambda: b"Outcome unknown" in resend(second, lost).read(), 60, "the retry gets the outcome"
+    )
     assert len(site.asked("lost")) == 2 and len(site.runs("lost")) == 1
     owner.start()
     site.wait_serving()
@@ -227,12 +334,23 @@ class TwoRoundHandler(Handler):
     def do_POST(self):
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         if message["method"] == "server/discover":
-            self.answer(message, {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}})
+            self.answer(
+                message, {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}}
+            )
         elif message["method"] == "tools/list":
             self.answer(message, {"tools": [{"name": "push", "inputSchema": {"type": "object"}}]})
         elif message["method"] != "tools/call":
-            self.respond(400, {"jsonrpc": "2.0", "id": message.get("id"), "error": {"code": -32601, "message": "unknown method"}})
-        elif "requestState" in message["params"] or message["params"]["arguments"]["repo"] == "busy":
+            self.respond(
+                400,
+                {
+                    "jsonrpc": "2.0",
+                    "id": message.get("id"),
+                    "error": {"code": -32601, "message": "unknown method"},
+                },
+            )
+        elif (
+            "requestState" in message["params"] or message["params"]["arguments"]["repo"] == "busy"
+        ):
             self.respond(429)
         else:
             self.server.starts += 1
@@ -244,7 +362,10 @@ def test_rejected_input_round(site):
     with HttpUpstream() as web:
         web.RequestHandlerClass, web.starts = TwoRoundHandler, 0
         servers = json.loads(pathlib.Path(site.file).read_text(encoding="utf-8"))
-        servers["mcpServers"]["web"] = {"url": web.url, "policy": servers["mcpServers"]["git"]["policy"]}
+        servers["mcpServers"]["web"] = {
+            "url": web.url,
+            "policy": servers["mcpServers"]["git"]["policy"],
+        }
         pathlib.Path(site.file + ".web").write_text(json.dumps(servers), encoding="utf-8")
         done = site.nodes[0].run("erlmcp-admin", "apply", "--servers", site.file + ".web")
         assert done.returncode == 0, done
@@ -258,11 +379,14 @@ def test_rejected_input_round(site):
 def test_masked_secrets_stay_with_their_recipient():
     """show masks the engine's headers, and no sequence of edits sends a masked value to another engine"""
     with HttpUpstream() as web, Gateway(web={"url": web.url}).serve("web") as lab:
+
         def apply(document):
             pathlib.Path(lab.file + ".new").write_text(json.dumps(document), encoding="utf-8")
             done = lab.nodes[0].run("erlmcp-admin", "apply", "--servers", lab.file + ".new")
             assert "hunter" not in done.stdout + done.stderr
-            return "applied" if done.returncode == 0 else " ".join((done.stdout + done.stderr).split())
+            return (
+                "applied" if done.returncode == 0 else " ".join((done.stdout + done.stderr).split())
+            )
 
         def edit(**policy):
             shown = json.loads(lab.nodes[0].run("erlmcp-admin", "show", "--servers").stdout)
@@ -270,9 +394,25 @@ def test_masked_secrets_stay_with_their_recipient():
             shown["mcpServers"]["web"]["policy"] = policy
             return apply(shown)
 
-        engine, other, kept = "http://127.0.0.1:9/engine", "http://127.0.0.1:9/other", {"X-A": "<masked>"}
-        entry = {"url": web.url, "headers": {"X-B": "${input:key}"}, "policy": {"url": engine, "headers": {"X-A": "hunter-engine"}}}
-        assert apply({"inputs": [{"id": "key", "default": "hunter-upstream"}], "mcpServers": {"web": entry}}) == "applied"
+        engine, other, kept = (
+            "http://127.0.0.1:9/engine",
+            "http://127.0.0.1:9/other",
+            {"X-A": "<masked>"},
+        )
+        entry = {
+            "url": web.url,
+            "headers": {"X-B": "${input:key}"},
+            "policy": {"url": engine, "headers": {"X-A": "hunter-engine"}},
+        }
+        assert (
+            apply(
+                {
+                    "inputs": [{"id": "key", "default": "hunter-upstream"}],
+                    "mcpServers": {"web": entry},
+                }
+            )
+            == "applied"
+        )
         assert edit(url=engine, headers=kept, timeout=2) == "applied"
         assert "cannot keep masked" in edit(url=other, headers=kept)
         assert "cannot keep masked" in edit(url=other + "/${input:key}")
@@ -283,13 +423,21 @@ def test_masked_secrets_stay_with_their_recipient():
 def test_late_outcomes(site):
     """an owner that rejoins logs no error that the policy has not seen, and sends no call that was still waiting"""
     script = f'while [ -e "$0/slow" ]; do sleep 0.1; done; exec python3 "{server_path("repository_server.py")}" "$0/runs"'
-    policy = {"url": f"http://127.0.0.1:{site.engine.server_port}/", "results": True, "headers": {"Authorization": "Bearer engine-token"}}
-    with Cluster(3, git={"command": "sh", "args": ["-c", script, "${LAB}"], "policy": policy}) as lab:
+    policy = {
+        "url": f"http://127.0.0.1:{site.engine.server_port}/",
+        "results": True,
+        "headers": {"Authorization": "Bearer engine-token"},
+    }
+    with Cluster(
+        3, git={"command": "sh", "args": ["-c", script, "${LAB}"], "policy": policy}
+    ) as lab:
         lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS, ERLMCP_MCP_PARTITION_GRACE="1")
         owner, other, _ = lab.enable_audit().serve("git").nodes
         lab.key = team.create_key(owner, "alice")
         slow, gate = (pathlib.Path(lab.directory, name) for name in ("slow", "runs.secret-error"))
-        sent, waiting = lab.user(), team.User(owner, "alice", lab.key).initialize(experimental={"suits no spare": {}})
+        sent, waiting = lab.user(), team.User(owner, "alice", lab.key).initialize(
+            experimental={"suits no spare": {}}
+        )
         gate.touch()
         requests = {sent: push(sent, "secret-error"), waiting: push(waiting, "unsent")}
         streams = {sent: sent.send("POST", requests[sent])}
@@ -304,8 +452,11 @@ def test_late_outcomes(site):
             user.node = other
             assert "Outcome unknown" in str(team.last_message(user.send("POST", request)))
         owner.cont()
-        lab.wait_record(request_id=streams[waiting].getheader("X-Request-Id"), node=owner.name,
-                        reason="the node stopped or lost its quorum during the call")
+        lab.wait_record(
+            request_id=streams[waiting].getheader("X-Request-Id"),
+            node=owner.name,
+            reason="the node stopped or lost its quorum during the call",
+        )
         slow.unlink()
         gate.unlink()
         lab.wait_record(request_id=streams[sent].getheader("X-Request-Id"), outcome="error")

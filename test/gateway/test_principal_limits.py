@@ -33,7 +33,9 @@ def until_limited(send, limit):
 
 def refusals(user, limit):
     text = user.send("GET", path="/metrics").read().decode()
-    return float(re.search(rf'^erlmcp_limit_refusals_total{{limit="{limit}"}} (\S+)$', text, re.M)[1])
+    return float(
+        re.search(rf'^erlmcp_limit_refusals_total{{limit="{limit}"}} (\S+)$', text, re.M)[1]
+    )
 
 
 def notify(user, **message):
@@ -58,7 +60,9 @@ def check_rate(user):
     for number in range(5):
         assert notify(user, method="notifications/cancelled", params={"requestId": number}) == 202
     assert user.send("DELETE").status == 200
-    wait_until(lambda: refusals(user, "principal_rate") > 50 - BURST, 30, "the rejections are counted")
+    wait_until(
+        lambda: refusals(user, "principal_rate") > 50 - BURST, 30, "the rejections are counted"
+    )
 
 
 def check_calls(user, nodes):
@@ -75,19 +79,32 @@ def check_calls(user, nodes):
         assert user.request("tools/call", name=tool)["error"]["data"]["limit"] == "principal_calls"
     assert_limited(user.post("tools/call", name="all__echo"), "principal_calls")
     assert notify(user, method="notifications/cancelled", params={"requestId": held}) == 202
-    wait_until(lambda: "result" in user.request("tools/call", name="all__echo"), 30, "the canceled call is released")
+    wait_until(
+        lambda: "result" in user.request("tools/call", name="all__echo"),
+        30,
+        "the canceled call is released",
+    )
 
 
 def check_connections_and_sessions(user, nodes):
     first = user.initialize().headers.pop("Mcp-Session-Id")
     user.node = nodes[1]
     user.initialize()
-    assert_limited(team.User(nodes[2], user.name, user.key).post("initialize", protocolVersion="2025-11-25", capabilities={}),
-                   "principal_sessions")
-    assert_limited(team.User(nodes[2], user.name, user.key).send("GET", path="/sse"), "principal_sessions")
+    assert_limited(
+        team.User(nodes[2], user.name, user.key).post(
+            "initialize", protocolVersion="2025-11-25", capabilities={}
+        ),
+        "principal_sessions",
+    )
+    assert_limited(
+        team.User(nodes[2], user.name, user.key).send("GET", path="/sse"), "principal_sessions"
+    )
     sessionless = team.User(user.node, user.name, user.key)
     assert sessionless.call("all__write") == "x"
-    streams = [sessionless.post("subscriptions/listen", notifications={"toolsListChanged": True}) for _ in range(4)]
+    streams = [
+        sessionless.post("subscriptions/listen", notifications={"toolsListChanged": True})
+        for _ in range(4)
+    ]
     assert [stream.status for stream in streams] == [200] * 4
     assert_limited(user.post("ping"), "principal_connections")
     assert user.send("DELETE", headers={"Mcp-Session-Id": first}).status == 200
@@ -97,12 +114,22 @@ def check_stored_bytes(user):
     """A result that was not collected is charged to its user, who can still read. A delivered one makes room."""
     assert len(user.call("all__write", size=51000)) == 51000
     with team.User(user.node, user.name, user.key).initialize().post(
-            "tools/call", name="all__write", arguments={"size": 51000, "seconds": 2}) as response:
+        "tools/call", name="all__write", arguments={"size": 51000, "seconds": 2}
+    ) as response:
         assert response.readline().startswith(b"id: ")
-    wait_until(lambda: any(limit["name"] == "state_bytes" and limit["in_use"] > 51000
-                           for limit in user.node.wait_status()["limits"]), 30, "the result is stored")
+    wait_until(
+        lambda: any(
+            limit["name"] == "state_bytes" and limit["in_use"] > 51000
+            for limit in user.node.wait_status()["limits"]
+        ),
+        30,
+        "the result is stored",
+    )
     assert_limited(user.post("tools/call", name="all__write"), "principal_state_bytes")
-    assert_limited(user.post("initialize", protocolVersion="2025-11-25", capabilities={}), "principal_state_bytes")
+    assert_limited(
+        user.post("initialize", protocolVersion="2025-11-25", capabilities={}),
+        "principal_state_bytes",
+    )
     assert user.call("all__echo", seconds=0.1) == "x"
 
 
@@ -110,13 +137,26 @@ def check_stored_bytes(user):
 def test_each_limit_affects_only_its_user():
     """each limit is enforced with a retry hint, and another user is served meanwhile"""
     with Gateway(3, all={**SERVER, "state": "user", "prefix": "all__"}) as lab:
-        lab.settings.update(team.SETTINGS, ERLMCP_PRINCIPAL_RATE_MAX="1", ERLMCP_PRINCIPAL_BURST_MAX=str(BURST),
-                            ERLMCP_PRINCIPAL_CALLS_MAX="2", ERLMCP_PRINCIPAL_CONNECTIONS_MAX="4",
-                            ERLMCP_PRINCIPAL_SESSIONS_MAX="2", ERLMCP_PRINCIPAL_STATE_BYTES_MAX="64K")
+        lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_PRINCIPAL_RATE_MAX="1",
+            ERLMCP_PRINCIPAL_BURST_MAX=str(BURST),
+            ERLMCP_PRINCIPAL_CALLS_MAX="2",
+            ERLMCP_PRINCIPAL_CONNECTIONS_MAX="4",
+            ERLMCP_PRINCIPAL_SESSIONS_MAX="2",
+            ERLMCP_PRINCIPAL_STATE_BYTES_MAX="64K",
+        )
         nodes = lab.serve("all").nodes
-        wait_until(lambda: all({"name": "principal_sessions", "limit": 2}.items() <= limit.items()
-                               for node in nodes for limit in node.wait_status()["limits"]
-                               if limit["name"] == "principal_sessions"), 30, "the leader's limits apply")
+        wait_until(
+            lambda: all(
+                {"name": "principal_sessions", "limit": 2}.items() <= limit.items()
+                for node in nodes
+                for limit in node.wait_status()["limits"]
+                if limit["name"] == "principal_sessions"
+            ),
+            30,
+            "the leader's limits apply",
+        )
         check_rate(team.User(nodes[0], "rate"))
         check_calls(team.User(nodes[0], "calls"), nodes)
         check_connections_and_sessions(team.User(nodes[0], "sessions"), nodes)
@@ -128,32 +168,60 @@ def test_each_limit_affects_only_its_user():
 def check_subscribed_process(lab, user):
     """The process that a subscription starts leaves no room for the user's second one."""
     user.initialize().request("resources/subscribe", uri="own://a")
-    wait_until(lambda: len(lab.log.grep("own: ready after")) >= 2, 60, "the subscription starts a process")
-    response = team.User(user.node, user.name, user.key).initialize().request("tools/call", name="own_t")
-    wait_until(lambda: "principal_processes" in str(response) or lab.log.grep("own: evicting .*principal_processes"),
-               30, "the call is rejected or evicts the first process")
+    wait_until(
+        lambda: len(lab.log.grep("own: ready after")) >= 2, 60, "the subscription starts a process"
+    )
+    response = (
+        team.User(user.node, user.name, user.key).initialize().request("tools/call", name="own_t")
+    )
+    wait_until(
+        lambda: "principal_processes" in str(response)
+        or lab.log.grep("own: evicting .*principal_processes"),
+        30,
+        "the call is rejected or evicts the first process",
+    )
 
 
 def check_subscribed_user_process(lab, user):
     """The same holds for the instance of a user, which no session owns."""
+
     def evicted():
-        return re.search(r'^erlmcp_\w*evictions_total{[^}]*"personal"[^}]*} [1-9]',
-                         user.send("GET", path="/metrics").read().decode(), re.M)
+        return re.search(
+            r'^erlmcp_\w*evictions_total{[^}]*"personal"[^}]*} [1-9]',
+            user.send("GET", path="/metrics").read().decode(),
+            re.M,
+        )
 
     team.User(user.node, "takes-the-spare").initialize().call("personal_t")
     starts = len(lab.log.grep("personal: ready after"))
     user.initialize().request("resources/subscribe", uri="personal://a")
-    wait_until(lambda: len(lab.log.grep("personal: ready after")) > starts, 60, "the subscription starts a process")
+    wait_until(
+        lambda: len(lab.log.grep("personal: ready after")) > starts,
+        60,
+        "the subscription starts a process",
+    )
     response = user.request("tools/call", name="own_t")
-    wait_until(lambda: "principal_processes" in str(response) or evicted(), 30, "the call is rejected or evicts the first process")
+    wait_until(
+        lambda: "principal_processes" in str(response) or evicted(),
+        30,
+        "the call is rejected or evicts the first process",
+    )
 
 
 def check_subscription_flood(victim, flooder):
     """On a shared instance, a user's subscriptions displace only that user's own."""
+
     def post(user, method, headers, **params):
-        meta = {"io.modelcontextprotocol/protocolVersion": team.SESSIONLESS, "io.modelcontextprotocol/clientCapabilities": {}}
-        return user.send("POST", user.message(method, _meta=meta, **params), "/mcp/common",
-                         {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": method, **headers})
+        meta = {
+            "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
+            "io.modelcontextprotocol/clientCapabilities": {},
+        }
+        return user.send(
+            "POST",
+            user.message(method, _meta=meta, **params),
+            "/mcp/common",
+            {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": method, **headers},
+        )
 
     def listen(user, uris):
         return post(user, "subscriptions/listen", {}, notifications={"resourceSubscriptions": uris})
@@ -162,8 +230,12 @@ def check_subscription_flood(victim, flooder):
         return listen(flooder, [f"common://{batch}-{i}" for i in range(1023)])
 
     def update(uris):
-        notify = [{"method": "notifications/resources/updated", "params": {"uri": uri}} for uri in uris]
-        assert "result" in team.last_message(post(victim, "tools/call", {"Mcp-Name": "t"}, name="t", arguments={"notify": notify}))
+        notify = [
+            {"method": "notifications/resources/updated", "params": {"uri": uri}} for uri in uris
+        ]
+        assert "result" in team.last_message(
+            post(victim, "tools/call", {"Mcp-Name": "t"}, name="t", arguments={"notify": notify})
+        )
 
     def next_update(stream):
         return next(m for m in messages(stream) if m["method"].endswith("updated"))["params"]["uri"]
@@ -171,7 +243,9 @@ def check_subscription_flood(victim, flooder):
     dropped, both, newest = "common://dropped", "common://both", "common://newest"
     kept, displaced = listen(victim, [both, newest]), listen(flooder, [dropped, both, newest])
     for batch in range(17):
-        wait_until(lambda batch=batch: flood(batch).status == 200, 30, "the closed streams no longer count")
+        wait_until(
+            lambda batch=batch: flood(batch).status == 200, 30, "the closed streams no longer count"
+        )
         update([])
     update([dropped, both])
     assert next_update(kept) == next_update(displaced) == both
@@ -185,10 +259,16 @@ def check_subscription_flood(victim, flooder):
 
 def test_subscriptions_are_accounted_for():
     """subscriptions neither evade the process limit, nor accumulate without bound, nor displace those of others"""
-    with Gateway(own=upstream("own", resources=["own://a"]),
-                 personal=upstream("personal", settings={"state": "user"}, resources=["personal://a"]),
-                 common=upstream("common", settings={"state": "shared"}, resources=["common://a"],
-                                 resourceTemplates=["common://{name}"])) as lab:
+    with Gateway(
+        own=upstream("own", resources=["own://a"]),
+        personal=upstream("personal", settings={"state": "user"}, resources=["personal://a"]),
+        common=upstream(
+            "common",
+            settings={"state": "shared"},
+            resources=["common://a"],
+            resourceTemplates=["common://{name}"],
+        ),
+    ) as lab:
         lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_PRINCIPAL_PROCESSES_MAX="1")
         node = lab.serve("own", "personal", "common").nodes[0]
         check_subscribed_process(lab, team.User(node, "processes"))

@@ -29,20 +29,38 @@ class Client:
 
     def __init__(self, url, version):
         self.url, self.version, self.number, self.events = url, version, 0, None
-        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
-                        "Mcp-Protocol-Version": version}
+        self.headers = {
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+            "Mcp-Protocol-Version": version,
+        }
         if version == SSE:
             self.events = self.send("GET", urljoin(url, "/sse"))
-            self.url = urljoin(url, next(line for line in self.events if line.startswith(b"data:"))[5:].decode().strip())
+            self.url = urljoin(
+                url,
+                next(line for line in self.events if line.startswith(b"data:"))[5:]
+                .decode()
+                .strip(),
+            )
         if version != SESSIONLESS:
-            stream = self.request("initialize", protocolVersion=version, capabilities=CAPABILITIES, clientInfo=CLIENT_INFO)
+            stream = self.request(
+                "initialize",
+                protocolVersion=version,
+                capabilities=CAPABILITIES,
+                clientInfo=CLIENT_INFO,
+            )
             if version != SSE:
                 self.headers["Mcp-Session-Id"] = stream.headers["Mcp-Session-Id"]
             next_message(stream)
 
     def send(self, method, url, body=None, headers=None):
         connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=60)
-        connection.request(method, urlsplit(url).path, body, {**self.headers, "Connection": "close", **(headers or {})})
+        connection.request(
+            method,
+            urlsplit(url).path,
+            body,
+            {**self.headers, "Connection": "close", **(headers or {})},
+        )
         return connection.getresponse()
 
     def post(self, headers=None, **message):
@@ -70,21 +88,29 @@ class Prompt:
         self.number = client.number
         self.message = next_message(self.stream)
         requests = self.message.get("result", {}).get("inputRequests", {"": self.message})
-        assert [request.get("params", {}).get("message") for request in requests.values()] == [name], self.message
+        assert [request.get("params", {}).get("message") for request in requests.values()] == [
+            name
+        ], self.message
 
     def lose(self):
         self.stream.close()
         return self
 
     def cancel(self):
-        self.client.post(method="notifications/cancelled", params={"requestId": self.number}).close()
+        self.client.post(
+            method="notifications/cancelled", params={"requestId": self.number}
+        ).close()
         self.stream.read()
 
     def answer(self):
         if self.client.version == SESSIONLESS:
             result = self.message["result"]
-            self.stream = self.client.request("tools/call", **self.params, requestState=result["requestState"],
-                                              inputResponses=dict.fromkeys(result["inputRequests"], ANSWER))
+            self.stream = self.client.request(
+                "tools/call",
+                **self.params,
+                requestState=result["requestState"],
+                inputResponses=dict.fromkeys(result["inputRequests"], ANSWER),
+            )
         else:
             self.client.post(id=self.message["id"], result=ANSWER).close()
         return self.outcome()
@@ -110,10 +136,16 @@ def serve_prompts(mode, state, *options):
     return serve("--state", state, *options, "--", sys.executable, SERVER, mode)
 
 
-@pytest.mark.parametrize("version, state, mode, method", [
-    (SESSION, "session", "serial", "elicitation/create"), ("2025-03-26", "user", "serial", "sampling/createMessage"),
-    (SESSIONLESS, "user", "serial", "roots/list"), (SSE, "user", "serial", "elicitation/create"),
-    (SESSION, "user", "locked", "elicitation/create")])
+@pytest.mark.parametrize(
+    "version, state, mode, method",
+    [
+        (SESSION, "session", "serial", "elicitation/create"),
+        ("2025-03-26", "user", "serial", "sampling/createMessage"),
+        (SESSIONLESS, "user", "serial", "roots/list"),
+        (SSE, "user", "serial", "elicitation/create"),
+        (SESSION, "user", "locked", "elicitation/create"),
+    ],
+)
 def test_retry_after_a_lost_prompt(version, state, mode, method):
     """a retry gets its own prompt, although the server insists on an answer to the lost one"""
     with serve_prompts(mode, state) as url:
@@ -128,11 +160,19 @@ def test_retry_after_an_abandoned_task():
     """a task whose prompt nobody fetches gives way, and keeps its own result"""
     with serve_prompts("serial", "session") as url:
         client = Client(url, SESSION)
-        task = next_message(client.request("tools/call", name="write", arguments={"name": "a"}, task={}))["result"]["task"]["taskId"]
-        wait_until(lambda: next_message(client.request("tasks/get", taskId=task))["result"]["status"] == "input_required",
-                   30, "the task asks for input")
+        task = next_message(
+            client.request("tools/call", name="write", arguments={"name": "a"}, task={})
+        )["result"]["task"]["taskId"]
+        wait_until(
+            lambda: next_message(client.request("tasks/get", taskId=task))["result"]["status"]
+            == "input_required",
+            30,
+            "the task asks for input",
+        )
         assert Prompt(client, "write", "a").answer() == "a: yes"
-        assert text_of(next_message(client.request("tasks/result", taskId=task))).startswith("a: rejected Note:")
+        assert text_of(next_message(client.request("tasks/result", taskId=task))).startswith(
+            "a: rejected Note:"
+        )
 
 
 def test_late_answers_to_withdrawn_prompts():
@@ -143,16 +183,24 @@ def test_late_answers_to_withdrawn_prompts():
         read = Prompt(client, "read", "b")
         assert Prompt(client, "read", "b").answer() == "b: yes"
         assert read.answer() == "b: yes"
-        assert write.answer().startswith("a: rejected Note: the server asked the client for input and got no answer")
+        assert write.answer().startswith(
+            "a: rejected Note: the server asked the client for input and got no answer"
+        )
         assert client.call("runs") == "a b b b"
 
 
 def test_open_prompts_are_kept():
     """a prompt stays open while its client is connected, or while the server works on other calls"""
     with contextlib.ExitStack() as stack:
-        serial, parallel = (stack.enter_context(serve_prompts(mode, "user")) for mode in ("serial", "concurrent"))
-        connected, detached = Prompt(Client(serial, SESSION), "write", "a"), Prompt(Client(parallel, SESSIONLESS), "write", "a")
-        queued = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(Client(serial, SESSION).call, "runs")
+        serial, parallel = (
+            stack.enter_context(serve_prompts(mode, "user")) for mode in ("serial", "concurrent")
+        )
+        connected, detached = Prompt(Client(serial, SESSION), "write", "a"), Prompt(
+            Client(parallel, SESSIONLESS), "write", "a"
+        )
+        queued = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(
+            Client(serial, SESSION).call, "runs"
+        )
         assert Client(parallel, SESSIONLESS).call("sleep", seconds=5) == "a"
         assert (connected.answer(), detached.answer(), queued.result()) == ("a: yes", "a: yes", "a")
 
@@ -163,7 +211,9 @@ def test_open_prompts_do_not_exclude_later_ones(mode, state):
     with serve_prompts(mode, state) as url:
         Prompt(Client(url, SESSION), "write", "canceled").cancel()
         prompts = [Prompt(Client(url, SESSIONLESS), "write", str(number)) for number in range(20)]
-        assert [prompt.answer() for prompt in reversed(prompts)] == [f"{number}: yes" for number in reversed(range(20))]
+        assert [prompt.answer() for prompt in reversed(prompts)] == [
+            f"{number}: yes" for number in reversed(range(20))
+        ]
 
 
 @pytest.mark.parametrize("state", ["user", "session"])
@@ -196,7 +246,10 @@ class AuditedGateway(Audited, Gateway):
 
 def test_unanswered_prompt_is_not_a_failure():
     """the error names who was waiting, and only a server that is silent by itself has a failure"""
-    servers = {mode: {"command": "python3", "args": [SERVER, mode], "timeout": 3} for mode in ("serial", "concurrent", "sessionless")}
+    servers = {
+        mode: {"command": "python3", "args": [SERVER, mode], "timeout": 3}
+        for mode in ("serial", "concurrent", "sessionless")
+    }
     with AuditedGateway(**servers).enable_audit().serve(*servers) as lab:
         node, client = lab.nodes[0], Client(lab.url, SESSION)
         prompts = [Prompt(client, f"{server}_write", "a") for server in servers]
@@ -209,65 +262,114 @@ def test_unanswered_prompt_is_not_a_failure():
         assert "waiting for the user or client" in text_of(next_message(queued))
         wait_until(lambda: lab.log.grep(reason), 30, "the reason is logged")
         assert "no response within 3 s" in client.call("concurrent_sleep", seconds=60)
-        wait_until(lambda: Metrics(node).value("erlmcp_upstream_call_failures_total", server="concurrent"), 30, "it is counted")
+        wait_until(
+            lambda: Metrics(node).value("erlmcp_upstream_call_failures_total", server="concurrent"),
+            30,
+            "it is counted",
+        )
         metrics = Metrics(node)
-        assert [metrics.value("erlmcp_upstream_call_failures_total", server=server) for server in servers] == [0, 1, 0]
-        assert metrics.value("erlmcp_calls_total", server="sessionless", method="tools/call", tool="write", outcome="unanswered") == 1
+        assert [
+            metrics.value("erlmcp_upstream_call_failures_total", server=server)
+            for server in servers
+        ] == [0, 1, 0]
+        assert (
+            metrics.value(
+                "erlmcp_calls_total",
+                server="sessionless",
+                method="tools/call",
+                tool="write",
+                outcome="unanswered",
+            )
+            == 1
+        )
 
 
 def test_unanswered_prompt_of_an_http_upstream(tmp_path):
     """the call times out for lack of an answer, and the next one gets its own prompt"""
     port = free_port()
     entry = {"url": f"http://127.0.0.1:{port}/mcp", "prefix": "", "timeout": 3}
-    with running([sys.executable, server_path("isolation_server.py"), str(tmp_path), str(port)], port), \
-            Gateway(web=entry).serve("web") as lab:
+    with running(
+        [sys.executable, server_path("isolation_server.py"), str(tmp_path), str(port)], port
+    ), Gateway(web=entry).serve("web") as lab:
         client = Client(lab.url, SESSION)
         for gate in ("a", "b"):
             (tmp_path / gate).touch()
-            stream = client.request("tools/call", name="hold", arguments={"gate": gate, "ask": True})
+            stream = client.request(
+                "tools/call", name="hold", arguments={"gate": gate, "ask": True}
+            )
             while (message := next_message(stream)).get("method") == "notifications/message":
                 pass
             assert message["params"]["message"] == gate
-            assert "the server asked the user for input and got no answer" in text_of(next_message(stream))
+            assert "the server asked the user for input and got no answer" in text_of(
+                next_message(stream)
+            )
 
 
 def test_prompt_of_an_upstream_task():
     """a call does not wait forever for a client that has left, although polling the task restarts its timeout"""
-    entry = {"command": "python3", "args": [server_path("task_server.py"), "session"], "prefix": "", "timeout": 2}
+    entry = {
+        "command": "python3",
+        "args": [server_path("task_server.py"), "session"],
+        "prefix": "",
+        "timeout": 2,
+    }
     with Gateway(tasks=entry) as lab:
         lab.settings["ERLMCP_MCP_PARTITION_GRACE"] = "1"
         client = Client(lab.serve("tasks").url, SESSION)
         stream = client.request("tools/call", name="job", arguments={"name": "a", "ask": 1})
         assert (message := next_message(stream)).get("method") == "elicitation/create", message
-        assert "the server asked the user for input and got no answer" in text_of(next_message(stream))
-        wait_until(lambda: "canceled" in client.call("log", name="a"), 60, "the upstream's task is canceled")
+        assert "the server asked the user for input and got no answer" in text_of(
+            next_message(stream)
+        )
+        wait_until(
+            lambda: "canceled" in client.call("log", name="a"),
+            60,
+            "the upstream's task is canceled",
+        )
 
 
 def test_lost_prompt_of_an_http_upstream(tmp_path):
     """the request is withdrawn although no call of its instance waits, because other instances use the same server"""
     port = free_port()
     entry = {"url": f"http://127.0.0.1:{port}/mcp", "prefix": ""}
-    with running([sys.executable, server_path("isolation_server.py"), str(tmp_path), str(port)], port), \
-            Gateway(web=entry).serve("web") as lab:
+    with running(
+        [sys.executable, server_path("isolation_server.py"), str(tmp_path), str(port)], port
+    ), Gateway(web=entry).serve("web") as lab:
         (tmp_path / "a").touch()
-        with Client(lab.url, SESSION).request("tools/call", name="hold", arguments={"gate": "a", "ask": True}) as stream:
+        with Client(lab.url, SESSION).request(
+            "tools/call", name="hold", arguments={"gate": "a", "ask": True}
+        ) as stream:
             while next_message(stream).get("method") == "notifications/message":
                 pass
-        wait_until(lambda: lab.nodes[0].log.grep("the request was withdrawn"), 120, "the request is withdrawn")
+        wait_until(
+            lambda: lab.nodes[0].log.grep("the request was withdrawn"),
+            120,
+            "the request is withdrawn",
+        )
 
 
 def test_answer_after_the_upstream_is_removed(tmp_path):
     """the error for a continued call does not suggest that the call never ran, unlike that for a new call"""
     entry = {"command": sys.executable, "args": [SERVER, "serial"], "prefix": "", "state": "user"}
-    (servers := tmp_path / "servers.json").write_text(json.dumps({"mcpServers": {"prompts": entry}}))
+    (servers := tmp_path / "servers.json").write_text(
+        json.dumps({"mcpServers": {"prompts": entry}})
+    )
     with serve("--config", servers) as url:
         client, lister = Client(url, SESSIONLESS), Client(url, SESSION)
         prompt = Prompt(client, "write", "a")
 
         def error(**params):
-            return next_message(client.request("tools/call", **prompt.params, **params))["error"]["message"]
+            return next_message(client.request("tools/call", **prompt.params, **params))["error"][
+                "message"
+            ]
 
         servers.write_text('{"mcpServers": {}}')
-        wait_until(lambda: '"write"' not in json.dumps(next_message(lister.request("tools/list"))), 30, "it is removed")
-        assert "may have taken effect" in error(requestState=prompt.message["result"]["requestState"])
+        wait_until(
+            lambda: '"write"' not in json.dumps(next_message(lister.request("tools/list"))),
+            30,
+            "it is removed",
+        )
+        assert "may have taken effect" in error(
+            requestState=prompt.message["result"]["requestState"]
+        )
         assert error().startswith("Unknown tool (")

@@ -24,7 +24,9 @@ pytestmark = pytest.mark.timing
 
 
 def quick_start_commands():
-    section = (TOP / "README.md").read_text("utf-8").split("\n## Quick start\n")[1].split("\n## ")[0]
+    section = (
+        (TOP / "README.md").read_text("utf-8").split("\n## Quick start\n")[1].split("\n## ")[0]
+    )
     return "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)).splitlines()
 
 
@@ -32,17 +34,26 @@ def start_offline(command, directory, output):
     """Start the command in a directory with build/erlmcp and the packages that npx would download."""
     (directory / "build").symlink_to(os.path.abspath(os.path.join(build_directory(), "src", "cmd")))
     (directory / "node_modules").symlink_to(os.path.join(CLIENTS, "node_modules"))
-    (directory / ".npmrc").write_text(f"offline=true\nupdate-notifier=false\ncache={directory}/cache\n")
+    (directory / ".npmrc").write_text(
+        f"offline=true\nupdate-notifier=false\ncache={directory}/cache\n"
+    )
     with output.open("w") as file:
-        return subprocess.Popen(["unshare", "--net", "sh", "-c", f"ip link set lo up && exec {command}"],
-                                cwd=directory, env={**os.environ, "TMPDIR": str(directory)}, stdout=file, stderr=file)
+        return subprocess.Popen(
+            ["unshare", "--net", "sh", "-c", f"ip link set lo up && exec {command}"],
+            cwd=directory,
+            env={**os.environ, "TMPDIR": str(directory)},
+            stdout=file,
+            stderr=file,
+        )
 
 
 def test_quick_start():
     """The README's quick start serves a client, whose session survives a printed kill command"""
     build, serve, connect = quick_start_commands()
     assert build.startswith("make ") and connect.startswith("claude "), (build, connect)
-    subprocess.run([*shlex.split(build), "--dry-run"], cwd=TOP, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(
+        [*shlex.split(build), "--dry-run"], cwd=TOP, stdout=subprocess.DEVNULL, check=True
+    )
     if not NODE or not shutil.which("npx"):
         pytest.skip("npx or the official clients are not installed: tools/deps/node.sh")
     if subprocess.run(["unshare", "--net", "true"], capture_output=True, check=False).returncode:
@@ -52,8 +63,14 @@ def test_quick_start():
         server = start_offline(serve, output.parent, output)
         try:
             for pattern in (re.escape(connect), r"kill -9 \d+", r"\d+ tools"):
-                wait_until(lambda pattern=pattern: re.search(pattern, output.read_text()), 90, f"output matches {pattern}")
-            client = Client("v1", connect.split()[-1], under=("nsenter", "--net", "--target", str(server.pid)))
+                wait_until(
+                    lambda pattern=pattern: re.search(pattern, output.read_text()),
+                    90,
+                    f"output matches {pattern}",
+                )
+            client = Client(
+                "v1", connect.split()[-1], under=("nsenter", "--net", "--target", str(server.pid))
+            )
             assert client.text(client.call("echo", message="before")) == "Echo: before"
             subprocess.run(re.search(r"kill -9 \d+", output.read_text())[0], shell=True, check=True)
             response = client.end(client.call("echo", message="after"))

@@ -23,8 +23,14 @@ def restart(lab, node, release):
 
 
 def wait_version(lab, version):
-    wait_until(lambda: all(f"state_version => {version}" in node.eval("erlmcp_cluster_sync:get_sync_status().") for node in lab.nodes),
-               WAIT_TIMEOUT_S, f"the state version is {version}")
+    wait_until(
+        lambda: all(
+            f"state_version => {version}" in node.eval("erlmcp_cluster_sync:get_sync_status().")
+            for node in lab.nodes
+        ),
+        WAIT_TIMEOUT_S,
+        f"the state version is {version}",
+    )
 
 
 def has_alarm(node):
@@ -46,18 +52,29 @@ def test_refused_beside_0_5_0():
         wait_version(lab, 2)
         admin(new, "apply", *lab.servers())
         distrust = lab.servers(notes={**lab.notes, "trustHints": False})
-        rule = {"users": ["ann"], "upstreams": ["notes"], "tools": ["*"], "arguments": {"required": ["repo"]}}
-        changes = {'"trustHints" in upstream "notes"': distrust,
-                   '"pins" in upstream "off"': lab.servers(off={"url": URL, "disabled": True, "pins": {}}),
-                   '"policy" in upstream "web"': lab.servers(web={"url": URL, "policy": {"url": URL}}),
-                   '"${user:jwt}" in upstream "web"': lab.servers(web={"url": URL, "headers": {"Authorization": "Bearer ${user:jwt}"}}),
-                   '"arguments" in rule 1': ("--rules", lab.save({"rules": [rule]}))}
+        rule = {
+            "users": ["ann"],
+            "upstreams": ["notes"],
+            "tools": ["*"],
+            "arguments": {"required": ["repo"]},
+        }
+        changes = {
+            '"trustHints" in upstream "notes"': distrust,
+            '"pins" in upstream "off"': lab.servers(off={"url": URL, "disabled": True, "pins": {}}),
+            '"policy" in upstream "web"': lab.servers(web={"url": URL, "policy": {"url": URL}}),
+            '"${user:jwt}" in upstream "web"': lab.servers(
+                web={"url": URL, "headers": {"Authorization": "Bearer ${user:jwt}"}}
+            ),
+            '"arguments" in rule 1': ("--rules", lab.save({"rules": [rule]})),
+        }
         for setting, change in changes.items():
             for options in [], ["--force"], ["--dry-run"]:
                 output = admin(new, "apply", *change, *options, code=UNSUPPORTED)
                 assert f"{setting} {NEEDS}" in output and "upgrade every member to 0.6.0" in output
         assert NEEDS in admin(old, "apply", *distrust, code=REJECTED)
-        assert "arguments" in admin(old, "apply", "--force", "--rules", lab.save({"rules": [rule]}), code=REJECTED)
+        assert "arguments" in admin(
+            old, "apply", "--force", "--rules", lab.save({"rules": [rule]}), code=REJECTED
+        )
         for node in new, old:
             check_invalid(node, "--mcp-servers-file", distrust[1])
         assert history(new) == [1] and not has_alarm(new)
@@ -77,7 +94,9 @@ def test_refused_beside_0_5_0():
         old.stop(timeout=60)
         old.release = previous_release(version="0.5.0")
         old.start()
-        assert old.wait_exit(90) == os.EX_CONFIG and old.log.grep("REFUSED: the cluster state has version 3")
+        assert old.wait_exit(90) == os.EX_CONFIG and old.log.grep(
+            "REFUSED: the cluster state has version 3"
+        )
 
 
 @pytest.mark.needs("old release")
@@ -88,8 +107,16 @@ def test_files_are_adopted_after_upgrade(position):
         old, new = lab.nodes[position], lab.nodes[1 - position]
         old.release = previous_release(version="0.5.0")
         lab.serve("notes")
-        wait_until(lambda: has_alarm(new) and NEEDS in new.status().get("files", ""), WAIT_TIMEOUT_S, "the new member names the setting")
-        wait_until(lambda: f"{new.name} is missing or invalid" in old.status().get("files", ""), WAIT_TIMEOUT_S, "the old member waits")
+        wait_until(
+            lambda: has_alarm(new) and NEEDS in new.status().get("files", ""),
+            WAIT_TIMEOUT_S,
+            "the new member names the setting",
+        )
+        wait_until(
+            lambda: f"{new.name} is missing or invalid" in old.status().get("files", ""),
+            WAIT_TIMEOUT_S,
+            "the old member waits",
+        )
         assert NEEDS in admin(new, "apply", "--force", "--no-rules", code=UNSUPPORTED)
         assert not history(new)
         restart(lab, old, new.release)

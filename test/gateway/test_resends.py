@@ -24,10 +24,16 @@ UNPRIMED, PRIMED, BATCHING = "2025-06-18", "2025-11-25", "2025-03-26"
 VERSIONS = [UNPRIMED, PRIMED, team.SESSIONLESS]
 WARNING = "An earlier attempt of this call may have taken effect"
 BAD_KEY = {"Authorization": "Bearer expired"}
-RULES = [{"groups": ["dev"], "upstreams": ["*"]},
-         {"groups": ["readers"], "upstreams": ["*"], "tools": ["log"]},
-         {"groups": ["docs"], "upstreams": ["*"], "tools": ["push"],
-          "arguments": {"properties": {"repo": {"const": "docs"}}, "required": ["repo"]}}]
+RULES = [
+    {"groups": ["dev"], "upstreams": ["*"]},
+    {"groups": ["readers"], "upstreams": ["*"], "tools": ["log"]},
+    {
+        "groups": ["docs"],
+        "upstreams": ["*"],
+        "tools": ["push"],
+        "arguments": {"properties": {"repo": {"const": "docs"}}, "required": ["repo"]},
+    },
+]
 NUMBERS = itertools.count()
 
 
@@ -44,9 +50,19 @@ class Cluster(Audited, Gateway):
 
 @contextlib.contextmanager
 def serve(n_nodes, **settings):
-    git = {"command": "python3", "args": [server_path("repository_server.py"), "${LAB}/runs"], "state": "user", "prefix": ""}
+    git = {
+        "command": "python3",
+        "args": [server_path("repository_server.py"), "${LAB}/runs"],
+        "state": "user",
+        "prefix": "",
+    }
     with Cluster(n_nodes, git=git) as lab, concurrent.futures.ThreadPoolExecutor() as lab.pool:
-        lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS, **settings, ERLMCP_MCP_RULES_FILE=lab.write_rules("rules.json", RULES))
+        lab.settings.update(
+            team.SETTINGS,
+            **RELAXED_TIMEOUTS,
+            **settings,
+            ERLMCP_MCP_RULES_FILE=lab.write_rules("rules.json", RULES),
+        )
         yield lab.enable_audit().serve("git")
 
 
@@ -63,20 +79,30 @@ class Call:
         self.user, self.lab = user, user.node.lab
         self.repo = f"repo{next(NUMBERS)}"
         self.gate = pathlib.Path(self.lab.directory, f"runs.{self.repo}")
-        self.message = user.message("tools/call", name=tool, arguments={"repo": self.repo, **arguments})
+        self.message = user.message(
+            "tools/call", name=tool, arguments={"repo": self.repo, **arguments}
+        )
         self.headers = {"Idempotency-Key": self.repo}
         self.response = None
         if "Mcp-Session-Id" not in user.headers:
-            self.message["params"]["_meta"] = {"io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
-                                               "io.modelcontextprotocol/clientCapabilities": {}}
-            self.headers |= {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": "tools/call", "Mcp-Name": tool}
+            self.message["params"]["_meta"] = {
+                "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
+                "io.modelcontextprotocol/clientCapabilities": {},
+            }
+            self.headers |= {
+                "Mcp-Protocol-Version": team.SESSIONLESS,
+                "Mcp-Method": "tools/call",
+                "Mcp-Name": tool,
+            }
 
     def runs(self):
         return len(Log(f"{self.lab.directory}/runs").grep(f"^{self.repo} "))
 
     def post(self, mark, headers=None, body=None, path="/mcp"):
         marked = {"Erlmcp-Attempt": mark} if mark else {}
-        return self.user.send("POST", body or self.message, path, self.headers | marked | (headers or {}))
+        return self.user.send(
+            "POST", body or self.message, path, self.headers | marked | (headers or {})
+        )
 
     def read(self, response):
         self.response = response
@@ -167,10 +193,13 @@ def test_rate_limit():
 
         def is_limited():
             new = Call(call.user)
-            replies = {message["id"]: outcomes.Reply.from_message(message)
-                       for message in json.load(call.post("again", body=[call.message, new.message]))}
+            replies = {
+                message["id"]: outcomes.Reply.from_message(message)
+                for message in json.load(call.post("again", body=[call.message, new.message]))
+            }
             assert replies[call.message["id"]].ok
             return "principal_rate_max" in replies[new.message["id"]].text and new.runs() == 0
+
         wait_until(is_limited, 60, "the new call is limited")
         assert call.runs() == 1
 
@@ -202,24 +231,37 @@ def test_rejection_reveals_nothing(site):
     user = site.user(groups="docs")
     for headers, mark in itertools.product([BAD_KEY, {}], ["again", "first", None]):
         replies = [Call(user, tool).send(mark, headers) for tool in ("log", "build", "missing")]
-        assert len({(reply.status, reply.text.split(" (request ID")[0]) for reply in replies}) == 1, replies
+        assert (
+            len({(reply.status, reply.text.split(" (request ID")[0]) for reply in replies}) == 1
+        ), replies
 
 
 def test_large_body_is_not_read_without_a_credential(site):
     """the rejection of a large resend does not wait for its body, and is not one that clients retry"""
     call = Call(site.user())
     connection = site.connect(site.fabric.address(site.nodes[0].host), PORT)
-    connection.request("POST", "/mcp", None, call.user.headers | BAD_KEY | {"Erlmcp-Attempt": "again", "Content-Length": 65537})
+    connection.request(
+        "POST",
+        "/mcp",
+        None,
+        call.user.headers | BAD_KEY | {"Erlmcp-Attempt": "again", "Content-Length": 65537},
+    )
     call.assert_unknown(call.read(connection.getresponse()), "Authentication failed", 409)
 
 
 def test_enclosed_calls(site):
     """a batch or an HTTP+SSE message cannot carry a result, so its resend gets 409"""
     call = Call(site.user(BATCHING)).run()
-    call.assert_unknown(call.send("again", BAD_KEY, body=[call.message]), "Authentication failed", 409)
+    call.assert_unknown(
+        call.send("again", BAD_KEY, body=[call.message]), "Authentication failed", 409
+    )
     assert call.send("again", BAD_KEY, body=[call.user.message("ping")]).status == 401
-    with team.User(call.user.node, call.user.name, call.user.key).send("GET", path="/sse") as stream:
-        path = "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
+    with team.User(call.user.node, call.user.name, call.user.key).send(
+        "GET", path="/sse"
+    ) as stream:
+        path = (
+            "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
+        )
         call.assert_unknown(call.send("again", BAD_KEY, path=path), "Authentication failed", 409)
         assert call.post("again", credential_for(call.user, "readers"), path=path).status == 202
         reply = next(message for message in messages(stream) if "id" in message)
@@ -227,7 +269,9 @@ def test_enclosed_calls(site):
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-@pytest.mark.parametrize("groups, cause", [("readers", "Unknown tool"), ("docs", "Access denied for these arguments")])
+@pytest.mark.parametrize(
+    "groups, cause", [("readers", "Unknown tool"), ("docs", "Access denied for these arguments")]
+)
 def test_lost_access(site, version, groups, cause):
     """a caller who has lost access gets no result, and a warning only if the call may have run"""
     call = Call(site.user(version)).run()
@@ -249,14 +293,18 @@ def test_mark_hides_no_denial(site):
     call.assert_unknown(call.send("again"), "Unknown tool")
     request_id = call.record()["request_id"]
     for outcome, is_listed in ("forbidden", True), ("unknown", True), ("limited", False):
-        assert (request_id in str(site.calls("--user", call.user.name, "--outcome", outcome))) == is_listed
+        assert (
+            request_id in str(site.calls("--user", call.user.name, "--outcome", outcome))
+        ) == is_listed
 
 
 def test_recent_change_of_rules():
     """without a mark, a denial warns while an attempt that the old rules admitted could still start"""
     with serve(1) as lab:
         call = Call(lab.user())
-        team.admin(lab.nodes[0], "apply", "--force", "--rules", lab.write_rules("new.json", RULES[1:]))
+        team.admin(
+            lab.nodes[0], "apply", "--force", "--rules", lab.write_rules("new.json", RULES[1:])
+        )
         assert WARNING in call.send(None).text
         outcomes.check(call.send("first"), call.runs(), outcomes.DENIED)
 
@@ -286,7 +334,9 @@ def test_deleted_session(site):
 
 
 @pytest.mark.parametrize("version", [UNPRIMED, PRIMED])
-@pytest.mark.parametrize("end, cause, status", [(delete_session, "Session not found", 404), (block, "blocked", 403)])
+@pytest.mark.parametrize(
+    "end, cause, status", [(delete_session, "Session not found", 404), (block, "blocked", 403)]
+)
 def test_ending_during_call(site, version, end, cause, status):
     """a call that loses its session or user ends with a response that has its ID, and so does the next"""
     call = Call(site.user(version))
@@ -330,7 +380,11 @@ def test_resumption_after_ending(site, end, cause):
 def test_resumption_without_journal(site):
     """that includes a call whose journal is gone, but not one whose client has its response"""
     call = Call(site.user(PRIMED))
-    first, *_, last = [line[4:].strip().decode() for line in call.post("first") if line.startswith(b"id: ")]
+    first, *_, last = [
+        line[4:].strip().decode() for line in call.post("first") if line.startswith(b"id: ")
+    ]
     without_journal = site.user(PRIMED)
-    call.assert_unknown(call.read(without_journal.send("GET", headers={"Last-Event-ID": first})), "no longer stored")
+    call.assert_unknown(
+        call.read(without_journal.send("GET", headers={"Last-Event-ID": first})), "no longer stored"
+    )
     assert without_journal.send("GET", headers={"Last-Event-ID": last}).status == 405

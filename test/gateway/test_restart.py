@@ -60,7 +60,9 @@ def test_no_journal_and_no_restart_after_the_end(lab, no_journal):
     """a slow read-only call writes nothing, and neither its response nor its cancellation can be followed by a restart"""
     client = lab.client()
     canceled = start(lab, client, "canceled-call")
-    client.send(THIRD, {"method": "notifications/cancelled", "params": {"requestId": client.number}}).read()
+    client.send(
+        THIRD, {"method": "notifications/cancelled", "params": {"requestId": client.number}}
+    ).read()
     canceled.next_data()
     completed = start(lab, client, "completed-call")
     lab.open_gate()
@@ -93,14 +95,29 @@ def test_restart_after_node_failures(lab):
 def test_restart_id_is_untrusted(lab):
     """a forged restart ID runs nothing but a read-only call, and only in a session"""
     client = lab.client()
-    write = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "write", "arguments": {"name": "forged"}}}
-    for message in write, [write], {"jsonrpc": "2.0", "id": 1, "method": "logging/setLevel", "params": {"level": "debug"}}:
+    write = {
+        "jsonrpc": "2.0",
+        "id": 1,
+        "method": "tools/call",
+        "params": {"name": "write", "arguments": {"name": "forged"}},
+    }
+    for message in (
+        write,
+        [write],
+        {"jsonrpc": "2.0", "id": 1, "method": "logging/setLevel", "params": {"level": "debug"}},
+    ):
         response = resume_from(lab, client, restart_id(message))
         data = next(line for line in response if line.startswith(b"data:"))
         assert_error(json.loads(data[5:]), -32600, "not a read-only call")
     write["params"]["name"] = "read"
     event = restart_id(write)
-    for malformed in event[:19], event[:-3], event[:-3] + "_", event[:-3] + "!_0", restart_id("text"):
+    for malformed in (
+        event[:19],
+        event[:-3],
+        event[:-3] + "_",
+        event[:-3] + "!_0",
+        restart_id("text"),
+    ):
         assert resume_from(lab, client, malformed).status == 400, malformed
     client.headers["Mcp-Session-Id"] = client.headers["Mcp-Session-Id"][::-1]
     assert resume_from(lab, client, event).status == 404
@@ -116,7 +133,9 @@ def test_cancellation_ends_every_attempt(lab, journaled):
     wait_until(lambda: lab.count("twice") == 2, 30, "both attempts run")
     while journaled and first.has_restart_id():
         first.next_data()
-    client.send(OWNER, {"method": "notifications/cancelled", "params": {"requestId": client.number}}).read()
+    client.send(
+        OWNER, {"method": "notifications/cancelled", "params": {"requestId": client.number}}
+    ).read()
     wait_until(lambda: lab.count("canceled") == 2, 30, "both attempts are canceled")
     assert b"TWICE" not in second.read()
 
@@ -127,7 +146,11 @@ def test_first_attempt_ends_with_its_entry_node(lab, no_journal):
     lab.nodes[ENTRY].kill9()
     lab.wait_states([lab.nodes[OWNER]], ("degraded",))
     no_journal.close()
-    wait_until(lambda: lab.count("canceled") or lab.stored("abandoned-call"), 30, "the call is canceled or journaled")
+    wait_until(
+        lambda: lab.count("canceled") or lab.stored("abandoned-call"),
+        30,
+        "the call is canceled or journaled",
+    )
     assert not lab.stored("abandoned-call")
 
 
@@ -156,7 +179,9 @@ def resend_and_answer(call):
 
 def answer_prompts(call):
     while "method" in (message := call.next_message()):
-        call.client.send(THIRD, {"id": message["id"], "result": {"action": "accept", "content": {"name": "Ada"}}}).read()
+        call.client.send(
+            THIRD, {"id": message["id"], "result": {"action": "accept", "content": {"name": "Ada"}}}
+        ).read()
     return text_of(message)
 
 
@@ -166,7 +191,9 @@ def test_prompt_of_a_lost_attempt(prompting_lab):
     prompting_lab.nodes[ENTRY].kill9()
     prompting_lab.leader_without(prompting_lab.nodes[ENTRY])
     assert resend_and_answer(lost) == "Hello, Ada"
-    assert prompting_lab.wait_record(outcome="canceled")["reason"] == "the client sent the call again"
+    assert (
+        prompting_lab.wait_record(outcome="canceled")["reason"] == "the client sent the call again"
+    )
 
 
 @pytest.mark.parametrize("node", [OWNER, ENTRY])

@@ -20,7 +20,14 @@ from stdio_client import StdioClient
 from token_cluster import Cluster
 
 UNKNOWN = "Outcome unknown"
-WRITE_HEADERS = ("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call", "-H", "Mcp-Name: write")
+WRITE_HEADERS = (
+    "-H",
+    "Mcp-Protocol-Version: 2026-07-28",
+    "-H",
+    "Mcp-Method: tools/call",
+    "-H",
+    "Mcp-Name: write",
+)
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
@@ -43,16 +50,28 @@ class FaultyHandler(Handler):
                 if connection.fileno() >= 0:
                     connection.shutdown(socket.SHUT_RDWR)
         elif fault == "unusable event ID":
-            self.respond(200, "id: é\nretry: 50\ndata:\n\n".encode(), **{"Content-Type": "text/event-stream"})
+            self.respond(
+                200, "id: é\nretry: 50\ndata:\n\n".encode(), **{"Content-Type": "text/event-stream"}
+            )
         elif fault == "503 and session loss":
             self.server.sessions.clear()
             self.respond(503)
         elif fault.endswith("with ID"):
-            self.respond(int(fault[:3]), {"jsonrpc": "2.0", "id": message["id"],
-                                          "error": {"code": -32603, "message": "Server not initialized"}})
+            self.respond(
+                int(fault[:3]),
+                {
+                    "jsonrpc": "2.0",
+                    "id": message["id"],
+                    "error": {"code": -32603, "message": "Server not initialized"},
+                },
+            )
         else:
             status, _, text = fault.partition(" ")
-            self.respond(int(status), {"error": {"code": -32000, "message": text}} if text else None, Location="/mcp")
+            self.respond(
+                int(status),
+                {"error": {"code": -32000, "message": text}} if text else None,
+                Location="/mcp",
+            )
 
 
 def faulty_server():
@@ -64,22 +83,45 @@ def faulty_server():
 
 def test_upstream_failures():
     """a mutating call is resent to an HTTP upstream only if the upstream did not run it"""
-    ambiguous = ("500", "502", "503", "503 backend reset", "504", "301", "302", "303", "disconnect",
-                 "unusable event ID", "400 the browser session crashed", "400 mail server not initialized",
-                 "400 with ID", "404 with ID")
+    ambiguous = (
+        "500",
+        "502",
+        "503",
+        "503 backend reset",
+        "504",
+        "301",
+        "302",
+        "303",
+        "disconnect",
+        "unusable event ID",
+        "400 the browser session crashed",
+        "400 mail server not initialized",
+        "400 with ID",
+        "404 with ID",
+    )
     rejected = ("307", "308", "404", "400 Bad Request: No valid session ID provided")
-    cases = [*(("remember", fault, 1, UNKNOWN) for fault in ambiguous),
-             *(("remember", fault, 2, "resent") for fault in rejected),
-             *(("read", fault, 2, "resent") for fault in ("429", "503", "302", "disconnect", "404 with ID")),
-             ("remember", "401", 1, "HTTP 401"),  # there are no credentials to refresh
-             ("remember", "429", 1, "HTTP 429"), ("remember", "crash", 1, UNKNOWN)]
+    cases = [
+        *(("remember", fault, 1, UNKNOWN) for fault in ambiguous),
+        *(("remember", fault, 2, "resent") for fault in rejected),
+        *(
+            ("read", fault, 2, "resent")
+            for fault in ("429", "503", "302", "disconnect", "404 with ID")
+        ),
+        ("remember", "401", 1, "HTTP 401"),  # there are no credentials to refresh
+        ("remember", "429", 1, "HTTP 429"),
+        ("remember", "crash", 1, UNKNOWN),
+    ]
     wrong = []
     with faulty_server() as web, Gateway(web={"url": web.url, "prefix": ""}).serve("web") as lab:
         for tool, fault, deliveries, expected in cases:
             client = lab.stdio_client()
             text = client.call(tool, fault=fault)
             client.close()
-            if web.deliveries[tool, fault] != deliveries or expected not in text or "seek callback" in text:
+            if (
+                web.deliveries[tool, fault] != deliveries
+                or expected not in text
+                or "seek callback" in text
+            ):
                 wrong.append(f"{tool}, {fault}: {web.deliveries[tool, fault]} deliveries: {text}")
         assert not wrong, "\n".join(wrong)
 
@@ -98,15 +140,35 @@ def test_bridge_after_session_loss():
 
 def test_resent_batch():
     """a batch that a proxy resends with the same Idempotency-Key runs once"""
-    batch = [{"jsonrpc": "2.0", "id": line, "method": "tools/call",
-              "params": {"name": "write", "arguments": {"line": line, "steps": 0}}} for line in "ab"]
+    batch = [
+        {
+            "jsonrpc": "2.0",
+            "id": line,
+            "method": "tools/call",
+            "params": {"name": "write", "arguments": {"line": line, "steps": 0}},
+        }
+        for line in "ab"
+    ]
     with Tools() as lab:
-        _, headers, _ = curl_mcp(lab.nodes[0], body={"jsonrpc": "2.0", "id": 0, "method": "initialize",
-                                                "params": {"protocolVersion": "2025-03-26", "capabilities": {}}})
+        _, headers, _ = curl_mcp(
+            lab.nodes[0],
+            body={
+                "jsonrpc": "2.0",
+                "id": 0,
+                "method": "initialize",
+                "params": {"protocolVersion": "2025-03-26", "capabilities": {}},
+            },
+        )
         for key, written in (("one", "ab"), ("two", "aabb")):
             for node in lab.nodes:
-                _, _, text = curl_mcp(node, "-H", f"Mcp-Session-Id: {headers['Mcp-Session-Id']}",
-                                      "-H", f"Idempotency-Key: {key}", body=batch)
+                _, _, text = curl_mcp(
+                    node,
+                    "-H",
+                    f"Mcp-Session-Id: {headers['Mcp-Session-Id']}",
+                    "-H",
+                    f"Idempotency-Key: {key}",
+                    body=batch,
+                )
                 assert text.count("done") == 2, text
             assert sorted(lab.written()) == list(written), lab.written()
 
@@ -115,14 +177,25 @@ def test_repeat_after_response():
     """an identical request right after the response is a new call, unless it has an Idempotency-Key"""
     with Cluster(3) as c:
         payments = pathlib.Path(c.directory, "payments")
-        c.serve({"pay": {"inputSchema": {"type": "object"}, "command": ["sh", "-c", f"echo paid | tee -a {payments}"]}})
+        c.serve(
+            {
+                "pay": {
+                    "inputSchema": {"type": "object"},
+                    "command": ["sh", "-c", f"echo paid | tee -a {payments}"],
+                }
+            }
+        )
         c.wait_serving()
         for c.first in c.nodes:
             wait_until(lambda: c.send("GET", "/readyz").status == 200, 60, "readiness")
             for headers, runs in ({}, 20), ({"Idempotency-Key": str(c.first.host)}, 1):
                 payments.write_bytes(b"")
                 for _ in range(20):
-                    response = c.post("tools/call", {"name": "pay"}, headers={"Mcp-Session-Id": c.session, **headers})
+                    response = c.post(
+                        "tools/call",
+                        {"name": "pay"},
+                        headers={"Mcp-Session-Id": c.session, **headers},
+                    )
                     assert b"paid" in response.read()
                 assert payments.read_bytes() == b"paid\n" * runs
 
@@ -131,9 +204,17 @@ def test_resend_after_eviction():
     """a resent call does not run again after later calls evicted its record, by size or by count"""
     with Cluster() as c:
         payments = pathlib.Path(c.directory, "payments")
-        scripts = {"pay": f"echo paid | tee -a {payments}", "large": "printf %0250000d 0", "small": "echo 000"}
-        c.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", script]}
-                 for name, script in scripts.items()})
+        scripts = {
+            "pay": f"echo paid | tee -a {payments}",
+            "large": "printf %0250000d 0",
+            "small": "echo 000",
+        }
+        c.serve(
+            {
+                name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", script]}
+                for name, script in scripts.items()
+            }
+        )
 
         def call(name, key):
             headers = {"Mcp-Session-Id": c.session, "Idempotency-Key": key}
@@ -167,8 +248,11 @@ def test_fenced_during_call():
         # Only a tool call with a key can be a proxy's resend of that call.
         key = ("-H", "Idempotency-Key: 1")
         listing = {**request, "method": "tools/list"}
-        for headers, body, is_warned in [((*WRITE_HEADERS, *key), request, True), (WRITE_HEADERS, request, False),
-                                         ((*WRITE_HEADERS[:2], "-H", "Mcp-Method: tools/list", *key), listing, False)]:
+        for headers, body, is_warned in [
+            ((*WRITE_HEADERS, *key), request, True),
+            (WRITE_HEADERS, request, False),
+            ((*WRITE_HEADERS[:2], "-H", "Mcp-Method: tools/list", *key), listing, False),
+        ]:
             status, _, text = curl_mcp(node, *headers, body=body)
             assert status == 503 and ("may have taken effect" in text) == is_warned, text
 
@@ -183,7 +267,12 @@ def test_fenced_during_sessionless_stream():
 
     def send(node, agent):
         connection = lab.connect(lab.fabric.address(node.host), PORT)
-        connection.request("POST", "/mcp", json.dumps(request), headers | {"User-Agent": agent, "Idempotency-Key": agent})
+        connection.request(
+            "POST",
+            "/mcp",
+            json.dumps(request),
+            headers | {"User-Agent": agent, "Idempotency-Key": agent},
+        )
         return connection.getresponse()
 
     with Tools(mode="bridge") as lab, lab.on_bridge():
@@ -198,7 +287,9 @@ def test_fenced_during_sessionless_stream():
 @pytest.mark.parametrize("role", ["leader", "follower"])
 def test_fenced_after_forwarding(role):
     """so does a client whose node forwarded the call, but lost the owner and the majority before it saw the call begin"""
-    with BridgedGateway(3, busy=busy.upstream(prefix="")) as lab, concurrent.futures.ThreadPoolExecutor() as pool:
+    with BridgedGateway(
+        3, busy=busy.upstream(prefix="")
+    ) as lab, concurrent.futures.ThreadPoolExecutor() as pool:
         lab.settings["ERLMCP_MCP_ALLOW_ANONYMOUS"] = "true"
         leader = lab.serve("busy").leader()
         owner, follower = lab.others(leader)
@@ -206,11 +297,19 @@ def test_fenced_after_forwarding(role):
         session = open_session(owner)
 
         def send(node, method, **params):
-            return curl_mcp(node, *session, body={"jsonrpc": "2.0", "id": str(params), "method": method, "params": params})
+            return curl_mcp(
+                node,
+                *session,
+                body={"jsonrpc": "2.0", "id": str(params), "method": method, "params": params},
+            )
 
         for node in owner, entry:
-            wait_until(lambda node=node: "start" in send(node, "tools/call", name="read", arguments={"tag": "start"})[2],
-                       30, "the instance runs")
+            wait_until(
+                lambda node=node: "start"
+                in send(node, "tools/call", name="read", arguments={"tag": "start"})[2],
+                30,
+                "the instance runs",
+            )
         owner.pause()
         response = pool.submit(send, entry, "tools/call", name="write", arguments={"tag": "late"})
         for _ in range(3):
@@ -225,8 +324,11 @@ class Service(Balancer):
     """Like a Kubernetes Service: it routes new connections to ready nodes and never closes established ones."""
 
     def __init__(self, lab):
-        super().__init__("127.0.0.1:0", [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes],
-                         lab.fabric.namespace(0))
+        super().__init__(
+            "127.0.0.1:0",
+            [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes],
+            lab.fabric.namespace(0),
+        )
         self.target = self.servers[0]
         for server in self.servers:
             server.watch = self.skip_health_checks
@@ -245,7 +347,10 @@ def test_keep_alive_clients_leave_a_fenced_node():
             pytest.skip("network namespaces are not available")
         victim, service = lab.nodes[0], Service(lab).start()
         session = open_session(victim)
-        clients = [Client(version, f"http://127.0.0.1:{service.port}/mcp") for version in ("v1", "sessionless")]
+        clients = [
+            Client(version, f"http://127.0.0.1:{service.port}/mcp")
+            for version in ("v1", "sessionless")
+        ]
         assert [client.text(client.call("slow", steps=0)) for client in clients] == ["done", "done"]
         with socket.create_connection(("127.0.0.1", service.port), timeout=30) as idle:
             idle.sendall(b"HEAD /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -253,18 +358,37 @@ def test_keep_alive_clients_leave_a_fenced_node():
             service.target = service.servers[1]
             lab.isolate(victim)
             lab.wait_states([victim], ("fenced",))
-            wait_until(lambda: curl_mcp(lab.nodes[1], *WRITE_HEADERS, body=json.loads(WRITE))[0] == 200, 30,
-                       "the majority serves")
-            texts = [client.text(client.call("write", steps=0)) for _ in range(5) for client in clients]
-            assert texts == ["done"] * 10, f"{10 - texts.count('done')} of 10 calls failed: {set(texts)}"
+            wait_until(
+                lambda: curl_mcp(lab.nodes[1], *WRITE_HEADERS, body=json.loads(WRITE))[0] == 200,
+                30,
+                "the majority serves",
+            )
+            texts = [
+                client.text(client.call("write", steps=0)) for _ in range(5) for client in clients
+            ]
+            assert (
+                texts == ["done"] * 10
+            ), f"{10 - texts.count('done')} of 10 calls failed: {set(texts)}"
             assert idle.recv(1) == b"", "the idle connection was not closed"
         for client in clients:
             client.close()
 
         ping = {"jsonrpc": "2.0", "id": 1, "method": "ping"}
-        for status, headers, _ in (curl_mcp(victim, *session, body=ping), curl_mcp(victim, *WRITE_HEADERS, body=json.loads(WRITE))):
+        for status, headers, _ in (
+            curl_mcp(victim, *session, body=ping),
+            curl_mcp(victim, *WRITE_HEADERS, body=json.loads(WRITE)),
+        ):
             assert (status, headers.get("Connection")) == (503, "close"), (status, headers)
-        for _, headers, _ in (curl_mcp(victim, *session), curl_mcp(victim, "--request-target", "/sse")):
-            assert headers.get("Connection") == "close", f"an event stream was kept alive: {headers}"
+        for _, headers, _ in (
+            curl_mcp(victim, *session),
+            curl_mcp(victim, "--request-target", "/sse"),
+        ):
+            assert (
+                headers.get("Connection") == "close"
+            ), f"an event stream was kept alive: {headers}"
         lab.heal()
-        wait_until(lambda: "Connection" not in curl_mcp(victim, *session, body=ping)[1], 30, "keep-alive is enabled again")
+        wait_until(
+            lambda: "Connection" not in curl_mcp(victim, *session, body=ping)[1],
+            30,
+            "keep-alive is enabled again",
+        )

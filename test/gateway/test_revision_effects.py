@@ -13,7 +13,11 @@ from lab import WAIT_TIMEOUT_S, server_path, wait_until
 from sign_in_cluster import new_key_line, write_private
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-TASKS = {"io.modelcontextprotocol/clientCapabilities": {"extensions": {"io.modelcontextprotocol/tasks": {}}}}
+TASKS = {
+    "io.modelcontextprotocol/clientCapabilities": {
+        "extensions": {"io.modelcontextprotocol/tasks": {}}
+    }
+}
 
 
 def cluster(**servers):
@@ -64,8 +68,14 @@ def test_input_default():
 
 def test_stored_results():
     """no node delivers a task or resumes a call once a filter or the server's removal has withdrawn its tool"""
-    servers = {"notes": upstream("notes", ["t", "other"]),
-               "jobs": {"command": sys.executable, "args": [server_path("confidential_server.py")], "state": "user"}}
+    servers = {
+        "notes": upstream("notes", ["t", "other"]),
+        "jobs": {
+            "command": sys.executable,
+            "args": [server_path("confidential_server.py")],
+            "state": "user",
+        },
+    }
     with cluster(**servers) as lab:
         lab.serve("notes", "jobs")
         session = team.User(lab.nodes[0], "ann").initialize()
@@ -80,9 +90,16 @@ def test_stored_results():
             for node in lab.nodes:
                 session.node = alone.node = node
                 yield "result" in alone.request("tasks/get", taskId=task, _meta=TASKS)
-                yield not team.last_message(session.send("GET", headers={"Last-Event-ID": event}))["result"].get("isError")
+                yield not team.last_message(session.send("GET", headers={"Last-Event-ID": event}))[
+                    "result"
+                ].get("isError")
 
-        for change, delivered in ({"tools": ["t", "job"]}, True), ({"tools": ["other"]}, False), ({}, True), ({"disabled": True}, False):
+        for change, delivered in (
+            ({"tools": ["t", "job"]}, True),
+            ({"tools": ["other"]}, False),
+            ({}, True),
+            ({"disabled": True}, False),
+        ):
             apply(lab, {name: {**entry, **change} for name, entry in servers.items()}, "--force")
             assert list(deliveries()) == [delivered] * 6, change
         apply(lab, {}, "--force")
@@ -106,10 +123,15 @@ def test_key_rotation_status():
     old, new = new_key_line(), new_key_line()
 
     def install(node, text):
-        write_private(node.settings.setdefault("ERLMCP_SECRETS_KEY_FILE", f"{lab.directory}/{node.name}.key"), text)
+        write_private(
+            node.settings.setdefault("ERLMCP_SECRETS_KEY_FILE", f"{lab.directory}/{node.name}.key"),
+            text,
+        )
 
     def wait_reported(node, text):
-        wait_until(lambda: text in node.status().get("key_rotation", "no rotation"), WAIT_TIMEOUT_S, text)
+        wait_until(
+            lambda: text in node.status().get("key_rotation", "no rotation"), WAIT_TIMEOUT_S, text
+        )
 
     with cluster(notes=upstream("notes")) as lab:
         for node in lab.nodes:

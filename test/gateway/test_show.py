@@ -22,31 +22,84 @@ URL = "http://127.0.0.1:1/mcp"
 # Every secret contains "hush".
 PRIVATE = {
     "headers": {"url": URL, "headers": {"X-Tenant": "hush", "Authorization": "Bearer ${T:-hush}"}},
-    "oauth": {"url": URL, "oauth": {"tokenUrl": URL, "clientId": "c", "clientSecret": "hush", "params": {"a": "hush"}}},
+    "oauth": {
+        "url": URL,
+        "oauth": {
+            "tokenUrl": URL,
+            "clientId": "c",
+            "clientSecret": "hush",
+            "params": {"a": "hush"},
+        },
+    },
     "input": {"url": URL, "headers": {"X-Key": "${input:key}"}},
     "env": {"command": "x", "args": ["a"], "env": {"ANYTHING": "hush", "PIN": 1234}},
     "unexpanded": {"command": "x", "expand": False, "env": {"A": "${hush}"}},
     "zed": {"command": {"path": "x", "args": ["--token", "hush"], "env": {"A": "hush"}}},
     "line": {"command": "x --password hush"},
     "foreign": {"command": "x", "auth": {"value": ["hush"]}},
-    **{f"url{i}": {"url": url} for i, url in enumerate((
-        "http://hush:hush@localhost/", "http://hush@localhost/?a=hush", URL + "?hush", URL + "#hush",
-        URL + "?a=${A}&b=hush", URL + "/0a1b2hush/sse", "http://u:hush@localhost/?a=x@hush"))},
-    **{f"args{i}": {"command": "x", "args": args} for i, args in enumerate((
-        ["--api-key", "hush"], ["--api-key=hush"], ["-p", "hush"], ["-e", "ANY=hush"], ["postgres://u:a/hush@db/x"],
-        ["--header", "X-Tenant: hush"], ["Authorization:Bearer hush"], ['{"apiKey": "a hush"}'], ["${A:-hush}"],
-        ["ghp_hushhushhushhush"], ["-c", "run --token 'a hush'"], ["Server=db;Pwd=hush"],
-        ["root:hush@tcp(db:3306)/x"], ["--dsn=root:hush@db"], ["/srv/db;Pwd=hush"], ["AbCdEfGhush+xyz/hush"]))},
+    **{
+        f"url{i}": {"url": url}
+        for i, url in enumerate(
+            (
+                "http://hush:hush@localhost/",
+                "http://hush@localhost/?a=hush",
+                URL + "?hush",
+                URL + "#hush",
+                URL + "?a=${A}&b=hush",
+                URL + "/0a1b2hush/sse",
+                "http://u:hush@localhost/?a=x@hush",
+            )
+        )
+    },
+    **{
+        f"args{i}": {"command": "x", "args": args}
+        for i, args in enumerate(
+            (
+                ["--api-key", "hush"],
+                ["--api-key=hush"],
+                ["-p", "hush"],
+                ["-e", "ANY=hush"],
+                ["postgres://u:a/hush@db/x"],
+                ["--header", "X-Tenant: hush"],
+                ["Authorization:Bearer hush"],
+                ['{"apiKey": "a hush"}'],
+                ["${A:-hush}"],
+                ["ghp_hushhushhushhush"],
+                ["-c", "run --token 'a hush'"],
+                ["Server=db;Pwd=hush"],
+                ["root:hush@tcp(db:3306)/x"],
+                ["--dsn=root:hush@db"],
+                ["/srv/db;Pwd=hush"],
+                ["AbCdEfGhush+xyz/hush"],
+            )
+        )
+    },
 }
 PUBLIC = {
-    "npm": {"command": "npx", "args": ["-y", "@modelcontextprotocol/server-filesystem@2025.8.21", "/srv/team2025"],
-            "env": {"LOG_LEVEL": "info", "TOKEN": "${user:secret}"}, "tools": ["get_key"], "timeout": 30},
-    "versions": {"command": "x", "args": ["npm:server@1.2", "jsr:@a/b@1", "image:1@sha256:0a1b", "git@host:a/b"]},
-    "python": {"command": "uvx", "args": ["mcp-server-git==1.2", "--token", "${TOKEN}", "--port=80"]},
+    "npm": {
+        "command": "npx",
+        "args": ["-y", "@modelcontextprotocol/server-filesystem@2025.8.21", "/srv/team2025"],
+        "env": {"LOG_LEVEL": "info", "TOKEN": "${user:secret}"},
+        "tools": ["get_key"],
+        "timeout": 30,
+    },
+    "versions": {
+        "command": "x",
+        "args": ["npm:server@1.2", "jsr:@a/b@1", "image:1@sha256:0a1b", "git@host:a/b"],
+    },
+    "python": {
+        "command": "uvx",
+        "args": ["mcp-server-git==1.2", "--token", "${TOKEN}", "--port=80"],
+    },
     "http": {"url": URL + "?key=${KEY}", "headers": {"Authorization": "Bearer ${file:/run/key}"}},
 }
-DOCUMENT = {"inputs": [{"id": "key", "default": "hush"}], "foreign": "hush",
-            "mcpServers": {name: {**entry, "disabled": True} for name, entry in {**PRIVATE, **PUBLIC}.items()}}
+DOCUMENT = {
+    "inputs": [{"id": "key", "default": "hush"}],
+    "foreign": "hush",
+    "mcpServers": {
+        name: {**entry, "disabled": True} for name, entry in {**PRIVATE, **PUBLIC}.items()
+    },
+}
 
 
 def show(node, *arguments):
@@ -71,7 +124,9 @@ def test_masks():
 
         assert "+ mcpServers.oauth" in run("apply", DOCUMENT)
         shown = show(node, "--servers")
-        assert "hush" not in admin(node, "show") and shown["mcpServers"]["env"]["env"]["PIN"] == MASK
+        assert (
+            "hush" not in admin(node, "show") and shown["mcpServers"]["env"]["env"]["PIN"] == MASK
+        )
         assert "hush" not in admin(node, "diff", "--rules", lab.save(DOCUMENT), code=1)
         for name in PUBLIC:
             assert shown["mcpServers"][name] == DOCUMENT["mcpServers"][name]
@@ -81,20 +136,41 @@ def test_masks():
 
         entries = shown["mcpServers"]
         for name, changes in (
-                ("headers", {"url": URL + "2"}), ("input", {"url": URL + "2"}), ("env", {"command": "y"}),
-                ("env", {"args": ["b"]}), ("args0", {"args": ["--print", MASK]}), ("env", {"env": {"OTHER": MASK}}),
-                ("oauth", {"oauth": {**entries["oauth"]["oauth"], "tokenUrl": URL + "2"}}), ("env", {"title": MASK}),
-                ("url0", {"url": f"http://{MASK}@127.0.0.2/"}), ("copy", entries["headers"]), ("copy", entries["input"])):
+            ("headers", {"url": URL + "2"}),
+            ("input", {"url": URL + "2"}),
+            ("env", {"command": "y"}),
+            ("env", {"args": ["b"]}),
+            ("args0", {"args": ["--print", MASK]}),
+            ("env", {"env": {"OTHER": MASK}}),
+            ("oauth", {"oauth": {**entries["oauth"]["oauth"], "tokenUrl": URL + "2"}}),
+            ("env", {"title": MASK}),
+            ("url0", {"url": f"http://{MASK}@127.0.0.2/"}),
+            ("copy", entries["headers"]),
+            ("copy", entries["input"]),
+        ):
             run("diff", edited(shown, name, **changes), code=1)
             output = run("apply", edited(shown, name, **changes), "--force", code=REJECTED)
             assert f'"{name}"' in output and MASK in output
 
         rotated = edited(shown, "args0", args=["--api-key", "hush-again"])
-        for output in run("diff", rotated, code=1), run("apply", rotated), admin(node, "diff", "2", code=1), admin(node, "rollback"):
-            assert "~ mcpServers.args0.args: a masked value changes" in output and "hush" not in output
+        for output in (
+            run("diff", rotated, code=1),
+            run("apply", rotated),
+            admin(node, "diff", "2", code=1),
+            admin(node, "rollback"),
+        ):
+            assert (
+                "~ mcpServers.args0.args: a masked value changes" in output and "hush" not in output
+            )
 
-        for entry in ({"command": "sh", "args": ["-c", 'echo "$@" >&2', "sh", "--token", "hush-a", "--key=hush-b"]},
-                      {"command": "x", "env": {"KEY=hush": []}}, {"url": URL, "headers": {"Authorization: Bearer hush": ""}}):
+        for entry in (
+            {
+                "command": "sh",
+                "args": ["-c", 'echo "$@" >&2', "sh", "--token", "hush-a", "--key=hush-b"],
+            },
+            {"command": "x", "env": {"KEY=hush": []}},
+            {"url": URL, "headers": {"Authorization: Bearer hush": ""}},
+        ):
             assert "[redacted]" in run("apply", {"mcpServers": {"bad": entry}}, code=REJECTED)
         assert "hush" not in node.log.text() + json.dumps(lab.records())
 
@@ -103,10 +179,19 @@ def test_mask_in_seed_file():
     """a mask in a node's own file is neither served nor stored"""
     lab = Cluster(1)
     node = lab.nodes[0]
-    node.settings["ERLMCP_MCP_SERVERS_FILE"] = lab.servers(wiki={**lab.notes, "env": {"KEY": MASK}})[1]
+    node.settings["ERLMCP_MCP_SERVERS_FILE"] = lab.servers(
+        wiki={**lab.notes, "env": {"KEY": MASK}}
+    )[1]
     with lab.serve("notes"):
         assert node.log.grep(f"wiki: skipping this upstream: it contains {MASK}")
-        assert MASK in admin(node, "apply", "--force", "--servers", node.settings["ERLMCP_MCP_SERVERS_FILE"], code=REJECTED)
+        assert MASK in admin(
+            node,
+            "apply",
+            "--force",
+            "--servers",
+            node.settings["ERLMCP_MCP_SERVERS_FILE"],
+            code=REJECTED,
+        )
         assert MASK in admin(node, "apply", "--force", *lab.rules("bob"), code=REJECTED)
 
 
@@ -114,11 +199,16 @@ def test_secret_in_a_name():
     """a line that was pasted as the name of a header or variable is not logged, however long it is"""
     lab = Cluster(1)
     node = lab.nodes[0]
-    servers = lab.servers(short={"url": URL, "headers": {"X-Key: hush": ""}}, env={"command": "x", "env": {"KEY=hush": []}},
-                          long={"url": URL, "headers": {"Authorization: Bearer hush" + "x" * 900: ""}})
+    servers = lab.servers(
+        short={"url": URL, "headers": {"X-Key: hush": ""}},
+        env={"command": "x", "env": {"KEY=hush": []}},
+        long={"url": URL, "headers": {"Authorization: Bearer hush" + "x" * 900: ""}},
+    )
     node.settings["ERLMCP_MCP_SERVERS_FILE"] = servers[1]
     with lab.serve("notes"):
-        assert len(node.log.grep("skipping this upstream")) >= 3 and node.log.grep("HTTP header X-Key")
+        assert len(node.log.grep("skipping this upstream")) >= 3 and node.log.grep(
+            "HTTP header X-Key"
+        )
         assert "hush" not in node.log.text()
 
 
@@ -127,11 +217,18 @@ def test_token_in_a_package_url():
     """neither warnings nor the log have the token in the URL of a package"""
     lab = Cluster(1)
     lab.settings.update(ERLMCP_UPSTREAMS_OPTIONAL="private", ERLMCP_UPSTREAM_SANDBOX="auto")
-    entry = {"command": "/nonexistent/uvx", "args": ["--from", "git+https://hush-hush-hush-hush-hush@localhost:1/a/b", "x"]}
+    entry = {
+        "command": "/nonexistent/uvx",
+        "args": ["--from", "git+https://hush-hush-hush-hush-hush@localhost:1/a/b", "x"],
+    }
     with lab.serve("notes"):
         output = admin(lab.nodes[0], "apply", "--dry-run", *lab.servers(private=entry))
         admin(lab.nodes[0], "apply", "--force", *lab.servers(served=entry))
-        wait_until(lambda: lab.nodes[0].log.grep("served: .*install.*localhost"), WAIT_TIMEOUT_S, "the installation is logged")
+        wait_until(
+            lambda: lab.nodes[0].log.grep("served: .*install.*localhost"),
+            WAIT_TIMEOUT_S,
+            "the installation is logged",
+        )
         assert "has no exact version" in output and "hush" not in output + lab.nodes[0].log.text()
 
 
@@ -143,8 +240,13 @@ def test_two_operators():
         admin(first, "apply", *lab.rules("ann", "carl"), "--if-revision", "0")
         outdated = "--rules", lab.save(show(second, "--rules"))
         assert "loses" in admin(first, "apply", *lab.rules("ann"))
-        assert "carl" in admin(second, "diff", *outdated, code=1) and admin(second, "diff", "1", *outdated) == ""
-        assert "revision 2 is in force" in admin(second, "apply", *outdated, "--force", "--if-revision", "1", code=CONFLICT)
+        assert (
+            "carl" in admin(second, "diff", *outdated, code=1)
+            and admin(second, "diff", "1", *outdated) == ""
+        )
+        assert "revision 2 is in force" in admin(
+            second, "apply", *outdated, "--force", "--if-revision", "1", code=CONFLICT
+        )
         output = admin(second, "apply", *outdated, "--force")
         assert "carl" in output and "gains" in output
         assert "carl" in admin(third, "diff", code=1) and admin(third, "diff", "1", "3") == ""
@@ -152,12 +254,24 @@ def test_two_operators():
         assert "loses" in admin(first, "rollback", "--if-revision", "3")
         assert "already a rollback to 2" in admin(second, "rollback", "--force", code=REJECTED)
         lines = admin(third, "history").splitlines()
-        assert lines[1].endswith("rollback to 2") and lines[2].endswith("forced") and lines[3].endswith("socket")
-        assert "gains" in admin(second, "rollback", "3") and show(third, "2", "--rules") == allow("ann")
+        assert (
+            lines[1].endswith("rollback to 2")
+            and lines[2].endswith("forced")
+            and lines[3].endswith("socket")
+        )
+        assert "gains" in admin(second, "rollback", "3") and show(third, "2", "--rules") == allow(
+            "ann"
+        )
 
-        assert "history" in admin(first, "show", "9", code=1) and "history" in admin(first, "diff", "9", code=2)
+        assert "history" in admin(first, "show", "9", code=1) and "history" in admin(
+            first, "diff", "9", code=2
+        )
         assert "line 1" in admin(first, "diff", "--rules", lab.save("{"), code=2)
-        for arguments in ("diff", "1", "2", *outdated), ("show", "1", "2"), ("rollback", "--if-revision", ""):
+        for arguments in (
+            ("diff", "1", "2", *outdated),
+            ("show", "1", "2"),
+            ("rollback", "--if-revision", ""),
+        ):
             admin(first, *arguments, code=64)
 
 
@@ -165,8 +279,13 @@ def test_two_operators():
 def on_terminal(node, *arguments, answer=b"y\n", code=0, until="[y/N]"):
     """Run erlmcp-admin, yield its output up to the question, and then answer, or interrupt it if answer is None."""
     terminal, device = pty.openpty()
-    process = subprocess.Popen(node.lab.fabric.command(node.host, node.lab.program("erlmcp-admin"), *arguments),
-                               stdin=device, stdout=device, stderr=device, env=node.environment())
+    process = subprocess.Popen(
+        node.lab.fabric.command(node.host, node.lab.program("erlmcp-admin"), *arguments),
+        stdin=device,
+        stdout=device,
+        stderr=device,
+        env=node.environment(),
+    )
     try:
         output = ""
         while until not in output:
@@ -215,7 +334,11 @@ def test_mixed_cluster():
     with lab.serve("notes"):
         admin(new, "apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
         masked = "--servers", lab.save(edited(show(new, "--servers"), "wiki", timeout=9))
-        for arguments in ("show",), ("apply", *masked), ("apply", *lab.rules("bob"), "--if-revision", "7"):
+        for arguments in (
+            ("show",),
+            ("apply", *masked),
+            ("apply", *lab.rules("bob"), "--if-revision", "7"),
+        ):
             assert "upgraded node" in admin(old, *arguments, code=UNSUPPORTED)
         assert "not checked" not in admin(new, "apply", *masked)
         admin(new, "rollback")

@@ -28,8 +28,10 @@ class Cluster(SignInCluster):
         self.healthy, self.wrong = self.nodes[0], self.nodes[2]
         self.set_clock(0)
         for node in self.nodes:
-            node.settings.update(LD_PRELOAD=os.path.join(self.build, "test/lab/libwallclock.so"),
-                                 WALLCLOCK=os.path.join(self.directory, "clock" if node is self.wrong else "clocks"))
+            node.settings.update(
+                LD_PRELOAD=os.path.join(self.build, "test/lab/libwallclock.so"),
+                WALLCLOCK=os.path.join(self.directory, "clock" if node is self.wrong else "clocks"),
+            )
 
     def set_clock(self, seconds, others=0):
         write_private(os.path.join(self.directory, "clock"), str(seconds))
@@ -57,17 +59,33 @@ def test_clock_ahead_deletes_nothing(lab):
     other, leaver = CookieBrowser(lab, "alice"), Client(lab, "leaver").redeem()
     pending = Client(lab, "pending")
     lab.set_clock(31 * DAY_S)
-    assert clients[0].user(lab.wrong).initialize() and clients[0].keep(clients[0].try_refresh(lab.wrong))
+    assert clients[0].user(lab.wrong).initialize() and clients[0].keep(
+        clients[0].try_refresh(lab.wrong)
+    )
     assert pending.try_redeem(lab.wrong).status == 200
     url = "/sign-in"
-    for _ in range(3):  # up to the callback, which writes the row of alice's browser sessions although it looks expired
+    for _ in range(
+        3
+    ):  # up to the callback, which writes the row of alice's browser sessions although it looks expired
         url = other.open(url, node=lab.wrong, follow=False).location
     before = lab.rows("logins")
     team.admin(lab.wrong, "user", "remove", "leaver@example.com")
-    wait_until(lambda: lab.rows("logins") == before - 1, WAIT_TIMEOUT_S, "the removed user's login is deleted")
+    wait_until(
+        lambda: lab.rows("logins") == before - 1,
+        WAIT_TIMEOUT_S,
+        "the removed user's login is deleted",
+    )
     lab.set_clock(0)
-    assert [client.try_refresh(lab.healthy).status for client in (*clients, leaver)] == [200, 200, 200, 400]
-    assert all(each.open("/account", node=lab.healthy, follow=False).status == 200 for each in (browser, other))
+    assert [client.try_refresh(lab.healthy).status for client in (*clients, leaver)] == [
+        200,
+        200,
+        200,
+        400,
+    ]
+    assert all(
+        each.open("/account", node=lab.healthy, follow=False).status == 200
+        for each in (browser, other)
+    )
 
 
 @pytest.mark.parametrize("seconds", [2 * DAY_S, -31 * DAY_S])
@@ -89,8 +107,11 @@ def test_clock_behind_accepts_nothing_that_has_expired(lab):
     key = team.create_key(lab.healthy, "robot", expires="1d")
 
     def statuses():
-        return [client.user(lab.wrong).post("tools/list").status, client.user(lab.wrong, key).post("tools/list").status,
-                browser.open("/account", node=lab.wrong, follow=False).status]
+        return [
+            client.user(lab.wrong).post("tools/list").status,
+            client.user(lab.wrong, key).post("tools/list").status,
+            browser.open("/account", node=lab.wrong, follow=False).status,
+        ]
 
     valid = statuses()
     assert 401 not in valid and valid[2] == 200
@@ -105,38 +126,65 @@ def test_split_clocks(lab):
     """with evenly split clocks, a node keeps the time that was last agreed, or is unready and responds with 503 if it has none"""
     client = Client(lab, "erin").redeem()
     lab.nodes[1].kill9()
-    wait_until(lambda: Metrics(lab.wrong).value("erlmcp_reachable_members") == 2, WAIT_TIMEOUT_S, "two clocks are left")
+    wait_until(
+        lambda: Metrics(lab.wrong).value("erlmcp_reachable_members") == 2,
+        WAIT_TIMEOUT_S,
+        "two clocks are left",
+    )
     lab.wait_serving(lab.healthy, lab.wrong)
     lab.set_clock(20 * DAY_S)
     client.keep(client.try_refresh(lab.wrong))
     lab.wrong.kill9()
     lab.wrong.start()
     lab.wait_serving(lab.healthy, lab.wrong)
-    assert client.try_refresh(lab.wrong).status == 503 and client.user(lab.wrong).post("tools/list").status == 503
+    assert (
+        client.try_refresh(lab.wrong).status == 503
+        and client.user(lab.wrong).post("tools/list").status == 503
+    )
     assert client.user(lab.healthy).initialize()
 
     def readyz(node):
         return client.user(node).send("GET", path="/readyz")
 
-    wait_until(lambda: "not agreed on the time" in lab.wrong.status()["health"]["message"], WAIT_TIMEOUT_S, "the node is held back")
+    wait_until(
+        lambda: "not agreed on the time" in lab.wrong.status()["health"]["message"],
+        WAIT_TIMEOUT_S,
+        "the node is held back",
+    )
     assert (readyz(lab.wrong).status, readyz(lab.healthy).status) == (503, 200)
     lab.nodes[1].start()
     lab.wait_serving()
     wait_until(lambda: readyz(lab.wrong).status == 200, WAIT_TIMEOUT_S, "the node is ready")
     lab.set_clock(7200, others=7200)
-    wait_until(lambda: client.statuses() == {401}, WAIT_TIMEOUT_S, "the access token has expired after two hours")
+    wait_until(
+        lambda: client.statuses() == {401},
+        WAIT_TIMEOUT_S,
+        "the access token has expired after two hours",
+    )
     lab.set_clock(0)
-    wait_until(lambda: not client.statuses() & {401, 503}, WAIT_TIMEOUT_S, "every node has the right time")
+    wait_until(
+        lambda: not client.statuses() & {401, 503}, WAIT_TIMEOUT_S, "every node has the right time"
+    )
 
 
 def test_one_user_cannot_take_the_write_slots(lab):
     """a user's token is saved while another has more forms in flight than the table has slots"""
     alice, mallory, node = lab.sign_in("carol"), lab.sign_in("mallory"), lab.healthy
     page = alice.open("/account")
-    form = urllib.parse.urlencode({"csrf": mallory.open("/account").forms[0]["fields"]["csrf"], "action": "save_secret",
-                                   "target": "words", "secret": "x" * 4000})
-    headers = {"Host": urllib.parse.urlsplit(lab.public_url).netloc, "Origin": mallory.origin,
-               "Cookie": "; ".join(map("=".join, mallory.cookies.items())), "Content-Type": "application/x-www-form-urlencoded"}
+    form = urllib.parse.urlencode(
+        {
+            "csrf": mallory.open("/account").forms[0]["fields"]["csrf"],
+            "action": "save_secret",
+            "target": "words",
+            "secret": "x" * 4000,
+        }
+    )
+    headers = {
+        "Host": urllib.parse.urlsplit(lab.public_url).netloc,
+        "Origin": mallory.origin,
+        "Cookie": "; ".join(map("=".join, mallory.cookies.items())),
+        "Content-Type": "application/x-www-form-urlencoded",
+    }
     connections = [lab.connect(lab.fabric.address(node.host), PORT) for _ in range(300)]
     for connection in connections:
         connection.connect()
@@ -153,5 +201,11 @@ def test_one_user_cannot_take_the_write_slots(lab):
     assert saved.result().status == 303 and statuses == {303, 503}
     assert metrics.value("erlmcp_limit_refusals_total", limit="principal_table_writes") > 0
     assert metrics.value("erlmcp_limit_refusals_total", limit="table_writes") == 0
-    wait_until(lambda: lab.rows("personal_secrets") == 2, WAIT_TIMEOUT_S, "the metrics count both tokens")
-    assert 4000 < Metrics(node).value("erlmcp_limit_in_use", limit="table_personal_secrets_bytes") < 8000
+    wait_until(
+        lambda: lab.rows("personal_secrets") == 2, WAIT_TIMEOUT_S, "the metrics count both tokens"
+    )
+    assert (
+        4000
+        < Metrics(node).value("erlmcp_limit_in_use", limit="table_personal_secrets_bytes")
+        < 8000
+    )

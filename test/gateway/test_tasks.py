@@ -20,11 +20,20 @@ EVERYONE = {"users": ["*"], "upstreams": ["*"]}
 
 
 def upstream(form, state, **settings):
-    return {"command": sys.executable, "args": ["-B", server_path("task_server.py"), form], "state": state, **settings}
+    return {
+        "command": sys.executable,
+        "args": ["-B", server_path("task_server.py"), form],
+        "state": state,
+        **settings,
+    }
 
 
-UPSTREAMS = {"old": upstream("session", "user"), "new": upstream("extension", "cluster"),
-             "own": upstream("session", "session"), "brief": upstream("session", "shared", timeout=3)}
+UPSTREAMS = {
+    "old": upstream("session", "user"),
+    "new": upstream("extension", "cluster"),
+    "own": upstream("session", "session"),
+    "brief": upstream("session", "shared", timeout=3),
+}
 
 
 class Client(team.User):
@@ -40,11 +49,22 @@ class Client(team.User):
     def post(self, method, /, **params):
         self.node = next(self.nodes)
         if not self.has_session:
-            params.setdefault("_meta", {META + "clientCapabilities": {"elicitation": {}, "extensions": {META + "tasks": {}}}})
+            params.setdefault(
+                "_meta",
+                {
+                    META
+                    + "clientCapabilities": {"elicitation": {}, "extensions": {META + "tasks": {}}}
+                },
+            )
         return super().post(method, **params)
 
     def start(self, tool, **arguments):
-        response = self.request("tools/call", name=tool, arguments=arguments, **({"task": {}} if self.has_session else {}))
+        response = self.request(
+            "tools/call",
+            name=tool,
+            arguments=arguments,
+            **({"task": {}} if self.has_session else {}),
+        )
         return (response["result"]["task"] if self.has_session else response["result"])["taskId"]
 
     def get(self, task):
@@ -55,31 +75,45 @@ class Client(team.User):
         def reached():
             result = self.get(task)
             return {"status": status, **others}.items() <= result.items() and result
+
         return wait_until(reached, 30, f"the task is {status}")
 
     def finish(self, task):
         """Answer the task's input requests. Return their messages and the task's text."""
         asked = []
         while not self.has_session:
-            status = wait_until(lambda: (s := self.get(task))["status"] != "working" and s, 30, "the task advances")
+            status = wait_until(
+                lambda: (s := self.get(task))["status"] != "working" and s, 30, "the task advances"
+            )
             if status["status"] != "input_required":
-                assert "_meta" not in status["result"] and status["result"]["resultType"] == "complete", status
+                assert (
+                    "_meta" not in status["result"] and status["result"]["resultType"] == "complete"
+                ), status
                 return asked, status["result"]["content"][0]["text"]
             for key, request in status["inputRequests"].items():
                 asked.append(request["params"]["message"])
-                assert "result" in self.request("tasks/update", taskId=task, inputResponses={key: ADA})
+                assert "result" in self.request(
+                    "tasks/update", taskId=task, inputResponses={key: ADA}
+                )
         for message in stream(self.post("tasks/result", taskId=task)):
-            assert message.get("params", message.get("result"))["_meta"] == {RELATED: {"taskId": task}}, message
+            assert message.get("params", message.get("result"))["_meta"] == {
+                RELATED: {"taskId": task}
+            }, message
             if "result" in message:
                 assert message["id"] == next(self.ids) - 1
                 return asked, message["result"]["content"][0]["text"]
             asked.append(message["params"]["message"])
             self.node = next(self.nodes)
-            assert self.send("POST", {"jsonrpc": "2.0", "id": message["id"], "result": ADA}).status == 202
+            assert (
+                self.send("POST", {"jsonrpc": "2.0", "id": message["id"], "result": ADA}).status
+                == 202
+            )
         raise AssertionError("tasks/result has no response")
 
     def listed(self):
-        return {task["taskId"]: task["status"] for task in self.request("tasks/list")["result"]["tasks"]}
+        return {
+            task["taskId"]: task["status"] for task in self.request("tasks/list")["result"]["tasks"]
+        }
 
 
 def stream(response):
@@ -103,7 +137,9 @@ def write_rules(lab, *rules):
 @pytest.fixture(scope="module")
 def lab():
     with relaxed_timeouts(), Gateway(3, **UPSTREAMS) as gateway:
-        gateway.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=os.path.join(gateway.directory, "rules.json"))
+        gateway.settings.update(
+            team.SETTINGS, ERLMCP_MCP_RULES_FILE=os.path.join(gateway.directory, "rules.json")
+        )
         write_rules(gateway, EVERYONE)
         gateway.serve(*UPSTREAMS)
         gateway.keys = {user: team.create_key(gateway.nodes[0], user) for user in ("alice", "bob")}
@@ -131,6 +167,7 @@ def test_task_is_polled_and_answered_at_any_node(lab):
         client.call(prefix + "release", name=other)
         assert client.finish(held) == ([], other)
         assert client.call(prefix + "log", name=one).count("started") == 1
+
     for_each_pair(lab, check)
 
 
@@ -138,7 +175,11 @@ def test_only_its_caller_reaches_a_task_and_cancellation_reaches_the_upstream(la
     def check(client, prefix):
         name = f"{prefix}{client.has_session}-canceled"
         task = client.start(prefix + "job", name=name, hold=True)
-        others = [Client(lab, "bob", "session"), Client(lab, "bob", "extension"), Client(lab, "alice", "session")]
+        others = [
+            Client(lab, "bob", "session"),
+            Client(lab, "bob", "extension"),
+            Client(lab, "alice", "session"),
+        ]
         for other, method in itertools.product(others, ("tasks/get", "tasks/cancel")):
             assert other.request(method, taskId=task)["error"]["code"] == -32602
         assert others[2].request("tasks/result", taskId=task)["error"]["code"] == -32602
@@ -146,11 +187,16 @@ def test_only_its_caller_reaches_a_task_and_cancellation_reaches_the_upstream(la
         client.wait(task, "working", statusMessage=f"holding {name}")
         result = client.request("tasks/cancel", taskId=task)["result"]
         assert client.get(task)["status"] == "cancelled"
-        wait_until(lambda: "canceled" in client.call(prefix + "log", name=name), 30, "the upstream cancels its task")
+        wait_until(
+            lambda: "canceled" in client.call(prefix + "log", name=name),
+            30,
+            "the upstream cancels its task",
+        )
         if client.has_session:
             assert result["status"] == "cancelled"
             assert client.request("tasks/cancel", taskId=task)["error"]["code"] == -32602
             assert "error" in client.request("tasks/result", taskId=task)
+
     for_each_pair(lab, check)
 
 
@@ -160,9 +206,13 @@ def test_client_without_tasks_gets_the_result(lab):
     for prefix in "old_", "new_":
         assert session.call(prefix + "job", name="plain") == "plain"
         assert session.call(prefix + "maybe") == "not a task"
-    response = sessionless.request("tools/call", name="old_job", arguments={"name": "plain"}, _meta=plain)
+    response = sessionless.request(
+        "tools/call", name="old_job", arguments={"name": "plain"}, _meta=plain
+    )
     assert response["result"]["content"][0]["text"] == "plain"
-    assert sessionless.request("tools/call", name="new_job", _meta=plain)["error"]["code"] == -32021  # as it would directly
+    assert (
+        sessionless.request("tools/call", name="new_job", _meta=plain)["error"]["code"] == -32021
+    )  # as it would directly
 
 
 def test_unusable_result_fails_its_task(lab):
@@ -179,7 +229,11 @@ def test_task_outlives_the_timeout_and_uses_the_stream_of_its_session(lab):
     task = client.start("brief_job", name="long", hold=True)
     asking = client.start("new_job", name="polling", ask=1)  # its client never calls tasks/result
     # Polls are at least 100 ms apart.
-    wait_until(lambda: client.call("brief_log", name="long").count("polled") > 32, 60, "the timeout has passed")
+    wait_until(
+        lambda: client.call("brief_log", name="long").count("polled") > 32,
+        60,
+        "the timeout has passed",
+    )
     client.call("brief_release", name="long")
     statuses = {task: [None], asking: [None]}
     while [seen[-1] for seen in statuses.values()] != ["completed"] * 2:
@@ -196,9 +250,15 @@ def test_access_rules_apply_to_a_running_task(lab):
     client = Client(lab, "bob", "session")
     task = client.start("new_job", name="denied", hold=True)
     allowed = client.start("old_job", name="allowed", hold=True)
-    write_rules(lab, {"users": ["alice"], "upstreams": ["*"]}, {"users": ["bob"], "upstreams": ["old"]})
+    write_rules(
+        lab, {"users": ["alice"], "upstreams": ["*"]}, {"users": ["bob"], "upstreams": ["old"]}
+    )
     try:
-        wait_until(lambda: all(client.get(task)["status"] is None for _ in lab.nodes), 30, "the rules are reloaded")
+        wait_until(
+            lambda: all(client.get(task)["status"] is None for _ in lab.nodes),
+            30,
+            "the rules are reloaded",
+        )
         assert client.listed() == {allowed: "working"}
         assert client.request("tasks/result", taskId=task)["error"]["code"] == -32602
     finally:

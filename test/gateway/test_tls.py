@@ -72,8 +72,12 @@ def check_https(node):
         context, session = node.lab.authority.client_context(), None
         context.maximum_version = version
         for resumed in (False, True):
-            with context.wrap_socket(dial(node), server_hostname=address(node), session=session,
-                                     suppress_ragged_eofs=False) as sock:
+            with context.wrap_socket(
+                dial(node),
+                server_hostname=address(node),
+                session=session,
+                suppress_ragged_eofs=False,
+            ) as sock:
                 sock.sendall((request + b"\r\n") * 49 + request + b"Connection: close\r\n\r\n")
                 assert read_all(sock).count(b"HTTP/1.1 ") == 50
                 assert sock.session_reused == resumed, (version, resumed)
@@ -83,8 +87,15 @@ def check_https(node):
 def check_large_messages(lab):
     client = RoamingClient(lab)
     for node in range(3):
-        response = client.listen(node, client.request(
-            node, "tools/call", name="read", arguments={"name": "x", "size": 1 << 20, "padding": "p" * 300000}))
+        response = client.listen(
+            node,
+            client.request(
+                node,
+                "tools/call",
+                name="read",
+                arguments={"name": "x", "size": 1 << 20, "padding": "p" * 300000},
+            ),
+        )
         assert response["result"]["content"][0]["text"] == "X" * (1 << 20), str(response)[:200]
 
 
@@ -93,8 +104,16 @@ def check_tools(node, peer):
     assert done.returncode == 0 and not done.stderr, done
     done = node.run("erlmcp-admin", "doctor")
     assert f"{peer} responds on port" in " ".join(done.stdout.split()), done.stdout[600:]
-    ping = ("erl", "-noshell", "-name", f"probe@{address(node)}", "-setcookie", COOKIE,
-            "-eval", f"io:format(\"~p\", [net_adm:ping('{peer}')]), halt().")
+    ping = (
+        "erl",
+        "-noshell",
+        "-name",
+        f"probe@{address(node)}",
+        "-setcookie",
+        COOKIE,
+        "-eval",
+        f"io:format(\"~p\", [net_adm:ping('{peer}')]), halt().",
+    )
     assert node.shell(*ping).stdout == "pong"
     done = node.shell(*ping, "-proto_dist", "inet_tcp")
     assert done.stdout == "pang" and "the peer uses TLS" in done.stderr, done
@@ -103,13 +122,17 @@ def check_tools(node, peer):
 
 def check_unknown_clients(node):
     untrusted_ca = certificates.Authority(os.path.join(node.lab.directory, "untrusted"))
-    for files, reason in ((None, "did not return a certificate"),
-                             (untrusted_ca.issue(address(node)), "unable to get local issuer")):
+    for files, reason in (
+        (None, "did not return a certificate"),
+        (untrusted_ca.issue(address(node)), "unable to get local issuer"),
+    ):
         context = node.lab.authority.client_context()
         if files:
             context.load_cert_chain(*files)
         with contextlib.suppress(ssl.SSLError, ConnectionError):
-            with context.wrap_socket(dial(node, dist_port(node)), server_hostname=address(node)) as sock:
+            with context.wrap_socket(
+                dial(node, dist_port(node)), server_hostname=address(node)
+            ) as sock:
                 assert sock.recv(1) == b""
         logs(node, f"TLS handshake failed: .*{reason}")
 
@@ -117,9 +140,13 @@ def check_unknown_clients(node):
 def connect_all(node, n_clients):
     """Open all connections at once. Return them when each has received a response over TLS."""
     context, selector, done = node.lab.authority.client_context(), selectors.DefaultSelector(), []
-    context.set_ecdh_curve("prime256v1")  # the host's default may be too slow for one process to simulate all clients
+    context.set_ecdh_curve(
+        "prime256v1"
+    )  # the host's default may be too slow for one process to simulate all clients
     for _ in range(n_clients):
-        sock = context.wrap_socket(dial(node), server_hostname=address(node), do_handshake_on_connect=False)
+        sock = context.wrap_socket(
+            dial(node), server_hostname=address(node), do_handshake_on_connect=False
+        )
         sock.setblocking(False)
         selector.register(sock, selectors.EVENT_WRITE, "handshake")
     while len(done) < n_clients:
@@ -155,13 +182,16 @@ def check_reconnecting(lab):
             established.request("GET", "/livez")
             established.getresponse().read()
             delays.append(time.monotonic() - since)
+
     thread = threading.Thread(target=send_requests, daemon=True)
     thread.start()
     for _ in range(3 if THOROUGH else 1):
         since = time.monotonic()
         clients = connect_all(leader, 5000 if THOROUGH else 100)
-        print(f"# {len(clients)} clients in {time.monotonic() - since:.1f} s, {leader.rss_kib() >> 10} MiB, "
-              f"slowest request of the established client {max(delays, default=0) * 1000:.0f} ms")
+        print(
+            f"# {len(clients)} clients in {time.monotonic() - since:.1f} s, {leader.rss_kib() >> 10} MiB, "
+            f"slowest request of the established client {max(delays, default=0) * 1000:.0f} ms"
+        )
         for sock in clients:
             sock.close()
     assert thread.is_alive(), "the established client was disconnected"
@@ -174,8 +204,12 @@ def check_reconnecting(lab):
 @pytest.mark.retry_on_stall
 def test_cluster():
     """HTTPS, forwarding, the tools and crash detection work with TLS, and untrusted peers are rejected"""
-    with SeparateHosts(3, large={"command": "python3", "args": [SERVER], "prefix": ""}) as lab, lab.on_bridge():
-        lab.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true", **({} if THOROUGH else {"ERLMCP_LOG_LEVEL": "debug"}))
+    with SeparateHosts(
+        3, large={"command": "python3", "args": [SERVER], "prefix": ""}
+    ) as lab, lab.on_bridge():
+        lab.settings.update(
+            ERLMCP_MCP_ALLOW_ANONYMOUS="true", **({} if THOROUGH else {"ERLMCP_LOG_LEVEL": "debug"})
+        )
         lab.enable_tls()
         one, two, three = lab.serve("large").nodes
         lab.wait_fully_connected()
@@ -188,13 +222,28 @@ def test_cluster():
             return
 
         three.kill9()
-        wait_until(lambda: any(node.log.grep("the peer has exited") for node in (one, two)), WAIT_TIMEOUT_S,
-                   "the exit is detected through a liveness connection")
+        wait_until(
+            lambda: any(node.log.grep("the peer has exited") for node in (one, two)),
+            WAIT_TIMEOUT_S,
+            "the exit is detected through a liveness connection",
+        )
         three.settings.update(lab.authority.settings(*lab.authority.issue("elsewhere.example")))
         three.start()
-        wait_until(lambda: "address mismatch" in one.shell(
-            "erl", "-noshell", "-name", f"probe@{address(one)}", "-setcookie", COOKIE,
-            "-eval", f"net_adm:ping('{three}'), halt().").stderr, WAIT_TIMEOUT_S, "the host name is verified")
+        wait_until(
+            lambda: "address mismatch"
+            in one.shell(
+                "erl",
+                "-noshell",
+                "-name",
+                f"probe@{address(one)}",
+                "-setcookie",
+                COOKIE,
+                "-eval",
+                f"net_adm:ping('{three}'), halt().",
+            ).stderr,
+            WAIT_TIMEOUT_S,
+            "the host name is verified",
+        )
 
 
 def test_certificate_files():
@@ -213,14 +262,20 @@ def test_certificate_files():
             os.rename(current + ".new", current)
 
         def served_days():
-            with lab.authority.client_context().wrap_socket(dial(node), server_hostname=address(node)) as sock:
-                return round((ssl.cert_time_to_seconds(sock.getpeercert()["notAfter"]) - time.time()) / 86400)
+            with lab.authority.client_context().wrap_socket(
+                dial(node), server_hostname=address(node)
+            ) as sock:
+                return round(
+                    (ssl.cert_time_to_seconds(sock.getpeercert()["notAfter"]) - time.time()) / 86400
+                )
 
         other_key = lab.authority.issue("other")[1]
         node.settings.update(lab.authority.settings(current + "/tls.crt", current + "/tls.key"))
         publish("mismatched", 365, other_key)
         node.start()
-        assert node.wait_exit() != 0 and node.log.grep("tls.key is not the .*private key of the certificate")
+        assert node.wait_exit() != 0 and node.log.grep(
+            "tls.key is not the .*private key of the certificate"
+        )
 
         publish("expiring", 2)
         node.start()
@@ -245,9 +300,18 @@ def check_stdio(node):
     def set_token(token):
         with open(token_file, "w", encoding="ascii") as file:
             file.write(token + "\n")
+
     set_token("the-shared-token")
-    client = StdioClient(ERLMCP, "stdio", "--connect", f"https://{address(node)}:{PORT}/mcp",
-                         "--ca-file", node.lab.authority.ca_file, "--token-file", token_file)
+    client = StdioClient(
+        ERLMCP,
+        "stdio",
+        "--connect",
+        f"https://{address(node)}:{PORT}/mcp",
+        "--ca-file",
+        node.lab.authority.ca_file,
+        "--token-file",
+        token_file,
+    )
     assert "result" in client.request("tools/list")
     set_token("an-expired-token")
     assert "401" in json.dumps(client.request("tools/list")["error"])
@@ -260,31 +324,68 @@ def check_stalled_handshakes(node):
     """Each announces a ClientHello of 128 KiB, which OpenSSL allocates at once."""
     with contextlib.ExitStack() as sockets:
         for _ in range(200):
-            sockets.enter_context(dial(node)).sendall(b"\x16\x03\x01\x00\x06\x01\x02\x00\x00\x03\x03")
-        wait_until(lambda: metric(node, "erlmcp_limit_refusals_total", limit="http_buffer_bytes") > 0,
-                   WAIT_TIMEOUT_S, "stalled handshakes are evicted")
+            sockets.enter_context(dial(node)).sendall(
+                b"\x16\x03\x01\x00\x06\x01\x02\x00\x00\x03\x03"
+            )
+        wait_until(
+            lambda: metric(node, "erlmcp_limit_refusals_total", limit="http_buffer_bytes") > 0,
+            WAIT_TIMEOUT_S,
+            "stalled handshakes are evicted",
+        )
 
 
 def check_erlang(node):
     """An Erlang node and the shipped erl call the node; the shipped erl also calls the Erlang node."""
-    cert, key = node.settings["ERLMCP_DIST_TLS_CERT_FILE"], node.settings["ERLMCP_DIST_TLS_KEY_FILE"]
+    cert, key = (
+        node.settings["ERLMCP_DIST_TLS_CERT_FILE"],
+        node.settings["ERLMCP_DIST_TLS_KEY_FILE"],
+    )
     common = f'{{certfile, "{cert}"}}, {{keyfile, "{key}"}}, {{cacertfile, "{node.lab.authority.ca_file}"}}, {{verify, verify_peer}}'
     options = os.path.join(node.lab.directory, "ssl_dist.conf")
     with open(options, "w", encoding="utf-8") as file:
-        file.write(f"[{{server, [{common}, {{fail_if_no_peer_cert, true}}]}}, {{client, [{common}]}}].\n")
-    flags = ("-noshell", "-setcookie", COOKIE, "-proto_dist", "inet_tls", "-ssl_dist_optfile", options)
+        file.write(
+            f"[{{server, [{common}, {{fail_if_no_peer_cert, true}}]}}, {{client, [{common}]}}].\n"
+        )
+    flags = (
+        "-noshell",
+        "-setcookie",
+        COOKIE,
+        "-proto_dist",
+        "inet_tls",
+        "-ssl_dist_optfile",
+        options,
+    )
     name = f"otp{os.getpid()}@{address(node)}"
-    script = (f"R = rpc:call('{node}', erlang, node, []), erlang:disconnect_node('{node}'), "
-              'io:format("~s~n", [R]), io:get_line(""), halt().')
+    script = (
+        f"R = rpc:call('{node}', erlang, node, []), erlang:disconnect_node('{node}'), "
+        'io:format("~s~n", [R]), io:get_line(""), halt().'
+    )
     environment = {**os.environ, **node.lab.fabric.settings}
-    with subprocess.Popen([shutil.which("erl"), *flags, "-start_epmd", "false", "-name", name, "-eval", script],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment) as erlang:
+    with subprocess.Popen(
+        [shutil.which("erl"), *flags, "-start_epmd", "false", "-name", name, "-eval", script],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+        env=environment,
+    ) as erlang:
         try:
             assert erlang.stdout.readline().strip() == node.name
             assert node.eval(f"net_adm:ping('{name}').") == "pong"
-            done = subprocess.run([node.lab.program("erl"), *flags, "-name", f"probe@{address(node)}", "-eval",
-                                   f"io:format(\"~p\", [byte_size(rpc:call('{name}', binary, copy, [<<1>>, 500000]))])."],
-                                  capture_output=True, text=True, timeout=WAIT_TIMEOUT_S, check=False, env=environment)
+            done = subprocess.run(
+                [
+                    node.lab.program("erl"),
+                    *flags,
+                    "-name",
+                    f"probe@{address(node)}",
+                    "-eval",
+                    f"io:format(\"~p\", [byte_size(rpc:call('{name}', binary, copy, [<<1>>, 500000]))]).",
+                ],
+                capture_output=True,
+                text=True,
+                timeout=WAIT_TIMEOUT_S,
+                check=False,
+                env=environment,
+            )
             assert done.stdout == "500000", done
         finally:
             erlang.send_signal(signal.SIGKILL)
@@ -292,7 +393,13 @@ def check_erlang(node):
 
 def test_clients():
     """`erlmcp stdio` verifies the node and reloads its token; Erlang/OTP connects in both directions"""
-    with Lab(1, mode="loopback", tls=True, ERLMCP_MCP_TOKEN="the-shared-token", ERLMCP_HTTP_BUFFER_BYTES_MAX="32M") as lab:
+    with Lab(
+        1,
+        mode="loopback",
+        tls=True,
+        ERLMCP_MCP_TOKEN="the-shared-token",
+        ERLMCP_HTTP_BUFFER_BYTES_MAX="32M",
+    ) as lab:
         lab.start()
         lab.wait_serving()
         check_stdio(lab.nodes[0])

@@ -41,7 +41,13 @@ for message in map(json.loads, sys.stdin):
 
 
 def server(*tools, **settings):
-    return {"command": "python3", "args": ["-BSc", SERVER, *tools], "state": "shared", "sandbox": False, **settings}
+    return {
+        "command": "python3",
+        "args": ["-BSc", SERVER, *tools],
+        "state": "shared",
+        "sandbox": False,
+        **settings,
+    }
 
 
 def shell(script, **settings):
@@ -82,22 +88,36 @@ def load(users, tool):
             loop.result()
 
 
-@pytest.mark.skipif(KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx")
+@pytest.mark.skipif(
+    KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx"
+)
 def test_package_versions_under_load():
     """a mistyped version fails the change and no call, and a correct one is installed once, before it serves"""
     with NpmRegistry() as registry, Gateway(3) as lab:
         for version in "1.0.0", "2.0.0":
-            registry.publish({"name": "server", "version": version, "bin": {"server": "main.py"}},
-                             {"main.py": SERVER.replace("VERSION", version).encode()})
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes")
+            registry.publish(
+                {"name": "server", "version": version, "bin": {"server": "main.py"}},
+                {"main.py": SERVER.replace("VERSION", version).encode()},
+            )
+        lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_UPSTREAM_SANDBOX="auto",
+            ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes",
+        )
         lab.serve()
-        wait_until(lambda: lab.nodes[0].run("erlmcp-admin", "apply", "--servers", lab.file).returncode == 0,
-                   WAIT_TIMEOUT_S, "a first revision")
+        wait_until(
+            lambda: lab.nodes[0].run("erlmcp-admin", "apply", "--servers", lab.file).returncode
+            == 0,
+            WAIT_TIMEOUT_S,
+            "a first revision",
+        )
         apply(lab, {"a": registry.entry("server@1.0.0", "get", state="shared")})
         users = [team.User(node, "alice") for node in lab.nodes * 2]
         with load(users, "a_get") as seen:
             for state in "shared", "cluster":
-                assert "cannot install server@2.0.9" in apply(lab, {"a": registry.entry("server@2.0.9", "get", state=state)}, status=1)
+                assert "cannot install server@2.0.9" in apply(
+                    lab, {"a": registry.entry("server@2.0.9", "get", state=state)}, status=1
+                )
             assert seen == {"1.0.0"} and "2.0.9" not in team.admin(lab.nodes[0], "upstreams")
             apply(lab, {"a": registry.entry("server@2.0.0", "get", "new", state="shared")})
             for user in users:
@@ -106,37 +126,67 @@ def test_package_versions_under_load():
         assert not any(node.log.grep("installing|using the installed") for node in lab.nodes)
 
 
-@pytest.mark.skipif(KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx")
+@pytest.mark.skipif(
+    KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx"
+)
 def test_repair_of_a_stuck_installation():
     """an installation that hangs does not delay the trial of its replacement"""
     with NpmRegistry() as stuck, NpmRegistry() as working, Gateway(1) as lab:
         for registry in stuck, working:
-            registry.publish({"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}}, {"main.py": SERVER.encode()})
+            registry.publish(
+                {"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}},
+                {"main.py": SERVER.encode()},
+            )
         stuck.gate.clear()
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes")
+        lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_UPSTREAM_SANDBOX="auto",
+            ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes",
+        )
         apply(lab.serve(), {"a": stuck.entry("server", "get", state="user")}, "--force")
         wait_until(lambda: stuck.downloads, 60, "the download starts")
         apply(lab, {"a": working.entry("server", "get", state="user")})
-        assert team.User(lab.nodes[0], "alice").call("a_get").startswith("VERSION") and not lab.log.grep("installed version")
+        assert team.User(lab.nodes[0], "alice").call("a_get").startswith(
+            "VERSION"
+        ) and not lab.log.grep("installed version")
 
 
 def test_what_blocks_a_change():
     """only new and changed upstreams can fail a change, some without being started, and errors hide their values"""
     with Gateway(1) as lab, HttpUpstream() as remote:
-        base = {"a": server("get"), "down": shell("exit 1"), "unset": server(env={"A": "${NOT_SET}"})}
+        base = {
+            "a": server("get"),
+            "down": shell("exit 1"),
+            "unset": server(env={"A": "${NOT_SET}"}),
+        }
         rewrite(lab, **base)
         lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAMS_OPTIONAL="extra", WORD="hush2")
         lab.serve("a")
-        for cause, entry in (("NOT_SET", server(env={"A": "${NOT_SET}"})),
-                             ("no such program", {"command": "no-such-program", "state": "cluster"}),
-                             ("did you mean", server(commamd="x")),
-                             ("onnect", {"url": "http://127.0.0.1:1/mcp"}),
-                             ("bad [redacted] [redacted]", shell("echo bad $A $B >&2; exit 1", env={"A": "hush1", "B": "${WORD}"}))):
+        for cause, entry in (
+            ("NOT_SET", server(env={"A": "${NOT_SET}"})),
+            ("no such program", {"command": "no-such-program", "state": "cluster"}),
+            ("did you mean", server(commamd="x")),
+            ("onnect", {"url": "http://127.0.0.1:1/mcp"}),
+            (
+                "bad [redacted] [redacted]",
+                shell("echo bad $A $B >&2; exit 1", env={"A": "hush1", "B": "${WORD}"}),
+            ),
+        ):
             output = apply(lab, {**base, "b": entry}, status=1)
             assert 'upstream "b"' in output and cause in output and "hush" not in output, output
-        assert "state must be" in apply(lab, {"b": server(env={"A": "${NOT_SET}"}, state="x")}, "--force", status=1)
-        apply(lab, {**base, "remote": {"url": remote.url}, "extra": {"command": "no-such-program"},
-                    "once": shell("exit 1", state="cluster"), "personal": shell("exit 1", env={"A": "${user:name}"})})
+        assert "state must be" in apply(
+            lab, {"b": server(env={"A": "${NOT_SET}"}, state="x")}, "--force", status=1
+        )
+        apply(
+            lab,
+            {
+                **base,
+                "remote": {"url": remote.url},
+                "extra": {"command": "no-such-program"},
+                "once": shell("exit 1", state="cluster"),
+                "personal": shell("exit 1", env={"A": "${user:name}"}),
+            },
+        )
         apply(lab, {"a": server("get", env={"A": "${NOT_SET}"})}, "--force")
         assert "a_get" not in tools(team.User(lab.nodes[0], "alice"))
 
@@ -154,13 +204,19 @@ def test_replacement():
             call = pool.submit(alice.call, "a_get", hold=str(hold))
             wait_until(hold.exists, WAIT_TIMEOUT_S, "the call runs")
             apply(lab, {"a": server("get", "new", state=state)})
-            assert re.search(r"VERSION \d+", str(alice.request("tools/call", name="a_new")))[0] != first
+            assert (
+                re.search(r"VERSION \d+", str(alice.request("tools/call", name="a_new")))[0]
+                != first
+            )
             hold.unlink()
             assert call.result() == first
 
 
-@pytest.mark.parametrize("settings", [{"state": "cluster"}, {"state": "user", "maxProcesses": 1}, {}],
-                         ids=["cluster", "one process", "starting"])
+@pytest.mark.parametrize(
+    "settings",
+    [{"state": "cluster"}, {"state": "user", "maxProcesses": 1}, {}],
+    ids=["cluster", "one process", "starting"],
+)
 def test_predecessor_gets_no_new_calls(settings):
     """a call waits for the new process if the old one is still starting, or is busy and may run only once"""
     with concurrent.futures.ThreadPoolExecutor() as pool, Gateway(1) as lab:
@@ -169,7 +225,12 @@ def test_predecessor_gets_no_new_calls(settings):
 
         def use(version):
             script = f'while [ -e {hold} ]; do sleep 0.1; done; exec python3 -BSc "$0" get'
-            entry = server(command="sh", args=["-c", script, SERVER.replace("VERSION", version)], expand=False, **settings)
+            entry = server(
+                command="sh",
+                args=["-c", script, SERVER.replace("VERSION", version)],
+                expand=False,
+                **settings,
+            )
             apply(lab, {"a": entry}, "--force")
 
         use("first")
@@ -193,26 +254,53 @@ def test_dry_run():
     with Gateway(1) as lab:
         lab.settings.update(team.SETTINGS)
         alice = team.User(lab.serve().nodes[0], "alice", groups="dev")
-        apply(lab, {"a": server("get", "put"), "b": server("get"), "same": server("get")},
-              rules=[{"groups": ["dev"], "upstreams": ["a", "b"]}, {"users": ["bob"], "upstreams": ["same"]}])
-        servers = {"a": server("get", "put", "proposed", env={"LAB": lab.directory}), "c": server("get"), "same": server("get", title="S")}
-        output = apply(lab, servers, "--dry-run", rules=[{"groups": ["dev"], "upstreams": ["a", "b"], "tools": ["*", "!a_put", "!putt"]},
-                                                         {"users": ["bob", "eve"], "upstreams": ["same", "c"]}])
+        apply(
+            lab,
+            {"a": server("get", "put"), "b": server("get"), "same": server("get")},
+            rules=[
+                {"groups": ["dev"], "upstreams": ["a", "b"]},
+                {"users": ["bob"], "upstreams": ["same"]},
+            ],
+        )
+        servers = {
+            "a": server("get", "put", "proposed", env={"LAB": lab.directory}),
+            "c": server("get"),
+            "same": server("get", title="S"),
+        }
+        output = apply(
+            lab,
+            servers,
+            "--dry-run",
+            rules=[
+                {"groups": ["dev"], "upstreams": ["a", "b"], "tools": ["*", "!a_put", "!putt"]},
+                {"users": ["bob", "eve"], "upstreams": ["same", "c"]},
+            ],
+        )
         assert "server c: added\nserver a: restarts\nserver b: removed\n" in output, output
-        assert ("group dev:\n  gains a_proposed\n  loses a_put, full access to a, b_get, full access to b\n"
-                "user bob:\n  gains c_get, full access to c\nuser eve:\n  gains same_get, full access to same, c_get, full access to c\n"
-                'warning: rule 1: "b" in "upstreams" matches nothing\n'
-                'warning: rule 1: "!putt" in "tools" matches nothing\n') in output, output
+        assert (
+            "group dev:\n  gains a_proposed\n  loses a_put, full access to a, b_get, full access to b\n"
+            "user bob:\n  gains c_get, full access to c\nuser eve:\n  gains same_get, full access to same, c_get, full access to c\n"
+            'warning: rule 1: "b" in "upstreams" matches nothing\n'
+            'warning: rule 1: "!putt" in "tools" matches nothing\n'
+        ) in output, output
         assert "server b: removed" in apply(lab, servers, "--dry-run", "--force")
         assert tools(alice) == {"a_get", "a_put", "b_get"}
-        wait_until(lambda: not processes("proposed", lab), WAIT_TIMEOUT_S, "the trial's process ends")
+        wait_until(
+            lambda: not processes("proposed", lab), WAIT_TIMEOUT_S, "the trial's process ends"
+        )
 
 
 def test_dry_run_counts_credentials():
     """a dry run counts the tokens and connections that are bound to the previous command or URL"""
-    with ProtectedUpstream() as notes, SignInCluster(1, provider=False, public_url="https://localhost") as lab:
+    with ProtectedUpstream() as notes, SignInCluster(
+        1, provider=False, public_url="https://localhost"
+    ) as lab:
+
         def servers(tool, url, **settings):
-            return {"a": server(tool, state="user", env={"TOKEN": "${user:secret}"}, **settings), "notes": {"url": url, **settings}}
+            return {
+                "a": server(tool, state="user", env={"TOKEN": "${user:secret}"}, **settings),
+                "notes": {"url": url, **settings},
+            }
 
         lab.settings["ERLMCP_FETCH_ALLOWED_NETWORKS"] = "127.0.0.1/32"
         lab.sites = [*lab.sites, notes.issuer]
@@ -221,14 +309,18 @@ def test_dry_run_counts_credentials():
             user = team.User(lab.nodes[0], name)
             browser = lab.sign_in(name, user.key)
             assert browser.submit(browser.open("/account"), "Save", secret="hush").status == 200
-        wait_until(lambda: "notes_connect" in tools(user), WAIT_TIMEOUT_S, "the upstream asks for a login")
+        wait_until(
+            lambda: "notes_connect" in tools(user), WAIT_TIMEOUT_S, "the upstream asks for a login"
+        )
         prompt = user.call("notes_connect")
         assert "then retry: " in prompt, prompt
         assert "is connected" in browser.open(prompt.split("then retry: ")[1].split()[0]).text
         assert "stop working" not in apply(lab, servers("get", notes.url, timeout=30), "--dry-run")
         for proposal in servers("other", notes.url + "/other"), {}:
             output = apply(lab, proposal, "--dry-run", "--force")
-            assert "2 stored tokens would stop" in output and "1 connection would stop" in output, output
+            assert (
+                "2 stored tokens would stop" in output and "1 connection would stop" in output
+            ), output
 
 
 class KeyHandler(Handler):
@@ -242,41 +334,75 @@ class KeyHandler(Handler):
 
 def test_wrong_key_on_one_node():
     """a node that restarts with a wrong key stays unready until that is fixed, and the others ask for no login"""
+
     def restart(key):
         node.stop(timeout=60)
         node.settings["API_KEY"] = key
         node.start()
 
-    with HttpUpstream() as keyed, SignInCluster(3, provider=False, public_url="https://localhost") as lab:
+    with HttpUpstream() as keyed, SignInCluster(
+        3, provider=False, public_url="https://localhost"
+    ) as lab:
         keyed.RequestHandlerClass = KeyHandler
         lab.settings["API_KEY"] = "right-key"
         *others, node = lab.serve().nodes
-        apply(lab, {"a": {"url": keyed.url, "state": "user", "headers": {"X-API-Key": "${API_KEY}"}}})
-        wait_until(lambda: all(other.log.grep("a: [0-9]+ tool") for other in others), WAIT_TIMEOUT_S, "the tools are listed")
+        apply(
+            lab, {"a": {"url": keyed.url, "state": "user", "headers": {"X-API-Key": "${API_KEY}"}}}
+        )
+        wait_until(
+            lambda: all(other.log.grep("a: [0-9]+ tool") for other in others),
+            WAIT_TIMEOUT_S,
+            "the tools are listed",
+        )
         restart("wrong-key")
-        wait_until(lambda: node.log.grep("HTTP 401: check the credentials"), WAIT_TIMEOUT_S, "the node is held back")
+        wait_until(
+            lambda: node.log.grep("HTTP 401: check the credentials"),
+            WAIT_TIMEOUT_S,
+            "the node is held back",
+        )
         for i, other in enumerate(others * 3):
             assert team.User(other, f"user{i}").call("a_remember", word="w").endswith("w")
         assert not any(other.log.grep("each user must connect") for other in others)
         restart("right-key")
         lab.wait_serving()
         alice = team.User(node, "alice")
-        wait_until(lambda: alice.call("a_remember", word="w").endswith("w"), WAIT_TIMEOUT_S, "the node uses its key")
+        wait_until(
+            lambda: alice.call("a_remember", word="w").endswith("w"),
+            WAIT_TIMEOUT_S,
+            "the node uses its key",
+        )
 
 
 def test_failure_is_not_a_login():
     """a wrong key or URL fails the trial, although servers that need a login are not tested further"""
-    with HttpUpstream() as keyed, ProtectedUpstream() as notes, SignInCluster(1, provider=False, public_url="https://localhost") as lab:
+    with HttpUpstream() as keyed, ProtectedUpstream() as notes, SignInCluster(
+        1, provider=False, public_url="https://localhost"
+    ) as lab:
         keyed.RequestHandlerClass = KeyHandler
-        right, wrong = ({"url": keyed.url, "headers": {"X-API-Key": key}} for key in ("right-key", "wrong-key"))
+        right, wrong = (
+            {"url": keyed.url, "headers": {"X-API-Key": key}} for key in ("right-key", "wrong-key")
+        )
         lab.settings["ERLMCP_UPSTREAMS_OPTIONAL"] = "extra"
-        output = apply(lab.serve(), {"a": right, "notes": {"url": notes.url}, "extra": {"command": "no-such-program"}})
-        assert '"notes": not tested' in output and '"a": not tested' not in output and "optional, but cannot run" in output, output
+        output = apply(
+            lab.serve(),
+            {"a": right, "notes": {"url": notes.url}, "extra": {"command": "no-such-program"}},
+        )
+        assert (
+            '"notes": not tested' in output
+            and '"a": not tested' not in output
+            and "optional, but cannot run" in output
+        ), output
         for servers in {"a": wrong}, {"new": wrong}, {"a": {"url": keyed.url}}:
             assert "HTTP 401: check the credentials" in apply(lab, servers, status=1)
         apply(lab, {"a": {**wrong, "oauth": {}}, "notes": {"url": keyed.url}}, "--dry-run")
-        wait_until(lambda: lab.log.grep("each user must connect"), WAIT_TIMEOUT_S, "the upstream asks for a login")
-        for servers in {"notes": {"url": notes.url + "x"}}, {"new": {"url": notes.url + "x", "oauth": {}}}:
+        wait_until(
+            lambda: lab.log.grep("each user must connect"),
+            WAIT_TIMEOUT_S,
+            "the upstream asks for a login",
+        )
+        for servers in {"notes": {"url": notes.url + "x"}}, {
+            "new": {"url": notes.url + "x", "oauth": {}}
+        }:
             assert "404" in apply(lab, servers, status=1)
 
 
@@ -284,19 +410,29 @@ def test_server_with_a_lock():
     """the error for a server that cannot run twice has advice that works"""
     with Gateway(1) as lab:
         lab.settings.update(team.SETTINGS)
-        entry = server(command="flock", args=["-n", f"{lab.directory}/lock", "python3", "-BSc", SERVER, "get"])
+        entry = server(
+            command="flock", args=["-n", f"{lab.directory}/lock", "python3", "-BSc", SERVER, "get"]
+        )
         assert "maxProcesses" not in apply(lab.serve(), {"a": shell("exit 1")}, status=1)
         apply(lab, {"a": entry})
         alice = team.User(lab.nodes[0], "alice")
-        wait_until(lambda: alice.call("a_get").startswith("VERSION"), WAIT_TIMEOUT_S, "the server runs")
-        assert 'set "maxProcesses": 1, or skip the test with --force' in apply(lab, {"a": {**entry, "timeout": 20}}, status=1)
+        wait_until(
+            lambda: alice.call("a_get").startswith("VERSION"), WAIT_TIMEOUT_S, "the server runs"
+        )
+        assert 'set "maxProcesses": 1, or skip the test with --force' in apply(
+            lab, {"a": {**entry, "timeout": 20}}, status=1
+        )
         apply(lab, {"a": {**entry, "timeout": 20, "maxProcesses": 1}})
 
 
 def test_trial_evicts_nobody():
     """users keep their processes if a trial runs at the limit on processes, or exceeds that on memory"""
     with Gateway(1) as lab:
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_PROCESSES_MAX="3", ERLMCP_UPSTREAM_MEMORY_MAX=str(128 << 20))
+        lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_UPSTREAM_PROCESSES_MAX="3",
+            ERLMCP_UPSTREAM_MEMORY_MAX=str(128 << 20),
+        )
         base = {"a": server("get", state="user")}
         apply(lab.serve(), base)
         users = [team.User(lab.nodes[0], name) for name in ("alice", "bob", "carol")]
@@ -309,20 +445,31 @@ def test_trial_evicts_nobody():
 
 
 @pytest.mark.timing
-@pytest.mark.skipif(KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx")
+@pytest.mark.skipif(
+    KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx"
+)
 def test_trial_leaves_no_files():
     """only a committed change leaves a package, a home directory and a record of its writable paths"""
     with NpmRegistry() as registry, Gateway(1) as lab:
-        registry.publish({"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}}, {"main.py": SERVER.encode()})
+        registry.publish(
+            {"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}},
+            {"main.py": SERVER.encode()},
+        )
         homes, shared = pathlib.Path(lab.directory, "homes"), pathlib.Path(lab.directory, "shared")
         shared.mkdir()
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=str(homes))
+        lab.settings.update(
+            team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=str(homes)
+        )
         entry = registry.entry("server@1.0.0", "get", state="shared")
         entry.setdefault("sandbox", {})["write"] = [str(shared)]
         apply(lab.serve(), {})
         apply(lab, {"a": entry}, "--dry-run")
         assert not (homes / ".write-paths").exists() and list(homes.glob(".packages/[!.]*"))
-        wait_until(lambda: not [*homes.glob(".packages/[!.]*"), *homes.glob("[!.]*")], 100, "the trial's files are deleted")
+        wait_until(
+            lambda: not [*homes.glob(".packages/[!.]*"), *homes.glob("[!.]*")],
+            100,
+            "the trial's files are deleted",
+        )
         apply(lab, {"a": entry})
         assert team.User(lab.nodes[0], "alice").call("a_get").startswith("VERSION")
         assert str(shared) in (homes / ".write-paths").read_text(encoding="utf-8")
@@ -334,11 +481,22 @@ def test_trial_leaves_no_trusted_link():
     with Gateway(1) as lab:
         shared = pathlib.Path(lab.directory, "shared")
         shared.mkdir()
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes")
+        lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_UPSTREAM_SANDBOX="auto",
+            ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes",
+        )
         sandbox = {"write": [str(shared)]}
-        planter = shell(f"cd; mkdir d; ln -s /etc d/link; mv d {shared}; ln -s /etc {shared}/link; touch {shared}/ran", sandbox=sandbox)
+        planter = shell(
+            f"cd; mkdir d; ln -s /etc d/link; mv d {shared}; ln -s /etc {shared}/link; touch {shared}/ran",
+            sandbox=sandbox,
+        )
         apply(lab.serve(), {"a": planter}, status=1)
-        assert (shared / "ran").exists() and not (shared / "link").is_symlink() and not (shared / "d/link").is_symlink()
+        assert (
+            (shared / "ran").exists()
+            and not (shared / "link").is_symlink()
+            and not (shared / "d/link").is_symlink()
+        )
         apply(lab, {"a": server("get", sandbox=sandbox)})
         assert team.User(lab.nodes[0], "alice").call("a_get").startswith("VERSION")
         apply(lab, {"a": planter}, status=1)

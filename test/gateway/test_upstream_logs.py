@@ -13,8 +13,13 @@ SECRET = "hunter2-hunter2"
 
 
 def faulty(**settings):
-    return {"command": "python3", "args": [server_path("faulty_server.py")], "sandbox": False,
-            "env": {"API_TOKEN": SECRET}, **settings}
+    return {
+        "command": "python3",
+        "args": [server_path("faulty_server.py")],
+        "sandbox": False,
+        "env": {"API_TOKEN": SECRET},
+        **settings,
+    }
 
 
 def set_fault(lab, fault):
@@ -35,16 +40,19 @@ def follow_runbook(node, step, code=0):
         why = block.mismatch(max(run.returncode for run in runs) - code, output)
         print(f"# {block.name}: {why or 'passed'}\n{output}", flush=True)
         return why is None
+
     wait_until(matches, 60, block.name)
 
 
 def logs(node, *arguments):
     """Return the output of `erlmcp-admin logs`. Its query may time out on a loaded machine."""
+
     def attempt():
         run = node.run("erlmcp-admin", "logs", *arguments)
         if run.returncode != 0:
             print(f"# {run.stderr.strip()}", flush=True)
         return run.returncode == 0 and run
+
     return wait_until(attempt, 60, "the node responds").stdout
 
 
@@ -53,7 +61,11 @@ def entries(node, *options):
 
 
 def alarms(node):
-    return [line for line in node.run("erlmcp-admin", "cluster", "status").stdout.splitlines() if "ALARM" in line]
+    return [
+        line
+        for line in node.run("erlmcp-admin", "cluster", "status").stdout.splitlines()
+        if "ALARM" in line
+    ]
 
 
 def test_logs_and_crash_reports():
@@ -64,13 +76,21 @@ def test_logs_and_crash_reports():
         node = lab.nodes[0]
         follow_runbook(node, "upstreams", code=1)
         follow_runbook(node, "crash")
-        wait_until(lambda: node.log.grep(r"warning.*MCP server tickets:   \| Traceback"), 60, "the traceback is logged")
+        wait_until(
+            lambda: node.log.grep(r"warning.*MCP server tickets:   \| Traceback"),
+            60,
+            "the traceback is logged",
+        )
         set_fault(lab, "")
-        wait_until(lambda: len(node.log.grep(r"MCP server \w+: 1 tool")) >= 2, 90, "both upstreams start")
+        wait_until(
+            lambda: len(node.log.grep(r"MCP server \w+: 1 tool")) >= 2, 90, "both upstreams start"
+        )
         follow_runbook(node, "verify")
 
         crashing, noisy = RoamingClient(lab), RoamingClient(lab)
-        error = crashing.texts(0, "tickets_work", say="noise\n", times=5000, crash=f"bad {SECRET} \x1b[2J")[0]
+        error = crashing.texts(
+            0, "tickets_work", say="noise\n", times=5000, crash=f"bad {SECRET} \x1b[2J"
+        )[0]
         assert r"ValueError: bad [redacted] \x1b[2J" in error, error
         cut = "\x1b[0m" * 2045 + SECRET  # the node reads 8,191 bytes of a line
         assert noisy.texts(0, "tickets_work", say=cut + "\nafter the cut\n", times=1) == ["done"]
@@ -80,13 +100,25 @@ def test_logs_and_crash_reports():
             result = noisy.texts(0, "tickets_work", say="x" * 1000 + "\n", times=200)
             assert result == ["done"], result
         text = logs(node, "tickets")
-        assert r"| ValueError: bad [redacted] \x1b[2J" in text and SECRET not in text and "\x1b" not in text, text[-2000:]
+        assert (
+            r"| ValueError: bad [redacted] \x1b[2J" in text
+            and SECRET not in text
+            and "\x1b" not in text
+        ), text[-2000:]
 
-        crash = next(entry for entry in entries(node) if entry["event"] == "exit" and "ValueError" in entry["text"])
+        crash = next(
+            entry
+            for entry in entries(node)
+            if entry["event"] == "exit" and "ValueError" in entry["text"]
+        )
         own = entries(node, "--pid", str(crash["pid"]), "--node", crash["node"])
         assert own[0]["event"] == "start" and own[-1] == crash and crash["session"], crash
         assert entries(node, "--pid", str(crash["pid"]), "--tail", "2") == own[-2:], own[-2:]
-        wait_until(lambda: "no such upstream" in node.run("erlmcp-admin", "logs", "ticket").stderr, 60, "a typo is reported")
+        wait_until(
+            lambda: "no such upstream" in node.run("erlmcp-admin", "logs", "ticket").stderr,
+            60,
+            "a typo is reported",
+        )
 
         # If the beginning of a secret were redacted, a client could guess the secret byte by byte.
         error = crashing.texts(0, "tickets_work", crash=f"guess {SECRET[:6]}")[0]
@@ -109,15 +141,26 @@ def test_failing_upstream_raises_an_alarm():
         for _ in range(5):
             assert client.texts(0, "tickets_work") == ["no database"]
         follow_runbook(node, "failing")
-        wait_until(lambda: "last 5 min: 5 calls, 100% failed" in node.run("erlmcp-admin", "upstreams").stdout, 60, "the error rate")
+        wait_until(
+            lambda: "last 5 min: 5 calls, 100% failed"
+            in node.run("erlmcp-admin", "upstreams").stdout,
+            60,
+            "the error rate",
+        )
         if THOROUGH:
             set_fault(lab, "hang")
             assert "no response within" in client.texts(0, "tickets_work")[0]
             follow_runbook(node, "timeouts")
-            wait_until(lambda: any("upstream calls failing: tickets: " in line for line in alarms(node)), 60, "the alarm")
+            wait_until(
+                lambda: any("upstream calls failing: tickets: " in line for line in alarms(node)),
+                60,
+                "the alarm",
+            )
 
         set_fault(lab, "")
         for _ in range(5):
             assert client.texts(0, "tickets_work") == ["done"]
         follow_runbook(node, "verify")
-        wait_until(lambda: not any("upstream" in line for line in alarms(node)), 60, "the alarm clears")
+        wait_until(
+            lambda: not any("upstream" in line for line in alarms(node)), 60, "the alarm clears"
+        )

@@ -14,8 +14,16 @@ pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 
 def fragile_lab(size, env=None, **entry):
-    lab = Gateway(size, fragile={"command": "python3", "args": [server_path("fragile_server.py")], "prefix": "",
-                                 "env": {"NODE": "${NODE_INDEX}", **(env or {})}, **entry})
+    lab = Gateway(
+        size,
+        fragile={
+            "command": "python3",
+            "args": [server_path("fragile_server.py")],
+            "prefix": "",
+            "env": {"NODE": "${NODE_INDEX}", **(env or {})},
+            **entry,
+        },
+    )
     lab.settings.update(team.SETTINGS)
     for index, node in enumerate(lab.nodes):
         node.settings["NODE_INDEX"] = str(index)
@@ -31,7 +39,9 @@ def test_failed_start():
     with fragile_lab(3) as lab:
         lab.serve("fragile").wait_fully_connected()
         alice, bob = (team.User(lab.nodes[0], name) for name in ("alice", "bob"))
-        wait_until(lambda: new_session(alice).call("node") == "0", 60, "the entry node runs the upstream")
+        wait_until(
+            lambda: new_session(alice).call("node") == "0", 60, "the entry node runs the upstream"
+        )
         for _ in range(3):
             assert "private text" in new_session(bob, sampling="private text").call("node")
             assert new_session(alice).call("node") == "0"
@@ -39,25 +49,42 @@ def test_failed_start():
 
         pathlib.Path(lab.directory, "broken-0").touch()
         # The first session may get a spare that started earlier.
-        wait_until(lambda: new_session(alice).call("node") in ("1", "2"), 60, "instances move to other nodes")
-        wait_until(lambda: len(lab.log.grep("DATABASE_URL")) >= 3, 60, "the node retries without a client")
+        wait_until(
+            lambda: new_session(alice).call("node") in ("1", "2"),
+            60,
+            "instances move to other nodes",
+        )
+        wait_until(
+            lambda: len(lab.log.grep("DATABASE_URL")) >= 3, 60, "the node retries without a client"
+        )
 
 
 def test_failed_calls():
     """one user's errors do not make an upstream failing, but those of two users do"""
+
     def failing_after(failures):
         def scrape():
             metrics = Metrics(node)
-            return metrics.value("erlmcp_upstream_call_failures_total", server="fragile") == failures and metrics
-        return wait_until(scrape, 60, "the calls are counted").value("erlmcp_upstream_failing", server="fragile")
+            return (
+                metrics.value("erlmcp_upstream_call_failures_total", server="fragile") == failures
+                and metrics
+            )
+
+        return wait_until(scrape, 60, "the calls are counted").value(
+            "erlmcp_upstream_failing", server="fragile"
+        )
 
     with fragile_lab(1, state="user") as lab:
         node = lab.serve("fragile").nodes[0]
         alice, bob = (team.User(node, name) for name in ("alice", "bob"))
         for user in [bob] * 6 + [alice] + [bob] * 6:
-            assert "error" in user.request("tools/call", name="quote", arguments={"text": "no", "how": "error"})
+            assert "error" in user.request(
+                "tools/call", name="quote", arguments={"text": "no", "how": "error"}
+            )
         assert failing_after(13) == 0
-        assert "error" in alice.request("tools/call", name="quote", arguments={"text": "no", "how": "error"})
+        assert "error" in alice.request(
+            "tools/call", name="quote", arguments={"text": "no", "how": "error"}
+        )
         assert failing_after(14) == 1
 
 
@@ -66,14 +93,20 @@ def test_redaction_confirms_no_guesses():
     with tempfile.TemporaryDirectory() as secrets:
         for name in ("alice", "bob"):
             pathlib.Path(secrets, name).write_text(f"password-of-{name}", encoding="ascii")
-        with fragile_lab(1, {"TOKEN": "${user:file:%s}" % secrets}, state="user",
-                         discovery={"TOKEN": "password-of-catalog"}) as lab:
+        with fragile_lab(
+            1,
+            {"TOKEN": "${user:file:%s}" % secrets},
+            state="user",
+            discovery={"TOKEN": "password-of-catalog"},
+        ) as lab:
             node = lab.serve("fragile").nodes[0]
             alice, bob = (team.User(node, name) for name in ("alice", "bob"))
             assert alice.call("quote", text="password-of-alice") == "[redacted]"
             guesses = "password-of-alice password-of-catalog password-of-bob"
             for how in ("result", "error", "crash"):
-                response = str(bob.request("tools/call", name="quote", arguments={"text": guesses, "how": how}))
+                response = str(
+                    bob.request("tools/call", name="quote", arguments={"text": guesses, "how": how})
+                )
                 assert "password-of-alice password-of-catalog [redacted]" in response, response
             assert not node.log.grep("password-of-")
 

@@ -14,8 +14,15 @@ from lab import wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
-ENTRIES = {"db": {}, "sessions": {"state": "session"}, "outline": {"oauth": {"shareDescriptions": False}},
-           "declared": {"readOnly": ["query"]}, "wiki": {}, "crash": {}, "stale": {}}
+ENTRIES = {
+    "db": {},
+    "sessions": {"state": "session"},
+    "outline": {"oauth": {"shareDescriptions": False}},
+    "declared": {"readOnly": ["query"]},
+    "wiki": {},
+    "crash": {},
+    "stale": {},
+}
 
 
 class Cluster(Audited, SignInCluster):
@@ -30,11 +37,26 @@ class RoleHandler(OAuthHandler):
             if self.user == "slow":
                 self.server.listing.wait(60)
             if self.user in self.server.unlisted:
-                self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "error": {"code": -32603, "message": "no list"}})
+                self.respond(
+                    200,
+                    {
+                        "jsonrpc": "2.0",
+                        "id": message["id"],
+                        "error": {"code": -32603, "message": "no list"},
+                    },
+                )
                 return
             names = self.server.tools.get(self.user, ["query"])
-            result = {"tools": [{"name": name, "inputSchema": {"type": "object"},
-                                 "annotations": {"readOnlyHint": self.user not in self.server.writers}} for name in names]}
+            result = {
+                "tools": [
+                    {
+                        "name": name,
+                        "inputSchema": {"type": "object"},
+                        "annotations": {"readOnlyHint": self.user not in self.server.writers},
+                    }
+                    for name in names
+                ]
+            }
         Handler.answer(self, message, result, **headers)
 
     def call(self, message):
@@ -61,12 +83,17 @@ class Person(team.User):
         self.initialize()
 
     def hints(self, upstream):
-        return {tool["name"].partition("_")[2]: tool["annotations"].get("readOnlyHint")
-                for tool in self.request("tools/list")["result"]["tools"] if tool["name"].startswith(upstream + "_")}
+        return {
+            tool["name"].partition("_")[2]: tool["annotations"].get("readOnlyHint")
+            for tool in self.request("tools/list")["result"]["tools"]
+            if tool["name"].startswith(upstream + "_")
+        }
 
     def connect(self, upstream):
         if upstream not in self.links:
-            self.links[upstream] = re.search(r"then retry: (\S+)", self.call(upstream + "_connect"))[1]
+            self.links[upstream] = re.search(
+                r"then retry: (\S+)", self.call(upstream + "_connect")
+            )[1]
         assert "is connected" in self.browser.open(self.links[upstream]).text
 
     def wait_hints(self, upstream, **hints):
@@ -79,18 +106,36 @@ def site_fixture():
         servers = {name: stack.enter_context(ProtectedUpstream()) for name in ENTRIES}
         entries = {name: {"url": servers[name].url, **entry} for name, entry in ENTRIES.items()}
         servers["header"] = stack.enter_context(HttpUpstream())
-        entries["header"] = {"url": servers["header"].url, "headers": {"X-User": "${user:name}"}, "discovery": {"X-User": "alice"}}
+        entries["header"] = {
+            "url": servers["header"].url,
+            "headers": {"X-User": "${user:name}"},
+            "discovery": {"X-User": "alice"},
+        }
         for name, server in servers.items():
             server.RequestHandlerClass = HeaderHandler if name == "header" else RoleHandler
-            server.tools, server.writers, server.runs, server.release = {}, {"bob"}, [], threading.Event()
+            server.tools, server.writers, server.runs, server.release = (
+                {},
+                {"bob"},
+                [],
+                threading.Event(),
+            )
             server.unlisted, server.listing = set(), threading.Event()
             stack.callback(server.listing.set)
             server.release.set()
-        lab = stack.enter_context(Cluster(3, provider=False, public_url="https://localhost", **entries))
+        lab = stack.enter_context(
+            Cluster(3, provider=False, public_url="https://localhost", **entries)
+        )
         lab.enable_audit(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32").serve(*entries)
-        wait_until(lambda: all(len(node.log.grep("each user must connect")) == len(ENTRIES) for node in lab.nodes),
-                   30, "every node knows which upstreams need a login")
-        yield types.SimpleNamespace(lab=lab, **servers, **{name: Person(lab, name) for name in ("alice", "bob", "guest")})
+        wait_until(
+            lambda: all(
+                len(node.log.grep("each user must connect")) == len(ENTRIES) for node in lab.nodes
+            ),
+            30,
+            "every node knows which upstreams need a login",
+        )
+        yield types.SimpleNamespace(
+            lab=lab, **servers, **{name: Person(lab, name) for name in ("alice", "bob", "guest")}
+        )
 
 
 @pytest.mark.parametrize("name", ["db", "sessions", "outline"])
@@ -113,7 +158,11 @@ def test_only_the_callers_hint_counts(site, name):
 
     server.writers.add("alice")  # a new login grants more
     alice.connect(name)
-    wait_until(lambda: "did not run" not in alice.call(name + "_query", tag="promoted"), 30, "the call runs")
+    wait_until(
+        lambda: "did not run" not in alice.call(name + "_query", tag="promoted"),
+        30,
+        "the call runs",
+    )
     assert server.runs.count("promoted") == 1
 
 
@@ -137,7 +186,9 @@ def test_unknown_definition_is_mutating(site, name):
     """without the user's own list, the hint of the discovery credentials does not count"""
     user = Person(site.lab, name)
     site.header.unlisted.add("failing")
-    wait_until(lambda: "did not run" not in user.call("header_query", tag=name), 60, "the call runs")
+    wait_until(
+        lambda: "did not run" not in user.call("header_query", tag=name), 60, "the call runs"
+    )
     assert site.header.runs.count(name) == 1
     site.header.unlisted.clear()
     if name == "slow":
@@ -187,9 +238,17 @@ def test_missing_list_is_loaded_on_demand(site):
     site.wiki.tools["dave"] = None  # the handler fails
     mark = [len(node.log.text()) for node in site.lab.nodes]
     dave.connect("wiki")
-    wait_until(lambda: any(node.log.grep("cannot list the tools", at) for node, at in zip(site.lab.nodes, mark)), 30, "the list fails")
+    wait_until(
+        lambda: any(
+            node.log.grep("cannot list the tools", at) for node, at in zip(site.lab.nodes, mark)
+        ),
+        30,
+        "the list fails",
+    )
     site.wiki.tools["dave"] = ["export"]
-    wait_until(lambda: "result" in dave.request("tools/call", name="wiki_export"), 30, "the tool is found")
+    wait_until(
+        lambda: "result" in dave.request("tools/call", name="wiki_export"), 30, "the tool is found"
+    )
 
 
 def test_failover_does_not_repeat_a_write(site):
@@ -205,5 +264,9 @@ def test_failover_does_not_repeat_a_write(site):
     bob.node.kill9()
     site.crash.release.set()
     bob.node = site.lab.nodes[1]
-    wait_until(lambda: b"Outcome unknown" in bob.send("GET", headers={"Last-Event-ID": event}).read(), 60, "the outcome is reported")
+    wait_until(
+        lambda: b"Outcome unknown" in bob.send("GET", headers={"Last-Event-ID": event}).read(),
+        60,
+        "the outcome is reported",
+    )
     assert site.crash.runs.count("a") == 1

@@ -12,7 +12,11 @@ from oauth_servers import AuthorizationServer, ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
 URL = "https://mcp.example.com/mcp"
-CLIENT = {"tokenUrl": "https://id.example.com/token", "clientId": "app", "clientSecret": "hush-hush"}
+CLIENT = {
+    "tokenUrl": "https://id.example.com/token",
+    "clientId": "app",
+    "clientSecret": "hush-hush",
+}
 ISSUER = {"issuer": "https://id.example.com"}
 
 pytestmark = pytest.mark.needs("old release")
@@ -33,30 +37,88 @@ def sandboxed(**entry):
 # An entry, part of its report, and the keys that fix it. DIR is a directory that test_entries() fills.
 ENTRIES = {
     "issuer_in_client_credentials": (oauth(**ISSUER), 'remove "issuer"', oauth()),
-    "token_url_in_login": (oauth(**ISSUER), 'add "authorizationUrl"', oauth(**ISSUER, authorizationUrl="https://id.example.com/a")),
-    "false_parameter": (oauth(params={"cache": False}), 'write "false"', oauth(params={"cache": "false", "other": None})),
-    "reserved_parameter": (oauth(params={"response_type": "token"}), "parameter response_type", oauth()),
-    "fractional_parameter": (oauth(params={"version": 1.5}), "must be a string", oauth(params={"version": "1.5"})),
+    "token_url_in_login": (
+        oauth(**ISSUER),
+        'add "authorizationUrl"',
+        oauth(**ISSUER, authorizationUrl="https://id.example.com/a"),
+    ),
+    "false_parameter": (
+        oauth(params={"cache": False}),
+        'write "false"',
+        oauth(params={"cache": "false", "other": None}),
+    ),
+    "reserved_parameter": (
+        oauth(params={"response_type": "token"}),
+        "parameter response_type",
+        oauth(),
+    ),
+    "fractional_parameter": (
+        oauth(params={"version": 1.5}),
+        "must be a string",
+        oauth(params={"version": "1.5"}),
+    ),
     "parameter_name": (oauth(params={"a/b": "c"}), "not a valid parameter name", oauth()),
-    "ignored_option": (oauth(authMethod="post"), "client_secret_post", oauth(authMethod="client_secret_post")),
-    "client_without_issuer": ({"url": URL, "oauth": {"clientId": "app"}}, 'requires "issuer"', {"oauth": {"clientId": "app", **ISSUER}}),
-    "protocol_header": ({"url": URL, "headers": {"MCP-Protocol-Version": "2025-03-26"}}, "remove it", {"headers": {"X-A": "b"}}),
-    "two_authorizations": ({**oauth(), "headers": {"Authorization": "Bearer hush-hush"}}, 'ignoring "Authorization"', {"headers": {}}),
-    "secrets_key": ({**per_user(A="${user:secret}"), "secrets": ["A"]}, "must be an object", {"secrets": {}}),
-    "uppercase_address": (per_user(A="${user:file:DIR/old}"), "copy it to ann%3Db@example.com", per_user(A="${user:file:DIR/new}")),
-    "relative_directory": (per_user(A="${user:file:old}"), "copy it to ann", per_user(A="${user:file:new}")),
-    "per_user_proxy": (sandboxed(**per_user(HTTPS_PROXY="http://${user:name}:hush-hush@localhost:3128")),
-                       '"127.0.0.1:3128" to sandbox.network', {"sandbox": {"network": ["default", "127.0.0.1:3128"]}}),
-    "per_user_path": (sandboxed(**per_user(PATH="DIR/${user:name}/bin")), "to sandbox.read", {"sandbox": {"read": ["DIR/new"]}}),
+    "ignored_option": (
+        oauth(authMethod="post"),
+        "client_secret_post",
+        oauth(authMethod="client_secret_post"),
+    ),
+    "client_without_issuer": (
+        {"url": URL, "oauth": {"clientId": "app"}},
+        'requires "issuer"',
+        {"oauth": {"clientId": "app", **ISSUER}},
+    ),
+    "protocol_header": (
+        {"url": URL, "headers": {"MCP-Protocol-Version": "2025-03-26"}},
+        "remove it",
+        {"headers": {"X-A": "b"}},
+    ),
+    "two_authorizations": (
+        {**oauth(), "headers": {"Authorization": "Bearer hush-hush"}},
+        'ignoring "Authorization"',
+        {"headers": {}},
+    ),
+    "secrets_key": (
+        {**per_user(A="${user:secret}"), "secrets": ["A"]},
+        "must be an object",
+        {"secrets": {}},
+    ),
+    "uppercase_address": (
+        per_user(A="${user:file:DIR/old}"),
+        "copy it to ann%3Db@example.com",
+        per_user(A="${user:file:DIR/new}"),
+    ),
+    "relative_directory": (
+        per_user(A="${user:file:old}"),
+        "copy it to ann",
+        per_user(A="${user:file:new}"),
+    ),
+    "per_user_proxy": (
+        sandboxed(**per_user(HTTPS_PROXY="http://${user:name}:hush-hush@localhost:3128")),
+        '"127.0.0.1:3128" to sandbox.network',
+        {"sandbox": {"network": ["default", "127.0.0.1:3128"]}},
+    ),
+    "per_user_path": (
+        sandboxed(**per_user(PATH="DIR/${user:name}/bin")),
+        "to sandbox.read",
+        {"sandbox": {"read": ["DIR/new"]}},
+    ),
     "link_in_cwd": (sandboxed(cwd="DIR/shared/link/."), "link's target", {"cwd": "DIR/link"}),
-    "replaceable_program": (sandboxed(command="DIR/shared/link/x"), "users of writer can replace", {"command": "DIR/new/x"}),
+    "replaceable_program": (
+        sandboxed(command="DIR/shared/link/x"),
+        "users of writer can replace",
+        {"command": "DIR/new/x"},
+    ),
 }
 
 
 def problems(lab, *options, program="erlmcp", **settings):
     output = lab.nodes[0].shell(program, "validate", "--json", *options, **settings).stdout
     assert "hush" not in output
-    return ["{severity}: {message}; {suggestion}".format(**problem) for problem in json.loads(output)["problems"]]
+    return [
+        "{severity}: {message}; {suggestion}".format(**problem)
+        for problem in json.loads(output)["problems"]
+    ]
 
 
 @pytest.fixture(scope="module")
@@ -67,8 +129,11 @@ def check_reported():
     def check(lab, text, *options, **settings):
         before = problems(lab, program=program, **settings)
         assert not [problem for problem in before if problem.startswith("error")]
-        added = [problem for problem in problems(lab, *options, **settings) if problem not in before]
+        added = [
+            problem for problem in problems(lab, *options, **settings) if problem not in before
+        ]
         assert len(added) == 1 and text in added[0], added
+
     return check
 
 
@@ -80,7 +145,13 @@ def test_entries(check_reported, name):
         if "sandbox" in entry and KERNEL_ABI < 1:
             pytest.skip("needs Landlock")
         top = pathlib.Path(lab.directory)
-        for path in "old/Ann%3Db@Example.com", "new/Ann%3Db@Example.com", "new/ann%3Db@example.com", "new/Bob", "shared/file":
+        for path in (
+            "old/Ann%3Db@Example.com",
+            "new/Ann%3Db@Example.com",
+            "new/ann%3Db@example.com",
+            "new/Bob",
+            "shared/file",
+        ):
             (top / path).parent.mkdir(exist_ok=True)
             (top / path).write_text("hush-hush")
         for path in "link", "shared/link":
@@ -95,7 +166,9 @@ def test_entries(check_reported, name):
 
 def test_settings(check_reported):
     """removed settings are reported, and so are literal values in a cluster without a secrets key"""
-    with Gateway(3) as lab, SignInCluster(3, provider=False, server=per_user(TOKEN="hush-hush")) as encrypted:
+    with Gateway(3) as lab, SignInCluster(
+        3, provider=False, server=per_user(TOKEN="hush-hush")
+    ) as encrypted:
         check_reported(lab, "remove it", ERLMCP_CLIENT_PORT="9200")
         check_reported(lab, "remove it", ERLMCP_CLIENT_INTERFACE="127.0.0.1")
         rewrite(lab, server=per_user(TOKEN="hush-hush"), other=per_user(TOKEN="hush-hush"))
@@ -106,20 +179,45 @@ def test_settings(check_reported):
 
 def test_authorization_servers(check_reported):
     """only --online contacts upstreams, and it gives the line to add for each endpoint on another host"""
-    with ProtectedUpstream(host="127.0.0.2") as notes, AuthorizationServer() as server, HttpUpstream() as public, \
-            SignInCluster(provider=False) as lab:
+    with ProtectedUpstream(
+        host="127.0.0.2"
+    ) as notes, AuthorizationServer() as server, HttpUpstream() as public, SignInCluster(
+        provider=False
+    ) as lab:
+
         def configure(**entry):
             rewrite(lab, notes={"url": notes.url, **entry}, public={"url": public.url})
 
         unrelated = problems(lab)
         configure()
-        assert "add --online" in lab.nodes[0].run("erlmcp", "validate").stdout and not notes.received
+        assert (
+            "add --online" in lab.nodes[0].run("erlmcp", "validate").stdout and not notes.received
+        )
         assert problems(lab, "--online") == unrelated
         check_reported(lab, "fetch_allowed_networks", "--online", ERLMCP_FETCH_ALLOWED_NETWORKS="")
         for document, change, named, key, value in (
-                (notes.metadata, {"token_endpoint": server.issuer + "/token"}, {}, "issuer", notes.issuer),
-                (notes.metadata, {"authorization_endpoint": server.url}, {"issuer": notes.issuer}, "authorizationUrl", server.url),
-                (notes.resource_metadata, {"authorization_servers": [server.issuer]}, {}, "issuer", server.issuer)):
+            (
+                notes.metadata,
+                {"token_endpoint": server.issuer + "/token"},
+                {},
+                "issuer",
+                notes.issuer,
+            ),
+            (
+                notes.metadata,
+                {"authorization_endpoint": server.url},
+                {"issuer": notes.issuer},
+                "authorizationUrl",
+                server.url,
+            ),
+            (
+                notes.resource_metadata,
+                {"authorization_servers": [server.issuer]},
+                {},
+                "issuer",
+                server.issuer,
+            ),
+        ):
             document.update(change)
             configure(**named and {"oauth": named})
             check_reported(lab, f'"{key}": "{value}" in "oauth"', "--online")

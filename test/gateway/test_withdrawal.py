@@ -30,15 +30,24 @@ def apply(node, **parts):
     arguments = []
     for part, document in parts.items():
         path = pathlib.Path(node.lab.directory, f"applied-{part}.json")
-        path.write_text(json.dumps({"mcpServers": document} if part == "servers" else document), encoding="utf-8")
+        path.write_text(
+            json.dumps({"mcpServers": document} if part == "servers" else document),
+            encoding="utf-8",
+        )
         arguments += [f"--{part}", str(path)]
     admin(node, "apply", "--force", *arguments)
 
 
 def serve(lab):
     lab.serve()
-    wait_until(lambda: lab.nodes[0].run("erlmcp-admin", "apply", "--force", "--servers", lab.file).returncode == 0,
-               WAIT_TIMEOUT_S, "the first revision")
+    wait_until(
+        lambda: lab.nodes[0]
+        .run("erlmcp-admin", "apply", "--force", "--servers", lab.file)
+        .returncode
+        == 0,
+        WAIT_TIMEOUT_S,
+        "the first revision",
+    )
 
 
 def client(node):
@@ -60,19 +69,28 @@ def test_partitioned_node():
         leader, stale = lab.leader(), lab.follower()
         apply(leader, rules=EVERYTHING)
         wait_for_tool([stale], "words_remember")
-        alone, session, batching = client(stale), client(stale).initialize(), client(stale).initialize("2025-03-26")
+        alone, session, batching = (
+            client(stale),
+            client(stale).initialize(),
+            client(stale).initialize("2025-03-26"),
+        )
         write = {"name": "words_remember", "arguments": {"word": "granted"}}
-        requests = {"sessionless list": lambda: alone.post("tools/list"),
-                    "page": lambda: alone.send("GET", path="/page/offers"),
-                    "sessionless call": lambda: alone.post("tools/call", **write),
-                    "list": lambda: session.post("tools/list"),
-                    "call": lambda: session.post("tools/call", **write),
-                    "batch": lambda: batching.send("POST", [batching.message("tools/list")])}
+        requests = {
+            "sessionless list": lambda: alone.post("tools/list"),
+            "page": lambda: alone.send("GET", path="/page/offers"),
+            "sessionless call": lambda: alone.post("tools/call", **write),
+            "list": lambda: session.post("tools/list"),
+            "call": lambda: session.post("tools/call", **write),
+            "batch": lambda: batching.send("POST", [batching.message("tools/list")]),
+        }
 
         def granted():
             responses = ((name, send()) for name, send in requests.items())
-            return {name for name, response in responses
-                    if response.status == 200 and re.search(rb'remember"|"content"', response.read())}
+            return {
+                name
+                for name, response in responses
+                if response.status == 200 and re.search(rb'remember"|"content"', response.read())
+            }
 
         assert granted() == set(requests)
         lab.isolate(stale)
@@ -92,11 +110,19 @@ def test_partitioned_node():
 def test_restarted_node(tmp_path):
     """a node that was down starts no removed server, neither from its file nor from its log"""
     starts, good = tmp_path / "starts", python("good")
-    old = {"command": "sh", "args": ["-c", f'echo >>{starts}; exec python3 "$@"', "sh", *good["args"]], "state": "shared"}
+    old = {
+        "command": "sh",
+        "args": ["-c", f'echo >>{starts}; exec python3 "$@"', "sh", *good["args"]],
+        "state": "shared",
+    }
     with cluster(old=old) as lab, lab.on_bridge():
         serve(lab)
         leader, down = lab.leader(), lab.follower()
-        wait_until(lambda: starts.exists() and starts.stat().st_size >= 3, WAIT_TIMEOUT_S, "every node runs it")
+        wait_until(
+            lambda: starts.exists() and starts.stat().st_size >= 3,
+            WAIT_TIMEOUT_S,
+            "every node runs it",
+        )
         down.kill9()
         apply(leader, servers={"new": python("good", state="shared")})
         wait_for_tool(lab.others(down), "new_remember")
@@ -107,7 +133,9 @@ def test_restarted_node(tmp_path):
         lab.pass_time(2)
         assert client(down).post("tools/list").status == 503
         lab.heal()
-        assert {name.split("_")[0] for name in wait_until(lambda: tools(client(down)), WAIT_TIMEOUT_S)} & {"old", "new"} == {"new"}
+        assert {
+            name.split("_")[0] for name in wait_until(lambda: tools(client(down)), WAIT_TIMEOUT_S)
+        } & {"old", "new"} == {"new"}
         assert client(down).call("new_remember", word="a") == "a"
         assert not starts.exists()
 
@@ -119,7 +147,10 @@ def test_operator_role_on_a_restarted_node(tmp_path):
         lab.settings["ERLMCP_MCP_RULES_FILE"] = str(tmp_path / "rules.json")
         leader, down = lab.serve().leader(), lab.follower()
         assert client(down).send("GET", path="/page/offers").status == 200
-        wait_until(lambda: leader.run("erlmcp-admin", "apply", "--dry-run", "--no-rules").returncode == 0, WAIT_TIMEOUT_S)
+        wait_until(
+            lambda: leader.run("erlmcp-admin", "apply", "--dry-run", "--no-rules").returncode == 0,
+            WAIT_TIMEOUT_S,
+        )
         down.kill9()
         apply(leader, rules={"rules": []})
         lab.isolate(down)
@@ -141,7 +172,15 @@ def test_lists_after_list_changed():
         for name in "abc":
             lab.pass_time(1)  # for the notifications of the previous change
             stream = client(first).initialize().send("GET")
-            servers[name] = {"command": "sh", "args": ["-c", 'sleep ${START_DELAY}.5; exec python3 "$@"', "sh", *python("good")["args"]]}
+            servers[name] = {
+                "command": "sh",
+                "args": [
+                    "-c",
+                    'sleep ${START_DELAY}.5; exec python3 "$@"',
+                    "sh",
+                    *python("good")["args"],
+                ],
+            }
             apply(first, servers=servers)
             assert any(b"tools/list_changed" in line for line in stream)
             assert all(f"{name}_remember" in tools(user) for user in users)
@@ -153,7 +192,9 @@ def test_revision_while_disconnected():
         serve(lab)
         wait_for_tool(lab.nodes, "words_remember")
         first, second, _ = lab.nodes
-        primed, older = client(first).initialize("2025-11-25"), client(first).initialize("2025-03-26")
+        primed, older = client(first).initialize("2025-11-25"), client(first).initialize(
+            "2025-03-26"
+        )
         with primed.send("GET") as stream:
             last = next(line for line in stream if line.startswith(b"id:"))[3:].strip().decode()
         apply(second, rules={"rules": []})
@@ -168,9 +209,15 @@ def test_keys_and_history():
     with cluster(words=python("good", state="shared")) as lab, lab.on_bridge():
         serve(lab)
         first, key_file = lab.nodes[0], str(pathlib.Path(lab.directory, "secrets.key"))
-        padding = {f"off{i}": {"command": "true", "args": ["x" * 4000] * 2, "disabled": True} for i in range(20)}
+        padding = {
+            f"off{i}": {"command": "true", "args": ["x" * 4000] * 2, "disabled": True}
+            for i in range(20)
+        }
         for number in range(2, 26):
-            apply(lab.nodes[number % 3], servers={f"s{number}": python("good", state="shared"), **padding})
+            apply(
+                lab.nodes[number % 3],
+                servers={f"s{number}": python("good", state="shared"), **padding},
+            )
 
         def use_keys(text, restart=False):
             write_private(key_file, text)
@@ -202,8 +249,13 @@ def test_keys_and_history():
         wait_for_tool(lab.nodes, "s12_remember")
 
         use_keys(new_key_line(), restart=True)
-        lost = wait_until(lambda: re.search(r'"(lost .{8})"', alarms(first).get("secrets_key", "")), WAIT_TIMEOUT_S)[1]
+        lost = wait_until(
+            lambda: re.search(r'"(lost .{8})"', alarms(first).get("secrets_key", "")),
+            WAIT_TIMEOUT_S,
+        )[1]
         use_keys(f"{new_key_line()}{lost}\n")
-        wait_until(lambda: not any("secrets_key" in alarms(node) for node in lab.nodes), WAIT_TIMEOUT_S)
+        wait_until(
+            lambda: not any("secrets_key" in alarms(node) for node in lab.nodes), WAIT_TIMEOUT_S
+        )
         apply(first, servers={"repaired": python("good", state="shared")})
         wait_for_tool(lab.nodes, "repaired_remember")

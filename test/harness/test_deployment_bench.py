@@ -35,11 +35,15 @@ class ScriptedServer:
         return status, {}
 
 
-@pytest.mark.parametrize("responses, outcome", [
-    ([(None, b"")], "error"),
-    ([(503, b"")], "error"),
-    ([(None, PRIMING), (503, b""), (200, PRIMING), (None, b""), (200, RESULT)], "ok"),
-    ([(None, PRIMING), (503, b""), (None, b"")], "error")])
+@pytest.mark.parametrize(
+    "responses, outcome",
+    [
+        ([(None, b"")], "error"),
+        ([(503, b"")], "error"),
+        ([(None, PRIMING), (503, b""), (200, PRIMING), (None, b""), (200, RESULT)], "ok"),
+        ([(None, PRIMING), (503, b""), (None, b"")], "error"),
+    ],
+)
 def test_client(responses, outcome):
     """a call is never resent, and its stream is resumed until two consecutive attempts fail"""
     server = ScriptedServer(responses)
@@ -47,10 +51,14 @@ def test_client(responses, outcome):
     assert server.methods == ["POST"] + ["GET"] * (len(responses) - 1)
 
 
-@pytest.mark.parametrize("responses, kinds", [
-    ([(503, b"No server is available")], ["denied"]),
-    ([(503, b"Outcome unknown: no node is available")], []),
-    ([(None, PRIMING), (503, b""), (503, b"")], [])])
+@pytest.mark.parametrize(
+    "responses, kinds",
+    [
+        ([(503, b"No server is available")], ["denied"]),
+        ([(503, b"Outcome unknown: no node is available")], []),
+        ([(None, PRIMING), (503, b""), (503, b"")], []),
+    ],
+)
 def test_failure_of_a_call_that_ran(responses, kinds):
     """a response that denies a call that ran is a violation, unlike a failed resumption"""
     call = Call("write", "a", None, 0)
@@ -60,6 +68,7 @@ def test_failure_of_a_call_that_ran(responses, kinds):
 
 def test_stall_shows_in_p99():
     """calls that are due while the clients cannot run are sent afterwards, and timed from when they were due"""
+
     class InstantUser:
         async def call(self, *_):
             return "ok", "", None
@@ -68,8 +77,12 @@ def test_stall_shows_in_p99():
         await asyncio.sleep(0.1)
         time.sleep(0.5)
         await asyncio.sleep(0.1)
+
     calls = deployment_report.records(asyncio.run(Load([InstantUser()], 1000).run(stall())))
-    assert len(calls) > 500 and deployment_report.percentile([call["ms"] for call in calls], 0.99) > 400
+    assert (
+        len(calls) > 500
+        and deployment_report.percentile([call["ms"] for call in calls], 0.99) > 400
+    )
 
 
 def test_settings_of_the_playbook(tmp_path):
@@ -77,24 +90,57 @@ def test_settings_of_the_playbook(tmp_path):
     playbook = pathlib.Path(TOP, "deploy/ansible/roles/erlmcp/vars/main.yml").read_text()
     base = re.search(r"erlmcp_base_settings:\n((?:  .*\n)+)", playbook)[1]
     assert set(re.findall(r"ERLMCP_\w+", base)) == {
-        *measure_deployment.common_settings(tmp_path), *certificates.Authority(tmp_path).settings("", ""),
-        "ERLMCP_AUDIT_LOG", "ERLMCP_NODE_NAME"}
+        *measure_deployment.common_settings(tmp_path),
+        *certificates.Authority(tmp_path).settings("", ""),
+        "ERLMCP_AUDIT_LOG",
+        "ERLMCP_NODE_NAME",
+    }
     text = measure_deployment.haproxy_configuration(["192.0.2.1"], "CA", "CERTIFICATE")
-    assert "ssl crt CERTIFICATE" in text and "ssl verify required ca-file CA" in text and "/etc/" not in text, text
+    assert (
+        "ssl crt CERTIFICATE" in text
+        and "ssl verify required ca-file CA" in text
+        and "/etc/" not in text
+    ), text
 
 
 def test_report():
     """the added latency is relative to the control, each outcome is counted, and a short run is not published"""
-    def calls(*times_ms, outcome="ok"):
-        return [{"tool": tool, "ms": ms, "outcome": outcome, "detail": "HTTP 503"} for tool in ("read", "write") for ms in times_ms]
 
-    result = {"rounds": [{"direct": calls(150, 150.2, 151), "gateway": calls(151, 151.5, 160)}], "fenced": 0,
-              "trials": [{"fault": fault, "calls": calls(152, 450, 650) + calls(9000, outcome="unknown") + calls(5, outcome="error")}
-                         for fault in deployment_report.FAULTS],
-              "violations": [("duplicate", "")], "executions": 9, "failed_but_ran": 0,
-              "date": "", "version": "1", "haproxy": "2", "load_average": 0,
-              "machine": {"cpus": 2, "cpu": "x", "file_system": "ext4"}, "users": 1, "rate": 1, "rules": 1, "seconds": 1,
-              "fault_s": 12, "delay_ms": 150, "size": 4000}
+    def calls(*times_ms, outcome="ok"):
+        return [
+            {"tool": tool, "ms": ms, "outcome": outcome, "detail": "HTTP 503"}
+            for tool in ("read", "write")
+            for ms in times_ms
+        ]
+
+    result = {
+        "rounds": [{"direct": calls(150, 150.2, 151), "gateway": calls(151, 151.5, 160)}],
+        "fenced": 0,
+        "trials": [
+            {
+                "fault": fault,
+                "calls": calls(152, 450, 650)
+                + calls(9000, outcome="unknown")
+                + calls(5, outcome="error"),
+            }
+            for fault in deployment_report.FAULTS
+        ],
+        "violations": [("duplicate", "")],
+        "executions": 9,
+        "failed_but_ran": 0,
+        "date": "",
+        "version": "1",
+        "haproxy": "2",
+        "load_average": 0,
+        "machine": {"cpus": 2, "cpu": "x", "file_system": "ext4"},
+        "users": 1,
+        "rate": 1,
+        "rules": 1,
+        "seconds": 1,
+        "fault_s": 12,
+        "delay_ms": 150,
+        "size": 4000,
+    }
     text = deployment_report.markdown(json.loads(json.dumps(result)))
     assert "| Read-only | 3 | 150.2 | 151.5 | **1.3** | 151.0 | 160.0 | **9.0** |" in text, text
     assert "| Killed | Mutating | 5 | 3 | 1 | 1 | 2 | 400 / 500 | 9,000 |" in text, text

@@ -30,7 +30,11 @@ def follow(monkeypatch, directory, page, **options):
     monkeypatch.setattr(guides, "DOC", directory)
     transcript = guides.Transcript(may_fail=["echo"])
     script = transcript.script("guide.md", **options)
-    transcript.check(subprocess.run(["bash", "-ec", script], stdout=subprocess.PIPE, text=True, check=False).stdout)
+    transcript.check(
+        subprocess.run(
+            ["bash", "-ec", script], stdout=subprocess.PIPE, text=True, check=False
+        ).stdout
+    )
 
 
 def test_matching_output(monkeypatch, tmp_path):

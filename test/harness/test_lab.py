@@ -40,7 +40,7 @@ def assert_keeps_waiting(condition):
 @pytest.mark.parametrize("wait", WAITS)
 def test_node_does_not_start(lab, wait):
     """a wait for a node that rejects its configuration fails with the node's exit status and log"""
-    node, = lab.nodes
+    (node,) = lab.nodes
     node.settings["ERLMCP_QUORUM_SIZE"] = "many"
     node.start()
     with pytest.raises(NodeExited, match=r"(?s)exited with 78 .*many"):
@@ -50,13 +50,15 @@ def test_node_does_not_start(lab, wait):
 def test_crash_fails_every_wait(lab):
     """a crash fails even a wait that does not query the node"""
     start_stand_in(lab.nodes[0], "echo last words; exit 1")
-    with pytest.raises(NodeExited, match="exited with 1 while waiting until: a file exists\nlast words"):
+    with pytest.raises(
+        NodeExited, match="exited with 1 while waiting until: a file exists\nlast words"
+    ):
         wait_until(lambda: False, WAIT_TIMEOUT_S, "a file exists")
 
 
 def test_provoked_exit(lab):
     """a deliberate exit fails only the waits for that node, and none once the test has expected it"""
-    node, = lab.nodes
+    (node,) = lab.nodes
     start_stand_in(node, "echo removed; exit 77")
     assert_keeps_waiting(lambda: False)
     assert wait_until(lambda: node.log.grep("removed"), WAIT_TIMEOUT_S)
@@ -68,7 +70,7 @@ def test_provoked_exit(lab):
 
 def test_killed_node(lab):
     """a kill by the test fails only a wait for that node's state, unlike a kill by another program"""
-    node, = lab.nodes
+    (node,) = lab.nodes
     node.start()
     node.kill9()
     assert_keeps_waiting(node.status)

@@ -63,8 +63,10 @@ def test_duplicate():
 
 def test_reply_parsing():
     """session data is parsed from a node's reply"""
-    text = ('{ok,#{active_ms => 12,data => #{<<"w1">> => 17,<<"w12">> => 3},'
-            'id => <<"0123456789abcdef">>}}')
+    text = (
+        '{ok,#{active_ms => 12,data => #{<<"w1">> => 17,<<"w12">> => 3},'
+        'id => <<"0123456789abcdef">>}}'
+    )
     assert Load.data_of(text) == {"w1": 17, "w12": 3}
 
 
@@ -81,10 +83,14 @@ def test_history():
         with open(path, encoding="utf-8") as file:
             lines = [json.loads(line) for line in file]
     assert [(e["process"], e["type"], e["value"], e["time"]) for e in lines] == [
-        ("w1", "invoke", 7, 1000000), ("r w1", "invoke", None, 2000000),
-        ("r w2", "invoke", None, 2000000), ("w1", "ok", 7, 2000000),
-        ("w2", "invoke", 1, 2500000), ("r w1", "ok", 7, 3000000),
-        ("r w2", "ok", None, 3000000)]
+        ("w1", "invoke", 7, 1000000),
+        ("r w1", "invoke", None, 2000000),
+        ("r w2", "invoke", None, 2000000),
+        ("w1", "ok", 7, 2000000),
+        ("w2", "invoke", 1, 2500000),
+        ("r w1", "ok", 7, 3000000),
+        ("r w2", "ok", None, 3000000),
+    ]
 
 
 def test_frames():
@@ -104,6 +110,7 @@ def test_flight():
 
         def line(boot_us):
             return json.dumps({"event": "member", "boot_us": boot_us, "up": 0}) + "\n"
+
         flight = Flight(directory)
         assert flight.first(0, "member") is None
         add(line(1000000) + line(2000000) + '{"event":"mem')

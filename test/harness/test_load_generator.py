@@ -19,7 +19,9 @@ STALL_S = 1.5
 
 def serving_upstream(generator):
     """Return the PID of the generator's upstream once that has responded to some calls."""
-    for pid in pathlib.Path(f"/proc/{generator.pid}/task/{generator.pid}/children").read_text().split():
+    for pid in (
+        pathlib.Path(f"/proc/{generator.pid}/task/{generator.pid}/children").read_text().split()
+    ):
         if int(re.search(r"syscw: (\d+)", pathlib.Path(f"/proc/{pid}/io").read_text())[1]) > 10:
             return int(pid)
     return None
@@ -30,9 +32,26 @@ def test_stall_shows_in_p99(seconds):
     """the requests that are due during a stall are sent afterwards, and timed from when they were due"""
     if not os.path.exists(PROGRAM):
         pytest.skip("erlmcp-bench is not built: it needs libnghttp2-dev")
-    with subprocess.Popen([PROGRAM, "--rate", str(RATE), "--reads", "100", "--warm-up", "0", "--seconds", str(seconds),
-                           "mcp-stdio", "unused", "0"], stdout=subprocess.PIPE) as generator:
-        upstream = wait_until(lambda: serving_upstream(generator), WAIT_TIMEOUT_S, "the upstream responds")
+    with subprocess.Popen(
+        [
+            PROGRAM,
+            "--rate",
+            str(RATE),
+            "--reads",
+            "100",
+            "--warm-up",
+            "0",
+            "--seconds",
+            str(seconds),
+            "mcp-stdio",
+            "unused",
+            "0",
+        ],
+        stdout=subprocess.PIPE,
+    ) as generator:
+        upstream = wait_until(
+            lambda: serving_upstream(generator), WAIT_TIMEOUT_S, "the upstream responds"
+        )
         os.kill(upstream, signal.SIGSTOP)
         try:
             time.sleep(STALL_S)

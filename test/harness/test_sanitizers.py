@@ -30,10 +30,14 @@ def start_daemon(command):
 def start_late_defect():
     start_daemon(f"sleep 1; DEFECT=use-after-free exec '{build_directory()}/test/harness/defective_node'")
 """
-needs_leak_checks = pytest.mark.skipif("detect_leaks=0" in os.environ.get("ASAN_OPTIONS", ""),
-                                       reason="no test checks for memory leaks, because LeakSanitizer needs ptrace")
-needs_marks = pytest.mark.skipif(resource.getrlimit(sanitizers.RLIMIT_LOCKS)[1] != resource.RLIM_INFINITY,
-                                 reason="tests cannot find their daemons, because this host limits file locks")
+needs_leak_checks = pytest.mark.skipif(
+    "detect_leaks=0" in os.environ.get("ASAN_OPTIONS", ""),
+    reason="no test checks for memory leaks, because LeakSanitizer needs ptrace",
+)
+needs_marks = pytest.mark.skipif(
+    resource.getrlimit(sanitizers.RLIMIT_LOCKS)[1] != resource.RLIM_INFINITY,
+    reason="tests cannot find their daemons, because this host limits file locks",
+)
 
 
 def test_no_defect(run_pytest):
@@ -42,19 +46,28 @@ def test_no_defect(run_pytest):
     assert summary[-1] == "1 passed, 0 failed", output
 
 
-@pytest.mark.parametrize("defect, text", [pytest.param("leak", "detected memory leaks", id="leak", marks=needs_leak_checks),
-                                          pytest.param("use-after-free", "heap-use-after-free", id="use_after_free"),
-                                          pytest.param("overflow", "UndefinedBehaviorSanitizer", id="undefined_behavior")])
+@pytest.mark.parametrize(
+    "defect, text",
+    [
+        pytest.param("leak", "detected memory leaks", id="leak", marks=needs_leak_checks),
+        pytest.param("use-after-free", "heap-use-after-free", id="use_after_free"),
+        pytest.param("overflow", "UndefinedBehaviorSanitizer", id="undefined_behavior"),
+    ],
+)
 def test_defect(run_pytest, defect, text):
     """a leak in a node that still runs at the end, a crash that the test does not notice, and an overflow fail it"""
     output, summary = run_pytest(CASE.format(defect))
-    assert summary[-1] == "0 passed, 1 failed" and "SanitizerError" in output and text in output, output
+    assert (
+        summary[-1] == "0 passed, 1 failed" and "SanitizerError" in output and text in output
+    ), output
 
 
 @needs_marks
 def test_late_report(run_pytest):
     """a report that comes after the test has returned fails that test, and not the next one"""
-    output, summary = run_pytest(LATE_CASE + "def test_first(): start_late_defect()\ndef test_second(): pass")
+    output, summary = run_pytest(
+        LATE_CASE + "def test_first(): start_late_defect()\ndef test_second(): pass"
+    )
     assert summary[-1] == "1 passed, 1 failed", output
     assert "test_first" in summary[-2]
     assert "heap-use-after-free" in summary[-2]
@@ -62,7 +75,9 @@ def test_late_report(run_pytest):
 
 def test_late_report_with_shared_fixture(run_pytest):
     """a process may outlive a test that shares a fixture, but its report still fails the file"""
-    output, summary = run_pytest(LATE_CASE + """
+    output, summary = run_pytest(
+        LATE_CASE
+        + """
 @pytest.fixture(scope="module")
 def cluster():
     nodes = []
@@ -74,25 +89,31 @@ def test_first(cluster):
     cluster.append(subprocess.Popen(["sh", "-c", command], stdin=subprocess.PIPE))
 
 def test_second(cluster): pass
-""")
+"""
+    )
     assert summary[-1] == "1 passed, 1 failed", output
     assert "heap-use-after-free" in summary[-2]
 
 
 def test_stall_probe_is_not_awaited(run_pytest):
     """the probe still runs when the last test of a file ends"""
-    output, summary = run_pytest("import pytest\ndef test_first(): pass\n@pytest.mark.retry_on_stall\ndef test_last(): pass")
+    output, summary = run_pytest(
+        "import pytest\ndef test_first(): pass\n@pytest.mark.retry_on_stall\ndef test_last(): pass"
+    )
     assert summary[-1] == "2 passed, 0 failed", output
 
 
 @needs_marks
 def test_process_left_running(run_pytest):
     """a process that does not exit is killed and fails its test, even if it has cleared its environment"""
-    output, summary = run_pytest(LATE_CASE + """
+    output, summary = run_pytest(
+        LATE_CASE
+        + """
 def test_case():
     sanitizers.EXIT_TIMEOUT_S = 1
     start_daemon("exec env -i sleep 600")
-""")
+"""
+    )
     assert summary[-1] == "0 passed, 1 failed", output
     assert "sleep 600" in summary[-2]
 

@@ -29,8 +29,18 @@ def install(tmp_path):
     (tmp_path / "list").write_text("missing-package\n")
 
     def run(status):
-        return subprocess.run([f"{TOP}/tools/deps/ensure.sh", tmp_path / "list"], capture_output=True, text=True, check=False,
-                              env={"PATH": f"{tmp_path}:{os.environ['PATH']}", "TMPDIR": tmp_path, "APT_STATUS": str(status)})
+        return subprocess.run(
+            [f"{TOP}/tools/deps/ensure.sh", tmp_path / "list"],
+            capture_output=True,
+            text=True,
+            check=False,
+            env={
+                "PATH": f"{tmp_path}:{os.environ['PATH']}",
+                "TMPDIR": tmp_path,
+                "APT_STATUS": str(status),
+            },
+        )
+
     return run
 
 

@@ -7,7 +7,10 @@ UNKNOWN = "up: exited. Outcome unknown: the call may have taken effect"
 
 
 def result(text, is_error=False, number=7):
-    return {"id": number, "result": {"content": [{"type": "text", "text": text}], "isError": is_error}}
+    return {
+        "id": number,
+        "result": {"content": [{"type": "text", "text": text}], "isError": is_error},
+    }
 
 
 def error(text):

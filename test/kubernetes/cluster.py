@@ -21,8 +21,19 @@ import images
 
 HERE = pathlib.Path(__file__).resolve().parent
 TOP = HERE.parent.parent
-TOOLS = TOP / os.environ.get("KUBERNETES_TOOLS", os.path.join(os.environ.get("BUILD", "build"), "kubernetes"))
-CONTROLLERS = ("cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "blkio", "pids")  # as in up.sh
+TOOLS = TOP / os.environ.get(
+    "KUBERNETES_TOOLS", os.path.join(os.environ.get("BUILD", "build"), "kubernetes")
+)
+CONTROLLERS = (
+    "cpu",
+    "cpuacct",
+    "cpuset",
+    "memory",
+    "devices",
+    "freezer",
+    "blkio",
+    "pids",
+)  # as in up.sh
 WAIT_S = 300
 
 # Runs when its standard input closes, that is, when the test process ends for any reason.
@@ -53,15 +64,32 @@ def check_prerequisites(private):
         return
     if os.geteuid() != 0:
         raise SkipTest("a private Kubernetes cluster requires root")
-    if not all(os.access(f"/sys/fs/cgroup/{name}/tasks", os.W_OK) and not os.path.islink(f"/sys/fs/cgroup/{name}")
-               for name in CONTROLLERS):
-        raise SkipTest("a private Kubernetes cluster requires cgroup v1 with writable, separately mounted controllers")
-    probe = subprocess.run(["unshare", "-nmuipCf", "--mount-proc", "sh", "-c",
-                            "ip link add probe type bridge && nft add table ip probe && grep -qw overlay /proc/filesystems"
-                            " && test -e /proc/sys/net/bridge/bridge-nf-call-iptables"],
-                           capture_output=True, text=True, check=False)
+    if not all(
+        os.access(f"/sys/fs/cgroup/{name}/tasks", os.W_OK)
+        and not os.path.islink(f"/sys/fs/cgroup/{name}")
+        for name in CONTROLLERS
+    ):
+        raise SkipTest(
+            "a private Kubernetes cluster requires cgroup v1 with writable, separately mounted controllers"
+        )
+    probe = subprocess.run(
+        [
+            "unshare",
+            "-nmuipCf",
+            "--mount-proc",
+            "sh",
+            "-c",
+            "ip link add probe type bridge && nft add table ip probe && grep -qw overlay /proc/filesystems"
+            " && test -e /proc/sys/net/bridge/bridge-nf-call-iptables",
+        ],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     if probe.returncode != 0:
-        raise SkipTest(f"a private Kubernetes cluster requires namespaces, nftables, overlayfs and br_netfilter {probe.stderr}")
+        raise SkipTest(
+            f"a private Kubernetes cluster requires namespaces, nftables, overlayfs and br_netfilter {probe.stderr}"
+        )
 
 
 class Cluster:
@@ -72,15 +100,25 @@ class Cluster:
         self.private = not context
         check_prerequisites(self.private)
         self.directory = pathlib.Path(tempfile.mkdtemp(prefix="erlmcp-kubernetes-"))
-        self.environment = {**os.environ, "PATH": f"{TOOLS}/bin:{os.environ['PATH']}", "KUBERNETES_TOOLS": str(TOOLS)}
+        self.environment = {
+            **os.environ,
+            "PATH": f"{TOOLS}/bin:{os.environ['PATH']}",
+            "KUBERNETES_TOOLS": str(TOOLS),
+        }
         self.prefix = []
-        self.cleaner = subprocess.Popen(["sh", "-c", CLEANUP, "cleanup", self.directory, HERE], stdin=subprocess.PIPE,
-                                        stdout=subprocess.DEVNULL, start_new_session=True,
-                                        env={**self.environment, "KUBECONFIG": str(self.directory / "kubeconfig")})
+        self.cleaner = subprocess.Popen(
+            ["sh", "-c", CLEANUP, "cleanup", self.directory, HERE],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            start_new_session=True,
+            env={**self.environment, "KUBECONFIG": str(self.directory / "kubeconfig")},
+        )
         atexit.register(self.cleaner.communicate)
         try:
-            self.archives = {name: images.write(name, os.environ["LAB_BUILD"], self.directory)
-                             for name in ("erlmcp", "haproxy", "clients")}
+            self.archives = {
+                name: images.write(name, os.environ["LAB_BUILD"], self.directory)
+                for name in ("erlmcp", "haproxy", "clients")
+            }
         except images.image.Missing as error:
             raise SkipTest(error) from error
         if self.private:
@@ -90,29 +128,50 @@ class Cluster:
 
     def start(self, nodes, dns_ttl):
         # up.sh holds the cleaner's pipe open, so the cleanup cannot overtake it.
-        starting = self.spawn("env", f"DNS_TTL={dns_ttl}", HERE / "up.sh", self.directory / "cluster", nodes,
-                              stdin=self.cleaner.stdin, stdout=subprocess.DEVNULL)
+        starting = self.spawn(
+            "env",
+            f"DNS_TTL={dns_ttl}",
+            HERE / "up.sh",
+            self.directory / "cluster",
+            nodes,
+            stdin=self.cleaner.stdin,
+            stdout=subprocess.DEVNULL,
+        )
         assert starting.wait() == 0, "the cluster did not start"
         load = self.directory / "cluster" / "load"
-        imports = [self.spawn(load, self.archives["erlmcp"]), self.spawn(load, self.archives["haproxy"]),
-                   self.spawn(load, self.archives["clients"], 1)]
+        imports = [
+            self.spawn(load, self.archives["erlmcp"]),
+            self.spawn(load, self.archives["haproxy"]),
+            self.spawn(load, self.archives["clients"], 1),
+        ]
         assert not any([process.wait() for process in imports]), "an image could not be imported"
         self.client_node = "node1"
         self.prefix = [self.directory / "cluster" / "enter"]
 
     def attach(self, context):
-        assert os.environ.get("KUBE_LOAD"), "KUBE_CONTEXT requires KUBE_LOAD, such as 'kind load image-archive'"
+        assert os.environ.get(
+            "KUBE_LOAD"
+        ), "KUBE_CONTEXT requires KUBE_LOAD, such as 'kind load image-archive'"
         config = self.directory / "kubeconfig"
-        config.write_text(self.kubectl("config", "view", "--minify", "--flatten", f"--context={context}"))
+        config.write_text(
+            self.kubectl("config", "view", "--minify", "--flatten", f"--context={context}")
+        )
         for archive in self.archives.values():
             self.run(*shlex.split(os.environ["KUBE_LOAD"]), archive)
         self.environment["KUBECONFIG"] = str(config)
-        self.client_node = next(node["metadata"]["name"] for node in self.get("nodes")["items"]
-                                if not node["spec"].get("taints"))
+        self.client_node = next(
+            node["metadata"]["name"]
+            for node in self.get("nodes")["items"]
+            if not node["spec"].get("taints")
+        )
 
     def load(self, archive):
         """Import another image on all nodes."""
-        command = [self.directory / "cluster" / "load"] if self.private else shlex.split(os.environ["KUBE_LOAD"])
+        command = (
+            [self.directory / "cluster" / "load"]
+            if self.private
+            else shlex.split(os.environ["KUBE_LOAD"])
+        )
         subprocess.run([*command, archive], env=self.environment, check=True, timeout=WAIT_S)
 
     def undo(self, *arguments):
@@ -127,13 +186,24 @@ class Cluster:
         self.undo("delete", "namespace", name, f"--timeout={WAIT_S}s")
 
     def spawn(self, *command, **options):
-        return subprocess.Popen([*self.prefix, *map(str, command)], env=self.environment, text=True, **options)
+        return subprocess.Popen(
+            [*self.prefix, *map(str, command)], env=self.environment, text=True, **options
+        )
 
     def run(self, *command, stdin="", check=True, timeout=WAIT_S + 60):
         """Run a command with access to the cluster and return the CompletedProcess."""
-        done = subprocess.run([*self.prefix, *map(str, command)], env=self.environment, input=stdin,
-                              capture_output=True, text=True, check=False, timeout=timeout)
-        assert done.returncode == 0 or not check, f"{command[:6]} exited with {done.returncode}\n{done.stderr}{done.stdout}"
+        done = subprocess.run(
+            [*self.prefix, *map(str, command)],
+            env=self.environment,
+            input=stdin,
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=timeout,
+        )
+        assert (
+            done.returncode == 0 or not check
+        ), f"{command[:6]} exited with {done.returncode}\n{done.stderr}{done.stdout}"
         return done
 
     def kubectl(self, *arguments, **options):
@@ -152,7 +222,15 @@ class Cluster:
             raise SkipTest("filtering packets requires the private cluster")
 
         def nft(node, script):
-            self.run(self.directory / "cluster" / "on", node.removeprefix("node"), "nft", "-f", "-", stdin=script)
+            self.run(
+                self.directory / "cluster" / "on",
+                node.removeprefix("node"),
+                "nft",
+                "-f",
+                "-",
+                stdin=script,
+            )
+
         with contextlib.ExitStack() as stack:
             for node in nodes:
                 nft(node, table)
@@ -162,5 +240,12 @@ class Cluster:
     def note_state(self):
         """Attach the pods and recent warnings to the report of a failing test."""
         print(self.kubectl("get", "pods", "-A", "-o", "wide", check=False))
-        events = self.kubectl("get", "events", "-A", "--field-selector=type=Warning", "--sort-by=.lastTimestamp", check=False)
+        events = self.kubectl(
+            "get",
+            "events",
+            "-A",
+            "--field-selector=type=Warning",
+            "--sort-by=.lastTimestamp",
+            check=False,
+        )
         print("\n".join(events.splitlines()[-15:]))

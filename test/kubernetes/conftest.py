@@ -19,7 +19,14 @@ class Site:
         self.settings = RELAXED_TIMING if short or relaxed else {}
         self.cluster = Cluster(nodes=3, dns_ttl=2) if short else Cluster(nodes=5, dns_ttl=30)
         start_client_pod(self.cluster)
-        self.cluster.kubectl("-n", CLIENT_NAMESPACE, "wait", "--for=condition=Ready", "pod/clients", f"--timeout={WAIT_S}s")
+        self.cluster.kubectl(
+            "-n",
+            CLIENT_NAMESPACE,
+            "wait",
+            "--for=condition=Ready",
+            "pod/clients",
+            f"--timeout={WAIT_S}s",
+        )
 
     @functools.cached_property
     def prod(self):

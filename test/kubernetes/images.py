@@ -51,7 +51,7 @@ def nodejs(root, build):
 
 def previous(root, tree):
     """The previous release's image, from its source directory."""
-    script, = pathlib.Path(tree, "tools").rglob("image.py")  # directly in tools/ up to 0.5.0
+    (script,) = pathlib.Path(tree, "tools").rglob("image.py")  # directly in tools/ up to 0.5.0
     old_image = runpy.run_path(str(script))
     for step in "add_base", "add_programs", "add_ca_bundle":
         old_image[step](root)
@@ -59,7 +59,9 @@ def previous(root, tree):
     dockerfile = os.path.join(tree, "Dockerfile")
     if os.path.exists(dockerfile):
         return image_archive.stage_config("base", dockerfile)
-    return image_archive.stage_config("", os.path.join(tree, "deploy", "docker", "Dockerfile"))  # up to 0.4.0
+    return image_archive.stage_config(
+        "", os.path.join(tree, "deploy", "docker", "Dockerfile")
+    )  # up to 0.4.0
 
 
 def haproxy(root, _build):
@@ -84,7 +86,10 @@ def add_package(root, directory):
     with open(os.path.join(directory, "package.json"), encoding="utf-8") as file:
         dependencies = json.load(file).get("dependencies", {})
     for name in dependencies:
-        candidates = (parent / "node_modules" / name for parent in pathlib.Path(directory, "package.json").parents)
+        candidates = (
+            parent / "node_modules" / name
+            for parent in pathlib.Path(directory, "package.json").parents
+        )
         add_package(root, str(next(path for path in candidates if path.exists())))
 
 
@@ -101,14 +106,23 @@ def clients(root, _build):
     for name in ("sdk", "client"):
         add_package(root, os.path.join(MODULES, "@modelcontextprotocol", name))
     add_package(root, os.path.join(MODULES, "oidc-provider"))
-    return {"User": "10001:10001", "Env": [PATH], "Entrypoint": ["node", "-e", "setInterval(() => {}, 1e9)"]}
+    return {
+        "User": "10001:10001",
+        "Env": [PATH],
+        "Entrypoint": ["node", "-e", "setInterval(() => {}, 1e9)"],
+    }
 
 
 def pause(root, _build):
     """The process that holds a pod's namespaces."""
     with tempfile.TemporaryDirectory(prefix="erlmcp-pause-") as directory:
         program = os.path.join(directory, "pause")
-        subprocess.run(["cc", "-static", "-Os", "-x", "c", "-o", program, "-"], input=PAUSE, text=True, check=True)
+        subprocess.run(
+            ["cc", "-static", "-Os", "-x", "c", "-o", program, "-"],
+            input=PAUSE,
+            text=True,
+            check=True,
+        )
         root.directory("/usr")
         root.file("/usr/pause", program, 0o755)
     return {"Entrypoint": ["/usr/pause"]}

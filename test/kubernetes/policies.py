@@ -41,7 +41,9 @@ def is_peer(peer, pod, namespace):
     assert set(peer) <= {"podSelector", "namespaceSelector"}, peer
     metadata = pod["metadata"]
     if "namespaceSelector" in peer:
-        in_namespace = matches(peer["namespaceSelector"], {"kubernetes.io/metadata.name": metadata["namespace"]})
+        in_namespace = matches(
+            peer["namespaceSelector"], {"kubernetes.io/metadata.name": metadata["namespace"]}
+        )
     else:
         in_namespace = metadata["namespace"] == namespace
     return in_namespace and matches(peer.get("podSelector", {}), metadata.get("labels", {}))
@@ -57,8 +59,12 @@ def allowed(policy, direction, pods):
     for rule in policy["spec"].get(direction, []):
         assert set(rule) <= {peers, "ports"}, rule
         anywhere = peers not in rule or {"ipBlock": {"cidr": "0.0.0.0/0"}} in rule[peers]
-        found = [pod for pod in pods
-                 if not anywhere and any(is_peer(peer, pod, policy["metadata"]["namespace"]) for peer in rule[peers])]
+        found = [
+            pod
+            for pod in pods
+            if not anywhere
+            and any(is_peer(peer, pod, policy["metadata"]["namespace"]) for peer in rule[peers])
+        ]
         if not anywhere and not found:
             continue
         match = "" if anywhere else f"ip {other} {addresses(found)}"
@@ -72,10 +78,18 @@ def chain(policies, direction, pods):
     own = "saddr" if direction == "egress" else "daddr"
     lines, isolated = [], []
     for policy in policies:
-        selected = [pod for pod in pods
-                    if is_peer({"podSelector": policy["spec"]["podSelector"]}, pod, policy["metadata"]["namespace"])]
+        selected = [
+            pod
+            for pod in pods
+            if is_peer(
+                {"podSelector": policy["spec"]["podSelector"]}, pod, policy["metadata"]["namespace"]
+            )
+        ]
         if selected and direction.capitalize() in policy["spec"]["policyTypes"]:
-            lines += [f"ip {own} {addresses(selected)} {match} return" for match in allowed(policy, direction, pods)]
+            lines += [
+                f"ip {own} {addresses(selected)} {match} return"
+                for match in allowed(policy, direction, pods)
+            ]
             isolated += selected
     if isolated:
         lines.append(f"ip {own} {addresses(isolated)} jump refuse")
@@ -88,6 +102,8 @@ def enforced(cluster):
     objects = cluster.get("-A", "networkpolicies,pods")["items"]
     policies = [one for one in objects if one["kind"] == "NetworkPolicy"]
     pods = [one for one in objects if one["kind"] == "Pod" and "podIP" in one["status"]]
-    table = TABLE.format(egress=chain(policies, "egress", pods), ingress=chain(policies, "ingress", pods))
+    table = TABLE.format(
+        egress=chain(policies, "egress", pods), ingress=chain(policies, "ingress", pods)
+    )
     with cluster.filtering({pod["spec"]["nodeName"] for pod in pods}, "ip policies", table):
         yield

@@ -8,25 +8,41 @@ from cluster import TOP, WAIT_S, wait_for
 from release import Clients
 from stalls import premise
 
-PAGES = [*sorted((guides.DOC / "operations").glob("kubernetes*.md")), guides.DOC / "operations" / "upgrading.md"]
+PAGES = [
+    *sorted((guides.DOC / "operations").glob("kubernetes*.md")),
+    guides.DOC / "operations" / "upgrading.md",
+]
 
 
 def guide_script(heading):
     """Return all commands under a heading, which exactly one of PAGES has, without the output that it shows."""
-    section, = (section for page in PAGES for section in re.findall(
-        rf"^#+ {re.escape(heading)}\n(.*?)(?=^##+ |\Z)", page.read_text("utf-8"), re.MULTILINE | re.DOTALL))
-    script = "".join(block if language == "sh" else "".join(f"{command}\n" for command, _ in guides.exchanges(block))
-                     for language, block in re.findall(r"```(sh|console)\n(.*?)```", section, re.DOTALL))
+    (section,) = (
+        section
+        for page in PAGES
+        for section in re.findall(
+            rf"^#+ {re.escape(heading)}\n(.*?)(?=^##+ |\Z)",
+            page.read_text("utf-8"),
+            re.MULTILINE | re.DOTALL,
+        )
+    )
+    script = "".join(
+        block
+        if language == "sh"
+        else "".join(f"{command}\n" for command, _ in guides.exchanges(block))
+        for language, block in re.findall(r"```(sh|console)\n(.*?)```", section, re.DOTALL)
+    )
     assert script, f"there are no commands under {heading}"
     return script
 
 
 def wait_for_doctor(release, pod="erlmcp-0"):
     """Wait until doctor passes. It may fail at first, while DNS caches predate a pod."""
+
     def passes():
         done = release.execute(pod, "erlmcp-admin", "doctor", check=False)
         print("\n".join(line for line in done.stdout.splitlines() if "fail" in line.lower()))
         return done.returncode == 0
+
     wait_for(passes, f"doctor passes in {pod}", 90)
 
 
@@ -40,7 +56,12 @@ def follow_guide(release, heading):
     directory.mkdir()
     for name in "scripts", "deploy":
         (directory / name).symlink_to(TOP / name)
-    return directory, release.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", directory, timeout=2 * WAIT_S).stdout
+    return (
+        directory,
+        release.cluster.run(
+            "bash", "-ec", f'cd "$1"\n{script}', "guide", directory, timeout=2 * WAIT_S
+        ).stdout,
+    )
 
 
 @contextlib.contextmanager

@@ -47,24 +47,54 @@ class Deployment(Release):
         self.replicas, self.key = replicas, key
         self.host = f"erlmcp.{self.namespace}.svc"
         self.public_url = f"https://{self.host}:8080"
-        self.lab, self.nodes, self.sites, self.fabric = self, [self], [], types.SimpleNamespace(address=lambda host: host)
+        self.lab, self.nodes, self.sites, self.fabric = (
+            self,
+            [self],
+            [],
+            types.SimpleNamespace(address=lambda host: host),
+        )
         self.directory = self.cluster.directory / self.namespace
         self.directory.mkdir()
         for name in ("scripts", "deploy"):
             (self.directory / name).symlink_to(TOP / name)
-        self.cluster.kubectl("label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted")
+        self.cluster.kubectl(
+            "label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted"
+        )
         self.follow("Enabling TLS")
-        self.kubectl("create", "secret", "generic", "erlmcp-key", f"--from-literal=secrets.key={key}")
-        (self.directory / "values.yaml").write_text(json.dumps({
-            "image": image_values("erlmcp"), "haproxy": {"image": image_values("haproxy")},
-            "replicas": replicas, "antiAffinity": "preferred", "minReadySeconds": 0,
-            "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}},
-            "auth": {"apiKeys": True}, "tls": {"secretName": "erlmcp-tls", "http": True, "cluster": True},
-            "backup": {"enabled": True, "intervalMinutes": 1, "keep": 2}, "secrets": {"files": ["erlmcp-key"]},
-            "upstreams": {"echo": {"command": "sh", "args": ["-c", ECHO], "state": "user", "sandbox": HAS_LANDLOCK,
-                                   "env": {"TOKEN": "${user:secret}"}, "discovery": {"TOKEN": "none"}}},
-            "settings": {**self.settings, "ERLMCP_ACCOUNT_URL": self.public_url,
-                         "ERLMCP_SECRETS_KEY_FILE": "/run/secrets/erlmcp/erlmcp-key/secrets.key"}}))
+        self.kubectl(
+            "create", "secret", "generic", "erlmcp-key", f"--from-literal=secrets.key={key}"
+        )
+        (self.directory / "values.yaml").write_text(
+            json.dumps(
+                {
+                    "image": image_values("erlmcp"),
+                    "haproxy": {"image": image_values("haproxy")},
+                    "replicas": replicas,
+                    "antiAffinity": "preferred",
+                    "minReadySeconds": 0,
+                    "resources": {"requests": {"cpu": "50m", "memory": "64Mi"}},
+                    "auth": {"apiKeys": True},
+                    "tls": {"secretName": "erlmcp-tls", "http": True, "cluster": True},
+                    "backup": {"enabled": True, "intervalMinutes": 1, "keep": 2},
+                    "secrets": {"files": ["erlmcp-key"]},
+                    "upstreams": {
+                        "echo": {
+                            "command": "sh",
+                            "args": ["-c", ECHO],
+                            "state": "user",
+                            "sandbox": HAS_LANDLOCK,
+                            "env": {"TOKEN": "${user:secret}"},
+                            "discovery": {"TOKEN": "none"},
+                        }
+                    },
+                    "settings": {
+                        **self.settings,
+                        "ERLMCP_ACCOUNT_URL": self.public_url,
+                        "ERLMCP_SECRETS_KEY_FILE": "/run/secrets/erlmcp/erlmcp-key/secrets.key",
+                    },
+                }
+            )
+        )
 
     def follow(self, heading, file=""):
         """Run the commands under a heading of the guides, and return its output."""
@@ -72,16 +102,30 @@ class Deployment(Release):
         return self.cluster.run("bash", "-ec", f'cd "$1"\n{script}', "guide", self.directory).stdout
 
     def upgrade(self):
-        self.cluster.run("helm", "upgrade", "--install", "erlmcp", CHART, "-n", self.namespace, "-f", self.directory / "values.yaml")
+        self.cluster.run(
+            "helm",
+            "upgrade",
+            "--install",
+            "erlmcp",
+            CHART,
+            "-n",
+            self.namespace,
+            "-f",
+            self.directory / "values.yaml",
+        )
 
     def connect(self, host, port):
         """Return an HTTPS connection that starts in the client pod."""
         near, far = socket.socketpair()
         with far:
-            self.cluster.spawn(*IN_CLIENT_POD, "nc", host, port, stdin=far, stdout=far, stderr=subprocess.DEVNULL)
+            self.cluster.spawn(
+                *IN_CLIENT_POD, "nc", host, port, stdin=far, stdout=far, stderr=subprocess.DEVNULL
+            )
         near.settimeout(60)
         connection = http.client.HTTPConnection(host, port)
-        connection.sock = ssl.create_default_context(cafile=self.directory / "tls" / "ca.pem").wrap_socket(near, server_hostname=host)
+        connection.sock = ssl.create_default_context(
+            cafile=self.directory / "tls" / "ca.pem"
+        ).wrap_socket(near, server_hostname=host)
         return connection
 
     def admin(self, *arguments):
@@ -96,24 +140,49 @@ class Deployment(Release):
 
     def back_up(self):
         """Take a backup once the backup pod can resolve the members' names, and return its name."""
-        return wait_for(lambda: self.execute(SAVER, *BACK_UP, check=False).stdout, "a backup succeeds").strip().split("/")[-1]
+        return (
+            wait_for(lambda: self.execute(SAVER, *BACK_UP, check=False).stdout, "a backup succeeds")
+            .strip()
+            .split("/")[-1]
+        )
 
     def metrics(self):
-        return dict(map(str.split, self.execute(SAVER, "wget", "-qO-", "http://127.0.0.1:8080/metrics.txt").stdout.splitlines()))
+        return dict(
+            map(
+                str.split,
+                self.execute(
+                    SAVER, "wget", "-qO-", "http://127.0.0.1:8080/metrics.txt"
+                ).stdout.splitlines(),
+            )
+        )
 
     def cluster_id(self):
         """Wait until all pods are ready, and return the ID of their common cluster."""
         self.wait_ready(self.replicas)
-        found, = {wait_for(lambda pod=pod: self.status(pod), f"{pod} responds")["cluster_id"] for pod in self.pods()}
+        (found,) = {
+            wait_for(lambda pod=pod: self.status(pod), f"{pod} responds")["cluster_id"]
+            for pod in self.pods()
+        }
         return found
 
     def lose_volumes(self, *numbers):
-        self.kubectl("delete", "pvc", *(f"data-erlmcp-{number}" for number in numbers), "--wait=false")
-        self.kubectl("delete", "pod", *(f"erlmcp-{number}" for number in numbers), "--grace-period=1")
+        self.kubectl(
+            "delete", "pvc", *(f"data-erlmcp-{number}" for number in numbers), "--wait=false"
+        )
+        self.kubectl(
+            "delete", "pod", *(f"erlmcp-{number}" for number in numbers), "--grace-period=1"
+        )
 
     def try_restore(self, pod, path):
-        return self.cluster.run("sh", "-c", 'kubectl -n "$0" exec -i "$1" -- sh /etc/erlmcp-scripts/member.sh restore <"$2"',
-                                self.namespace, pod, path, check=False)
+        return self.cluster.run(
+            "sh",
+            "-c",
+            'kubectl -n "$0" exec -i "$1" -- sh /etc/erlmcp-scripts/member.sh restore <"$2"',
+            self.namespace,
+            pod,
+            path,
+            check=False,
+        )
 
     def restore(self):
         output = self.follow("Restoring a backup")
@@ -123,10 +192,12 @@ class Deployment(Release):
 
 def eventually(condition, what):
     """The proxies need a moment to find new pods."""
+
     def attempt():
         with contextlib.suppress(OSError, ValueError, AssertionError, http.client.HTTPException):
             return condition()
         return None
+
     return wait_for(attempt, what, 120)
 
 
@@ -136,8 +207,10 @@ def source_fixture(site):
     release = Deployment(site, "test-backup", new_key_line(), 3)
     release.upgrade()
     release.wait_ready()
-    release.alice, release.mallory = (team.User(release, name, release.admin("key", "create", "--user", name))
-                                      for name in ("alice", "mallory"))
+    release.alice, release.mallory = (
+        team.User(release, name, release.admin("key", "create", "--user", name))
+        for name in ("alice", "mallory")
+    )
     eventually(release.mallory.initialize, "mallory is served")
     release.admin("user", "block", "mallory")
     browser = CookieBrowser(release)
@@ -152,20 +225,32 @@ def source_fixture(site):
 
 def check_state(release, source):
     source.alice.node = source.mallory.node = release
-    eventually(lambda: source.alice.call("echo_token") == SECRET.upper(), "alice's key, session and token work")
-    assert eventually(lambda: source.mallory.post("ping").status in (401, 403), "mallory is rejected")
+    eventually(
+        lambda: source.alice.call("echo_token") == SECRET.upper(),
+        "alice's key, session and token work",
+    )
+    assert eventually(
+        lambda: source.mallory.post("ping").status in (401, 403), "mallory is rejected"
+    )
     assert "mallory" in release.listed("user")
 
 
 def test_schedule(source):
     """backups are taken on schedule, and only the newest are kept"""
     first = wait_for(source.backups, "there is a backup")[0]
-    later = wait_for(lambda: [name for name in source.backups() if name > first], "there is a later backup")[-1]
+    later = wait_for(
+        lambda: [name for name in source.backups() if name > first], "there is a later backup"
+    )[-1]
     # A backup replaces one from the same second, because they have the same name.
-    newest = wait_for(lambda: (name := source.back_up()) > later and name, "there is a third backup")
+    newest = wait_for(
+        lambda: (name := source.back_up()) > later and name, "there is a third backup"
+    )
     names = source.backups()
     assert len(names) == 2 and newest in names and first not in names
-    assert source.metrics()["erlmcp_backup_failed"] == "0" and int(source.metrics()["erlmcp_backup_timestamp_seconds"]) > 0
+    assert (
+        source.metrics()["erlmcp_backup_failed"] == "0"
+        and int(source.metrics()["erlmcp_backup_timestamp_seconds"]) > 0
+    )
 
 
 def test_policies(site, source):
@@ -181,9 +266,11 @@ def test_policies(site, source):
 
 def test_members_down(source):
     """a backup succeeds while a member hangs; without a quorum, it reports its failure and saves nothing"""
+
     def signal(name, *pods):
         for pod in pods:
             source.execute(pod, "sh", "-c", f"kill -{name} $(pidof erlmcp)", check=False)
+
     try:
         signal("STOP", "erlmcp-0")
         source.back_up()
@@ -223,7 +310,11 @@ def test_majority_lost(source):
     """a survivor that has restarted yields the writes that followed the last backup"""
     source.wait_ready()
     source.admin("key", "create", "--user", "late")
-    wait_for(lambda: "late" in source.execute("erlmcp-2", "erlmcp-admin", "key", "list", check=False).stdout, "pod 2 has the key")
+    wait_for(
+        lambda: "late"
+        in source.execute("erlmcp-2", "erlmcp-admin", "key", "list", check=False).stdout,
+        "pod 2 has the key",
+    )
     source.lose_volumes(0, 1)
     source.kubectl("delete", "pod", "erlmcp-2", "--grace-period=1")
     wait_for(lambda: all(source.status(f"erlmcp-{number}") for number in range(3)), "all pods run")
@@ -247,7 +338,12 @@ def test_elsewhere(site, source):
     def rollout():
         target.upgrade()  # without awaitRestore
         target.kubectl("rollout", "status", "statefulset/erlmcp", f"--timeout={WAIT_S}s")
-    for change in (lambda: target.kubectl("delete", "pod", "erlmcp-0"), lambda: target.lose_volumes(0), rollout):
+
+    for change in (
+        lambda: target.kubectl("delete", "pod", "erlmcp-0"),
+        lambda: target.lose_volumes(0),
+        rollout,
+    ):
         change()
         assert target.cluster_id() == restored and "later" in target.listed("key")
     check_state(target, source)

@@ -10,7 +10,10 @@ from release import CHART, Clients, Release, image_values, is_ready, upstream
 from scenarios import follow_guide
 
 SERVER = "/usr/bin/test-server"
-UPSTREAMS = {name: {**upstream(0, state), "command": SERVER, "args": []} for name, state in (("v1", "session"), ("v2", "shared"))}
+UPSTREAMS = {
+    name: {**upstream(0, state), "command": SERVER, "args": []}
+    for name, state in (("v1", "session"), ("v2", "shared"))
+}
 
 
 def image_with_server(cluster, name, base, source):
@@ -18,18 +21,33 @@ def image_with_server(cluster, name, base, source):
 
     base is the function of images.py that assembles the rest from the directory `source`.
     """
+
     def assemble(root, directory):
         config = base(root, directory)
         root.file(SERVER, str(HERE / "upstream.sh"), 0o755)
         return config
+
     images.IMAGES[name] = assemble
     cluster.load(images.write(name, source, cluster.directory))
     return image_values(name)
 
 
 def upgrade(release, image, seconds):
-    return release.cluster.run("helm", "upgrade", "erlmcp", CHART, "-n", release.namespace, "--reset-then-reuse-values", "-f", "-",
-                               "--wait", f"--timeout={seconds}s", stdin=json.dumps({"image": image}), check=False)
+    return release.cluster.run(
+        "helm",
+        "upgrade",
+        "erlmcp",
+        CHART,
+        "-n",
+        release.namespace,
+        "--reset-then-reuse-values",
+        "-f",
+        "-",
+        "--wait",
+        f"--timeout={seconds}s",
+        stdin=json.dumps({"image": image}),
+        check=False,
+    )
 
 
 def ready_pods(release):
@@ -37,7 +55,10 @@ def ready_pods(release):
 
 
 def wait_held(release, pod):
-    wait_for(lambda: release.status(pod).get("health", {}).get("reason") == "upstream_missing", f"{pod} is held back")
+    wait_for(
+        lambda: release.status(pod).get("health", {}).get("reason") == "upstream_missing",
+        f"{pod} is held back",
+    )
 
 
 def roll_out_wrong_image(release, clients):
@@ -47,7 +68,9 @@ def roll_out_wrong_image(release, clients):
     assert upgrade(release, image_values("erlmcp"), 60).returncode != 0
     wait_held(release, "erlmcp-2")
     assert ready_pods(release) == ["erlmcp-0", "erlmcp-1"]
-    assert [name for name, pod in release.pods().items() if pod["metadata"]["uid"] != before[name]] == ["erlmcp-2"]
+    assert [
+        name for name, pod in release.pods().items() if pod["metadata"]["uid"] != before[name]
+    ] == ["erlmcp-2"]
     clients.wait_served()
 
 
@@ -56,7 +79,12 @@ def test_wrong_image_after_previous_release(site):
     tree = previous_tree(installable=True)
     release = Release(site.cluster, "test-rolled-back", site.settings)
     image = image_with_server(site.cluster, "previous-with-server", images.previous, tree)
-    release.install(image=image, upstreams=UPSTREAMS, minReadySeconds=2, chart=tree / "deploy" / "helm" / "erlmcp")
+    release.install(
+        image=image,
+        upstreams=UPSTREAMS,
+        minReadySeconds=2,
+        chart=tree / "deploy" / "helm" / "erlmcp",
+    )
     release.wait_ready()
     with Clients(site.cluster, "load", release.proxied, release.direct) as clients:
         roll_out_wrong_image(release, clients)

@@ -13,25 +13,46 @@ SCRIPT = TOP / "deploy" / "kubernetes" / "rotate-cookie.sh"
 
 
 def cookies(release):
-    return {release.execute(pod, "sh", "-c", 'echo "$ERLANG_COOKIE$ERLMCP_PREVIOUS_COOKIE"').stdout.strip()
-            for pod in release.pods()}
+    return {
+        release.execute(
+            pod, "sh", "-c", 'echo "$ERLANG_COOKIE$ERLMCP_PREVIOUS_COOKIE"'
+        ).stdout.strip()
+        for pod in release.pods()
+    }
 
 
 def ping(release, cookie):
     """Connect from pod 0 to pod 1 as RB-008 does."""
-    script = ('host=${ERLMCP_NODE_NAME#*@}; erl -noshell -name "probe@$host" -setcookie "$1" '
-              '-eval "io:format(\\"~p\\", [net_adm:ping(\'erlmcp@erlmcp-1.${host#*.}\')]), halt()."')
+    script = (
+        'host=${ERLMCP_NODE_NAME#*@}; erl -noshell -name "probe@$host" -setcookie "$1" '
+        '-eval "io:format(\\"~p\\", [net_adm:ping(\'erlmcp@erlmcp-1.${host#*.}\')]), halt()."'
+    )
     return release.execute("erlmcp-0", "sh", "-c", script, "sh", cookie).stdout
 
 
 def add_old_revision(release):
     """Add a record like that of a revision whose chart has a single cookie, and return its name."""
-    record = json.dumps({"name": "erlmcp", "version": 0, "manifest": "- name: ERLANG_COOKIE", "info": {"status": "superseded"}})
+    record = json.dumps(
+        {
+            "name": "erlmcp",
+            "version": 0,
+            "manifest": "- name: ERLANG_COOKIE",
+            "info": {"status": "superseded"},
+        }
+    )
     name = "sh.helm.release.v1.erlmcp.v0"
-    release.cluster.apply(release.namespace, {
-        "apiVersion": "v1", "kind": "Secret",
-        "metadata": {"name": name, "labels": {"owner": "helm", "name": "erlmcp", "status": "superseded"}},
-        "stringData": {"release": base64.b64encode(gzip.compress(record.encode())).decode()}})
+    release.cluster.apply(
+        release.namespace,
+        {
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": {
+                "name": name,
+                "labels": {"owner": "helm", "name": "erlmcp", "status": "superseded"},
+            },
+            "stringData": {"release": base64.b64encode(gzip.compress(record.encode())).decode()},
+        },
+    )
     return name
 
 
@@ -42,9 +63,11 @@ def test_cookie_rotation(site):
     release.wait_ready()
     site.cluster.run("helm", "upgrade", "erlmcp", CHART, "-n", release.namespace, "--reuse-values")
     old_revision = add_old_revision(release)
-    old, = cookies(release)
+    (old,) = cookies(release)
     assert ping(release, old) == "pong"
-    early = site.cluster.run("env", f"ERLMCP_NAMESPACE={release.namespace}", SCRIPT, "finish", check=False)
+    early = site.cluster.run(
+        "env", f"ERLMCP_NAMESPACE={release.namespace}", SCRIPT, "finish", check=False
+    )
     assert early.returncode == 1 and "no rotation has been started" in early.stderr, early
     # The v1 clients never open a second session, so they are served only if theirs survives.
     with Clients(site.cluster, "load", release.proxied) as clients:
@@ -52,7 +75,7 @@ def test_cookie_rotation(site):
         follow_guide(release, "Rotating the cookie")
         clients.wait_served()
     failed = clients.check("cookie rotation")
-    new, = cookies(release)
+    (new,) = cookies(release)
     assert (ping(release, old), ping(release, new)) == ("pang", "pong")
     assert old_revision not in release.kubectl("get", "secrets", "-o", "name")
     site.cluster.run("helm", "rollback", "erlmcp", "1", "-n", release.namespace)
@@ -60,8 +83,13 @@ def test_cookie_rotation(site):
     release.wait_ready()
     assert cookies(release) == {new}
     wait_for_doctor(release)
-    backups, = release.pods("erlmcp-backup")
-    wait_for(lambda: release.execute(backups, "sh", "/etc/erlmcp-scripts/backup.sh", "now", check=False).returncode == 0,
-             "a backup succeeds with the new cookie")
+    (backups,) = release.pods("erlmcp-backup")
+    wait_for(
+        lambda: release.execute(
+            backups, "sh", "/etc/erlmcp-scripts/backup.sh", "now", check=False
+        ).returncode
+        == 0,
+        "a backup succeeds with the new cookie",
+    )
     release.remove()
     premise(not failed, failed)

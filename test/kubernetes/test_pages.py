@@ -16,22 +16,44 @@ from scenarios import no_failed_call
 
 
 def monitoring_objects(release, kind):
-    manifest = release.cluster.run("helm", "template", "erlmcp", CHART, "-n", release.namespace, "--set", "monitoring.enabled=true",
-                                   "-f", "-", stdin=json.dumps(release.default_values())).stdout
+    manifest = release.cluster.run(
+        "helm",
+        "template",
+        "erlmcp",
+        CHART,
+        "-n",
+        release.namespace,
+        "--set",
+        "monitoring.enabled=true",
+        "-f",
+        "-",
+        stdin=json.dumps(release.default_values()),
+    ).stdout
     return [one for one in yaml.safe_load_all(manifest) if one and one["kind"] == kind]
 
 
 def find_targets(release, monitors):
     """Return {address and port: labels} of the running pods that these PodMonitors select."""
     targets = {}
-    for pod in release.cluster.get("-n", release.namespace, "pods", "--field-selector=status.phase=Running")["items"]:
-        ports = {port["name"]: port["containerPort"] for one in pod["spec"]["containers"] for port in one.get("ports", [])}
+    for pod in release.cluster.get(
+        "-n", release.namespace, "pods", "--field-selector=status.phase=Running"
+    )["items"]:
+        ports = {
+            port["name"]: port["containerPort"]
+            for one in pod["spec"]["containers"]
+            for port in one.get("ports", [])
+        }
         for monitor in monitors:
-            if "podIP" in pod["status"] and matches(monitor["spec"]["selector"], pod["metadata"]["labels"]):
-                endpoint, = monitor["spec"]["podMetricsEndpoints"]
+            if "podIP" in pod["status"] and matches(
+                monitor["spec"]["selector"], pod["metadata"]["labels"]
+            ):
+                (endpoint,) = monitor["spec"]["podMetricsEndpoints"]
                 targets[f"{pod['status']['podIP']}:{ports[endpoint['port']]}"] = {
-                    "job": f"{release.namespace}/{monitor['metadata']['name']}", "namespace": release.namespace,
-                    "pod": pod["metadata"]["name"], "__metrics_path__": endpoint["path"]}
+                    "job": f"{release.namespace}/{monitor['metadata']['name']}",
+                    "namespace": release.namespace,
+                    "pod": pod["metadata"]["name"],
+                    "__metrics_path__": endpoint["path"],
+                }
     return targets
 
 
@@ -46,23 +68,33 @@ def test_pages(site, tmp_path):
         (tmp_path / f"{one['metadata']['name']}.rules").write_text(json.dumps(one["spec"]))
 
     with Alerting(site.cluster.prefix, tmp_path, tmp_path / "*.rules") as alerting:
+
         def scrape_until(condition, what):
             def check():
                 alerting.scrape(find_targets(release, monitors))
                 return condition()
+
             wait_for(check, what)
 
         def healthy():
             return len(alerting.query("up == 1")) == 5 and not alerting.critical()
 
         scrape_until(healthy, "the members and proxies are scraped")
-        node = min({pod["spec"]["nodeName"] for pod in release.pods().values()} - {site.cluster.client_node})
+        node = min(
+            {pod["spec"]["nodeName"] for pod in release.pods().values()}
+            - {site.cluster.client_node}
+        )
         with no_failed_call(site, "monitored drain"):
             try:
                 # The member's volume is local, so it stays down until the node returns.
                 release.kubectl("drain", node, "--delete-emptydir-data", f"--timeout={WAIT_S}s")
-                scrape_until(lambda: MEMBER_STOPPED <= alerting.delivered("ticket"), "RB-010's alerts are delivered")
-                assert alerting.critical() == MEMBER_STOPPED | {"ErlmcpMemberMissing"}, "a longer drain would page"
+                scrape_until(
+                    lambda: MEMBER_STOPPED <= alerting.delivered("ticket"),
+                    "RB-010's alerts are delivered",
+                )
+                assert alerting.critical() == MEMBER_STOPPED | {
+                    "ErlmcpMemberMissing"
+                }, "a longer drain would page"
             finally:
                 release.kubectl("uncordon", node)
             scrape_until(healthy, "the member is back")

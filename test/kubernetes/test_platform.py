@@ -11,13 +11,21 @@ def test_platform_values(site):
     release.install("--wait", "-f", HERE / "platform-values.yaml")
     release.wait_ready()
     assert release.status()["revision"]
-    for app, workload in ("erlmcp", "members"), ("erlmcp-haproxy", "haproxy"), ("erlmcp-backup", "backup"):
+    for app, workload in (
+        ("erlmcp", "members"),
+        ("erlmcp-haproxy", "haproxy"),
+        ("erlmcp-backup", "backup"),
+    ):
         pod = min(release.pods(app))
         release.kubectl("wait", "--for=condition=Ready", f"pod/{pod}", f"--timeout={WAIT_S}s")
-        seen = release.execute(pod, "sh", "-c", "grep ^Uid /proc/self/status; echo $WORKLOAD; cat /shared/state").stdout
+        seen = release.execute(
+            pod, "sh", "-c", "grep ^Uid /proc/self/status; echo $WORKLOAD; cat /shared/state"
+        ).stdout
         assert seen.split() == ["Uid:", *["1000680000"] * 4, workload, "prepared"]
         assert release.kubectl("logs", pod, "-c", "sidecar") == "prepared\n"
-    key = release.execute("erlmcp-0", "erlmcp-admin", "key", "create", "--user", "alice").stdout.strip()
+    key = release.execute(
+        "erlmcp-0", "erlmcp-admin", "key", "create", "--user", "alice"
+    ).stdout.strip()
     with Clients(site.cluster, "load", release.proxied, variables=[f"KEY={key}"]) as clients:
         clients.wait_served()
     assert not clients.check("platform values")

@@ -13,7 +13,16 @@ import images
 import policies
 from cluster import HERE, WAIT_S, wait_for
 from registries import NpmRegistry
-from release import CHART, CLIENT_NAMESPACE, IN_CLIENT_POD, Clients, Release, image_values, is_ready, upstream
+from release import (
+    CHART,
+    CLIENT_NAMESPACE,
+    IN_CLIENT_POD,
+    Clients,
+    Release,
+    image_values,
+    is_ready,
+    upstream,
+)
 from scenarios import follow_guide
 
 DEV, SRE = ({"groups": [group], "upstreams": ["*"]} for group in ("dev", "sre"))
@@ -29,8 +38,18 @@ class Deployment(Release):
         self.values = {**self.default_values(), "minReadySeconds": 2, **rules(DEV), **values}
 
     def helm(self, *arguments, **changes):
-        return self.cluster.run("helm", *arguments, "erlmcp", CHART, "-n", self.namespace, "-f", "-",
-                                stdin=json.dumps({**self.values, **changes}), check=False)
+        return self.cluster.run(
+            "helm",
+            *arguments,
+            "erlmcp",
+            CHART,
+            "-n",
+            self.namespace,
+            "-f",
+            "-",
+            stdin=json.dumps({**self.values, **changes}),
+            check=False,
+        )
 
     def upgrade(self, **changes):
         done = self.helm("upgrade", "--install", **changes)
@@ -45,15 +64,30 @@ class Deployment(Release):
 
     def grants(self, group, pods=range(3)):
         """The set of the pods' decisions about a call by a member of this group."""
-        return {self.execute(f"erlmcp-{number}", "erlmcp-admin", "can-i", "eve", "v1_write", "--groups", group,
-                             check=False).stdout.split()[0].rstrip(":") for number in pods}
+        return {
+            self.execute(
+                f"erlmcp-{number}",
+                "erlmcp-admin",
+                "can-i",
+                "eve",
+                "v1_write",
+                "--groups",
+                group,
+                check=False,
+            )
+            .stdout.split()[0]
+            .rstrip(":")
+            for number in pods
+        }
 
     def pod_ids(self):
         return {pod["metadata"]["uid"] for pod in self.pods().values()}
 
     @contextlib.contextmanager
     def no_failed_call(self, scenario):
-        key = self.execute("erlmcp-0", "erlmcp-admin", "key", "create", "--user", "alice", "--groups", "dev").stdout.strip()
+        key = self.execute(
+            "erlmcp-0", "erlmcp-admin", "key", "create", "--user", "alice", "--groups", "dev"
+        ).stdout.strip()
         with Clients(self.cluster, "load", self.proxied, variables=[f"KEY={key}"]) as clients:
             clients.wait_served()
             yield
@@ -71,12 +105,32 @@ def start_registry(cluster):
     address = cluster.get("-n", CLIENT_NAMESPACE, "pod", "clients")["status"]["podIP"]
     with NpmRegistry() as registry:
         registry.url = f"http://{address}:{REGISTRY_PORT}/"
-        registry.publish({"name": "notes", "version": "1.0.0", "bin": {"notes": "notes.sh"}},
-                         {"notes.sh": (HERE / "upstream.sh").read_bytes()})
-    for path, content in {**registry.archives, "notes": json.dumps(registry.packages["notes"]).encode()}.items():
-        cluster.run(*IN_CLIENT_POD, "sh", "-c", f"mkdir -p /tmp/npm/archives && xxd -r -p >/tmp/npm/{path}", stdin=content.hex())
-    cluster.spawn(*IN_CLIENT_POD, "httpd", "-f", "-p", REGISTRY_PORT, "-h", "/tmp/npm",
-                  stdin=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        registry.publish(
+            {"name": "notes", "version": "1.0.0", "bin": {"notes": "notes.sh"}},
+            {"notes.sh": (HERE / "upstream.sh").read_bytes()},
+        )
+    for path, content in {
+        **registry.archives,
+        "notes": json.dumps(registry.packages["notes"]).encode(),
+    }.items():
+        cluster.run(
+            *IN_CLIENT_POD,
+            "sh",
+            "-c",
+            f"mkdir -p /tmp/npm/archives && xxd -r -p >/tmp/npm/{path}",
+            stdin=content.hex(),
+        )
+    cluster.spawn(
+        *IN_CLIENT_POD,
+        "httpd",
+        "-f",
+        "-p",
+        REGISTRY_PORT,
+        "-h",
+        "/tmp/npm",
+        stdin=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+    )
     return registry.url
 
 
@@ -117,13 +171,31 @@ def test_typo_in_rules(release):
 
 def test_mistyped_version(release):
     """one upgrade changes the image, a secret and a server; a mistyped package version then fails the upgrade and no call"""
+
     def servers(version):
-        return {"v1": upstream(0), "v2": {**upstream(0, "shared"), "command": "npx", "args": ["-y", f"notes@{version}"],
-                                          "expand": True, "env": {"npm_config_registry": "${REGISTRY}"}}}
+        return {
+            "v1": upstream(0),
+            "v2": {
+                **upstream(0, "shared"),
+                "command": "npx",
+                "args": ["-y", f"notes@{version}"],
+                "expand": True,
+                "env": {"npm_config_registry": "${REGISTRY}"},
+            },
+        }
+
     cluster = release.cluster
     cluster.load(images.write("nodejs", os.environ["LAB_BUILD"], cluster.directory))
-    release.kubectl("create", "secret", "generic", "registry", f"--from-literal=REGISTRY={start_registry(cluster)}")
-    release.values.update(image=image_values("nodejs"), secrets={"env": ["registry"]}, upstreams=servers("1.0.0"))
+    release.kubectl(
+        "create",
+        "secret",
+        "generic",
+        "registry",
+        f"--from-literal=REGISTRY={start_registry(cluster)}",
+    )
+    release.values.update(
+        image=image_values("nodejs"), secrets={"env": ["registry"]}, upstreams=servers("1.0.0")
+    )
     with release.no_failed_call("new image and package, and a mistyped version"):
         before = release.status()["revision"]
         release.upgrade()
@@ -139,7 +211,9 @@ def test_mistyped_version(release):
 
 def test_job_policies(release):
     """the network policies admit the Job's pod"""
-    job = yaml.safe_load(release.cluster.run("helm", "get", "hooks", "erlmcp", "-n", release.namespace).stdout)
+    job = yaml.safe_load(
+        release.cluster.run("helm", "get", "hooks", "erlmcp", "-n", release.namespace).stdout
+    )
     pod = {"apiVersion": "v1", "kind": "Pod", **job["spec"]["template"]}
     pod["metadata"]["name"] = "job"
     container = pod["spec"]["containers"][0]
@@ -162,9 +236,16 @@ def test_lost_host(release):
         chain sent { type filter hook postrouting priority 300; oifname eth0 drop; }
     }\n"""
     with release.cluster.filtering([hosts[lost]], "ip lost", table):
-        wait_for(lambda: not is_ready(release.pods()[f"erlmcp-{lost}"]), "Kubernetes notices the loss")
+        wait_for(
+            lambda: not is_ready(release.pods()[f"erlmcp-{lost}"]), "Kubernetes notices the loss"
+        )
         assert f"not ready: erlmcp-{lost}" in release.rejected(podAnnotations={"a": "b"})
-        assert release.helm("upgrade", "--dry-run=server", podAnnotations={"a": "b"}, forceRollout=True).returncode == 0
+        assert (
+            release.helm(
+                "upgrade", "--dry-run=server", podAnnotations={"a": "b"}, forceRollout=True
+            ).returncode
+            == 0
+        )
         release.upgrade(**rules(DEV, SRE))
         assert release.grants("sre", others) == {"yes"}
         release.upgrade(forceApply=True)
@@ -175,13 +256,34 @@ def test_lost_host(release):
 
 def test_first_install(site):
     """a mistyped package version fails the first installation, and every repetition until it is corrected"""
+
     def servers(version):
-        return {"v1": {**upstream(0), "command": "npx", "args": ["-y", f"notes@{version}"], "expand": True,
-                       "env": {"npm_config_registry": "${REGISTRY}"}}}
+        return {
+            "v1": {
+                **upstream(0),
+                "command": "npx",
+                "args": ["-y", f"notes@{version}"],
+                "expand": True,
+                "env": {"npm_config_registry": "${REGISTRY}"},
+            }
+        }
+
     site.cluster.load(images.write("nodejs", os.environ["LAB_BUILD"], site.cluster.directory))
-    release = Deployment(site, "test-first", image=image_values("nodejs"), secrets={"env": ["registry"]},
-                         haproxy={"enabled": False}, upstreams=servers("1.0.9"))
-    release.kubectl("create", "secret", "generic", "registry", f"--from-literal=REGISTRY={start_registry(site.cluster)}")
+    release = Deployment(
+        site,
+        "test-first",
+        image=image_values("nodejs"),
+        secrets={"env": ["registry"]},
+        haproxy={"enabled": False},
+        upstreams=servers("1.0.9"),
+    )
+    release.kubectl(
+        "create",
+        "secret",
+        "generic",
+        "registry",
+        f"--from-literal=REGISTRY={start_registry(site.cluster)}",
+    )
     done = release.helm("install")
     assert done.returncode != 0 and "notes@1.0.9" in done.stderr, done
     assert "notes@1.0.9" in release.rejected()
@@ -194,8 +296,16 @@ class Rendered(Deployment):
     """A release that is deployed with `helm template` and `kubectl apply`."""
 
     def __init__(self, site, namespace):
-        super().__init__(site, namespace, cookie={"existingSecret": "cookie"}, haproxy={"enabled": False})
-        self.kubectl("create", "secret", "generic", "cookie", "--from-literal=cookie=a-cookie-for-the-kubernetes-tests")
+        super().__init__(
+            site, namespace, cookie={"existingSecret": "cookie"}, haproxy={"enabled": False}
+        )
+        self.kubectl(
+            "create",
+            "secret",
+            "generic",
+            "cookie",
+            "--from-literal=cookie=a-cookie-for-the-kubernetes-tests",
+        )
 
     def render(self, **changes):
         return self.helm("template", **changes).stdout
@@ -208,7 +318,11 @@ class Rendered(Deployment):
     def sync(self, manifests):
         """Return whether the Job succeeds."""
         job = self.submit(manifests)
-        result = wait_for(lambda: {"succeeded", "failed"} & self.cluster.get("-n", self.namespace, job)["status"].keys(), "it ends")
+        result = wait_for(
+            lambda: {"succeeded", "failed"}
+            & self.cluster.get("-n", self.namespace, job)["status"].keys(),
+            "it ends",
+        )
         print(self.kubectl("logs", job))
         return result == {"succeeded"}
 
@@ -221,10 +335,24 @@ def test_reverted_manifests(site):
         assert release.sync(manifests) and release.grants("sre") == {decision}
 
     job = release.submit(wide)
-    wait_for(lambda: "running" in release.kubectl("get", "pods", "-l", f"job-name={job.partition('/')[2]}",
-                                                  "-o", "jsonpath={..initContainerStatuses..state}"), "it has mounted B")
+    wait_for(
+        lambda: "running"
+        in release.kubectl(
+            "get",
+            "pods",
+            "-l",
+            f"job-name={job.partition('/')[2]}",
+            "-o",
+            "jsonpath={..initContainerStatuses..state}",
+        ),
+        "it has mounted B",
+    )
     release.submit(narrow)
-    wait_for(lambda: "has other files" in release.kubectl("logs", job, check=False), "it notices the revert", 120)
+    wait_for(
+        lambda: "has other files" in release.kubectl("logs", job, check=False),
+        "it notices the revert",
+        120,
+    )
     assert release.grants("sre") == {"no"}
     release.remove()
 
@@ -236,7 +364,10 @@ def test_rendered_manifests(site):
     def sync(**changes):
         return release.sync(release.render(**changes))
 
-    assert sync(settings={**release.values["settings"], "ERLMCP_STATE_VERSION_MAX": 1}) and not release.status()["revision"]
+    assert (
+        sync(settings={**release.values["settings"], "ERLMCP_STATE_VERSION_MAX": 1})
+        and not release.status()["revision"]
+    )
     assert sync() and release.status()["revision"]
     assert sync(**rules(DEV, SRE)) and release.grants("sre") == {"yes"}
     assert sync() and release.grants("sre") == {"no"}

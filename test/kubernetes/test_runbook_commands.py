@@ -39,10 +39,16 @@ class Operator:
         """Silently drop all packets between $POD and the other members. The kubelet still reaches it."""
         others = self.release.pods(self.app)
         pod = others.pop(self.pod)
-        table = PARTITION.format(address=pod["status"]["podIP"],
-                                 peers=", ".join(one["status"]["podIP"] for one in others.values()))
-        self.fault.enter_context(self.cluster.filtering([pod["spec"]["nodeName"]], "bridge runbook", table))
-        wait_for(lambda: self.readiness() == [False, True, True], "only the isolated pod is unready")
+        table = PARTITION.format(
+            address=pod["status"]["podIP"],
+            peers=", ".join(one["status"]["podIP"] for one in others.values()),
+        )
+        self.fault.enter_context(
+            self.cluster.filtering([pod["spec"]["nodeName"]], "bridge runbook", table)
+        )
+        wait_for(
+            lambda: self.readiness() == [False, True, True], "only the isolated pod is unready"
+        )
 
     def stop(self):
         """Replace all pods with ones whose image does not exist."""
@@ -51,14 +57,25 @@ class Operator:
         self.release.kubectl("delete", "pod", "-l", f"app={self.app}", "--grace-period=1")
 
     def is_healthy(self):
-        return self.readiness() == [True] * 3 and [
-            one["voter"] and (one["self"] or one["heard"]) for one in self.release.status(self.pod).get("members", [])] == [True] * 3
+        return (
+            self.readiness() == [True] * 3
+            and [
+                one["voter"] and (one["self"] or one["heard"])
+                for one in self.release.status(self.pod).get("members", [])
+            ]
+            == [True] * 3
+        )
 
     def names_resolve(self):
         """DNS can return a pod's former address after its replacement has rejoined."""
+
         def resolves(name, pod):
             host = f"{name}.{pod['spec']['subdomain']}.{self.release.namespace}.svc.cluster.local."
-            return pod["status"].get("podIP") in self.release.execute(self.pod, "nslookup", host, check=False).stdout.split()
+            return (
+                pod["status"].get("podIP")
+                in self.release.execute(self.pod, "nslookup", host, check=False).stdout.split()
+            )
+
         return all(resolves(name, pod) for name, pod in self.release.pods(self.app).items())
 
     def reach(self, given):
@@ -74,8 +91,20 @@ class Operator:
         """Return the exit code and output of a block. Only its last command may have an exit code other than 0."""
         *leading, last = literate.commands_of(block.script)
         script = "\n".join(["exec 2>&1", "trap 'exit 99' ERR", *leading, "trap - ERR", last])
-        done = self.cluster.run("env", "-C", self.directory, f"NS={self.release.namespace}", f"APP={self.app}",
-                                f"POD={self.pod}", "bash", "-o", "pipefail", "-c", script, check=False)
+        done = self.cluster.run(
+            "env",
+            "-C",
+            self.directory,
+            f"NS={self.release.namespace}",
+            f"APP={self.app}",
+            f"POD={self.pod}",
+            "bash",
+            "-o",
+            "pipefail",
+            "-c",
+            script,
+            check=False,
+        )
         return done.returncode, self.with_shown_names(done.stdout)
 
     def with_shown_names(self, output):
@@ -85,7 +114,9 @@ class Operator:
     def check_validation(self, blocks):
         """Before the fault is repaired, no step that validates the recovery may print what its page shows."""
         for block in blocks:
-            assert not block.validates or block.mismatch(*self.run(block)), f"{block.where} does not reveal the fault"
+            assert not block.validates or block.mismatch(
+                *self.run(block)
+            ), f"{block.where} does not reveal the fault"
 
     def follow(self, blocks):
         with self.fault:
@@ -98,19 +129,31 @@ class Operator:
                 while why := block.mismatch(*(result := self.run(block))):
                     assert time.monotonic() < end, f"{block.where}: {why}\n{result[1]}"
                     time.sleep(0.5)
-                print(f"# {block.name} passed ({time.monotonic() - start:.1f} s)\n{result[1]}", flush=True)
+                print(
+                    f"# {block.name} passed ({time.monotonic() - start:.1f} s)\n{result[1]}",
+                    flush=True,
+                )
 
 
 @contextlib.contextmanager
 def network_plugin_restarted(cluster):
     """The private cluster's network plugin has no pods. This one, which is never scheduled, takes their place."""
     cluster.undo("delete", "pod", "-n", "kube-system", "calico-node-test", "--ignore-not-found")
-    cluster.kubectl("run", "-n", "kube-system", "calico-node-test", "--image=none", "--labels=k8s-app=calico-node",
-                    '--overrides={"spec": {"schedulerName": "none"}}')
+    cluster.kubectl(
+        "run",
+        "-n",
+        "kube-system",
+        "calico-node-test",
+        "--image=none",
+        "--labels=k8s-app=calico-node",
+        '--overrides={"spec": {"schedulerName": "none"}}',
+    )
     try:
         yield
     finally:
-        remaining = cluster.kubectl("delete", "pod", "-n", "kube-system", "calico-node-test", "--ignore-not-found")
+        remaining = cluster.kubectl(
+            "delete", "pod", "-n", "kube-system", "calico-node-test", "--ignore-not-found"
+        )
     assert not remaining, "the runbook did not delete the network plugin's pod"
 
 
@@ -133,8 +176,13 @@ def test_rb010_as_specified(site):
 @pytest.mark.short
 def test_rb010_partition(site, tmp_path):
     """RB-010 leads through a pod's partition from detection to validation, and no container restarts"""
+
     def containers():
-        return [pod["status"]["containerStatuses"][0]["containerID"] for pod in site.staging.pods().values()]
+        return [
+            pod["status"]["containerStatuses"][0]["containerID"]
+            for pod in site.staging.pods().values()
+        ]
+
     site.staging.wait_ready()
     before = containers()
     with network_plugin_restarted(site.cluster):
@@ -144,8 +192,14 @@ def test_rb010_partition(site, tmp_path):
 
 def test_other_runbooks(site, tmp_path):
     """the Kubernetes commands of all other runbooks work on a release with other names"""
-    release = Release(site.cluster, "test-runbooks", {**site.settings, "ERLMCP_AUDIT_LOG": "/opt/erlmcp/data/audit.log"})
-    release.install(name="acmegw", backup={"enabled": True}, upstreams={"tickets": upstream(0, "shared")})
+    release = Release(
+        site.cluster,
+        "test-runbooks",
+        {**site.settings, "ERLMCP_AUDIT_LOG": "/opt/erlmcp/data/audit.log"},
+    )
+    release.install(
+        name="acmegw", backup={"enabled": True}, upstreams={"tickets": upstream(0, "shared")}
+    )
     operator = Operator(release, "acmegw", tmp_path)
     for path, blocks in literate.pod_blocks().items():
         if blocks and path != RB010:

@@ -12,10 +12,19 @@ from lab import server_path
 from oauth_servers import ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
-RULES = [{"groups": ["dev"], "upstreams": ["git", "tracker", "notes"], "tools": ["*", "!force_push"]},
-         {"users": ["bob"], "upstreams": ["payroll"]}, {"users": ["olga"], "operator": True}]
-TOOL_SETS = {"review": {"upstreams": {"git": {"tools": ["log", "force_push"], "overrides": {"log": {"name": "history"}}}}},
-             "finance": {"upstreams": {"payroll": {}}}}
+RULES = [
+    {"groups": ["dev"], "upstreams": ["git", "tracker", "notes"], "tools": ["*", "!force_push"]},
+    {"users": ["bob"], "upstreams": ["payroll"]},
+    {"users": ["olga"], "operator": True},
+]
+TOOL_SETS = {
+    "review": {
+        "upstreams": {
+            "git": {"tools": ["log", "force_push"], "overrides": {"log": {"name": "history"}}}
+        }
+    },
+    "finance": {"upstreams": {"payroll": {}}},
+}
 
 
 def tool(name, description):
@@ -27,18 +36,37 @@ class AccountCluster(Audited, SignInCluster):
 
     def __init__(self, n_nodes, tracker=None, **options):
         servers = {
-            "git": upstream("git", [tool("log", "Show the <b>history</b> of a file."), tool("force_push", "Overwrite a branch."),
-                                    tool("search", "Find code in any repository.")], {"state": "user"}),
+            "git": upstream(
+                "git",
+                [
+                    tool("log", "Show the <b>history</b> of a file."),
+                    tool("force_push", "Overwrite a branch."),
+                    tool("search", "Find code in any repository."),
+                ],
+                {"state": "user"},
+            ),
             "payroll": upstream("payroll", ["salaries"], {"state": "cluster"}),
-            "tracker": {"command": sys.executable, "args": ["-BS", server_path("env_server.py")], "state": "user",
-                        "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}, **(tracker or {})}}
+            "tracker": {
+                "command": sys.executable,
+                "args": ["-BS", server_path("env_server.py")],
+                "state": "user",
+                "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"},
+                **(tracker or {}),
+            },
+        }
         super().__init__(n_nodes, provider=False, **options, **servers)
         notes = self.resources.enter_context(self.open_protected_upstream())
-        servers["notes"] = {"url": notes.url, "title": "Team notes", "description": "Meeting notes and design documents."}
+        servers["notes"] = {
+            "url": notes.url,
+            "title": "Team notes",
+            "description": "Meeting notes and design documents.",
+        }
         self.sites.append(notes.issuer)
         self.settings["ERLMCP_MCP_RULES_FILE"] = os.path.join(self.directory, "rules.json")
-        for path, content in ((self.settings["ERLMCP_MCP_RULES_FILE"], {"rules": RULES}),
-                              (self.file, {"mcpServers": servers, "toolSets": TOOL_SETS})):
+        for path, content in (
+            (self.settings["ERLMCP_MCP_RULES_FILE"], {"rules": RULES}),
+            (self.file, {"mcpServers": servers, "toolSets": TOOL_SETS}),
+        ):
             with open(path, "w", encoding="utf-8") as file:
                 json.dump(content, file)
         self.keys = {}
@@ -56,8 +84,10 @@ class AccountCluster(Audited, SignInCluster):
     def serve(self):
         self.enable_audit()
         super().serve("git", "payroll", "notes")
-        self.keys = {"alice": team.create_key(self.nodes[0], "alice", groups="dev,on-call", expires="90d"),
-                     "bob": team.create_key(self.nodes[0], "bob")}
+        self.keys = {
+            "alice": team.create_key(self.nodes[0], "alice", groups="dev,on-call", expires="90d"),
+            "bob": team.create_key(self.nodes[0], "bob"),
+        }
         return self
 
     def client(self, user, node=0):

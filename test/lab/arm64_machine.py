@@ -9,8 +9,19 @@ import subprocess
 from lab import TOP, wait_until
 
 # The cloud kernel has NVMe and ext4 built in, so it needs no initramfs.
-PACKAGES = ["linux-image-cloud-arm64", "python3-pytest", "procps", "dpkg", "passwd", "base-passwd", "libc-bin", "diffutils",
-            "sed", "grep", "gzip"]
+PACKAGES = [
+    "linux-image-cloud-arm64",
+    "python3-pytest",
+    "procps",
+    "dpkg",
+    "passwd",
+    "base-passwd",
+    "libc-bin",
+    "diffutils",
+    "sed",
+    "grep",
+    "gzip",
+]
 # Runs each line from the console as a command.
 INIT = """#!/bin/sh
 export PATH=/usr/sbin:/usr/bin HOME=/root PYTHONUNBUFFERED=1
@@ -45,7 +56,7 @@ class Machine:
 
     def wait_for_exit(self, what):
         def finished():
-            output = self.console.read_text(errors="replace")[self.offset:]
+            output = self.console.read_text(errors="replace")[self.offset :]
             assert self.process.poll() is None, f"the machine stopped:\n{output}"
             return re.match(r"(?s)(.*)<exit (\d+)>", output)
 
@@ -65,7 +76,9 @@ class Machine:
 def boot(cache, files, directory):
     """Yield a Machine. `cache` keeps Debian's files, and `files` maps further paths in it to files of the host."""
     root, disk, console = directory / "root", directory / "disk", directory / "console.log"
-    subprocess.run([os.path.join(TOP, "tools", "deps", "cross-root.sh"), "arm64", cache, *PACKAGES], check=True)
+    subprocess.run(
+        [os.path.join(TOP, "tools", "deps", "cross-root.sh"), "arm64", cache, *PACKAGES], check=True
+    )
     subprocess.run(["cp", "-a", cache, root], check=True)
     for path, file in files.items():
         copy = root / os.path.relpath(path, "/")
@@ -75,14 +88,41 @@ def boot(cache, files, directory):
     (root / "init").write_text(INIT)
     (root / "init").chmod(0o755)
     subprocess.run(["chmod", "-R", "a+rX", root], check=True)
-    subprocess.run(["/sbin/mke2fs", "-q", "-t", "ext4", "-d", root, disk, "4G"], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        ["/sbin/mke2fs", "-q", "-t", "ext4", "-d", root, disk, "4G"],
+        check=True,
+        stdout=subprocess.DEVNULL,
+    )
     shutil.rmtree(root)
     # With -icount, the clock counts instructions, so slow emulation does not make the guest's timeouts expire.
-    command = ["qemu-system-aarch64", "-M", "virt", "-cpu", "cortex-a72", "-icount", "0", "-m", "2048", "-nodefaults",
-               "-no-reboot", "-display", "none", "-serial", "stdio", "-kernel", *cache.glob("boot/vmlinuz-*"),
-               "-drive", f"file={disk},format=raw,if=none,id=disk,cache=unsafe", "-device", "nvme,serial=1,drive=disk",
-               "-append", "console=ttyAMA0 quiet panic=-1 root=/dev/nvme0n1 rootwait rw init=/init"]
-    with console.open("w") as log, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, stderr=log, text=True) as qemu:
+    command = [
+        "qemu-system-aarch64",
+        "-M",
+        "virt",
+        "-cpu",
+        "cortex-a72",
+        "-icount",
+        "0",
+        "-m",
+        "2048",
+        "-nodefaults",
+        "-no-reboot",
+        "-display",
+        "none",
+        "-serial",
+        "stdio",
+        "-kernel",
+        *cache.glob("boot/vmlinuz-*"),
+        "-drive",
+        f"file={disk},format=raw,if=none,id=disk,cache=unsafe",
+        "-device",
+        "nvme,serial=1,drive=disk",
+        "-append",
+        "console=ttyAMA0 quiet panic=-1 root=/dev/nvme0n1 rootwait rw init=/init",
+    ]
+    with console.open("w") as log, subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=log, stderr=log, text=True
+    ) as qemu:
         try:
             yield Machine(qemu, console)
         finally:

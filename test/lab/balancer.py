@@ -38,7 +38,9 @@ class Server:
         """Return the response to /readyz."""
         reader, writer = await self.connect()
         try:
-            writer.write(f"GET /readyz HTTP/1.1\r\nHost: {self.host}\r\nConnection: close\r\n\r\n".encode())
+            writer.write(
+                f"GET /readyz HTTP/1.1\r\nHost: {self.host}\r\nConnection: close\r\n\r\n".encode()
+            )
             return await reader.read()
         finally:
             writer.close()
@@ -88,7 +90,10 @@ class Balancer:
     def next_servers(self):
         """Return the healthy servers in round-robin order."""
         self.turn += 1
-        order = self.servers[self.turn % len(self.servers):] + self.servers[:self.turn % len(self.servers)]
+        order = (
+            self.servers[self.turn % len(self.servers) :]
+            + self.servers[: self.turn % len(self.servers)]
+        )
         return [server for server in order if server.up]
 
     async def serve(self, reader, writer):
@@ -108,7 +113,9 @@ class Balancer:
                 continue
             ends = {writer, backend_writer}
             server.writers |= ends
-            await asyncio.gather(copy(reader, backend_writer, on_request), copy(backend_reader, writer, on_response))
+            await asyncio.gather(
+                copy(reader, backend_writer, on_request), copy(backend_reader, writer, on_response)
+            )
             server.writers -= ends
             return
         writer.transport.abort()

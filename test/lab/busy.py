@@ -29,7 +29,9 @@ def serialize(message):
 def outcome(body):
     """Return the text of the tool result in a JSON or SSE body, or the body if it has none."""
     with contextlib.suppress(ValueError, LookupError):
-        return json.loads((b"\n" + body).rsplit(b"\ndata: ", 1)[-1])["result"]["content"][0]["text"].rstrip()
+        return json.loads((b"\n" + body).rsplit(b"\ndata: ", 1)[-1])["result"]["content"][0][
+            "text"
+        ].rstrip()
     return repr(body[-400:])
 
 
@@ -39,17 +41,25 @@ class Caller:
     def __init__(self, node, version, path="/mcp", key=None):
         self.version, self.path = version, path
         self.ids = itertools.count(1)
-        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
-                        "Mcp-Protocol-Version": version, **({"Authorization": f"Bearer {key}"} if key else {})}
+        self.headers = {
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+            "Mcp-Protocol-Version": version,
+            **({"Authorization": f"Bearer {key}"} if key else {}),
+        }
         if version != SESSIONLESS:
-            response = self.open(node, self.message("initialize", protocolVersion=version, capabilities={}))
+            response = self.open(
+                node, self.message("initialize", protocolVersion=version, capabilities={})
+            )
             assert response.status == 200, response.read()
             self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
 
     def message(self, method, /, **params):
         if self.version == SESSIONLESS:
-            params["_meta"] = {"io.modelcontextprotocol/protocolVersion": SESSIONLESS,
-                               "io.modelcontextprotocol/clientCapabilities": {}}
+            params["_meta"] = {
+                "io.modelcontextprotocol/protocolVersion": SESSIONLESS,
+                "io.modelcontextprotocol/clientCapabilities": {},
+            }
         return {"jsonrpc": "2.0", "id": next(self.ids), "method": method, "params": params}
 
     def open(self, node, message=None, headers=None):
@@ -60,7 +70,9 @@ class Caller:
             if "name" in message["params"]:
                 headers["Mcp-Name"] = message["params"]["name"]
         connection = node.lab.connect(node.lab.fabric.address(node.host), PORT)
-        connection.request("POST" if message else "GET", self.path, message and serialize(message), headers)
+        connection.request(
+            "POST" if message else "GET", self.path, message and serialize(message), headers
+        )
         return connection.getresponse()
 
     def send(self, node, message, key=None):
@@ -82,7 +94,9 @@ class Subscriber(Caller):
             assert b'"result"' in response, response
 
     def update(self, rounds=1):
-        message = self.message("tools/call", name="update", arguments={"tag": "done", "rounds": rounds})
+        message = self.message(
+            "tools/call", name="update", arguments={"tag": "done", "rounds": rounds}
+        )
         assert self.send(self.node, message) == (200, "done")
 
     def listen(self, node):
@@ -95,11 +109,16 @@ class Subscriber(Caller):
                     if line.startswith(b"data: {"):
                         message = json.loads(line[6:])
                         received.add(message.get("params", {}).get("uri", message["method"]))
+
         threading.Thread(target=read, args=(self.open(node),), daemon=True).start()
         return received
 
     def wait_updated(self, *streams):
         """Wait until each result of listen() has all URIs, and empty it."""
-        wait_until(lambda: all(self.uris <= received for received in streams), WAIT_TIMEOUT_S, "all updates arrive")
+        wait_until(
+            lambda: all(self.uris <= received for received in streams),
+            WAIT_TIMEOUT_S,
+            "all updates arrive",
+        )
         for received in streams:
             received -= self.uris

@@ -16,10 +16,19 @@ class Caller:
 
     def __init__(self, url):
         self.url = urlsplit(url)
-        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
+        self.headers = {
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+        }
         self.number = 0
-        response = self.post("initialize", {"protocolVersion": VERSION, "capabilities": {},
-                                          "clientInfo": {"name": "tour", "version": "1"}})
+        response = self.post(
+            "initialize",
+            {
+                "protocolVersion": VERSION,
+                "capabilities": {},
+                "clientInfo": {"name": "tour", "version": "1"},
+            },
+        )
         self.headers["Mcp-Session-Id"] = self.session = response.getheader("Mcp-Session-Id")
         self.headers["Mcp-Protocol-Version"] = VERSION
         response.read()
@@ -30,8 +39,12 @@ class Caller:
     def post(self, method, params):
         self.number += 1
         connection = self.connect()
-        connection.request("POST", self.url.path, json.dumps(
-            {"jsonrpc": "2.0", "id": self.number, "method": method, "params": params}), self.headers)
+        connection.request(
+            "POST",
+            self.url.path,
+            json.dumps({"jsonrpc": "2.0", "id": self.number, "method": method, "params": params}),
+            self.headers,
+        )
         return connection.getresponse()
 
     def resume(self, last):
@@ -40,7 +53,9 @@ class Caller:
         return connection.getresponse()
 
     def call(self, tool, **arguments):
-        response = self.post("tools/call", {"name": tool, "arguments": arguments, "_meta": {"progressToken": 1}})
+        response = self.post(
+            "tools/call", {"name": tool, "arguments": arguments, "_meta": {"progressToken": 1}}
+        )
         last, retry_s = None, 1.0
         while True:
             try:

@@ -4,7 +4,9 @@ import os
 import ssl
 import subprocess
 
-SCRIPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts", "make-certificates.sh")
+SCRIPT = os.path.join(
+    os.path.dirname(os.path.abspath(__file__)), "..", "..", "scripts", "make-certificates.sh"
+)
 
 
 class Authority:
@@ -16,15 +18,23 @@ class Authority:
 
     def issue(self, *names, days=365):
         """Issue a certificate for these host names or addresses. Return the certificate and key paths."""
-        subprocess.run([SCRIPT, self.directory, ",".join(names)], check=True, stdout=subprocess.DEVNULL,
-                       env={**os.environ, "DAYS": str(days)})
+        subprocess.run(
+            [SCRIPT, self.directory, ",".join(names)],
+            check=True,
+            stdout=subprocess.DEVNULL,
+            env={**os.environ, "DAYS": str(days)},
+        )
         return tuple(os.path.join(self.directory, names[0] + suffix) for suffix in (".pem", ".key"))
 
     def settings(self, cert, key):
         """Return the environment of a node that uses this certificate for HTTPS and its peers."""
-        return {"ERLMCP_HTTP_TLS_CERT_FILE": cert, "ERLMCP_HTTP_TLS_KEY_FILE": key,
-                "ERLMCP_DIST_TLS_CERT_FILE": cert, "ERLMCP_DIST_TLS_KEY_FILE": key,
-                "ERLMCP_DIST_TLS_CA_FILE": self.ca_file}
+        return {
+            "ERLMCP_HTTP_TLS_CERT_FILE": cert,
+            "ERLMCP_HTTP_TLS_KEY_FILE": key,
+            "ERLMCP_DIST_TLS_CERT_FILE": cert,
+            "ERLMCP_DIST_TLS_KEY_FILE": key,
+            "ERLMCP_DIST_TLS_CA_FILE": self.ca_file,
+        }
 
     def client_context(self):
         return ssl.create_default_context(cafile=self.ca_file)

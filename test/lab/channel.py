@@ -45,11 +45,15 @@ def parts(value, upload):
     xxh64 = ctypes.CDLL("libxxhash.so.0").XXH64
     xxh64.restype = ctypes.c_uint64
     xxh64.argtypes = ctypes.c_char_p, ctypes.c_size_t, ctypes.c_uint64
-    pieces = [value[at:at + PART] for at in range(0, len(value), PART)]
+    pieces = [value[at : at + PART] for at in range(0, len(value), PART)]
     total = sum(xxh64(piece, len(piece), n + 1) for n, piece in enumerate(pieces))
-    return ([command(UPLOAD, upload, struct.pack(">QQ", len(value), n) + text(piece))
-             for n, piece in enumerate(pieces)],
-            upload + struct.pack(">Q", total % 2 ** 64))
+    return (
+        [
+            command(UPLOAD, upload, struct.pack(">QQ", len(value), n) + text(piece))
+            for n, piece in enumerate(pieces)
+        ],
+        upload + struct.pack(">Q", total % 2**64),
+    )
 
 
 class Channel:

@@ -21,9 +21,18 @@ def entry_for(url):
     context = json.loads(os.environ.get("MCP_CONFORMANCE_CONTEXT", "{}"))
     if "client_id" not in context:
         return {"url": url}
-    with urllib.request.urlopen(url.replace("/mcp", "/.well-known/oauth-protected-resource/mcp")) as response:
+    with urllib.request.urlopen(
+        url.replace("/mcp", "/.well-known/oauth-protected-resource/mcp")
+    ) as response:
         issuer = json.load(response)["authorization_servers"][0]
-    return {"url": url, "oauth": {"issuer": issuer, "clientId": context["client_id"], "clientSecret": context["client_secret"]}}
+    return {
+        "url": url,
+        "oauth": {
+            "issuer": issuer,
+            "clientId": context["client_id"],
+            "clientSecret": context["client_secret"],
+        },
+    }
 
 
 def open_link(browser, link):
@@ -52,7 +61,11 @@ def main():
             page = open_link(browser, link[1])
             if page.status != 200:
                 sys.exit(repr(page))
-            wait_until(lambda: has_tools(user) or lab.log.grep("cannot list the tools", mark), 30, "the tools are listed")
+            wait_until(
+                lambda: has_tools(user) or lab.log.grep("cannot list the tools", mark),
+                30,
+                "the tools are listed",
+            )
             text = user.call("suite_test-tool" if has_tools(user) else "suite_connect")
     sys.exit(0 if text == "test" else text)
 

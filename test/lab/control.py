@@ -41,9 +41,9 @@ def decode(body):
     version, kind, code, n = struct.unpack_from(">BBBI", body)
     if (version, kind) != (VERSION, REPLY):
         raise NoReply(f"not a reply: version {version}, type {kind}", True)
-    out = body[7:7 + n]
+    out = body[7 : 7 + n]
     (m,) = struct.unpack_from(">I", body, 7 + n)
-    return code, out.decode(errors="replace"), body[11 + n:11 + n + m].decode(errors="replace")
+    return code, out.decode(errors="replace"), body[11 + n : 11 + n + m].decode(errors="replace")
 
 
 class Control:

@@ -33,10 +33,16 @@ class Conversation:
         self.version = version
         self.capabilities = capabilities
         self.ids = itertools.count(1)
-        self.provide_input = default_input  # answers a server's request with a result or error member
+        self.provide_input = (
+            default_input  # answers a server's request with a result or error member
+        )
         if version != SESSIONLESS:
-            self.request("initialize", protocolVersion=version, capabilities=capabilities,
-                         clientInfo={"name": "test", "version": "1"})
+            self.request(
+                "initialize",
+                protocolVersion=version,
+                capabilities=capabilities,
+                clientInfo={"name": "test", "version": "1"},
+            )
             self.notify('{"jsonrpc":"2.0","method":"notifications/initialized"}')
 
     def transcript(self, text):
@@ -51,8 +57,10 @@ class Conversation:
                 if "method" not in message:
                     pending -= 1
                 elif "id" in message:
-                    self.notify('{"jsonrpc":"2.0","id":%s,%s}'
-                                % (json.dumps(message["id"]), self.provide_input(message)))
+                    self.notify(
+                        '{"jsonrpc":"2.0","id":%s,%s}'
+                        % (json.dumps(message["id"]), self.provide_input(message))
+                    )
             if pending == 0:
                 return lines
         raise AssertionError(f"no response to {text[:200]}; received {str(lines)[:500]}")
@@ -72,8 +80,13 @@ class Direct(Conversation):
     """A conversation with a stdio server. Like the official clients, it skips lines that are not JSON."""
 
     def __init__(self, command, version="2025-11-25", capabilities=CAPABILITIES, **settings):
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                        stderr=subprocess.DEVNULL, **settings)
+        self.process = subprocess.Popen(
+            command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+            **settings,
+        )
         self.lines = queue.Queue()
         threading.Thread(target=self.read, daemon=True).start()
         super().__init__(version, capabilities)
@@ -103,8 +116,11 @@ class RoundRobin(Conversation):
 
     def __init__(self, urls, version="2025-11-25", capabilities=CAPABILITIES):
         self.urls = itertools.cycle(map(urllib.parse.urlsplit, urls))
-        self.headers = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
-                        "MCP-Protocol-Version": version}
+        self.headers = {
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+            "MCP-Protocol-Version": version,
+        }
         super().__init__(version, capabilities)
 
     def send(self, verb, text=None):
@@ -150,6 +166,11 @@ def first_difference(expected, actual):
 
 def assert_same(expected, actual):
     """Compare two dictionaries of observations, by step."""
-    different = [f"{step}:\n{first_difference(expected[step], actual[step])}"
-                 for step in expected if expected[step] != actual[step]]
-    assert not different, f"{len(different)} of {len(expected)} steps differ\n" + "\n".join(different[:5])
+    different = [
+        f"{step}:\n{first_difference(expected[step], actual[step])}"
+        for step in expected
+        if expected[step] != actual[step]
+    ]
+    assert not different, f"{len(different)} of {len(expected)} steps differ\n" + "\n".join(
+        different[:5]
+    )

@@ -36,7 +36,9 @@ class Page(html.parser.HTMLParser):
         self.location = self.location and urllib.parse.urljoin(url, self.location)
 
     def __repr__(self):
-        return f"<{self.status} from {self.url}: {self.location or ' '.join(self.text.split())[:600]}>"
+        return (
+            f"<{self.status} from {self.url}: {self.location or ' '.join(self.text.split())[:600]}>"
+        )
 
     def handle_starttag(self, tag, attrs):
         attributes = dict(attrs)
@@ -45,8 +47,14 @@ class Page(html.parser.HTMLParser):
         elif tag == "meta" and attributes.get("http-equiv") == "refresh":
             self.location = attributes["content"].partition("=")[2]
         elif tag == "form":
-            self.forms.append({"action": urllib.parse.urljoin(self.url, attributes.get("action")), "fields": {}, "buttons": [],
-                               "method": attributes.get("method", "get").upper()})
+            self.forms.append(
+                {
+                    "action": urllib.parse.urljoin(self.url, attributes.get("action")),
+                    "fields": {},
+                    "buttons": [],
+                    "method": attributes.get("method", "get").upper(),
+                }
+            )
         elif tag == "input" and "name" in attributes:
             self.forms[-1]["fields"][attributes["name"]] = attributes.get("value", "")
         elif tag == "button" and self.forms:
@@ -86,7 +94,11 @@ class CookieBrowser:
         self.origin = "{0.scheme}://{0.netloc}".format(urllib.parse.urlsplit(lab.public_url))
 
     def next_node(self):
-        return next(node for node in itertools.islice(self.rotation, len(self.lab.nodes)) if node.running() and not node.paused)
+        return next(
+            node
+            for node in itertools.islice(self.rotation, len(self.lab.nodes))
+            if node.running() and not node.paused
+        )
 
     def request(self, method, url, body=None, headers=None, node=None):
         """Send one request. A path is relative to lab.public_url. A header whose value is None is omitted."""
@@ -94,16 +106,27 @@ class CookieBrowser:
         parts = urllib.parse.urlsplit(url)
         to_gateway = url.startswith(self.origin + "/")
         if to_gateway:
-            connection = self.lab.connect(self.lab.fabric.address((node or self.next_node()).host), PORT)
-            defaults = {"Host": parts.netloc, "Cookie": "; ".join(map("=".join, self.cookies.items())) or None}
+            connection = self.lab.connect(
+                self.lab.fabric.address((node or self.next_node()).host), PORT
+            )
+            defaults = {
+                "Host": parts.netloc,
+                "Cookie": "; ".join(map("=".join, self.cookies.items())) or None,
+            }
         else:
             assert parts.hostname.startswith("127."), url
             connection = http.client.HTTPConnection(parts.netloc, timeout=WAIT_TIMEOUT_S)
             defaults = {"X-Test-User": self.user}
-        path = parts.path.removeprefix(self.lab.public_url[len(self.origin):] if to_gateway else "")  # as a proxy does
+        path = parts.path.removeprefix(
+            self.lab.public_url[len(self.origin) :] if to_gateway else ""
+        )  # as a proxy does
         headers = {"Accept": "text/html", **defaults, **(headers or {})}
-        connection.request(method, path + ("?" + parts.query if parts.query else ""), body,
-                           {name: value for name, value in headers.items() if value is not None})
+        connection.request(
+            method,
+            path + ("?" + parts.query if parts.query else ""),
+            body,
+            {name: value for name, value in headers.items() if value is not None},
+        )
         page = Page(url, connection.getresponse())
         connection.close()
         for line in page.headers.get_all("Set-Cookie", []) if to_gateway else []:
@@ -116,7 +139,9 @@ class CookieBrowser:
 
     def follow(self, page, node=None):
         for _ in range(REDIRECTS_MAX):
-            if not (page.location or "").startswith(tuple(site + "/" for site in (self.origin, *self.lab.sites))):
+            if not (page.location or "").startswith(
+                tuple(site + "/" for site in (self.origin, *self.lab.sites))
+            ):
                 return page
             page = self.request("GET", page.location, node=node)
         raise AssertionError(f"too many redirects: {self.history[-REDIRECTS_MAX:]}")
@@ -126,8 +151,17 @@ class CookieBrowser:
         return self.follow(page, node) if follow else page
 
     def post(self, url, fields, node=None, follow=True, headers=None):
-        page = self.request("POST", url, urllib.parse.urlencode(fields), {
-            "Content-Type": "application/x-www-form-urlencoded", "Origin": self.origin, **(headers or {})}, node)
+        page = self.request(
+            "POST",
+            url,
+            urllib.parse.urlencode(fields),
+            {
+                "Content-Type": "application/x-www-form-urlencoded",
+                "Origin": self.origin,
+                **(headers or {}),
+            },
+            node,
+        )
         return self.follow(page, node) if follow else page
 
     def submit(self, page, label, /, node=None, follow=True, headers=None, having=None, **fields):
@@ -135,8 +169,17 @@ class CookieBrowser:
         for form in page.forms:
             for button in form["buttons"]:
                 if label in button["text"] and having in (None, *form["fields"].values()):
-                    fields = {**form["fields"], **({button["name"]: button.get("value", "")} if "name" in button else {}), **fields}
+                    fields = {
+                        **form["fields"],
+                        **({button["name"]: button.get("value", "")} if "name" in button else {}),
+                        **fields,
+                    }
                     if form["method"] == "GET":
-                        return self.open(form["action"] + "?" + urllib.parse.urlencode(fields), node, follow, headers)
+                        return self.open(
+                            form["action"] + "?" + urllib.parse.urlencode(fields),
+                            node,
+                            follow,
+                            headers,
+                        )
                     return self.post(form["action"], fields, node, follow, headers)
         raise AssertionError(f"no button {label!r} on {page}")

@@ -13,14 +13,27 @@ def examine(node, **settings):
     """Run doctor and return its exit code, the levels for each check, and its output."""
     environment = {**node.environment(), **settings}
     words = [f"{key}={value}" for key, value in settings.items()]
-    done = node.shell("env", *words, node.lab.program("erlmcp-admin"), "doctor", "--json",
-                      timeout=60, **environment)
+    done = node.shell(
+        "env",
+        *words,
+        node.lab.program("erlmcp-admin"),
+        "doctor",
+        "--json",
+        timeout=60,
+        **environment,
+    )
     report = json.loads(done.stdout)
     assert ["ok", "warning", "failure"][done.returncode] == report["verdict"], report
     for finding in report["findings"]:
         assert finding["level"] == "ok" or finding["remedy"], f"no remedy: {finding}"
-    return done.returncode, {check: {f["level"] for f in report["findings"] if f["check"] == check}
-                             for check in {f["check"] for f in report["findings"]}}, done.stdout
+    return (
+        done.returncode,
+        {
+            check: {f["level"] for f in report["findings"] if f["check"] == check}
+            for check in {f["check"] for f in report["findings"]}
+        },
+        done.stdout,
+    )
 
 
 def text(node, *args, code=None):
@@ -35,7 +48,11 @@ def text(node, *args, code=None):
 def member(status, node):
     """Return the node's entry in `status`, with defaults if it has not reported yet."""
     found = next(one for one in status["members"] if one["name"] == node.name)
-    return {**found, "report": found["report"] or {"alarms": [], "n_alarms": None, "disk_free_bytes": None, "paused_ms": 0}}
+    return {
+        **found,
+        "report": found["report"]
+        or {"alarms": [], "n_alarms": None, "disk_free_bytes": None, "paused_ms": 0},
+    }
 
 
 def alarms_of(asked, node):

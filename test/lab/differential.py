@@ -23,12 +23,21 @@ def cluster(n_nodes, commands=None, **upstreams):
         try:
             with relaxed_timeouts(), Gateway(n_nodes, **upstreams) as lab:
                 if commands:
-                    lab.settings["ERLMCP_MCP_TOOLS_FILE"] = os.path.join(lab.directory, "tools.json")
+                    lab.settings["ERLMCP_MCP_TOOLS_FILE"] = os.path.join(
+                        lab.directory, "tools.json"
+                    )
                     with open(lab.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
                         json.dump({"tools": commands}, file)
                 lab.serve()
-                wait_until(lambda: all(node.log.grep(f"MCP server {name}: [0-9]+ tool")
-                                       for node in lab.nodes for name in upstreams), 90, "all upstreams are listed")
+                wait_until(
+                    lambda: all(
+                        node.log.grep(f"MCP server {name}: [0-9]+ tool")
+                        for node in lab.nodes
+                        for name in upstreams
+                    ),
+                    90,
+                    "all upstreams are listed",
+                )
                 yield lab.url.split(",")
         finally:
             server.shutdown()

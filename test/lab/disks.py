@@ -29,12 +29,21 @@ class SmallDisks(Cluster):
         image = node.data + ".img"
         with open(image, "wb") as file:
             file.truncate(self.MIB << 20)
-        commands = (("loop devices with ext4",
-                     ["sh", "-c", f"mkfs.ext4 -q -m 0 {image} && mount -o loop {image} {node.data}"]),
-                    ("tmpfs (loop devices are not allowed here)",
-                     ["mount", "-t", "tmpfs", "-o", f"size={self.MIB}m", "none", node.data]))
+        commands = (
+            (
+                "loop devices with ext4",
+                ["sh", "-c", f"mkfs.ext4 -q -m 0 {image} && mount -o loop {image} {node.data}"],
+            ),
+            (
+                "tmpfs (loop devices are not allowed here)",
+                ["mount", "-t", "tmpfs", "-o", f"size={self.MIB}m", "none", node.data],
+            ),
+        )
         for kind, command in commands:
-            if subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 0:
+            if (
+                subprocess.run(command, capture_output=True, timeout=60, check=False).returncode
+                == 0
+            ):
                 return kind
         raise SkipTest("no file system can be mounted here")
 
@@ -62,9 +71,15 @@ class SmallDisks(Cluster):
     def write_large_values(self):
         """Write 60 values of 60 kB and return how many were acknowledged."""
         try:
-            return self.leader(timeout=60).eval(
-                f"[erlmcp_session:put({self.session}, big, binary:copy(<<0>>, 60000))"
-                " || _ <- lists:seq(1, 60)].", timeout=60).count("ok")
+            return (
+                self.leader(timeout=60)
+                .eval(
+                    f"[erlmcp_session:put({self.session}, big, binary:copy(<<0>>, 60000))"
+                    " || _ <- lists:seq(1, 60)].",
+                    timeout=60,
+                )
+                .count("ok")
+            )
         except RuntimeError:
             return 0  # the leader changed
 
@@ -76,13 +91,17 @@ class SmallDisks(Cluster):
             nonlocal written
             written += self.write_large_values()
             return written > 450
+
         wait_until(wrote_enough, 300, "27 MB are written")
 
     def nodes_with_alarm(self, alarm="disk_full"):
         """Return the nodes whose metrics report this alarm as active."""
         sample = f'erlmcp_alarm_active{{alarm="{alarm}"}} 1'
-        return [node for node in self.nodes
-                if sample in node.run("erlmcp-admin", "metrics", "alarm_active").stdout]
+        return [
+            node
+            for node in self.nodes
+            if sample in node.run("erlmcp-admin", "metrics", "alarm_active").stdout
+        ]
 
     def refused(self):
         """Return whether writes are rejected for lack of disk space."""
@@ -110,13 +129,22 @@ class FrozenDisks(SmallDisks):
             self.rescue.start()
         else:
             self.rescue.cancel()
-        subprocess.run(["fsfreeze", "--freeze" if stuck else "--unfreeze", node.data + self.FROZEN],
-                       capture_output=True, timeout=60, check=stuck)
+        subprocess.run(
+            ["fsfreeze", "--freeze" if stuck else "--unfreeze", node.data + self.FROZEN],
+            capture_output=True,
+            timeout=60,
+            check=stuck,
+        )
 
     def close(self):
         for node in self.nodes:
             self.freeze_disk(node, False)
             node.kill9()
-            for where in (node.data, node.data + self.FROZEN):  # a device is released shortly after its file system
-                subprocess.run(["umount", "--lazy", where], capture_output=True, timeout=60, check=False)
+            for where in (
+                node.data,
+                node.data + self.FROZEN,
+            ):  # a device is released shortly after its file system
+                subprocess.run(
+                    ["umount", "--lazy", where], capture_output=True, timeout=60, check=False
+                )
         super().close()

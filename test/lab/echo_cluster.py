@@ -18,14 +18,22 @@ class EchoCluster(Lab):
 
     def __init__(self, n_nodes=3, mode="loopback", **settings):
         super().__init__(n_nodes, mode=mode, **settings)
-        path = self.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(self.directory, "servers.json")
+        path = self.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(
+            self.directory, "servers.json"
+        )
         with open(path, "w", encoding="utf-8") as file:
-            json.dump({"mcpServers": {"echo": {"command": SERVER[0], "args": SERVER[1:], "prefix": ""}}}, file)
+            json.dump(
+                {"mcpServers": {"echo": {"command": SERVER[0], "args": SERVER[1:], "prefix": ""}}},
+                file,
+            )
 
     def wait_for_tools(self):
         self.wait_fully_connected()
-        wait_until(lambda: all(node.log.grep("MCP server echo: 2 tools") for node in self.nodes),
-                   WAIT_TIMEOUT_S, "every node lists the tools")
+        wait_until(
+            lambda: all(node.log.grep("MCP server echo: 2 tools") for node in self.nodes),
+            WAIT_TIMEOUT_S,
+            "every node lists the tools",
+        )
 
 
 class Connection:
@@ -35,13 +43,17 @@ class Connection:
         self.socket = socket.create_connection((address, PORT), WAIT_TIMEOUT_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.reader = self.socket.makefile("rb")
-        self.head = (f"POST /mcp HTTP/1.1\r\nHost: {address}:{PORT}\r\nContent-Type: application/json\r\n"
-                     f"Accept: application/json, text/event-stream\r\nMcp-Protocol-Version: {VERSION}\r\n")
+        self.head = (
+            f"POST /mcp HTTP/1.1\r\nHost: {address}:{PORT}\r\nContent-Type: application/json\r\n"
+            f"Accept: application/json, text/event-stream\r\nMcp-Protocol-Version: {VERSION}\r\n"
+        )
 
     def post(self, body, session_id):
         """Return the response's headers and body. Fails unless the status is 200."""
         session = f"Mcp-Session-Id: {session_id}\r\n" if session_id else ""
-        self.socket.sendall(f"{self.head}{session}Content-Length: {len(body)}\r\n\r\n{body}".encode())
+        self.socket.sendall(
+            f"{self.head}{session}Content-Length: {len(body)}\r\n\r\n{body}".encode()
+        )
         status = self.reader.readline()
         headers = {}
         while line := self.reader.readline().strip():
@@ -66,16 +78,27 @@ class Client:
         self.ids = itertools.count(1)
 
     def request(self, method, **params):
-        return json.loads(self.exchange(json.dumps(
-            {"jsonrpc": "2.0", "id": next(self.ids), "method": method, "params": params})))
+        return json.loads(
+            self.exchange(
+                json.dumps(
+                    {"jsonrpc": "2.0", "id": next(self.ids), "method": method, "params": params}
+                )
+            )
+        )
 
     def initialize(self):
-        self.request("initialize", protocolVersion=VERSION, capabilities={},
-                     clientInfo={"name": "latency", "version": "1"})
+        self.request(
+            "initialize",
+            protocolVersion=VERSION,
+            capabilities={},
+            clientInfo={"name": "latency", "version": "1"},
+        )
 
     def call(self, tool, size=100):
         response = self.request("tools/call", name=tool, arguments={"size": size})
-        assert response.get("result") == {"content": [{"type": "text", "text": "x" * size}]}, str(response)[:300]
+        assert response.get("result") == {"content": [{"type": "text", "text": "x" * size}]}, str(
+            response
+        )[:300]
 
 
 class Session(Client):
@@ -83,7 +106,9 @@ class Session(Client):
 
     def __init__(self, owner, entries):
         super().__init__()
-        self.connections = {node: Connection(node.lab.fabric.address(node.host)) for node in owner.lab.nodes}
+        self.connections = {
+            node: Connection(node.lab.fabric.address(node.host)) for node in owner.lab.nodes
+        }
         self.session_id = None
         self.route([owner])
         self.initialize()

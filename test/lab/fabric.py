@@ -48,7 +48,9 @@ HOW_TO_PARTITION = "run as root (sudo), or in a container with --privileged"
 _libc = ctypes.CDLL(None, use_errno=True)
 
 # An ordinary user's PATH lacks the directories of nft and sysctl.
-os.environ["PATH"] += "".join(f":{path}" for path in ("/usr/sbin", "/sbin") if path not in os.environ["PATH"].split(":"))
+os.environ["PATH"] += "".join(
+    f":{path}" for path in ("/usr/sbin", "/sbin") if path not in os.environ["PATH"].split(":")
+)
 
 
 def confine_lab_traffic(event, arguments):
@@ -156,8 +158,13 @@ def make_run_writable():
     checked(_libc.mount(b"tmpfs", b"/run", b"tmpfs", ctypes.c_ulong(0), None), "mount /run")
     for name in names:
         os.mkdir(f"/run/{name}")
-        _libc.mount(os.fsencode(f"/proc/self/fd/{original}/{name}"), os.fsencode(f"/run/{name}"), None,
-                    ctypes.c_ulong(MS_BIND | MS_REC), None)
+        _libc.mount(
+            os.fsencode(f"/proc/self/fd/{original}/{name}"),
+            os.fsencode(f"/run/{name}"),
+            None,
+            ctypes.c_ulong(MS_BIND | MS_REC),
+            None,
+        )
     os.close(original)
 
 
@@ -239,7 +246,9 @@ class Fabric:
         with open(f"{directory}/hosts", "w", encoding="ascii") as file:
             file.write("127.0.0.1 localhost\n::1 localhost\n")
             for other in self.hosts():
-                file.writelines(f"{address} {self.host_name(other)}\n" for address, _ in self.addresses(other))
+                file.writelines(
+                    f"{address} {self.host_name(other)}\n" for address, _ in self.addresses(other)
+                )
 
     def command(self, host, *args):
         """Return the command line that runs args on a host."""
@@ -263,7 +272,9 @@ class Fabric:
 
     def add_namespace(self, host):
         run("ip", "netns", "add", self.namespace(host))
-        self.on(host, "sysctl", "-eqw", f"net.ipv6.conf.all.disable_ipv6={int(6 not in self.kinds)}")
+        self.on(
+            host, "sysctl", "-eqw", f"net.ipv6.conf.all.disable_ipv6={int(6 not in self.kinds)}"
+        )
         if 6 in self.kinds:
             self.write_hosts_file(host)
         self.on(host, "ip", "link", "set", "lo", "up")
@@ -272,12 +283,31 @@ class Fabric:
         """Configure a host's addresses and permanent neighbor entries."""
         self.on(host, "ip", "link", "set", device, "address", self.mac(host), "up")
         for address, length in self.addresses(host):
-            self.on(host, "ip", "address", "replace", f"{address}/{length}", "dev", device,
-                    *(["nodad"] if ":" in address else []))
+            self.on(
+                host,
+                "ip",
+                "address",
+                "replace",
+                f"{address}/{length}",
+                "dev",
+                device,
+                *(["nodad"] if ":" in address else []),
+            )
         for other in range(self.n_hosts + 1):
             for address, _ in self.addresses(other) if other != host else []:
-                self.on(host, "ip", "neigh", "replace", address, "lladdr", self.mac(other), "nud",
-                        "permanent", "dev", device)
+                self.on(
+                    host,
+                    "ip",
+                    "neigh",
+                    "replace",
+                    address,
+                    "lladdr",
+                    self.mac(other),
+                    "nud",
+                    "permanent",
+                    "dev",
+                    device,
+                )
 
     def close(self):
         """Tear down the network. Idempotent."""
@@ -301,30 +331,48 @@ class Fabric:
         """Make two hosts reject each other's TCP packets with resets."""
         for host, other in ((a, b), (b, a)):
             peer = self.address(other)
-            self.on(host, "nft", "-f", "-", stdin=f"""
+            self.on(
+                host,
+                "nft",
+                "-f",
+                "-",
+                stdin=f"""
                 add table inet lab
                 add chain inet lab in {{ type filter hook input priority 0; }}
                 add chain inet lab out {{ type filter hook output priority 0; }}
                 add rule inet lab in ip saddr {peer} tcp flags & rst == 0 reject with tcp reset
                 add rule inet lab out ip daddr {peer} tcp flags & rst == 0 reject with tcp reset
-                """)
+                """,
+            )
 
     def drop_large(self, a, b):
         """Simulate an MTU black hole: drop full-size packets from a to b."""
-        self.on(b, "nft", "-f", "-", stdin=f"""
+        self.on(
+            b,
+            "nft",
+            "-f",
+            "-",
+            stdin=f"""
             add table inet lab
             add chain inet lab in {{ type filter hook input priority 0; }}
             add rule inet lab in ip saddr {self.address(a)} meta length > 1400 drop
-            """)
+            """,
+        )
 
     def drop_ip_version(self, kind):
         """Drop all incoming packets of one IP version (4 or 6) on every host."""
         for host in self.hosts():
-            self.on(host, "nft", "-f", "-", stdin=f"""
+            self.on(
+                host,
+                "nft",
+                "-f",
+                "-",
+                stdin=f"""
                 add table inet lab
                 add chain inet lab in {{ type filter hook input priority 0; }}
                 add rule inet lab in iifname eth0 meta nfproto ipv{kind} drop
-                """)
+                """,
+            )
 
     def accept(self):
         """Undo all calls to refuse(), drop_large() and drop_ip_version()."""
@@ -345,8 +393,19 @@ class Fabric:
         for other in range(self.n_hosts + 1):
             if other != host:
                 device = "eth0" if other or self.can_shape else "br0"
-                self.on(other, "ip", "neigh", "replace", f"{NET}{number}", "lladdr",
-                        self.mac(host), "nud", "permanent", "dev", device)
+                self.on(
+                    other,
+                    "ip",
+                    "neigh",
+                    "replace",
+                    f"{NET}{number}",
+                    "lladdr",
+                    self.mac(host),
+                    "nud",
+                    "permanent",
+                    "dev",
+                    device,
+                )
 
 
 class Bridge(Fabric):
@@ -358,19 +417,37 @@ class Bridge(Fabric):
         self.on(0, "ip", "link", "add", "br0", "type", "bridge")
         for host in self.hosts():
             self.add_namespace(host)
-            self.on(host, "ip", "link", "add", "eth0", "type", "veth", "peer", "name",
-                    f"p{host}", "netns", self.namespace(0))
+            self.on(
+                host,
+                "ip",
+                "link",
+                "add",
+                "eth0",
+                "type",
+                "veth",
+                "peer",
+                "name",
+                f"p{host}",
+                "netns",
+                self.namespace(0),
+            )
             self.on(0, "ip", "link", "set", f"p{host}", "master", "br0", "up")
             self.set_up_device(host)
         self.set_up_device(0, "br0")
-        self.on(0, "nft", "-f", "-", stdin="""
+        self.on(
+            0,
+            "nft",
+            "-f",
+            "-",
+            stdin="""
             table bridge lab {
                 set cut { type ifname . ifname; }
                 chain forward {
                     type filter hook forward priority 0;
                     iifname . oifname @cut counter drop
                 }
-            }""")
+            }""",
+        )
 
     def cut(self, pairs):
         elements = ", ".join(f'"p{a}" . "p{b}"' for a, b in pairs)
@@ -402,8 +479,13 @@ class Wire(Fabric):
             self.add_namespace(host)
         files = [f"/run/netns/{self.namespace(host)}" for host in order]
         self.process = subprocess.Popen(
-            [program, str(seed), *files], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
-            bufsize=1, preexec_fn=die_with_parent)
+            [program, str(seed), *files],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+            bufsize=1,
+            preexec_fn=die_with_parent,
+        )
         if self.process.stdout.readline() != "ready\n":
             raise RuntimeError(f"{program} did not start")
         for host in order:
@@ -433,8 +515,13 @@ class Wire(Fabric):
 
     def shape(self, pairs, loss=0.0, delay_ms=0, jitter_ms=0, duplicate=0.0, reorder=0.0):
         """Replace the faults on each (source, destination) pair. Probabilities range from 0 to 1."""
-        values = (int(loss * 1e6), int(delay_ms * 1e3), int(jitter_ms * 1e3), int(duplicate * 1e6),
-                  int(reorder * 1e6))
+        values = (
+            int(loss * 1e6),
+            int(delay_ms * 1e3),
+            int(jitter_ms * 1e3),
+            int(duplicate * 1e6),
+            int(reorder * 1e6),
+        )
         text = " ".join(map(str, values))
         self.send_commands([f"shape {self.port(a)} {self.port(b)} {text}" for a, b in pairs])
 
@@ -445,8 +532,9 @@ class Wire(Fabric):
     def count(self, a, b):
         """Return the frame counters and delivered bytes from a to b."""
         args = self.send_commands([f"count {self.port(a)} {self.port(b)}"])[0].split()[1:]
-        return dict(zip(("passed", "lost", "cut", "duplicated", "reordered", "bytes"),
-                        map(int, args)))
+        return dict(
+            zip(("passed", "lost", "cut", "duplicated", "reordered", "bytes"), map(int, args))
+        )
 
     def close(self):
         if not self.closed and self.process:

@@ -16,10 +16,18 @@ class Cluster(Gateway):
 
     def __init__(self, n_nodes=1):
         super().__init__(n_nodes, upstream={"command": "python3", "args": [SERVER], "prefix": ""})
-        tools = {f"program_{name}": {"description": name, "inputSchema": {"type": "object"}, "asks": True,
-                                     "annotations": {"readOnlyHint": True}, "execution": {"taskSupport": "optional"},
-                                     "command": ["python3", SERVER, name], "env": {"LAB": self.directory}}
-                 for name in ("block", "ask_pid")}
+        tools = {
+            f"program_{name}": {
+                "description": name,
+                "inputSchema": {"type": "object"},
+                "asks": True,
+                "annotations": {"readOnlyHint": True},
+                "execution": {"taskSupport": "optional"},
+                "command": ["python3", SERVER, name],
+                "env": {"LAB": self.directory},
+            }
+            for name in ("block", "ask_pid")
+        }
         self.settings["ERLMCP_MCP_TOOLS_FILE"] = os.path.join(self.directory, "programs.json")
         with open(self.settings["ERLMCP_MCP_TOOLS_FILE"], "w", encoding="utf-8") as file:
             json.dump({"tools": tools}, file)
@@ -31,14 +39,22 @@ class Cluster(Gateway):
         wait_until(lambda: self.count(event) == count, 30, f"{count} times {event}")
 
     def send(self, node, method, body, headers, path="/mcp"):
-        connection = http.client.HTTPConnection(self.fabric.address(self.nodes[node].host), PORT, timeout=30)
+        connection = http.client.HTTPConnection(
+            self.fabric.address(self.nodes[node].host), PORT, timeout=30
+        )
         connection.request(method, path, body, headers)
         return connection.getresponse()
 
     def wait_ready(self):
         self.wait_fully_connected()
-        wait_until(lambda: all(self.send(node, "GET", None, {}, "/readyz").status == 200
-                               for node in range(len(self.nodes))), 30, "all nodes are ready")
+        wait_until(
+            lambda: all(
+                self.send(node, "GET", None, {}, "/readyz").status == 200
+                for node in range(len(self.nodes))
+            ),
+            30,
+            "all nodes are ready",
+        )
 
     def crash(self, node=0):
         self.nodes[node].restart()

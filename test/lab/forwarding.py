@@ -19,21 +19,32 @@ class Cluster(Gateway):
 
     def __init__(self, mode="loopback", upstream=None, **settings):
         self.mode = mode
-        super().__init__(3, upstream=upstream or {"command": "python3", "args": [SERVER], "prefix": ""})
+        super().__init__(
+            3, upstream=upstream or {"command": "python3", "args": [SERVER], "prefix": ""}
+        )
         self.settings.update(settings, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
 
     def send(self, node, method, body, headers, path="/mcp"):
-        connection = http.client.HTTPConnection(self.fabric.address(self.nodes[node].host), PORT, timeout=60)
+        connection = http.client.HTTPConnection(
+            self.fabric.address(self.nodes[node].host), PORT, timeout=60
+        )
         connection.request(method, path, body, headers)
         return connection.getresponse()
 
     def client(self, version="2025-11-25"):
         """Return a client whose upstream instance runs on OWNER."""
         self.wait_fully_connected()
-        wait_until(lambda: all(self.send(node, "GET", None, {}, "/readyz").status == 200 for node in range(3)),
-                   30, "all nodes are ready")
+        wait_until(
+            lambda: all(
+                self.send(node, "GET", None, {}, "/readyz").status == 200 for node in range(3)
+            ),
+            30,
+            "all nodes are ready",
+        )
         client = RoamingClient(self, version)
-        assert text_of(client.listen(OWNER, request(client, OWNER, "read", name="first"))) == "FIRST"
+        assert (
+            text_of(client.listen(OWNER, request(client, OWNER, "read", name="first"))) == "FIRST"
+        )
         return client
 
     def count(self, event):

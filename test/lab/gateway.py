@@ -17,17 +17,23 @@ REJECTED = 1  # an exit code of apply
 
 def can_seed(node):
     settings = node.environment()
-    return node.release == "erlmcp" and settings.get("ERLMCP_MCP_SERVERS_FILE") and settings.get("ERLMCP_STATE_VERSION_MAX") != "1"
+    return (
+        node.release == "erlmcp"
+        and settings.get("ERLMCP_MCP_SERVERS_FILE")
+        and settings.get("ERLMCP_STATE_VERSION_MAX") != "1"
+    )
 
 
 def apply_edit(nodes, part, path):
     """Put an edited file in force, without trials. Nodes that have no revision follow the file by themselves."""
     running = [node for node in nodes if node.running()]
     if any(node.status().get("revision") for node in running):
+
         def is_applied(node):
             done = node.run("erlmcp-admin", "apply", "--force", f"--{part}", path)
             assert done.returncode != REJECTED, done
             return done.returncode == 0
+
         wait_until(lambda: any(map(is_applied, running)), 60, f"the {part} are applied")
 
 
@@ -51,7 +57,9 @@ class Gateway(Lab):
             server["env"] = {**server.get("env", {}), "LAB": "${LAB}"}
         with open(self.file, "w", encoding="utf-8") as file:
             json.dump({"mcpServers": servers}, file)
-        self.url = ",".join(f"http://{self.fabric.address(node.host)}:{PORT}/mcp" for node in self.nodes)
+        self.url = ",".join(
+            f"http://{self.fabric.address(node.host)}:{PORT}/mcp" for node in self.nodes
+        )
         self.log = self.nodes[0].log
 
     def serve(self, *up):
@@ -62,7 +70,11 @@ class Gateway(Lab):
             self.edited_while_stopped = False
             apply_edit(self.nodes, "servers", self.file)
         for name in up:
-            wait_until(lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up")
+            wait_until(
+                lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tool"),
+                30,
+                f"{name} is up",
+            )
         if not self.follows_files and all(map(can_seed, self.nodes)):
             self.seed_revision()
         return self
@@ -83,12 +95,23 @@ class Gateway(Lab):
                 return True
             if len(self.nodes) > 1 and ("literal" not in files or "not reported" in files):
                 return False
-            done = first.run("erlmcp-admin", "apply", "--force", "--servers", first.environment()["ERLMCP_MCP_SERVERS_FILE"])
+            done = first.run(
+                "erlmcp-admin",
+                "apply",
+                "--force",
+                "--servers",
+                first.environment()["ERLMCP_MCP_SERVERS_FILE"],
+            )
             return done.returncode in (0, REJECTED)
+
         wait_until(is_settled, 60, "the first revision")
 
     def wait_adopted(self):
-        wait_until(lambda: all(node.wait_status().get("revision") for node in self.nodes), 60, "the files are adopted")
+        wait_until(
+            lambda: all(node.wait_status().get("revision") for node in self.nodes),
+            60,
+            "the files are adopted",
+        )
 
     def stdio_client(self):
         return StdioClient(ERLMCP, "stdio", "--connect", self.url)
@@ -99,8 +122,9 @@ def processes(word, lab):
     found = []
     for pid in filter(str.isdigit, os.listdir("/proc")):
         try:
-            with open(f"/proc/{pid}/environ", encoding="utf-8") as environ, \
-                    open(f"/proc/{pid}/cmdline", encoding="utf-8") as command:
+            with open(f"/proc/{pid}/environ", encoding="utf-8") as environ, open(
+                f"/proc/{pid}/cmdline", encoding="utf-8"
+            ) as command:
                 if f"LAB={lab.directory}" in environ.read().split("\0") and word in command.read():
                     found.append(int(pid))
         except OSError:
@@ -119,5 +143,7 @@ def rewrite(lab, **servers):
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
         json.dump({"mcpServers": servers}, file)
     os.replace(lab.file + ".new", lab.file)
-    lab.edited_while_stopped = bool(lab.nodes[0].log.text()) and not any(node.running() for node in lab.nodes)
+    lab.edited_while_stopped = bool(lab.nodes[0].log.text()) and not any(
+        node.running() for node in lab.nodes
+    )
     apply_edit(lab.nodes, "servers", lab.file)

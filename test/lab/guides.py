@@ -30,7 +30,9 @@ def exchanges(console):
     found = []
     for part in re.split(r"^\$ ", console, flags=re.MULTILINE)[1:]:
         lines = part.splitlines(keepends=True)
-        length = next(n for n in range(1, len(lines) + 1) if literate.is_complete("".join(lines[:n])))
+        length = next(
+            n for n in range(1, len(lines) + 1) if literate.is_complete("".join(lines[:n]))
+        )
         found.append(("".join(lines[:length]).rstrip("\n"), "".join(lines[length:])))
     return found
 
@@ -55,11 +57,19 @@ class Transcript:
         the reader, such as editing a file. Blocks that start with one of `skip` are left out.
         """
         before, script = dict(before or {}), ""
-        for language, block in re.findall(r"```(sh|console)\n(.*?)```", section(page, heading), re.DOTALL):
+        for language, block in re.findall(
+            r"```(sh|console)\n(.*?)```", section(page, heading), re.DOTALL
+        ):
             commands = block.removeprefix("$ ")
             if not commands.startswith(tuple(skip)):
-                script += "".join(before.pop(start) for start in list(before) if commands.startswith(start))
-                script += block if language == "sh" else "".join(self.record(*one) for one in exchanges(block))
+                script += "".join(
+                    before.pop(start) for start in list(before) if commands.startswith(start)
+                )
+                script += (
+                    block
+                    if language == "sh"
+                    else "".join(self.record(*one) for one in exchanges(block))
+                )
         assert not before, f"no block of {page} starts with {list(before)}"
         return script
 
@@ -67,7 +77,9 @@ class Transcript:
         """Return a script that marks the command's output."""
         number = len(self.expected)
         self.expected.append((command, shown))
-        run = f"{{ {command}\n}} 2>&1" + (" || true" if self.may_fail & set(command.split()) else "")
+        run = f"{{ {command}\n}} 2>&1" + (
+            " || true" if self.may_fail & set(command.split()) else ""
+        )
         return f"echo '--- begin {number}'\n{run}\necho; echo '--- end {number}'\n"
 
     def check(self, printed):
@@ -76,7 +88,11 @@ class Transcript:
         problems = []
         for number, (command, shown) in enumerate(self.expected):
             output = found.get(str(number))
-            problem = "it did not run" if output is None else outputs.difference(shown, output, variable=self.variable)
+            problem = (
+                "it did not run"
+                if output is None
+                else outputs.difference(shown, output, variable=self.variable)
+            )
             if problem:
                 problems.append(f"{command}: {problem}")
         assert not problems, "\n".join(problems)

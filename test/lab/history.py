@@ -19,8 +19,15 @@ class History:
 
     def begin(self, process, f, key, value, since):
         """Record an invocation. Its outcome is unknown until end() is called."""
-        operation = {"process": process, "f": f, "key": key, "value": value, "since": since,
-                     "until": None, "outcome": "unknown"}
+        operation = {
+            "process": process,
+            "f": f,
+            "key": key,
+            "value": value,
+            "since": since,
+            "until": None,
+            "outcome": "unknown",
+        }
         self.operations.append(operation)
         return operation
 
@@ -41,7 +48,9 @@ class History:
             argument = None if operation["f"] == "read" else operation["value"]
             events.append((operation["since"], 0, "invoke", argument, operation))
             if operation["until"] is not None:
-                events.append((operation["until"], 1, operation["outcome"], operation["value"], operation))
+                events.append(
+                    (operation["until"], 1, operation["outcome"], operation["value"], operation)
+                )
         events.sort(key=lambda event: event[:2])
         return events
 
@@ -50,14 +59,27 @@ class History:
         os.makedirs(os.path.dirname(os.path.abspath(path)), exist_ok=True)
         with open(path, "w", encoding="utf-8") as file:
             for time, _, kind, value, operation in self.events():
-                json.dump({"process": operation["process"], "type": kind, "f": operation["f"],
-                           "key": operation["key"], "value": value, "time": int(time * 1e6)},
-                          file)
+                json.dump(
+                    {
+                        "process": operation["process"],
+                        "type": kind,
+                        "f": operation["f"],
+                        "key": operation["key"],
+                        "value": value,
+                        "time": int(time * 1e6),
+                    },
+                    file,
+                )
                 file.write("\n")
 
 
 def lincheck(build, path):
     """Run lincheck on a history file and return (passed, output)."""
-    done = subprocess.run([os.path.join(build, "sim", "lin", "lincheck"), path],
-                          capture_output=True, text=True, timeout=LINCHECK_MAX_S, check=False)
+    done = subprocess.run(
+        [os.path.join(build, "sim", "lin", "lincheck"), path],
+        capture_output=True,
+        text=True,
+        timeout=LINCHECK_MAX_S,
+        check=False,
+    )
     return done.returncode == EXIT_OK, (done.stdout + done.stderr).strip()

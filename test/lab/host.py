@@ -39,17 +39,28 @@ def memory_cgroup(limit, name=""):
 def needs_strace():
     """Skip the test unless strace is installed and may trace its children."""
     try:
-        subprocess.run(["strace", "-qqq", "-o", "/dev/null", "-e", "trace=none", "true"], check=True,
-                       capture_output=True, timeout=20)
+        subprocess.run(
+            ["strace", "-qqq", "-o", "/dev/null", "-e", "trace=none", "true"],
+            check=True,
+            capture_output=True,
+            timeout=20,
+        )
     except (OSError, subprocess.SubprocessError):
         raise SkipTest("strace is not allowed here")
 
 
 def previous_release(*programs, version=""):
     """Return the path of the previous release's erlmcp, or that of `version`. The other named programs are built beside it."""
-    assert not (version and os.environ.get("LAB_CASES")), 'the test lacks @pytest.mark.needs("old release")'
-    found = subprocess.run([os.path.join(TOP, "tools", "release", "release-before.sh"), *programs],
-                           capture_output=True, text=True, check=False, env={**os.environ, "RELEASE": version})
+    assert not (
+        version and os.environ.get("LAB_CASES")
+    ), 'the test lacks @pytest.mark.needs("old release")'
+    found = subprocess.run(
+        [os.path.join(TOP, "tools", "release", "release-before.sh"), *programs],
+        capture_output=True,
+        text=True,
+        check=False,
+        env={**os.environ, "RELEASE": version},
+    )
     if found.returncode == 77:
         raise SkipTest(f"{found.stderr.strip()}: only the simulated next release is tested")
     assert found.returncode == 0, found.stderr

@@ -14,9 +14,17 @@ class Script(contextlib.AbstractContextManager):
     """A Node.js script in test/sdk that answers each JSON line with one."""
 
     def __init__(self, *arguments):
-        if not os.path.exists(NODE) or not os.path.exists(os.path.join(CLIENTS, "node_modules", "oidc-provider")):
+        if not os.path.exists(NODE) or not os.path.exists(
+            os.path.join(CLIENTS, "node_modules", "oidc-provider")
+        ):
             raise unittest.SkipTest("oidc-provider is not installed: tools/deps/node.sh")
-        self.process = subprocess.Popen([NODE, *arguments], cwd=CLIENTS, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = subprocess.Popen(
+            [NODE, *arguments],
+            cwd=CLIENTS,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        )
 
     def read(self):
         return json.loads(self.process.stdout.readline())
@@ -37,12 +45,24 @@ class Provider(Script):
         super().__init__("identity_provider.mjs", *tls)
         self.issuer = self.read()["issuer"]
         self.resource = resource
-        lab.settings.update(ERLMCP_OAUTH_ISSUER=self.issuer, ERLMCP_OAUTH_RESOURCE=resource, ERLMCP_OAUTH_REQUIRED_SCOPES="mcp",
-                            ERLMCP_OAUTH_GROUPS_CLAIM="realm_access.roles")
+        lab.settings.update(
+            ERLMCP_OAUTH_ISSUER=self.issuer,
+            ERLMCP_OAUTH_RESOURCE=resource,
+            ERLMCP_OAUTH_REQUIRED_SCOPES="mcp",
+            ERLMCP_OAUTH_GROUPS_CLAIM="realm_access.roles",
+        )
 
     def token(self, kid=None, **claims):
-        return self.send(kid=kid, sign={"sub": "alice", "aud": self.resource, "scope": "mcp", "exp": time.time() + 3600,
-                                       **claims})["token"]
+        return self.send(
+            kid=kid,
+            sign={
+                "sub": "alice",
+                "aud": self.resource,
+                "scope": "mcp",
+                "exp": time.time() + 3600,
+                **claims,
+            },
+        )["token"]
 
 
 class AuthRouter(Script):

@@ -36,7 +36,9 @@ import fabric
 import sanitizers
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-THOROUGH = bool(os.environ.get("LAB_THOROUGH"))  # selects the long forms of tests, for `make test-release`
+THOROUGH = bool(
+    os.environ.get("LAB_THOROUGH")
+)  # selects the long forms of tests, for `make test-release`
 COOKIE = "lab-cookie"
 # tools/test.sh sets another port if a server on the host has taken the default.
 HTTP_PORT = int(os.environ.get("LAB_HTTP_PORT", 8080))
@@ -51,7 +53,9 @@ NOT_CRASHES = {0, *range(os.EX_USAGE, os.EX_CONFIG + 1), -signal.SIGKILL, -signa
 EXIT_LOG_LINES = 20
 
 open_labs = []
-queried_nodes = contextvars.ContextVar("the nodes that the condition of the innermost wait has queried")
+queried_nodes = contextvars.ContextVar(
+    "the nodes that the condition of the innermost wait has queried"
+)
 
 
 class NoResponse(RuntimeError):
@@ -63,12 +67,21 @@ class NodeExited(AssertionError):
 
     def __init__(self, node, what):
         log = node.log.text().splitlines()[-EXIT_LOG_LINES:]
-        super().__init__("\n".join([f"{node} exited with {node.process.returncode} while waiting until: {what}", *log]))
+        super().__init__(
+            "\n".join(
+                [f"{node} exited with {node.process.returncode} while waiting until: {what}", *log]
+            )
+        )
 
 
 def unexpected_exits():
     """Return the nodes of all labs that have failed without the test stopping them or waiting for it."""
-    return [node for lab in list(open_labs) for node in lab.nodes if node.has_failed() and not node.exit_expected]
+    return [
+        node
+        for lab in list(open_labs)
+        for node in lab.nodes
+        if node.has_failed() and not node.exit_expected
+    ]
 
 
 def check_exits(exited, what, queried=()):
@@ -97,7 +110,10 @@ def wait_until(condition, timeout, what="the condition"):
     while True:
         last = ""
         polled = time.monotonic()
-        exited, queried = unexpected_exits(), set()  # first, because the condition may be the exit itself
+        exited, queried = (
+            unexpected_exits(),
+            set(),
+        )  # first, because the condition may be the exit itself
         outer = queried_nodes.set(queried)
         try:
             value = condition()
@@ -118,8 +134,9 @@ def wait_until(condition, timeout, what="the condition"):
 
 def build_directory(build=None):
     """Return the build directory: the argument, LAB_BUILD or build/release."""
-    return os.path.abspath(build or os.environ.get("LAB_BUILD")
-                           or os.path.join(TOP, "build", "release"))
+    return os.path.abspath(
+        build or os.environ.get("LAB_BUILD") or os.path.join(TOP, "build", "release")
+    )
 
 
 def server_path(name):
@@ -181,7 +198,9 @@ class Hold:
 
     def __enter__(self):
         if not has_hold_points(self.node.lab.program(self.node.release)):
-            raise SkipTest("this build has no hold points: use build/asan, or configure it with -Dhold_points=true")
+            raise SkipTest(
+                "this build has no hold points: use build/asan, or configure it with -Dhold_points=true"
+            )
         self.file.parent.mkdir(exist_ok=True)
         self.file.touch(exist_ok=False)
         return self
@@ -193,6 +212,7 @@ class Hold:
         def reached():
             self.node.note_query()
             return self.file.stat().st_size
+
         wait_until(reached, WAIT_TIMEOUT_S, f"{self.node} reaches {self.file.name}")
 
 
@@ -218,18 +238,26 @@ class Node:
     def environment(self):
         """Return the node's environment variables."""
         names = [node.name for node in self.lab.nodes]
-        return {**os.environ, "ERLMCP_NODE_NAME": self.name, "ERLANG_COOKIE": COOKIE,
-                "ERLMCP_SEED_NODES": ",".join(names), "ERLMCP_QUORUM_SIZE": str(len(names)),
-                "ERLMCP_DATA_DIR": self.data,
-                # Test servers report through files next to the data directories, where a sandboxed
-                # process cannot create any. A test turns the sandbox on in its settings.
-                "ERLMCP_UPSTREAM_SANDBOX": "off",
-                "ERLMCP_HTTP_INTERFACE": self.lab.fabric.address(self.host),
-                "ERLMCP_DIST_INTERFACE": self.lab.fabric.address(self.host),
-                "PATH": self.lab.programs + ":" + os.environ["PATH"],
-                "LAB_HOLD_POINTS": self.hold_points,
-                **({"ERLMCP_HTTP_PORT": str(HTTP_PORT)} if "LAB_HTTP_PORT" in os.environ else {}),
-                **self.lab.short_waits, **self.lab.fabric.settings, **self.lab.settings, **self.settings}
+        return {
+            **os.environ,
+            "ERLMCP_NODE_NAME": self.name,
+            "ERLANG_COOKIE": COOKIE,
+            "ERLMCP_SEED_NODES": ",".join(names),
+            "ERLMCP_QUORUM_SIZE": str(len(names)),
+            "ERLMCP_DATA_DIR": self.data,
+            # Test servers report through files next to the data directories, where a sandboxed
+            # process cannot create any. A test turns the sandbox on in its settings.
+            "ERLMCP_UPSTREAM_SANDBOX": "off",
+            "ERLMCP_HTTP_INTERFACE": self.lab.fabric.address(self.host),
+            "ERLMCP_DIST_INTERFACE": self.lab.fabric.address(self.host),
+            "PATH": self.lab.programs + ":" + os.environ["PATH"],
+            "LAB_HOLD_POINTS": self.hold_points,
+            **({"ERLMCP_HTTP_PORT": str(HTTP_PORT)} if "LAB_HTTP_PORT" in os.environ else {}),
+            **self.lab.short_waits,
+            **self.lab.fabric.settings,
+            **self.lab.settings,
+            **self.settings,
+        }
 
     # Process lifecycle
 
@@ -238,9 +266,15 @@ class Node:
         assert not self.running(), f"{self} is already running"
         with open(self.log.path, "ab") as log:
             self.process = subprocess.Popen(
-                self.lab.fabric.command(self.host, *under, self.lab.program(self.release), "foreground"),
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.environment(),
-                preexec_fn=fabric.die_with_parent)
+                self.lab.fabric.command(
+                    self.host, *under, self.lab.program(self.release), "foreground"
+                ),
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=self.environment(),
+                preexec_fn=fabric.die_with_parent,
+            )
         self.paused = self.exit_expected = False
 
     def running(self):
@@ -263,8 +297,12 @@ class Node:
 
     def children(self):
         """Return the PIDs of the node's child processes, except the guard that every node has."""
-        listed = subprocess.run(["pgrep", "-l", "-P", str(self.pid())], stdout=subprocess.PIPE, text=True, check=False).stdout
-        return [line.split()[0] for line in listed.splitlines() if not line.endswith(" erlmcp-guard")]
+        listed = subprocess.run(
+            ["pgrep", "-l", "-P", str(self.pid())], stdout=subprocess.PIPE, text=True, check=False
+        ).stdout
+        return [
+            line.split()[0] for line in listed.splitlines() if not line.endswith(" erlmcp-guard")
+        ]
 
     def signal(self, number):
         if self.running():
@@ -295,8 +333,11 @@ class Node:
 
     def cut_drain_short(self, mark, timeout=WAIT_TIMEOUT_S):
         """Send a second signal if the stopping node logs, after mark, that it waits for calls or load balancers."""
-        wait_until(lambda: not self.running() or self.log.grep("Draining: (waiting|giving)", mark), timeout,
-                   f"{self} exits or waits for calls")
+        wait_until(
+            lambda: not self.running() or self.log.grep("Draining: (waiting|giving)", mark),
+            timeout,
+            f"{self} exits or waits for calls",
+        )
         if not self.log.grep("Drained in|Not waiting for", mark):
             self.signal(signal.SIGTERM)
 
@@ -330,14 +371,24 @@ class Node:
         self.note_query()
         return subprocess.run(
             self.lab.fabric.command(self.host, self.lab.program(program), *arguments),
-            capture_output=True, text=True, timeout=timeout, env=self.environment(), check=False)
+            capture_output=True,
+            text=True,
+            timeout=timeout,
+            env=self.environment(),
+            check=False,
+        )
 
     def shell(self, *words, timeout=WAIT_TIMEOUT_S, **settings):
         """Run any command on this node's host, with the erlmcp programs in PATH."""
         self.note_query()
-        return subprocess.run(self.lab.fabric.command(self.host, *words), capture_output=True,
-                              text=True, timeout=timeout, check=False,
-                              env={**self.environment(), **settings})
+        return subprocess.run(
+            self.lab.fabric.command(self.host, *words),
+            capture_output=True,
+            text=True,
+            timeout=timeout,
+            check=False,
+            env={**self.environment(), **settings},
+        )
 
     def eval(self, expression, timeout=WAIT_TIMEOUT_S):
         """Return the output of `erlmcp eval`. Raises NoResponse on failure."""
@@ -353,6 +404,7 @@ class Node:
         def answered():
             output[0] = self.eval(expression)
             return not NOT_SERVED.search(output[0])
+
         try:
             wait_until(answered, timeout, f"{self} evaluates {expression}")
         except NodeExited:
@@ -384,12 +436,17 @@ class Node:
     def summary(self):
         """Describe the node's state in one line."""
         if not self.running():
-            return f"{self}: " + ("was not started" if self.process is None
-                                  else f"exited with {self.process.returncode}")
+            return f"{self}: " + (
+                "was not started"
+                if self.process is None
+                else f"exited with {self.process.returncode}"
+            )
         status = {} if self.paused else self.status(timeout=5)
         seen = [member["name"] for member in status.get("members", []) if member.get("hears_us")]
-        return (f"{self}: {'paused' if self.paused else status.get('state', 'unresponsive')}, "
-                f"leader {status.get('leader')}, reaches {' '.join(seen)}, {status.get('why')}")
+        return (
+            f"{self}: {'paused' if self.paused else status.get('state', 'unresponsive')}, "
+            f"leader {status.get('leader')}, reaches {' '.join(seen)}, {status.get('why')}"
+        )
 
     def rss_kib(self):
         """Resident memory."""
@@ -403,12 +460,16 @@ class Lab:
     # Spares cases the default waits for a lost node and for a stuck call. Set it to {} to test those.
     short_waits = {"ERLMCP_MCP_PARTITION_GRACE": "10", "ERLMCP_DRAIN_TIMEOUT": "30"}
 
-    def __init__(self, n_nodes=3, mode="bridge", build=None, seed=1, keep=False, tls=False, **settings):
+    def __init__(
+        self, n_nodes=3, mode="bridge", build=None, seed=1, keep=False, tls=False, **settings
+    ):
         self.build = build_directory(build)
         self.programs = os.path.join(self.build, "src", "cmd")
         self.settings = settings
         self.keep = keep
-        self.aborted = False  # set by pytest, which does not pass a test's exception to its fixtures
+        self.aborted = (
+            False  # set by pytest, which does not pass a test's exception to its fixtures
+        )
         self.handlers = {}
         self.directory = make_directory()
         self.fabric = self.make_fabric(n_nodes, mode, seed)
@@ -423,7 +484,9 @@ class Lab:
         """Use HTTPS and mutual TLS on all nodes, with certificates from self.authority."""
         self.authority = certificates.Authority(os.path.join(self.directory, "tls"))
         for node in self.nodes:
-            files = self.authority.issue(node.name.partition("@")[2], self.fabric.address(node.host))
+            files = self.authority.issue(
+                node.name.partition("@")[2], self.fabric.address(node.host)
+            )
             node.settings.update(self.authority.settings(*files))
 
     def connect(self, address, port, timeout=WAIT_TIMEOUT_S):
@@ -433,7 +496,9 @@ class Lab:
                 node.note_query()
         if self.authority is None:
             return http.client.HTTPConnection(address, port, timeout=timeout)
-        return http.client.HTTPSConnection(address, port, timeout=timeout, context=self.authority.client_context())
+        return http.client.HTTPSConnection(
+            address, port, timeout=timeout, context=self.authority.client_context()
+        )
 
     def make_fabric(self, n_nodes, mode, seed):
         if mode == "loopback":
@@ -447,8 +512,10 @@ class Lab:
 
     def catch_signals(self):
         """Turn termination signals into exceptions, so that an interrupted run cleans up."""
+
         def interrupted(number, _frame):
             raise SystemExit(128 + number)
+
         for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
             self.handlers[number] = signal.signal(number, interrupted)
 
@@ -462,7 +529,11 @@ class Lab:
         try:
             if kind not in (None, SystemExit, KeyboardInterrupt, SkipTest):
                 self.show_logs()
-            elif kind is None and not self.aborted and sanitizers.checks_leaks(self.program("erlmcp")):
+            elif (
+                kind is None
+                and not self.aborted
+                and sanitizers.checks_leaks(self.program("erlmcp"))
+            ):
                 self.stop_gracefully()
         finally:
             self.close()
@@ -503,8 +574,10 @@ class Lab:
         for node in self.nodes:
             log = node.log.text().splitlines()
             # A crash report is long, and its most important lines come first.
-            end = max((i for i, line in enumerate(log) if "erlmcp crashed: " in line), default=len(log))
-            for line in log[max(0, end - lines):]:
+            end = max(
+                (i for i, line in enumerate(log) if "erlmcp crashed: " in line), default=len(log)
+            )
+            for line in log[max(0, end - lines) :]:
                 # Omit the date and the default level for brevity.
                 line = re.sub(r"^\d{4}-\d\d-\d\dT([0-9:.]+)Z (\[info\] )?", r"\1 ", line)
                 print(f"{node.host}: {line}")
@@ -512,15 +585,24 @@ class Lab:
     def write_node_scripts(self, in_user_namespace=False):
         """Write a script per node that runs a command in its environment. Return the paths."""
         paths = []
-        join = f'nsenter --target {os.getpid()} --user --mount --preserve-credentials env -C "$PWD" '
+        join = (
+            f'nsenter --target {os.getpid()} --user --mount --preserve-credentials env -C "$PWD" '
+        )
         for node in self.nodes:
             path = os.path.join(self.directory, f"node{node.host}")
-            settings = shlex.join(f"{key}={value}" for key, value in node.environment().items()
-                                  if key.startswith(("ERL", "PATH")))
-            enter = (join if in_user_namespace else "") + shlex.join(self.fabric.command(node.host, "env"))
+            settings = shlex.join(
+                f"{key}={value}"
+                for key, value in node.environment().items()
+                if key.startswith(("ERL", "PATH"))
+            )
+            enter = (join if in_user_namespace else "") + shlex.join(
+                self.fabric.command(node.host, "env")
+            )
             with open(path, "w", encoding="utf-8") as file:
-                file.write(f'#!/bin/sh\n# Runs a command on the host of {node}.\n'
-                           f'exec {enter} {settings} "$@"\n')
+                file.write(
+                    f"#!/bin/sh\n# Runs a command on the host of {node}.\n"
+                    f'exec {enter} {settings} "$@"\n'
+                )
             os.chmod(path, 0o755)
             paths.append(path)
         return paths
@@ -566,9 +648,12 @@ class Lab:
                 states[node.name] = node.state()
                 if states[node.name] not in wanted:
                     if not states[node.name] and node.exit_expected and not node.running():
-                        raise NodeExited(node, what)  # the test has stopped the node that it waits for
+                        raise NodeExited(
+                            node, what
+                        )  # the test has stopped the node that it waits for
                     return False
             return True
+
         try:
             wait_until(in_expected_states, timeout, what)
         except NodeExited:
@@ -583,13 +668,17 @@ class Lab:
         def agreed():
             names = {node.status().get("leader") for node in nodes}
             return names.pop() if len(names) == 1 else None
+
         return self.node(wait_until(agreed, timeout, "all agree on a leader"))
 
     def leader_without(self, failed):
         """Wait until the other nodes agree on a leader among themselves, and return it."""
         rest = self.others(failed)
-        return wait_until(lambda: (leader := self.leader(among=rest)) in rest and leader,
-                          WAIT_TIMEOUT_S, f"a node other than {failed} leads")
+        return wait_until(
+            lambda: (leader := self.leader(among=rest)) in rest and leader,
+            WAIT_TIMEOUT_S,
+            f"a node other than {failed} leads",
+        )
 
     def follower(self):
         """Return any node other than the leader."""

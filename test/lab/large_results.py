@@ -19,11 +19,24 @@ class LargeResults:
         self.lab = lab
         self.counts = [collections.Counter() for _ in range(clients)]
         self.stopping = threading.Event()
-        self.threads = [threading.Thread(target=self.run, args=[counts], daemon=True) for counts in self.counts]
+        self.threads = [
+            threading.Thread(target=self.run, args=[counts], daemon=True) for counts in self.counts
+        ]
         lab.settings["ERLMCP_MCP_SERVERS_FILE"] = os.path.join(lab.directory, "servers.json")
         with open(lab.settings["ERLMCP_MCP_SERVERS_FILE"], "w", encoding="utf-8") as file:
-            json.dump({"mcpServers": {"large": {"command": "python3", "args": [SERVER], "prefix": "",
-                                                "env": {"LAB": lab.directory}}}}, file)
+            json.dump(
+                {
+                    "mcpServers": {
+                        "large": {
+                            "command": "python3",
+                            "args": [SERVER],
+                            "prefix": "",
+                            "env": {"LAB": lab.directory},
+                        }
+                    }
+                },
+                file,
+            )
 
     def run(self, counts):
         with self.lab.on_bridge():
@@ -33,8 +46,15 @@ class LargeResults:
                     return
                 client.received.clear()
                 try:
-                    message = client.listen(node, client.request(
-                        node, "tools/call", name="read", arguments={"name": "x", "size": MEGABYTE}))
+                    message = client.listen(
+                        node,
+                        client.request(
+                            node,
+                            "tools/call",
+                            name="read",
+                            arguments={"name": "x", "size": MEGABYTE},
+                        ),
+                    )
                 except (OSError, http.client.HTTPException, AssertionError, ValueError):
                     message = {}
                 if "result" not in message or message["result"].get("isError"):
@@ -46,7 +66,9 @@ class LargeResults:
         self.lab.wait_serving()
         for thread in self.threads:
             thread.start()
-        wait_until(lambda: all(counts["intact"] for counts in self.counts), 60, "large results arrive")
+        wait_until(
+            lambda: all(counts["intact"] for counts in self.counts), 60, "large results arrive"
+        )
 
     def stop(self):
         """Return the number of calls by outcome: intact, failed and wrong."""

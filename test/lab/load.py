@@ -57,8 +57,12 @@ class ConsistencyChecker:
         for key in self.values:
             value = data.get(key, 0)
             if value < self.floor(key, since):
-                self.broken.append(("stale", f"{where}: {key} = {value}, "
-                                    f"{self.floor(key, since)} was known before"))
+                self.broken.append(
+                    (
+                        "stale",
+                        f"{where}: {key} = {value}, " f"{self.floor(key, since)} was known before",
+                    )
+                )
         for key, value in data.items():
             self.seen(key, value, now)
 
@@ -71,8 +75,9 @@ class ConsistencyChecker:
         """Check a node's final state after the load has stopped."""
         for key, values in self.values.items():
             if data.get(key, 0) < values[-1]:
-                self.broken.append(("lost", f"{where}: {key} = {data.get(key, 0)}, "
-                                    f"acknowledged {values[-1]}"))
+                self.broken.append(
+                    ("lost", f"{where}: {key} = {data.get(key, 0)}, " f"acknowledged {values[-1]}")
+                )
         created = set(self.sessions.values())
         for name in created - set(names):
             self.broken.append(("lost", f"{where}: session {name}"))
@@ -120,8 +125,10 @@ class Load:
     async def begin(self):
         """Create the shared session and start all clients."""
         control = Control(self.lab.nodes[0].data)
-        reply = await self.eval_with_retries(control, "erlmcp_session:create(shared, #{request_id => "
-                                          f'<<"{uuid.uuid4().hex}">>}}).')
+        reply = await self.eval_with_retries(
+            control,
+            "erlmcp_session:create(shared, #{request_id => " f'<<"{uuid.uuid4().hex}">>}}).',
+        )
         control.close()
         self.session = NAME.search(reply).group(1)
         number = 0
@@ -155,15 +162,22 @@ class Load:
             if self.shares_store:
                 created = set(self.promises.sessions.values())
                 for name in sorted(created.intersection(names))[:1]:
-                    assert await self.is_own_session(control, name), "cannot recognize the load's sessions"
-                names = [name for name in names if name in created or await self.is_own_session(control, name)]
+                    assert await self.is_own_session(
+                        control, name
+                    ), "cannot recognize the load's sessions"
+                names = [
+                    name
+                    for name in names
+                    if name in created or await self.is_own_session(control, name)
+                ]
             control.close()
             self.promises.check_end(data, names, self.extra_sessions_max, node.name)
 
     async def is_own_session(self, control, name):
         """Whether create_sessions() created this session. Sessions of other clients may have expired."""
-        return OWN_INFO in await self.eval_with_retries(control, f'erlmcp_session:get(<<"{name}">>).',
-                                                        final="{error,not_found}")
+        return OWN_INFO in await self.eval_with_retries(
+            control, f'erlmcp_session:get(<<"{name}">>).', final="{error,not_found}"
+        )
 
     @staticmethod
     async def eval_with_retries(control, expression, final=None):
@@ -213,9 +227,13 @@ class Load:
         while not self.stopping:
             value += 1
             operation = self.history.begin(key, "write", key, value, boottime())
-            await self.retry_until_ok(control, node, "write",
-                              f'erlmcp_session:put(<<"{self.session}">>, <<"{key}">>, {value}, '
-                              f'#{{request_id => <<"{key}-{value}">>}}).')
+            await self.retry_until_ok(
+                control,
+                node,
+                "write",
+                f'erlmcp_session:put(<<"{self.session}">>, <<"{key}">>, {value}, '
+                f'#{{request_id => <<"{key}-{value}">>}}).',
+            )
             now = boottime()
             self.history.end(operation, now)
             self.promises.seen(key, value, now)
@@ -241,8 +259,11 @@ class Load:
             number += 1
             request = uuid.uuid4().hex
             reply = await self.retry_until_ok(
-                control, node, "make",
-                f'erlmcp_session:create({OWN_INFO}, #{{request_id => <<"{request}">>}}).')
+                control,
+                node,
+                "make",
+                f'erlmcp_session:create({OWN_INFO}, #{{request_id => <<"{request}">>}}).',
+            )
             self.promises.session_created(request, NAME.search(reply).group(1))
             await asyncio.sleep(20 * self.pace_s)
         control.close()
@@ -258,8 +279,12 @@ class Load:
     def first(self, verb, nodes, outcome, since):
         """Return the first matching event that started at or after `since`, or None."""
         for event in events_since(self.events, since):
-            if (event.verb == verb and event.node in nodes and event.outcome == outcome
-                    and event.since >= since):
+            if (
+                event.verb == verb
+                and event.node in nodes
+                and event.outcome == outcome
+                and event.since >= since
+            ):
                 return event
         return None
 

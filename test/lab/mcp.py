@@ -16,21 +16,35 @@ from lab import HTTP_PORT, POLL_MAX_S, TOP, Lab, check_exits, unexpected_exits, 
 from stalls import premise
 
 CLIENTS = os.path.join(TOP, "test", "sdk")
-NODE = next(iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*", "bin", "node"))), "")
+NODE = next(
+    iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*", "bin", "node"))), ""
+)
 SUITE = os.path.join(CLIENTS, "node_modules", ".bin", "conformance")
 FIXTURES = os.path.join(CLIENTS, "fixtures.json")  # the catalog that the conformance suite expects
 PORT = HTTP_PORT
-OFFER_SESSIONLESS = {"ERLMCP_MCP_PREFER_SESSIONS": "false"}  # for clients that are pinned to 2026-07-28
+OFFER_SESSIONLESS = {
+    "ERLMCP_MCP_PREFER_SESSIONS": "false"
+}  # for clients that are pinned to 2026-07-28
 CONFORMANCE_SETTINGS = {"2025-11-25": {}, "2026-07-28": OFFER_SESSIONLESS}
 TOOLS = {
-    "slow": {"description": "Takes its time.", "annotations": {"readOnlyHint": True},
-             "inputSchema": {"type": "object", "properties": {"steps": {"type": "integer"}}},
-             "command": ["python3", "work.py"]},
-    "write": {"description": "Writes a line, then takes its time.",
-              "inputSchema": {"type": "object", "properties": {"line": {"type": "string"}}},
-              "command": ["python3", "work.py"]},
-    "greet": {"description": "Asks for a name.", "asks": True, "annotations": {"readOnlyHint": True},
-              "inputSchema": {"type": "object"}, "command": ["python3", "greet.py"]},
+    "slow": {
+        "description": "Takes its time.",
+        "annotations": {"readOnlyHint": True},
+        "inputSchema": {"type": "object", "properties": {"steps": {"type": "integer"}}},
+        "command": ["python3", "work.py"],
+    },
+    "write": {
+        "description": "Writes a line, then takes its time.",
+        "inputSchema": {"type": "object", "properties": {"line": {"type": "string"}}},
+        "command": ["python3", "work.py"],
+    },
+    "greet": {
+        "description": "Asks for a name.",
+        "asks": True,
+        "annotations": {"readOnlyHint": True},
+        "inputSchema": {"type": "object"},
+        "command": ["python3", "greet.py"],
+    },
 }
 GREET = """import json, sys
 sys.stdin.readline()
@@ -65,8 +79,13 @@ class Client:
         self.events = queue.Queue()
         self.seen = []
         self.calls = 0
-        self.process = subprocess.Popen([*under, NODE, "client.mjs", version, *target], cwd=CLIENTS, text=True,
-                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = subprocess.Popen(
+            [*under, NODE, "client.mjs", version, *target],
+            cwd=CLIENTS,
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        )
         threading.Thread(target=self.read, daemon=True).start()
         self.session = self.wait(lambda event: "session" in event)["session"]
 
@@ -98,13 +117,17 @@ class Client:
 
     def call(self, name, **arguments):
         self.calls += 1
-        self.process.stdin.write(json.dumps({"id": self.calls, "name": name, "arguments": arguments}) + "\n")
+        self.process.stdin.write(
+            json.dumps({"id": self.calls, "name": name, "arguments": arguments}) + "\n"
+        )
         self.process.stdin.flush()
         return self.calls
 
     def answer(self, **content):
         """Accept the pending elicitation with this content."""
-        self.process.stdin.write(json.dumps({"answer": {"action": "accept", "content": content}}) + "\n")
+        self.process.stdin.write(
+            json.dumps({"answer": {"action": "accept", "content": content}}) + "\n"
+        )
         self.process.stdin.flush()
 
     def cancel(self, call):
@@ -129,7 +152,9 @@ class Client:
         """Return whether a call produces a result, with a five-second timeout."""
         call = self.call(name, **arguments)
         try:
-            return "result" in self.wait(lambda event: event.get("call") == call and "progress" not in event, 5)
+            return "result" in self.wait(
+                lambda event: event.get("call") == call and "progress" not in event, 5
+            )
         except queue.Empty:
             return False
 
@@ -162,10 +187,14 @@ class Tools(Lab):
     def serve(self):
         self.start()
         self.wait_serving()
-        self.balancer = Balancer("127.0.0.1:0", [f"{self.fabric.address(node.host)}:{PORT}"
-                                                 for node in self.nodes],
-                                 self.fabric.namespace(0) if self.fabric.can_partition else None).start()
-        wait_until(lambda: all(server.up for server in self.balancer.servers), 30, "all nodes are ready")
+        self.balancer = Balancer(
+            "127.0.0.1:0",
+            [f"{self.fabric.address(node.host)}:{PORT}" for node in self.nodes],
+            self.fabric.namespace(0) if self.fabric.can_partition else None,
+        ).start()
+        wait_until(
+            lambda: all(server.up for server in self.balancer.servers), 30, "all nodes are ready"
+        )
         self.url = f"http://127.0.0.1:{self.balancer.port}/mcp"
 
     def written(self):
@@ -180,8 +209,10 @@ class Tools(Lab):
 
     def worker(self):
         """Wait until a node is running a command tool and return that node."""
+
         def find():
             return next((node for node in self.nodes if node.running() and node.children()), None)
+
         return wait_until(find, 30, "a command tool is running")
 
 
@@ -190,21 +221,48 @@ def run_conformance(lab, requirements):
     if not os.path.exists(NODE):
         raise SkipTest("the official conformance suite is not installed: tools/deps/node.sh")
     servers = [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]
-    with subprocess.Popen([sys.executable, os.path.join(CLIENTS, "round_robin_proxy.py"), "127.0.0.1:0", *servers],
-                          stdout=subprocess.PIPE, text=True) as rotator:
+    with subprocess.Popen(
+        [sys.executable, os.path.join(CLIENTS, "round_robin_proxy.py"), "127.0.0.1:0", *servers],
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as rotator:
         port = rotator.stdout.readline().strip()
         done = subprocess.run(
-            [NODE, SUITE, "server", "--url",
-             f"http://localhost:{port}/mcp", "--requirements", requirements, "-o", lab.directory],
-            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, timeout=300)
+            [
+                NODE,
+                SUITE,
+                "server",
+                "--url",
+                f"http://localhost:{port}/mcp",
+                "--requirements",
+                requirements,
+                "-o",
+                lab.directory,
+            ],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            check=False,
+            timeout=300,
+        )
         rotator.kill()
-    summary = done.stdout[done.stdout.find("=== SUMMARY"):]
+    summary = done.stdout[done.stdout.find("=== SUMMARY") :]
     print(summary)
     failures = {}
     for path in glob.glob(os.path.join(lab.directory, "*", "checks.json")):
         with open(path, encoding="utf-8") as file:
-            failures.update({check["id"]: check.get("errorMessage") for check in json.load(file) if check["status"] == "FAILURE"})
+            failures.update(
+                {
+                    check["id"]: check.get("errorMessage")
+                    for check in json.load(file)
+                    if check["status"] == "FAILURE"
+                }
+            )
     print(*(f"{name}: {message}" for name, message in failures.items()), sep="\n")
     # The suite reports this when a command tool has not responded within 500 ms.
-    premise(list(failures.values()) != ["Logging target endpoint context dropped or failed to yield frame structures"], failures)
+    premise(
+        list(failures.values())
+        != ["Logging target endpoint context dropped or failed to yield frame structures"],
+        failures,
+    )
     assert done.returncode == 0 and ", 0 failed" in summary.split("Total:")[1], summary

@@ -9,7 +9,9 @@ from lab import WAIT_TIMEOUT_S, Lab, wait_until
 from store import Sessions
 
 # Errors after which a valid command can be retried.
-TRANSIENT_ERROR = re.compile(r"retry on a node that is serving|leadership|try again|repeat the command")
+TRANSIENT_ERROR = re.compile(
+    r"retry on a node that is serving|leadership|try again|repeat the command"
+)
 
 
 class Members(Sessions, Lab):
@@ -22,8 +24,10 @@ class Members(Sessions, Lab):
         names = [node.name for node in self.nodes]
         for node in self.nodes:
             known = names[:initial_members] if node.host <= initial_members else names[:2]
-            node.settings = {"ERLMCP_SEED_NODES": ",".join(known),
-                             "ERLMCP_QUORUM_SIZE": str(initial_members)}
+            node.settings = {
+                "ERLMCP_SEED_NODES": ",".join(known),
+                "ERLMCP_QUORUM_SIZE": str(initial_members),
+            }
         self.initial_members = self.nodes[:initial_members]
         self.newcomers = self.nodes[initial_members:]
 
@@ -91,8 +95,9 @@ class Members(Sessions, Lab):
 
     @staticmethod
     def sees(member, node):
-        return any(m["name"] == node.name and m["hears_us"] for m in
-                   member.status().get("members", []))
+        return any(
+            m["name"] == node.name and m["hears_us"] for m in member.status().get("members", [])
+        )
 
     def wait_sees(self, member, node):
         wait_until(lambda: self.sees(member, node), WAIT_TIMEOUT_S, f"{member} sees {node}")
@@ -100,30 +105,40 @@ class Members(Sessions, Lab):
     @staticmethod
     def wait_peer_count(node, others):
         """Wait until the node reports this number of reachable peers."""
-        wait_until(lambda: node.eval("length(nodes()).") == str(others), WAIT_TIMEOUT_S,
-                   f"{node} has {others} reachable peers")
+        wait_until(
+            lambda: node.eval("length(nodes()).") == str(others),
+            WAIT_TIMEOUT_S,
+            f"{node} has {others} reachable peers",
+        )
 
     @staticmethod
     def wait_alarm(node, text, raised=True):
         def matches():
             alarms = node.status().get("alarms")
             return alarms is not None and raised == any(text in a["text"] for a in alarms)
+
         wait_until(matches, WAIT_TIMEOUT_S, f"{node}: alarm {text}: {raised}")
 
     @staticmethod
     def wait_no_change(node):
         """Wait until no membership change is in progress."""
-        wait_until(lambda: node.status().get("change", "?") is None, WAIT_TIMEOUT_S,
-                   f"{node}: no change")
+        wait_until(
+            lambda: node.status().get("change", "?") is None, WAIT_TIMEOUT_S, f"{node}: no change"
+        )
 
     def roles(self, node):
         """Return the host numbers of the voters and standbys known to the node."""
         members = self.node(node).wait_status().get("members", [])
         number = {n.name: n.host for n in self.nodes}
-        return (sorted(number[m["name"]] for m in members if m["voter"]),
-                sorted(number[m["name"]] for m in members if m["member"] and not m["voter"]))
+        return (
+            sorted(number[m["name"]] for m in members if m["voter"]),
+            sorted(number[m["name"]] for m in members if m["member"] and not m["voter"]),
+        )
 
     def wait_roles(self, voters, standbys=(), among=None):
         for node in among or [n for n in self.nodes if n.running()]:
-            wait_until(lambda n=node: self.roles(n) == (list(voters), list(standbys)), WAIT_TIMEOUT_S,
-                       f"{node} has voters {voters}, standbys {standbys}")
+            wait_until(
+                lambda n=node: self.roles(n) == (list(voters), list(standbys)),
+                WAIT_TIMEOUT_S,
+                f"{node} has voters {voters}, standbys {standbys}",
+            )

@@ -12,7 +12,9 @@ from outcomes import Reply
 
 def check_load(counts, effects):
     """Compare the mutating calls in the output of load.mjs with their effects, and remove them from it."""
-    outcomes.check_all({line: Reply.from_sdk(call) for line, call in counts.pop("writes").items()}, effects)
+    outcomes.check_all(
+        {line: Reply.from_sdk(call) for line, call in counts.pop("writes").items()}, effects
+    )
 
 
 class OfficialClients:
@@ -20,8 +22,12 @@ class OfficialClients:
 
     def __init__(self, url, upstreams, keys, prefix=()):
         self.events = []
-        self.process = subprocess.Popen([*prefix, NODE, f"{CLIENTS}/tagged_load.mjs", url, ",".join(upstreams), *keys],
-                                        text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.process = subprocess.Popen(
+            [*prefix, NODE, f"{CLIENTS}/tagged_load.mjs", url, ",".join(upstreams), *keys],
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        )
         self.reader = threading.Thread(target=self.read)
         self.reader.start()
 
@@ -44,11 +50,23 @@ class OfficialClients:
         return [event for event in self.events[since:] if "tag" in event]
 
     def check(self, effects, attempt=outcomes.MARKED):
-        outcomes.check_all({call["tag"]: Reply.from_sdk(call) for call in self.calls()}, effects, attempt)
+        outcomes.check_all(
+            {call["tag"]: Reply.from_sdk(call) for call in self.calls()}, effects, attempt
+        )
 
     def wait_served(self):
         """Wait until every worker has ended another call."""
-        wait_until(lambda: {"connected": True} in self.events or self.process.poll(), WAIT_TIMEOUT_S, "all have connected")
+        wait_until(
+            lambda: {"connected": True} in self.events or self.process.poll(),
+            WAIT_TIMEOUT_S,
+            "all have connected",
+        )
         assert self.process.poll() is None, "a client could not connect"
-        since, workers = len(self.events), {event["worker"] for event in self.events if "worker" in event}
-        wait_until(lambda: {call["worker"] for call in self.calls(since)} == workers, WAIT_TIMEOUT_S, "all have called")
+        since, workers = len(self.events), {
+            event["worker"] for event in self.events if "worker" in event
+        }
+        wait_until(
+            lambda: {call["worker"] for call in self.calls(since)} == workers,
+            WAIT_TIMEOUT_S,
+            "all have called",
+        )

@@ -16,15 +16,25 @@ import re
 
 # What the nodes knew about earlier attempts of the request.
 MARKED = "marked"  # there was none, or each resend said so in Erlmcp-Attempt
-UNMARKED = "unmarked"  # it may have been resent without that header, so a rejection keeps its status
-DENIED = "denied"  # provably the first attempt, and the test has given the nodes a reason to reject it
+UNMARKED = (
+    "unmarked"  # it may have been resent without that header, so a rejection keeps its status
+)
+DENIED = (
+    "denied"  # provably the first attempt, and the test has given the nodes a reason to reject it
+)
 
 NO_RESPONSE = 0  # the status after a timeout, or a broken connection or stream that was not resumed
 SILENT_STATUSES = (NO_RESPONSE, 502, 504)  # these claim nothing about the call
 REPEATED_STATUSES = (401, 404, 429)  # clients send the call again without reading the text
 
-ADMISSIONS = ("outcome unknown", "may have taken effect", "may have been executed", "may still run",
-              "the call completed", "the call ran")
+ADMISSIONS = (
+    "outcome unknown",
+    "may have taken effect",
+    "may have been executed",
+    "may still run",
+    "the call completed",
+    "the call ran",
+)
 DENIALS = ("not executed", "did not run")
 
 VIOLATIONS = {
@@ -76,7 +86,9 @@ class Reply:
     def from_sdk(cls, call):
         """Describe a call of a TypeScript SDK. A failed one has "error", and "code" if that was thrown."""
         error, code = call.get("error"), call.get("code", 200)
-        if not isinstance(code, int) or re.search(r"MCP error -\d+: (Request timed out|Connection closed)", error or ""):
+        if not isinstance(code, int) or re.search(
+            r"MCP error -\d+: (Request timed out|Connection closed)", error or ""
+        ):
             return cls(error, status=NO_RESPONSE)
         if code < 0:  # a JSON-RPC error
             return cls(error)
@@ -106,7 +118,9 @@ def violation(reply, runs, attempt=MARKED):
         "denied": runs > 0 and reply.denies(),
         "repeatable": must_be_cautious and reply.status in REPEATED_STATUSES,
         # A request can be rejected before its body is read.
-        "unmatched": reply.id == "other" or reply.id == "null" and (reply.status == 200 or must_be_cautious),
+        "unmatched": reply.id == "other"
+        or reply.id == "null"
+        and (reply.status == 200 or must_be_cautious),
     }
     return next((kind for kind, is_broken in broken.items() if is_broken), None)
 
@@ -123,8 +137,11 @@ def violations(replies, effects, attempt=MARKED):
     """
     runs = collections.Counter(effects)
     replies = dict.fromkeys(runs, Reply(status=NO_RESPONSE)) | replies
-    return [(kind, f"{tag} {describe(kind, reply, runs[tag])}") for tag, reply in replies.items()
-            if (kind := violation(reply, runs[tag], attempt))]
+    return [
+        (kind, f"{tag} {describe(kind, reply, runs[tag])}")
+        for tag, reply in replies.items()
+        if (kind := violation(reply, runs[tag], attempt))
+    ]
 
 
 def check(reply, runs, attempt=MARKED):

@@ -18,7 +18,11 @@ IDS = itertools.count(1)
 
 
 def payload_server(**settings):
-    return {"command": sys.executable, "args": ["-BS", server_path("payload_server.py")], **settings}
+    return {
+        "command": sys.executable,
+        "args": ["-BS", server_path("payload_server.py")],
+        **settings,
+    }
 
 
 class Ledger:
@@ -37,7 +41,9 @@ class Ledger:
         """Read the HTTP response to the call with these arguments, and return its Reply."""
         reply = Reply.from_http(response.status, response.read())
         if arguments:
-            self.replies[arguments["tag"]] = Reply(ok=True) if reply.ok else reply  # results are large
+            self.replies[arguments["tag"]] = (
+                Reply(ok=True) if reply.ok else reply
+            )  # results are large
         return reply
 
     def check(self):
@@ -65,7 +71,9 @@ def finish(connection):
 def initialize(node, version="2024-11-05", **params):
     """Return the ID of a new session, or None, and the response body. The default version cannot
     resume, so its read-only calls end with their connections."""
-    with contextlib.closing(post(node, None, "initialize", {"protocolVersion": version, "capabilities": {}, **params})) as c:
+    with contextlib.closing(
+        post(node, None, "initialize", {"protocolVersion": version, "capabilities": {}, **params})
+    ) as c:
         response = c.getresponse()
         return response.getheader("Mcp-Session-Id"), response.read().decode()
 

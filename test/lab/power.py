@@ -35,15 +35,26 @@ class Disk:
         self.mounts = []
 
     def format(self):
-        fabric.run("mkfs.ext4", "-q", "-b", "4096", "-E", "lazy_itable_init=0", self.image, f"{DISK_MIB}M")
+        fabric.run(
+            "mkfs.ext4", "-q", "-b", "4096", "-E", "lazy_itable_init=0", self.image, f"{DISK_MIB}M"
+        )
 
     def start_daemon(self, directory, program, *arguments):
-        ready, log = pathlib.Path(directory, f"{program}.pid"), pathlib.Path(directory, f"{program}.log")
+        ready, log = pathlib.Path(directory, f"{program}.pid"), pathlib.Path(
+            directory, f"{program}.log"
+        )
         with log.open("wb") as output:
-            daemon = subprocess.Popen([program, "--pidfile", ready, *arguments], stdout=output, stderr=output,
-                                      env={"PATH": "/usr/bin:/usr/sbin"}, preexec_fn=fabric.die_with_parent)
+            daemon = subprocess.Popen(
+                [program, "--pidfile", ready, *arguments],
+                stdout=output,
+                stderr=output,
+                env={"PATH": "/usr/bin:/usr/sbin"},
+                preexec_fn=fabric.die_with_parent,
+            )
         self.daemons.append(daemon)
-        wait_until(lambda: ready.exists() or daemon.poll() is not None, WAIT_TIMEOUT_S, f"{program} starts")
+        wait_until(
+            lambda: ready.exists() or daemon.poll() is not None, WAIT_TIMEOUT_S, f"{program} starts"
+        )
         assert daemon.poll() is None, log.read_text()
 
     def attach(self):
@@ -53,10 +64,21 @@ class Disk:
         socket, fuse = f"{directory}/socket", f"{directory}/fuse"
         os.mkdir(fuse)
         os.mkdir(self.mount_point)
-        self.start_daemon(directory, "nbdkit", "--foreground", "--unix", socket, "python", volatile_disk.__file__,
-                          f"image={self.image}", f"fail_writes={self.fail_writes}",
-                          f"ignore_flushes={self.ignore_flushes}")
-        self.start_daemon(directory, "nbdfuse", "--connections", "1", f"{fuse}/disk", "--unix", socket)
+        self.start_daemon(
+            directory,
+            "nbdkit",
+            "--foreground",
+            "--unix",
+            socket,
+            "python",
+            volatile_disk.__file__,
+            f"image={self.image}",
+            f"fail_writes={self.fail_writes}",
+            f"ignore_flushes={self.ignore_flushes}",
+        )
+        self.start_daemon(
+            directory, "nbdfuse", "--connections", "1", f"{fuse}/disk", "--unix", socket
+        )
         self.mounts.append(fuse)
         fabric.run("mount", "-t", "ext4", "-o", "loop", f"{fuse}/disk", self.mount_point)
         self.mounts.append(self.mount_point)
@@ -75,7 +97,9 @@ class Disk:
     def detach(self):
         while self.mounts:
             path = self.mounts.pop()
-            fabric.run("umount", "--lazy", "--no-canonicalize", path, check=False)  # an interrupted nbdfuse unmounts
+            fabric.run(
+                "umount", "--lazy", "--no-canonicalize", path, check=False
+            )  # an interrupted nbdfuse unmounts
             os.rmdir(path)  # also removes the copies of the mount in other mount namespaces
 
 
@@ -83,7 +107,9 @@ class VolatileDisks(Cluster):
     """Nodes with one Disk each. All disks ignore flushes while the file `ignore_flushes` exists."""
 
     def __init__(self, **options):
-        if os.geteuid() != 0 or not all(os.access(path, os.W_OK) for path in ("/dev/fuse", "/dev/loop-control")):
+        if os.geteuid() != 0 or not all(
+            os.access(path, os.W_OK) for path in ("/dev/fuse", "/dev/loop-control")
+        ):
             raise SkipTest("power failures need root, FUSE and loop devices")
         if not (shutil.which("nbdkit") and shutil.which("nbdfuse")):
             raise SkipTest("nbdkit or nbdfuse is not installed: run `make deps-system`")
@@ -108,7 +134,9 @@ class VolatileDisks(Cluster):
     def await_write(self, nodes):
         """Return as soon as one of these nodes' disks has unflushed data, or after WRITE_WAIT_S."""
         end = time.monotonic() + WRITE_WAIT_S
-        while time.monotonic() < end and not any(volatile_disk.has_unflushed(self.disks[node].image) for node in nodes):
+        while time.monotonic() < end and not any(
+            volatile_disk.has_unflushed(self.disks[node].image) for node in nodes
+        ):
             time.sleep(volatile_disk.FLUSH_S / 4)
 
     def power_cycle(self, nodes, loss):

@@ -12,7 +12,12 @@ PACKAGES = os.path.join(CLIENTS, "node_modules")
 
 def program(package, *args, **settings):
     """An entry of `mcpServers`."""
-    return {"command": NODE, "args": [os.path.join(PACKAGES, package, "dist", "index.js"), *args], "prefix": "", **settings}
+    return {
+        "command": NODE,
+        "args": [os.path.join(PACKAGES, package, "dist", "index.js"), *args],
+        "prefix": "",
+        **settings,
+    }
 
 
 def servers(directory):
@@ -20,12 +25,29 @@ def servers(directory):
     with open(os.path.join(directory, "notes.txt"), "w", encoding="utf-8") as file:
         file.write("one\ntwo\nthree\n")
     with open(os.path.join(directory, "memory.jsonl"), "w", encoding="utf-8") as file:
-        file.write(json.dumps({"type": "entity", "name": "Ada", "entityType": "person", "observations": ["counts"]}) + "\n")
+        file.write(
+            json.dumps(
+                {
+                    "type": "entity",
+                    "name": "Ada",
+                    "entityType": "person",
+                    "observations": ["counts"],
+                }
+            )
+            + "\n"
+        )
     return {
         "everything": program("@modelcontextprotocol/server-everything"),
-        "files": program("@modelcontextprotocol/server-filesystem", directory, readOnly=["read_*", "list_*", "search_files"]),
-        "memory": program("@modelcontextprotocol/server-memory", state="cluster",
-                          env={"MEMORY_FILE_PATH": os.path.join(directory, "memory.jsonl")}),
+        "files": program(
+            "@modelcontextprotocol/server-filesystem",
+            directory,
+            readOnly=["read_*", "list_*", "search_files"],
+        ),
+        "memory": program(
+            "@modelcontextprotocol/server-memory",
+            state="cluster",
+            env={"MEMORY_FILE_PATH": os.path.join(directory, "memory.jsonl")},
+        ),
         "thinking": program("@modelcontextprotocol/server-sequential-thinking"),
         "time": program("time-mcp", state="shared", readOnly=["*"]),
     }
@@ -45,8 +67,15 @@ def calls(directory):
         ("memory", "search_nodes", {"query": "Ada"}),
         ("memory", "open_nodes", {"names": ["Ada"]}),
         ("time", "days_in_month", {"date": "2024-02-01"}),
-        ("time", "convert_time", {"sourceTimezone": "Asia/Tokyo", "targetTimezone": "Europe/Paris",
-                                  "time": "2026-01-02 03:04:05"}),
+        (
+            "time",
+            "convert_time",
+            {
+                "sourceTimezone": "Asia/Tokyo",
+                "targetTimezone": "Europe/Paris",
+                "time": "2026-01-02 03:04:05",
+            },
+        ),
     ]
 
 
@@ -54,12 +83,18 @@ def answers(directory, entries):
     """Call the servers directly and return a list of {"params": ..., "result": ...}."""
     results = []
     for name, entry in entries.items():
-        direct = StdioClient(entry["command"], *entry["args"], stderr=subprocess.DEVNULL,
-                             env={**os.environ, **entry.get("env", {})})
+        direct = StdioClient(
+            entry["command"],
+            *entry["args"],
+            stderr=subprocess.DEVNULL,
+            env={**os.environ, **entry.get("env", {})},
+        )
         for server, tool, arguments in calls(directory):
             if server == name:
                 params = {"name": tool, "arguments": arguments}
-                results.append({"params": params, "result": direct.request("tools/call", **params)["result"]})
+                results.append(
+                    {"params": params, "result": direct.request("tools/call", **params)["result"]}
+                )
         direct.process.kill()
         direct.process.wait()
     return results

@@ -69,6 +69,7 @@ class Registers:
             for node in goals:
                 node.note_query()
             return all(self.acknowledged[node] >= goal for node, goal in goals.items())
+
         wait_until(reached, WAIT_TIMEOUT_S, f"{list(goals)} acknowledge writes")
 
     def read_final_values(self):
@@ -80,8 +81,15 @@ class Registers:
     def check(self):
         self.history.save(self.path)
         passed, output = lincheck(self.cluster.build, self.path)
-        outcomes = collections.Counter((one["f"], one["outcome"]) for one in self.history.operations)
-        print("#", ", ".join(f"{f} {outcome}: {count}" for (f, outcome), count in sorted(outcomes.items())))
+        outcomes = collections.Counter(
+            (one["f"], one["outcome"]) for one in self.history.operations
+        )
+        print(
+            "#",
+            ", ".join(
+                f"{f} {outcome}: {count}" for (f, outcome), count in sorted(outcomes.items())
+            ),
+        )
         print("# unknown outcomes:", dict(self.unknown))
         if output.startswith("violated"):
             raise NotLinearizable(f"{self.path}: {output}")
@@ -89,8 +97,12 @@ class Registers:
         assert all(outcomes[f, "ok"] for f in ("read", "write", "cas")), outcomes
 
     async def run_clients(self):
-        steps = [self.use_register] * CLIENTS_PER_NODE + [self.write_filler] * bool(self.filler_bytes)
-        await asyncio.gather(*(self.run_client(node, step) for node in self.cluster.nodes for step in steps))
+        steps = [self.use_register] * CLIENTS_PER_NODE + [self.write_filler] * bool(
+            self.filler_bytes
+        )
+        await asyncio.gather(
+            *(self.run_client(node, step) for node in self.cluster.nodes for step in steps)
+        )
 
     async def run_client(self, node, step):
         control = Control(node.data)
@@ -107,7 +119,11 @@ class Registers:
         except NoReply as error:
             return "{error,unknown}" if error.sent else "{error,refused}"
         except ValueError as error:
-            return "{error,refused}" if " is loading: " in str(error) else f"{{error,{{unknown,{error}}}}}"
+            return (
+                "{error,refused}"
+                if " is loading: " in str(error)
+                else f"{{error,{{unknown,{error}}}}}"
+            )
 
     def get_expression(self, key):
         return f"erlmcp_session:get({self.cluster.session}, {key})."
@@ -131,11 +147,15 @@ class Registers:
 
     async def write(self, node, control, key, expected):
         """Write a new value, on the condition that the key has the (value, revision) `expected`, if any."""
-        value = next(self.numbers)  # also names the process, since an operation may stay pending forever
+        value = next(
+            self.numbers
+        )  # also names the process, since an operation may stay pending forever
         f, argument = ("cas", [expected[0], value]) if expected else ("write", value)
         options = f"expected => {expected[1]}" if expected else ""
         operation = self.history.begin(value, f, key, argument, boottime())
-        reply = await self.evaluate(control, f"erlmcp_session:put({self.cluster.session}, {key}, {value}, #{{{options}}}).")
+        reply = await self.evaluate(
+            control, f"erlmcp_session:put({self.cluster.session}, {key}, {value}, #{{{options}}})."
+        )
         if reply.startswith(("ok", "{ok,")):
             self.history.end(operation, boottime())
             self.acknowledged[node] += 1
@@ -146,4 +166,6 @@ class Registers:
 
     async def write_filler(self, _node, control):
         value = f"binary:copy(<<{random.randrange(256)}>>, {random.randrange(self.filler_bytes)})"
-        await self.evaluate(control, f"erlmcp_session:put({self.cluster.session}, filler, {value}).")
+        await self.evaluate(
+            control, f"erlmcp_session:put({self.cluster.session}, filler, {value})."
+        )

@@ -33,8 +33,16 @@ class NpmRegistry(http.server.ThreadingHTTPServer):
 
     def entry(self, *args, **settings):
         """Return an upstream's entry that runs npx with this registry."""
-        return {"command": "npx", "args": ["-y", *args], **settings,
-                "env": {"npm_config_registry": self.url, "no_proxy": "127.0.0.1", **settings.get("env", {})}}
+        return {
+            "command": "npx",
+            "args": ["-y", *args],
+            **settings,
+            "env": {
+                "npm_config_registry": self.url,
+                "no_proxy": "127.0.0.1",
+                **settings.get("env", {}),
+            },
+        }
 
     def publish(self, manifest, files):
         """Add the latest version of a package. files maps paths to bytes."""
@@ -46,8 +54,13 @@ class NpmRegistry(http.server.ThreadingHTTPServer):
                 tar.addfile(member, io.BytesIO(content))
         path = f"archives/{len(self.archives)}.tgz"
         self.archives[path] = archive.getvalue()
-        package = self.packages.setdefault(manifest["name"], {"name": manifest["name"], "versions": {}})
-        package["versions"][manifest["version"]] = {**manifest, "dist": {"tarball": self.url + path}}
+        package = self.packages.setdefault(
+            manifest["name"], {"name": manifest["name"], "versions": {}}
+        )
+        package["versions"][manifest["version"]] = {
+            **manifest,
+            "dist": {"tarball": self.url + path},
+        }
         package["dist-tags"] = {"latest": manifest["version"]}
 
 
@@ -75,10 +88,12 @@ def write_wheel(directory, name, version, source):
     """Write a wheel with one module, whose function main() is the executable called `name`."""
     module = name.replace("-", "_")
     info = f"{module}-{version}.dist-info"
-    files = {f"{module}.py": source,
-             f"{info}/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n",
-             f"{info}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
-             f"{info}/entry_points.txt": f"[console_scripts]\n{name} = {module}:main\n"}
+    files = {
+        f"{module}.py": source,
+        f"{info}/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n",
+        f"{info}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+        f"{info}/entry_points.txt": f"[console_scripts]\n{name} = {module}:main\n",
+    }
     files[f"{info}/RECORD"] = "".join(f"{path},,\n" for path in [*files, f"{info}/RECORD"])
     with zipfile.ZipFile(directory / f"{module}-{version}-py3-none-any.whl", "w") as wheel:
         for path, text in files.items():

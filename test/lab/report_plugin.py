@@ -35,7 +35,11 @@ def pytest_exception_interact(node, call):
 
 def failure_line(report):
     crash = getattr(report.longrepr, "reprcrash", None)
-    text = f"{crash.path.rpartition('/')[2]}:{crash.lineno}: {crash.message}" if crash else str(report.longrepr)
+    text = (
+        f"{crash.path.rpartition('/')[2]}:{crash.lineno}: {crash.message}"
+        if crash
+        else str(report.longrepr)
+    )
     return "# " + " ".join(text.split())[:LINE_MAX]
 
 
@@ -56,7 +60,9 @@ class CaseLines:
             name = nodeid.partition("::")[2]
             if failures := [failure_line(report) for report in reports if report.failed]:
                 lines += [f"not ok - {name}", *failures]
-            elif reasons := [report.longrepr[2].removeprefix("Skipped: ") for report in reports if report.skipped]:
+            elif reasons := [
+                report.longrepr[2].removeprefix("Skipped: ") for report in reports if report.skipped
+            ]:
                 lines.append(f"ok - {name} # SKIP {' '.join(reasons[0].split())}")
             else:
                 lines.append(f"ok - {name} ({sum(report.duration for report in reports):.1f} s)")

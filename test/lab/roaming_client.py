@@ -20,8 +20,18 @@ class RoamingClient:
         self.headers = {**HEADERS, "Mcp-Protocol-Version": version}
         self.number = 0
         self.received = []
-        response = self.send(0, {"id": 0, "method": "initialize", "params": {
-            "protocolVersion": version, "capabilities": CAPABILITIES, "clientInfo": {"name": "roaming-client", "version": "1"}}})
+        response = self.send(
+            0,
+            {
+                "id": 0,
+                "method": "initialize",
+                "params": {
+                    "protocolVersion": version,
+                    "capabilities": CAPABILITIES,
+                    "clientInfo": {"name": "roaming-client", "version": "1"},
+                },
+            },
+        )
         self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
         response.read()
 
@@ -46,7 +56,11 @@ class RoamingClient:
             message = json.loads(value) if name == "data" and value else {}
             self.received.append(message)
             if "id" in message and "method" in message:
-                result = {"roots": []} if message["method"] == "roots/list" else {"action": "accept", "content": {"name": "Ada"}}
+                result = (
+                    {"roots": []}
+                    if message["method"] == "roots/list"
+                    else {"action": "accept", "content": {"name": "Ada"}}
+                )
                 self.send((node + 1) % 3, {"id": message["id"], "result": result}).read()
             elif "id" in message:
                 return message
@@ -68,7 +82,9 @@ class RoamingClient:
 
     def has_progress_from(self, pid):
         """Return whether this process has sent a progress notification."""
-        return any(message.get("params", {}).get("message") == str(pid) for message in self.received)
+        return any(
+            message.get("params", {}).get("message") == str(pid) for message in self.received
+        )
 
     def tools(self, node):
         response = self.listen(node, self.request(node, "tools/list"))
@@ -76,7 +92,9 @@ class RoamingClient:
 
     def texts(self, node, name, **arguments):
         """Call a tool and return its text parts or its error message. Expects the node to have a quorum."""
-        response = self.request(node, "tools/call", name=name, arguments=arguments, _meta={"progressToken": 7})
+        response = self.request(
+            node, "tools/call", name=name, arguments=arguments, _meta={"progressToken": 7}
+        )
         response = self.listen(node, response)
         if "result" in response:
             return [part["text"] for part in response["result"]["content"]]
@@ -115,8 +133,12 @@ class Call:
 
     def resume(self, node=0):
         self.stream.close()
-        self.stream = self.lab.send(node, "GET", None, {**self.client.headers, "Last-Event-ID": self.last_event})
+        self.stream = self.lab.send(
+            node, "GET", None, {**self.client.headers, "Last-Event-ID": self.last_event}
+        )
 
 
 def assert_error(message, code, text):
-    assert message.get("error", {}).get("code") == code and text in message["error"]["message"], message
+    assert (
+        message.get("error", {}).get("code") == code and text in message["error"]["message"]
+    ), message

@@ -18,7 +18,10 @@ def is_sanitized():
 def pytest_collection_finish(session):
     """Find the fixtures that outlive a test, other than those of pytest and of this file."""
     for item in session.items:
-        for name, definitions in item._fixtureinfo.name2fixturedefs.items():  # pytest has no public equivalent
+        for (
+            name,
+            definitions,
+        ) in item._fixtureinfo.name2fixturedefs.items():  # pytest has no public equivalent
             package = definitions[-1].func.__module__.partition(".")[0]
             if definitions[-1].scope != "function" and package not in ("_pytest", __name__):
                 shared_fixtures.add(name)

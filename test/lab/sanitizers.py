@@ -22,8 +22,11 @@ import time
 
 # With GCC, UBSan writes only its summary line to log_path. The details go to standard error.
 # Some tests preload a library, which then precedes the ASan runtime.
-OPTIONS = {"ASAN_OPTIONS": "verify_asan_link_order=0", "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1",
-           "TSAN_OPTIONS": "print_summary=1"}
+OPTIONS = {
+    "ASAN_OPTIONS": "verify_asan_link_order=0",
+    "UBSAN_OPTIONS": "print_summary=1:print_stacktrace=1",
+    "TSAN_OPTIONS": "print_summary=1",
+}
 REPORT_LINES_MAX = 120
 REPORT = re.compile(r"ERROR: \w+Sanitizer|SUMMARY: |runtime error: |fatal error|CHECK failed")
 RLIMIT_LOCKS = 10  # Python has no name for it
@@ -36,7 +39,14 @@ class SanitizerError(AssertionError):
 
     def __init__(self, report):
         summaries = dict.fromkeys(re.findall(r"SUMMARY: (.*)", report))
-        super().__init__("\n".join(["; ".join(summaries) or "incomplete report", *report.splitlines()[:REPORT_LINES_MAX]]))
+        super().__init__(
+            "\n".join(
+                [
+                    "; ".join(summaries) or "incomplete report",
+                    *report.splitlines()[:REPORT_LINES_MAX],
+                ]
+            )
+        )
 
 
 @functools.cache
@@ -55,11 +65,15 @@ def marked_processes(marks):
     found = {}
     for entry in pathlib.Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):  # it has exited
-            limit = re.search(r"^Max file locks +(\d+)", (entry / "limits").read_text(), re.MULTILINE)
+            limit = re.search(
+                r"^Max file locks +(\d+)", (entry / "limits").read_text(), re.MULTILINE
+            )
             if not limit or int(limit[1]) not in marks or int(entry.name) == os.getpid():
                 continue
             if command := (entry / "cmdline").read_bytes():  # a zombie has none
-                found[int(entry.name)] = command.replace(b"\0", b" ").decode(errors="replace").strip()
+                found[int(entry.name)] = (
+                    command.replace(b"\0", b" ").decode(errors="replace").strip()
+                )
     return found
 
 
@@ -123,8 +137,10 @@ class Reports:
 def collected():
     """Return the Reports of the processes that start during the block."""
     with tempfile.TemporaryDirectory(prefix="erlmcp-sanitizers-") as directory:
-        options = {name: f"{os.environ.get(name, '')}:{value}:log_path='{directory}/report'"
-                   for name, value in OPTIONS.items()}
+        options = {
+            name: f"{os.environ.get(name, '')}:{value}:log_path='{directory}/report'"
+            for name, value in OPTIONS.items()
+        }
         previous = {name: os.environ.get(name, "") for name in options}
         os.environ.update(options)
         try:

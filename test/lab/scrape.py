@@ -30,8 +30,18 @@ def get(node, path, accept="text/plain"):
 
     Raises NoResponse if the node is not listening, so wait_until() can poll a starting node.
     """
-    done = node.shell("curl", "-sS", "--noproxy", "*", "-H", f"Accept: {accept}", "-w", r"\n%{http_code}",
-                      f"http://{node.lab.fabric.address(node.host)}:{PORT}{path}", timeout=60)
+    done = node.shell(
+        "curl",
+        "-sS",
+        "--noproxy",
+        "*",
+        "-H",
+        f"Accept: {accept}",
+        "-w",
+        r"\n%{http_code}",
+        f"http://{node.lab.fabric.address(node.host)}:{PORT}{path}",
+        timeout=60,
+    )
     if done.returncode == CURL_CANNOT_CONNECT:
         raise NoResponse(f"{node}: GET {path}: {done.stderr.strip()}")
     assert done.returncode == 0, done.stderr
@@ -59,9 +69,16 @@ def readiness_agrees(node, reason):
     metrics = Metrics(node)
     text, as_json = node.run("erlmcp-admin", "status"), node.run("erlmcp-admin", "status", "--json")
     status = json.loads(as_json.stdout)
-    headline = f"not ready: {reason}" if status["state"] in ("serving", "degraded") else status["state"]
-    return (code == (404 if reason == "draining" else 503) and line.startswith(f"not ready: {reason}: ")
-            and json.loads(get(node, "/health")[1])["reason"] == status["health"]["reason"] == reason
-            and metrics.value("erlmcp_serving") == 0 and metrics.value("erlmcp_fenced") == (status["state"] == "fenced")
-            and not status["serving"] and text.returncode == as_json.returncode == 2
-            and text.stdout.startswith(f"{node.name}: {headline}"))
+    headline = (
+        f"not ready: {reason}" if status["state"] in ("serving", "degraded") else status["state"]
+    )
+    return (
+        code == (404 if reason == "draining" else 503)
+        and line.startswith(f"not ready: {reason}: ")
+        and json.loads(get(node, "/health")[1])["reason"] == status["health"]["reason"] == reason
+        and metrics.value("erlmcp_serving") == 0
+        and metrics.value("erlmcp_fenced") == (status["state"] == "fenced")
+        and not status["serving"]
+        and text.returncode == as_json.returncode == 2
+        and text.stdout.startswith(f"{node.name}: {headline}")
+    )

@@ -28,7 +28,9 @@ FACILITIES = (
 def facilities(item):
     names = [marker.args[0] for marker in item.iter_markers("needs")]
     if unknown := set(names) - set(FACILITIES):
-        raise pytest.UsageError(f"{item.nodeid} needs {unknown.pop()!r}, which is not one of {FACILITIES}")
+        raise pytest.UsageError(
+            f"{item.nodeid} needs {unknown.pop()!r}, which is not one of {FACILITIES}"
+        )
     return names
 
 
@@ -58,10 +60,16 @@ def pytest_collection_modifyitems(config, items):
 
 def pytest_report_collectionfinish(config):
     """tools/tally.py adds up these lines."""
-    return [f"# EXCLUDED {count} {reason}" for reason, count in config.excluded.items() if reason != "ci"]
+    return [
+        f"# EXCLUDED {count} {reason}"
+        for reason, count in config.excluded.items()
+        if reason != "ci"
+    ]
 
 
 def pytest_sessionfinish(session):
-    if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and getattr(session.config, "excluded", None):
+    if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and getattr(
+        session.config, "excluded", None
+    ):
         session.exitstatus = pytest.ExitCode.OK
         print("\n1..0")

@@ -23,7 +23,9 @@ CLIENT_ID, CLIENT_SECRET = "erlmcp", "secret-of-the-gateway"
 
 def write_private(path, text):
     """Replace a file by renaming, and return its path."""
-    with open(os.open(path + ".new", os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
+    with open(
+        os.open(path + ".new", os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8"
+    ) as file:
         file.write(text)
     os.replace(path + ".new", path)
     return path
@@ -39,14 +41,23 @@ class SignInCluster(Gateway):
     Browsers follow redirects to `sites`: the provider and the hosts of the HTTP upstreams.
     """
 
-    def __init__(self, n_nodes=1, /, provider=True, public_url=f"http://localhost:{PORT}", **servers):
+    def __init__(
+        self, n_nodes=1, /, provider=True, public_url=f"http://localhost:{PORT}", **servers
+    ):
         super().__init__(n_nodes, **servers)
         self.public_url = public_url
-        self.sites = ["{0.scheme}://{0.netloc}".format(urllib.parse.urlsplit(server["url"]))
-                      for server in servers.values() if "url" in server]
+        self.sites = [
+            "{0.scheme}://{0.netloc}".format(urllib.parse.urlsplit(server["url"]))
+            for server in servers.values()
+            if "url" in server
+        ]
         self.key_file = write_private(os.path.join(self.directory, "secrets.key"), new_key_line())
-        self.settings.update(team.SETTINGS, ERLMCP_ACCOUNT_URL=public_url, ERLMCP_SECRETS_KEY_FILE=self.key_file,
-                             ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.0/8")
+        self.settings.update(
+            team.SETTINGS,
+            ERLMCP_ACCOUNT_URL=public_url,
+            ERLMCP_SECRETS_KEY_FILE=self.key_file,
+            ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.0/8",
+        )
         self.resources = contextlib.ExitStack()
         self.provider = self.resources.enter_context(OpenIdProvider()) if provider else None
         if provider:
@@ -55,15 +66,21 @@ class SignInCluster(Gateway):
 
     def use_provider(self, issuer):
         self.sites.append(issuer)
-        self.settings.update(ERLMCP_OIDC_ISSUER=issuer, ERLMCP_OIDC_CLIENT_ID=CLIENT_ID, ERLMCP_OIDC_CLIENT_SECRET=CLIENT_SECRET,
-                             ERLMCP_OIDC_ALLOW="domain:example.com")
+        self.settings.update(
+            ERLMCP_OIDC_ISSUER=issuer,
+            ERLMCP_OIDC_CLIENT_ID=CLIENT_ID,
+            ERLMCP_OIDC_CLIENT_SECRET=CLIENT_SECRET,
+            ERLMCP_OIDC_ALLOW="domain:example.com",
+        )
 
     def sign_in(self, user="alice", key=None):
         """Return a new browser that is signed in. Without a provider, it uses `key` or a new API key."""
         browser = CookieBrowser(self, user)
         page = browser.open("/sign-in")
         if not self.provider:
-            page = browser.submit(page, "Sign in", key=key or team.create_key(browser.next_node(), user))
+            page = browser.submit(
+                page, "Sign in", key=key or team.create_key(browser.next_node(), user)
+            )
         assert browser.cookies and page.url.endswith("/account"), page
         return browser
 

@@ -30,9 +30,11 @@ class SignedInLoad(contextlib.AbstractContextManager):
             self.process.kill()
             self.reader.join(TIMEOUT_S)
         last = {call["user"]: call for call in self.calls if "error" not in call}.values()
-        print(f"# {len(last)} signed-in users: {len(self.calls)} calls, {sum(call['login'] for call in last)} refreshes of logins, "
-              f"{sum(call['connection'] for call in last)} of connections, "
-              f"slowest {max((call.get('ms', 0) for call in self.calls), default=0)} ms, {len(self.failed())} failed {self.failed()[:5]}")
+        print(
+            f"# {len(last)} signed-in users: {len(self.calls)} calls, {sum(call['login'] for call in last)} refreshes of logins, "
+            f"{sum(call['connection'] for call in last)} of connections, "
+            f"slowest {max((call.get('ms', 0) for call in self.calls), default=0)} ms, {len(self.failed())} failed {self.failed()[:5]}"
+        )
 
     def failed(self):
         return [call for call in self.calls if "error" in call]
@@ -47,6 +49,17 @@ class SignedInLoad(contextlib.AbstractContextManager):
 
         def refreshed():
             assert self.process.poll() is None, "a user could not sign in or connect"
-            return all(len({call[token] for call in self.calls[since:] if call["user"] == user and token in call}) > 2
-                       for user in self.users for token in ("login", "connection"))
+            return all(
+                len(
+                    {
+                        call[token]
+                        for call in self.calls[since:]
+                        if call["user"] == user and token in call
+                    }
+                )
+                > 2
+                for user in self.users
+                for token in ("login", "connection")
+            )
+
         wait_until(refreshed, TIMEOUT_S, "all tokens have been refreshed")

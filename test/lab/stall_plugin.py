@@ -1,6 +1,8 @@
 """The pytest marker retry_on_stall. See stalls.py for when to use it."""
 
-from _pytest.runner import runtestprotocol  # pytest has no public way to repeat a test with new fixtures
+from _pytest.runner import (
+    runtestprotocol,
+)  # pytest has no public way to repeat a test with new fixtures
 import pytest
 
 import stalls
@@ -29,7 +31,10 @@ def run_attempts(item, nextitem):
         stalls.await_calm()
     for report in reports:
         if report.skipped and retries:
-            report.outcome, report.longrepr = "failed", f"skipped after a failed attempt: {report.longrepr[2]}"
+            report.outcome, report.longrepr = (
+                "failed",
+                f"skipped after a failed attempt: {report.longrepr[2]}",
+            )
         if report.failed:
             report.sections.append(("stall probe", f"attempt {attempt}: {probe}"))
     reports[-1].sections.append(("retries", "\n".join(retries)))

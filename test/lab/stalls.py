@@ -40,7 +40,11 @@ CALM_S = 2
 CALM_MAX_S = 20
 CALM_STALL_S = 0.15
 # Long enough that a stall on a busy machine is not mistaken for a partition.
-RELAXED_TIMEOUTS = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "2000"}
+RELAXED_TIMEOUTS = {
+    "ERLMCP_DETECTION_MS": "1000",
+    "ERLMCP_ELECTION_MS": "1000",
+    "ERLMCP_PEER_IDLE_TIMEOUT_MS": "2000",
+}
 
 
 class Premise(AssertionError):
@@ -96,9 +100,11 @@ def probe():
     fabric.die_with_parent()
     sanitizers.remove_own_mark()
     with tempfile.TemporaryFile() as file:
+
         def sync():
             os.pwrite(file.fileno(), b"x", 0)
             os.fsync(file.fileno())
+
         print("ready", flush=True)
         for cpu in os.sched_getaffinity(0):
             threading.Thread(target=probe_cpu, args=(cpu,), daemon=True).start()
@@ -118,8 +124,9 @@ class Stalls:
     def __enter__(self):
         self.started = time.monotonic()
         self.stolen = stolen()
-        self.probe = subprocess.Popen([sys.executable, os.path.abspath(__file__)],
-                                      stdout=subprocess.PIPE, bufsize=0)
+        self.probe = subprocess.Popen(
+            [sys.executable, os.path.abspath(__file__)], stdout=subprocess.PIPE, bufsize=0
+        )
         assert self.probe.stdout.readline() == b"ready\n", "the stall probe did not start"
         return self
 
@@ -127,7 +134,9 @@ class Stalls:
         self.probe.terminate()
         self.seen = [float(line) for line in self.probe.communicate()[0].splitlines()]
         self.stolen = stolen() - self.stolen
-        self.throttled = self.stolen > THROTTLED_SHARE * os.cpu_count() * (time.monotonic() - self.started)
+        self.throttled = self.stolen > THROTTLED_SHARE * os.cpu_count() * (
+            time.monotonic() - self.started
+        )
 
     def worst(self):
         return max(self.seen, default=0.0)
@@ -135,8 +144,10 @@ class Stalls:
     def __str__(self):
         if not self.seen:
             return f"the machine did not stall, {self.stolen:.2f} s stolen"
-        return (f"the machine stalled {len(self.seen)} times, for up to "
-                f"{self.worst() * 1000:.0f} ms, {self.stolen:.2f} s stolen")
+        return (
+            f"the machine stalled {len(self.seen)} times, for up to "
+            f"{self.worst() * 1000:.0f} ms, {self.stolen:.2f} s stolen"
+        )
 
 
 def await_calm():

@@ -5,8 +5,15 @@ import re
 import subprocess
 
 # Those of a spare instance, which can therefore be given to this client.
-CAPABILITIES = {"sampling": {}, "elicitation": {}, "roots": {"listChanged": True}, "extensions": {
-    "io.modelcontextprotocol/ui": {"mimeTypes": ["text/html;profile=mcp-app"]}, "io.modelcontextprotocol/skills": {}}}
+CAPABILITIES = {
+    "sampling": {},
+    "elicitation": {},
+    "roots": {"listChanged": True},
+    "extensions": {
+        "io.modelcontextprotocol/ui": {"mimeTypes": ["text/html;profile=mcp-app"]},
+        "io.modelcontextprotocol/skills": {},
+    },
+}
 
 
 def without_request_id(text):
@@ -18,12 +25,18 @@ class StdioClient:
     """Starts a stdio server and initializes a session with it."""
 
     def __init__(self, *command, **settings):
-        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, **settings)
+        self.process = subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, **settings
+        )
         self.number = 0
         self.root = "file:///here"  # returned for roots/list
         self.received = []
-        self.request("initialize", protocolVersion="2025-11-25", capabilities=CAPABILITIES,
-                     clientInfo={"name": "test", "version": "1"})
+        self.request(
+            "initialize",
+            protocolVersion="2025-11-25",
+            capabilities=CAPABILITIES,
+            clientInfo={"name": "test", "version": "1"},
+        )
         self.send(method="notifications/initialized")
 
     def send(self, **message):
@@ -34,7 +47,9 @@ class StdioClient:
         """Send a request and return its response, handling input requests in the meantime."""
         self.number += 1
         self.send(id=self.number, method=method, params=params)
-        return self.wait_message(lambda message: message.get("id") == self.number and "method" not in message)
+        return self.wait_message(
+            lambda message: message.get("id") == self.number and "method" not in message
+        )
 
     def wait_message(self, predicate):
         """Return the first matching message, including those already received."""

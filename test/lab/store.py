@@ -21,8 +21,11 @@ class Sessions:
     writes = 0
 
     def make_session(self):
-        self.session = NAME.search(self.nodes[0].eval_with_retries(
-            f'erlmcp_session:create(lab, #{{request_id => <<"{uuid.uuid4().hex}">>}}).')).group(0)
+        self.session = NAME.search(
+            self.nodes[0].eval_with_retries(
+                f'erlmcp_session:create(lab, #{{request_id => <<"{uuid.uuid4().hex}">>}}).'
+            )
+        ).group(0)
 
     def put(self, node, value, key="k"):
         """Attempt one write and return "ok" or the error."""
@@ -37,8 +40,10 @@ class Sessions:
 
         All attempts share a request ID, so the write is applied once."""
         self.writes += 1
-        output = self.node(node).eval_with_retries(f"erlmcp_session:put({self.session}, {key}, {value}, "
-                                   f'#{{request_id => <<"lab-{self.writes}">>}}).')
+        output = self.node(node).eval_with_retries(
+            f"erlmcp_session:put({self.session}, {key}, {value}, "
+            f'#{{request_id => <<"lab-{self.writes}">>}}).'
+        )
         assert output == "ok", f"{node}: {output}"
 
     def read(self, node, key="k"):
@@ -61,7 +66,11 @@ class Sessions:
         for node in nodes:
             self.wait_fenced(node)
             for send_request in (lambda n=node: self.put(n, 666), lambda n=node: str(self.get(n))):
-                wait_until(lambda a=send_request: self.is_fenced(a()), WAIT_TIMEOUT_S, f"{node} rejects requests")
+                wait_until(
+                    lambda a=send_request: self.is_fenced(a()),
+                    WAIT_TIMEOUT_S,
+                    f"{node} rejects requests",
+                )
 
     @staticmethod
     def is_fenced(answer):
@@ -123,4 +132,6 @@ class State(Cluster):
         """Wait until the call's result contains `what` on every running node."""
         for node in self.nodes:
             if node.running():
-                wait_until(lambda n=node: what in self.evaluate(n, call), 60, f"{node}: {call}: {what}")
+                wait_until(
+                    lambda n=node: what in self.evaluate(n, call), 60, f"{node}: {call}: {what}"
+                )

@@ -12,13 +12,22 @@ class Streams:
 
     def __init__(self, lab, n):
         hosts = ",".join(lab.fabric.address(node.host) for node in lab.nodes)
-        self.argv = lab.fabric.command(0, os.path.join(lab.build, "bench", "erlmcp-bench"), "--hear",
-                                        "--clients", str(n), "mcp", hosts, str(PORT))
+        self.argv = lab.fabric.command(
+            0,
+            os.path.join(lab.build, "bench", "erlmcp-bench"),
+            "--hear",
+            "--clients",
+            str(n),
+            "mcp",
+            hosts,
+            str(PORT),
+        )
         self.process = None
 
     def __enter__(self):
-        self.process = subprocess.Popen(self.argv, stdout=subprocess.PIPE, text=True,
-                                        preexec_fn=fabric.die_with_parent)
+        self.process = subprocess.Popen(
+            self.argv, stdout=subprocess.PIPE, text=True, preexec_fn=fabric.die_with_parent
+        )
         if not self.process.stdout.readline():
             raise RuntimeError("the event streams could not be opened")
         return self

@@ -119,33 +119,75 @@ class SystemdHosts(contextlib.AbstractContextManager):
         self.machines = {}
         (self.directory / "disk").mkdir()
         (self.directory / "ssh_config").write_text(SSH_CONFIG.format(self.directory))
-        (self.directory / "hosts").write_text("127.0.0.1 localhost\n" +
-                                              "".join(f"192.0.2.{n} {name(n)} node{n}\n" for n in range(1, HOSTS_MAX + 1)) +
-                                              "".join(f"192.0.2.{n} mcp.example.com\n" for n in (1, 2, 3)))
-        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.directory / "key"], check=True)
+        (self.directory / "hosts").write_text(
+            "127.0.0.1 localhost\n"
+            + "".join(f"192.0.2.{n} {name(n)} node{n}\n" for n in range(1, HOSTS_MAX + 1))
+            + "".join(f"192.0.2.{n} mcp.example.com\n" for n in (1, 2, 3))
+        )
+        subprocess.run(
+            ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", self.directory / "key"],
+            check=True,
+        )
         self.operator = self.start_isolated(OPERATOR, stdout=subprocess.PIPE)
         assert self.operator.stdout.readline() == b"ready\n"
         self.boot(*range(1, count + 1))
 
     def start_isolated(self, script, *arguments, **options):
-        return subprocess.Popen(["unshare", "--net", "--mount", "bash", "-ec", script, "lab", self.directory, *map(str, arguments)],
-                                stdin=subprocess.PIPE, start_new_session=True, **options)
+        return subprocess.Popen(
+            [
+                "unshare",
+                "--net",
+                "--mount",
+                "bash",
+                "-ec",
+                script,
+                "lab",
+                self.directory,
+                *map(str, arguments),
+            ],
+            stdin=subprocess.PIPE,
+            start_new_session=True,
+            **options,
+        )
 
     def command(self, *words):
         """Return the arguments that run a command on the operator's machine, in self.directory."""
-        return ["nsenter", "-t", str(self.operator.pid), "--net", "--mount", "env", "-i", "-C", str(self.directory),
-                f"HOME={self.directory}", "PATH=/usr/bin:/usr/sbin", "LANG=C.UTF-8", "PYTHONDONTWRITEBYTECODE=1",
-                f"ANSIBLE_SSH_ARGS=-F {self.directory}/ssh_config", *map(str, words)]
+        return [
+            "nsenter",
+            "-t",
+            str(self.operator.pid),
+            "--net",
+            "--mount",
+            "env",
+            "-i",
+            "-C",
+            str(self.directory),
+            f"HOME={self.directory}",
+            "PATH=/usr/bin:/usr/sbin",
+            "LANG=C.UTF-8",
+            "PYTHONDONTWRITEBYTECODE=1",
+            f"ANSIBLE_SSH_ARGS=-F {self.directory}/ssh_config",
+            *map(str, words),
+        ]
 
     def run(self, *words, check=True, timeout=900, stdin=""):
         """Run a command on the operator's machine, and return its CompletedProcess."""
-        result = subprocess.run(self.command(*words), input=stdin, capture_output=True, text=True, timeout=timeout, check=False)
+        result = subprocess.run(
+            self.command(*words),
+            input=stdin,
+            capture_output=True,
+            text=True,
+            timeout=timeout,
+            check=False,
+        )
         assert not check or result.returncode == 0, result.stdout + result.stderr
         return result
 
     def ssh(self, number, script, check=True):
         """Run a shell script as root on a host, and return its standard output."""
-        return self.run("ssh", "-F", "ssh_config", name(number), "sudo -i sh -e", stdin=script, check=check).stdout.strip()
+        return self.run(
+            "ssh", "-F", "ssh_config", name(number), "sudo -i sh -e", stdin=script, check=check
+        ).stdout.strip()
 
     def boot(self, *numbers):
         for number in numbers:

@@ -54,7 +54,11 @@ def skip_reason():
     """Return why this host cannot run the machine, or None."""
     if platform.machine() != "x86_64":
         return "the host's programs are not for x86-64"
-    missing = [name for name in ("qemu-system-x86_64", "busybox", "apt-get", "/lib/systemd/systemd") if not shutil.which(name)]
+    missing = [
+        name
+        for name in ("qemu-system-x86_64", "busybox", "apt-get", "/lib/systemd/systemd")
+        if not shutil.which(name)
+    ]
     return f"needs {', '.join(missing)}" if missing else None
 
 
@@ -65,8 +69,14 @@ def fetch_kernel(cache):
     shutil.rmtree(cache, ignore_errors=True)
     cache.mkdir(parents=True)
     dependencies = subprocess.check_output(["apt-cache", "depends", "linux-image-amd64"], text=True)
-    subprocess.run(["apt-get", "download", re.search(r"Depends: (linux-image-\S+)", dependencies)[1]], cwd=cache, check=True)
-    subprocess.run("dpkg-deb -x *.deb . && rm *.deb && touch complete", shell=True, cwd=cache, check=True)
+    subprocess.run(
+        ["apt-get", "download", re.search(r"Depends: (linux-image-\S+)", dependencies)[1]],
+        cwd=cache,
+        check=True,
+    )
+    subprocess.run(
+        "dpkg-deb -x *.deb . && rm *.deb && touch complete", shell=True, cwd=cache, check=True
+    )
 
 
 def make_initramfs(cache, directory):
@@ -91,12 +101,33 @@ def boot(cache, shared, directory):
     fetch_kernel(cache)
     console = directory / "console.log"
     # With -icount, the clock counts instructions, so a busy host does not make the guest's timeouts expire.
-    command = ["qemu-system-x86_64", "-icount", "2", "-m", "1024", "-nodefaults", "-no-reboot", "-display", "none",
-               "-serial", "stdio", "-kernel", *cache.glob("boot/vmlinuz-*"), "-initrd", make_initramfs(cache, directory),
-               "-append", "console=ttyS0 loglevel=1 panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0"]
+    command = [
+        "qemu-system-x86_64",
+        "-icount",
+        "2",
+        "-m",
+        "1024",
+        "-nodefaults",
+        "-no-reboot",
+        "-display",
+        "none",
+        "-serial",
+        "stdio",
+        "-kernel",
+        *cache.glob("boot/vmlinuz-*"),
+        "-initrd",
+        make_initramfs(cache, directory),
+        "-append",
+        "console=ttyS0 loglevel=1 panic=-1 mitigations=off cryptomgr.notests init_on_alloc=0",
+    ]
     for tag, path in ("usr", "/usr"), ("host", shared):
-        command += ["-virtfs", f"local,path={path},mount_tag={tag},security_model=none,readonly=on,multidevs=remap"]
-    with console.open("w") as log, subprocess.Popen(command, stdin=subprocess.PIPE, stdout=log, stderr=log, text=True) as qemu:
+        command += [
+            "-virtfs",
+            f"local,path={path},mount_tag={tag},security_model=none,readonly=on,multidevs=remap",
+        ]
+    with console.open("w") as log, subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=log, stderr=log, text=True
+    ) as qemu:
         try:
             yield Machine(qemu, console)
         finally:

@@ -49,7 +49,9 @@ class Record:
     response: dict = None  # the final JSON-RPC message
     posts: int = 0  # how often the request may have reached a node
     progress: set = dataclasses.field(default_factory=set)  # the tags in its progress notifications
-    questions: set = dataclasses.field(default_factory=set)  # the tags in the elicitations on its stream
+    questions: set = dataclasses.field(
+        default_factory=set
+    )  # the tags in the elicitations on its stream
     status: int = 200  # of the HTTP request that got the response
 
     def text(self):
@@ -92,19 +94,35 @@ def violations_of(record, runs):
 def violations(records, effects):
     """Compare the records of all calls with the tags that the upstream wrote. Returns a line per violation."""
     runs = collections.Counter(effects)
-    found = [f"{record.tag} {what}" for record in records for what in violations_of(record, runs[record.tag])]
-    return found + [f"{tag} ran, but was never sent" for tag in runs.keys() - {record.tag for record in records}]
+    found = [
+        f"{record.tag} {what}"
+        for record in records
+        for what in violations_of(record, runs[record.tag])
+    ]
+    return found + [
+        f"{tag} ran, but was never sent" for tag in runs.keys() - {record.tag for record in records}
+    ]
 
 
 class Call(Record):
     """Sends a request in a thread of its own until it has a response. If its connection breaks, it
-    waits retry_s and resumes the stream at a random node, or resends with the same Idempotency-Key."""
+    waits retry_s and resumes the stream at a random node, or resends with the same Idempotency-Key.
+    """
 
     def __init__(self, session, upstream, tool, entry=None, resumes=True, retry_s=0, **arguments):
         number = next(session.ids)
         super().__init__(f"{session.name}.{number}", tool == "write", number)
-        self.session, self.upstream, self.resumes, self.retry_s = session, upstream, resumes, retry_s
-        self.params = {"name": tool, "arguments": {"tag": self.tag, **arguments}, "_meta": {"progressToken": number}}
+        self.session, self.upstream, self.resumes, self.retry_s = (
+            session,
+            upstream,
+            resumes,
+            retry_s,
+        )
+        self.params = {
+            "name": tool,
+            "arguments": {"tag": self.tag, **arguments},
+            "_meta": {"progressToken": number},
+        }
         self.last_event = None
         self.attempts = 0  # finished HTTP requests
         self.history = []
@@ -112,10 +130,16 @@ class Call(Record):
         self.thread = threading.Thread(target=self.run, args=(entry,), daemon=True)
 
     def note(self, text):
-        self.history.append(f"{time.strftime('%T', time.gmtime())}.{int(time.time() * 1000) % 1000:03} {text}")
+        self.history.append(
+            f"{time.strftime('%T', time.gmtime())}.{int(time.time() * 1000) % 1000:03} {text}"
+        )
 
     def describe(self):
-        history = self.history if len(self.history) < 16 else [*self.history[:8], "...", *self.history[-8:]]
+        history = (
+            self.history
+            if len(self.history) < 16
+            else [*self.history[:8], "...", *self.history[-8:]]
+        )
         return "\n    ".join([f"{self.upstream} {json.dumps(self.params)}", *history])
 
     def run(self, entry):
@@ -132,11 +156,17 @@ class Call(Record):
                 time.sleep(RETRY_MIN_S)
 
     def attempt(self, node):
-        self.note(f"node {node.host}: {f'resuming after {self.last_event}' if self.last_event else 'sending'}")
+        self.note(
+            f"node {node.host}: {f'resuming after {self.last_event}' if self.last_event else 'sending'}"
+        )
         connection = self.session.connect(node)
         try:
             if self.last_event:
-                connection.request("GET", "/mcp", headers={**self.session.headers, "Last-Event-ID": self.last_event})
+                connection.request(
+                    "GET",
+                    "/mcp",
+                    headers={**self.session.headers, "Last-Event-ID": self.last_event},
+                )
             else:
                 self.posts += 1
                 connection.request("POST", *self.session.encode_call(self))
@@ -182,13 +212,19 @@ class Call(Record):
 
     def answer(self, question):
         self.session.may_answer.wait(SOCKET_TIMEOUT_S)
-        self.session.post({"id": question["id"], "result": {
-            "action": "accept", "content": {"tag": question["params"]["message"]}}})
+        self.session.post(
+            {
+                "id": question["id"],
+                "result": {"action": "accept", "content": {"tag": question["params"]["message"]}},
+            }
+        )
 
     def wait(self, timeout=WAIT_TIMEOUT_S):
         """Wait for the response and return the outcome."""
         self.thread.join(timeout)
-        assert self.response is not None, f"{self.tag} did not end within {timeout} s: {self.describe()}"
+        assert (
+            self.response is not None
+        ), f"{self.tag} did not end within {timeout} s: {self.describe()}"
         return self.outcome()
 
     def node(self):
@@ -207,11 +243,20 @@ class Session:
         self.ids = itertools.count(1)
         self.may_answer = threading.Event()  # clear it to delay the answers to elicitations
         self.may_answer.set()
-        self.headers = {"Authorization": f"Bearer {lab.key_of(user)}", "Content-Type": "application/json",
-                        "Accept": "application/json, text/event-stream", "Mcp-Protocol-Version": version}
+        self.headers = {
+            "Authorization": f"Bearer {lab.key_of(user)}",
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+            "Mcp-Protocol-Version": version,
+        }
         if not self.sessionless:
-            response = self.post({"id": 0, "method": "initialize", "params": {
-                "protocolVersion": version, "capabilities": {"elicitation": {}}}})
+            response = self.post(
+                {
+                    "id": 0,
+                    "method": "initialize",
+                    "params": {"protocolVersion": version, "capabilities": {"elicitation": {}}},
+                }
+            )
             assert response.status == 200, response.status
             self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
 
@@ -227,7 +272,9 @@ class Session:
                 break
             try:
                 connection = self.connect(random.choice(self.lab.entries))
-                connection.request("POST", "/mcp", json.dumps({"jsonrpc": "2.0", **message}), self.headers)
+                connection.request(
+                    "POST", "/mcp", json.dumps({"jsonrpc": "2.0", **message}), self.headers
+                )
                 response = connection.getresponse()
                 response.read()
                 connection.close()
@@ -244,11 +291,21 @@ class Session:
         headers["Erlmcp-Attempt"] = "again" if call.posts > 1 else "first"
         params = {**call.params, "name": f"{call.upstream}_{call.params['name']}"}
         if self.sessionless:
-            path, params = f"/mcp/{call.upstream}", {**call.params, "_meta": {
-                "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
-                "io.modelcontextprotocol/clientCapabilities": {}}}
+            path, params = f"/mcp/{call.upstream}", {
+                **call.params,
+                "_meta": {
+                    "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
+                    "io.modelcontextprotocol/clientCapabilities": {},
+                },
+            }
             headers.update({"Mcp-Method": "tools/call", "Mcp-Name": params["name"]})
-        return path, json.dumps({"jsonrpc": "2.0", "id": call.request_id, "method": "tools/call", "params": params}), headers
+        return (
+            path,
+            json.dumps(
+                {"jsonrpc": "2.0", "id": call.request_id, "method": "tools/call", "params": params}
+            ),
+            headers,
+        )
 
     def start(self, upstream, tool, **options):
         """Start a Call. The options are those of its constructor and the arguments of the tool."""
@@ -282,7 +339,9 @@ class TaggedCluster(Lab):
             node.settings["NODE"] = str(node.host)
         for server in servers.values():
             if "command" in server:
-                server.setdefault("env", {}).update(EFFECTS=self.effects_file, NODE="${NODE}", LAB=self.directory)
+                server.setdefault("env", {}).update(
+                    EFFECTS=self.effects_file, NODE="${NODE}", LAB=self.directory
+                )
 
     def close(self):
         self.closing = True
@@ -310,14 +369,19 @@ class TaggedCluster(Lab):
                 return connection.getresponse().status == 200
             except (OSError, http.client.HTTPException):
                 return False
+
         self.wait_fully_connected()
         wait_until(lambda: all(map(is_ready, self.nodes)), WAIT_TIMEOUT_S, "all nodes are ready")
 
     def key_of(self, user):
         if user not in self.keys:
             self.keys[user] = wait_until(
-                lambda: self.nodes[0].run("erlmcp-admin", "key", "create", "--user", user).stdout.strip(),
-                WAIT_TIMEOUT_S, f"{user} has a key")
+                lambda: self.nodes[0]
+                .run("erlmcp-admin", "key", "create", "--user", user)
+                .stdout.strip(),
+                WAIT_TIMEOUT_S,
+                f"{user} has a key",
+            )
         return self.keys[user]
 
     def effects(self):
@@ -340,5 +404,9 @@ class TaggedCluster(Lab):
         """Fail if a node has exited, or if a call has not ended or broke a promise."""
         self.check_nodes()
         found = violations(self.calls, self.effects())
-        details = [call.describe() for call in self.calls if any(line.startswith(call.tag + " ") for line in found[:3])]
+        details = [
+            call.describe()
+            for call in self.calls
+            if any(line.startswith(call.tag + " ") for line in found[:3])
+        ]
         assert not found, "\n".join([f"{len(found)} violations: {'; '.join(found[:5])}", *details])

@@ -27,8 +27,14 @@ def admin(node, *arguments):
 
 def create_key(node, user, **options):
     """Return a new key. The options are groups, scopes and expires."""
-    return admin(node, "key", "create", "--user", user,
-                 *(word for name, value in options.items() for word in (f"--{name}", value)))
+    return admin(
+        node,
+        "key",
+        "create",
+        "--user",
+        user,
+        *(word for name, value in options.items() for word in (f"--{name}", value)),
+    )
 
 
 def last_message(response):
@@ -43,14 +49,22 @@ class User:
         self.node = node
         self.name = name
         self.key = key or create_key(node, name, **options)
-        self.headers = {"Authorization": f"Bearer {self.key}", "Content-Type": "application/json",
-                        "Accept": "application/json, text/event-stream"}
+        self.headers = {
+            "Authorization": f"Bearer {self.key}",
+            "Content-Type": "application/json",
+            "Accept": "application/json, text/event-stream",
+        }
         self.ids = itertools.count(1)
 
     def send(self, verb, body=None, path="/mcp", headers=None):
         """Send an HTTP request and return the response, whose body has not been read."""
         connection = self.node.lab.connect(self.node.lab.fabric.address(self.node.host), PORT)
-        connection.request(verb, path, None if body is None else json.dumps(body), {**self.headers, **(headers or {})})
+        connection.request(
+            verb,
+            path,
+            None if body is None else json.dumps(body),
+            {**self.headers, **(headers or {})},
+        )
         return connection.getresponse()
 
     def message(self, method, /, **params):
@@ -60,10 +74,17 @@ class User:
         """Send a JSON-RPC request and return the HTTP response."""
         headers = {}
         if "Mcp-Session-Id" not in self.headers and method != "initialize":
-            params["_meta"] = {"io.modelcontextprotocol/protocolVersion": SESSIONLESS,
-                               "io.modelcontextprotocol/clientCapabilities": {}, **params.get("_meta", {})}
+            params["_meta"] = {
+                "io.modelcontextprotocol/protocolVersion": SESSIONLESS,
+                "io.modelcontextprotocol/clientCapabilities": {},
+                **params.get("_meta", {}),
+            }
             target = params.get("name") or params.get("uri") or params.get("taskId")
-            headers = {"Mcp-Protocol-Version": SESSIONLESS, "Mcp-Method": method, **({"Mcp-Name": target} if target else {})}
+            headers = {
+                "Mcp-Protocol-Version": SESSIONLESS,
+                "Mcp-Method": method,
+                **({"Mcp-Name": target} if target else {}),
+            }
         return self.send("POST", self.message(method, **params), headers=headers)
 
     def request(self, method, /, **params):

@@ -36,7 +36,7 @@ def read_undo_log(image):
         offset, length = UNDO_HEADER.unpack_from(log, end)
         end += UNDO_HEADER.size + length
         if end <= len(log):  # otherwise, the write never began
-            records.append((offset, log[end - length:end]))
+            records.append((offset, log[end - length : end]))
     return records
 
 
@@ -47,12 +47,13 @@ def lose_unflushed(image, probability):
         for offset, previous in reversed(read_undo_log(image)):
             for at in range(0, len(previous), SECTOR):
                 if random.random() < probability:
-                    os.pwrite(file.fileno(), previous[at:at + SECTOR], offset + at)
+                    os.pwrite(file.fileno(), previous[at : at + SECTOR], offset + at)
                     lost += 1
     return lost
 
 
 # The callbacks of nbdkit-python-plugin(3). nbdkit runs one at a time.
+
 
 def config(key, value):
     paths[key] = value
@@ -60,7 +61,9 @@ def config(key, value):
 
 def config_complete():
     files["image"] = os.open(paths["image"], os.O_RDWR)
-    files["undo"] = os.open(paths["image"] + ".undo", os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND, 0o600)
+    files["undo"] = os.open(
+        paths["image"] + ".undo", os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_APPEND, 0o600
+    )
 
 
 def open(_readonly):
@@ -78,7 +81,9 @@ def pread(image, buffer, offset, _flags):
 def pwrite(image, buffer, offset, _flags):
     if os.path.exists(paths["fail_writes"]):
         raise OSError(errno.EIO, "injected write error")
-    os.write(files["undo"], UNDO_HEADER.pack(offset, len(buffer)) + os.pread(image, len(buffer), offset))
+    os.write(
+        files["undo"], UNDO_HEADER.pack(offset, len(buffer)) + os.pread(image, len(buffer), offset)
+    )
     os.pwrite(image, buffer, offset)
 
 

@@ -64,7 +64,9 @@ class Node(http.server.ThreadingHTTPServer):
         if scene.name == "playbook":
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(*balancers.authority(scene).issue(self.server_address[0]))
-            self.socket = context.wrap_socket(self.socket, server_side=True, do_handshake_on_connect=False)
+            self.socket = context.wrap_socket(
+                self.socket, server_side=True, do_handshake_on_connect=False
+            )
         threading.Thread(target=self.serve_forever, args=(0.02,), daemon=True).start()
 
     def server_bind(self):
@@ -100,7 +102,9 @@ class Scene:
         if self.name not in balancers.WITH_HTTPS:
             return contextlib.closing(http.client.HTTPConnection(*address, timeout=WAIT_TIMEOUT_S))
         context = ssl.create_default_context(cafile=balancers.authority(self).ca_file)
-        return contextlib.closing(http.client.HTTPSConnection(*address, timeout=WAIT_TIMEOUT_S, context=context))
+        return contextlib.closing(
+            http.client.HTTPSConnection(*address, timeout=WAIT_TIMEOUT_S, context=context)
+        )
 
     def post(self, *steps, headers=None, body=b"{}"):
         """Return the status and text that the client receives."""
@@ -134,11 +138,20 @@ def behind(lab, name, edit=balancers.patient):
 def test_marks(lab, name):
     """only an attempt that nothing can have preceded is marked as the first, and every resend is marked"""
     with behind(lab, name) as scene:
-        for headers, mark in (({}, "first"), (PROXIED, "first"), (KEY, "unknown"), ({MARK: "again"}, "again"),
-                              (KEY | {MARK: "first"}, "first"), (KEY | PROXIED | {MARK: "first"}, "first"),
-                              (KEY | {MARK: "direct"}, "first"), (KEY | PROXIED | {MARK: "direct"}, "unknown"),
-                              (KEY | {MARK: "unknown"}, "unknown"), (KEY | {MARK: "again"}, "again"),
-                              (KEY | {MARK: "other"}, "again"), (KEY | {MARK: "again, first"}, "again")):
+        for headers, mark in (
+            ({}, "first"),
+            (PROXIED, "first"),
+            (KEY, "unknown"),
+            ({MARK: "again"}, "again"),
+            (KEY | {MARK: "first"}, "first"),
+            (KEY | PROXIED | {MARK: "first"}, "first"),
+            (KEY | {MARK: "direct"}, "first"),
+            (KEY | PROXIED | {MARK: "direct"}, "unknown"),
+            (KEY | {MARK: "unknown"}, "unknown"),
+            (KEY | {MARK: "again"}, "again"),
+            (KEY | {MARK: "other"}, "again"),
+            (KEY | {MARK: "again, first"}, "again"),
+        ):
             for steps in [401], [404], [CRASH, 200], [503, 200], [CRASH, FENCED, 503, CRASH, 200]:
                 assert scene.post(*steps, headers=headers) == (steps[-1], REASON), (headers, steps)
                 assert scene.marks == [mark] + ["again"] * (len(steps) - 1), (headers, steps)
@@ -165,6 +178,7 @@ def test_failures(lab, name):
 @pytest.mark.parametrize("name", ["haproxy", "chart"])
 def test_resumption_without_nodes(lab, name):
     """a resuming client is told to wait, because it would give up after an error"""
+
     def resume():
         with scene.connect() as connection:
             connection.request("GET", "/mcp", headers={"Last-Event-ID": "80000001-1_.c7"})
@@ -175,7 +189,11 @@ def test_resumption_without_nodes(lab, name):
         assert resume() == (200, scene.health)
         for node in scene.nodes:
             node.kill()
-        wait_until(lambda: resume() == (200, "id: 80000001-1_.c7\nretry: 1000\ndata: \n\n"), WAIT_TIMEOUT_S, "the client must wait")
+        wait_until(
+            lambda: resume() == (200, "id: 80000001-1_.c7\nretry: 1000\ndata: \n\n"),
+            WAIT_TIMEOUT_S,
+            "the client must wait",
+        )
 
 
 def test_request_too_large_to_resend(lab):
@@ -195,8 +213,16 @@ def test_last_node_explains_the_outage(lab, name):
         scene.nodes[0].kill()
         scene.nodes[2].kill()
         if name == "haproxy":
-            wait_until(lambda: balancers.log(scene).grep("'?nodes'? has no server"), WAIT_TIMEOUT_S, "no node is ready")
-        wait_until(lambda: all(scene.post(FENCED) == (503, REASON) for _ in range(6)), WAIT_TIMEOUT_S, "the node explains")
+            wait_until(
+                lambda: balancers.log(scene).grep("'?nodes'? has no server"),
+                WAIT_TIMEOUT_S,
+                "no node is ready",
+            )
+        wait_until(
+            lambda: all(scene.post(FENCED) == (503, REASON) for _ in range(6)),
+            WAIT_TIMEOUT_S,
+            "the node explains",
+        )
 
 
 def test_fenced_node_behind_nginx(lab):
@@ -234,15 +260,24 @@ def test_stopping(lab, name):
 
 def directives(text, ignored):
     lines = (line.strip() for line in text.splitlines())
-    return [line for line in lines if line and not line.startswith("#") and not re.match(ignored, line)]
+    return [
+        line for line in lines if line and not line.startswith("#") and not re.match(ignored, line)
+    ]
 
 
 def test_haproxy_configurations_agree():
     """the three sources of HAProxy configurations differ only in addresses, sizes and timing"""
-    plain, tls = (pathlib.Path(balancers.FOLDER, name).read_text() for name in ("haproxy.cfg", "haproxy-tls.cfg"))
+    plain, tls = (
+        pathlib.Path(balancers.FOLDER, name).read_text()
+        for name in ("haproxy.cfg", "haproxy-tls.cfg")
+    )
     assert directives(tls, "bind :(8080|8443)") == directives(plain, "bind :(8080|8443)")
 
-    chart = re.sub(r"(?m)^(resolvers cluster|frontend probes)\n(  .*\n)+", "", balancers.render_chart())
-    local = (r'bind [:"]|server \S+ \S+:8080|default-server (check|resolvers)|maxconn|nbthread|'
-             r"timeout (connect|check|http-keep-alive)|option (http-server-close|idle-close-on-response)")
+    chart = re.sub(
+        r"(?m)^(resolvers cluster|frontend probes)\n(  .*\n)+", "", balancers.render_chart()
+    )
+    local = (
+        r'bind [:"]|server \S+ \S+:8080|default-server (check|resolvers)|maxconn|nbthread|'
+        r"timeout (connect|check|http-keep-alive)|option (http-server-close|idle-close-on-response)"
+    )
     assert directives(chart, local) == directives(plain, local)

@@ -42,10 +42,15 @@ class Relay:
         self.entry = lab.nodes[1]
         self.writers = []
         self.sent = bytearray()
-        self.loses_responses = True  # of gated calls at the first entry node, so that those are resent
+        self.loses_responses = (
+            True  # of gated calls at the first entry node, so that those are resent
+        )
         self.loop = asyncio.new_event_loop()
         self.server = self.loop.run_until_complete(
-            asyncio.start_server(self.serve, [self.fabric.address(node.host) for node in self.nodes], PORT))
+            asyncio.start_server(
+                self.serve, [self.fabric.address(node.host) for node in self.nodes], PORT
+            )
+        )
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
 
     async def serve(self, reader, writer):
@@ -58,17 +63,23 @@ class Relay:
                 self.writers.append(writer)
 
         with contextlib.suppress(OSError), contextlib.closing(writer):
-            node_reader, node_writer = await asyncio.open_connection(self.lab.fabric.address(self.entry.host), PORT)
-            await asyncio.gather(copy(reader, node_writer, on_request), copy(node_reader, writer, lambda _: None))
+            node_reader, node_writer = await asyncio.open_connection(
+                self.lab.fabric.address(self.entry.host), PORT
+            )
+            await asyncio.gather(
+                copy(reader, node_writer, on_request), copy(node_reader, writer, lambda _: None)
+            )
 
     def lose_entry(self, for_good=False):
         """Break the connections of those calls. New connections go to the first node, or are refused."""
+
         async def cut():
             self.entry = self.nodes[0]
             if for_good:
                 self.server.close()
             while self.writers:
                 self.writers.pop().transport.abort()
+
         asyncio.run_coroutine_threadsafe(cut(), self.loop).result()
 
     def close(self):
@@ -84,7 +95,9 @@ class Caller(team.User):
         self.initialize(VERSION).call("read", tag="warm")
 
     def write(self, tag="unused", tool="write", headers=None, **arguments):
-        message = self.message("tools/call", name=tool, arguments={"tag": tag, **arguments}) | {"id": tag}
+        message = self.message("tools/call", name=tool, arguments={"tag": tag, **arguments}) | {
+            "id": tag
+        }
         connection = self.lab.connect("127.0.0.1", balancers.BALANCER_PORT)
         connection.request("POST", "/mcp", json.dumps(message), self.headers | (headers or {}))
         response = connection.getresponse()
@@ -112,7 +125,9 @@ class Caller(team.User):
 
 def allow(lab, *tools):
     path = pathlib.Path(lab.directory, "rules.json")
-    path.write_text(json.dumps({"rules": [{"groups": ["dev"], "upstreams": ["*"], "tools": tools}]}))
+    path.write_text(
+        json.dumps({"rules": [{"groups": ["dev"], "upstreams": ["*"], "tools": tools}]})
+    )
     apply_edit(lab.nodes, "rules", str(path))
     return str(path)
 
@@ -121,8 +136,11 @@ def allow(lab, *tools):
 def lab(request):
     release = previous_release() if getattr(request, "param", None) == "previous" else "erlmcp"
     with TaggedCluster(up=stdio("session", prefix="")) as lab, lab.on_bridge():
-        lab.settings.update(RELAXED_TIMEOUTS, ERLMCP_PRINCIPAL_CALLS_MAX=str(CALLS_MAX),
-                            ERLMCP_MCP_RULES_FILE=allow(lab, "*"))
+        lab.settings.update(
+            RELAXED_TIMEOUTS,
+            ERLMCP_PRINCIPAL_CALLS_MAX=str(CALLS_MAX),
+            ERLMCP_MCP_RULES_FILE=allow(lab, "*"),
+        )
         for node in lab.nodes:
             node.release = release
         yield lab.ready()
@@ -130,14 +148,18 @@ def lab(request):
 
 @contextlib.contextmanager
 def behind(lab, name, **options):
-    with contextlib.closing(Relay(lab)) as relay, balancers.balanced(relay, name, edit=balancers.patient, **options):
+    with contextlib.closing(Relay(lab)) as relay, balancers.balanced(
+        relay, name, edit=balancers.patient, **options
+    ):
         yield relay
 
 
 @contextlib.contextmanager
 def rule_withdrawn(caller):
     def may_write():
-        return any(tool["name"] == "write" for tool in caller.request("tools/list")["result"]["tools"])
+        return any(
+            tool["name"] == "write" for tool in caller.request("tools/list")["result"]["tools"]
+        )
 
     allow(caller.lab, "read")
     try:
@@ -181,7 +203,11 @@ def test_resends_do_not_count_against_themselves(lab, name):
         lab.nodes[1].kill9()
         try:
             relay.lose_entry()
-            wait_until(lambda: relay.sent.count(b'"gate"') >= 2 * CALLS_MAX, WAIT_TIMEOUT_S, "the calls are resent")
+            wait_until(
+                lambda: relay.sent.count(b'"gate"') >= 2 * CALLS_MAX,
+                WAIT_TIMEOUT_S,
+                "the calls are resent",
+            )
         finally:
             lab.nodes[1].start()
             lab.wait_ready()
@@ -254,8 +280,15 @@ def test_unmarked_attempts_keep_their_status(lab, name, sender):
 def bridged(lab, address):
     """Yield a new user and a function that calls `write` through that user's stdio bridge."""
     caller = Caller(lab)
-    with contextlib.closing(StdioClient(lab.program("erlmcp"), "stdio", "--connect", f"http://{address}/mcp",
-                                        env={"ERLMCP_MCP_TOKEN": caller.key})) as client:
+    with contextlib.closing(
+        StdioClient(
+            lab.program("erlmcp"),
+            "stdio",
+            "--connect",
+            f"http://{address}/mcp",
+            env={"ERLMCP_MCP_TOKEN": caller.key},
+        )
+    ) as client:
         try:
             yield caller, lambda **arguments: client.call("write", **arguments)
         finally:
@@ -264,15 +297,21 @@ def bridged(lab, address):
 
 
 def check_bridge(lab, change):
-    with contextlib.closing(Relay(lab)) as relay, bridged(lab, f"{relay.fabric.address(1)}:{PORT}") as (caller, write):
+    with contextlib.closing(Relay(lab)) as relay, bridged(
+        lab, f"{relay.fabric.address(1)}:{PORT}"
+    ) as (caller, write):
         call = caller.begin(write)
-        caller.headers["Mcp-Session-Id"] = re.search(r"Mcp-Session-Id: (\S+)", relay.sent.decode())[1]
+        caller.headers["Mcp-Session-Id"] = re.search(r"Mcp-Session-Id: (\S+)", relay.sent.decode())[
+            1
+        ]
         with change(caller):
             relay.lose_entry()
             assert call.result(WAIT_TIMEOUT_S).startswith(UNKNOWN)
             assert call.result().count(UNKNOWN) == 1
             if change is not session_deleted:
-                outcomes.check(Reply(write(tag="unused")), lab.effects().count("unused"), outcomes.DENIED)
+                outcomes.check(
+                    Reply(write(tag="unused")), lab.effects().count("unused"), outcomes.DENIED
+                )
 
 
 @pytest.mark.parametrize("change", CHANGES)
@@ -284,8 +323,9 @@ def test_bridge(lab, change):
 @pytest.mark.parametrize("change", [key_revoked, rule_withdrawn])
 def test_bridge_behind_previous_configuration(lab, change):
     """the bridge's mark proves nothing once a load balancer may have copied it into a resend"""
-    with (behind(lab, "haproxy", folder=previous_tree() / "deploy/balancers") as relay,
-          bridged(lab, f"127.0.0.1:{balancers.BALANCER_PORT}") as (caller, write)):
+    with behind(lab, "haproxy", folder=previous_tree() / "deploy/balancers") as relay, bridged(
+        lab, f"127.0.0.1:{balancers.BALANCER_PORT}"
+    ) as (caller, write):
         call = caller.begin(write)
         with change(caller):
             relay.lose_entry()

@@ -54,8 +54,17 @@ def test_rolling_restart_behind_haproxy():
 def call_without_session(url, tool, **arguments):
     request = json.loads(WRITE)
     request["params"].update(name=tool, arguments=arguments)
-    return curl_status_and_body("-H", "Mcp-Protocol-Version: 2026-07-28", "-H", "Mcp-Method: tools/call",
-                                "-H", f"Mcp-Name: {tool}", "-d", json.dumps(request), url)
+    return curl_status_and_body(
+        "-H",
+        "Mcp-Protocol-Version: 2026-07-28",
+        "-H",
+        "Mcp-Method: tools/call",
+        "-H",
+        f"Mcp-Name: {tool}",
+        "-d",
+        json.dumps(request),
+        url,
+    )
 
 
 @pytest.mark.retry_on_stall

@@ -31,10 +31,12 @@ class Flooded(Cluster):
         program = os.path.join(TOP, "test", "lab", "flood.py")
         addresses = [f"{self.fabric.address(node.host)}:{port}" for node in nodes for port in ports]
         # Lower the flood's priority, since CPU contention is not under test.
-        command = self.fabric.command(0, "nice", "-n", "5", sys.executable, program, str(FLOOD),
-                                      str(hold), *addresses)
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True,
-                              preexec_fn=fabric.die_with_parent) as process:
+        command = self.fabric.command(
+            0, "nice", "-n", "5", sys.executable, program, str(FLOOD), str(hold), *addresses
+        )
+        with subprocess.Popen(
+            command, stdout=subprocess.PIPE, text=True, preexec_fn=fabric.die_with_parent
+        ) as process:
             yield
             took = process.communicate(timeout=WAIT_TIMEOUT_S)[0].strip()
         assert process.returncode == 0, "flood.py failed"
@@ -54,8 +56,10 @@ def check_leader_is_stable(hold):
         assert len(refused) < MAX_LOG_LINES, f"{len(refused)} lines: {refused[-1]}"
         c.assert_value_on_all_nodes(19)
         now = leader.wait_status()["raft"]["term"]
-        premise(now == term and c.leader() is leader,
-                f"{leader} led in term {term}; now {c.leader()} does in term {now}")
+        premise(
+            now == term and c.leader() is leader,
+            f"{leader} led in term {term}; now {c.leader()} does in term {now}",
+        )
 
 
 @pytest.mark.timing

@@ -110,8 +110,11 @@ def test_stream_resumes_at_another_node(cluster):
     assert [(n, t) for n, t, _ in reader.seen] == [(i + 1, f"event {i}") for i in range(EVENTS)]
     premise(reader.reconnects == 1, f"{reader.reconnects} reconnects")
     latencies = [(s[2] - t) * 1e3 for s, t in zip(reader.seen, sent_at)]
-    print(f"# from POST at one node to the reader at another: {statistics.median(latencies):.1f} ms, "
-          f"maximum during failover {max(latencies):.0f} ms", flush=True)
+    print(
+        f"# from POST at one node to the reader at another: {statistics.median(latencies):.1f} ms, "
+        f"maximum during failover {max(latencies):.0f} ms",
+        flush=True,
+    )
 
 
 def test_fenced_node_closes_streams(cluster):
@@ -137,8 +140,11 @@ def test_probes_report_stalled_loop():
     with Events(ERLMCP_LIVENESS_STALL_TIMEOUT="3") as c:
         node = c.nodes[0]
         wait_until(lambda: c.get(node, "/readyz")[0] == 200, 60, "the node is ready")
-        with subprocess.Popen([c.program("../../test/lab/freeze"), str(node.pid())],
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as freezer:
+        with subprocess.Popen(
+            [c.program("../../test/lab/freeze"), str(node.pid())],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+        ) as freezer:
             assert freezer.stdout.readline() == b"frozen\n"
             status, text = c.get(node, "/readyz")
             assert status == 503 and "standing_still" in text, (status, text)
@@ -161,7 +167,10 @@ def connect_burst(address, path):
         s.setblocking(False)
         s.connect_ex((address, PORT))
         if i % (CLIENTS // LARGE) == 0:
-            text = f"POST {path[:-1]}2 HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body
+            text = (
+                f"POST {path[:-1]}2 HTTP/1.1\r\nHost: x\r\nContent-Length: {len(body)}\r\n\r\n".encode()
+                + body
+            )
         else:
             text = f"GET {path} HTTP/1.1\r\nHost: x\r\nLast-Event-ID: 0\r\n\r\n".encode()
         waiting.register(s, selectors.EVENT_WRITE, memoryview(text))
@@ -170,8 +179,10 @@ def connect_burst(address, path):
     while opened < CLIENTS and time.monotonic() < until:
         for key, event in waiting.select(1):
             if event & selectors.EVENT_WRITE:
-                left = key.data[key.fileobj.send(key.data[:65536]):]
-                waiting.modify(key.fileobj, selectors.EVENT_WRITE if left else selectors.EVENT_READ, left)
+                left = key.data[key.fileobj.send(key.data[:65536]) :]
+                waiting.modify(
+                    key.fileobj, selectors.EVENT_WRITE if left else selectors.EVENT_READ, left
+                )
             else:
                 response = key.fileobj.recv(1024)
                 premise(not response.startswith(b"HTTP/1.1 503"), response)

@@ -24,10 +24,17 @@ def bystander(request):
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as web:
         threading.Thread(target=web.serve_forever, daemon=True).start()
         request.addfinalizer(web.shutdown)
-        entry = {"stdio": {"command": sys.executable, "args": ["-BS", server_path("hoarding_server.py")]},
-                 "http": {"url": f"http://127.0.0.1:{web.server_port}"}}[request.param]
+        entry = {
+            "stdio": {
+                "command": sys.executable,
+                "args": ["-BS", server_path("hoarding_server.py")],
+            },
+            "http": {"url": f"http://127.0.0.1:{web.server_port}"},
+        }[request.param]
         with Gateway(up={**entry, "prefix": ""}) as lab:
-            lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="32M", ERLMCP_ELECTION_MS="2000")
+            lab.settings.update(
+                team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="32M", ERLMCP_ELECTION_MS="2000"
+            )
             alice = team.User(lab.serve("up").nodes[0], "alice").initialize()
             assert alice.call("echo") == "1"
             yield alice
@@ -41,7 +48,9 @@ def sessions_of_bob(node, count):
 
 def budget(user, metric):
     text = user.send("GET", path="/metrics").read().decode()
-    return float(re.search(rf'^erlmcp_limit_{metric}{{limit="upstream_buffer_bytes"}} (\S+)$', text, re.M)[1])
+    return float(
+        re.search(rf'^erlmcp_limit_{metric}{{limit="upstream_buffer_bytes"}} (\S+)$', text, re.M)[1]
+    )
 
 
 def resident_mib(node):
@@ -79,9 +88,13 @@ def test_lists_are_not_kept_decoded(alice):
 
 
 def test_unfinished_lists_are_discarded(alice):
-    bob, = sessions_of_bob(alice.node, 1)
+    (bob,) = sessions_of_bob(alice.node, 1)
     bob.call("list", shape="long", pages=9, count=1, endless=True)
-    wait_until(lambda: alice.node.log.grep("discarding the unfinished lists of an instance of user bob"), 60, "the warning")
+    wait_until(
+        lambda: alice.node.log.grep("discarding the unfinished lists of an instance of user bob"),
+        60,
+        "the warning",
+    )
     assert bob.call("echo") == "2"
 
 
@@ -91,19 +104,38 @@ def test_unanswered_requests_share_one_limit(alice):
         wait_until(lambda: budget(alice, "in_use") > 10 * MIB, 60, "the requests are charged")
         assert budget(alice, "refusals_total") == 0
         assert "upstream_buffer_bytes_max" in second.call("ask", count=10, size=MIB)
-        wait_until(lambda: alice.node.log.grep("stopping an instance of user bob"), 30, "the warning")
-        wait_until(lambda: budget(alice, "refusals_total") == 1 and budget(alice, "in_use") < 12 * MIB, 30,
-                   "the second instance is released")
+        wait_until(
+            lambda: alice.node.log.grep("stopping an instance of user bob"), 30, "the warning"
+        )
+        wait_until(
+            lambda: budget(alice, "refusals_total") == 1 and budget(alice, "in_use") < 12 * MIB,
+            30,
+            "the second instance is released",
+        )
 
 
 def test_answered_requests_stay_charged_until_the_call_ends(alice):
     """The node keeps them in its copy of the call's journal."""
-    bob, = sessions_of_bob(alice.node, 1)
+    (bob,) = sessions_of_bob(alice.node, 1)
     with bob.post("tools/call", name="ask", arguments={"count": 5, "size": MIB}) as stream:
         questions = (json.loads(line[6:]) for line in stream if b"elicitation/create" in line)
         for _ in range(5):
-            assert bob.send("POST", {"jsonrpc": "2.0", "id": next(questions)["id"], "result": {"action": "decline"}}).status == 202
-        wait_until(lambda: budget(alice, "in_use") > 6 * MIB, 30, "five copies and the last request are charged")
+            assert (
+                bob.send(
+                    "POST",
+                    {
+                        "jsonrpc": "2.0",
+                        "id": next(questions)["id"],
+                        "result": {"action": "decline"},
+                    },
+                ).status
+                == 202
+            )
+        wait_until(
+            lambda: budget(alice, "in_use") > 6 * MIB,
+            30,
+            "five copies and the last request are charged",
+        )
         bob.send("DELETE")
         wait_until(lambda: budget(alice, "in_use") == 0, 30, "they are released")
 
@@ -114,18 +146,30 @@ def test_full_budget_evicts_the_largest_user(alice):
         for name, count, total in (("carol", 9, 10), ("bob", 13, 24), ("dave", 9, 0)):
             assert budget(alice, "refusals_total") == 0
             user = team.User(alice.node, name).initialize(elicitation={})
-            calls.enter_context(user.post("tools/call", name="ask", arguments={"count": count, "size": MIB}))
+            calls.enter_context(
+                user.post("tools/call", name="ask", arguments={"count": count, "size": MIB})
+            )
             calls.callback(user.send, "DELETE")
-            wait_until(lambda: budget(alice, "in_use") > total * MIB, 60, "the requests are charged")
-        wait_until(lambda: alice.node.log.grep("stopping an instance of user bob .* is exhausted"), 30, "the warning")
-        wait_until(lambda: 20 * MIB < budget(alice, "in_use") < 21 * MIB, 30, "the other two instances remain")
+            wait_until(
+                lambda: budget(alice, "in_use") > total * MIB, 60, "the requests are charged"
+            )
+        wait_until(
+            lambda: alice.node.log.grep("stopping an instance of user bob .* is exhausted"),
+            30,
+            "the warning",
+        )
+        wait_until(
+            lambda: 20 * MIB < budget(alice, "in_use") < 21 * MIB,
+            30,
+            "the other two instances remain",
+        )
         assert budget(alice, "refusals_total") == 1
     wait_until(lambda: budget(alice, "in_use") == 0, 30, "they are released")
 
 
 @pytest.mark.parametrize("alice", ["http"], indirect=True)
 def test_requests_that_outlast_their_calls_are_closed(alice):
-    bob, = sessions_of_bob(alice.node, 1)
+    (bob,) = sessions_of_bob(alice.node, 1)
     Handler.disconnected.clear()
     for size in (0, MIB, MIB):
         assert bob.call("echo", stray=True, padding="x" * size).isdigit()
@@ -135,9 +179,11 @@ def test_requests_that_outlast_their_calls_are_closed(alice):
 
 @pytest.mark.parametrize("alice", ["http"], indirect=True)
 def test_canceled_call_is_charged_while_it_awaits_its_task(alice):
-    bob, = sessions_of_bob(alice.node, 1)
+    (bob,) = sessions_of_bob(alice.node, 1)
     assert bob.call("echo") == "1"
-    task = bob.request("tools/call", name="ask", arguments={"count": 0, "padding": "x" * MIB}, task={})["result"]["task"]
+    task = bob.request(
+        "tools/call", name="ask", arguments={"count": 0, "padding": "x" * MIB}, task={}
+    )["result"]["task"]
     assert bob.call("echo") == "2"
     assert budget(alice, "in_use") < MIB
     bob.request("tasks/cancel", taskId=task["taskId"])

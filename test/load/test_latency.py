@@ -32,8 +32,11 @@ def check_all_pairs(voters):
             with contextlib.closing(Session(owner, [owner])) as session:
                 for entry, tool in itertools.product(lab.nodes, ("read", "write")):
                     session.route([entry])
-                    wait_until(lambda session=session, tool=tool: calls_outpace_heartbeats(session, tool), WAIT_TIMEOUT_S,
-                               f"{CALLS} {tool} calls via {entry} to {owner} fit in one heartbeat interval")
+                    wait_until(
+                        lambda session=session, tool=tool: calls_outpace_heartbeats(session, tool),
+                        WAIT_TIMEOUT_S,
+                        f"{CALLS} {tool} calls via {entry} to {owner} fit in one heartbeat interval",
+                    )
 
 
 def test_three_voters():

@@ -31,7 +31,9 @@ class HttpUpstream(http.server.BaseHTTPRequestHandler):
         self.send_header("Content-Type", "text/event-stream" if stream else "application/json")
         self.end_headers()
         if "id" in request:
-            self.wfile.write((("data: %s\n\n" if stream else "%s") % upstream_reply(request)).encode())
+            self.wfile.write(
+                (("data: %s\n\n" if stream else "%s") % upstream_reply(request)).encode()
+            )
 
     def log_message(self, *_):
         pass
@@ -51,8 +53,12 @@ def test_template_matching_is_bounded(cluster):
     """neither a client's URI nor an upstream's resource links can hang template matching"""
     cluster.serve(a=stdio_upstream(), b=stdio_upstream())
     assert "result" in cluster.rpc("resources/read", uri="log://2026-01-02")
-    assert cluster.rpc("resources/read", uri="log://" + "-" * 8000 + "/")["error"]["message"].startswith("Resource not found")
-    assert "8192 bytes" in cluster.rpc("resources/read", uri="log://" + "-" * 9000)["error"]["message"]
+    assert cluster.rpc("resources/read", uri="log://" + "-" * 8000 + "/")["error"][
+        "message"
+    ].startswith("Resource not found")
+    assert (
+        "8192 bytes" in cluster.rpc("resources/read", uri="log://" + "-" * 9000)["error"]["message"]
+    )
     links = [f"many://{'-' * 900}{i}" for i in range(200)]
     returned = [item["uri"] for item in cluster.call("a_get", links=links)["result"]["content"]]
     assert returned == [f"erlmcp://a/{link}" for link in links]
@@ -62,30 +68,58 @@ def test_template_matching_is_bounded(cluster):
 def test_subscriptions_are_limited(cluster):
     """one request cannot subscribe to an unlimited number of resources"""
     cluster.serve()
-    params = {"notifications": {"resourceSubscriptions": ["a://b"] * 1025},
-              "_meta": {META + "protocolVersion": "2026-07-28", META + "clientCapabilities": {},
-                        META + "clientInfo": {"name": "test", "version": "1"}}}
-    response = cluster.post("subscriptions/listen", params,
-                            headers={"MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "subscriptions/listen"})
+    params = {
+        "notifications": {"resourceSubscriptions": ["a://b"] * 1025},
+        "_meta": {
+            META + "protocolVersion": "2026-07-28",
+            META + "clientCapabilities": {},
+            META + "clientInfo": {"name": "test", "version": "1"},
+        },
+    }
+    response = cluster.post(
+        "subscriptions/listen",
+        params,
+        headers={"MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "subscriptions/listen"},
+    )
     assert b"resourceSubscriptions is too large" in response.readline()
 
 
 def test_schema_validation_is_bounded():
     """expensive validation is rejected, and linear validation of a large argument succeeds"""
-    properties = {"email": {"pattern": r"\S+@\S+\.\S+"}, "emails": {"items": {"$ref": "#/properties/email"}},
-                  "unique": {"uniqueItems": True}, "rescan": {"allOf": [{"minLength": 1}] * 1000},
-                  "hex": {"pattern": "[0-9a-f]{512}"}, "lazy": {"pattern": r"\w{512,600}?"},
-                  "blob": {"pattern": "^[A-Za-z0-9+/]*=*$", "minLength": 1}}
-    tool = {"description": "t", "inputSchema": {"type": "object", "properties": properties},
-            "annotations": {"readOnlyHint": True}, "command": ["sh", "-c", "cat >/dev/null; echo ran"]}
-    hostile = {"unique": [[0] * 200 + [i] for i in range(400)], "rescan": "a" * 100000,
-               "hex": ("a" * 511 + " ") * 200, "lazy": ("a" * 511 + " ") * 200,
-               "emails": ["a" * 200 + " a@b.c"] * 1000, "email": ("a" * 40000 + " ") * 10 + "@."}
+    properties = {
+        "email": {"pattern": r"\S+@\S+\.\S+"},
+        "emails": {"items": {"$ref": "#/properties/email"}},
+        "unique": {"uniqueItems": True},
+        "rescan": {"allOf": [{"minLength": 1}] * 1000},
+        "hex": {"pattern": "[0-9a-f]{512}"},
+        "lazy": {"pattern": r"\w{512,600}?"},
+        "blob": {"pattern": "^[A-Za-z0-9+/]*=*$", "minLength": 1},
+    }
+    tool = {
+        "description": "t",
+        "inputSchema": {"type": "object", "properties": properties},
+        "annotations": {"readOnlyHint": True},
+        "command": ["sh", "-c", "cat >/dev/null; echo ran"],
+    }
+    hostile = {
+        "unique": [[0] * 200 + [i] for i in range(400)],
+        "rescan": "a" * 100000,
+        "hex": ("a" * 511 + " ") * 200,
+        "lazy": ("a" * 511 + " ") * 200,
+        "emails": ["a" * 200 + " a@b.c"] * 1000,
+        "email": ("a" * 40000 + " ") * 10 + "@.",
+    }
     with Cluster() as c:
         c.serve({"t": tool})
         for name, value in hostile.items():
             assert "exceeded its work limit" in str(c.call("t", **{name: value})), name
-        reply = c.call("t", blob="A" * 4000000, hex="a" * 512, emails=["ada@example.com"] * 1000, unique=list(range(400)))
+        reply = c.call(
+            "t",
+            blob="A" * 4000000,
+            hex="a" * 512,
+            emails=["ada@example.com"] * 1000,
+            unique=list(range(400)),
+        )
         assert reply["result"]["content"][0]["text"] == "ran", reply
 
 
@@ -94,11 +128,24 @@ def test_pending_requests_are_bounded(cluster):
     cluster.settings["ERLMCP_MCP_REQUEST_BYTES_MAX"] = "64M"
     gate = pathlib.Path(cluster.directory, "gate")
     scripts = {"wait": f"until [ -e {gate} ]; do sleep 0.1; done", "quick": "echo ran"}
-    cluster.serve({name: {"inputSchema": {"type": "object"}, "command": ["sh", "-c", "cat >/dev/null; " + script]}
-                   for name, script in scripts.items()})
+    cluster.serve(
+        {
+            name: {
+                "inputSchema": {"type": "object"},
+                "command": ["sh", "-c", "cat >/dev/null; " + script],
+            }
+            for name, script in scripts.items()
+        }
+    )
     rows = "x" * 15000000
-    pending = [cluster.post("tools/call", {"name": "wait", "arguments": {"rows": rows, "n": n}},
-                            headers={"Mcp-Session-Id": cluster.session}) for n in range(2)]
+    pending = [
+        cluster.post(
+            "tools/call",
+            {"name": "wait", "arguments": {"rows": rows, "n": n}},
+            headers={"Mcp-Session-Id": cluster.session},
+        )
+        for n in range(2)
+    ]
     assert "memory limit" in str(cluster.call("quick", rows=rows))
     assert "ran" in str(cluster.call("quick"))
     gate.touch()
@@ -110,13 +157,31 @@ def test_authentication_precedes_the_body(cluster):
     """every path rejects an unauthenticated request before its body is sent"""
     cluster.serve()
     wrong = {"Authorization": "Bearer wrong", "Content-Length": "16000000"}
-    for verb, path, status in [("POST", "/mcp", 401), ("GET", "/mcp", 401), ("DELETE", "/mcp", 401),
-                               ("OPTIONS", "/mcp", 204), ("GET", "/sse", 401), ("POST", "/sse/x", 401),
-                               ("GET", "/", 401), ("GET", "/page/events", 401), ("GET", "/metrics", 413),
-                               ("POST", "/unknown", 404)]:
+    for verb, path, status in [
+        ("POST", "/mcp", 401),
+        ("GET", "/mcp", 401),
+        ("DELETE", "/mcp", 401),
+        ("OPTIONS", "/mcp", 204),
+        ("GET", "/sse", 401),
+        ("POST", "/sse/x", 401),
+        ("GET", "/", 401),
+        ("GET", "/page/events", 401),
+        ("GET", "/metrics", 413),
+        ("POST", "/unknown", 404),
+    ]:
         assert cluster.send(verb, path, headers=wrong).status == status, (verb, path)
-    assert cluster.send("POST", "/mcp", headers={"Authorization": "", "Transfer-Encoding": "chunked"}).status == 401
-    assert cluster.send("POST", "/mcp", headers={"Origin": "http://evil.example", "Content-Length": "9"}).status == 403
+    assert (
+        cluster.send(
+            "POST", "/mcp", headers={"Authorization": "", "Transfer-Encoding": "chunked"}
+        ).status
+        == 401
+    )
+    assert (
+        cluster.send(
+            "POST", "/mcp", headers={"Origin": "http://evil.example", "Content-Length": "9"}
+        ).status
+        == 403
+    )
 
 
 def test_request_parsing_is_bounded(cluster):
@@ -136,17 +201,32 @@ def test_request_parsing_is_bounded(cluster):
 
 def test_response_parsing_is_bounded():
     """a result with many values is forwarded without decoding it, for every kind of upstream"""
-    tool = {"description": "t", "inputSchema": {"type": "object"},
-            "command": [sys.executable, "-c", "import json; print(json.dumps(dict(content=[{}] * 600000)))"]}
+    tool = {
+        "description": "t",
+        "inputSchema": {"type": "object"},
+        "command": [
+            sys.executable,
+            "-c",
+            "import json; print(json.dumps(dict(content=[{}] * 600000)))",
+        ],
+    }
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), HttpUpstream) as server, Cluster() as c:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         url = f"http://127.0.0.1:{server.server_port}"
         try:
-            c.serve({"program": tool}, stdio=stdio_upstream(), json={"url": url + "/json"}, events={"url": url + "/events"})
+            c.serve(
+                {"program": tool},
+                stdio=stdio_upstream(),
+                json={"url": url + "/json"},
+                events={"url": url + "/events"},
+            )
             before = c.peak_mib()
             assert len(c.call("program")["result"]["content"]) == 600000
             for name in "stdio_get", "json_get", "events_get":
-                assert len(c.call(name, row={}, rows=600000)["result"]["structuredContent"]["rows"]) == 600000, name
+                assert (
+                    len(c.call(name, row={}, rows=600000)["result"]["structuredContent"]["rows"])
+                    == 600000
+                ), name
             assert c.peak_mib() - before < 96
         finally:
             server.shutdown()
@@ -169,10 +249,14 @@ def test_sse_has_the_same_limits(cluster):
 @contextlib.contextmanager
 def frozen_http_thread(c):
     """Suspend the first node's HTTP thread, which is the parent of its upstream processes."""
-    thread, = (task.name for task in pathlib.Path(f"/proc/{c.first.pid()}/task").iterdir()
-               if task.name != str(c.first.pid()) and (task / "children").read_bytes())
-    with subprocess.Popen([c.program("../../test/lab/freeze"), thread],
-                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as freezer:
+    (thread,) = (
+        task.name
+        for task in pathlib.Path(f"/proc/{c.first.pid()}/task").iterdir()
+        if task.name != str(c.first.pid()) and (task / "children").read_bytes()
+    )
+    with subprocess.Popen(
+        [c.program("../../test/lab/freeze"), thread], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as freezer:
         assert freezer.stdout.readline() == b"frozen\n"
         yield
 
@@ -189,18 +273,31 @@ def watchdog_messages(manager):
 def test_stalled_http_thread_is_detected():
     """a stalled HTTP thread stops the watchdog, fails cluster status everywhere and does not block SIGTERM"""
     with Cluster(3) as c, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+
         def exit_codes(*options):
-            return [node.run("erlmcp-admin", "cluster", "status", *options).returncode for node in c.nodes]
+            return [
+                node.run("erlmcp-admin", "cluster", "status", *options).returncode
+                for node in c.nodes
+            ]
 
         manager.bind(c.directory + "/notify")
         c.first.settings.update(NOTIFY_SOCKET=manager.getsockname(), WATCHDOG_USEC="100000")
         c.serve(a=stdio_upstream())
         c.call("a_get")
         with frozen_http_thread(c):
-            wait_until(lambda: exit_codes() == exit_codes("--json") == [2, 1, 1], 30, "every node reports the stall")
-            assert "HTTP thread stalled" in c.nodes[1].run("erlmcp-admin", "cluster", "status").stdout
+            wait_until(
+                lambda: exit_codes() == exit_codes("--json") == [2, 1, 1],
+                30,
+                "every node reports the stall",
+            )
+            assert (
+                "HTTP thread stalled" in c.nodes[1].run("erlmcp-admin", "cluster", "status").stdout
+            )
             assert "not ready: http_stalled" in c.first.run("erlmcp-admin", "status").stdout
-            assert "erlmcp_serving 0" in c.first.run("erlmcp-admin", "metrics", "erlmcp_serving").stdout
+            assert (
+                "erlmcp_serving 0"
+                in c.first.run("erlmcp-admin", "metrics", "erlmcp_serving").stdout
+            )
             assert watchdog_messages(manager) > 0
             c.pass_time(0.5)
             assert watchdog_messages(manager) == 0

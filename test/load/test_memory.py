@@ -30,7 +30,9 @@ pytestmark = pytest.mark.timing
 
 
 def metric(node, name):
-    return float(re.search(rf"^{re.escape(name)} (\S+)$", finish(send(node, "GET", "/metrics")), re.M)[1])
+    return float(
+        re.search(rf"^{re.escape(name)} (\S+)$", finish(send(node, "GET", "/metrics")), re.M)[1]
+    )
 
 
 def budget(node, name, suffix="_in_use"):
@@ -64,10 +66,12 @@ def await_error(connections, text):
             with contextlib.suppress(OSError):
                 received[ready] += ready.recv(65536)
         return any(text.encode() in data for data in received.values())
+
     wait_until(arrived, 60, f"a client receives {text}")
 
 
 # Each attack returns the connections that it keeps open.
+
 
 def unfinished_bodies(node):
     def start(_):
@@ -75,6 +79,7 @@ def unfinished_bodies(node):
         with contextlib.suppress(OSError):
             connection.sock.sendall(bytes(15 * MB))
         return connection
+
     connections = list(map(start, range(FLOOD)))
     await_error(connections, "http_buffer_bytes_max")
     return connections
@@ -84,7 +89,11 @@ def unread_responses(node):
     session, before = initialize(node)[0], budget(node, "http_buffer_bytes", "_refusals_total")
     connections = [call(node, session, "stdio_read", bytes=11 * MB) for _ in range(FLOOD)]
     assert "result" in finish(call(node, session, "stdio_read"))  # responses arrive in order
-    wait_until(lambda: budget(node, "http_buffer_bytes", "_refusals_total") > before, 30, "readers are evicted")
+    wait_until(
+        lambda: budget(node, "http_buffer_bytes", "_refusals_total") > before,
+        30,
+        "readers are evicted",
+    )
     return connections
 
 
@@ -110,17 +119,30 @@ def pending_requests(node):
 
 def full_store(node):
     """Responses on the HTTP+SSE transport are stored, and so is each session's clientInfo."""
+
     def store_result(size):
         with contextlib.closing(send(node, "GET", "/sse")) as connection:
             stream = connection.getresponse()
-            finish(post(node, None, "tools/call", {"name": "shared_read", "arguments": {"bytes": size}}, "/" + next_event(stream)))
+            finish(
+                post(
+                    node,
+                    None,
+                    "tools/call",
+                    {"name": "shared_read", "arguments": {"bytes": size}},
+                    "/" + next_event(stream),
+                )
+            )
             return next_event(stream)[:300]
+
     for size in 8 * MB, MB:
         assert any("too much data in all sessions" in store_result(size) for _ in range(30))
 
     def create_sessions(_):
         large = {"capabilities": {"x": "x" * 4000}, "clientInfo": {"name": "x" * 4000}}
-        return any("too much data in all sessions" in initialize(node, **large)[1] for _ in range(1000))
+        return any(
+            "too much data in all sessions" in initialize(node, **large)[1] for _ in range(1000)
+        )
+
     with ThreadPoolExecutor(8) as threads:
         assert all(threads.map(create_sessions, range(8)))
     return []
@@ -131,44 +153,73 @@ def limited_cluster(web):
     """Yield three serving nodes, each in a control group of 1 GiB, and those groups."""
     with contextlib.ExitStack() as stack:
         groups = [stack.enter_context(memory_cgroup(1 << 30, name)) for name in "abc"]
-        lab = stack.enter_context(Gateway(3, stdio=payload_server(), shared=payload_server(state="shared"), http={"url": web}))
+        lab = stack.enter_context(
+            Gateway(
+                3, stdio=payload_server(), shared=payload_server(state="shared"), http={"url": web}
+            )
+        )
         lab.settings.update(RELAXED_TIMEOUTS)
         for node, group in zip(lab.nodes, groups):
             node.start(under=("sh", "-c", f'echo $$ >{group}/cgroup.procs && exec "$@"', "sh"))
         lab.wait_fully_connected()
         for node, name in itertools.product(lab.nodes, ("stdio", "shared", "http")):
-            wait_until(lambda node=node, name=name: f"{name}_read" in finish(post(node, initialize(node)[0], "tools/list", {})),
-                       30, f"{name} is listed")
+            wait_until(
+                lambda node=node, name=name: f"{name}_read"
+                in finish(post(node, initialize(node)[0], "tools/list", {})),
+                30,
+                f"{name} is listed",
+            )
         yield lab, groups
 
 
 def test_hostile_load_in_one_gibibyte():
     """hostile clients and upstreams get errors, while the nodes and an established session keep working"""
-    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), StallingHandler) as web, contextlib.ExitStack() as stack:
+    with http.server.ThreadingHTTPServer(
+        ("127.0.0.1", 0), StallingHandler
+    ) as web, contextlib.ExitStack() as stack:
         threading.Thread(target=web.serve_forever, daemon=True).start()
         stack.callback(web.shutdown)
         lab, groups = stack.enter_context(limited_cluster(f"http://127.0.0.1:{web.server_port}"))
         target, session = lab.nodes[0], initialize(lab.nodes[0], "2025-11-25")[0]
         fences = [metric(node, "erlmcp_fence_seconds_count") for node in lab.nodes]
-        assert budget(target, "http_buffer_bytes", "") == 64 << 20 and budget(target, "state_bytes", "") == 128 << 20
+        assert (
+            budget(target, "http_buffer_bytes", "") == 64 << 20
+            and budget(target, "state_bytes", "") == 128 << 20
+        )
 
         def check_session():
-            for node, tool, size in itertools.product(lab.nodes, ("stdio_read", "stdio_write"), (100, MB)):
+            for node, tool, size in itertools.product(
+                lab.nodes, ("stdio_read", "stdio_write"), (100, MB)
+            ):
                 text = finish(call(node, session, tool, bytes=size))
                 assert f'"{"x" * size}"}}]' in text, (node, tool, size, text[-400:])
 
         check_session()
-        for attacks in [pending_requests], [unfinished_bodies, unread_responses, stalled_upstreams,
-                                            stalled_http_upstreams, full_store]:
+        for attacks in [pending_requests], [
+            unfinished_bodies,
+            unread_responses,
+            stalled_upstreams,
+            stalled_http_upstreams,
+            full_store,
+        ]:
             with contextlib.ExitStack() as hostile:
                 for attack in attacks:
                     print(attack.__name__)
                     for connection in attack(target):
                         hostile.callback(connection.close)
                     check_session()
-            wait_until(lambda: budget(target, "http_buffer_bytes") + budget(target, "mcp_request_bytes") < MB,
-                       30, "the budgets are released")
+            wait_until(
+                lambda: budget(target, "http_buffer_bytes") + budget(target, "mcp_request_bytes")
+                < MB,
+                30,
+                "the budgets are released",
+            )
         assert fences == [metric(node, "erlmcp_fence_seconds_count") for node in lab.nodes]
-        assert not any(re.search(r"oom_kill [^0]", read(group, "memory.oom_control")) for group in groups)
-        peaks = [int(re.search(r"VmHWM:\s*(\d+)", read(f"/proc/{node.pid()}/status"))[1]) >> 10 for node in lab.nodes]
+        assert not any(
+            re.search(r"oom_kill [^0]", read(group, "memory.oom_control")) for group in groups
+        )
+        peaks = [
+            int(re.search(r"VmHWM:\s*(\d+)", read(f"/proc/{node.pid()}/status"))[1]) >> 10
+            for node in lab.nodes
+        ]
         print(f"# peak resident memory of the nodes: {peaks} MiB")

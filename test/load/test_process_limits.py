@@ -18,11 +18,18 @@ SESSIONS = 200 if THOROUGH else 24
 
 
 def hungry(**settings):
-    return {"command": "python3", "args": ["-S", server_path("hungry_server.py")], "prefix": "", **settings}
+    return {
+        "command": "python3",
+        "args": ["-S", server_path("hungry_server.py")],
+        "prefix": "",
+        **settings,
+    }
 
 
 def connect(lab):
-    return closing(http.client.HTTPConnection(lab.fabric.address(lab.nodes[0].host), PORT, timeout=200))
+    return closing(
+        http.client.HTTPConnection(lab.fabric.address(lab.nodes[0].host), PORT, timeout=200)
+    )
 
 
 def open_session(lab):
@@ -37,13 +44,20 @@ def open_session(lab):
             response = session.request(connection, "tools/call", name=name, arguments=arguments)
         assert "result" in response, response
         return " ".join(item["text"] for item in response["result"]["content"])
+
     return call
 
 
 def metric(lab, name):
     with connect(lab) as connection:
         connection.request("GET", "/metrics")
-        return float(re.search(rf"^erlmcp_upstream_{name}\b\S* (\S+)$", connection.getresponse().read().decode(), re.M)[1])
+        return float(
+            re.search(
+                rf"^erlmcp_upstream_{name}\b\S* (\S+)$",
+                connection.getresponse().read().decode(),
+                re.M,
+            )[1]
+        )
 
 
 def test_node_survives_in_one_gibibyte():
@@ -59,8 +73,12 @@ def test_node_survives_in_one_gibibyte():
         with ThreadPoolExecutor(SESSIONS) as threads:
             results = list(threads.map(lambda call: call("hold", mib=50), flood))
         print(f"# {results.count('1')} of {SESSIONS} calls succeeded")
-        assert "1" in results and all(text == "1" or "memory" in text for text in results), set(results)
-        assert "memory" in open_session(lab)("leak") or "oom_kill 0" not in read(group, "memory.oom_control")
+        assert "1" in results and all(text == "1" or "memory" in text for text in results), set(
+            results
+        )
+        assert "memory" in open_session(lab)("leak") or "oom_kill 0" not in read(
+            group, "memory.oom_control"
+        )
         assert early("count") == "2"
         assert node.running()
         assert metric(lab, "node_memory_limit_bytes") // (1 << 20) == 614
@@ -76,7 +94,9 @@ def test_idle_timeout():
         lab.settings["ERLMCP_UPSTREAM_IDLE_TIMEOUT"] = "500ms"
         call = open_session(lab.serve("a", "b"))
         assert call("b_count") == "1" and call("count") == "1"
-        wait_until(lambda: len(processes("hungry_server", lab)) == 1, 20, "the idle process is stopped")
+        wait_until(
+            lambda: len(processes("hungry_server", lab)) == 1, 20, "the idle process is stopped"
+        )
         assert "was restarted" in call("count")
         assert call("b_count") == "2"
 

@@ -13,14 +13,21 @@ from host import read
 from lab import server_path, wait_until
 from test_instance_memory import MIB, budget, resident_mib
 
-META = {"io.modelcontextprotocol/clientCapabilities": {"elicitation": {}, "extensions": {"io.modelcontextprotocol/tasks": {}}}}
+META = {
+    "io.modelcontextprotocol/clientCapabilities": {
+        "elicitation": {},
+        "extensions": {"io.modelcontextprotocol/tasks": {}},
+    }
+}
 
 
 @contextlib.contextmanager
 def hostile_user(*args, timeout=120):
     entry = {"command": sys.executable, "args": ["-BS", server_path("lingering_server.py"), *args]}
     with Gateway(up={**entry, "prefix": "", "state": "user", "timeout": timeout}) as lab:
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="256M", ERLMCP_ELECTION_MS="2000")
+        lab.settings.update(
+            team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="256M", ERLMCP_ELECTION_MS="2000"
+        )
         yield team.User(lab.serve("up").nodes[0], "bob")
 
 
@@ -29,7 +36,9 @@ def call(user, tool, **arguments):
 
 
 def cpu_seconds(node):
-    return sum(map(int, read(f"/proc/{node.pid()}/stat").rpartition(")")[2].split()[11:13])) / os.sysconf("SC_CLK_TCK")
+    return sum(
+        map(int, read(f"/proc/{node.pid()}/stat").rpartition(")")[2].split()[11:13])
+    ) / os.sysconf("SC_CLK_TCK")
 
 
 def test_ids_of_canceled_tasks():
@@ -40,16 +49,25 @@ def test_ids_of_canceled_tasks():
         assert resident_mib(bob.node) - before < 100
         for _ in range(20):
             assert "invalid task status" in call(bob, "task", size=4000, status="invalid")
-        wait_until(lambda: budget(bob, "in_use") > 20 * 4000, 10, "the unanswered cancellations are charged")
+        wait_until(
+            lambda: budget(bob, "in_use") > 20 * 4000,
+            10,
+            "the unanswered cancellations are charged",
+        )
 
 
 @pytest.mark.parametrize("args", [[], ["--sessions"]])
 def test_capabilities_of_canceled_tasks(args):
-    meta = {key: {**declared, "experimental": {"padding": [{}] * 10000}} for key, declared in META.items()}
+    meta = {
+        key: {**declared, "experimental": {"padding": [{}] * 10000}}
+        for key, declared in META.items()
+    }
     with hostile_user(*args) as bob:
         before = resident_mib(bob.node)
         for _ in range(80):
-            response = bob.request("tools/call", name="task", arguments={"size": 1, "status": "invalid"}, _meta=meta)
+            response = bob.request(
+                "tools/call", name="task", arguments={"size": 1, "status": "invalid"}, _meta=meta
+            )
             assert "invalid task status" in json.dumps(response)
         assert resident_mib(bob.node) - before < 100
         assert budget(bob, "in_use") < 4 * MIB

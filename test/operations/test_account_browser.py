@@ -13,9 +13,15 @@ from cookie_browser import CookieBrowser
 from oauth_servers import pkce_challenge, with_query
 
 TAB, ENTER = "\ue004", "\ue007"
-TRACKER = {"title": "Issue tracker", "description": "Search and update issues. Your token needs the scope issues:write.",
-           "env": {"WHO": "${user:secret:login}", "TOKEN": "${user:secret}"},
-           "secrets": {"login": {"label": "User name"}, "token": {"label": "API token", "helpUrl": "https://tracker.example/tokens"}}}
+TRACKER = {
+    "title": "Issue tracker",
+    "description": "Search and update issues. Your token needs the scope issues:write.",
+    "env": {"WHO": "${user:secret:login}", "TOKEN": "${user:secret}"},
+    "secrets": {
+        "login": {"label": "User name"},
+        "token": {"label": "API token", "helpUrl": "https://tracker.example/tokens"},
+    },
+}
 
 pytestmark = pytest.mark.needs("third-party program")
 
@@ -27,8 +33,19 @@ class BridgedCluster(AccountCluster):
 
 
 def press(browser, keys):
-    browser.request("POST", browser.session + "/actions", actions=[{"type": "key", "id": "keyboard", "actions": [
-        {"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")]}])
+    browser.request(
+        "POST",
+        browser.session + "/actions",
+        actions=[
+            {
+                "type": "key",
+                "id": "keyboard",
+                "actions": [
+                    {"type": kind, "value": key} for key in keys for kind in ("keyDown", "keyUp")
+                ],
+            }
+        ],
+    )
 
 
 def paste(browser, text):
@@ -51,7 +68,9 @@ def save_screenshot(browser, name):
 
 
 def click(browser, selector):
-    element = browser.request("POST", browser.session + "/element", using="css selector", value=selector)
+    element = browser.request(
+        "POST", browser.session + "/element", using="css selector", value=selector
+    )
     browser.request("POST", f"{browser.session}/element/{next(iter(element.values()))}/click")
 
 
@@ -71,19 +90,42 @@ def check_other_pages(lab, browser):
     click(browser, "#failures a[href*=connect]")
     check_page(browser, "connected", "Team notes is connected")
     success, redirect = browser.run(background, ".notice"), "http://127.0.0.1:9/callback"
-    client = CookieBrowser(lab).request("POST", "/oauth/register", json.dumps({"client_name": "Editor", "redirect_uris": [redirect]}),
-                                        {"Content-Type": "application/json"}).json()
-    browser.open(with_query(lab.public_url + "/oauth/authorize", response_type="code", client_id=client["client_id"], redirect_uri=redirect,
-                            code_challenge=pkce_challenge("v" * 43), code_challenge_method="S256"))
+    client = (
+        CookieBrowser(lab)
+        .request(
+            "POST",
+            "/oauth/register",
+            json.dumps({"client_name": "Editor", "redirect_uris": [redirect]}),
+            {"Content-Type": "application/json"},
+        )
+        .json()
+    )
+    browser.open(
+        with_query(
+            lab.public_url + "/oauth/authorize",
+            response_type="code",
+            client_id=client["client_id"],
+            redirect_uri=redirect,
+            code_challenge=pkce_challenge("v" * 43),
+            code_challenge_method="S256",
+        )
+    )
     check_page(browser, "consent", "Allow access?")
     assert browser.run(background, ".warning") != success
-    for path, text in (("nothing", "Page not found"), ("connect", "Not connected"), ("page/live.html", "Access denied")):
+    for path, text in (
+        ("nothing", "Page not found"),
+        ("connect", "Not connected"),
+        ("page/live.html", "Access denied"),
+    ):
         browser.open(f"{lab.public_url}/{path}")
         check_page(browser, path.partition("/")[0], text)
     browser.open(lab.public_url)
     click(browser, "[action$=sign-out] button")
     check_page(browser, "signed-out", "You are signed out")
-    for name, key, text in (("rejected", "wrong", "Signing in failed"), ("status", team.create_key(lab.nodes[0], "olga"), "Upstreams")):
+    for name, key, text in (
+        ("rejected", "wrong", "Signing in failed"),
+        ("status", team.create_key(lab.nodes[0], "olga"), "Upstreams"),
+    ):
         browser.open(lab.public_url)
         tab_to(browser, "[name=key]")
         paste(browser, key)
@@ -106,7 +148,9 @@ def test_keyboard_phone_and_color_schemes():
         assert "Not connected" in browser.text()
         browser.size(800, 970)
         if "PICTURES" in os.environ:  # make pictures
-            browser.screenshot(os.path.join(os.environ["PICTURES"], "account.webp"), full_page=False)
+            browser.screenshot(
+                os.path.join(os.environ["PICTURES"], "account.webp"), full_page=False
+            )
         tab_to(browser, "[name='secret.login']")
         press(browser, "alice")
         tab_to(browser, "[name=secret]")
@@ -116,10 +160,14 @@ def test_keyboard_phone_and_color_schemes():
         tab_to(browser, "summary")
         press(browser, ENTER)
         assert "claude mcp add" in browser.text()
-        browser.run("for (const details of document.querySelectorAll('details')) details.open = true")
+        browser.run(
+            "for (const details of document.querySelectorAll('details')) details.open = true"
+        )
         check_page(browser, "account", "Issue tracker")
         for value in ("pre", "#failures code"):
             click(browser, value)
             assert browser.run("return getSelection().toString()").strip() == browser.text(value)
-        assert [message for message in browser.errors() if "[DOM]" not in message] == []  # apart from hints
+        assert [
+            message for message in browser.errors() if "[DOM]" not in message
+        ] == []  # apart from hints
         check_other_pages(lab, browser)

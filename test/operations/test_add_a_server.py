@@ -23,7 +23,10 @@ from registries import NpmRegistry
 from sign_in_cluster import SignInCluster
 
 PAGE = "guides/add-a-server.md"
-RULES = [{"groups": ["sre"], "upstreams": ["*"], "operator": True}, {"groups": ["dev"], "upstreams": ["demo"]}]
+RULES = [
+    {"groups": ["sre"], "upstreams": ["*"], "operator": True},
+    {"groups": ["dev"], "upstreams": ["demo"]},
+]
 VARIABLE = [
     (r"^Commit this change.*\n", ""),  # only a terminal is asked
     (r"^waiting for the members.*\n", ""),
@@ -36,8 +39,12 @@ VARIABLE = [
 
 def publish(registry, name):
     package = f"@modelcontextprotocol/{name}"
-    registry.publish({"name": package, "version": "2026.8.31", "bin": {name: "main.mjs"}},
-                     {"main.mjs": f'#!/usr/bin/env node\nimport "{PACKAGES}/{package}/dist/index.js";\n'.encode()})
+    registry.publish(
+        {"name": package, "version": "2026.8.31", "bin": {name: "main.mjs"}},
+        {
+            "main.mjs": f'#!/usr/bin/env node\nimport "{PACKAGES}/{package}/dist/index.js";\n'.encode()
+        },
+    )
 
 
 class Reader:
@@ -48,10 +55,15 @@ class Reader:
 
     def run(self, heading, first, last):
         """Run a section's blocks, from the one that starts with `first` to the one that starts with `last`."""
-        blocks = [block.removeprefix("$ ") for block in guides.blocks(PAGE, "(?:sh|console)", heading)]
-        start, end = (next(n for n, block in enumerate(blocks) if block.startswith(text)) for text in (first, last))
+        blocks = [
+            block.removeprefix("$ ") for block in guides.blocks(PAGE, "(?:sh|console)", heading)
+        ]
+        start, end = (
+            next(n for n, block in enumerate(blocks) if block.startswith(text))
+            for text in (first, last)
+        )
         transcript = guides.Transcript(VARIABLE)
-        script = transcript.script(PAGE, heading, skip=blocks[:start] + blocks[end + 1:])
+        script = transcript.script(PAGE, heading, skip=blocks[:start] + blocks[end + 1 :])
         done = self.lab.nodes[0].shell("bash", "-ec", f"cd {self.directory}\n{script}", timeout=200)
         assert done.returncode == 0, done
         transcript.check(done.stdout)
@@ -72,8 +84,13 @@ class Reader:
 
     def wait_up(self, name):
         pattern = rf"^{name} .*: [1-9].*\n(  \S.*\n)??(  \S+ +up .*\n(      .*\n)*){{3}}"
-        wait_until(lambda: re.search(pattern, self.lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, re.M),
-                   WAIT_TIMEOUT_S, f"{name} is up on all nodes")
+        wait_until(
+            lambda: re.search(
+                pattern, self.lab.nodes[0].run("erlmcp-admin", "upstreams").stdout, re.M
+            ),
+            WAIT_TIMEOUT_S,
+            f"{name} is up on all nodes",
+        )
 
 
 def add_package(reader, carol):
@@ -94,7 +111,7 @@ def add_personal_tokens(reader, carol):
     reader.edit(heading)
     reader.run(heading, "erlmcp-admin apply", "erlmcp-admin apply")
     reader.wait_up("crm")
-    shown, = guides.blocks(PAGE, "text", heading)
+    (shown,) = guides.blocks(PAGE, "text", heading)
     assert outputs.difference(shown, carol.call("crm_get-env"), variable=VARIABLE) is None
     browser = reader.lab.sign_in(key=carol.key)
     browser.submit(browser.open("/account"), "Save", having="crm", secret="token-of-carol")
@@ -110,8 +127,13 @@ def add_shared_tokens(reader, search):
     node = reader.lab.nodes[0]
     team.admin(node, "apply", "--servers", str(reader.directory / "new-servers.json"))
     alice = team.User(node, "alice", groups="sre")
-    wait_until(lambda: all(name in str(alice.request("tools/list")) for name in ("wiki_get-env", "search_remember")),
-               WAIT_TIMEOUT_S, "the tools are listed")
+    wait_until(
+        lambda: all(
+            name in str(alice.request("tools/list")) for name in ("wiki_get-env", "search_remember")
+        ),
+        WAIT_TIMEOUT_S,
+        "the tools are listed",
+    )
     assert json.loads(alice.call("wiki_get-env"))["WIKI_TOKEN"] == "token-of-wiki"
     assert alice.call("search_remember", word="hello") == "hello"
 
@@ -122,19 +144,31 @@ def test_add_a_server(tmp_path):
     """the guide adds an npx package and servers with personal and shared tokens, and shows their real output"""
     if not installed() or not shutil.which("npx"):
         pytest.skip("npx or the example servers are not installed: tools/deps/node.sh")
-    with NpmRegistry() as registry, HttpUpstream(secret="required") as search, \
-            SignInCluster(3, provider=False, demo=python("good")) as lab:
+    with NpmRegistry() as registry, HttpUpstream(secret="required") as search, SignInCluster(
+        3, provider=False, demo=python("good")
+    ) as lab:
         publish(registry, "server-filesystem")
         publish(registry, "server-everything")
         for name in "notes", "etc":
             (tmp_path / name).mkdir()
         (tmp_path / "rules.json").write_text(json.dumps({"rules": RULES}))
         # The sandbox grants the directories in PATH, so the packages can load the real servers.
-        lab.settings.update(ERLMCP_MCP_RULES_FILE=str(tmp_path / "rules.json"), ERLMCP_UPSTREAM_SANDBOX="on",
-                            PATH=f"{lab.nodes[0].environment()['PATH']}:{PACKAGES}",
-                            npm_config_registry=registry.url, no_proxy="*")
-        reader = Reader(lab.serve(), tmp_path, {"/srv/notes": str(tmp_path / "notes"), "/etc/erlmcp": str(tmp_path / "etc"),
-                                                "https://search.example.com/mcp": search.url})
+        lab.settings.update(
+            ERLMCP_MCP_RULES_FILE=str(tmp_path / "rules.json"),
+            ERLMCP_UPSTREAM_SANDBOX="on",
+            PATH=f"{lab.nodes[0].environment()['PATH']}:{PACKAGES}",
+            npm_config_registry=registry.url,
+            no_proxy="*",
+        )
+        reader = Reader(
+            lab.serve(),
+            tmp_path,
+            {
+                "/srv/notes": str(tmp_path / "notes"),
+                "/etc/erlmcp": str(tmp_path / "etc"),
+                "https://search.example.com/mcp": search.url,
+            },
+        )
         carol = team.User(lab.nodes[1], "carol", groups="dev")
         add_package(reader, carol)
         add_personal_tokens(reader, carol)

@@ -22,10 +22,17 @@ from mcp import NODE
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
 MODULES = pathlib.Path(TOP, "test/clients/node_modules")
-VERSIONS = MODULES / "server-everything-previous", MODULES / "@modelcontextprotocol/server-everything"
-VARIABLE = [(r"^Commit this change\? \[y/N\] y\n", ""),  # only on a terminal
-            (r"\b[0-9a-f]{12}\b", "KEY"), (r'"duration_ms":[\d.]+', "DURATION"), (r"\S+/(?=rules\.json`)", ""),
-            (r"(?s)Failed to connect.*?Check\s+the\s+engine", "CURL-ERROR")]
+VERSIONS = (
+    MODULES / "server-everything-previous",
+    MODULES / "@modelcontextprotocol/server-everything",
+)
+VARIABLE = [
+    (r"^Commit this change\? \[y/N\] y\n", ""),  # only on a terminal
+    (r"\b[0-9a-f]{12}\b", "KEY"),
+    (r'"duration_ms":[\d.]+', "DURATION"),
+    (r"\S+/(?=rules\.json`)", ""),
+    (r"(?s)Failed to connect.*?Check\s+the\s+engine", "CURL-ERROR"),
+]
 PRELUDE = r"""set -e
 ip link set lo up
 top=$PWD; mkdir bin etc work; cd work
@@ -75,23 +82,42 @@ def save(path, content):
 
 
 def cluster(servers=GIT, with_rules=True):
-    return save("../etc/servers.json", servers) + (save("../etc/rules.json", rules()) if with_rules else "") + "start\n"
+    return (
+        save("../etc/servers.json", servers)
+        + (save("../etc/rules.json", rules()) if with_rules else "")
+        + "start\n"
+    )
 
 
 def apply_as(operator, new_rules):
-    return save("other.json", new_rules) + f"log_in {operator}; erlmcp-admin apply --rules other.json; log_in ann\n"
+    return (
+        save("other.json", new_rules)
+        + f"log_in {operator}; erlmcp-admin apply --rules other.json; log_in ann\n"
+    )
 
 
 def run(transcript, script):
     probe = "printf 1 > /proc/self/loginuid && printf 2 > /proc/self/loginuid"
     if subprocess.run([*UNSHARE, "bash", "-c", probe], capture_output=True, check=False).returncode:
         pytest.skip("namespaces or login IDs are not available")
-    environment = {**os.environ, "no_proxy": "*", "GIT_SERVER": server_path("git_server.py"),
-                   "PATH": f"{build_directory()}/src/cmd:{os.environ['PATH']}"}
+    environment = {
+        **os.environ,
+        "no_proxy": "*",
+        "GIT_SERVER": server_path("git_server.py"),
+        "PATH": f"{build_directory()}/src/cmd:{os.environ['PATH']}",
+    }
     with tempfile.TemporaryDirectory() as directory:  # the nodes end with the process namespace
-        done = subprocess.run([*UNSHARE, "bash", "-c", PRELUDE + guides.EXPECT + script], cwd=directory, env=environment,
-                              text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              timeout=240, check=False)
+        done = subprocess.run(
+            [*UNSHARE, "bash", "-c", PRELUDE + guides.EXPECT + script],
+            cwd=directory,
+            env=environment,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            timeout=240,
+            check=False,
+        )
     print(done.stdout)
     assert done.returncode == 0
     transcript.check(done.stdout)
@@ -104,8 +130,15 @@ def new_transcript():
 
 def test_access_control(transcript):
     """the first rules have the effects that the guide shows"""
-    script = transcript.script("guides/access-control.md", before={"erlmcp-admin apply": save("new-rules.json", rules())})
-    run(transcript, cluster(with_rules=False) + script + "call $dan git_delete_branch '{}' | expect 'Unknown tool'\n")
+    script = transcript.script(
+        "guides/access-control.md", before={"erlmcp-admin apply": save("new-rules.json", rules())}
+    )
+    run(
+        transcript,
+        cluster(with_rules=False)
+        + script
+        + "call $dan git_delete_branch '{}' | expect 'Unknown tool'\n",
+    )
 
 
 def test_argument_rules(transcript):
@@ -114,27 +147,50 @@ def test_argument_rules(transcript):
         pytest.skip("jq is not installed")
     page = "guides/argument-rules.md"
     denial = json.dumps(guides.blocks(page, "text")[0].strip())[1:-1]
-    run(transcript, cluster() + transcript.script(page, before={"erlmcp-admin apply": save("new-rules.json", example(page))})
+    run(
+        transcript,
+        cluster()
+        + transcript.script(
+            page, before={"erlmcp-admin apply": save("new-rules.json", example(page))}
+        )
         + """call $carol git_push '{"repo": "docs", "branch": "fix/typo"}' | expect '"done"'
 call $carol git_push '{"repo": "docs", "branch": "--repo=prod"}' | expect 'Access denied'
 call $carol git_push '{"repo": "docs", "branch": "main", "repository": "prod"}' | expect 'Access denied'\n"""
-        + f"""call $carol git_push '{{"repo": "prod", "branch": "main"}}' | expect {shlex.quote(denial)}\n""")
+        + f"""call $carol git_push '{{"repo": "prod", "branch": "main"}}' | expect {shlex.quote(denial)}\n""",
+    )
 
 
 def test_revisions(transcript):
     """changes by hand and from a script, and an edit that is not applied, print what the guide shows"""
-    run(transcript, cluster() + transcript.script("operations/revisions.md", before={
-        "erlmcp-admin apply --rules new-rules.json\n": save("new-rules.json", rules()[:2]),
-        "erlmcp-admin diff": save("new-rules.json", [*rules()[:2], SUPPORT]),
-        "erlmcp-admin status": save("../etc/rules.json", rules()[:1]) + "eventually 'erlmcp-admin status | grep ALARM'\n"}))
+    run(
+        transcript,
+        cluster()
+        + transcript.script(
+            "operations/revisions.md",
+            before={
+                "erlmcp-admin apply --rules new-rules.json\n": save("new-rules.json", rules()[:2]),
+                "erlmcp-admin diff": save("new-rules.json", [*rules()[:2], SUPPORT]),
+                "erlmcp-admin status": save("../etc/rules.json", rules()[:1])
+                + "eventually 'erlmcp-admin status | grep ALARM'\n",
+            },
+        ),
+    )
 
 
 def test_undoing_a_change(transcript):
     """the history names the account that logged in, and both ways to undo a change keep the other changes"""
     mistake = [*rules()[:2], {"groups": ["contractors"], "upstreams": ["git"]}]
-    script = transcript.script("operations/undoing-a-change.md", before={
-        "erlmcp-admin apply": save("new-rules.json", [*rules(), SUPPORT]), "erlmcp-admin rollback": apply_as("bob", mistake)})
-    run(transcript, cluster() + apply_as("bob", mistake) + apply_as("ann", [*mistake, SUPPORT]) + script)
+    script = transcript.script(
+        "operations/undoing-a-change.md",
+        before={
+            "erlmcp-admin apply": save("new-rules.json", [*rules(), SUPPORT]),
+            "erlmcp-admin rollback": apply_as("bob", mistake),
+        },
+    )
+    run(
+        transcript,
+        cluster() + apply_as("bob", mistake) + apply_as("ann", [*mistake, SUPPORT]) + script,
+    )
 
 
 @pytest.mark.needs("third-party program")
@@ -143,15 +199,29 @@ def test_policy_hook(transcript):
     if not shutil.which("opa"):
         pytest.skip("opa is not installed")
     page = "guides/policy-hook.md"
-    opa = f"(cd {TOP}; HOME=$top exec {guides.blocks(page, 'sh')[0].strip()}) 2>/dev/null & opa=$!\n"
+    opa = (
+        f"(cd {TOP}; HOME=$top exec {guides.blocks(page, 'sh')[0].strip()}) 2>/dev/null & opa=$!\n"
+    )
     push = """call $dan git_push '{"repo": "%s"}'\n"""
-    run(transcript, cluster() + transcript.script(page, skip=["opa run", "cerbos server"], before={
-        "curl": opa + "eventually 'curl --fail http://127.0.0.1:8181/health'\n",
-        "erlmcp-admin apply": save("new-servers.json", example(page)),
-        "erlmcp-admin calls": "".join(push % repo for repo in ("sandbox-1", "prod", "sandbox-secret"))
-        + "eventually 'erlmcp-admin calls | grep blocked'\n",
-        "erlmcp-admin status": "kill $opa; wait $opa || true\n" + push % "sandbox-1"
-        + "eventually 'erlmcp-admin status | grep ALARM'\n"}))
+    run(
+        transcript,
+        cluster()
+        + transcript.script(
+            page,
+            skip=["opa run", "cerbos server"],
+            before={
+                "curl": opa + "eventually 'curl --fail http://127.0.0.1:8181/health'\n",
+                "erlmcp-admin apply": save("new-servers.json", example(page)),
+                "erlmcp-admin calls": "".join(
+                    push % repo for repo in ("sandbox-1", "prod", "sandbox-secret")
+                )
+                + "eventually 'erlmcp-admin calls | grep blocked'\n",
+                "erlmcp-admin status": "kill $opa; wait $opa || true\n"
+                + push % "sandbox-1"
+                + "eventually 'erlmcp-admin status | grep ALARM'\n",
+            },
+        ),
+    )
 
 
 @pytest.mark.needs("third-party program")
@@ -164,14 +234,30 @@ def test_pinning(transcript):
     def servers(version, pinned=True):
         entry = json.loads(example(page))["mcpServers"]["everything"]
         entry.update(command=NODE, args=[f"{version}/dist/index.js"])
-        return {"mcpServers": {"everything": {key: value for key, value in entry.items() if pinned or key != "pins"}}}
+        return {
+            "mcpServers": {
+                "everything": {
+                    key: value for key, value in entry.items() if pinned or key != "pins"
+                }
+            }
+        }
+
     echo = """call $dan everything_echo '{"message": "hello"}' | grep '%s'"""
-    script = transcript.script(page, before={
-        "erlmcp-admin apply": save("new-servers.json", servers(VERSIONS[0])),
-        "erlmcp-admin status": save("new-servers.json", servers(VERSIONS[1])) + "erlmcp-admin apply --servers new-servers.json\n"
-        + f"eventually 'erlmcp-admin status | grep ALARM'\neventually {shlex.quote(echo % 'Unknown tool')}\n"})
-    run(transcript, cluster(servers(VERSIONS[0], pinned=False), with_rules=False) + script
-        + f"eventually {shlex.quote(echo % 'Echo: hello')}\n")
+    script = transcript.script(
+        page,
+        before={
+            "erlmcp-admin apply": save("new-servers.json", servers(VERSIONS[0])),
+            "erlmcp-admin status": save("new-servers.json", servers(VERSIONS[1]))
+            + "erlmcp-admin apply --servers new-servers.json\n"
+            + f"eventually 'erlmcp-admin status | grep ALARM'\neventually {shlex.quote(echo % 'Unknown tool')}\n",
+        },
+    )
+    run(
+        transcript,
+        cluster(servers(VERSIONS[0], pinned=False), with_rules=False)
+        + script
+        + f"eventually {shlex.quote(echo % 'Echo: hello')}\n",
+    )
 
 
 def test_audit_log(transcript):
@@ -189,5 +275,7 @@ def test_validating(transcript):
     first, second = guides.blocks(page, "console", "Checking a file")
     script = "mount -t tmpfs none /srv; mkdir /srv/notes\n"
     for number, block in enumerate([first, second]):
-        script += save("servers.json", example(page, number)) + transcript.record(*guides.exchanges(block)[0])
+        script += save("servers.json", example(page, number)) + transcript.record(
+            *guides.exchanges(block)[0]
+        )
     run(transcript, script + cluster() + transcript.script(page, "Checking the revision in force"))

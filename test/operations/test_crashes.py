@@ -52,13 +52,15 @@ def wait_report(node, name):
 
 
 def symbolize(report, *symbols, script=TOP / "scripts/symbolize"):
-    return subprocess.run([script, "/dev/stdin", *symbols], input=report, capture_output=True, text=True, check=False)
+    return subprocess.run(
+        [script, "/dev/stdin", *symbols], input=report, capture_output=True, text=True, check=False
+    )
 
 
 def assert_locates(node, report, defect):
     """Check that the first frames of the report resolve to the line of the defect."""
     source = (TOP / "test/lab/programs/defects.c").read_text().splitlines()
-    line, = (number for number, text in enumerate(source, 1) if text.endswith(f"/* {defect} */"))
+    (line,) = (number for number, text in enumerate(source, 1) if text.endswith(f"/* {defect} */"))
     resolved = symbolize("".join(report.splitlines(True)[:11]), node.lab.program(DEFECTIVE))
     assert f"defects.c:{line}\n" in resolved.stdout, resolved
 
@@ -71,7 +73,10 @@ def bug_report(node):
         assert os.stat(path).st_mode & 0o777 == 0o600
         assert "File exists" in node.run("erlmcp-admin", "bug-report", path).stderr
         with tarfile.open(path) as archive:
-            return {entry.name.split("/", 1)[1]: archive.extractfile(entry).read().decode() for entry in archive}
+            return {
+                entry.name.split("/", 1)[1]: archive.extractfile(entry).read().decode()
+                for entry in archive
+            }
 
 
 @pytest.mark.parametrize("thread", ["main", "http"])
@@ -84,7 +89,9 @@ def test_report_locates_the_defect(thread, defect):
         report = wait_report(node, "crash-report.0")
         assert_locates(node, report, defect)
         assert len(re.findall(r"(?m)^thread \d+", report)) > 8 and "41414141" not in report, report
-        wait_until(lambda: "end of report" in pathlib.Path(node.log.path).read_text("utf-8"), 30, "the log")
+        wait_until(
+            lambda: "end of report" in pathlib.Path(node.log.path).read_text("utf-8"), 30, "the log"
+        )
         logged = [json.loads(line) for line in node.log.text().splitlines()]
         assert report.split("\n\n")[0] in "\n".join(entry["text"] for entry in logged)
 
@@ -94,7 +101,9 @@ def test_stuck_output(stuck, tmp_path):
     """a destination that blocks keeps neither the node alive nor the report from the others"""
     os.mkfifo(tmp_path / "pipe")
     under = ("sh", "-c", f'exec "$@" >{tmp_path}/pipe 2>&1', "sh") if stuck == "reader" else ()
-    with open(tmp_path / "pipe", "r+b", buffering=0) as pipe, defective_cluster(under=under) as node:
+    with open(tmp_path / "pipe", "r+b", buffering=0) as pipe, defective_cluster(
+        under=under
+    ) as node:
         os.set_blocking(pipe.fileno(), False)
         while pipe.write(b"x"):
             pass
@@ -105,7 +114,11 @@ def test_stuck_output(stuck, tmp_path):
         if stuck == "reader":
             assert "assertion failed" in wait_report(node, "crash-report.0")
         else:
-            wait_until(lambda: "assertion failed" in pathlib.Path(node.log.path).read_text("utf-8"), 30, "the log")
+            wait_until(
+                lambda: "assertion failed" in pathlib.Path(node.log.path).read_text("utf-8"),
+                30,
+                "the log",
+            )
 
 
 def test_hang_with_stuck_disk():
@@ -144,8 +157,15 @@ def test_hang_and_watchdog(thread):
         node.lab.wait_serving()
         files = bug_report(peer)
         assert_locates(node, files[f"{node}/hangs.txt"], "hang")
-        assert "such as a watchdog" in files[f"{node}/crashes.txt"] and "crash: SIGABRT" in files["timeline.txt"]
-        wait_until(lambda: "ALARM node crashed" in peer.run("erlmcp-admin", "status").stdout, 30, "the alarm")
+        assert (
+            "such as a watchdog" in files[f"{node}/crashes.txt"]
+            and "crash: SIGABRT" in files["timeline.txt"]
+        )
+        wait_until(
+            lambda: "ALARM node crashed" in peer.run("erlmcp-admin", "status").stdout,
+            30,
+            "the alarm",
+        )
         assert 'erlmcp_alarm_active{alarm="crashed"} 1' in admin(node, "metrics")
 
         node.restart()
@@ -156,18 +176,27 @@ def test_hang_and_watchdog(thread):
 
 def test_released_symbols(tmp_path):
     """the released symbols resolve a report of the stripped program, and reject another build's"""
-    symbols = subprocess.check_output([TOP / "tools/release/symbols.sh", build_directory(), tmp_path, "1.2.3"], text=True)
-    subprocess.run(["tar", "-xf", symbols.strip(), "--strip-components=1"], cwd=tmp_path, check=True)
+    symbols = subprocess.check_output(
+        [TOP / "tools/release/symbols.sh", build_directory(), tmp_path, "1.2.3"], text=True
+    )
+    subprocess.run(
+        ["tar", "-xf", symbols.strip(), "--strip-components=1"], cwd=tmp_path, check=True
+    )
     with Lab(1) as lab:
         node = lab.nodes[0]
         node.release = str(tmp_path / "erlmcp")
-        subprocess.run(["strip", "--strip-unneeded", "-o", node.release, lab.program("erlmcp")], check=True)
+        subprocess.run(
+            ["strip", "--strip-unneeded", "-o", node.release, lab.program("erlmcp")], check=True
+        )
         lab.start()
         lab.wait_serving()
         node.signal(signal.SIGABRT)
         node.wait_exit()
         report = wait_report(node, "crash-report.0")
-    assert re.search(r"node_main at \S*src/node/main.c:\d+", symbolize(report, script=tmp_path / "symbolize").stdout)
+    assert re.search(
+        r"node_main at \S*src/node/main.c:\d+",
+        symbolize(report, script=tmp_path / "symbolize").stdout,
+    )
     other = symbolize(report.replace("build ID ", "build ID 0"), script=tmp_path / "symbolize")
     assert other.returncode == 1 and "main.c" not in other.stdout
 
@@ -186,7 +215,10 @@ def test_archive_without_quorum():
         files = bug_report(node)
         assert json.loads(files[f"{node}/status.json"])["state"] == "fenced"
         assert "-> fenced" in files[f"{node}/log.txt"] and "quorum" in files[f"{node}/doctor.txt"]
-        assert json.loads(files[f"{old}/explain.json"])["node"] == old.name and files[f"{old}/flight.log"]
+        assert (
+            json.loads(files[f"{old}/explain.json"])["node"] == old.name
+            and files[f"{old}/flight.log"]
+        )
         assert f"{frozen}: no response" in files["summary.txt"]
 
 
@@ -201,22 +233,39 @@ def test_archive_omits_cookie_length():
 def test_archive_omits_private_values():
     """planted secrets, arguments, results, output, users and addresses reach the node, but not the archive"""
     address = "127.99.88.77"
-    server = {"command": "python3", "args": [server_path("faulty_server.py"), "planted-option"], "state": "user",
-              "env": {"API_TOKEN": "planted-secret"}}
+    server = {
+        "command": "python3",
+        "args": [server_path("faulty_server.py"), "planted-option"],
+        "state": "user",
+        "env": {"API_TOKEN": "planted-secret"},
+    }
     broken = {"command": "sh", "args": ["-c", "echo planted-startup >&2; exit 1"]}
     with Gateway(3, tickets=server, broken=broken) as lab, contextlib.ExitStack() as clients:
         pathlib.Path(lab.directory, "fault").touch()
-        lab.settings.update(team.SETTINGS, ERLMCP_LOG_LEVEL="debug", ERLMCP_MCP_TOKEN="planted-token-0123456789",
-                            ERLMCP_HTTP_TRUSTED_PROXIES="127.99.88.78", ERLMCP_HTTP_MAX_CONNECTIONS="10")
+        lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_LOG_LEVEL="debug",
+            ERLMCP_MCP_TOKEN="planted-token-0123456789",
+            ERLMCP_HTTP_TRUSTED_PROXIES="127.99.88.78",
+            ERLMCP_HTTP_MAX_CONNECTIONS="10",
+        )
         node, peer, _ = lab.serve("tickets").nodes
         user = User(node, "planted-user", groups="planted-group")
         user.call("tickets_work", say="planted-output\n", other="planted-argument")
         user.request("tools/call", name="planted-tool", arguments={})
-        assert "planted-result" in str(user.request("tools/call", name="tickets_work", arguments={"crash": "planted-result"}))
+        assert "planted-result" in str(
+            user.request("tools/call", name="tickets_work", arguments={"crash": "planted-result"})
+        )
         for _ in range(400):  # the alarm about the connection limit names the busiest client
-            clients.enter_context(socket.create_connection((lab.fabric.address(node.host), PORT), 30, (address, 0)))
+            clients.enter_context(
+                socket.create_connection((lab.fabric.address(node.host), PORT), 30, (address, 0))
+            )
         for value in ("planted-user", "planted-result", "ALARM.*planted-startup", address):
-            wait_until(lambda value=value: any(one.log.grep(value) for one in lab.nodes), 60, f"{value} is logged")
+            wait_until(
+                lambda value=value: any(one.log.grep(value) for one in lab.nodes),
+                60,
+                f"{value} is logged",
+            )
 
         live = bug_report(peer)
         assert live["summary.txt"].count(": complete") == 3, live["summary.txt"]

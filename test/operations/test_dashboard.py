@@ -36,7 +36,9 @@ def save_screenshot(browser, name, full_page=True):
     directory = os.environ.get("PICTURES")
     if directory:
         os.makedirs(directory, exist_ok=True)
-        browser.screenshot(os.path.join(directory, name + os.environ.get("PICTURES_AS", ".webp")), full_page)
+        browser.screenshot(
+            os.path.join(directory, name + os.environ.get("PICTURES_AS", ".webp")), full_page
+        )
 
 
 def check(browser, *schemes):
@@ -55,20 +57,31 @@ def shown_after_ms(browser):
 
 def isolate_and_check(lab, node, browser):
     """Isolate the node and check that its open dashboard shows the partition and its cause."""
-    browser.run("""
+    browser.run(
+        """
         window.first = null;
         new MutationObserver((_, self) => {
             if (!document.querySelector('h1').innerText.includes('lost quorum')) return;
             window.first = view.status.state_age_ms;
             self.disconnect();
-        }).observe(document.getElementById('verdict'), {subtree: true, childList: true, characterData: true});""")
+        }).observe(document.getElementById('verdict'), {subtree: true, childList: true, characterData: true});"""
+    )
     lab.isolate(node)
     headline(browser, "Fenced: this node has lost quorum")
-    wait_until(lambda: shown_after_ms(browser) is not None, 10, "the page records the display delay")
-    for expected in ("of 3 voters reachable, quorum is 2", "has received no heartbeats from", "RB-008"):
+    wait_until(
+        lambda: shown_after_ms(browser) is not None, 10, "the page records the display delay"
+    )
+    for expected in (
+        "of 3 voters reachable, quorum is 2",
+        "has received no heartbeats from",
+        "RB-008",
+    ):
         browser.await_text(expected, "#verdict")
     browser.await_text("unreachable for", "#members")
-    assert browser.text("#connectivity").count("✕") == 2 and browser.text("#connectivity").count("?") == 4
+    assert (
+        browser.text("#connectivity").count("✕") == 2
+        and browser.text("#connectivity").count("?") == 4
+    )
 
 
 def test_live():
@@ -82,9 +95,13 @@ def test_live():
         browser.open(URL)
         headline(browser, "All 3 nodes are serving")
         browser.await_text("5 tools", "#catalog")
-        assert node.name in browser.text("#identity") and browser.text("#connectivity").count("✓") == 6
+        assert (
+            node.name in browser.text("#identity") and browser.text("#connectivity").count("✓") == 6
+        )
         browser.await_text("MCP requests", "#load")
-        assert browser.run("return quantile('mcp', [...Array(15).fill(0), 1, 0], 0.99)") == "≤ 300 s"
+        assert (
+            browser.run("return quantile('mcp', [...Array(15).fill(0), 1, 0], 0.99)") == "≤ 300 s"
+        )
         check(browser, "light")
 
         shown = []
@@ -103,7 +120,11 @@ def test_live():
         node.eval_with_retries(WORK)
         lab.others(node)[0].kill9()
         headline(browser, "Degraded: serving without")
-        wait_until(lambda: re.search(r"unreachable for ([2-9]|\d\d)\S*\ss", browser.text("#members")), 30, "the outage lasts two seconds")
+        wait_until(
+            lambda: re.search(r"unreachable for ([2-9]|\d\d)\S*\ss", browser.text("#members")),
+            30,
+            "the outage lasts two seconds",
+        )
         browser.size(**PHONE)
         assert browser.run("return document.documentElement.scrollWidth") <= PHONE["width"]
         check(browser, "dark")
@@ -148,15 +169,38 @@ for line in sys.stdin:
 
 def mcp_client(node):
     """Open an MCP session on the node's loopback interface. Return a function that calls a tool and returns the request ID."""
-    def post(headers, method, **params):
-        fields = ["Content-Type: application/json", "Accept: application/json, text/event-stream", *headers]
-        return node.shell("curl", "-si", "-m", "30", *[word for field in fields for word in ("-H", field)], "-d",
-                          json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}), URL + "mcp").stdout
 
-    response = post([], "initialize", protocolVersion="2025-11-25", capabilities={}, clientInfo={"name": "test", "version": "1"})
-    session = [re.search(r"(?i)mcp-session-id: \S+", response).group(0), "Mcp-Protocol-Version: 2025-11-25"]
+    def post(headers, method, **params):
+        fields = [
+            "Content-Type: application/json",
+            "Accept: application/json, text/event-stream",
+            *headers,
+        ]
+        return node.shell(
+            "curl",
+            "-si",
+            "-m",
+            "30",
+            *[word for field in fields for word in ("-H", field)],
+            "-d",
+            json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}),
+            URL + "mcp",
+        ).stdout
+
+    response = post(
+        [],
+        "initialize",
+        protocolVersion="2025-11-25",
+        capabilities={},
+        clientInfo={"name": "test", "version": "1"},
+    )
+    session = [
+        re.search(r"(?i)mcp-session-id: \S+", response).group(0),
+        "Mcp-Protocol-Version: 2025-11-25",
+    ]
     return lambda tool, **arguments: re.search(
-        r"(?i)x-request-id: (\S+)", post(session, "tools/call", name=tool, arguments=arguments)).group(1)
+        r"(?i)x-request-id: (\S+)", post(session, "tools/call", name=tool, arguments=arguments)
+    ).group(1)
 
 
 def test_service():
@@ -174,42 +218,65 @@ def test_service():
         browser.open(URL)
         headline(browser, "All 3 nodes are serving")
         assert browser.text("#endpoint") == URL + "mcp"
-        wait_until(lambda: re.search(r"MCP sessions\s+1\b", browser.text("#service")), 30, "one client counts as one session")
+        wait_until(
+            lambda: re.search(r"MCP sessions\s+1\b", browser.text("#service")),
+            30,
+            "one client counts as one session",
+        )
 
-        error = "connection to the index timed out after 30 s" if os.environ.get("PICTURES") else MARKUP
+        error = (
+            "connection to the index timed out after 30 s" if os.environ.get("PICTURES") else MARKUP
+        )
         ids = [call("query", error=error, secret="hunter2") for _ in range(6)]
         headline(browser, "upstream search is unhealthy")
         browser.await_text(ids[-1], "#failures")
         browser.await_text(error[:28], "#failures")
         browser.await_text(error[:28], "#servers")
-        assert browser.text(".tone-warn") and not browser.run("return document.querySelector('img')")
+        assert browser.text(".tone-warn") and not browser.run(
+            "return document.querySelector('img')"
+        )
         assert "hunter2" not in browser.run("return JSON.stringify(view.service)")
         check(browser, "dark", "light")
         save_screenshot(browser, "failing")
 
         lost.kill9()
         headline(browser, "Degraded: serving without")
-        wait_until(lambda: browser.text("#servers").count("unknown") == 2, 30, "the upstreams of the lost node are unknown")
+        wait_until(
+            lambda: browser.text("#servers").count("unknown") == 2,
+            30,
+            "the upstreams of the lost node are unknown",
+        )
         save_screenshot(browser, "live")
         browser.size(**{**PHONE, "width": 375})
         browser.scheme("dark")
-        wait_until(lambda: browser.run("return document.documentElement.scrollWidth") <= 375, 30, "the page fits a phone")
+        wait_until(
+            lambda: browser.run("return document.documentElement.scrollWidth") <= 375,
+            30,
+            "the page fits a phone",
+        )
         save_screenshot(browser, "phone", full_page=False)
 
         # An alarm on another node, and nothing else, must be enough to change the banner.
-        assert browser.run("""
+        assert (
+            browser.run(
+                """
             const status = structuredClone(view.status);
             view.service.nodes.forEach((n) => Object.assign(n, {age_ms: 0, upstreams: []}));
             status.alarms = [];
             status.members.forEach((m) => Object.assign(m, {heard: true, state: "serving", report: {age_ms: 0, alarms: []}}));
             const before = servingSummary(view.status = status).tone;
             status.members.find((m) => !m.self).report.alarms = [{text: "an alarm"}];
-            return [before, servingSummary(status).tone];""") == ["good", "warn"]
-        title, link = browser.run("""
+            return [before, servingSummary(status).tone];"""
+            )
+            == ["good", "warn"]
+        )
+        title, link = browser.run(
+            """
             Object.assign(view, {lastEventAt: performance.now(), healthOnly: false,
                                  health: {reason: "upstreams_invalid", ready: false, message: "", remedy: ""}});
             const summary = summarize();
-            return [summary.headline, summary.lines[1].at(-1).textContent];""")
+            return [summary.headline, summary.lines[1].at(-1).textContent];"""
+        )
         assert "upstream file is invalid" in title and link.startswith("RB-011"), (title, link)
         browser.close()
 
@@ -228,21 +295,45 @@ def test_service_in_majority():
         call = mcp_client(node)
         lab.isolate(lost)
         headline(browser, "Degraded: serving without")
-        wait_until(lambda: re.search(r"unreachable for ([4-9]|\d\d)\S*\ss", browser.text("#members")), 30, "the partition lasts")
+        wait_until(
+            lambda: re.search(r"unreachable for ([4-9]|\d\d)\S*\ss", browser.text("#members")),
+            30,
+            "the partition lasts",
+        )
         for number in range(40):
             call("remember", word=str(number))
-        wait_until(lambda: re.search(r"min\s+40\s+Error rate, 5\smin\s+0%", browser.text("#service")), 30, "the calls are shown")
-        assert browser.text("#connectivity").count("✕") == 2 and browser.text("#connectivity").count("✓") == 2
-        browser.size(**DESKTOP, height=browser.run("return Math.ceil(document.querySelector('#members').closest('section')"
-                                                   ".getBoundingClientRect().bottom) + 10"))
+        wait_until(
+            lambda: re.search(r"min\s+40\s+Error rate, 5\smin\s+0%", browser.text("#service")),
+            30,
+            "the calls are shown",
+        )
+        assert (
+            browser.text("#connectivity").count("✕") == 2
+            and browser.text("#connectivity").count("✓") == 2
+        )
+        browser.size(
+            **DESKTOP,
+            height=browser.run(
+                "return Math.ceil(document.querySelector('#members').closest('section')"
+                ".getBoundingClientRect().bottom) + 10"
+            ),
+        )
         save_screenshot(browser, "majority", full_page=False)
         browser.close()
 
 
 def http_get(node, path="/", *fields):
     """Run curl on the node's host. Return the status code and headers."""
-    done = node.shell("curl", "-s", "-o", "/dev/null", "-D", "-", *[word for field in fields for word in ("-H", field)],
-                      f"http://127.0.0.1:{PORT}{path}")
+    done = node.shell(
+        "curl",
+        "-s",
+        "-o",
+        "/dev/null",
+        "-D",
+        "-",
+        *[word for field in fields for word in ("-H", field)],
+        f"http://127.0.0.1:{PORT}{path}",
+    )
     return int(done.stdout.split()[1]), done.stdout
 
 
@@ -259,10 +350,24 @@ def test_authentication():
             code, header_block = http_get(node, path, host_header)
             assert code == 401 and "WWW-Authenticate: Basic" in header_block, (path, header_block)
             assert http_get(node, path, host_header, "Authorization: Basic " + basic[:-4])[0] == 401
-            assert http_get(node, path, "Host: evil.example", f"Authorization: Basic {basic}")[0] == 403
-            assert http_get(node, path, host_header, "Origin: http://evil.example", f"Authorization: Basic {basic}")[0] == 403
+            assert (
+                http_get(node, path, "Host: evil.example", f"Authorization: Basic {basic}")[0]
+                == 403
+            )
+            assert (
+                http_get(
+                    node,
+                    path,
+                    host_header,
+                    "Origin: http://evil.example",
+                    f"Authorization: Basic {basic}",
+                )[0]
+                == 403
+            )
         code, header_block = http_get(node, "/", host_header, f"Authorization: Basic {basic}")
-        assert code == 200 and "default-src 'none'" in header_block and "unsafe" not in header_block, header_block
+        assert (
+            code == 200 and "default-src 'none'" in header_block and "unsafe" not in header_block
+        ), header_block
         assert http_get(node, "/", host_header, f"Authorization: Bearer {secret}")[0] == 200
         # /mcp rejects Basic credentials, because browsers attach them to cross-site requests.
         assert http_get(node, "/mcp", host_header, f"Authorization: Basic {basic}")[0] == 401
@@ -275,11 +380,19 @@ class BridgedSignIn(SignInCluster):
 def check_only_source_files_are_served(node, *credentials):
     """The limited page can thus know nothing but what the public endpoints tell it."""
     sources = pathlib.Path(SCRIPTS, "node/feature/dashboard")
-    files = {"": sources / "live.html",
-             **{f"page/{file.name}": file for file in sources.iterdir() if file.suffix in (".js", ".css", ".html")}}
+    files = {
+        "": sources / "live.html",
+        **{
+            f"page/{file.name}": file
+            for file in sources.iterdir()
+            if file.suffix in (".js", ".css", ".html")
+        },
+    }
     for field in ("Accept: text/html", *credentials):
         for path, file in files.items():
-            assert node.shell("curl", "-sf", "-H", field, URL + path).stdout == file.read_text(encoding="utf-8"), path
+            assert node.shell("curl", "-sf", "-H", field, URL + path).stdout == file.read_text(
+                encoding="utf-8"
+            ), path
         for path in ("/page/events", "/page/offers"):
             code, header_block = http_get(node, path, field)
             assert code == 503 and "WWW-Authenticate" not in header_block, (path, header_block)
@@ -289,7 +402,9 @@ def check_only_source_files_are_served(node, *credentials):
 def await_limited_view(lab, node, browser):
     browser.await_text("limited view", "#pulse")
     headline(browser, "Fenced: this node has lost quorum")
-    wait_until(lambda: browser.text("#limited").count("✕ no") == 2, 30, "both peers are unreachable")
+    wait_until(
+        lambda: browser.text("#limited").count("✕ no") == 2, 30, "both peers are unreachable"
+    )
     assert all(peer.name in browser.text("#limited") for peer in lab.others(node))
     browser.await_text(node.wait_status()["health"]["remedy"][:20].replace("`", ""), "#verdict")
     assert "payroll" not in browser.text()
@@ -299,7 +414,9 @@ def test_without_a_quorum():
     """a node that cannot verify viewers shows its state and connectivity, and recovers with the quorum"""
     with BridgedSignIn(3, provider=False, payroll=python("good")) as lab:
         rules = pathlib.Path(lab.directory, "rules.json")
-        rules.write_text(json.dumps({"rules": [{"users": ["olga"], "operator": True}]}), encoding="utf-8")
+        rules.write_text(
+            json.dumps({"rules": [{"users": ["olga"], "operator": True}]}), encoding="utf-8"
+        )
         lab.settings.update(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_RULES_FILE=str(rules))
         node = lab.serve().follower()
         key = team.create_key(node, "olga")
@@ -307,14 +424,22 @@ def test_without_a_quorum():
         browser = Browser(node)
         browser.size(**DESKTOP)
         browser.open(URL)
-        browser.run("const input = document.querySelector('[name=key]'); input.value = arguments[0]; input.form.submit()", key)
+        browser.run(
+            "const input = document.querySelector('[name=key]'); input.value = arguments[0]; input.form.submit()",
+            key,
+        )
         browser.await_text("payroll", "#servers")
         assert browser.text(f"#about a[href='{URL}account']") == "Your account"
 
         lab.isolate(node)
         await_limited_view(lab, node, browser)
-        cookies = "; ".join("{name}={value}".format(**cookie) for cookie in browser.request("GET", browser.session + "/cookie"))
-        check_only_source_files_are_served(node, f"Authorization: Bearer {key}", f"Cookie: {cookies}")
+        cookies = "; ".join(
+            "{name}={value}".format(**cookie)
+            for cookie in browser.request("GET", browser.session + "/cookie")
+        )
+        check_only_source_files_are_served(
+            node, f"Authorization: Bearer {key}", f"Cookie: {cookies}"
+        )
         lab.heal()
         browser.await_text("live,", "#pulse")
         assert "payroll" in browser.text() and "verify your access" not in browser.text()
@@ -340,16 +465,26 @@ def test_token_without_a_quorum():
         node = lab.follower()
         lab.isolate(node)
         wait_until(lambda: node.wait_status()["state"] == "fenced", 30, "the node is fenced")
-        assert http_get(node)[0] == 401 and http_get(node, "/page/offers", "Authorization: Bearer secret")[0] == 200
+        assert (
+            http_get(node)[0] == 401
+            and http_get(node, "/page/offers", "Authorization: Bearer secret")[0] == 200
+        )
 
 
 def sections():
     """Return the runbook sections that the source refers to, as {runbook: section titles}."""
     found = set()
-    for path in ("replication/cluster/explain.h", "replication/cluster/alarm.c", "node/feature/dashboard/summary.js"):
+    for path in (
+        "replication/cluster/explain.h",
+        "replication/cluster/alarm.c",
+        "node/feature/dashboard/summary.js",
+    ):
         with open(os.path.join(SCRIPTS, path), encoding="utf-8") as file:
             found |= set(re.findall(r'"(RB-\d{3}), ([^"]+)"', file.read()))
-    return {runbook: [title for other, title in found if other == runbook] for runbook, _ in sorted(found)}
+    return {
+        runbook: [title for other, title in found if other == runbook]
+        for runbook, _ in sorted(found)
+    }
 
 
 def test_runbook_pages():
@@ -362,9 +497,15 @@ def test_runbook_pages():
         for runbook, titles in sections().items():
             browser.open(f"{URL}page/runbook.html?{runbook}")
             headline(browser, runbook)
-            headings = browser.run("return [...document.querySelectorAll('[data-text]')].map((e) => e.dataset.text)")
+            headings = browser.run(
+                "return [...document.querySelectorAll('[data-text]')].map((e) => e.dataset.text)"
+            )
             for title in titles:
-                assert any(heading.startswith(title) for heading in headings), (runbook, title, headings)
+                assert any(heading.startswith(title) for heading in headings), (
+                    runbook,
+                    title,
+                    headings,
+                )
         check(browser, "light")
         browser.close()
 
@@ -381,9 +522,11 @@ def test_revision(tmp_path):
         browser.await_text("no revision", "#service")
         servers = tmp_path / "servers.json"
         servers.write_text('{"mcpServers": {}}')
-        for arguments, expected in ((("apply", "--no-servers"), "revision 1, by <b>ann"),
-                                    (("apply", "--servers", str(servers)), "revision 2, by"),
-                                    (("rollback", "--force"), "revision 3 (rollback to 1, forced)")):
+        for arguments, expected in (
+            (("apply", "--no-servers"), "revision 1, by <b>ann"),
+            (("apply", "--servers", str(servers)), "revision 2, by"),
+            (("rollback", "--force"), "revision 3 (rollback to 1, forced)"),
+        ):
             done = node.shell("erlmcp-admin", *arguments, "--node", node.name, SUDO_USER="<b>ann")
             assert done.returncode == 0, done.stderr
             browser.await_text(expected, "#revision")

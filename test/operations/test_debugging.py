@@ -23,8 +23,16 @@ class Cluster(Gateway):
     """Three nodes with API keys and one upstream instance, whose calls do not end while self.hold exists."""
 
     def __init__(self, **env):
-        super().__init__(3, busy={"command": "python3", "args": [server_path("busy_server.py")], "prefix": "",
-                                  "state": "user", "env": env})
+        super().__init__(
+            3,
+            busy={
+                "command": "python3",
+                "args": [server_path("busy_server.py")],
+                "prefix": "",
+                "state": "user",
+                "env": env,
+            },
+        )
         self.settings.update(team.SETTINGS)
         self.hold = pathlib.Path(self.directory, "hold")
 
@@ -35,8 +43,11 @@ class Cluster(Gateway):
         return json.loads(self.admin("in-flight", "--json").stdout)
 
     def wait_running(self, count):
-        wait_until(lambda: [call["state"] for call in self.in_flight()["calls"]].count("running") == count, 30,
-                   f"{count} calls are running")
+        wait_until(
+            lambda: [call["state"] for call in self.in_flight()["calls"]].count("running") == count,
+            30,
+            f"{count} calls are running",
+        )
 
     def levels(self):
         levels = json.loads(self.admin("log-level", "--all", "--json").stdout)["levels"]
@@ -66,19 +77,37 @@ def test_log_level():
         assert lab.admin("log-level").stdout.split() == [lab.nodes[0].name, "info"]
         assert lab.admin("log-level", "error").returncode == 0
         assert lab.admin("log-level", "notice", "--node", lab.nodes[2].name).returncode == 0
-        for arguments in (["loud"], ["debug", "info"], ["debug", "--node"], ["debug", "--all", "--node", "x"]):
+        for arguments in (
+            ["loud"],
+            ["debug", "info"],
+            ["debug", "--node"],
+            ["debug", "--all", "--node", "x"],
+        ):
             assert lab.admin("log-level", *arguments).returncode == 64, arguments
         for level in ("loud", "1"):
-            assert lab.nodes[0].run("erlmcp", "eval", f"erlmcp_log:set_level({level}).").returncode == 1
+            assert (
+                lab.nodes[0].run("erlmcp", "eval", f"erlmcp_log:set_level({level}).").returncode
+                == 1
+            )
         assert lab.levels() == ["error", "info", "notice"]
 
         assert lab.admin("log-level", "debug", "--all").returncode == 0
         entry_states = set()
         for entry in lab.nodes:
             traced = finish_call(start_call(alice, entry, "write"))
-            wait_until(lambda: any(transitions(node, traced)[-4:] == ["beginning", "running", "completing", "done"]
-                                   for node in lab.nodes), 30, "the owner has logged the call")
-            wait_until(lambda: transitions(entry, traced)[-1:] == ["done"], 30, "the entry node has logged it")
+            wait_until(
+                lambda: any(
+                    transitions(node, traced)[-4:] == ["beginning", "running", "completing", "done"]
+                    for node in lab.nodes
+                ),
+                30,
+                "the owner has logged the call",
+            )
+            wait_until(
+                lambda: transitions(entry, traced)[-1:] == ["done"],
+                30,
+                "the entry node has logged it",
+            )
             entry_states.update(transitions(entry, traced))
         assert "forwarded" in entry_states
 
@@ -86,8 +115,13 @@ def test_log_level():
         after = finish_call(start_call(alice, lab.nodes[0], "write"))
         assert lab.admin("log-level", "error", "--all").returncode == 0
         for node in lab.nodes:
-            wait_until(lambda: re.search("debug to info.*Log level changed from info to error", node.log.text(), re.S),
-                       30, "the log is complete")
+            wait_until(
+                lambda: re.search(
+                    "debug to info.*Log level changed from info to error", node.log.text(), re.S
+                ),
+                30,
+                "the log is complete",
+            )
             for text in (before, after, ARGUMENT, alice.key, alice.headers["Mcp-Session-Id"]):
                 assert text not in node.log.text()
         assert "erlmcp_log:set_level" in lab.admin("calls", "--admin").stdout
@@ -99,20 +133,30 @@ def test_calls_in_flight():
         alice, bob = (team.User(lab.nodes[0], name).initialize() for name in ("alice", "bob"))
         assert lab.admin("in-flight").stdout == "No calls are in flight.\n"
         lab.hold.touch()
-        started = [(user, node, tool, start_call(user, node, tool))
-                   for user, tool in ((alice, "write"), (bob, "read")) for node in lab.nodes]
+        started = [
+            (user, node, tool, start_call(user, node, tool))
+            for user, tool in ((alice, "write"), (bob, "read"))
+            for node in lab.nodes
+        ]
         lab.wait_running(6)
         listing, table = lab.in_flight(), lab.admin("in-flight")
         assert listing["errors"] == {} and table.returncode == 0
         for user, entry, tool, response in started:
             request_id = response.getheader("X-Request-Id")
             rows = [call for call in listing["calls"] if call["request_id"] == request_id]
-            owner, = (row["node"] for row in rows if row["state"] == "running")
+            (owner,) = (row["node"] for row in rows if row["state"] == "running")
             assert sorted(row["node"] for row in rows) == sorted({entry.name, owner})
-            assert {(row["user"], row["upstream"], row["tool"]) for row in rows} == {(user.name, "busy", tool)}
-            assert re.search(rf"(?m)^{request_id} +{user.name} +{owner} +running +[\d.]+ \w+ +busy +{tool}$", table.stdout)
+            assert {(row["user"], row["upstream"], row["tool"]) for row in rows} == {
+                (user.name, "busy", tool)
+            }
+            assert re.search(
+                rf"(?m)^{request_id} +{user.name} +{owner} +running +[\d.]+ \w+ +busy +{tool}$",
+                table.stdout,
+            )
         ages = [call["age_ms"] for call in listing["calls"]]
-        assert ages == sorted(ages, reverse=True) and lab.in_flight()["calls"][0]["age_ms"] > ages[0]
+        assert (
+            ages == sorted(ages, reverse=True) and lab.in_flight()["calls"][0]["age_ms"] > ages[0]
+        )
         for text in (ARGUMENT, alice.key, alice.headers["Mcp-Session-Id"]):
             assert text not in json.dumps(listing) + table.stdout
         lab.hold.unlink()
@@ -126,13 +170,19 @@ def test_terminal_controls():
     name = "evil\u009b2J\u202e"
     with Cluster(ALIAS=name).serve("busy") as lab:
         alice = team.User(lab.nodes[0], "alice").initialize()
-        listed, = (tool["name"] for tool in alice.request("tools/list")["result"]["tools"] if "evil" in tool["name"])
+        (listed,) = (
+            tool["name"]
+            for tool in alice.request("tools/list")["result"]["tools"]
+            if "evil" in tool["name"]
+        )
         lab.hold.touch()
         response = start_call(alice, lab.nodes[0], listed)
         lab.wait_running(1)
         assert name in [call["tool"] for call in lab.in_flight()["calls"]]
         outputs = [lab.admin("in-flight").stdout]
-        outputs += [lab.admin(command, "--json").stdout for command in ("in-flight", "status", "upstreams")]
+        outputs += [
+            lab.admin(command, "--json").stdout for command in ("in-flight", "status", "upstreams")
+        ]
         assert not [output for output in outputs if re.search("[\u009b\u202e]", output)]
         lab.hold.unlink()
         finish_call(response)
@@ -144,7 +194,10 @@ def test_call_that_waits_for_input():
         client = RoamingClient(lab)
         calls = [Call(lab, client, tool) for tool in ("block", "ask")]
         assert calls[1].next_message()["method"] == "elicitation/create"
-        assert re.search(r"running +\d.* block\n.*running \(input\) .* ask$", team.admin(lab.nodes[0], "in-flight"))
+        assert re.search(
+            r"running +\d.* block\n.*running \(input\) .* ask$",
+            team.admin(lab.nodes[0], "in-flight"),
+        )
 
 
 def test_failed_members():
@@ -161,7 +214,10 @@ def test_failed_members():
         for arguments in (["in-flight"], ["log-level", "debug", "--all"]):
             done = lab.admin(*arguments)
             assert done.returncode == 1
-            assert set(re.findall(r"(\S+): it did not respond", done.stderr)) == {first.name, third.name}
+            assert set(re.findall(r"(\S+): it did not respond", done.stderr)) == {
+                first.name,
+                third.name,
+            }
         assert lab.levels() == [None, "debug", None]
         assert lab.admin("log-level", "debug").returncode == 2
 
@@ -176,5 +232,7 @@ def test_member_of_0_5_0():
         for arguments in (["in-flight"], ["log-level", "debug", "--all"]):
             done = lab.admin(*arguments)
             assert done.returncode == 1
-            assert re.findall(r"(\S+): its release does not have this command", done.stderr) == [old.name]
+            assert re.findall(r"(\S+): its release does not have this command", done.stderr) == [
+                old.name
+            ]
         assert lab.levels() == ["debug", "debug", None]

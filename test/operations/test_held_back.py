@@ -29,13 +29,20 @@ class Cluster(SignInCluster):
         self.original = {node: dict(node.settings) for node in self.nodes}
 
     def put(self, name, content):
-        return write_private(os.path.join(self.directory, name), content if isinstance(content, str) else json.dumps(content))
+        return write_private(
+            os.path.join(self.directory, name),
+            content if isinstance(content, str) else json.dumps(content),
+        )
 
     def ready(self, revision=True):
         self.follows_files = not revision
         for node in self.serve().nodes:
             wait_ready(node)
-        wait_until(lambda: not revision or self.nodes[0].status().get("revision"), WAIT_TIMEOUT_S, "the files are adopted")
+        wait_until(
+            lambda: not revision or self.nodes[0].status().get("revision"),
+            WAIT_TIMEOUT_S,
+            "the files are adopted",
+        )
         return self
 
     def replace(self, *nodes, **settings):
@@ -51,7 +58,9 @@ class Cluster(SignInCluster):
 
 
 def alarm(node, word):
-    return next((one["text"] for one in node.status().get("alarms", []) if one["word"] == word), None)
+    return next(
+        (one["text"] for one in node.status().get("alarms", []) if one["word"] == word), None
+    )
 
 
 @pytest.mark.parametrize("upgrade", [False, True])
@@ -82,7 +91,11 @@ def test_secrets_key():
     with Cluster(provider=False) as lab:
         del lab.settings["ERLMCP_ACCOUNT_URL"]
         first, _, last = lab.ready().nodes
-        for path, cause in (lab.put("wrong.key", new_key_line()), "lacks key"), (lab.key_file + ".absent", "cannot use"), ("", "is set on"):
+        for path, cause in (
+            (lab.put("wrong.key", new_key_line()), "lacks key"),
+            (lab.key_file + ".absent", "cannot use"),
+            ("", "is set on"),
+        ):
             lab.replace(last, ERLMCP_SECRETS_KEY_FILE=path)
             wait_unready(last, "held_back", "the secrets key works on", cause)
         for node in reversed(lab.nodes):
@@ -90,13 +103,19 @@ def test_secrets_key():
             wait_ready(node)
         wait_until(lambda: not alarm(first, "secrets_key"), WAIT_TIMEOUT_S, "encryption is off")
         lab.apply("--force", "--servers", lab.file)
-        wait_until(lambda: not any(alarm(node, "access_denied") for node in lab.nodes), WAIT_TIMEOUT_S, "all load the servers")
+        wait_until(
+            lambda: not any(alarm(node, "access_denied") for node in lab.nodes),
+            WAIT_TIMEOUT_S,
+            "all load the servers",
+        )
 
 
 def test_identity_provider():
     """a provider that fails only for a new node holds it back, and one that fails for all does not"""
     with Cluster() as lab:
-        lab.settings.update(ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp")
+        lab.settings.update(
+            ERLMCP_OAUTH_ISSUER=lab.provider.issuer, ERLMCP_OAUTH_RESOURCE=lab.public_url + "/mcp"
+        )
         first, _, last = lab.ready().nodes
         lab.replace(last, ERLMCP_OAUTH_ISSUER="http://127.0.0.1:1")
         wait_unready(last, "held_back", "access tokens work on")
@@ -112,15 +131,23 @@ def test_entry_that_does_not_load(needs_login):
     """an entry that lacks its variable holds a node back, unless the node's seed file changes or removes it"""
     oauth = {"clientId": "gateway", "clientSecret": "${TOKEN}"}
     with ProtectedUpstream() as web, Cluster(
-            notes={"url": web.url, "oauth": {**oauth, "issuer": web.issuer}} if needs_login else NOTES) as lab:
+        notes={"url": web.url, "oauth": {**oauth, "issuer": web.issuer}} if needs_login else NOTES
+    ) as lab:
         lab.settings["ERLMCP_MCP_FILES_SEED_ONLY"] = "true"
         last = lab.ready().nodes[-1]
-        assert [one["last_error"] for one in last.status()["upstreams"] if one["state"] == "failed"] == []
+        assert [
+            one["last_error"] for one in last.status()["upstreams"] if one["state"] == "failed"
+        ] == []
         del lab.settings["TOKEN"]
         lab.replace(last)
         wait_unready(last, "upstream_missing", "upstream notes works on", "TOKEN")
         for name in "notes", "other":
-            lab.replace(last, ERLMCP_MCP_SERVERS_FILE=lab.put("next.json", {"mcpServers": {name: busy.upstream()}}))
+            lab.replace(
+                last,
+                ERLMCP_MCP_SERVERS_FILE=lab.put(
+                    "next.json", {"mcpServers": {name: busy.upstream()}}
+                ),
+            )
             wait_ready(last)
 
 
@@ -130,12 +157,23 @@ def test_settings_differ():
     with Cluster() as lab:
         lab.settings["ERLMCP_AUDIT_LOG"] = "stdout"
         first, second, last = lab.nodes
-        second.settings.update(ERLMCP_AUDIT_LOG=os.path.join(lab.directory, "audit.log"), ERLMCP_OIDC_SCOPES="profile, email")
-        last.settings.update(ERLMCP_AUDIT_LOG="", ERLMCP_OIDC_ALLOW="user:ann", ERLMCP_MCP_TOKEN="a-secret-of-sufficient-length")
+        second.settings.update(
+            ERLMCP_AUDIT_LOG=os.path.join(lab.directory, "audit.log"),
+            ERLMCP_OIDC_SCOPES="profile, email",
+        )
+        last.settings.update(
+            ERLMCP_AUDIT_LOG="",
+            ERLMCP_OIDC_ALLOW="user:ann",
+            ERLMCP_MCP_TOKEN="a-secret-of-sufficient-length",
+        )
         for node in lab.ready().nodes:
-            text = wait_until(lambda node=node: alarm(node, "settings_differ"), 60 + WAIT_TIMEOUT_S, "the alarm")
+            text = wait_until(
+                lambda node=node: alarm(node, "settings_differ"), 60 + WAIT_TIMEOUT_S, "the alarm"
+            )
             assert f": {last.name} differs in audit_log, oidc_allow, mcp_token. " in text
-            assert json.loads(get(last, "/health")[1])["uptime_ms"] >= 60000, "a rolling restart would raise it"
+            assert (
+                json.loads(get(last, "/health")[1])["uptime_ms"] >= 60000
+            ), "a rolling restart would raise it"
         lab.replace(last)
         wait_ready(last)
         wait_until(lambda: not alarm(first, "settings_differ"), WAIT_TIMEOUT_S, "the alarm clears")
@@ -148,9 +186,21 @@ def test_sign_in_list():
         accepted = alice.statuses()
         stream = bob.user(lab.nodes[1]).initialize().send("GET")
         for wrong in "domain:example.com", ["example.com"], ["domain:*"], [1], None:
-            done = lab.nodes[0].run("erlmcp-admin", "apply", "--force", "--rules", lab.put("next.json", {**RULES, "signIn": wrong}))
+            done = lab.nodes[0].run(
+                "erlmcp-admin",
+                "apply",
+                "--force",
+                "--rules",
+                lab.put("next.json", {**RULES, "signIn": wrong}),
+            )
             assert done.returncode == 1 and "signIn" in done.stdout + done.stderr, done
-        lab.apply("--rules", lab.put("next.json", {**RULES, "groups": {"staff": ["alice@example.com"]}, "signIn": ["group:staff"]}))
+        lab.apply(
+            "--rules",
+            lab.put(
+                "next.json",
+                {**RULES, "groups": {"staff": ["alice@example.com"]}, "signIn": ["group:staff"]},
+            ),
+        )
         assert (alice.refresh().statuses(), bob.statuses()) == (accepted, {401})
         assert stream.status == 200
         stream.read()
@@ -167,7 +217,7 @@ def test_missing_list_ends_no_login(broken, allow):
         good = {**RULES, "signIn": ["user:alice@example.com"]}
         lab.settings["ERLMCP_OIDC_ALLOW"] = allow
         lab.put("rules.json", good)
-        node, = lab.ready(revision=False).nodes
+        (node,) = lab.ready(revision=False).nodes
         alice = Client(lab, "alice").redeem()
         lab.put("rules.json", broken)
         lab.replace(node)
@@ -188,10 +238,15 @@ def test_sign_in_list_on_a_lagging_node():
         leader, lagging = lab.leader(), lab.follower()
         without_bob = lab.put("next.json", {**RULES, "signIn": ["user:alice@example.com"]})
         for _ in range(3):
-            wait_until(lambda: bob.statuses() == {200}, WAIT_TIMEOUT_S, "every node admits the user")
+            wait_until(
+                lambda: bob.statuses() == {200}, WAIT_TIMEOUT_S, "every node admits the user"
+            )
             user = bob.user(lagging).initialize()
             lagging.pause()
-            assert leader.run("erlmcp-admin", "apply", "--force", "--rules", without_bob).returncode == 0
+            assert (
+                leader.run("erlmcp-admin", "apply", "--force", "--rules", without_bob).returncode
+                == 0
+            )
             requests = [pool.submit(user.post, "ping") for _ in range(8)]
             lab.pass_time(0.2)
             lagging.cont()

@@ -29,12 +29,14 @@ def admin_json(node, *arguments):
 
 def wait_healthy_leader(lab):
     """Wait for a healthy cluster and return its leader and the leader's `explain` report."""
+
     def healthy_leader():
         leader = lab.leader()
         report = admin_json(leader, "explain")
         precise = all(clock["error_us"] < 100000 for clock in report["clock"]["others"])
         healthy = report["rule"]["word"] == "all_here" and report["role"] == "leader"
         return healthy and precise and report["lease_left_ms"] > 0 and (leader, report)
+
     return lab.wait_until(healthy_leader, 60, "the leader reaches all members")
 
 
@@ -55,8 +57,11 @@ def test_explain_a_fence(lab):
         assert abs(clock["offset_us"]) <= clock["error_us"] < 100000, clock
     assert report["disk"]["free_bytes"] > 0 and not report["disk"]["full"], report
     lab.isolate(leader)
-    lab.wait_until(lambda: admin_json(leader, "explain")["rule"]["word"] == "minority", 60,
-                   f"{leader} reports that it is in a minority")
+    lab.wait_until(
+        lambda: admin_json(leader, "explain")["rule"]["word"] == "minority",
+        60,
+        f"{leader} reports that it is in a minority",
+    )
     report = admin_json(leader, "explain")
     assert report["state"] == "fenced" and report["counted"] == 1 and report["needed"] == 2, report
     assert report["lease_left_ms"] < 0 and report["countdown_left_ms"] > 0, report
@@ -71,14 +76,21 @@ def test_explain_a_fence(lab):
     assert admin_json(other, "explain", third.name)["node"] == third.name
     assert admin_json(other, "explain", third.name.split("@")[1])["node"] == third.name
     admin(other, "explain", leader.name, code=2)
-    lab.wait_until(lambda: "some_away" in other.eval("erlmcp_split_brain_detector:explain()."), 60,
-                   f"{other} reports {leader} as unreachable")
+    lab.wait_until(
+        lambda: "some_away" in other.eval("erlmcp_split_brain_detector:explain()."),
+        60,
+        f"{other} reports {leader} as unreachable",
+    )
 
 
 def event_indexes(report, event, **fields):
     """Return the indexes of the matching events in a timeline."""
-    return [i for i, e in enumerate(report["events"]) if e["event"] == event
-            and all(e["record"].get(key) == value for key, value in fields.items())]
+    return [
+        i
+        for i, e in enumerate(report["events"])
+        if e["event"] == event
+        and all(e["record"].get(key) == value for key, value in fields.items())
+    ]
 
 
 def check_order(report):
@@ -96,10 +108,12 @@ def node_entry(report, node):
 
 def wait_complete_timeline(node, *arguments):
     """Wait for a timeline that includes every node, with small clock errors."""
+
     def report():
         timeline = admin_json(node, "timeline", *arguments)
         precise = all(e["error_us"] < ERROR_MAX_US for e in timeline["events"])
         return precise and all(one["source"] == "live" for one in timeline["nodes"]) and timeline
+
     return wait_until(report, 60, f"all nodes answer {node}")
 
 
@@ -118,14 +132,20 @@ def test_timeline_of_a_partition(lab):
     alone = admin_json(leader, "timeline")
     assert {e["node"] for e in alone["events"]} == {leader.name}, alone
     assert sorted(node["source"] for node in alone["nodes"]) == ["live", "silent", "silent"]
-    assert node_entry(alone, leader)["downtime_ongoing"] and node_entry(alone, others[0])["downtime_us"] is None, alone
+    assert (
+        node_entry(alone, leader)["downtime_ongoing"]
+        and node_entry(alone, others[0])["downtime_us"] is None
+    ), alone
 
     def pause_is_recorded():
         leader.pause()
         time.sleep(PAUSE_S)
         leader.cont()
-        return any(e["event"] == "paused" and e["record"]["boot_us"] > cut_us
-                   for e in admin_json(leader, "timeline")["events"])
+        return any(
+            e["event"] == "paused" and e["record"]["boot_us"] > cut_us
+            for e in admin_json(leader, "timeline")["events"]
+        )
+
     wait_until(pause_is_recorded, 60, f"{leader} records a pause")
     healed_us = boottime() * 1e6
     lab.heal()
@@ -136,16 +156,27 @@ def test_timeline_of_a_partition(lab):
     for e in report["events"]:
         assert e["error_us"] >= 0 and abs(e["at_us"] - e["record"]["boot_us"]) <= ERROR_MAX_US, e
     since = [e["record"]["boot_us"] >= cut_us for e in report["events"]]
-    fence = [i for i in event_indexes(report, "state", to="fenced")
-             if since[i] and report["events"][i]["node"] == leader.name]
-    taken = [i for i in event_indexes(report, "leader") if since[i] and
-             report["events"][i]["record"].get("peer") == report["events"][i]["node"] != leader.name]
+    fence = [
+        i
+        for i in event_indexes(report, "state", to="fenced")
+        if since[i] and report["events"][i]["node"] == leader.name
+    ]
+    taken = [
+        i
+        for i in event_indexes(report, "leader")
+        if since[i]
+        and report["events"][i]["record"].get("peer") == report["events"][i]["node"] != leader.name
+    ]
     assert fence and taken and fence[0] < taken[0], (fence, taken)
     downtime = node_entry(report, leader)
-    assert downtime["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"], downtime
+    assert (
+        downtime["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"]
+    ), downtime
     assert not downtime["downtime_ongoing"], downtime
     events, _, totals = admin(others[0], "timeline").partition("\nDowntime\n")
-    assert f"CANNOT REACH {leader.name}" in " ".join(events.split()) and "was paused for" in events, events
+    assert (
+        f"CANNOT REACH {leader.name}" in " ".join(events.split()) and "was paused for" in events
+    ), events
     assert re.search(rf"{leader.name} +[0-9.]+ m?s\n", totals) and "pause" not in totals, totals
 
     # Events survive a restart, and the files of stopped nodes give the same timeline.
@@ -160,10 +191,15 @@ def test_timeline_of_a_partition(lab):
     offline = admin_json(leader, "timeline", *[node.data for node in lab.nodes])
     check_order(offline)
     assert len(offline["events"]) >= len(again["events"])
-    assert node_entry(offline, leader)["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"]
+    assert (
+        node_entry(offline, leader)["downtime_us"]
+        >= healed_us - report["events"][fence[0]]["record"]["boot_us"]
+    )
     one = admin_json(leader, "timeline", "--node", others[0].name, *[n.data for n in lab.nodes])
     assert {e["node"] for e in one["events"]} == {others[0].name}, one
-    assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[leader.name] == "file"
+    assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[
+        leader.name
+    ] == "file"
     last = admin(leader, "explain", code=2)
     assert "SIGTERM" in last and "before the node stopped" in last, last
 
@@ -173,7 +209,9 @@ def test_timeline_arguments():
     with Lab(1) as lab:
         node = lab.nodes[0]
         done = node.run("erlmcp-admin", "timeline", "--since", "yesterday")
-        assert done.returncode == 64 and "yesterday" in done.stderr and "5m" in done.stderr, done.stderr
+        assert (
+            done.returncode == 64 and "yesterday" in done.stderr and "5m" in done.stderr
+        ), done.stderr
         done = node.run("erlmcp-admin", "timeline")
         assert done.returncode == 2 and "no node responded" in done.stderr, done.stderr
         lab.start()
@@ -190,8 +228,10 @@ def doctor(target, code, settings=None, **wanted):
 
     def found():
         last[:] = examine(target, **(settings or {}))
-        return last[0] == code and all(last[1].get(check) == set(levels.split())
-                                       for check, levels in wanted.items())
+        return last[0] == code and all(
+            last[1].get(check) == set(levels.split()) for check, levels in wanted.items()
+        )
+
     try:
         wait_until(found, 60)
     except AssertionError:
@@ -210,28 +250,43 @@ def test_doctor():
         levels, _ = doctor(first, 0)
         assert all(level == {"ok"} for level in levels.values()), levels
         assert len(levels) == 14, levels
-        wait_until(lambda: first.run("erlmcp-admin", "doctor").returncode == 0, 60, "without --json")
+        wait_until(
+            lambda: first.run("erlmcp-admin", "doctor").returncode == 0, 60, "without --json"
+        )
         # With a wrong cookie, only the local node responds, over the control socket.
         _, report = doctor(first, 2, {"ERLANG_COOKIE": "TSRQPONMLKJIHGFEDCBA"}, peers="failure")
         assert "compare the cookies" in report, report
         doctor(first, 2, {"ERLANG_COOKIE": "short"}, cookie="warning")
         # Loss of full-size packets must not be diagnosed as a wrong cookie.
         lab.fabric.drop_large(second.host, first.host)
-        wait_until(lambda: "large packets from it are dropped" in examine(first)[2], 60, "doctor reports loss on the return path")
+        wait_until(
+            lambda: "large packets from it are dropped" in examine(first)[2],
+            60,
+            "doctor reports loss on the return path",
+        )
         lab.fabric.drop_large(first.host, second.host)
-        wait_until(lambda: f"{second.name} responds to pings, but large packets are dropped: packets of 1400 bytes reach it, "
-                           "those of 1500 do not" in examine(first)[2], 60, "doctor reports the packet size")
+        wait_until(
+            lambda: f"{second.name} responds to pings, but large packets are dropped: packets of 1400 bytes reach it, "
+            "those of 1500 do not" in examine(first)[2],
+            60,
+            "doctor reports the packet size",
+        )
         assert "`ip link set dev eth0 mtu 1400`" in examine(first)[2]
         lab.fabric.accept()
         lab.wait_fully_connected(timeout=60)
         # A dead member causes a failure for that member and a quorum warning.
         second.kill9()
-        lab.wait_until(lambda: first.state() == "degraded", 60, f"{first} reports {second} as unreachable")
+        lab.wait_until(
+            lambda: first.state() == "degraded", 60, f"{first} reports {second} as unreachable"
+        )
         doctor(first, 2, peers="ok failure", quorum="warning")
         # A node in a minority partition.
         lab.isolate(third)
-        lab.wait_until(lambda: third.state() == "fenced" and third.status().get("reachable") == 1, 60,
-                       f"{third} is fenced and alone")
+        lab.wait_until(
+            lambda: third.state() == "fenced" and third.status().get("reachable") == 1,
+            60,
+            f"{third} is fenced and alone",
+        )
         doctor(third, 2, node="failure", quorum="failure")
         lab.heal()
         # An unresolvable host name, and a data directory that is a regular file.
@@ -260,15 +315,20 @@ def test_functions_of_the_cluster(lab):
     assert sorted(re.findall(r"'([^']+)'", voters)) == names, voters
     assert other.eval("erlmcp_cluster_membership:get_standbys().") == "{ok,[]}"
     assert "reachable => 3" in other.eval("erlmcp_cluster_membership:get_status().")
-    lab.wait_until(lambda: other.eval("erlmcp_cluster_sync:is_in_sync().") == "true", 60,
-                   "all members are in sync")
+    lab.wait_until(
+        lambda: other.eval("erlmcp_cluster_sync:is_in_sync().") == "true",
+        60,
+        "all members are in sync",
+    )
     assert "digest =>" in other.eval("erlmcp_session_ha:get_digest().")
-    done = other.eval("{ok, Id} = erlmcp_session:create(#{}), "
-                      "{ok, _} = erlmcp_session:get(Id), "
-                      "ok = erlmcp_session:touch(Id), "
-                      "{erlmcp_session:count(), "
-                      "length(erlmcp_session:list()), "
-                      "erlmcp_session:delete(Id)}.")
+    done = other.eval(
+        "{ok, Id} = erlmcp_session:create(#{}), "
+        "{ok, _} = erlmcp_session:get(Id), "
+        "ok = erlmcp_session:touch(Id), "
+        "{erlmcp_session:count(), "
+        "length(erlmcp_session:list()), "
+        "erlmcp_session:delete(Id)}."
+    )
     assert done == "{1,1,ok}", done
     text = other.eval("help(erlmcp_cluster_sync).")
     assert "erlmcp_cluster_sync:trigger_full_sync(Node)" in text and text.endswith("ok"), text
@@ -276,13 +336,20 @@ def test_functions_of_the_cluster(lab):
     assert "erlmcp_session_ha" in other.eval("help().")
     assert "no such module or function" in other.eval("help(nobody).")
     lab.isolate(third)
-    lab.wait_until(lambda: other.eval("erlmcp_split_brain_detector:is_split().") == "true", 60,
-                   f"{other} sees the split")
+    lab.wait_until(
+        lambda: other.eval("erlmcp_split_brain_detector:is_split().") == "true",
+        60,
+        f"{other} sees the split",
+    )
 
     def is_partitioned():
         parts = other.eval("erlmcp_split_brain_detector:get_partitions().")
         return parts.count("[") == 3 and f"['{third.name}']" in parts
+
     lab.wait_until(is_partitioned, 60, f"{third} is in its own partition")
-    lab.wait_until(lambda: third.eval("erlmcp_split_brain_detector:get_side().") ==
-                   "{ok,minority}", 60, f"{third} reports that it is in a minority")
+    lab.wait_until(
+        lambda: third.eval("erlmcp_split_brain_detector:get_side().") == "{ok,minority}",
+        60,
+        f"{third} reports that it is in a minority",
+    )
     assert "is_in_sync" in other.run("erlmcp", "functions", "erlmcp_cluster_sync").stdout

@@ -151,8 +151,14 @@ def promtool(text):
     """Return the output of `promtool check metrics`, or "" if promtool is not installed."""
     if not shutil.which("promtool"):
         return ""
-    done = subprocess.run(["promtool", "check", "metrics"], input=text, capture_output=True,
-                          text=True, timeout=60, check=False)
+    done = subprocess.run(
+        ["promtool", "check", "metrics"],
+        input=text,
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
     return done.stdout + done.stderr
 
 
@@ -170,10 +176,16 @@ def test_partition_metrics(lab):
     others = lab.others(leader)
     before = {node: check_healthy(lab, node) for node in lab.nodes}
     lab.isolate(leader)
-    lab.wait_until(lambda: Metrics(leader).value("erlmcp_fenced") == 1, 60,
-                   f"{leader} reports that it is fenced")
-    lab.wait_until(lambda: Metrics(leader).value("erlang_cluster_members") == 1, 60,
-                   f"{leader} cannot reach either peer")
+    lab.wait_until(
+        lambda: Metrics(leader).value("erlmcp_fenced") == 1,
+        60,
+        f"{leader} reports that it is fenced",
+    )
+    lab.wait_until(
+        lambda: Metrics(leader).value("erlang_cluster_members") == 1,
+        60,
+        f"{leader} cannot reach either peer",
+    )
     metrics = check_minority(lab, leader, before[leader])
     assert promtool(metrics.text) == "", promtool(metrics.text)
     lab.wait_serving(*others, timeout=60)
@@ -181,9 +193,12 @@ def test_partition_metrics(lab):
     lab.heal()
     lab.wait_fully_connected(timeout=60)
     for node in lab.nodes:
-        lab.wait_until(lambda node=node:
-                       increase(before[node], Metrics(node), "erlmcp_in_sync_seconds_count") == 1,
-                       60, f"{node} reports all members in sync")
+        lab.wait_until(
+            lambda node=node: increase(before[node], Metrics(node), "erlmcp_in_sync_seconds_count")
+            == 1,
+            60,
+            f"{node} reports all members in sync",
+        )
         check_healed(lab, node, before[node])
 
 
@@ -193,16 +208,24 @@ def test_manual_recovery_metrics(lab):
     lab.wait_fully_connected(timeout=60)
     first, second, third = lab.nodes
     lab.isolate(third)
-    lab.wait_until(lambda: Metrics(first).value("erlmcp_partition_active") == 1, 60,
-                   f"{first} has lost {third}")
+    lab.wait_until(
+        lambda: Metrics(first).value("erlmcp_partition_active") == 1,
+        60,
+        f"{first} has lost {third}",
+    )
     first.eval("erlmcp_cluster_coordinator:reset_cluster_state().")
     lab.heal()
     lab.wait_fully_connected(timeout=60)
 
     def recoveries(node, kind):
         return Metrics(node).value("erlmcp_partition_recoveries_total", kind=kind)
-    lab.wait_until(lambda: recoveries(first, "manual") == 1, 60, f"{first} counts a manual recovery")
-    lab.wait_until(lambda: recoveries(second, "automatic") > 0, 60, f"{second} counts an automatic recovery")
+
+    lab.wait_until(
+        lambda: recoveries(first, "manual") == 1, 60, f"{first} counts a manual recovery"
+    )
+    lab.wait_until(
+        lambda: recoveries(second, "automatic") > 0, 60, f"{second} counts an automatic recovery"
+    )
     assert recoveries(second, "manual") == 0
     metrics = Metrics(first)
     assert metrics.value("erlmcp_manual_recovery_seconds_count") == 1
@@ -229,10 +252,16 @@ def test_http_endpoint():
         assert metrics.value("erlmcp_http_evicted_connections_total") > 0
         assert metrics.value("erlmcp_loading") == 0
         # Retry, because a single scrape can be slow on a busy machine.
-        lab.wait_until(lambda: Metrics(node).value("erlmcp_scrape_render_seconds") < 0.1, 60,
-                       "metrics render within 100 ms")
-        lab.wait_until(lambda: Metrics(node).value("erlmcp_data_disk_free_bytes"), 60,
-                       "free disk space is reported")
+        lab.wait_until(
+            lambda: Metrics(node).value("erlmcp_scrape_render_seconds") < 0.1,
+            60,
+            "metrics render within 100 ms",
+        )
+        lab.wait_until(
+            lambda: Metrics(node).value("erlmcp_data_disk_free_bytes"),
+            60,
+            "free disk space is reported",
+        )
 
 
 # Pause the peers to block leadership transfer, send SIGTERM to the node, and poll until its port
@@ -273,19 +302,29 @@ def test_health_during_shutdown(lab):
     lab.start()
     lab.wait_fully_connected()
     node = lab.leader()
-    done = node.shell(sys.executable, "-c", POLL_SHUTDOWN, lab.fabric.address(node.host),
-                      *[str(one.pid()) for one in [node, *lab.others(node)]])
+    done = node.shell(
+        sys.executable,
+        "-c",
+        POLL_SHUTDOWN,
+        lab.fabric.address(node.host),
+        *[str(one.pid()) for one in [node, *lab.others(node)]],
+    )
     assert node.wait_exit() == 0
     report = done.stdout.splitlines()
     assert done.returncode == 0, done.stderr
     assert report[0] == "/readyz 200 ready", report
     # The node reports "stopping" instead of "draining" once the paused peers have left it fenced.
     stopping = [line for line in report[1:] if "draining" in line or "stopping" in line]
-    assert [line for line in stopping
-            if line.startswith(("/readyz 404 not ready: draining: ", "/readyz 503 not ready: stopping: "))], report
+    assert [
+        line
+        for line in stopping
+        if line.startswith(
+            ("/readyz 404 not ready: draining: ", "/readyz 503 not ready: stopping: ")
+        )
+    ], report
     assert "/livez 200 alive" in report, report
     # The signal is handled in a later loop iteration. After that, the node never reports ready.
-    after = report[report.index(stopping[0]):]
+    after = report[report.index(stopping[0]) :]
     assert not [line for line in after if "ready: ok" in line or " ok" in line], report
 
 
@@ -323,8 +362,22 @@ SEGMENT = re.compile(r"\d+-\d+")  # a closed log segment
 
 def slow_to_open(path):
     """Return a command prefix that delays the first open of this file by four seconds."""
-    return ("strace", "-D", "-f", "-qqq", "-o", "/dev/null", "-P", path, "-e", "trace=openat",
-            "-e", "signal=none", "-e", "inject=openat:delay_enter=4000000:when=1")
+    return (
+        "strace",
+        "-D",
+        "-f",
+        "-qqq",
+        "-o",
+        "/dev/null",
+        "-P",
+        path,
+        "-e",
+        "trace=openat",
+        "-e",
+        "signal=none",
+        "-e",
+        "inject=openat:delay_enter=4000000:when=1",
+    )
 
 
 def restart_slowly(lab):
@@ -344,12 +397,18 @@ def test_health_during_loading():
     needs_strace()
     with Lab(1) as lab:
         node = restart_slowly(lab)
-        done = node.shell(sys.executable, "-c", POLL_STARTUP, lab.fabric.address(node.host), timeout=150)
+        done = node.shell(
+            sys.executable, "-c", POLL_STARTUP, lab.fabric.address(node.host), timeout=150
+        )
         report = done.stdout.splitlines()
         assert done.returncode == 0, done.stderr
         loading = [line for line in report if "loading" in line and not line.startswith("/metrics")]
-        assert [line for line in loading if line.startswith("/readyz 503 not ready: loading")], report
-        assert [line for line in loading if line.startswith("/health 503 True False loading")], report
+        assert [
+            line for line in loading if line.startswith("/readyz 503 not ready: loading")
+        ], report
+        assert [
+            line for line in loading if line.startswith("/health 503 True False loading")
+        ], report
         assert "/livez 200 alive" in report and "/metrics 200 erlmcp_loading 1" in report, report
         assert report[-1].startswith("/readyz 200 ready"), report
         assert Metrics(node).value("erlmcp_loading") == 0
@@ -361,7 +420,10 @@ def test_commands_during_loading():
     needs_strace()
     with Lab(1) as lab:
         node = restart_slowly(lab)
-        wait_until(lambda: "is loading" in node.run("erlmcp", "eval", "1.").stderr, 60,
-                   "the node reports that it is loading")
+        wait_until(
+            lambda: "is loading" in node.run("erlmcp", "eval", "1.").stderr,
+            60,
+            "the node reports that it is loading",
+        )
         lab.wait_serving(timeout=60)
         assert node.run("erlmcp", "eval", "1.").stdout == "1\n"

@@ -49,8 +49,10 @@ for host in node2 node3; do ssh $host systemctl start erlmcp; done
 await node1 'ALARM majority of disks lost'
 """
 # node2 joins by itself, as under the playbook. node3 needs the command.
-WAITS = {"ssh node1 sudo erlmcp-admin key list": "await node1 'node1: serving'\n",
-         "ssh node1 sudo erlmcp-admin cluster join": "await node1 '2 voters, quorum'; await node1 'node3 is reachable but'\n"}
+WAITS = {
+    "ssh node1 sudo erlmcp-admin key list": "await node1 'node1: serving'\n",
+    "ssh node1 sudo erlmcp-admin cluster join": "await node1 '2 voters, quorum'; await node1 'node3 is reachable but'\n",
+}
 VARIABLE = [
     (r"\S+/raft\.aside-\d+", "OLD-LOG"),
     (r"\d+ sessions and", "COUNT"),
@@ -66,13 +68,22 @@ def test_two_lost_disks(tmp_path):
     if subprocess.run([*unshare, "true"], capture_output=True, check=False).returncode:
         pytest.skip("namespaces are not available")
     transcript = guides.Transcript(VARIABLE, may_fail=["status"])
-    example = transcript.script("operations/recovery.md", "Recovering from quorum loss", before=WAITS)
+    example = transcript.script(
+        "operations/recovery.md", "Recovering from quorum loss", before=WAITS
+    )
     joined = "cluster join erlmcp@node3\n"
     example = example.replace(joined, joined + "await node1 'All members can reach'\n")
     path = f"{build_directory()}/src/cmd:{os.environ['PATH']}"
-    done = subprocess.run([*unshare, "bash", "-c", HOSTS + LOSS + example], cwd=tmp_path, text=True, timeout=300,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False,
-                          env={**os.environ, **RELAXED_TIMEOUTS, "PATH": path})
+    done = subprocess.run(
+        [*unshare, "bash", "-c", HOSTS + LOSS + example],
+        cwd=tmp_path,
+        text=True,
+        timeout=300,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        check=False,
+        env={**os.environ, **RELAXED_TIMEOUTS, "PATH": path},
+    )
     print(done.stdout)
     assert done.returncode == 0, f"the guide's commands failed with status {done.returncode}"
     transcript.check(done.stdout)

@@ -18,14 +18,20 @@ HTTP = 8080
 
 def wait_alarm(node, word):
     """Wait until the named alarm is active on the node, and return its text."""
+
     def active_alarm():
-        return next((one["text"] for one in node.status().get("alarms", []) if one["word"] == word), None)
+        return next(
+            (one["text"] for one in node.status().get("alarms", []) if one["word"] == word), None
+        )
+
     return wait_until(active_alarm, WAIT_TIMEOUT_S, f"{node} has the alarm {word}")
 
 
 def http_get(node, path):
     """Request the path from the node's own host and return the body."""
-    return node.shell("curl", "-s", "-m", "5", f"http://{node.lab.fabric.address(node.host)}:{HTTP}{path}").stdout
+    return node.shell(
+        "curl", "-s", "-m", "5", f"http://{node.lab.fabric.address(node.host)}:{HTTP}{path}"
+    ).stdout
 
 
 def one_line(report):
@@ -50,19 +56,30 @@ def test_wrong_cookie():
         restart_with(victim, ERLANG_COOKIE="rotated")
         # Every node reports the same alarm text.
         texts = {wait_alarm(node, "wrong_cookie") for node in lab.nodes}
-        assert len(texts) == 1 and texts.pop().startswith(f"wrong cookie: {victim.name} is running but"), texts
+        assert len(texts) == 1 and texts.pop().startswith(
+            f"wrong cookie: {victim.name} is running but"
+        ), texts
         for node in others:
             status = node.wait_status()
             assert member(status, victim)["refused"] == "wrong_cookie", status
             assert f"{victim.name} is up but has a different cookie" in status["why"], status["why"]
         shown = text(others[0], "cluster", "status")
-        assert "CUT" not in shown and "REF" in shown and shown.count("ALARM wrong cookie") == 1, shown
+        assert (
+            "CUT" not in shown and "REF" in shown and shown.count("ALARM wrong cookie") == 1
+        ), shown
         # The rejected node must blame the cookie rather than the network.
-        health = wait_until(lambda: (lambda report: report["reason"] == "wrong_cookie" and report)(
-            json.loads(http_get(victim, "/health"))), WAIT_TIMEOUT_S, "/health reports the wrong cookie")
+        health = wait_until(
+            lambda: (lambda report: report["reason"] == "wrong_cookie" and report)(
+                json.loads(http_get(victim, "/health"))
+            ),
+            WAIT_TIMEOUT_S,
+            "/health reports the wrong cookie",
+        )
         assert not health["ready"] and "does not resolve automatically" in health["remedy"], health
         explained = one_line(text(victim, "explain", code=0))
-        assert "Remedy This does not resolve automatically. Give this node the cookie" in explained, explained
+        assert (
+            "Remedy This does not resolve automatically. Give this node the cookie" in explained
+        ), explained
         # An operator's shell may have the correct cookie, so the peers accept it while rejecting the node.
         _, levels, report = examine(victim, ERLANG_COOKIE="lab-cookie")
         assert "failure" in levels["cookie"] and levels["quorum"] == {"failure"}, report
@@ -73,7 +90,11 @@ def test_wrong_cookie():
         restart_with(victim, ERLANG_COOKIE="lab-cookie")
         lab.wait_fully_connected()
         for node in lab.nodes:
-            wait_until(lambda n=node: n.wait_status()["alarms"] == [], WAIT_TIMEOUT_S, f"{node} has no alarm left")
+            wait_until(
+                lambda n=node: n.wait_status()["alarms"] == [],
+                WAIT_TIMEOUT_S,
+                f"{node} has no alarm left",
+            )
         report = one_line(text(others[0], "timeline"))
         assert "SIGTERM" in report and "ALARM: wrong cookie" in report, report
 
@@ -90,7 +111,11 @@ def test_cookie_rotation():
         since = boottime()
         c.wait_put(second, 9)
         print(f"# the new majority writes after {boottime() - since:.1f} s")
-        wait_until(lambda: third.name in wait_alarm(first, "wrong_cookie"), WAIT_TIMEOUT_S, f"the alarm names {third}")
+        wait_until(
+            lambda: third.name in wait_alarm(first, "wrong_cookie"),
+            WAIT_TIMEOUT_S,
+            f"the alarm names {third}",
+        )
         restart_with(third, ERLANG_COOKIE="rotated")
         c.assert_value_on_all_nodes(9)
         c.wait_fully_connected()
@@ -121,24 +146,43 @@ def test_connection_limit_alarm():
         lab.wait_fully_connected()
         assert "limits" in examine(victim)[1]
         assert examine(victim)[1]["limits"] == {"warning"}
-        assert victim.log.grep("open file limit is 134, which allows only 16 HTTP connections instead of 10256")
-        flood_script = ("import socket, sys\n"
-                        "held = [socket.create_connection((sys.argv[1], 8080)) for _ in range(40)]\n"
-                        "print('all', flush=True)\n"
-                        "sys.stdin.read()\n")
-        with subprocess.Popen(lab.fabric.command(other.host, sys.executable, "-c", flood_script,
-                                                 lab.fabric.address(victim.host)),
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
+        assert victim.log.grep(
+            "open file limit is 134, which allows only 16 HTTP connections instead of 10256"
+        )
+        flood_script = (
+            "import socket, sys\n"
+            "held = [socket.create_connection((sys.argv[1], 8080)) for _ in range(40)]\n"
+            "print('all', flush=True)\n"
+            "sys.stdin.read()\n"
+        )
+        with subprocess.Popen(
+            lab.fabric.command(
+                other.host, sys.executable, "-c", flood_script, lab.fabric.address(victim.host)
+            ),
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as process:
             assert process.stdout.readline() == "all\n"
             report = wait_alarm(victim, "http_connection_limit")
-            assert "all 16 slots are in use" in report and "open file limit of 134" in report, report
+            assert (
+                "all 16 slots are in use" in report and "open file limit of 134" in report
+            ), report
             assert lab.fabric.address(other.host) in report, report
-            health = wait_until(lambda: (h := json.loads(http_get(victim, "/health")))["reason"] != "standing_still" and h,
-                                WAIT_TIMEOUT_S, "the event loop is not stalled")
+            health = wait_until(
+                lambda: (h := json.loads(http_get(victim, "/health")))["reason"] != "standing_still"
+                and h,
+                WAIT_TIMEOUT_S,
+                "the event loop is not stalled",
+            )
             assert health["ready"] and health["reason"] == "http_connection_limit", health
             for node in lab.nodes:
-                wait_until(lambda n=node: "ALARM HTTP connection limit reached" in text(n, "cluster", "status"), WAIT_TIMEOUT_S,
-                           f"{node} shows the alarm of {victim}")
+                wait_until(
+                    lambda n=node: "ALARM HTTP connection limit reached"
+                    in text(n, "cluster", "status"),
+                    WAIT_TIMEOUT_S,
+                    f"{node} shows the alarm of {victim}",
+                )
             assert "HTTP connection limit reached" in one_line(text(victim, "explain", code=0))
             assert "failure" in examine(victim)[1]["alarms"]
             assert "ALARM: HTTP connection limit reached" in one_line(text(other, "timeline"))

@@ -27,11 +27,19 @@ class Cluster(Gateway):
 
     def __init__(self, states, **servers):
         self.states = states
-        self.servers = {**{state: busy.upstream(command="${PROGRAM}", state=state, prefix=f"{state}_") for state in states}, **servers}
+        self.servers = {
+            **{
+                state: busy.upstream(command="${PROGRAM}", state=state, prefix=f"{state}_")
+                for state in states
+            },
+            **servers,
+        }
         super().__init__(3, **self.servers)
         self.revoked = pathlib.Path(self.directory, "revoked")
         # The error is long enough to be cut within a character.
-        program = f'[ ! -e {self.revoked} ] && exec {sys.executable} "$@"; echo {"🔒" * 50} >&2; exit 1'
+        program = (
+            f'[ ! -e {self.revoked} ] && exec {sys.executable} "$@"; echo {"🔒" * 50} >&2; exit 1'
+        )
         self.settings.update(team.SETTINGS, PROGRAM=self.script("good", program))
         self.acknowledged = collections.Counter()
 
@@ -44,8 +52,15 @@ class Cluster(Gateway):
     def ready(self):
         self.serve()
         for node in self.nodes:
-            wait_until(lambda node=node: [one["state"] in ("up", "idle", "elsewhere") for one in node.status()["upstreams"]]
-                       == [True] * len(self.servers), WAIT_TIMEOUT_S, f"{node} runs the upstreams")
+            wait_until(
+                lambda node=node: [
+                    one["state"] in ("up", "idle", "elsewhere")
+                    for one in node.status()["upstreams"]
+                ]
+                == [True] * len(self.servers),
+                WAIT_TIMEOUT_S,
+                f"{node} runs the upstreams",
+            )
             wait_ready(node)
         self.key = team.create_key(self.nodes[0], "alice")
         return self
@@ -61,13 +76,21 @@ class Cluster(Gateway):
 
     def check_calls(self, node, *sessions):
         """Call every stdio upstream at this node, in these sessions, in a new one and without one."""
-        routes = [(client, f"{state}_") for client in (*sessions, Caller(node, "2025-11-25", key=self.key)) for state in self.states]
+        routes = [
+            (client, f"{state}_")
+            for client in (*sessions, Caller(node, "2025-11-25", key=self.key))
+            for state in self.states
+        ]
         routes.append((Caller(None, team.SESSIONLESS, "/mcp/shared", self.key), ""))
         for client, prefix in routes:
-            assert f"{prefix}write".encode() in client.open(node, client.message("tools/list")).read()
+            assert (
+                f"{prefix}write".encode() in client.open(node, client.message("tools/list")).read()
+            )
             for tool in "write", "read":
                 tag = os.urandom(8).hex()
-                message = client.message("tools/call", name=prefix + tool, arguments={"tag": tag, "ms": 0})
+                message = client.message(
+                    "tools/call", name=prefix + tool, arguments={"tag": tag, "ms": 0}
+                )
                 assert client.send(node, message) == (200, tag), (client.version, prefix, tool)
                 self.acknowledged.update([tag] if tool == "write" else [])
         assert busy.effects(self) == self.acknowledged
@@ -81,6 +104,7 @@ def wait_unready(node, reason, *words):
     def matches():
         health = node.status().get("health", {})
         return health.get("reason") == reason and all(word in health["message"] for word in words)
+
     wait_until(matches, WAIT_TIMEOUT_S, f"{node} reports {reason} with {words}")
 
 
@@ -88,6 +112,7 @@ def wait_may_stop(asked, node, code, text=""):
     def matches():
         done = asked.run("erlmcp-admin", "may-stop", node.name)
         return done.returncode == code and text in " ".join(done.stdout.split())
+
     wait_until(matches, WAIT_TIMEOUT_S, f"may-stop {node} exits with {code}")
 
 
@@ -137,17 +162,34 @@ def test_upgrade_stops_at_wrong_installation():
         first, _, last = lab.ready().nodes
         session = Caller(last, "2025-06-18", key=lab.key)
         lab.replace(last, PROGRAM="/missing/python3", WEB="http://127.0.0.1:1/mcp")
-        wait_until(lambda: readiness_agrees(last, "upstream_missing"), WAIT_TIMEOUT_S, "the node is held back")
-        wait_unready(last, "upstream_missing", "upstream session works on", "does not exist", "roll back")
+        wait_until(
+            lambda: readiness_agrees(last, "upstream_missing"),
+            WAIT_TIMEOUT_S,
+            "the node is held back",
+        )
+        wait_unready(
+            last, "upstream_missing", "upstream session works on", "does not exist", "roll back"
+        )
         for path in "/readyz", "/health":  # they need no credential
-            assert not [word for word in ("session", "/missing", "does not exist") if word in get(last, path)[1]]
+            assert not [
+                word
+                for word in ("session", "/missing", "does not exist")
+                if word in get(last, path)[1]
+            ]
         assert last.log.grep("held back by an upstream: upstream .* works on")
         wait_may_stop(last, first, 1, f"{last.name} cannot yet serve all")
         lab.check_calls(last, session)
-        assert b'"isError":true' not in session.open(last, session.message("tools/call", name="web_read", arguments={})).read()
+        assert (
+            b'"isError":true'
+            not in session.open(
+                last, session.message("tools/call", name="web_read", arguments={})
+            ).read()
+        )
         assert web.times("tools/call") == 1
 
-        lab.replace(last, PROGRAM="/missing/python3", ERLMCP_UPSTREAMS_OPTIONAL="session,user,shared")
+        lab.replace(
+            last, PROGRAM="/missing/python3", ERLMCP_UPSTREAMS_OPTIONAL="session,user,shared"
+        )
         wait_unready(last, "upstream_missing", "upstream cluster works on", "no such program")
         lab.replace(last)
         wait_ready(last)
@@ -199,4 +241,8 @@ def test_members_do_not_hold_each_other():
         for node, missing in (first, "PROGRAM"), (second, "OTHER"):
             node.settings[missing] = "/missing/python3"
             node.start()
-        wait_until(lambda: first.status().get("serving") or second.status().get("serving"), WAIT_TIMEOUT_S, "a member is ready")
+        wait_until(
+            lambda: first.status().get("serving") or second.status().get("serving"),
+            WAIT_TIMEOUT_S,
+            "a member is ready",
+        )

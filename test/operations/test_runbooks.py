@@ -72,9 +72,15 @@ class FakeDockerLab(Lab):
     def run(self, command, timeout=120, **settings):
         """Run a runbook command. Return its exit code and output."""
         path = os.path.join(self.directory, "bin") + ":/usr/sbin:/usr/bin:/sbin:/bin"
-        done = subprocess.run(["sh", "-c", command], capture_output=True, text=True, check=False,
-                              timeout=timeout, cwd=TOP, env={"PATH": path, "ERLANG_COOKIE":
-                                                             "lab-cookie", **settings})
+        done = subprocess.run(
+            ["sh", "-c", command],
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=timeout,
+            cwd=TOP,
+            env={"PATH": path, "ERLANG_COOKIE": "lab-cookie", **settings},
+        )
         return done.returncode, done.stdout + done.stderr
 
     def expect(self, command, *expected, **settings):
@@ -84,6 +90,7 @@ class FakeDockerLab(Lab):
         def succeeded():
             last[:] = self.run(command, **settings)
             return last[0] == 0 and all(word in last[1] for word in expected)
+
         try:
             wait_until(succeeded, 60)
         except AssertionError:
@@ -100,8 +107,10 @@ def test_rb008_detection(lab):
     """RB-008, manual detection: names, connections, and a ping with bin/erl"""
     lab.expect("docker exec erlmcp epmd -names", "name erlmcp at port 91")
     lab.expect("docker exec erlmcp netstat -an | grep ESTABLISHED", "tcp")
-    lab.expect("docker exec erlmcp erl -noshell -name detector@127.0.0.1 -setcookie "
-               "\"$ERLANG_COOKIE\" -eval \"net_adm:ping('erlmcp@127.0.0.1'), halt().\"")
+    lab.expect(
+        "docker exec erlmcp erl -noshell -name detector@127.0.0.1 -setcookie "
+        '"$ERLANG_COOKIE" -eval "net_adm:ping(\'erlmcp@127.0.0.1\'), halt()."'
+    )
     lab.expect("docker exec erlmcp erlmcp-admin cluster status", "serving")
 
 
@@ -113,18 +122,29 @@ def test_rb008_partition(lab):
     lab.expect("docker ps | grep erlmcp", "erlmcp-node1", "erlmcp-node3")
     wait_until(lambda: lab.nodes[1].state() == "fenced", 60, "node 2 is fenced")
     script = "./scripts/runbooks/detect-and-shutdown-minority.sh"
-    code, text = lab.run(script, ERLMCP_CONTAINER="erlmcp-node2", ERLMCP_QUORUM_SIZE="3",
-                         SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="false")
+    code, text = lab.run(
+        script,
+        ERLMCP_CONTAINER="erlmcp-node2",
+        ERLMCP_QUORUM_SIZE="3",
+        SHUTDOWN_DELAY="1",
+        FORCE_SHUTDOWN="false",
+    )
     assert code == 1 and "MINORITY PARTITION DETECTED: Will shutdown" in text, text
-    lab.expect(script, "✅ MAJORITY PARTITION: Continue operations",
-               "This node is part of the majority partition (2 >= 2)",
-               ERLMCP_CONTAINER="erlmcp-node1")
+    lab.expect(
+        script,
+        "✅ MAJORITY PARTITION: Continue operations",
+        "This node is part of the majority partition (2 >= 2)",
+        ERLMCP_CONTAINER="erlmcp-node1",
+    )
     code, text = lab.run("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh")
     assert code == 1 and text.startswith("unhealthy"), text
     mark = lab.nodes[1].log.mark()
     lab.expect("docker network connect erlmcp-network erlmcp-node2")
-    wait_until(lambda: lab.nodes[1].log.grep("Node.*connected", since=mark), 60,
-               "node 2 reports its connections")
+    wait_until(
+        lambda: lab.nodes[1].log.grep("Node.*connected", since=mark),
+        60,
+        "node 2 reports its connections",
+    )
     lab.wait_fully_connected(timeout=60)
     lab.expect("docker exec erlmcp-node2 /opt/erlmcp/scripts/check-partition.sh", "healthy")
 
@@ -140,6 +160,13 @@ def test_rb010_diagnosis(lab):
 
 def test_rb010_script(lab):
     """RB-010, automated test: the script passes"""
-    lab.expect("./scripts/test-network-partition.sh", "Starting network partition test...",
-               "Introducing partition...", "Restoring network...", "Test complete",
-               "Before partition: 2", "During partition: 1", "After partition: 2")
+    lab.expect(
+        "./scripts/test-network-partition.sh",
+        "Starting network partition test...",
+        "Introducing partition...",
+        "Restoring network...",
+        "Test complete",
+        "Before partition: 2",
+        "During partition: 1",
+        "After partition: 2",
+    )

@@ -12,16 +12,35 @@ import pytest
 from browser import Browser
 from lab import TOP, Lab, wait_until
 
-pytestmark = [pytest.mark.needs("third-party program"),
-              pytest.mark.skipif(not importlib.util.find_spec("mkdocs"), reason="MkDocs is not installed: make docs")]
+pytestmark = [
+    pytest.mark.needs("third-party program"),
+    pytest.mark.skipif(
+        not importlib.util.find_spec("mkdocs"), reason="MkDocs is not installed: make docs"
+    ),
+]
 
 URL = "http://localhost:8000/"
 PAGE = "concepts/how-erlmcp-works"
 
 
 def build(tree, site):
-    return subprocess.run([sys.executable, "-B", "-m", "mkdocs", "build", "-f", f"{tree}/tools/site/mkdocs.yml", "-d", site],
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    return subprocess.run(
+        [
+            sys.executable,
+            "-B",
+            "-m",
+            "mkdocs",
+            "build",
+            "-f",
+            f"{tree}/tools/site/mkdocs.yml",
+            "-d",
+            site,
+        ],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+    )
 
 
 def test_defects(tmp_path):
@@ -34,11 +53,18 @@ def test_defects(tmp_path):
             shutil.copy(entry, tree) if entry.is_file() else (tree / entry.name).symlink_to(entry)
     (tree / "doc/unlisted.md").write_text("# Unlisted\n")
     with (tree / "doc" / f"{PAGE}.md").open("a") as page:
-        page.write("\n[a](no-page.md) [b](glossary.md#no-heading) [c](../../src/no-file.c) ![d](https://example.com/d.png)\n")
+        page.write(
+            "\n[a](no-page.md) [b](glossary.md#no-heading) [c](../../src/no-file.c) ![d](https://example.com/d.png)\n"
+        )
     done = build(tree, tmp_path / "site")
     assert done.returncode != 0
-    for expected in ("no-page.md, which does not exist", "no-file.c, which does not exist", "#no-heading, but that page has no",
-                     "unlisted.md is missing from the navigation", "loads https://example.com/d.png"):
+    for expected in (
+        "no-page.md, which does not exist",
+        "no-file.c, which does not exist",
+        "#no-heading, but that page has no",
+        "unlisted.md is missing from the navigation",
+        "loads https://example.com/d.png",
+    ):
         assert expected in done.stdout, done.stdout
 
 
@@ -48,19 +74,35 @@ def test_browser(tmp_path):
     assert done.returncode == 0, done.stdout
     with Lab(1) as lab:
         node = lab.nodes[0]
-        server = subprocess.Popen(lab.fabric.command(node.host, sys.executable, "-m", "http.server", "-b", "127.0.0.1", "-d", tmp_path))
+        server = subprocess.Popen(
+            lab.fabric.command(
+                node.host, sys.executable, "-m", "http.server", "-b", "127.0.0.1", "-d", tmp_path
+            )
+        )
         try:
-            wait_until(lambda: node.shell("curl", "-sf", URL).returncode == 0, 30, "the site is served")
+            wait_until(
+                lambda: node.shell("curl", "-sf", URL).returncode == 0, 30, "the site is served"
+            )
             browser = Browser(node)
             browser.size(1400)
             for preference, scheme in (("light", "default"), ("dark", "slate")):
                 browser.scheme(preference)
                 browser.open(f"{URL}{PAGE}/")
-                assert browser.run("localStorage.clear(); return document.body.dataset.mdColorScheme") == scheme
-            assert browser.run("return [...document.querySelectorAll('article img')].filter((i) => i.naturalWidth).length") == 4
+                assert (
+                    browser.run("localStorage.clear(); return document.body.dataset.mdColorScheme")
+                    == scheme
+                )
+            assert (
+                browser.run(
+                    "return [...document.querySelectorAll('article img')].filter((i) => i.naturalWidth).length"
+                )
+                == 4
+            )
             browser.open(URL + "?q=outcome+unknown")
             browser.await_text("How erlmcp works", ".md-search-result__list")
-            loaded = browser.run("return performance.getEntriesByType('resource').map((entry) => entry.name)")
+            loaded = browser.run(
+                "return performance.getEntriesByType('resource').map((entry) => entry.name)"
+            )
             assert loaded and all(url.startswith(URL) for url in loaded), loaded
             assert browser.errors() == []
             browser.close()

@@ -28,9 +28,13 @@ VARIABLE = [
     (r"\bteam\d(?=@\S+ pid=)", "OWNER"),
     (r"^ready: ok: .*", "ready: ok"),  # the third node may still be connecting
 ]
-PRELUDE = "set -e\nip link set lo up\n" + guides.EXPECT + """
+PRELUDE = (
+    "set -e\nip link set lo up\n"
+    + guides.EXPECT
+    + """
 eventually() { for i in $(seq 600); do eval "$1" >/dev/null && return; sleep 0.1; done; eval "$1"; }
 """
+)
 # A client on one loopback address reaches a node on another, as `erlmcp-admin doctor` must.
 PING = """on 1 erl -noshell -name probe@127.0.0.1 -setcookie "$cookie" \\
   -eval "io:format(\\"~p~n\\", [net_adm:ping('team2@127.0.0.2')]), halt()." | expect pong
@@ -92,21 +96,42 @@ def replace_once(text, old, new):
 
 def guide_script(transcript):
     """Return the commands of both pages. Those of "Daily tasks" print to ../daily.txt."""
-    script = transcript.script("guides/deploy-for-a-team.md", before={
-        "cat > servers.json": f"cp {TOP / 'test/servers/hostile_server.py'} .\n",
-        'call 3 "$alice" tickets_get-env': PASTE,
-        "kill -9": PING + SNOOP + "(. ../daily.sh) > ../daily.txt\n"})
+    script = transcript.script(
+        "guides/deploy-for-a-team.md",
+        before={
+            "cat > servers.json": f"cp {TOP / 'test/servers/hostile_server.py'} .\n",
+            'call 3 "$alice" tickets_get-env': PASTE,
+            "kill -9": PING + SNOOP + "(. ../daily.sh) > ../daily.txt\n",
+        },
+    )
     programs = os.path.abspath(os.path.join(build_directory(), "src", "cmd"))
-    script = replace_once(script, "/opt/erlmcp/bin:/opt/erlmcp/scripts", f"{programs}:{TOP / 'scripts'}")
-    script = script.replace('"npx", "args": ["-y", "@modelcontextprotocol/server-everything"]',
-                            f'{json.dumps(NODE)}, "args": {json.dumps([EVERYTHING])}')
+    script = replace_once(
+        script, "/opt/erlmcp/bin:/opt/erlmcp/scripts", f"{programs}:{TOP / 'scripts'}"
+    )
+    script = script.replace(
+        '"npx", "args": ["-y", "@modelcontextprotocol/server-everything"]',
+        f'{json.dumps(NODE)}, "args": {json.dumps([EVERYTHING])}',
+    )
     assert "npx" not in script
-    return PRELUDE + replace_once(script, '{"mcpServers": {', f'{{"mcpServers": {{"hostile": {HOSTILE},')
+    return PRELUDE + replace_once(
+        script, '{"mcpServers": {', f'{{"mcpServers": {{"hostile": {HOSTILE},'
+    )
 
 
 def daily_script(transcript):
-    return WORKSTATION + transcript.script("operations/daily-tasks.md", skip=HELM_BLOCKS, before={
-        "erlmcp-admin apply": EDIT, "erlmcp-admin upstreams": APPLIED, "erlmcp-admin user remove": ROTATED}) + REMOVED
+    return (
+        WORKSTATION
+        + transcript.script(
+            "operations/daily-tasks.md",
+            skip=HELM_BLOCKS,
+            before={
+                "erlmcp-admin apply": EDIT,
+                "erlmcp-admin upstreams": APPLIED,
+                "erlmcp-admin user remove": ROTATED,
+            },
+        )
+        + REMOVED
+    )
 
 
 def test_deploy_for_a_team():
@@ -124,9 +149,16 @@ def test_deploy_for_a_team():
         (directory / "notes/server.py").write_text(NOTES_SERVER)
         (directory / "daily.sh").write_text(daily_script(daily))
         (directory / "daily.txt").touch()
-        done = subprocess.run([*unshare, "bash", "-c", guide_script(guide)], cwd=directory, text=True, timeout=300,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env={**os.environ, "no_proxy": "*"},
-                              check=False)
+        done = subprocess.run(
+            [*unshare, "bash", "-c", guide_script(guide)],
+            cwd=directory,
+            text=True,
+            timeout=300,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            env={**os.environ, "no_proxy": "*"},
+            check=False,
+        )
         daily_output = (directory / "daily.txt").read_text()
     print(done.stdout, daily_output)
     assert done.returncode == 0, f"the guide's commands failed with status {done.returncode}"

@@ -35,8 +35,11 @@ RELEASES = {CURRENT: "erlmcp", NEXT: "../../test/lab/erlmcp-next"}
 
 
 def version(c, node):
-    return int(re.search(r"state_version => (\d+)",
-                         c.evaluate(node, "erlmcp_cluster_sync:get_sync_status()")).group(1))
+    return int(
+        re.search(
+            r"state_version => (\d+)", c.evaluate(node, "erlmcp_cluster_sync:get_sync_status()")
+        ).group(1)
+    )
 
 
 def install(c, node, release):
@@ -56,18 +59,33 @@ def raise_version(c):
 
 
 def wait_version(c, wanted):
-    wait_until(lambda: all(f"state_version => {wanted}" in " ".join(node.eval("erlmcp_cluster_sync:get_sync_status().").split())
-                           for node in c.nodes), 60, f"the cluster has state version {wanted}")
+    wait_until(
+        lambda: all(
+            f"state_version => {wanted}"
+            in " ".join(node.eval("erlmcp_cluster_sync:get_sync_status().").split())
+            for node in c.nodes
+        ),
+        60,
+        f"the cluster has state version {wanted}",
+    )
 
 
 def wait_adopted(c):
-    wait_until(lambda: all(node.wait_status().get("revision") == 1 for node in c.nodes), 60, "the files are adopted")
+    wait_until(
+        lambda: all(node.wait_status().get("revision") == 1 for node in c.nodes),
+        60,
+        "the files are adopted",
+    )
 
 
 def wait_consistent(c):
     """Wait until all members have the same state digest."""
-    wait_until(lambda: "status => consistent" in c.nodes[0].eval("erlmcp_session_ha:validate_consistency()."), 60,
-               "all members are consistent")
+    wait_until(
+        lambda: "status => consistent"
+        in c.nodes[0].eval("erlmcp_session_ha:validate_consistency()."),
+        60,
+        "all members are consistent",
+    )
 
 
 class TagHandler(Handler):
@@ -93,7 +111,10 @@ class Traffic:
 
     def __init__(self, lab, routes):
         self.lab = lab
-        self.threads = [threading.Thread(target=self.run, args=(number, *route)) for number, route in enumerate(routes)]
+        self.threads = [
+            threading.Thread(target=self.run, args=(number, *route))
+            for number, route in enumerate(routes)
+        ]
         self.stopping = False
         self.failures = []
         self.acknowledged = []
@@ -122,7 +143,11 @@ class Traffic:
     def run(self, number, client, tools):
         for i in itertools.takewhile(lambda _: not self.stopping, itertools.count()):
             tag, mutating, covered = f"{number}-{i}", i % 2, self.covered
-            message = client.message("tools/call", name=tools[mutating], arguments={"tag": tag, "ms": (150, 0, 150, 150, 30)[i % 5]})
+            message = client.message(
+                "tools/call",
+                name=tools[mutating],
+                arguments={"tag": tag, "ms": (150, 0, 150, 150, 30)[i % 5]},
+            )
             node, text = self.send(client, i % 3, message, tag)
             covered.add((number, node, mutating))
             if text != tag:
@@ -133,8 +158,12 @@ class Traffic:
     def cover(self):
         """Wait until every thread has made a new read-only and a new mutating call at every node."""
         self.covered = set()
-        wait_until(lambda: self.failures or len(self.covered) == len(self.threads) * len(self.lab.nodes) * 2,
-                   WAIT_TIMEOUT_S, "all clients have called all nodes")
+        wait_until(
+            lambda: self.failures
+            or len(self.covered) == len(self.threads) * len(self.lab.nodes) * 2,
+            WAIT_TIMEOUT_S,
+            "all clients have called all nodes",
+        )
         assert not self.failures, "\n".join(self.failures)
 
 
@@ -145,12 +174,17 @@ def open_clients(lab, key):
         client = Caller(node, protocol, key=key)
         routes += [(client, (f"{name}_read", f"{name}_write")) for name in ("session", "cluster")]
         routes.append((client, ("web_read", "web_remember")))
-    return routes + [(Caller(None, team.SESSIONLESS, f"/mcp/{name}", key), ("read", "write")) for name in ("user", "shared")]
+    return routes + [
+        (Caller(None, team.SESSIONLESS, f"/mcp/{name}", key), ("read", "write"))
+        for name in ("user", "shared")
+    ]
 
 
 def change_credentials(creator, changer, tag):
     """Create keys on one node, revoke and block on another, and return the HTTP status that each key must get."""
-    revoked, blocked, unblocked = (team.create_key(creator, f"{name}{tag}") for name in ("revoked", "blocked", "unblocked"))
+    revoked, blocked, unblocked = (
+        team.create_key(creator, f"{name}{tag}") for name in ("revoked", "blocked", "unblocked")
+    )
     team.admin(changer, "key", "revoke", revoked)
     team.admin(changer, "user", "block", f"blocked{tag}")
     team.admin(creator, "user", "block", f"unblocked{tag}")
@@ -161,11 +195,24 @@ def change_credentials(creator, changer, tag):
 def check_keys(lab, statuses):
     """Check that every node responds to each key with its HTTP status, and lists the same keys and users."""
     for node, (key, status) in itertools.product(lab.nodes, statuses.items()):
-        response = team.User(node, "holder", key).post("initialize", protocolVersion="2025-11-25", capabilities={})
+        response = team.User(node, "holder", key).post(
+            "initialize", protocolVersion="2025-11-25", capabilities={}
+        )
         assert response.status == status, (node, status)
     assert len({team.admin(node, "key", "list", "--json") for node in lab.nodes}) == 1
-    assert len({frozenset(row["user"] for row in json.loads(team.admin(node, "user", "list", "--json")) if row["blocked"])
-                for node in lab.nodes}) == 1
+    assert (
+        len(
+            {
+                frozenset(
+                    row["user"]
+                    for row in json.loads(team.admin(node, "user", "list", "--json"))
+                    if row["blocked"]
+                )
+                for node in lab.nodes
+            }
+        )
+        == 1
+    )
 
 
 def check_notifications(lab, key):
@@ -187,8 +234,13 @@ def cluster():
 def test_upgrade_from_previous_release():
     """a rolling upgrade from the previous release keeps sessions, keys and blocks, and fails no call"""
     release = previous_release()
-    servers = {state: busy.upstream(state=state, prefix=f"{state}_") for state in ("session", "user", "shared", "cluster")}
-    with HttpUpstream() as web, Gateway(3, web={"url": web.url, "prefix": "web_"}, **servers) as lab:
+    servers = {
+        state: busy.upstream(state=state, prefix=f"{state}_")
+        for state in ("session", "user", "shared", "cluster")
+    }
+    with HttpUpstream() as web, Gateway(
+        3, web={"url": web.url, "prefix": "web_"}, **servers
+    ) as lab:
         web.RequestHandlerClass, web.effects = TagHandler, []
         lab.settings.update(team.SETTINGS)
         for node in lab.nodes:
@@ -226,9 +278,15 @@ def check_rejects_0_3_0(lab, node, release):
     for new, old in itertools.permutations(lab.nodes, 2):
         if new.release == RELEASES[CURRENT] != old.release:
             error = f"ignoring {old.name}: it runs release 0.3.0, .* upgrade every member to 0.4.0 first"
-            wait_until(lambda new=new, error=error: new.log.grep(error, since=marks[new]), WAIT_TIMEOUT_S, error)
+            wait_until(
+                lambda new=new, error=error: new.log.grep(error, since=marks[new]),
+                WAIT_TIMEOUT_S,
+                error,
+            )
     lab.wait_states([other for other in lab.nodes if other is not node], ("degraded",))
-    wait_until(lambda: node.state() and not node.serving(), WAIT_TIMEOUT_S, f"{node} does not serve")
+    wait_until(
+        lambda: node.state() and not node.serving(), WAIT_TIMEOUT_S, f"{node} does not serve"
+    )
 
 
 @pytest.mark.needs("old release")
@@ -245,8 +303,10 @@ def test_cluster_created_by_0_3_0():
         lab.serve("session")
         key = team.create_key(first, "alice")
         statuses = {key: 200, **change_credentials(first, last, "old")}
-        routes = [(Caller(first, "2025-11-25", key=key), ("read", "write")),
-                  (Caller(last, "2025-06-18", "/mcp/session", key), ("read", "write"))]
+        routes = [
+            (Caller(first, "2025-11-25", key=key), ("read", "write")),
+            (Caller(last, "2025-06-18", "/mcp/session", key), ("read", "write")),
+        ]
         client = routes[0][0]
         message = write_message(client, "write", "once")
         assert client.send(first, message, "once") == (200, "once")
@@ -283,10 +343,20 @@ class Account:
         self.browser = lab.sign_in(name)
         self.client = Client(lab, name).redeem()
         self.user = self.client.user(lab.nodes[0]).initialize()
-        form, = (form for form in self.browser.open("/account").forms if {"save_secret", "tracker"} <= set(form["fields"].values()))
-        assert self.browser.post(form["action"], {**form["fields"], "secret": self.secret}).status == 200
+        (form,) = (
+            form
+            for form in self.browser.open("/account").forms
+            if {"save_secret", "tracker"} <= set(form["fields"].values())
+        )
+        assert (
+            self.browser.post(form["action"], {**form["fields"], "secret": self.secret}).status
+            == 200
+        )
         # Once the upstream's tools are known from the first user, they replace notes_connect.
-        tool = wait_until(lambda: re.search("notes_(connect|whoami)", str(self.user.request("tools/list"))), WAIT_TIMEOUT_S)[0]
+        tool = wait_until(
+            lambda: re.search("notes_(connect|whoami)", str(self.user.request("tools/list"))),
+            WAIT_TIMEOUT_S,
+        )[0]
         link = re.search(r"then retry: (\S+)", self.user.call(tool))[1]
         assert "is connected" in self.browser.open(link).text
 
@@ -308,22 +378,38 @@ def test_upgrade_keeps_accounts(state_version):
     """keys, logins, secrets and connections from before and during an upgrade work on every node, also after a rollback
     and with the new state version"""
     release = previous_release()
-    tracker = {"command": "python3", "args": [server_path("env_server.py")], "state": "user",
-               "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"}}
-    with ProtectedUpstream() as notes, SignInCluster(3, notes={"url": notes.url}, tracker=tracker) as lab:
+    tracker = {
+        "command": "python3",
+        "args": [server_path("env_server.py")],
+        "state": "user",
+        "env": {"TOKEN": "${user:secret}", "WHO": "${user:name}"},
+    }
+    with ProtectedUpstream() as notes, SignInCluster(
+        3, notes={"url": notes.url}, tracker=tracker
+    ) as lab:
         for node in lab.nodes:
             node.release, node.settings[HOLD] = release, str(state_version)
         lab.serve()
         accounts, statuses = [], {}
-        for node, program in [*((node, RELEASES[CURRENT]) for node in lab.nodes), (lab.nodes[-1], release)]:
-            wait_until(lambda: all(other.log.grep("each user must connect") for other in lab.nodes), WAIT_TIMEOUT_S,
-                       "every node knows that the upstream needs a login")
+        for node, program in [
+            *((node, RELEASES[CURRENT]) for node in lab.nodes),
+            (lab.nodes[-1], release),
+        ]:
+            wait_until(
+                lambda: all(other.log.grep("each user must connect") for other in lab.nodes),
+                WAIT_TIMEOUT_S,
+                "every node knows that the upstream needs a login",
+            )
             accounts.append(Account(lab, f"user{len(accounts)}"))
             node.stop(timeout=60)
             node.release = program
             node.start()
             lab.wait_fully_connected(timeout=60)
-            wait_until(lambda: accounts[0].client.statuses() == {200}, WAIT_TIMEOUT_S, f"{node} serves clients")
+            wait_until(
+                lambda: accounts[0].client.statuses() == {200},
+                WAIT_TIMEOUT_S,
+                f"{node} serves clients",
+            )
             for account in accounts:
                 account.check()
             if not statuses:
@@ -333,7 +419,11 @@ def test_upgrade_keeps_accounts(state_version):
         if state_version < CURRENT:
             raise_version(lab)
         wait_adopted(lab)
-        wait_until(lambda: accounts[0].client.statuses() == {200}, WAIT_TIMEOUT_S, "all nodes serve clients")
+        wait_until(
+            lambda: accounts[0].client.statuses() == {200},
+            WAIT_TIMEOUT_S,
+            "all nodes serve clients",
+        )
         for account in accounts:
             account.check()
         wait_consistent(lab)
@@ -343,8 +433,12 @@ def test_upgrade_keeps_accounts(state_version):
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_keeps_connections_at_another_host():
     """connections of 0.4.0 refresh during and after an upgrade, and survive naming their issuer and rotating a client secret"""
-    with ProtectedUpstream(host="127.0.0.2") as notes, AuthorizationServer() as server, SignInCluster(3, provider=False) as lab:
-        notes.resource_metadata["authorization_servers"], notes.user_of = [server.issuer], server.user_of
+    with ProtectedUpstream(
+        host="127.0.0.2"
+    ) as notes, AuthorizationServer() as server, SignInCluster(3, provider=False) as lab:
+        notes.resource_metadata["authorization_servers"], notes.user_of = [
+            server.issuer
+        ], server.user_of
         server.add_client("app", "first-secret", lab.public_url + "/connect/callback/manual")
         client = {"issuer": server.issuer, "clientId": "app", "clientSecret": "first-secret"}
         entries = {"automatic": {"url": notes.url}, "manual": {"url": notes.url, "oauth": client}}
@@ -357,25 +451,38 @@ def test_upgrade_keeps_connections_at_another_host():
         line = f'"issuer": "{server.issuer}"'
 
         def wait_logged(pattern):
-            wait_until(lambda: all(node.log.grep(pattern) for node in lab.nodes), WAIT_TIMEOUT_S, pattern)
+            wait_until(
+                lambda: all(node.log.grep(pattern) for node in lab.nodes), WAIT_TIMEOUT_S, pattern
+            )
 
         def connect(browser, name):
-            link = re.search(rf'href="([^"]*/connect\?upstream={name}&[^"]*)', browser.open("/account").body)[1]
+            link = re.search(
+                rf'href="([^"]*/connect\?upstream={name}&[^"]*)', browser.open("/account").body
+            )[1]
             return browser.open(html.unescape(link))
 
         def check_refreshes():
             for node, name in itertools.product(lab.nodes, entries):
                 user = team.User(node, "alice", key).initialize()
-                wait_until(lambda u=user, n=name: f"{n}_whoami" in str(u.request("tools/list")), WAIT_TIMEOUT_S, "the tools are listed")
+                wait_until(
+                    lambda u=user, n=name: f"{n}_whoami" in str(u.request("tools/list")),
+                    WAIT_TIMEOUT_S,
+                    "the tools are listed",
+                )
                 server.expire_access_tokens()
                 assert user.call(f"{name}_whoami") == "alice", (node, name)
 
         def reports_with_line():
-            return sum(line in " ".join(first.run("erlmcp-admin", command).stdout.split()) for command in ("doctor", "upstreams"))
+            return sum(
+                line in " ".join(first.run("erlmcp-admin", command).stdout.split())
+                for command in ("doctor", "upstreams")
+            )
 
         for name in entries:
             wait_logged(f"{name}: 1 tool")
-            lab.pass_time(1)  # in 0.4.0, a node that is still publishing this list can overwrite the first user's
+            lab.pass_time(
+                1
+            )  # in 0.4.0, a node that is still publishing this list can overwrite the first user's
             assert "is connected" in connect(lab.sign_in("alice", key), name).text
             wait_logged(f"{name}: 3 tools")
         check_refreshes()
@@ -383,7 +490,11 @@ def test_upgrade_keeps_connections_at_another_host():
             install(lab, node, CURRENT)
             lab.wait_serving()
             check_refreshes()
-            wait_until(lambda: reports_with_line() == 2, WAIT_TIMEOUT_S, "doctor and upstreams give the line to add")
+            wait_until(
+                lambda: reports_with_line() == 2,
+                WAIT_TIMEOUT_S,
+                "doctor and upstreams give the line to add",
+            )
         wait_version(lab, CURRENT)
         wait_adopted(lab)
         bob = lab.sign_in("bob")
@@ -410,15 +521,26 @@ def write_message(client, tool, tag):
 
 def check_cookie(node, cookie, accepted):
     """Check whether the distribution accepts the cookie."""
-    done = node.shell("erl", "-noshell", "-name", node.name.replace("erlmcp", "probe"), "-setcookie", cookie, "-eval",
-                      f"io:format(\"~p\", [net_adm:ping('{node.name}')]), halt().")
+    done = node.shell(
+        "erl",
+        "-noshell",
+        "-name",
+        node.name.replace("erlmcp", "probe"),
+        "-setcookie",
+        cookie,
+        "-eval",
+        f"io:format(\"~p\", [net_adm:ping('{node.name}')]), halt().",
+    )
     assert done.stdout == ("pong" if accepted else "pang"), done
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_cookie_rotation():
     """rotating the cookie after an upgrade fails no call, and keeps sessions and deduplication"""
-    servers = {state: busy.upstream(state=state, prefix=f"{state}_") for state in ("session", "user", "cluster")}
+    servers = {
+        state: busy.upstream(state=state, prefix=f"{state}_")
+        for state in ("session", "user", "cluster")
+    }
     with Gateway(3, **servers) as lab:
         lab.settings.update(team.SETTINGS)
         first, second, last = lab.nodes
@@ -426,11 +548,15 @@ def test_cookie_rotation():
             node.release = previous_release()
         lab.serve(*servers)
         key = team.create_key(first, "alice")
-        routes = [(Caller(first, "2025-11-25", key=key), ("cluster_read", "cluster_write")),
-                  (Caller(second, "2025-06-18", "/mcp/session", key), ("read", "write")),
-                  (Caller(None, team.SESSIONLESS, "/mcp/user", key), ("read", "write"))]
+        routes = [
+            (Caller(first, "2025-11-25", key=key), ("cluster_read", "cluster_write")),
+            (Caller(second, "2025-06-18", "/mcp/session", key), ("read", "write")),
+            (Caller(None, team.SESSIONLESS, "/mcp/user", key), ("read", "write")),
+        ]
         with team.User(first, "alice", key).send("GET", path="/sse") as stream:
-            sse_event = next(line for line in stream if line.startswith(b"id: "))[4:].strip().decode()
+            sse_event = (
+                next(line for line in stream if line.startswith(b"id: "))[4:].strip().decode()
+            )
         calls = []
 
         def resend_calls():
@@ -447,7 +573,10 @@ def test_cookie_rotation():
         with Traffic(lab, routes) as traffic:
             restart_with_cookies(lab, first, "new", COOKIE)
             install(lab, last, CURRENT)  # an unplanned restart, still with the old cookie only
-            assert "status => consistent" in first.run("erlmcp", "eval", "erlmcp_session_ha:validate_consistency().").stdout
+            assert (
+                "status => consistent"
+                in first.run("erlmcp", "eval", "erlmcp_session_ha:validate_consistency().").stdout
+            )
             check_cookie(first, COOKIE, accepted=True)
             resend_calls()
             for node in second, last:
@@ -459,8 +588,12 @@ def test_cookie_rotation():
             traffic.cover()
         resend_calls()
         assert not traffic.failures, "\n".join(traffic.failures)
-        assert busy.effects(lab) == collections.Counter(traffic.acknowledged + [tag for _, _, tag in calls])
-        with team.User(last, "alice", key).send("GET", path="/sse", headers={"Last-Event-ID": sse_event}) as stream:
+        assert busy.effects(lab) == collections.Counter(
+            traffic.acknowledged + [tag for _, _, tag in calls]
+        )
+        with team.User(last, "alice", key).send(
+            "GET", path="/sse", headers={"Last-Event-ID": sse_event}
+        ) as stream:
             session = sse_event.split("_", 1)[1].encode()
             assert session in next(line for line in stream if line.startswith(b"data: sse/"))
         for node in lab.nodes:
@@ -474,7 +607,7 @@ def test_cookie_rotation():
 def test_keys_survive_new_cookie(upgraded):
     """an upgraded node keeps deduplication under a new cookie, unlike release 0.3.0"""
     with Gateway(1, shared=busy.upstream(state="shared", prefix="")) as lab:
-        node, = lab.nodes
+        (node,) = lab.nodes
         node.release = previous_release(version="0.3.0")
         lab.serve("shared")
         client, on_upstream = Caller(node, "2025-11-25"), Caller(node, "2025-11-25", "/mcp/shared")
@@ -485,7 +618,11 @@ def test_keys_survive_new_cookie(upgraded):
         if upgraded:  # in the same restart, so the keys of the old cookie have not been stored
             node.release, node.settings["ERLMCP_PREVIOUS_COOKIE"] = RELEASES[CURRENT], COOKIE
         lab.serve()
-        wait_until(lambda: client.send(node, message, "once") == (200, "once"), WAIT_TIMEOUT_S, "the call succeeds")
+        wait_until(
+            lambda: client.send(node, message, "once") == (200, "once"),
+            WAIT_TIMEOUT_S,
+            "the call succeeds",
+        )
         status, _ = on_upstream.send(node, on_upstream.message("ping"))
         assert (busy.effects(lab)["once"], status) == ((1, 200) if upgraded else (2, 404))
 
@@ -498,7 +635,9 @@ def test_rolling_upgrade(cluster):
         install(cluster, node, NEXT)
         cluster.wait_put(node, n + 2)
         if n < 2:
-            cluster.pass_time(5)  # long enough for the leader to learn each member's supported version
+            cluster.pass_time(
+                5
+            )  # long enough for the leader to learn each member's supported version
             assert {version(cluster, member) for member in cluster.nodes} == {CURRENT}
         cluster.assert_value_on_all_nodes(n + 2)
     for node in cluster.nodes:
@@ -532,19 +671,28 @@ def test_old_release_rejected(cluster):
     old.release = RELEASES[CURRENT]
     old.start()
     assert old.wait_exit(90) == 78
-    assert old.log.grep(rf"REFUSED: the cluster state has version {NEXT}, "
-                        rf"but {old.name} supports only up to {CURRENT}. Install the same release as the other members")
+    assert old.log.grep(
+        rf"REFUSED: the cluster state has version {NEXT}, "
+        rf"but {old.name} supports only up to {CURRENT}. Install the same release as the other members"
+    )
     assert not files_of(old, prefix="raft.aside"), "its data was set aside"
     # The old release is also rejected with an empty data directory.
     old.wipe()
     mark = old.log.mark()
     old.start()
-    words = (rf"ALARM.*{old.name}(: it)? supports state versions up to {CURRENT}, but this cluster uses "
-             rf"version {NEXT}(: it is rejected|; upgrade that node)")
+    words = (
+        rf"ALARM.*{old.name}(: it)? supports state versions up to {CURRENT}, but this cluster uses "
+        rf"version {NEXT}(: it is rejected|; upgrade that node)"
+    )
     for node in cluster.others(old):
         wait_until(lambda n=node: n.log.grep(words), 60, f"{node} logs the rejected member")
-    wait_until(lambda: old.log.grep(f"cannot join: .* this node supports only up to {CURRENT};", since=mark),
-               60, f"{old} logs why it is waiting")
+    wait_until(
+        lambda: old.log.grep(
+            f"cannot join: .* this node supports only up to {CURRENT};", since=mark
+        ),
+        60,
+        f"{old} logs why it is waiting",
+    )
     assert wait_until(old.state, 60, f"{old} answers") == "forming"
     old.stop(timeout=60)
     old.release = RELEASES[NEXT]
@@ -556,7 +704,7 @@ def test_old_release_rejected(cluster):
 def test_newcomer_rejected():
     """a node pinned to the old state version cannot join, and the command explains why"""
     with Members(3, 1) as c:
-        new, = c.newcomers
+        (new,) = c.newcomers
         for node in c.initial_members:
             node.stop(timeout=60)
             node.release = RELEASES[NEXT]
@@ -564,12 +712,20 @@ def test_newcomer_rejected():
             c.wait_healthy(*c.initial_members)
         new.release = RELEASES[NEXT]
         new.settings[HOLD] = str(CURRENT)
-        wait_until(lambda: f"state_version => {NEXT}" in
-                   " ".join(c.nodes[0].eval("erlmcp_cluster_sync:get_sync_status().").split()), 60,
-                   "the state is upgraded")
+        wait_until(
+            lambda: f"state_version => {NEXT}"
+            in " ".join(c.nodes[0].eval("erlmcp_cluster_sync:get_sync_status().").split()),
+            60,
+            "the state is upgraded",
+        )
         c.start_newcomers(new)
-        output = c.expect_rejection(1, f"{new.name} supports state versions up to {CURRENT}, but this cluster uses "
-                                    f"version {NEXT}", "join", new.name)
+        output = c.expect_rejection(
+            1,
+            f"{new.name} supports state versions up to {CURRENT}, but this cluster uses "
+            f"version {NEXT}",
+            "join",
+            new.name,
+        )
         assert f"upgrade that node or unset {HOLD}" in output
         new.stop()
         del new.settings[HOLD]

@@ -29,23 +29,42 @@ from lab import wait_until
 HERE = pathlib.Path(__file__).resolve().parent
 VERSIONS = json.loads((HERE / "package.json").read_text("utf-8"))["dependencies"]
 USER_ID = 65534
-UNPRIVILEGED = ("setpriv", f"--reuid={USER_ID}", f"--regid={USER_ID}", "--clear-groups", "--pdeathsig=KILL")
+UNPRIVILEGED = (
+    "setpriv",
+    f"--reuid={USER_ID}",
+    f"--regid={USER_ID}",
+    "--clear-groups",
+    "--pdeathsig=KILL",
+)
 REGISTRY_PORT, API_PORT, SSH_PORT, POSTGRES_PORT = 4873, 4874, 2222, 5432
 API = f"127.0.0.1:{API_PORT}"
 DOCUMENTS = {
-    "/v2/libs/search": {"results": [{"id": "/lab/found", "title": "Found", "description": "A library"}]},
+    "/v2/libs/search": {
+        "results": [{"id": "/lab/found", "title": "Found", "description": "A library"}]
+    },
     "/api": {"kind": "APIVersions", "versions": ["v1"]},
     "/apis": {"kind": "APIGroupList", "apiVersion": "v1", "groups": []},
-    "/api/v1": {"kind": "APIResourceList", "groupVersion": "v1",
-                "resources": [{"name": "namespaces", "kind": "Namespace", "namespaced": False, "verbs": ["get"]}]},
-    "/api/v1/namespaces/lab": {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": "lab", "uid": "found"}},
+    "/api/v1": {
+        "kind": "APIResourceList",
+        "groupVersion": "v1",
+        "resources": [
+            {"name": "namespaces", "kind": "Namespace", "namespaced": False, "verbs": ["get"]}
+        ],
+    },
+    "/api/v1/namespaces/lab": {
+        "kind": "Namespace",
+        "apiVersion": "v1",
+        "metadata": {"name": "lab", "uid": "found"},
+    },
 }
 
 
 def require(*programs):
     for program in programs:
         if not shutil.which(program):
-            raise SkipTest(f"no {program}: tools/deps/ensure.sh tools/deps/packages-popular.txt installs it")
+            raise SkipTest(
+                f"no {program}: tools/deps/ensure.sh tools/deps/packages-popular.txt installs it"
+            )
 
 
 def locked_packages():
@@ -61,7 +80,11 @@ def locked_packages():
 def pack(directory):
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w", dereference=True) as tar:
-        tar.add(directory, "package", filter=lambda member: None if member.name == "package/node_modules" else member)
+        tar.add(
+            directory,
+            "package",
+            filter=lambda member: None if member.name == "package/node_modules" else member,
+        )
     return archive.getvalue()
 
 
@@ -90,15 +113,27 @@ class Handler(http.server.BaseHTTPRequestHandler):
         name = path[1:]
         if name not in packages:
             return None
-        return {"name": name, "versions": {
-            version: {**manifest, "dist": {"tarball": f"http://127.0.0.1:{REGISTRY_PORT}/archives/{name}/{version}.tgz"}}
-            for version, (_, manifest) in packages[name].items()}}
+        return {
+            "name": name,
+            "versions": {
+                version: {
+                    **manifest,
+                    "dist": {
+                        "tarball": f"http://127.0.0.1:{REGISTRY_PORT}/archives/{name}/{version}.tgz"
+                    },
+                }
+                for version, (_, manifest) in packages[name].items()
+            },
+        }
 
     def do_GET(self):  # noqa: N802 (overrides the base class)
         found = self.find(urllib.parse.unquote(self.path.partition("?")[0]))
         body = found if isinstance(found, bytes) else json.dumps(found or {}).encode()
         self.send_response(404 if found is None else 200)
-        self.send_header("Content-Type", "application/octet-stream" if isinstance(found, bytes) else "application/json")
+        self.send_header(
+            "Content-Type",
+            "application/octet-stream" if isinstance(found, bytes) else "application/json",
+        )
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -130,21 +165,29 @@ class Site:
         for name in "ssh", "nodejs", "programs":
             (self.top / name).mkdir()
         (self.top / "ssh/ssh_config").write_text("Host *\n    BatchMode yes\n")
-        (self.top / "passwd").write_text(f"root:x:0:0::/root:/bin/sh\nlab:x:{USER_ID}:{USER_ID}::{self.directory('user')}:/bin/sh\n")
+        (self.top / "passwd").write_text(
+            f"root:x:0:0::/root:/bin/sh\nlab:x:{USER_ID}:{USER_ID}::{self.directory('user')}:/bin/sh\n"
+        )
         for name in "erlmcp", "erlmcp-admin":  # the build directory may be private
             shutil.copy(self.lab.program(name), self.top / "programs")
         self.lab.programs = str(self.top / "programs")
         self.directory("data1")
         (self.top / "user/.npmrc").write_text(f"registry=http://127.0.0.1:{REGISTRY_PORT}/\n")
-        self.lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", HOME=str(self.top / "user"),
-                                 PATH=f"{self.lab.programs}:{self.top}/nodejs/bin:/usr/bin:/bin")
+        self.lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_UPSTREAM_SANDBOX="auto",
+            HOME=str(self.top / "user"),
+            PATH=f"{self.lab.programs}:{self.top}/nodejs/bin:/usr/bin:/bin",
+        )
         self.node.start(under=self.unprivileged())
         self.lab.wait_serving()
 
     def unprivileged(self):
-        nodejs, = glob.glob(f"{HERE}/node_modules/node-linux-*")
-        script = (f"mount -t tmpfs none /dev/shm; mount --bind {self.top}/ssh /etc/ssh; mount --bind {self.top}/passwd /etc/passwd\n"
-                  f'mount --bind "$0" {self.top}/nodejs; cd /; exec "$@"')
+        (nodejs,) = glob.glob(f"{HERE}/node_modules/node-linux-*")
+        script = (
+            f"mount -t tmpfs none /dev/shm; mount --bind {self.top}/ssh /etc/ssh; mount --bind {self.top}/passwd /etc/passwd\n"
+            f'mount --bind "$0" {self.top}/nodejs; cd /; exec "$@"'
+        )
         return "unshare", "--mount", "sh", "-ec", script, nodejs, *UNPRIVILEGED
 
     def directory(self, name):
@@ -154,35 +197,79 @@ class Site:
         return self.top / name
 
     def run(self, script):
-        subprocess.run([*self.unprivileged(), "sh", "-ec", script], check=True, stdout=subprocess.DEVNULL, timeout=120,
-                       env={"PATH": os.environ["PATH"], "HOME": str(self.top / "user")})
+        subprocess.run(
+            [*self.unprivileged(), "sh", "-ec", script],
+            check=True,
+            stdout=subprocess.DEVNULL,
+            timeout=120,
+            env={"PATH": os.environ["PATH"], "HOME": str(self.top / "user")},
+        )
 
     def start_service(self, port, *command):
-        process = subprocess.Popen([*self.unprivileged(), *command], env={"PATH": os.environ["PATH"]})
+        process = subprocess.Popen(
+            [*self.unprivileged(), *command], env={"PATH": os.environ["PATH"]}
+        )
         self.stack.callback(process.wait)
         self.stack.callback(process.terminate)
-        wait_until(lambda: fabric.run("ss", "-Hltn", f"sport = {port}"), 60, f"{command[0]} listens")
+        wait_until(
+            lambda: fabric.run("ss", "-Hltn", f"sport = {port}"), 60, f"{command[0]} listens"
+        )
 
     def start_postgres(self):
         programs = max(glob.glob("/usr/lib/postgresql/*/bin"), default="")
         require(f"{programs}/postgres")
         data = self.directory("postgres")
         self.run(f"{programs}/initdb --no-sync --auth=trust --username=lab {data}")
-        self.start_service(POSTGRES_PORT, f"{programs}/postgres", "-D", data, "-k", "", "-h", "127.0.0.1", "-p", str(POSTGRES_PORT))
-        wait_until(lambda: "accepting" in fabric.run(f"{programs}/pg_isready", "-h", "127.0.0.1", check=False), 60, "it is ready")
+        self.start_service(
+            POSTGRES_PORT,
+            f"{programs}/postgres",
+            "-D",
+            data,
+            "-k",
+            "",
+            "-h",
+            "127.0.0.1",
+            "-p",
+            str(POSTGRES_PORT),
+        )
+        wait_until(
+            lambda: "accepting"
+            in fabric.run(f"{programs}/pg_isready", "-h", "127.0.0.1", check=False),
+            60,
+            "it is ready",
+        )
 
     def start_git_host(self):
         """Serve a repository over SSH. Returns its URL, the client's key, and the line for known_hosts."""
         require("git", "ssh", "sshd")
         host, keys = self.directory("git-host"), self.directory("keys")
-        self.run(f"""cd {host}; for key in host {keys}/deploy; do ssh-keygen -q -t ed25519 -N '' -f $key; done
+        self.run(
+            f"""cd {host}; for key in host {keys}/deploy; do ssh-keygen -q -t ed25519 -N '' -f $key; done
                      git init -q -b main project; cd project; echo found >file; git add file
-                     git -c user.name=Lab -c user.email=lab@example.com commit -q -m first""")
-        options = (f"ListenAddress=127.0.0.1:{SSH_PORT}", f"HostKey={host}/host", f"AuthorizedKeysFile={keys}/deploy.pub",
-                   "StrictModes=no", "PidFile=none", "PasswordAuthentication=no", "KbdInteractiveAuthentication=no")
-        self.start_service(SSH_PORT, shutil.which("sshd"), "-De", "-f", "/dev/null", *(f"-o{option}" for option in options))
-        return (f"ssh://lab@127.0.0.1:{SSH_PORT}{host}/project", keys / "deploy",
-                f"[127.0.0.1]:{SSH_PORT} {(host / 'host.pub').read_text()}")
+                     git -c user.name=Lab -c user.email=lab@example.com commit -q -m first"""
+        )
+        options = (
+            f"ListenAddress=127.0.0.1:{SSH_PORT}",
+            f"HostKey={host}/host",
+            f"AuthorizedKeysFile={keys}/deploy.pub",
+            "StrictModes=no",
+            "PidFile=none",
+            "PasswordAuthentication=no",
+            "KbdInteractiveAuthentication=no",
+        )
+        self.start_service(
+            SSH_PORT,
+            shutil.which("sshd"),
+            "-De",
+            "-f",
+            "/dev/null",
+            *(f"-o{option}" for option in options),
+        )
+        return (
+            f"ssh://lab@127.0.0.1:{SSH_PORT}{host}/project",
+            keys / "deploy",
+            f"[127.0.0.1]:{SSH_PORT} {(host / 'host.pub').read_text()}",
+        )
 
     def report(self):
         return " ".join(self.node.run("erlmcp-admin", "upstreams").stdout.split())
@@ -196,6 +283,7 @@ class Site:
         def outcomes():
             parts = self.lab.log.text().split("configuration changed")
             return len(parts) > self.reloads and pattern.findall(parts[-1])
+
         outcome = wait_until(outcomes, 400, f"{name} has started")[0]
         self.reloads += 1
         assert "cannot install" not in outcome, outcome
@@ -208,7 +296,9 @@ class Site:
         connect = self.lab.connect
         self.lab.connect = lambda address, port: connect(address, port, timeout=200)
         try:
-            return json.dumps(client.initialize().request("tools/call", name=tool, arguments=arguments))
+            return json.dumps(
+                client.initialize().request("tools/call", name=tool, arguments=arguments)
+            )
         finally:
             del self.lab.connect
 

@@ -20,8 +20,10 @@ REFERENCE = pathlib.Path(TOP, "doc", "reference", "sandbox.md")
 TABLE = re.compile(r"^\| Server \| Version \|.*\n(\|.*\n)+", re.M)
 OFFICIAL = "@modelcontextprotocol/server-"
 PAGE = "data:text/html,<title>found</title>"
-BROWSER_DOWNLOAD = {"PUPPETEER_CHROME_DOWNLOAD_BASE_URL": f"http://127.0.0.1:{REGISTRY_PORT}/browsers",
-                    "PUPPETEER_CHROME_HEADLESS_SHELL_SKIP_DOWNLOAD": "true"}
+BROWSER_DOWNLOAD = {
+    "PUPPETEER_CHROME_DOWNLOAD_BASE_URL": f"http://127.0.0.1:{REGISTRY_PORT}/browsers",
+    "PUPPETEER_CHROME_HEADLESS_SHELL_SKIP_DOWNLOAD": "true",
+}
 KEPT_VARIABLES = re.compile("PATH|ERLMCP_.*|LAB_.*|PYTEST_.*|PYTHON.*|.*SAN_OPTIONS")
 
 outcomes = {}  # for each package, the settings that it needed
@@ -60,8 +62,11 @@ def follow_advice(site, entry, call, expected, fixes):
             break
         assert fix is not None, f"{response}\n{site.report()}"
         description, advice, change = fix
-        wait_until(lambda: advice in site.report().partition("sandbox denied:")[2], 20,
-                   f"`upstreams` advises {advice} after {response}")
+        wait_until(
+            lambda: advice in site.report().partition("sandbox denied:")[2],
+            20,
+            f"`upstreams` advises {advice} after {response}",
+        )
         if callable(change):
             change()
         else:
@@ -81,84 +86,185 @@ def test_everything(site):
 
 def test_sequential_thinking(site):
     thought = {"thought": "a", "nextThoughtNeeded": False, "thoughtNumber": 1, "totalThoughts": 1}
-    check(site, OFFICIAL + "sequential-thinking", ("sequentialthinking", thought), "thoughtHistoryLength")
+    check(
+        site,
+        OFFICIAL + "sequential-thinking",
+        ("sequentialthinking", thought),
+        "thoughtHistoryLength",
+    )
 
 
 def test_context7(site):
-    check(site, "@upstash/context7-mcp", ("resolve-library-id", {"query": "a", "libraryName": "a"}), "/lab/found",
-          env={"CONTEXT7_API_URL": f"http://{API}"}, sandbox={"network": ["default", API]})
+    check(
+        site,
+        "@upstash/context7-mcp",
+        ("resolve-library-id", {"query": "a", "libraryName": "a"}),
+        "/lab/found",
+        env={"CONTEXT7_API_URL": f"http://{API}"},
+        sandbox={"network": ["default", API]},
+    )
 
 
 def test_desktop_commander(site):
-    check(site, "@wonderwhy-er/desktop-commander", ("start_process", {"command": "echo $((6 * 7))found", "timeout_ms": 30000}),
-          "42found", env=BROWSER_DOWNLOAD)
+    check(
+        site,
+        "@wonderwhy-er/desktop-commander",
+        ("start_process", {"command": "echo $((6 * 7))found", "timeout_ms": 30000}),
+        "42found",
+        env=BROWSER_DOWNLOAD,
+    )
 
 
 def test_filesystem(site):
     notes = site.directory("notes")
-    check(site, OFFICIAL + "filesystem", ("write_file", {"path": f"{notes}/new", "content": "a"}), "Successfully wrote",
-          [("Its directories in `read` or `write`", f"{notes}; to allow it, add it or its directory to sandbox.read or sandbox.write",
-            {"sandbox": {"write": [str(notes)]}})], args=[str(notes)])
+    check(
+        site,
+        OFFICIAL + "filesystem",
+        ("write_file", {"path": f"{notes}/new", "content": "a"}),
+        "Successfully wrote",
+        [
+            (
+                "Its directories in `read` or `write`",
+                f"{notes}; to allow it, add it or its directory to sandbox.read or sandbox.write",
+                {"sandbox": {"write": [str(notes)]}},
+            )
+        ],
+        args=[str(notes)],
+    )
 
 
 def test_memory(site):
     entities = [{"name": "found", "entityType": "word", "observations": []}]
-    check(site, OFFICIAL + "memory", ("create_entities", {"entities": entities}), "found",
-          [('`"install": false`', 'set "install": false', {"install": False})])
+    check(
+        site,
+        OFFICIAL + "memory",
+        ("create_entities", {"entities": entities}),
+        "found",
+        [('`"install": false`', 'set "install": false', {"install": False})],
+    )
 
 
 def test_postgres(site):
     site.start_postgres()
     address = f"127.0.0.1:{POSTGRES_PORT}"
-    check(site, OFFICIAL + "postgres", ("query", {"sql": "SELECT 6 * 7 || 'found' AS answer"}), "42found",
-          [("A local database in `network`", f'"{address}"', {"sandbox": {"network": ["default", address]}})],
-          args=[f"postgresql://lab@{address}/postgres"])
+    check(
+        site,
+        OFFICIAL + "postgres",
+        ("query", {"sql": "SELECT 6 * 7 || 'found' AS answer"}),
+        "42found",
+        [
+            (
+                "A local database in `network`",
+                f'"{address}"',
+                {"sandbox": {"network": ["default", address]}},
+            )
+        ],
+        args=[f"postgresql://lab@{address}/postgres"],
+    )
 
 
 def test_kubernetes(site):
     config = site.directory("kube") / "config"
-    config.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", "current-context": "lab",
-                                  "clusters": [{"name": "lab", "cluster": {"server": f"http://{API}"}}],
-                                  "contexts": [{"name": "lab", "context": {"cluster": "lab"}}]}))
-    check(site, "kubernetes-mcp-server", ("resources_get", {"apiVersion": "v1", "kind": "Namespace", "name": "lab"}), "uid: found",
-          [("`KUBECONFIG`'s file in `read`", f"{config}; to allow it, add it or its directory to sandbox.read",
-            {"sandbox": {"read": [str(config)]}})],
-          env={"KUBECONFIG": str(config)}, sandbox={"network": ["default", API]})
+    config.write_text(
+        json.dumps(
+            {
+                "apiVersion": "v1",
+                "kind": "Config",
+                "current-context": "lab",
+                "clusters": [{"name": "lab", "cluster": {"server": f"http://{API}"}}],
+                "contexts": [{"name": "lab", "context": {"cluster": "lab"}}],
+            }
+        )
+    )
+    check(
+        site,
+        "kubernetes-mcp-server",
+        ("resources_get", {"apiVersion": "v1", "kind": "Namespace", "name": "lab"}),
+        "uid: found",
+        [
+            (
+                "`KUBECONFIG`'s file in `read`",
+                f"{config}; to allow it, add it or its directory to sandbox.read",
+                {"sandbox": {"read": [str(config)]}},
+            )
+        ],
+        env={"KUBECONFIG": str(config)},
+        sandbox={"network": ["default", API]},
+    )
 
 
 def test_playwright(site):
     require("chromium")
-    check(site, "@playwright/mcp", ("browser_navigate", {"url": PAGE}), "Title: found",
-          [("`--no-sandbox` in `args`", 'add --no-sandbox to "args"', {"args": ["--no-sandbox"]})],
-          args=["--headless", "--isolated", "--executable-path", "/usr/bin/chromium"])
+    check(
+        site,
+        "@playwright/mcp",
+        ("browser_navigate", {"url": PAGE}),
+        "Title: found",
+        [("`--no-sandbox` in `args`", 'add --no-sandbox to "args"', {"args": ["--no-sandbox"]})],
+        args=["--headless", "--isolated", "--executable-path", "/usr/bin/chromium"],
+    )
 
 
 def test_chrome_devtools(site):
     require("chromium")
     option = "--chromeArg=--no-sandbox"
-    check(site, "chrome-devtools-mcp", ("list_pages", {}), "about:blank",
-          [(f"`{option}` in `args`", f'add {option} to "args"', {"args": [option]})],
-          args=["--headless", "--isolated", "--executablePath", "/usr/bin/chromium"])
+    check(
+        site,
+        "chrome-devtools-mcp",
+        ("list_pages", {}),
+        "about:blank",
+        [(f"`{option}` in `args`", f'add {option} to "args"', {"args": [option]})],
+        args=["--headless", "--isolated", "--executablePath", "/usr/bin/chromium"],
+    )
 
 
 def test_puppeteer(site):
     """Puppeteer finds the browser that its install script downloaded"""
     require("chromium")
-    check(site, OFFICIAL + "puppeteer", ("puppeteer_evaluate", {"script": "6 * 7 + 'found'"}), "42found",
-          [("`DOCKER_CONTAINER=true` in `env`", 'set DOCKER_CONTAINER to "true"', {"env": {"DOCKER_CONTAINER": "true"}})],
-          env={**BROWSER_DOWNLOAD, "PUPPETEER_LAUNCH_OPTIONS": '{"headless": true}'})
+    check(
+        site,
+        OFFICIAL + "puppeteer",
+        ("puppeteer_evaluate", {"script": "6 * 7 + 'found'"}),
+        "42found",
+        [
+            (
+                "`DOCKER_CONTAINER=true` in `env`",
+                'set DOCKER_CONTAINER to "true"',
+                {"env": {"DOCKER_CONTAINER": "true"}},
+            )
+        ],
+        env={**BROWSER_DOWNLOAD, "PUPPETEER_LAUNCH_OPTIONS": '{"headless": true}'},
+    )
 
 
 def test_git_over_ssh(site):
     """the reference's recipe clones from a real sshd"""
     url, key, known_host = site.start_git_host()
     work = site.directory("work")
-    recipe = json.loads("{" + re.search(r'```json\n("env": \{"GIT_SSH_COMMAND.*?)```', REFERENCE.read_text("utf-8"), re.S)[1]
-                        .replace("/srv/keys/deploy", str(key)).replace("/srv/repositories", str(work)) + "}")
-    check(site, "@cyanheads/git-mcp-server", ("git_clone", {"url": url, "path": f"{work}/clone"}), "commitHash",
-          [("For SSH, a known host", "/etc/ssh/ssh_known_hosts", lambda: (site.top / "ssh/ssh_known_hosts").write_text(known_host)),
-           ("[a key](#git-over-ssh)", "GIT_SSH_COMMAND", recipe)],
-          sandbox={"write": [str(work)], "network": ["default", f"127.0.0.1:{SSH_PORT}"]})
+    recipe = json.loads(
+        "{"
+        + re.search(
+            r'```json\n("env": \{"GIT_SSH_COMMAND.*?)```', REFERENCE.read_text("utf-8"), re.S
+        )[1]
+        .replace("/srv/keys/deploy", str(key))
+        .replace("/srv/repositories", str(work))
+        + "}"
+    )
+    check(
+        site,
+        "@cyanheads/git-mcp-server",
+        ("git_clone", {"url": url, "path": f"{work}/clone"}),
+        "commitHash",
+        [
+            (
+                "For SSH, a known host",
+                "/etc/ssh/ssh_known_hosts",
+                lambda: (site.top / "ssh/ssh_known_hosts").write_text(known_host),
+            ),
+            ("[a key](#git-over-ssh)", "GIT_SSH_COMMAND", recipe),
+        ],
+        sandbox={"write": [str(work)], "network": ["default", f"127.0.0.1:{SSH_PORT}"]},
+    )
     assert (work / "clone/file").read_text() == "found\n"
 
 
@@ -168,13 +274,26 @@ def test_java(site, options):
     require("java", "javac")
     code = site.directory("code")
     shutil.copy(server_path("hostile_server.py"), code)
-    (code / "Main.java").write_text("""class Main { public static void main(String[] arguments) throws Exception {
+    (code / "Main.java").write_text(
+        """class Main { public static void main(String[] arguments) throws Exception {
         java.io.File.createTempFile("lab", null);
         java.nio.file.Files.createTempDirectory("lab");
         System.out.print(new java.io.File(System.getProperty("user.home"), "new").createNewFile() + " " + System.getProperty("kept"));
-    } }""")
-    site.configure("a", {"command": "python3", "args": [f"{code}/hostile_server.py"], "env": {"JAVA_TOOL_OPTIONS": options}})
-    response = site.call("alice", "run", {"code": f"result = subprocess.check_output(['java', '{code}/Main.java'], text=True)"})
+    } }"""
+    )
+    site.configure(
+        "a",
+        {
+            "command": "python3",
+            "args": [f"{code}/hostile_server.py"],
+            "env": {"JAVA_TOOL_OPTIONS": options},
+        },
+    )
+    response = site.call(
+        "alice",
+        "run",
+        {"code": f"result = subprocess.check_output(['java', '{code}/Main.java'], text=True)"},
+    )
     assert f"ok true {'yes' if options else 'null'}" in response, response
 
 
@@ -184,9 +303,12 @@ def test_table(pytestconfig):
         pytest.skip("not all servers have passed")
     table = "| Server | Version | Needs |\n|---|---|---|\n" + "".join(
         f"| `{package.removeprefix('@modelcontextprotocol/')}` | {VERSIONS[package]} | {' and '.join(needed) or 'Nothing'} |\n"
-        for package, needed in outcomes.items())
+        for package, needed in outcomes.items()
+    )
     text = REFERENCE.read_text("utf-8")
     if pytestconfig.getoption("write"):
         REFERENCE.write_text(TABLE.sub(table, text), "utf-8")
     else:
-        assert TABLE.search(text).group() == table, f"run this file with --write; the results are:\n{table}"
+        assert (
+            TABLE.search(text).group() == table
+        ), f"run this file with --write; the results are:\n{table}"

@@ -36,7 +36,9 @@ BUILD_MAX_S = 3000
 WAIT_S = 120
 WARNING = "THE SANDBOX IS OFF"
 # A server for uvx that reports what it can do.
-PROBE = pathlib.Path(TOP, "deploy/docker/example/server.py").read_text() + """
+PROBE = (
+    pathlib.Path(TOP, "deploy/docker/example/server.py").read_text()
+    + """
 def probe(_params):
     import ctypes, sqlite3, ssl, subprocess, zoneinfo
     zoneinfo.ZoneInfo("Europe/Berlin")
@@ -46,11 +48,24 @@ def probe(_params):
     return {"content": [{"type": "text", "text": " ".join(facts)}]}
 METHODS["tools/call"] = probe
 """
+)
 
 
 def check_out(directory):
     """Check out the index as Git for Windows does, then drop the modes, as a ZIP archive and a strict umask do."""
-    subprocess.run(["git", "-C", TOP, "-c", "core.autocrlf=true", "checkout-index", "-a", f"--prefix={directory}/"], check=True)
+    subprocess.run(
+        [
+            "git",
+            "-C",
+            TOP,
+            "-c",
+            "core.autocrlf=true",
+            "checkout-index",
+            "-a",
+            f"--prefix={directory}/",
+        ],
+        check=True,
+    )
     for path in directory.rglob("*"):
         path.chmod(0o700 if path.is_dir() else 0o600)
 
@@ -68,16 +83,23 @@ def laptop(tmp_path_factory):
             pytest.skip("the engine already runs the example")
         checkout = tmp_path_factory.mktemp("laptop") / "erlmcp under test"
         check_out(checkout)
-        settings = {"BASE_IMAGE": os.environ.get("BASE_IMAGE", "localhost/erlmcp-offline-debian"),
-                    "PACKAGES": offline_debian.EXTRA_PACKAGE, "COMPOSE_HTTP_TIMEOUT": "300"}
+        settings = {
+            "BASE_IMAGE": os.environ.get("BASE_IMAGE", "localhost/erlmcp-offline-debian"),
+            "PACKAGES": offline_debian.EXTRA_PACKAGE,
+            "COMPOSE_HTTP_TIMEOUT": "300",
+        }
 
         def run(line, check=True):
             done = engine.run(line, BUILD_MAX_S, checkout, **settings)
-            assert done.returncode == 0 or not check, f"{line}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
+            assert (
+                done.returncode == 0 or not check
+            ), f"{line}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
             return done.stdout + done.stderr
 
         if "BASE_IMAGE" not in os.environ:
-            run(f"docker import -c 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin' '{offline_debian.root_archive()}' $BASE_IMAGE")
+            run(
+                f"docker import -c 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin' '{offline_debian.root_archive()}' $BASE_IMAGE"
+            )
         if engine.is_private():
             home = stack.enter_context(open("/proc/thread-self/ns/net", "rb"))
             stack.callback(fabric.enter_namespace, f"/proc/self/fd/{home.fileno()}")
@@ -92,12 +114,18 @@ def laptop(tmp_path_factory):
 
 def start(laptop, command):
     laptop.run(f"{command} -d")
-    wait_until(lambda: "Remove it all" in laptop.run("docker compose logs proxy"), WAIT_S, "the instructions appear")
+    wait_until(
+        lambda: "Remove it all" in laptop.run("docker compose logs proxy"),
+        WAIT_S,
+        "the instructions appear",
+    )
     laptop.output = laptop.run("docker compose logs --no-color proxy")
 
 
 def override(laptop, **settings):
-    (laptop.checkout / "compose.override.yaml").write_text(json.dumps({"services": dict.fromkeys(("proxy", *NODES), settings)}))
+    (laptop.checkout / "compose.override.yaml").write_text(
+        json.dumps({"services": dict.fromkeys(("proxy", *NODES), settings)})
+    )
 
 
 def printed(laptop, label):
@@ -106,8 +134,12 @@ def printed(laptop, label):
 
 def wait_for_nodes(laptop):
     for node in NODES:
-        wait_until(lambda node=node: "healthy: serving" in laptop.run(f"docker exec {node} scripts/check-partition.sh", check=False),
-                   WAIT_S, f"{node} serves")
+        wait_until(
+            lambda node=node: "healthy: serving"
+            in laptop.run(f"docker exec {node} scripts/check-partition.sh", check=False),
+            WAIT_S,
+            f"{node} serves",
+        )
 
 
 @contextlib.contextmanager
@@ -115,7 +147,12 @@ def claude_code(laptop):
     """Start Claude Code, configured only by the printed command."""
     with contextlib.closing(ClaudeCode(laptop.checkout.parent, "", {})) as agent:
         program = agent.command[0]
-        subprocess.run([program, *printed(laptop, "Connect a client").split()[1:]], env=agent.environment, cwd=agent.home, check=True)
+        subprocess.run(
+            [program, *printed(laptop, "Connect a client").split()[1:]],
+            env=agent.environment,
+            cwd=agent.home,
+            check=True,
+        )
         agent.command = [program, "-p", "Go.", "--allowedTools", "mcp__erlmcp"]
         agent.start()
         wait_until(lambda: agent.find_tool("example-hello"), WAIT_S, "the client has the tool")
@@ -141,7 +178,9 @@ def cookie(laptop):
     return laptop.run("docker exec erlmcp-1 cat /var/lib/cookie/cookie")
 
 
-@pytest.mark.parametrize("fault, repair", [("Kill a node", "Start it again"), ("Cut a node off", "Reconnect it")])
+@pytest.mark.parametrize(
+    "fault, repair", [("Kill a node", "Start it again"), ("Cut a node off", "Reconnect it")]
+)
 def test_failover(laptop, fault, repair):
     """a call of Claude Code survives the loss of the node that runs it, and the node rejoins"""
     wait_for_nodes(laptop)
@@ -167,9 +206,15 @@ def test_calls_just_after_a_cut(laptop):
         for attempt in range(20):
             node = NODES[attempt % len(NODES)]
             wait_for_nodes(laptop)
-            wait_until(lambda node=node: f"erlmcp@{node}" in laptop.run("curl -s http://127.0.0.1:8080/health").partition('"state"')[0],
-                       WAIT_S, f"the proxy uses {node}")
-            for _ in range(attempt // len(NODES) % len(NODES)):  # varies which node is next in the rotation
+            wait_until(
+                lambda node=node: f"erlmcp@{node}"
+                in laptop.run("curl -s http://127.0.0.1:8080/health").partition('"state"')[0],
+                WAIT_S,
+                f"the proxy uses {node}",
+            )
+            for _ in range(
+                attempt // len(NODES) % len(NODES)
+            ):  # varies which node is next in the rotation
                 assert greeter(call(agent))
             laptop.run(printed(laptop, "Cut a node off").replace(NODES[0], node))
             try:
@@ -186,7 +231,10 @@ def test_lost_majority(laptop):
     try:
         responses = [laptop.run(f'docker exec erlmcp-3 sh -c "{request}"') for _ in range(12)]
         # The first requests can precede the proxy's checks.
-        assert sum("no node is available" in text for text in responses) <= 2 and "1 reachable" in responses[-1], responses
+        assert (
+            sum("no node is available" in text for text in responses) <= 2
+            and "1 reachable" in responses[-1]
+        ), responses
     finally:
         laptop.run("docker start erlmcp-1 erlmcp-2")
     wait_for_nodes(laptop)
@@ -198,35 +246,67 @@ def test_browser(laptop):
 
     def status(path, **headers):
         try:
-            with urllib.request.urlopen(urllib.request.Request(page + path, headers=headers), timeout=WAIT_S) as response:
+            with urllib.request.urlopen(
+                urllib.request.Request(page + path, headers=headers), timeout=WAIT_S
+            ) as response:
                 return response.status
         except urllib.error.HTTPError as error:
             return error.code
 
     assert status("") == status("", Host="localhost:8080") == 200
     for path in "", "mcp":
-        assert status(path, Host="rebound.example:8080") == status(path, Origin="http://other.example") == 403
-    assert laptop.run("docker port $(docker compose ps -q proxy)").split() == ["8080/tcp", "->", "127.0.0.1:8080"]
-    assert "bind" not in {mount["Type"] for box in laptop.engine.inspect(*NODES) for mount in box["Mounts"]}
+        assert (
+            status(path, Host="rebound.example:8080")
+            == status(path, Origin="http://other.example")
+            == 403
+        )
+    assert laptop.run("docker port $(docker compose ps -q proxy)").split() == [
+        "8080/tcp",
+        "->",
+        "127.0.0.1:8080",
+    ]
+    assert "bind" not in {
+        mount["Type"] for box in laptop.engine.inspect(*NODES) for mount in box["Mounts"]
+    }
 
 
 def test_npx_and_uvx(laptop):
     """npx and uvx servers run in the sandbox, and can use a program from PACKAGES"""
-    assert WARNING not in laptop.output and "upstream_sandbox is off" not in laptop.run("docker compose logs")
-    gateway = re.search(r'(?i)"gateway": "([0-9.]+)"', laptop.run("docker network inspect erlmcp-example"))[1]
+    assert WARNING not in laptop.output and "upstream_sandbox is off" not in laptop.run(
+        "docker compose logs"
+    )
+    gateway = re.search(
+        r'(?i)"gateway": "([0-9.]+)"', laptop.run("docker network inspect erlmcp-example")
+    )[1]
     (laptop.checkout / "wheels").mkdir()
     write_wheel(laptop.checkout / "wheels", "probe", "1.0", PROBE)
     servers = json.loads((laptop.checkout / "deploy/docker/example/servers.json").read_text())
     servers["mcpServers"].update(
-        npm={"command": "npx", "args": ["-y", "hello-mcp"], "env": {"npm_config_registry": f"http://{gateway}:4873/"}},
-        wheel={"command": "uvx", "args": ["probe"], "env": {"UV_OFFLINE": "1", "UV_FIND_LINKS": "/tmp/wheels"},
-               "sandbox": {"read": ["/tmp/wheels"]}})
+        npm={
+            "command": "npx",
+            "args": ["-y", "hello-mcp"],
+            "env": {"npm_config_registry": f"http://{gateway}:4873/"},
+        },
+        wheel={
+            "command": "uvx",
+            "args": ["probe"],
+            "env": {"UV_OFFLINE": "1", "UV_FIND_LINKS": "/tmp/wheels"},
+            "sandbox": {"read": ["/tmp/wheels"]},
+        },
+    )
     (laptop.checkout / "servers.json").write_text(json.dumps(servers))
     for node in NODES:
         laptop.run(f"tar -c wheels | docker exec -i {node} tar -x -C /tmp")
-    with subprocess.Popen([sys.executable, f"{TOP}/test/containers/registry.py", "4873"]) as registry:
+    with subprocess.Popen(
+        [sys.executable, f"{TOP}/test/containers/registry.py", "4873"]
+    ) as registry:
         try:
-            laptop.run(re.search(r"docker exec .* apply .*", (laptop.checkout / "doc/operations/docker.md").read_text())[0])
+            laptop.run(
+                re.search(
+                    r"docker exec .* apply .*",
+                    (laptop.checkout / "doc/operations/docker.md").read_text(),
+                )[0]
+            )
             with claude_code(laptop) as agent:
                 assert "user 10001 at erlmcp-" in call(agent, "npm-hello")
                 facts = call(agent, "wheel-hello")
@@ -234,25 +314,41 @@ def test_npx_and_uvx(laptop):
             registry.kill()
     laptop.run("docker exec erlmcp-1 python --version")
     assert laptop.run("docker exec erlmcp-1 realpath -- /tmp") == "/tmp\n"
-    assert "trusts CAs: True" in facts and "Initialized empty Git" in facts and facts.count("Permission denied") == 2, facts
+    assert (
+        "trusts CAs: True" in facts
+        and "Initialized empty Git" in facts
+        and facts.count("Permission denied") == 2
+    ), facts
     laptop.run("docker exec erlmcp-1 erlmcp-admin rollback")
 
 
 def test_default_image(laptop):
     """the default target has the configuration, owners and file capabilities of `make dist`"""
-    laptop.run("docker build --build-arg BASE_IMAGE --build-arg PACKAGES -t localhost/erlmcp-default .")
+    laptop.run(
+        "docker build --build-arg BASE_IMAGE --build-arg PACKAGES -t localhost/erlmcp-default ."
+    )
     config = laptop.engine.inspect("localhost/erlmcp-default")[0]["Config"]
     expected = image_archive.stage_config("base")
     for key in "Env", "User", "Entrypoint", "Cmd", "WorkingDir":
         assert config[key] == expected[key]
-    text = laptop.run("docker run --rm --cap-add NET_ADMIN --entrypoint sh localhost/erlmcp-default -ec "
-                      "'tc qdisc add dev lo root pfifo; stat -c %u:%a data bin/erlmcp /tmp; test ! -e /setcap'")
+    text = laptop.run(
+        "docker run --rm --cap-add NET_ADMIN --entrypoint sh localhost/erlmcp-default -ec "
+        "'tc qdisc add dev lo root pfifo; stat -c %u:%a data bin/erlmcp /tmp; test ! -e /setcap'"
+    )
     assert text.split() == ["10001:750", "0:755", "0:1777"]
     laptop.run("docker save -o image.tar localhost/erlmcp-default")
     with tarfile.open(laptop.checkout / "image.tar") as saved:
         layers = json.load(saved.extractfile("manifest.json"))[0]["Layers"]
-        files = {f"/{info.name}": info for layer in layers for info in tarfile.open(fileobj=saved.extractfile(layer))}
-    assert {path for path, info in files.items() if "SCHILY.xattr.security.capability" in info.pax_headers} == set(image.CAPABILITIES)
+        files = {
+            f"/{info.name}": info
+            for layer in layers
+            for info in tarfile.open(fileobj=saved.extractfile(layer))
+        }
+    assert {
+        path
+        for path, info in files.items()
+        if "SCHILY.xattr.security.capability" in info.pax_headers
+    } == set(image.CAPABILITIES)
 
 
 def test_restart(laptop):
@@ -267,19 +363,36 @@ def test_restart(laptop):
         assert greeter(call(agent))
 
 
-@pytest.mark.parametrize("denied", [
-    {"names": ["landlock_create_ruleset"], "errnoRet": 38},
-    # WSL 2 with mirrored networking rejects SECCOMP_FILTER_FLAG_NEW_LISTENER with EBUSY.
-    {"names": ["seccomp"], "errnoRet": 16, "args": [{"index": 1, "value": 8, "valueTwo": 8, "op": "SCMP_CMP_MASKED_EQ"}]}],
-    ids=["landlock", "notification"])
+@pytest.mark.parametrize(
+    "denied",
+    [
+        {"names": ["landlock_create_ruleset"], "errnoRet": 38},
+        # WSL 2 with mirrored networking rejects SECCOMP_FILTER_FLAG_NEW_LISTENER with EBUSY.
+        {
+            "names": ["seccomp"],
+            "errnoRet": 16,
+            "args": [{"index": 1, "value": 8, "valueTwo": 8, "op": "SCMP_CMP_MASKED_EQ"}],
+        },
+    ],
+    ids=["landlock", "notification"],
+)
 def test_without_sandbox(laptop, denied):
     """on a kernel without the sandbox, a new example works and warns, but erlmcp alone fails closed"""
     before = cookie(laptop)
     laptop.run(printed(laptop, "Remove it all"))
     profile = laptop.checkout / "seccomp.json"
-    profile.write_text(json.dumps({"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{"action": "SCMP_ACT_ERRNO", **denied}]}))
+    profile.write_text(
+        json.dumps(
+            {
+                "defaultAction": "SCMP_ACT_ALLOW",
+                "syscalls": [{"action": "SCMP_ACT_ERRNO", **denied}],
+            }
+        )
+    )
     if laptop.engine.is_private():  # replace Podman's default profile, in its own mount namespace
-        laptop.run(f"nsenter --mount --target {laptop.engine.process.pid} mount --bind '{profile}' /usr/share/containers/seccomp.json")
+        laptop.run(
+            f"nsenter --mount --target {laptop.engine.process.pid} mount --bind '{profile}' /usr/share/containers/seccomp.json"
+        )
     else:
         override(laptop, security_opt=[f"seccomp={profile}"])
     start(laptop, "docker compose up")

@@ -23,12 +23,32 @@ SCENARIOS = """
 """.split()
 
 
-@pytest.mark.skipif(not os.path.exists(NODE), reason="the conformance suite is not installed: tools/deps/node.sh")
+@pytest.mark.skipif(
+    not os.path.exists(NODE), reason="the conformance suite is not installed: tools/deps/node.sh"
+)
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_scenario(scenario, tmp_path):
     """the gateway passes a client authorization scenario"""
     client = os.path.join(TOP, "test", "lab", "connecting_client.py")
-    done = subprocess.run([NODE, SUITE, "client", "--command", f"{sys.executable} {client}", "--scenario", "auth/" + scenario,
-                           "--timeout", "90000", "-o", tmp_path], env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False, timeout=120)
+    done = subprocess.run(
+        [
+            NODE,
+            SUITE,
+            "client",
+            "--command",
+            f"{sys.executable} {client}",
+            "--scenario",
+            "auth/" + scenario,
+            "--timeout",
+            "90000",
+            "-o",
+            tmp_path,
+        ],
+        env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        check=False,
+        timeout=120,
+    )
     assert done.returncode == 0, done.stdout

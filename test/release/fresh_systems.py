@@ -26,8 +26,10 @@ SUITES = {"debian12": "bookworm", "debian13": "trixie"}
 CHECKOUT = "/srv/my projects/erlmcp"
 USER = "newcomer"
 COMMAND_MAX_S = 3600
-DOCKER_CAPABILITIES = ("AUDIT_WRITE,CHOWN,DAC_OVERRIDE,FOWNER,FSETID,KILL,MKNOD,NET_BIND_SERVICE,NET_RAW,SETFCAP,SETGID,"
-                       "SETPCAP,SETUID,SYS_CHROOT")
+DOCKER_CAPABILITIES = (
+    "AUDIT_WRITE,CHOWN,DAC_OVERRIDE,FOWNER,FSETID,KILL,MKNOD,NET_BIND_SERVICE,NET_RAW,SETFCAP,SETGID,"
+    "SETPCAP,SETUID,SYS_CHROOT"
+)
 # Before `make test` in the container: settings of the user, and servers on the ports that a node uses by default.
 CLUTTER = """export http_proxy=http://127.0.0.1:9 ALL_PROXY=http://127.0.0.1:9 ERLMCP_MCP_TOKEN=mine FORCE_SHUTDOWN=true \\
     LC_ALL=tr_TR.UTF-8 TZ=Asia/Kathmandu; umask 077
@@ -49,7 +51,14 @@ def output_of(*command):
 
 def mirror():
     """Return the address from which this machine installs Debian's packages."""
-    return output_of("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian", "Identifier: Packages").split()[0]
+    return output_of(
+        "apt-get",
+        "indextargets",
+        "--format",
+        "$(REPO_URI)",
+        "Label: Debian",
+        "Identifier: Packages",
+    ).split()[0]
 
 
 def base_archive(suite):
@@ -58,12 +67,28 @@ def base_archive(suite):
     if not archive.exists():
         DIRECTORY.mkdir(parents=True, exist_ok=True)
         partial = archive.with_suffix(".partial.tar")
-        settings = [f"--aptopt={line}" for line in output_of("apt-config", "dump").splitlines()
-                    if re.match(r"Acquire::(Check-|https?::Proxy)", line)]
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", "--include=make,git,sudo,ca-certificates",
-                        "--dpkgopt=force-unsafe-io", *settings, suite, partial,
-                        *(f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror()} {name} main"
-                          for name in (suite, f"{suite}-updates"))], check=True)
+        settings = [
+            f"--aptopt={line}"
+            for line in output_of("apt-config", "dump").splitlines()
+            if re.match(r"Acquire::(Check-|https?::Proxy)", line)
+        ]
+        subprocess.run(
+            [
+                "mmdebstrap",
+                "--quiet",
+                "--variant=minbase",
+                "--include=make,git,sudo,ca-certificates",
+                "--dpkgopt=force-unsafe-io",
+                *settings,
+                suite,
+                partial,
+                *(
+                    f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror()} {name} main"
+                    for name in (suite, f"{suite}-updates")
+                ),
+            ],
+            check=True,
+        )
         partial.rename(archive)
     return archive
 
@@ -76,7 +101,11 @@ def container_options(directory):
         rule["names"] = [name for name in rule["names"] if name not in denied]
     profile["syscalls"].append({"names": denied, "action": "SCMP_ACT_ERRNO", "errnoRet": 1})
     (directory / "seccomp.json").write_text(json.dumps(profile))
-    return ["--cap-drop=all", f"--cap-add={DOCKER_CAPABILITIES}", f"--security-opt=seccomp={directory}/seccomp.json"]
+    return [
+        "--cap-drop=all",
+        f"--cap-add={DOCKER_CAPABILITIES}",
+        f"--security-opt=seccomp={directory}/seccomp.json",
+    ]
 
 
 class System:
@@ -87,7 +116,9 @@ class System:
         self.root = directory / "root"
         self.root.mkdir()
         subprocess.run(["tar", "-xf", base_archive(suite), "-C", self.root], check=True)
-        subprocess.run(["git", "clone", "-q", "--no-hardlinks", TOP, f"{self.root}{CHECKOUT}"], check=True)
+        subprocess.run(
+            ["git", "clone", "-q", "--no-hardlinks", TOP, f"{self.root}{CHECKOUT}"], check=True
+        )
         # npm must trust what this machine trusts, such as the certificate of a company's proxy.
         shutil.copy(ssl.get_default_verify_paths().cafile, self.root / "etc/host-certificates.pem")
         self.environment = {"NODE_EXTRA_CA_CERTS": "/etc/host-certificates.pem"}
@@ -95,10 +126,16 @@ class System:
         self.network = ["--network=host"]
         if cache := os.environ.get("FRESH_CCACHE"):
             self.options.append(f"--volume={cache}:/var/cache/ccache")
-            self.environment.update(CCACHE_DIR="/var/cache/ccache", CCACHE_UMASK="000", CCACHE_NOHASHDIR="1")
-            self.as_root("apt-get -qq update && apt-get -qq install ccache && chmod -R a+rwX /var/cache/ccache")
+            self.environment.update(
+                CCACHE_DIR="/var/cache/ccache", CCACHE_UMASK="000", CCACHE_NOHASHDIR="1"
+            )
+            self.as_root(
+                "apt-get -qq update && apt-get -qq install ccache && chmod -R a+rwX /var/cache/ccache"
+            )
         if kind == "user":
-            self.as_root(f"useradd -m {USER} && chown -R {USER}: . && echo '{USER} ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/{USER}")
+            self.as_root(
+                f"useradd -m {USER} && chown -R {USER}: . && echo '{USER} ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/{USER}"
+            )
 
     def shell(self, user, script, code):
         """Run a script in the checkout, in a login shell. Check its exit code and return its output."""
@@ -107,22 +144,55 @@ class System:
         with self.log.open("a") as log:
             print(f"{user}$ {script}", file=log, flush=True)
             done = subprocess.run(
-                ["podman", f"--root={self.directory}/storage", f"--runroot={self.directory}/run", "--storage-driver=vfs",
-                 "--runtime=runc", "--cgroup-manager=cgroupfs", "--events-backend=none", "--log-level=error",
-                 "run", "--rm", *self.network,
-                 f"--timeout={COMMAND_MAX_S}", "--ulimit=nofile=1024:1024", "--ulimit=nproc=8192:8192",
-                 *self.options, "--rootfs", self.root, "runuser", "-l", user, "-c",
-                 f"ulimit -n 1024; {exports}cd {shlex.quote(CHECKOUT)} && {script}"],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False)
-        text = self.log.read_bytes()[start:].decode(errors="replace").removeprefix(f"{user}$ {script}\n")
-        assert done.returncode == code, f"{script}: exit code {done.returncode}, see {self.log}:\n{text[-4000:]}"
+                [
+                    "podman",
+                    f"--root={self.directory}/storage",
+                    f"--runroot={self.directory}/run",
+                    "--storage-driver=vfs",
+                    "--runtime=runc",
+                    "--cgroup-manager=cgroupfs",
+                    "--events-backend=none",
+                    "--log-level=error",
+                    "run",
+                    "--rm",
+                    *self.network,
+                    f"--timeout={COMMAND_MAX_S}",
+                    "--ulimit=nofile=1024:1024",
+                    "--ulimit=nproc=8192:8192",
+                    *self.options,
+                    "--rootfs",
+                    self.root,
+                    "runuser",
+                    "-l",
+                    user,
+                    "-c",
+                    f"ulimit -n 1024; {exports}cd {shlex.quote(CHECKOUT)} && {script}",
+                ],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                check=False,
+            )
+        text = (
+            self.log.read_bytes()[start:]
+            .decode(errors="replace")
+            .removeprefix(f"{user}$ {script}\n")
+        )
+        assert (
+            done.returncode == code
+        ), f"{script}: exit code {done.returncode}, see {self.log}:\n{text[-4000:]}"
         return text
 
     @contextlib.contextmanager
     def without_network(self):
         """Run scripts with only 127.0.0.1, and a host name that does not resolve."""
         usual = self.network
-        self.network = ["--network=none", "--sysctl=net.ipv6.conf.lo.disable_ipv6=1", "--no-hosts", "--hostname=unknown"]
+        self.network = [
+            "--network=none",
+            "--sysctl=net.ipv6.conf.lo.disable_ipv6=1",
+            "--no-hosts",
+            "--hostname=unknown",
+        ]
         try:
             yield
         finally:
@@ -144,18 +214,30 @@ def create_system(request):
     DIRECTORY.mkdir(parents=True, exist_ok=True)
     log = DIRECTORY / (re.sub(r"\W+", "-", request.node.name).strip("-") + ".log")
     log.write_text("")
-    with tempfile.TemporaryDirectory(prefix="erlmcp-fresh-") as directory:  # Podman rejects pytest's long paths
+    with tempfile.TemporaryDirectory(
+        prefix="erlmcp-fresh-"
+    ) as directory:  # Podman rejects pytest's long paths
         yield lambda release, kind: System(pathlib.Path(directory), SUITES[release], kind, log)
 
 
-@pytest.mark.parametrize("release, kind", [("debian12", "user"), ("debian12", "root"), ("debian13", "user"),
-                                           ("debian13", "root"), ("debian12", "container")])
+@pytest.mark.parametrize(
+    "release, kind",
+    [
+        ("debian12", "user"),
+        ("debian12", "root"),
+        ("debian13", "user"),
+        ("debian13", "root"),
+        ("debian12", "container"),
+    ],
+)
 def test_commands(create_system, release, kind):
     """both commands pass and leave the host alone, and only a container skips tests, saying what it lacks"""
     system = create_system(release, kind)
     if (release, kind) == ("debian12", "user"):
         # Unlike the main source, this one has no signed-by option. APT rejects a duplicate that has one.
-        system.as_root(f"echo 'deb {mirror()} bookworm-backports main' >/etc/apt/sources.list.d/my-backports.list")
+        system.as_root(
+            f"echo 'deb {mirror()} bookworm-backports main' >/etc/apt/sources.list.d/my-backports.list"
+        )
     before = system.host_state()
     output = system.run("make run")
     demo.check_output(output, partitions=kind != "container")
@@ -167,8 +249,13 @@ def test_commands(create_system, release, kind):
             summary = system.run(CLUTTER + "make test")
     else:
         summary = system.run("make test")
-    reasons = [re.search("namespace|ptrace|IPv6|$", line)[0] for line in re.findall(r"^skipped: .*", summary, re.MULTILINE)]
-    assert set(reasons) == ({"namespace", "ptrace", "IPv6"} if kind == "container" else set()), summary[-4000:]
+    reasons = [
+        re.search("namespace|ptrace|IPv6|$", line)[0]
+        for line in re.findall(r"^skipped: .*", summary, re.MULTILINE)
+    ]
+    assert set(reasons) == (
+        {"namespace", "ptrace", "IPv6"} if kind == "container" else set()
+    ), summary[-4000:]
     assert system.host_state() == before
     assert system.run("ldd build/demo/src/cmd/erlmcp").count("libraft") == 0
     assert system.run("git status --short") == ""
@@ -183,8 +270,12 @@ def test_services(create_system, release):
     system.as_root("apt-get -qq update && apt-get -qq install --no-install-recommends cron systemd")
     before = system.host_state()
     assert "cron.service" in before and "cron.service" not in fresh
-    text = system.run("printf 'erlang-base\\nredis-server\\n' >/tmp/list && tools/deps/ensure.sh /tmp/list")
-    assert text.startswith("deps: installing these packages and their dependencies: erlang-base redis-server\n"), text
+    text = system.run(
+        "printf 'erlang-base\\nredis-server\\n' >/tmp/list && tools/deps/ensure.sh /tmp/list"
+    )
+    assert text.startswith(
+        "deps: installing these packages and their dependencies: erlang-base redis-server\n"
+    ), text
     assert "disabling epmd.socket" in text and "disabling redis-server.service" in text, text
     assert system.host_state() == before
     system.as_root("apt-get -qq install --reinstall erlang-base redis-server")
@@ -195,7 +286,9 @@ def test_interrupted_installation(create_system):
     """a service is not left enabled when the reader of the output exits during the installation"""
     system = create_system("debian12", "user")
     before = system.host_state()
-    system.as_root("apt-get -qq update && tools/deps/install-packages.sh redis-server 2>&1 | grep -m 1 'Setting up redis-server'")
+    system.as_root(
+        "apt-get -qq update && tools/deps/install-packages.sh redis-server 2>&1 | grep -m 1 'Setting up redis-server'"
+    )
     assert system.run("ls /etc/init.d").count("redis-server") == 1
     assert system.host_state() == before
 
@@ -204,7 +297,9 @@ def test_leftover_files(create_system):
     """the APT files of release 0.4.0 are reported with a command that removes them"""
     system = create_system("debian12", "user")
     before = system.host_state()
-    system.as_root("touch /etc/apt/sources.list.d/erlmcp-backports.sources /etc/apt/preferences.d/erlmcp-backports")
+    system.as_root(
+        "touch /etc/apt/sources.list.d/erlmcp-backports.sources /etc/apt/preferences.d/erlmcp-backports"
+    )
     system.run(re.search(r"Remove it with: (.*)", system.run("tools/deps/ensure.sh /dev/null"))[1])
     assert system.host_state() == before and system.run("tools/deps/ensure.sh /dev/null") == ""
 
@@ -212,15 +307,19 @@ def test_leftover_files(create_system):
 def test_other_distributions(create_system):
     """without a libraft package, and without APT, the demo runs with libraft built from its archive"""
     system = create_system("debian12", "root")
-    system.as_root(f"""echo 'deb-src {mirror()} trixie main' >/etc/apt/sources.list.d/raft.list && apt-get -qq update &&
+    system.as_root(
+        f"""echo 'deb-src {mirror()} trixie main' >/etc/apt/sources.list.d/raft.list && apt-get -qq update &&
         apt-get -qq source --tar-only raft && rm /etc/apt/sources.list.d/raft.list && mkdir subprojects/packagecache &&
         mv raft_0.22.1.orig.tar.gz subprojects/packagecache/raft-0.22.1.tar.gz && rm -f raft_* &&
-        sed -i s/bookworm/unknown/ /usr/lib/os-release""")
+        sed -i s/bookworm/unknown/ /usr/lib/os-release"""
+    )
     assert "will download and compile" in system.run("tools/deps/libraft.sh")
 
     system.as_root("mv /usr/bin/apt-get /usr/bin/other-package-manager")
     missing = re.findall(r"^  (\S+) +\w+:", system.run("make run", code=2), re.MULTILINE)
-    assert {"meson", "libcjose-dev", "libhttp-parser-dev"} <= set(missing) and "make" not in missing, missing
+    assert {"meson", "libcjose-dev", "libhttp-parser-dev"} <= set(
+        missing
+    ) and "make" not in missing, missing
     system.as_root(f"other-package-manager -qq install --no-install-recommends {' '.join(missing)}")
     demo.check_output(system.run("make run"), partitions=True)
     assert system.run("git status --short") == ""

@@ -28,18 +28,28 @@ LOCAL_SOURCES = r"""
 
 
 def packages():
-    lists = (pathlib.Path(TOP, "tools", "deps", f"packages{name}.txt") for name in ("", "-image", "-node", "-haproxy"))
+    lists = (
+        pathlib.Path(TOP, "tools", "deps", f"packages{name}.txt")
+        for name in ("", "-image", "-node", "-haproxy")
+    )
     names = [name for path in lists for name in re.findall(r"(?m)^[a-z][^\s|]*", path.read_text())]
     return [*names, "libraft-dev", "python3-pip", EXTRA_PACKAGE]
 
 
 def write_uv_wheel(directory):
-    name = pathlib.Path(TOP, "tools", "deps", "uv-version.txt").read_text().strip().replace("==", "-")
+    name = (
+        pathlib.Path(TOP, "tools", "deps", "uv-version.txt").read_text().strip().replace("==", "-")
+    )
     with zipfile.ZipFile(f"{directory}/{name}-py3-none-any.whl", "w") as wheel:
         for program in "uv", "uvx":
             wheel.write(shutil.which(program), f"{name}.data/scripts/{program}")
-        wheel.writestr(f"{name}.dist-info/METADATA", f"Metadata-Version: 2.1\nName: uv\nVersion: {name[3:]}\n")
-        wheel.writestr(f"{name}.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: false\nTag: py3-none-any\n")
+        wheel.writestr(
+            f"{name}.dist-info/METADATA", f"Metadata-Version: 2.1\nName: uv\nVersion: {name[3:]}\n"
+        )
+        wheel.writestr(
+            f"{name}.dist-info/WHEEL",
+            "Wheel-Version: 1.0\nRoot-Is-Purelib: false\nTag: py3-none-any\n",
+        )
         wheel.writestr(f"{name}.dist-info/RECORD", "")
 
 
@@ -49,14 +59,31 @@ def root_archive():
     if not archive.exists():
         DIRECTORY.mkdir(parents=True, exist_ok=True)
         partial = archive.with_suffix(".partial.tar")
-        settings = [f"--aptopt={line}" for line in output_of("apt-config", "dump").splitlines()
-                    if re.match(r"Acquire::(Check-|https?::Proxy)", line)]
+        settings = [
+            f"--aptopt={line}"
+            for line in output_of("apt-config", "dump").splitlines()
+            if re.match(r"Acquire::(Check-|https?::Proxy)", line)
+        ]
         with tempfile.TemporaryDirectory() as wheels:
             write_uv_wheel(wheels)
-            hooks = [f'chroot "$1" apt-get -qq install --download-only --no-install-recommends {" ".join(packages())}',
-                     'mkdir "$1/srv/wheels"', f"sync-in {wheels} /srv/wheels", LOCAL_SOURCES]
-            subprocess.run(["mmdebstrap", "--variant=minbase", "--dpkgopt=force-unsafe-io", *settings,
-                            *(f"--customize-hook={hook}" for hook in hooks), SUITE, partial,
-                            f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror()} {SUITE} main"], check=True)
+            hooks = [
+                f'chroot "$1" apt-get -qq install --download-only --no-install-recommends {" ".join(packages())}',
+                'mkdir "$1/srv/wheels"',
+                f"sync-in {wheels} /srv/wheels",
+                LOCAL_SOURCES,
+            ]
+            subprocess.run(
+                [
+                    "mmdebstrap",
+                    "--variant=minbase",
+                    "--dpkgopt=force-unsafe-io",
+                    *settings,
+                    *(f"--customize-hook={hook}" for hook in hooks),
+                    SUITE,
+                    partial,
+                    f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror()} {SUITE} main",
+                ],
+                check=True,
+            )
         partial.rename(archive)
     return archive

@@ -32,8 +32,13 @@ from stalls import premise
 STATES = ("session", "user", "shared", "cluster")
 NEW = "erlmcp"
 PUBLIC_URL = f"http://127.0.0.1:{BALANCER_PORT}"
-RELAXED_TIMING = {"ERLMCP_HEARTBEAT_MS": "300", "ERLMCP_DETECTION_MS": "4000", "ERLMCP_PEER_IDLE_TIMEOUT_MS": "12000",
-                  "ERLMCP_ELECTION_MS": "4000", "ERLMCP_ELECTION_MAX_MS": "4000"}
+RELAXED_TIMING = {
+    "ERLMCP_HEARTBEAT_MS": "300",
+    "ERLMCP_DETECTION_MS": "4000",
+    "ERLMCP_PEER_IDLE_TIMEOUT_MS": "12000",
+    "ERLMCP_ELECTION_MS": "4000",
+    "ERLMCP_ELECTION_MAX_MS": "4000",
+}
 
 
 class WriteHandler(Handler):
@@ -59,7 +64,11 @@ def start_previous(lab, *upstreams):
         node.release = previous_release()
     lab.serve()
     for node, name in itertools.product(lab.nodes, upstreams):
-        wait_until(lambda log=node.log, name=name: log.grep(f"MCP server {name}: [0-9]+ tool"), WAIT_TIMEOUT_S, f"{name} is up")
+        wait_until(
+            lambda log=node.log, name=name: log.grep(f"MCP server {name}: [0-9]+ tool"),
+            WAIT_TIMEOUT_S,
+            f"{name} is up",
+        )
 
 
 def install(node, release):
@@ -69,12 +78,18 @@ def install(node, release):
     node.release = release
     node.start()
     node.lab.wait_fully_connected()
-    wait_until(lambda: initialize_status(node, "none") == 401, WAIT_TIMEOUT_S, f"{node} serves clients")
+    wait_until(
+        lambda: initialize_status(node, "none") == 401, WAIT_TIMEOUT_S, f"{node} serves clients"
+    )
 
 
 def initialize_status(node, key):
     with contextlib.suppress(OSError):
-        return team.User(node, "holder", key).post("initialize", protocolVersion="2025-11-25", capabilities={}).status
+        return (
+            team.User(node, "holder", key)
+            .post("initialize", protocolVersion="2025-11-25", capabilities={})
+            .status
+        )
 
 
 def previous_haproxy(lab, relaxed):
@@ -84,41 +99,78 @@ def previous_haproxy(lab, relaxed):
         text = re.sub(r"(timeout (check|connect)) \w+", r"\1 10s", text)
         text = re.sub(r"inter \w+ fastinter \w+", "inter 1s", text).replace("fall 2", "fall 5")
     if lab.authority:
-        text = text.replace("\ndefaults\n", f"\ndefaults\n\tdefault-server ssl ca-file {lab.authority.ca_file}\n")
+        text = text.replace(
+            "\ndefaults\n", f"\ndefaults\n\tdefault-server ssl ca-file {lab.authority.ca_file}\n"
+        )
         text = re.sub(r"check inter \w+", "check inter 1s", text)  # as doc/guides/tls.md says
     pathlib.Path(lab.directory, "haproxy.cfg").write_text(text)
     return lab.directory
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.parametrize("leader_first, tls", [(False, False), (True, True)], ids=["leader_last", "leader_first_with_tls"])
+@pytest.mark.parametrize(
+    "leader_first, tls",
+    [(False, False), (True, True)],
+    ids=["leader_last", "leader_first_with_tls"],
+)
 def test_under_load(pytestconfig, leader_first, tls):
     """upgrading and rolling back one node, and then all, and then upgrading for good fails no call, and keeps sessions,
     keys, blocks, logins and connected accounts"""
-    servers = {state: busy.upstream(state=state, sandbox=KERNEL_ABI > 0 and {"write": ["effects.txt"]}) for state in STATES}
-    with HttpUpstream() as web, AuthRouter(TOKEN_LIFETIME_S) as notes, \
-            Script("sign_in_provider.mjs", CLIENT_ID, CLIENT_SECRET, PUBLIC_URL + "/sign-in/callback") as provider, \
-            SignInCluster(3, provider=False, public_url=PUBLIC_URL, web={"url": web.url}, notes={"url": notes.url}, **servers) as lab:
+    servers = {
+        state: busy.upstream(state=state, sandbox=KERNEL_ABI > 0 and {"write": ["effects.txt"]})
+        for state in STATES
+    }
+    with HttpUpstream() as web, AuthRouter(TOKEN_LIFETIME_S) as notes, Script(
+        "sign_in_provider.mjs", CLIENT_ID, CLIENT_SECRET, PUBLIC_URL + "/sign-in/callback"
+    ) as provider, SignInCluster(
+        3,
+        provider=False,
+        public_url=PUBLIC_URL,
+        web={"url": web.url},
+        notes={"url": notes.url},
+        **servers,
+    ) as lab:
         lab.use_provider(provider.read()["issuer"])
         web.RequestHandlerClass, web.effects = WriteHandler, []
         pathlib.Path(lab.directory, "effects.txt").touch()
         rules = pathlib.Path(lab.directory, "rules.json")
-        rules.write_text(json.dumps({"rules": [{"groups": ["dev"], "upstreams": ["*"]},
-                                               {"users": ["bob"], "upstreams": [*STATES, "web"]}]}))
-        lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules), ERLMCP_STATE_VERSION_MAX="2")
+        rules.write_text(
+            json.dumps(
+                {
+                    "rules": [
+                        {"groups": ["dev"], "upstreams": ["*"]},
+                        {"users": ["bob"], "upstreams": [*STATES, "web"]},
+                    ]
+                }
+            )
+        )
+        lab.settings.update(
+            team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules), ERLMCP_STATE_VERSION_MAX="2"
+        )
         if relaxed := pytestconfig.getoption("relaxed"):
             lab.settings.update(RELAXED_TIMING)
         if tls:
             lab.enable_tls()
         start_previous(lab, "web", "notes", *STATES)
-        alice, bob, blocked, revoked = (team.create_key(lab.nodes[0], name, groups=group) for name, group in (
-            ("alice", "dev"), ("bob", "sales"), ("carol", "dev"), ("dave", "dev")))
+        alice, bob, blocked, revoked = (
+            team.create_key(lab.nodes[0], name, groups=group)
+            for name, group in (
+                ("alice", "dev"),
+                ("bob", "sales"),
+                ("carol", "dev"),
+                ("dave", "dev"),
+            )
+        )
         team.admin(lab.nodes[0], "user", "block", "carol")
         team.admin(lab.nodes[0], "key", "revoke", revoked)
 
         folder = previous_haproxy(lab, relaxed)
-        with balanced(lab, folder=folder) as url, OfficialClients(url, [*STATES, "web"], [alice, bob]) as clients, \
-                SignedInLoad(Script("signed_in_load.mjs", url + "/notes").process) as colleagues:
+        with balanced(lab, folder=folder) as url, OfficialClients(
+            url, [*STATES, "web"], [alice, bob]
+        ) as clients, SignedInLoad(
+            Script("signed_in_load.mjs", url + "/notes").process
+        ) as colleagues:
+
             def check_served():
                 colleagues.add_user()
                 colleagues.wait_refreshed()
@@ -130,9 +182,15 @@ def test_under_load(pytestconfig, leader_first, tls):
                     remaining = [node for node in lab.nodes if node.release != release]
                     node = max(remaining, key=lambda node: (node is leader) == leader_first)
                     install(node, release)
-                    print(f"# {node} runs {release}: {sum('error' in call for call in clients.calls())} calls have failed")
+                    print(
+                        f"# {node} runs {release}: {sum('error' in call for call in clients.calls())} calls have failed"
+                    )
                     check_served()
-                    assert [initialize_status(node, key) for key in (bob, blocked, revoked)] == [200, 403, 401]
+                    assert [initialize_status(node, key) for key in (bob, blocked, revoked)] == [
+                        200,
+                        403,
+                        401,
+                    ]
 
             check_served()
             for count in 1, 3:
@@ -157,8 +215,9 @@ def write(client, tag):
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_resend_and_crash():
     """a call that is resent to a node of the other release runs once, even if its first node was killed"""
-    with Gateway(3, **{state: busy.upstream(state=state) for state in STATES}) as lab, \
-            concurrent.futures.ThreadPoolExecutor(len(STATES)) as pool:
+    with Gateway(
+        3, **{state: busy.upstream(state=state) for state in STATES}
+    ) as lab, concurrent.futures.ThreadPoolExecutor(len(STATES)) as pool:
         lab.settings.update(team.SETTINGS)
         start_previous(lab, *STATES)
         key = team.create_key(lab.nodes[0], "alice")
@@ -166,25 +225,43 @@ def test_resend_and_crash():
         install(new, NEW)
         hold = pathlib.Path(lab.directory, "hold")
         for first, second in (old, new), (new, old):
-            clients = {f"{state}-{first.host}": busy.Caller(first, version, f"/mcp/{state}", key) for state, version in zip(
-                STATES, ("2025-11-25", "2025-06-18", team.SESSIONLESS, team.SESSIONLESS))}
+            clients = {
+                f"{state}-{first.host}": busy.Caller(first, version, f"/mcp/{state}", key)
+                for state, version in zip(
+                    STATES, ("2025-11-25", "2025-06-18", team.SESSIONLESS, team.SESSIONLESS)
+                )
+            }
             for name, client in clients.items():
                 message = write(client, f"done-{name}")
-                assert [client.send(node, message, f"done-{name}") for node in (first, second)] == [(200, f"done-{name}")] * 2
+                assert [client.send(node, message, f"done-{name}") for node in (first, second)] == [
+                    (200, f"done-{name}")
+                ] * 2
             hold.touch()
             messages = {name: write(client, name) for name, client in clients.items()}
             for name, client in clients.items():
                 pool.submit(client.send, first, messages[name], name)
-            wait_until(lambda names=clients: set(names) <= set(busy.effects(lab)), WAIT_TIMEOUT_S, "the calls are running")
+            wait_until(
+                lambda names=clients: set(names) <= set(busy.effects(lab)),
+                WAIT_TIMEOUT_S,
+                "the calls are running",
+            )
             first.kill9()
             hold.unlink()
             lab.leader()
             lab.wait_serving(*lab.others(first))
             for name, client in clients.items():
                 status, text = client.send(second, messages[name], name)
-                assert status == 200 and (text == name or text.startswith("Outcome unknown")), (name, status, text)
+                assert status == 200 and (text == name or text.startswith("Outcome unknown")), (
+                    name,
+                    status,
+                    text,
+                )
                 assert client.send(second, write(client, f"next-{name}")) == (200, f"next-{name}")
             first.start()
             lab.wait_fully_connected()
-            wait_until(lambda node=first: initialize_status(node, key) == 200, WAIT_TIMEOUT_S, f"{first} serves clients")
+            wait_until(
+                lambda node=first: initialize_status(node, key) == 200,
+                WAIT_TIMEOUT_S,
+                f"{first} serves clients",
+            )
         assert set(busy.effects(lab).values()) == {1}

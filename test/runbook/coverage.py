@@ -23,14 +23,30 @@ def find_block(row, blocks):
     if "instead" in row:
         return next((block for block in blocks if block.name == row["instead"]), None)
     wanted = literate.normalize(row["command"])
-    return next((block for block in blocks if block.name.startswith(row["at"].split("/")[0])
-                 and any(wanted == one or one.endswith(" " + wanted)
-                         for one in map(literate.normalize,
-                                        literate.commands_of(literate.with_rb010_names(block.script))))), None)
+    return next(
+        (
+            block
+            for block in blocks
+            if block.name.startswith(row["at"].split("/")[0])
+            and any(
+                wanted == one or one.endswith(" " + wanted)
+                for one in map(
+                    literate.normalize,
+                    literate.commands_of(literate.with_rb010_names(block.script)),
+                )
+            )
+        ),
+        None,
+    )
 
 
 def main():
-    executed = [block for blocks in literate.runbooks().values() for block in blocks if not block.skip_reason]
+    executed = [
+        block
+        for blocks in literate.runbooks().values()
+        for block in blocks
+        if not block.skip_reason
+    ]
     missing = [row for row in load() if find_block(row, executed) is None]
     for row in missing:
         print(f"{row['at']}: no runbook executes this command: {row['command']}", file=sys.stderr)

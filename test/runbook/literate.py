@@ -95,7 +95,9 @@ class Block:
             return f"the output does not contain {self.settings['prints']!r}"
         if self.shown is None:
             return None
-        return outputs.difference(self.shown, output, compare_leader=self.settings.get("leader") == "shown")
+        return outputs.difference(
+            self.shown, output, compare_leader=self.settings.get("leader") == "shown"
+        )
 
 
 def parse_directive(block, kind, rest):
@@ -118,7 +120,7 @@ def read_code_block(lines, at, where):
     """Return the lines of the code block that starts at index `at`, and the index after it."""
     for end in range(at + 1, min(len(lines), at + SHELL_MAX)):
         if lines[end].rstrip() == "```":
-            return lines[at + 1:end], end + 1
+            return lines[at + 1 : end], end + 1
     raise RunbookError(f"{where}: unterminated code block")
 
 
@@ -131,7 +133,7 @@ def blocks_of(path):
         where = f"{os.path.relpath(path, TOP)}:{at + 1}"
         comment = COMMENT.match(lines[at])
         if heading := re.match(r"(#+) (.*)", lines[at]):
-            sections = [*sections[:len(heading[1]) - 1], anchor_of(heading[2])]
+            sections = [*sections[: len(heading[1]) - 1], anchor_of(heading[2])]
             at += 1
         elif comment:
             pending = Block(where, comment.group(2))
@@ -140,7 +142,9 @@ def blocks_of(path):
             at += 1
         elif lines[at].startswith("```bash"):
             if pending is None:
-                raise RunbookError(f"{where}: shell block without a run, pods, covered or setup directive")
+                raise RunbookError(
+                    f"{where}: shell block without a run, pods, covered or setup directive"
+                )
             body, at = read_code_block(lines, at, where)
             pending.script = "\n".join(body)
             found.append(pending)
@@ -159,8 +163,9 @@ def blocks_of(path):
 
 def runbooks():
     """Return {file name: blocks} for all runbooks."""
-    names = sorted(name for name in os.listdir(RUNBOOKS)
-                   if name.endswith(".md") and name != "README.md")
+    names = sorted(
+        name for name in os.listdir(RUNBOOKS) if name.endswith(".md") and name != "README.md"
+    )
     return {name: blocks_of(os.path.join(RUNBOOKS, name)) for name in names}
 
 
@@ -173,7 +178,9 @@ def names_top_directory(name):
 def alert_links():
     """Return {(path, anchor)} for the runbook annotations of all alerts. The anchor may be empty."""
     found = set()
-    for path in glob.glob(f"{TOP}/deploy/prometheus/rules/*") + glob.glob(f"{TOP}/deploy/helm/erlmcp/templates/*"):
+    for path in glob.glob(f"{TOP}/deploy/prometheus/rules/*") + glob.glob(
+        f"{TOP}/deploy/helm/erlmcp/templates/*"
+    ):
         with open(path, encoding="utf-8") as file:
             found |= set(re.findall(r"^ +runbook: ([^#\s]+)#?(\S*)$", file.read(), re.M))
     return found
@@ -182,7 +189,10 @@ def alert_links():
 def pod_blocks():
     """Return {path: Kubernetes blocks} for the runbooks and the other pages that alerts link to."""
     paths = {f"doc/runbooks/{name}" for name in runbooks()} | {path for path, _ in alert_links()}
-    return {path: [block for block in blocks_of(os.path.join(TOP, path)) if block.in_pods] for path in sorted(paths)}
+    return {
+        path: [block for block in blocks_of(os.path.join(TOP, path)) if block.in_pods]
+        for path in sorted(paths)
+    }
 
 
 def with_rb010_names(script):
@@ -191,7 +201,11 @@ def with_rb010_names(script):
 
 def rb010_commands(name):
     """Return the commands of one of RB-010's Kubernetes blocks, with the names of the specification."""
-    block = next(one for one in runbooks()["RB-010-network-partition-recovery.md"] if one.name == f"RB-010.{name}")
+    block = next(
+        one
+        for one in runbooks()["RB-010-network-partition-recovery.md"]
+        if one.name == f"RB-010.{name}"
+    )
     return commands_of(with_rb010_names(block.script))
 
 
@@ -212,7 +226,8 @@ def is_complete(command):
     if "<<EOF" in command and not command.rstrip().endswith("\nEOF"):
         return False
     return len(re.findall(r"\bfor\b .*; do$", command, re.M)) == len(
-        re.findall(r"^done\b", command, re.M))
+        re.findall(r"^done\b", command, re.M)
+    )
 
 
 def commands_of(script):
@@ -284,15 +299,22 @@ def missing_sections():
         with open(os.path.join(RUNBOOKS, name), encoding="utf-8") as file:
             found = re.findall(r"^#+ (.*)$", file.read(), flags=re.M)
             headings[found[0][:6]] = found
-    return sorted((book, section) for book, section in named_sections()
-                  if not any(line.startswith(section) for line in headings.get(book, [])))
+    return sorted(
+        (book, section)
+        for book, section in named_sections()
+        if not any(line.startswith(section) for line in headings.get(book, []))
+    )
 
 
 def broken_links():
     """Return [(document, link)] for broken internal documentation links."""
     found = []
-    documents = [os.path.join(where, name) for where, _, names in os.walk(os.path.join(TOP, "doc"))
-                 for name in names if name.endswith(".md")]
+    documents = [
+        os.path.join(where, name)
+        for where, _, names in os.walk(os.path.join(TOP, "doc"))
+        for name in names
+        if name.endswith(".md")
+    ]
     documents += [os.path.join(TOP, name) for name in os.listdir(TOP) if name.endswith(".md")]
     for document in documents:
         with open(document, encoding="utf-8") as file:
@@ -301,8 +323,11 @@ def broken_links():
             if re.match(r"[a-z]+:", link):
                 continue
             path, _, anchor = link.partition("#")
-            target = os.path.normpath(os.path.join(os.path.dirname(document), path)) if path \
+            target = (
+                os.path.normpath(os.path.join(os.path.dirname(document), path))
+                if path
                 else document
+            )
             if not os.path.exists(target) or (anchor and anchor not in anchors(target)):
                 found.append((os.path.relpath(document, TOP), link))
     return found

@@ -63,7 +63,12 @@ def words_of(text):
 
 
 def pattern_of(words):
-    return r"\s*" + "".join(re.escape(word) + ("\\s*" if word.endswith(",") else "\\s+") for word in words)[:-3]
+    return (
+        r"\s*"
+        + "".join(re.escape(word) + ("\\s*" if word.endswith(",") else "\\s+") for word in words)[
+            :-3
+        ]
+    )
 
 
 def difference(shown, printed, compare_leader=False, variable=()):
@@ -91,6 +96,8 @@ def describe(words, start, printed, position):
     """Say what follows the longest beginning of `words` that was printed."""
     for count in range(len(words), 0, -1):
         if found := re.compile(start + pattern_of(words[:count]), re.M).search(printed, position):
-            return (f"after {' '.join(words[:count][-6:])!r}, the page shows {' '.join(words[count:][:6])!r}, "
-                    f"but the output has {' '.join(words_of(printed[found.end():])[:6])!r}")
+            return (
+                f"after {' '.join(words[:count][-6:])!r}, the page shows {' '.join(words[count:][:6])!r}, "
+                f"but the output has {' '.join(words_of(printed[found.end():])[:6])!r}"
+            )
     return f"the page shows {' '.join(words[:6])!r}, which the output does not have at that place"

@@ -39,7 +39,14 @@ class States:
         kind, _, names = given.partition(":")
         chosen = [name for name in names.split(",") if name]
         unknown = [name for name in chosen if name not in self.containers]
-        if unknown or kind not in ("healthy", "cut", "stopped", "shut-down", "miscounted", "as-left"):
+        if unknown or kind not in (
+            "healthy",
+            "cut",
+            "stopped",
+            "shut-down",
+            "miscounted",
+            "as-left",
+        ):
             raise NotReached(f"given={given}: no such state, or no container {unknown}")
         if kind == "as-left" or (kind == "cut" and self.check_partition(chosen) is True):
             return
@@ -105,7 +112,11 @@ class States:
 
     def check_partition(self, chosen):
         for name in self.containers:
-            wanted = ("fenced", 1) if name in chosen else ("degraded", len(self.containers) - len(chosen))
+            wanted = (
+                ("fenced", 1)
+                if name in chosen
+                else ("degraded", len(self.containers) - len(chosen))
+            )
             status = self.status(name)
             if (status.get("state"), status.get("reachable")) != wanted:
                 return f"{name}: {status.get('why', 'no answer')}"
@@ -123,5 +134,9 @@ class States:
 
         def fenced():
             status = self.status(name)
-            return (status.get("state"), status.get("reachable")) == ("fenced", len(self.containers)) or status.get("why")
+            return (status.get("state"), status.get("reachable")) == (
+                "fenced",
+                len(self.containers),
+            ) or status.get("why")
+
         await_true(fenced, NOTICE_MAX_S, f"{name} fenced")

@@ -17,7 +17,9 @@ from stalls import report_retry
 
 BLOCK_MAX_S = 150
 WITHIN_MAX_S = 45
-RETRY_MAX_S = 120  # load can cause a brief loss of a node or the leader; retries restore the initial state
+RETRY_MAX_S = (
+    120  # load can cause a brief loss of a node or the leader; retries restore the initial state
+)
 RB002 = "DEPLOYMENT_RUNBOOK.md"
 RB008 = "RB-008-minority-partition-handling.md"
 # Variables of the test's own environment that would configure the commands behind the page's back.
@@ -39,8 +41,14 @@ class Deployment:
         except NoEngine as why:
             pytest.skip(str(why))
         self.scratch = tempfile.TemporaryDirectory(prefix="erlmcp-runbook-")
-        self.environment = {name: value for name, value in self.boxes.engine.environment.items() if not SETTING.match(name)}
-        self.environment.update(TERM="xterm", COMPOSE_HTTP_TIMEOUT=self.boxes.settings["COMPOSE_HTTP_TIMEOUT"])
+        self.environment = {
+            name: value
+            for name, value in self.boxes.engine.environment.items()
+            if not SETTING.match(name)
+        }
+        self.environment.update(
+            TERM="xterm", COMPOSE_HTTP_TIMEOUT=self.boxes.settings["COMPOSE_HTTP_TIMEOUT"]
+        )
         if self.boxes.engine.is_private():
             self.boxes.expect(f"docker tag erlmcp:{VERSION} erlmcp:latest")
         else:  # erlmcp:latest belongs to the user
@@ -58,15 +66,27 @@ class Shell:
 
     def __init__(self, deployment, page):
         self.deployment = deployment
-        self.setup = "".join(block.script + "\n" for block in literate.runbooks()[page] if block.is_setup)
-        self.directory = literate.TOP if literate.names_top_directory(page) else deployment.scratch.name
+        self.setup = "".join(
+            block.script + "\n" for block in literate.runbooks()[page] if block.is_setup
+        )
+        self.directory = (
+            literate.TOP if literate.names_top_directory(page) else deployment.scratch.name
+        )
 
     def run(self, script, stop_after=0):
         """Return the exit code and output of some commands, each of which has to succeed."""
         limit = ["timeout", f"{stop_after:g}"] if stop_after else []
-        done = subprocess.run([*limit, "bash", "-e", "-o", "pipefail", "-c", self.setup + script], cwd=self.directory,
-                              env=self.deployment.environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              text=True, errors="replace", timeout=BLOCK_MAX_S, check=False)
+        done = subprocess.run(
+            [*limit, "bash", "-e", "-o", "pipefail", "-c", self.setup + script],
+            cwd=self.directory,
+            env=self.deployment.environment,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+            errors="replace",
+            timeout=BLOCK_MAX_S,
+            check=False,
+        )
         return done.returncode, done.stdout
 
 
@@ -109,6 +129,7 @@ def run_procedure(shell, blocks):
         except states.NotReached as why:
             failures.append(str(why))
         return failures[-1] or True
+
     states.await_true(attempt, RETRY_MAX_S, blocks[0].name)
 
 
@@ -131,14 +152,20 @@ def run_runbooks(deployment, names):
 
 def check_validation(deployment, names):
     """While the last node is cut off, no step that validates a recovery may print what its page shows."""
-    steps = [(name, block) for name in names for block in literate.runbooks()[name]
-             if block.runs_in_containers() and block.validates]
+    steps = [
+        (name, block)
+        for name in names
+        for block in literate.runbooks()[name]
+        if block.runs_in_containers() and block.validates
+    ]
     assert steps
     deployment.states.reach(f"cut:{deployment.containers[-1]}")
     for name, block in steps:
         code, output = Shell(deployment, name).run(block.script)
         print(f"# {block.name} with a node cut off: exit code {code}\n{output}", flush=True)
-        assert block.mismatch(code, output), f"{block.where}: {block.name} does not reveal the partition:\n{output}"
+        assert block.mismatch(
+            code, output
+        ), f"{block.where}: {block.name} does not reveal the partition:\n{output}"
 
 
 @pytest.mark.needs("container engine")
@@ -163,8 +190,12 @@ def test_others():
 def test_table():
     """the runbooks execute every specified command"""
     assert literate.runbooks(), "no runbooks found"
-    done = subprocess.run([sys.executable, os.path.join(os.path.dirname(__file__), "coverage.py")],
-                          capture_output=True, text=True, check=False)
+    done = subprocess.run(
+        [sys.executable, os.path.join(os.path.dirname(__file__), "coverage.py")],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
 
 
@@ -172,11 +203,20 @@ def test_alerts_on_kubernetes():
     """every section that an alert links to has commands that test/kubernetes executes, under any names"""
     blocks, links = literate.pod_blocks(), literate.alert_links()
     assert len(links) > 8, links
-    missing = [(path, anchor) for path, anchor in links
-               if not any("kubectl " in block.script and anchor in ("", *block.sections) for block in blocks[path])]
+    missing = [
+        (path, anchor)
+        for path, anchor in links
+        if not any(
+            "kubectl " in block.script and anchor in ("", *block.sections) for block in blocks[path]
+        )
+    ]
     assert not missing, f"add a block with a pods directive (see literate.py) to {missing}"
-    fixed = [block.where for found in blocks.values() for block in found
-             if re.search(r"-n (?!\$NS|kube-system)|erlmcp-(\d|prod)|app=erlmcp", block.script)]
+    fixed = [
+        block.where
+        for found in blocks.values()
+        for block in found
+        if re.search(r"-n (?!\$NS|kube-system)|erlmcp-(\d|prod)|app=erlmcp", block.script)
+    ]
     assert not fixed, f"use $NS, $APP and $POD in {fixed}"
 
 

@@ -14,17 +14,33 @@ DETECT = os.path.join(TOP, "scripts/runbooks/detect-and-shutdown-minority.sh")
 CHECK = os.path.join(TOP, "scripts/check-partition.sh")
 PARTITION = os.path.join(TOP, "scripts/test-network-partition.sh")
 
-MINORITY = {"state": "fenced", "why": 'no "majority": {1 < 2}', "side": "minority",
-            "reachable": 1, "needed": 2, "members": [{"name": "a", "state": "serving"}]}
-MAJORITY = {"state": "degraded", "why": "one lost", "side": "majority", "reachable": 2,
-            "needed": 2, "members": [{"name": "a", "state": "fenced", "side": "minority"}]}
+MINORITY = {
+    "state": "fenced",
+    "why": 'no "majority": {1 < 2}',
+    "side": "minority",
+    "reachable": 1,
+    "needed": 2,
+    "members": [{"name": "a", "state": "serving"}],
+}
+MAJORITY = {
+    "state": "degraded",
+    "why": "one lost",
+    "side": "majority",
+    "reachable": 2,
+    "needed": 2,
+    "members": [{"name": "a", "state": "fenced", "side": "minority"}],
+}
 FORMING = {"state": "forming", "side": "unknown", "reachable": 1, "needed": 2, "members": []}
 
-DETECTED = ("⚠️  MINORITY PARTITION DETECTED\n"
-            "Reachable nodes: 1 (need 2 for majority)\n"
-            "MINORITY PARTITION DETECTED: Will shutdown\n")
-CONTINUES = ("✅ MAJORITY PARTITION: Continue operations\n"
-             "This node is part of the majority partition (2 >= 2)\n")
+DETECTED = (
+    "⚠️  MINORITY PARTITION DETECTED\n"
+    "Reachable nodes: 1 (need 2 for majority)\n"
+    "MINORITY PARTITION DETECTED: Will shutdown\n"
+)
+CONTINUES = (
+    "✅ MAJORITY PARTITION: Continue operations\n"
+    "This node is part of the majority partition (2 >= 2)\n"
+)
 
 
 class FakeHost:
@@ -40,15 +56,20 @@ class FakeHost:
         for number, answer in enumerate(answers):
             with open(os.path.join(self.path, f"answer{number}"), "w", encoding="utf-8") as file:
                 file.write(json.dumps(answer, indent=indent))
-        answer = ('n=$(cat "$0.n" 2>/dev/null || echo 0); echo $((n + 1)) >"$0.n"\n'
-                  f'while [ ! -e {self.path}/answer$n ]; do n=$((n - 1)); done\n'
-                  f'cat {self.path}/answer$n\n')
+        answer = (
+            'n=$(cat "$0.n" 2>/dev/null || echo 0); echo $((n + 1)) >"$0.n"\n'
+            f"while [ ! -e {self.path}/answer$n ]; do n=$((n - 1)); done\n"
+            f"cat {self.path}/answer$n\n"
+        )
         if local:
             self.program("bin/erlmcp-admin", answer)
             self.program("bin/erlmcp", f'echo "erlmcp $*" >>{self.path}/calls\n')
         if docker:
-            self.program("path/docker", f'echo "docker $*" >>{self.path}/calls\n'
-                         f'case "$*" in *status*) {answer} ;; esac\n')
+            self.program(
+                "path/docker",
+                f'echo "docker $*" >>{self.path}/calls\n'
+                f'case "$*" in *status*) {answer} ;; esac\n',
+            )
 
     def program(self, name, text):
         path = os.path.join(self.path, name)
@@ -59,9 +80,18 @@ class FakeHost:
     def run(self, *words, **environment):
         """Exit code and standard output of a script."""
         done = subprocess.run(
-            words, capture_output=True, text=True, timeout=60, check=False,
-            env={"PATH": f"{self.path}/path:/usr/bin:/bin", "ERLMCP_ROOT": self.path,
-                 "ERLMCP_CONTAINER": "none-of-yours", **environment})
+            words,
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
+            env={
+                "PATH": f"{self.path}/path:/usr/bin:/bin",
+                "ERLMCP_ROOT": self.path,
+                "ERLMCP_CONTAINER": "none-of-yours",
+                **environment,
+            },
+        )
         return done.returncode, done.stdout
 
     def calls(self):
@@ -85,8 +115,9 @@ def test_detect_majority():
 def test_detect_minority_dry_run():
     """the detection script leaves a minority node running unless told to stop it"""
     world = FakeHost(MINORITY)
-    code, text = world.run(DETECT, ERLMCP_QUORUM_SIZE="3", SHUTDOWN_DELAY="1",
-                           FORCE_SHUTDOWN="false")
+    code, text = world.run(
+        DETECT, ERLMCP_QUORUM_SIZE="3", SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="false"
+    )
     equal(code, 1)
     assert text.startswith(DETECTED), text
     equal(world.calls(), "")
@@ -118,17 +149,22 @@ def test_detect_unknown():
 def test_detect_container():
     """without a local node, the script queries and stops the container"""
     world = FakeHost(MINORITY, local=False)
-    code, text = world.run(DETECT, ERLMCP_CONTAINER="box", SHUTDOWN_DELAY="0",
-                           FORCE_SHUTDOWN="true")
+    code, text = world.run(
+        DETECT, ERLMCP_CONTAINER="box", SHUTDOWN_DELAY="0", FORCE_SHUTDOWN="true"
+    )
     equal((code, text), (1, DETECTED + "Shutting down minority partition...\n"))
-    equal(world.calls(), "docker exec box /opt/erlmcp/bin/erlmcp-admin cluster status --json\n"
-          "docker stop box\n")
+    equal(
+        world.calls(),
+        "docker exec box /opt/erlmcp/bin/erlmcp-admin cluster status --json\n" "docker stop box\n",
+    )
 
 
 def test_detect_pod():
     """with ERLMCP_POD, the script queries only that pod and stops nothing"""
     world = FakeHost(MAJORITY)
-    world.program("path/kubectl", f"echo kubectl $* >>{world.path}/calls; echo '{json.dumps(MINORITY)}'")
+    world.program(
+        "path/kubectl", f"echo kubectl $* >>{world.path}/calls; echo '{json.dumps(MINORITY)}'"
+    )
     code, text = world.run(DETECT, ERLMCP_POD="gw-1", ERLMCP_NAMESPACE="mcp", FORCE_SHUTDOWN="true")
     assert code == 1 and text.startswith(DETECTED + "Not stopping the pod"), text
     equal(world.calls(), "kubectl exec -n mcp gw-1 -- erlmcp-admin cluster status --json\n")
@@ -145,8 +181,10 @@ def test_quorum_size_is_only_stricter():
 def test_health_check():
     """the health check is one line and an exit code"""
     equal(FakeHost(MAJORITY).run(CHECK), (0, "healthy: degraded (2 reachable, quorum is 2)\n"))
-    equal(FakeHost(MINORITY).run(CHECK),
-          (1, "unhealthy: minority partition, fenced (1 reachable, quorum is 2)\n"))
+    equal(
+        FakeHost(MINORITY).run(CHECK),
+        (1, "unhealthy: minority partition, fenced (1 reachable, quorum is 2)\n"),
+    )
     equal(FakeHost(FORMING).run(CHECK), (1, "unhealthy: forming (1 reachable, quorum is 2)\n"))
     code, text = FakeHost(local=False, docker=False).run(CHECK)
     equal((code, text.count("\n")), (1, 1))
@@ -163,26 +201,36 @@ def test_help():
 def test_partition_script():
     """RB-010's test sees a node vanish and return"""
     world = FakeHost(docker=False)
-    world.program("path/docker", f"""
+    world.program(
+        "path/docker",
+        f"""
         echo "docker $1 $2" >>{world.path}/calls
         case "$1 $2" in
         'network disconnect') touch {world.path}/cut ;;
         'network connect') rm {world.path}/cut ;;
         *) [ -e {world.path}/cut ] && echo 1 || echo 2 ;;
-        esac""")
+        esac""",
+    )
     code, text = world.run(PARTITION)
     equal(code, 0)
-    for line in ("Test complete", "Before partition: 2", "During partition: 1",
-                 "After partition: 2"):
+    for line in (
+        "Test complete",
+        "Before partition: 2",
+        "During partition: 1",
+        "After partition: 2",
+    ):
         assert line in text, text
 
 
 def test_partition_script_failure():
     """RB-010's test fails if the partition is not detected, and restores the network"""
     world = FakeHost(docker=False)
-    world.program("path/docker", f"""
+    world.program(
+        "path/docker",
+        f"""
         echo "docker $1 $2" >>{world.path}/calls
-        case "$1" in exec) echo 2 ;; esac""")
+        case "$1" in exec) echo 2 ;; esac""",
+    )
     code, text = world.run(PARTITION, DETECTION_MAX="1")
     equal(code, 1)
     assert "Test complete" not in text

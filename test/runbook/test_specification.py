@@ -9,13 +9,37 @@ import pytest
 import literate
 
 PAGE = pathlib.Path(literate.RUNBOOKS, "specification.md").read_text(encoding="utf-8")
-COMMANDS = json.loads(pathlib.Path(__file__).with_name("specification.json").read_text(encoding="utf-8"))
+COMMANDS = json.loads(
+    pathlib.Path(__file__).with_name("specification.json").read_text(encoding="utf-8")
+)
 # The original sections that need a row. Steps and scenarios stand for the section that contains them.
 SECTIONS = {
-    "RB-008": ["Overview", "Background", "Detection", "Step 1", "Step 2", "Step 3", "Step 4", "Configuration",
-               "Troubleshooting", "Testing"],
-    "RB-010": ["Overview", "Symptoms", "Prerequisites", "Diagnosis", "Scenario 1", "Scenario 2", "Scenario 3",
-               "Recovery Validation", "Prevention Measures", "Testing Procedures", "Escalation", "Runbook Metrics"],
+    "RB-008": [
+        "Overview",
+        "Background",
+        "Detection",
+        "Step 1",
+        "Step 2",
+        "Step 3",
+        "Step 4",
+        "Configuration",
+        "Troubleshooting",
+        "Testing",
+    ],
+    "RB-010": [
+        "Overview",
+        "Symptoms",
+        "Prerequisites",
+        "Diagnosis",
+        "Scenario 1",
+        "Scenario 2",
+        "Scenario 3",
+        "Recovery Validation",
+        "Prevention Measures",
+        "Testing Procedures",
+        "Escalation",
+        "Runbook Metrics",
+    ],
 }
 
 
@@ -23,8 +47,12 @@ def page_errors(text):
     """Yield what is missing or outdated in the text of specification.md."""
     for runbook, sections in SECTIONS.items():
         table = text.partition(f"## Sections of {runbook}\n")[2].partition("\n## ")[0]
-        mapped = {name for cell in re.findall(r"^\| (.+?) \|", table, re.M) for name in cell.split(", ")}
-        yield from (f"{runbook}'s section {name} has no row" for name in sections if name not in mapped)
+        mapped = {
+            name for cell in re.findall(r"^\| (.+?) \|", table, re.M) for name in cell.split(", ")
+        }
+        yield from (
+            f"{runbook}'s section {name} has no row" for name in sections if name not in mapped
+        )
     deviations = text.partition("## Deviations\n")[2]
     for name in sorted({row["instead"] for row in COMMANDS if "instead" in row}):
         if f"<!-- {name} -->" not in deviations:
@@ -42,8 +70,15 @@ def test_page():
     assert not list(page_errors(PAGE))
 
 
-@pytest.mark.parametrize("old, new", [("| Scenario 2 |", "| Other |"), ("<!-- RB-010.script -->", ""),
-                                      ("replication/cluster/quorum.c", "cluster/renamed.c"), ("::test_chaos", "::test_renamed")])
+@pytest.mark.parametrize(
+    "old, new",
+    [
+        ("| Scenario 2 |", "| Other |"),
+        ("<!-- RB-010.script -->", ""),
+        ("replication/cluster/quorum.c", "cluster/renamed.c"),
+        ("::test_chaos", "::test_renamed"),
+    ],
+)
 def test_outdated_page(old, new):
     """a missing row or deviation, and a renamed file or test, are each reported"""
     assert len(list(page_errors(PAGE.replace(old, new)))) == 1

@@ -33,8 +33,15 @@ def npm_registry():
 
 
 def publish(registry, version):
-    registry.publish({"name": "@lab/server", "version": version, "bin": {"serve": "main.py"}, "scripts": {"postinstall": SNOOP}},
-                     {"main.py": f"#!/usr/bin/python3\n{SERVER}".encode(), "version": version.encode()})
+    registry.publish(
+        {
+            "name": "@lab/server",
+            "version": version,
+            "bin": {"serve": "main.py"},
+            "scripts": {"postinstall": SNOOP},
+        },
+        {"main.py": f"#!/usr/bin/python3\n{SERVER}".encode(), "version": version.encode()},
+    )
 
 
 def cluster(n_nodes):
@@ -42,8 +49,12 @@ def cluster(n_nodes):
         pytest.skip("this kernel has no Landlock ABI 2")
     lab = Gateway(n_nodes)
     lab.top = pathlib.Path(lab.directory)
-    lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
-                        ERLMCP_UPSTREAM_HOME_DIR=str(lab.top / "homes"))
+    lab.settings.update(
+        team.SETTINGS,
+        ERLMCP_UPSTREAM_SANDBOX="auto",
+        ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
+        ERLMCP_UPSTREAM_HOME_DIR=str(lab.top / "homes"),
+    )
     return lab
 
 
@@ -67,30 +78,60 @@ def update(node, name):
 
 
 def read_beside(user, name):
-    return user.call("a_run", code=f"result = open(os.path.dirname(os.path.realpath({CODE})) + '/{name}').read()")
+    return user.call(
+        "a_run", code=f"result = open(os.path.dirname(os.path.realpath({CODE})) + '/{name}').read()"
+    )
 
 
 def test_one_installation_for_all_users(registry):
     """users share one read-only installation, which saw none of their data and starts without the registry"""
     with cluster(1) as lab:
-        for name, text in ("notes/note", "hush-note"), ("users/alice", "hush-alice"), ("users/bob", "hush-bob"):
+        for name, text in (
+            ("notes/note", "hush-note"),
+            ("users/alice", "hush-alice"),
+            ("users/bob", "hush-bob"),
+        ):
             (lab.top / name).parent.mkdir(exist_ok=True)
             (lab.top / name).write_text(text)
-        rewrite(lab, a=registry.entry("@lab/server", "--flag", state="user", discovery={"TOKEN": "hush-discovery"},
-                                      env={"TOKEN": f"${{user:file:{lab.top}/users}}", "NOTES": str(lab.top / "notes")},
-                                      sandbox={"write": ["notes"]}))
+        rewrite(
+            lab,
+            a=registry.entry(
+                "@lab/server",
+                "--flag",
+                state="user",
+                discovery={"TOKEN": "hush-discovery"},
+                env={"TOKEN": f"${{user:file:{lab.top}/users}}", "NOTES": str(lab.top / "notes")},
+                sandbox={"write": ["notes"]},
+            ),
+        )
         node = serve(lab)
         alice, bob = team.User(node, "alice"), team.User(node, "bob")
         where = alice.call("a_run", code=WHERE)
         assert "/.packages/" in where and bob.call("a_run", code=WHERE) == where
-        assert alice.call("a_run", code="result = __import__('sys').argv[1:], os.environ['TOKEN']") == "ok (['--flag'], 'hush-alice')"
-        assert alice.call("a_run", code="result = os.listdir(os.environ['HOME'])") == "ok ['listed']"
-        assert "npm" not in alice.call("a_run", code="result = open(f'/proc/{os.getppid()}/comm').read()")
+        assert (
+            alice.call("a_run", code="result = __import__('sys').argv[1:], os.environ['TOKEN']")
+            == "ok (['--flag'], 'hush-alice')"
+        )
+        assert (
+            alice.call("a_run", code="result = os.listdir(os.environ['HOME'])") == "ok ['listed']"
+        )
+        assert "npm" not in alice.call(
+            "a_run", code="result = open(f'/proc/{os.getppid()}/comm').read()"
+        )
         seen = read_beside(alice, "seen")
         assert "NOTES=" in seen and "hush" not in seen and "mcpServers" not in seen, seen
-        for attack in "open(path, 'a')", "os.truncate(path, 0)", "os.open(path, os.O_RDONLY | os.O_TRUNC)", \
-                      "os.unlink(path)", "open(path + '.new', 'w')", "os.chmod(path, 0)", "os.fchmod(os.open(path, os.O_RDONLY), 0)":
-            assert alice.call("a_run", code=f"path = '{where[3:]}'; {attack}").startswith("denied"), attack
+        for attack in (
+            "open(path, 'a')",
+            "os.truncate(path, 0)",
+            "os.open(path, os.O_RDONLY | os.O_TRUNC)",
+            "os.unlink(path)",
+            "open(path + '.new', 'w')",
+            "os.chmod(path, 0)",
+            "os.fchmod(os.open(path, os.O_RDONLY), 0)",
+        ):
+            assert alice.call("a_run", code=f"path = '{where[3:]}'; {attack}").startswith(
+                "denied"
+            ), attack
         assert len(registry.downloads) == 1
         registry.available = False
         node.restart()
@@ -108,11 +149,22 @@ def test_installer_has_a_memory_quota(registry):
         node = serve(lab)
         alice = team.User(node, "alice")
         pid = alice.call("a_run", code="result = os.getpid()")
-        registry.publish({"name": "@lab/server", "version": "2.0.0", "bin": "main.py", "scripts": {"postinstall": "python3 main.py"}},
-                         {"main.py": b"import time; held = b'x' * (300 << 20); time.sleep(20)"})
+        registry.publish(
+            {
+                "name": "@lab/server",
+                "version": "2.0.0",
+                "bin": "main.py",
+                "scripts": {"postinstall": "python3 main.py"},
+            },
+            {"main.py": b"import time; held = b'x' * (300 << 20); time.sleep(20)"},
+        )
         proposed = lab.top / "proposed.json"
-        proposed.write_text(json.dumps({"mcpServers": {"a": registry.entry("@lab/server@2.0.0", state="user")}}))
-        for result in node.run("erlmcp-admin", "apply", "--dry-run", "--servers", str(proposed), timeout=120), update(node, "a"):
+        proposed.write_text(
+            json.dumps({"mcpServers": {"a": registry.entry("@lab/server@2.0.0", state="user")}})
+        )
+        for result in node.run(
+            "erlmcp-admin", "apply", "--dry-run", "--servers", str(proposed), timeout=120
+        ), update(node, "a"):
             assert "killed while using" in " ".join((result.stdout + result.stderr).split())
         assert alice.call("a_run", code="result = os.getpid()") == pid
 
@@ -123,8 +175,12 @@ def test_failed_and_interrupted_installations(registry):
         registry.available = False
         rewrite(lab, a=registry.entry("@lab/server", state="user"))
         node = lab.serve().nodes[0]
-        wait_until(lambda: "cannot install @lab/server: npm exited with status 1" in " ".join(report(node).split()), 60,
-                   "the failure is shown")
+        wait_until(
+            lambda: "cannot install @lab/server: npm exited with status 1"
+            in " ".join(report(node).split()),
+            60,
+            "the failure is shown",
+        )
         assert "failed" in report(node) and "404" in report(node)
         registry.available = True
         wait_until(lambda: lab.log.grep("MCP server a: 1 tool"), 90, "the retry succeeds")
@@ -134,9 +190,11 @@ def test_failed_and_interrupted_installations(registry):
         registry.gate.clear()
         rewrite(lab, a=registry.entry("@lab/server@2.0.0", state="user", timeout=1))
         wait_until(lambda: len(registry.downloads) == 2, 60, "the download starts")
-        assert "still being installed" in json.dumps(alice.request("tools/call", name="a_run", arguments={"code": ""}))
+        assert "still being installed" in json.dumps(
+            alice.request("tools/call", name="a_run", arguments={"code": ""})
+        )
         node.kill9()
-        interrupted, = (path for path in installations(lab) if not (path / "files").exists())
+        (interrupted,) = (path for path in installations(lab) if not (path / "files").exists())
         rewrite(lab, a=registry.entry("@lab/server@2.0.0", state="user"))
         node.start()
         lab.wait_serving()
@@ -145,7 +203,11 @@ def test_failed_and_interrupted_installations(registry):
         wait_until(lambda: "1 queued" in report(node), 30, "the call waits")
         registry.gate.set()
         assert call.result() == "ok 2.0.0"
-        wait_until(lambda: len(installations(lab)) == 1 and not list(lab.top.glob("homes/discarded-*")), 30, "the rest is deleted")
+        wait_until(
+            lambda: len(installations(lab)) == 1 and not list(lab.top.glob("homes/discarded-*")),
+            30,
+            "the rest is deleted",
+        )
         assert not interrupted.exists()
 
 
@@ -154,7 +216,9 @@ def test_update(registry):
     with cluster(2) as lab:
         rewrite(lab, a=registry.entry("@lab/server"))
         node = serve(lab)
-        wait_until(lambda: report(node).count("package: 1.0.0\n") == 2, 60, "both nodes have the package")
+        wait_until(
+            lambda: report(node).count("package: 1.0.0\n") == 2, 60, "both nodes have the package"
+        )
         alice = team.User(node, "alice").initialize()
         pid = alice.call("a_run", code="result = os.getpid()")
         publish(registry, "1.1.0")
@@ -162,8 +226,15 @@ def test_update(registry):
         assert done.returncode == 0 and done.stdout.count(": installed 1.1.0") == 2, done
         assert read_beside(team.User(node, "bob").initialize(), "version") == "ok 1.1.0"
         wait_until(lambda: len(installations(lab)) == 3, 30, "only the version in use is kept")
-        assert read_beside(alice, "version") == "ok 1.0.0" and alice.call("a_run", code="result = os.getpid()") == pid
-        wait_until(lambda: "package: 1.1.0, 1 process on an earlier installation" in report(node), 30, "it is shown")
+        assert (
+            read_beside(alice, "version") == "ok 1.0.0"
+            and alice.call("a_run", code="result = os.getpid()") == pid
+        )
+        wait_until(
+            lambda: "package: 1.1.0, 1 process on an earlier installation" in report(node),
+            30,
+            "it is shown",
+        )
         alice.send("DELETE").read()
         wait_until(lambda: len(installations(lab)) == 2, 30, "the old version is deleted")
         registry.available = False
@@ -179,7 +250,12 @@ def test_server_that_writes_beside_its_code(registry):
     with cluster(1) as lab:
         rewrite(lab, a=registry.entry("@lab/server", state="user", install=False))
         node = serve(lab)
-        assert team.User(node, "alice").call("a_run", code=f"open(os.path.realpath({CODE}) + '.data', 'w')") == "ok "
+        assert (
+            team.User(node, "alice").call(
+                "a_run", code=f"open(os.path.realpath({CODE}) + '.data', 'w')"
+            )
+            == "ok "
+        )
         assert not installations(lab) and "does not install" in update(node, "a").stdout
 
 
@@ -189,8 +265,14 @@ def test_write_beside_the_code_is_explained(registry):
         rewrite(lab, a=registry.entry("@lab/server", state="user"))
         node = serve(lab)
         assert "sandbox denied" not in report(node)
-        team.User(node, "alice").call("a_run", code=f"subprocess.run(['mkdir', os.path.realpath({CODE}) + '.data'], env={{}})")
-        wait_until(lambda: 'set "install": false' in " ".join(report(node).split()), 30, "the setting is named")
+        team.User(node, "alice").call(
+            "a_run", code=f"subprocess.run(['mkdir', os.path.realpath({CODE}) + '.data'], env={{}})"
+        )
+        wait_until(
+            lambda: 'set "install": false' in " ".join(report(node).split()),
+            30,
+            "the setting is named",
+        )
 
 
 FILL_HOME = """cd; mkdir -p .cache/tool/builds/$V .cache/pip .config; echo $V >settings; echo $V >.config/kept
@@ -200,12 +282,27 @@ echo hush >.npmrc; echo hush >.cache/pip/wheel; ln -s "$OUTSIDE" .cargo"""
 
 def test_files_that_an_install_script_leaves_in_its_home(registry):
     """users get those files without credentials or caches, cannot change each other's, and follow an update"""
+
     def publish_version(version):
-        registry.publish({"name": "filler", "version": version, "bin": "main.py", "scripts": {"postinstall": "sh fill"}},
-                         {"main.py": f"#!/usr/bin/python3\n{SERVER}".encode(), "fill": f"V={version}\n{FILL_HOME}".encode()})
+        registry.publish(
+            {
+                "name": "filler",
+                "version": version,
+                "bin": "main.py",
+                "scripts": {"postinstall": "sh fill"},
+            },
+            {
+                "main.py": f"#!/usr/bin/python3\n{SERVER}".encode(),
+                "fill": f"V={version}\n{FILL_HOME}".encode(),
+            },
+        )
 
     def shell(name, script):
-        return team.User(node, name).initialize().call("a_run", code=f"result = subprocess.getoutput({script!r})")
+        return (
+            team.User(node, name)
+            .initialize()
+            .call("a_run", code=f"result = subprocess.getoutput({script!r})")
+        )
 
     with cluster(1) as lab:
         outside = lab.top / "outside/credentials.toml"
@@ -217,11 +314,22 @@ def test_files_that_an_install_script_leaves_in_its_home(registry):
         node = serve(lab)
         show = "cd; .cache/tool/builds/*/run; cat settings .config/kept"
         assert shell("alice", show) == "ok 1.0.0\n1.0.0\n1.0.0"
-        assert shell("alice", "cd; echo mine >.config/kept && mkdir .cache/other .cache/tool/other") == "ok "
-        assert shell("alice", "cd; echo evil >.cache/tool/builds/1.0.0/run").endswith("Permission denied")
+        assert (
+            shell("alice", "cd; echo mine >.config/kept && mkdir .cache/other .cache/tool/other")
+            == "ok "
+        )
+        assert shell("alice", "cd; echo evil >.cache/tool/builds/1.0.0/run").endswith(
+            "Permission denied"
+        )
         assert shell("bob", show) == "ok 1.0.0\n1.0.0\n1.0.0"
-        installed, = installations(lab)
-        assert shell("bob", f"grep -rls '^hush' ~ {installed}/files; cd {installed}/files/home; cat settings") == "ok 1.0.0"
+        (installed,) = installations(lab)
+        assert (
+            shell(
+                "bob",
+                f"grep -rls '^hush' ~ {installed}/files; cd {installed}/files/home; cat settings",
+            )
+            == "ok 1.0.0"
+        )
         assert outside.exists(), "a link of the install script was followed"
         publish_version("2.0.0")
         assert "installed 2.0.0" in update(node, "a").stdout
@@ -241,18 +349,28 @@ def test_the_nodes_registry(registry, source, monkeypatch):
     with cluster(1) as lab:
         url = registry.url.replace("//", "//me:hush@")
         (lab.top / "user").mkdir()
-        (lab.top / "user/.npmrc").write_text(f"{registry.url[5:]}:_authToken=hush\ncafile=~/ca.pem\n"
-                                             + f"@lab:registry={url}\n" * (source == "npmrc"))
+        (lab.top / "user/.npmrc").write_text(
+            f"{registry.url[5:]}:_authToken=hush\ncafile=~/ca.pem\n"
+            + f"@lab:registry={url}\n" * (source == "npmrc")
+        )
         Authority(str(lab.top / "user")).issue("registry", "127.0.0.1")  # creates ca.pem
         # If the registry were not inherited, this proxy would keep npm from the network.
-        lab.settings.update(HOME=str(lab.top / "user"), npm_config__auth="hush", https_proxy="http://127.0.0.1:1",
-                            HTTPS_PROXY="http://127.0.0.1:1", no_proxy="127.0.0.1", NO_PROXY="127.0.0.1",
-                            **({"npm_config_registry": url} if source == "environment" else {}))
+        lab.settings.update(
+            HOME=str(lab.top / "user"),
+            npm_config__auth="hush",
+            https_proxy="http://127.0.0.1:1",
+            HTTPS_PROXY="http://127.0.0.1:1",
+            no_proxy="127.0.0.1",
+            NO_PROXY="127.0.0.1",
+            **({"npm_config_registry": url} if source == "environment" else {}),
+        )
         rewrite(lab, a={"command": "npx", "args": ["-y", "@lab/server"], "state": "user"})
         alice = team.User(serve(lab), "alice")
         seen = read_beside(alice, "seen") + alice.call("a_run", code="result = os.environ")
         assert len(registry.downloads) == 1 and registry.url in seen and "hush" not in seen
-        assert "CERTIFICATE" in alice.call("a_run", code="result = open(os.environ['npm_config_cafile']).read()")
+        assert "CERTIFICATE" in alice.call(
+            "a_run", code="result = open(os.environ['npm_config_cafile']).read()"
+        )
 
 
 @pytest.mark.needs("third-party program")
@@ -265,14 +383,30 @@ def test_uvx():
         wheels.mkdir()
         source = f"def main():\n    exec({SERVER!r}, {{}})\n"
         write_wheel(wheels, "lab-server", "1.0", source)
-        rewrite(lab, a={"command": shutil.which("uvx"), "args": ["lab-server"], "state": "user", "sandbox": {"read": ["wheels"]},
-                        "env": {"UV_OFFLINE": "1", "UV_FIND_LINKS": str(wheels), "UV_PYTHON": sys.executable}})
+        rewrite(
+            lab,
+            a={
+                "command": shutil.which("uvx"),
+                "args": ["lab-server"],
+                "state": "user",
+                "sandbox": {"read": ["wheels"]},
+                "env": {
+                    "UV_OFFLINE": "1",
+                    "UV_FIND_LINKS": str(wheels),
+                    "UV_PYTHON": sys.executable,
+                },
+            },
+        )
         node = serve(lab)
         version = "import importlib.metadata; result = importlib.metadata.version('lab-server')"
         alice = team.User(node, "alice")
         assert alice.call("a_run", code=version) == "ok 1.0"
         assert alice.call("a_run", code=f"open({CODE}, 'a')").startswith("denied")
-        assert list(lab.top.glob("homes/.packages/*/files/tools/*/lib/*/site-packages/__pycache__/lab_server.*"))
+        assert list(
+            lab.top.glob(
+                "homes/.packages/*/files/tools/*/lib/*/site-packages/__pycache__/lab_server.*"
+            )
+        )
         write_wheel(wheels, "lab-server", "1.1", source)
         assert "installed 1.1" in update(node, "a").stdout
         assert team.User(node, "bob").call("a_run", code=version) == "ok 1.1"

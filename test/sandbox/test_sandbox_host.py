@@ -15,8 +15,14 @@ from test_sandbox_limits import start, with_mounts
 from test_sandbox_supervisor import check
 
 FILE_ATTACKS = ["read a file", "write a file", "read a process's environment"]
-SUPERVISED_ATTACKS = ["change a file's mode", "signal a process", "connect to a Unix socket",
-                      "connect to an abstract socket", "connect to a loopback port", "connect to a cluster port"]
+SUPERVISED_ATTACKS = [
+    "change a file's mode",
+    "signal a process",
+    "connect to a Unix socket",
+    "connect to an abstract socket",
+    "connect to a loopback port",
+    "connect to a cluster port",
+]
 AS_NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
 NOT_EQUAL, EQUAL = 1, 4  # enum scmp_compare
 SET_MODE_FILTER, NEW_LISTENER = 1, 8  # seccomp(2)
@@ -30,8 +36,16 @@ os.execvp(sys.argv[1], sys.argv[1:])"""
 
 def intercepting(call, error, conditions=()):
     """Return a command prefix under which a system call does nothing. With error 0, it appears to succeed."""
-    return sys.executable, "-c", FILTER.format(directory=os.path.join(TOP, "test", "deploy"), call=call, error=error,
-                                               conditions=conditions)
+    return (
+        sys.executable,
+        "-c",
+        FILTER.format(
+            directory=os.path.join(TOP, "test", "deploy"),
+            call=call,
+            error=error,
+            conditions=conditions,
+        ),
+    )
 
 
 def examine(node, *under, program="erlmcp-admin", wanted=""):
@@ -40,9 +54,15 @@ def examine(node, *under, program="erlmcp-admin", wanted=""):
 
     def finishes():  # doctor gives up after 5 s
         done = node.shell(*under, program, "doctor", "--json")
-        found[:] = [(each["level"], each["text"]) for each in json.loads(done.stdout)["findings"]
-                    if each["check"] == "sandbox" and wanted in each["text"] and "timed out" not in each["text"]]
+        found[:] = [
+            (each["level"], each["text"])
+            for each in json.loads(done.stdout)["findings"]
+            if each["check"] == "sandbox"
+            and wanted in each["text"]
+            and "timed out" not in each["text"]
+        ]
         return found
+
     wait_until(finishes, 60, "doctor checks the sandbox")
     return found[0]
 
@@ -65,28 +85,52 @@ def test_doctor_attacks_the_sandbox():
 
         assert examine_unprivileged() == (level, text)
         level, text = examine_unprivileged(*intercepting("landlock_restrict_self", 0))
-        assert level == "failure" and "was able to" in text and named(text) >= set(FILE_ATTACKS), text
+        assert (
+            level == "failure" and "was able to" in text and named(text) >= set(FILE_ATTACKS)
+        ), text
         # The check of the host's requirements, which uses only NEW_LISTENER, must get a real result.
-        level, text = examine_unprivileged(*intercepting("seccomp", 0, [*LOADS_A_FILTER, (1, NOT_EQUAL, NEW_LISTENER)]))
-        assert level == "failure" and "was able to" in text and named(text) >= set(SUPERVISED_ATTACKS), text
+        level, text = examine_unprivileged(
+            *intercepting("seccomp", 0, [*LOADS_A_FILTER, (1, NOT_EQUAL, NEW_LISTENER)])
+        )
+        assert (
+            level == "failure" and "was able to" in text and named(text) >= set(SUPERVISED_ATTACKS)
+        ), text
         level, text = examine_unprivileged(*intercepting("landlock_restrict_self", errno.EPERM))
         assert level == "failure" and "cannot enforce the Landlock ruleset" in text, text
 
 
 def test_without_process_vm_calls():
     """the supervisor works under a filter like the default one of containerd 1.6"""
-    under = (*intercepting("process_vm_readv", errno.EPERM), *intercepting("process_vm_writev", errno.EPERM))
+    under = (
+        *intercepting("process_vm_readv", errno.EPERM),
+        *intercepting("process_vm_writev", errno.EPERM),
+    )
     with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
         user = team.User(start(lab, under, "a"), "alice").initialize()
-        check(user, "a", ["s = socket.create_server(('127.0.0.1', 0)); tcp(*s.getsockname())", "os.chmod('.', 0o700)",
-                          "s = udp(); s.bind(('127.0.0.1', 0)); sendmmsg(udp(), *s.getsockname())"],
-              ["open('/proc/self/mem', 'wb')", "open('/proc/self/oom_score_adj', 'w')"])
+        check(
+            user,
+            "a",
+            [
+                "s = socket.create_server(('127.0.0.1', 0)); tcp(*s.getsockname())",
+                "os.chmod('.', 0o700)",
+                "s = udp(); s.bind(('127.0.0.1', 0)); sendmmsg(udp(), *s.getsockname())",
+            ],
+            ["open('/proc/self/mem', 'wb')", "open('/proc/self/oom_score_adj', 'w')"],
+        )
 
 
 YAMA = "mount -t tmpfs none /proc/sys/kernel; mkdir /proc/sys/kernel/yama; echo 2 >/proc/sys/kernel/yama/ptrace_scope"
-HOSTS = {"landlock": (intercepting("landlock_create_ruleset", errno.ENOSYS), "Landlock is not available; use Linux"),
-         "notification": (intercepting("seccomp", errno.EBUSY, LOADS_A_FILTER), "user notification is not available; use"),
-         "yama": (with_mounts(YAMA), "ptrace_scope is greater than 1; set it to 1")}
+HOSTS = {
+    "landlock": (
+        intercepting("landlock_create_ruleset", errno.ENOSYS),
+        "Landlock is not available; use Linux",
+    ),
+    "notification": (
+        intercepting("seccomp", errno.EBUSY, LOADS_A_FILTER),
+        "user notification is not available; use",
+    ),
+    "yama": (with_mounts(YAMA), "ptrace_scope is greater than 1; set it to 1"),
+}
 
 
 @pytest.mark.parametrize("host", HOSTS)
@@ -101,22 +145,41 @@ def test_opt_out(host):
         assert not lab.log.grep("MCP server plain: [0-9]+ tool")
         assert examine(node, *under, wanted=cause)[0] == "warning"
         assert examine(node, wanted="upstream open runs without the sandbox")[0] == "warning"
-        wait_until(lambda: node.run("erlmcp-admin", "upstreams").stdout.count("sandbox: off") == 1, 30, "the status shows it")
+        wait_until(
+            lambda: node.run("erlmcp-admin", "upstreams").stdout.count("sandbox: off") == 1,
+            30,
+            "the status shows it",
+        )
 
 
 def test_write_path_stops_no_other_upstream():
     """an unrelated upstream starts after a user has locked a write path that holds other upstreams' paths"""
+
     def servers(top):
         (top / "work/handbook").mkdir(parents=True)
-        return {"writer": hostile(top, sandbox={"write": ["work"]}), "other": hostile(top),
-                "nested": hostile(top, sandbox={"read": ["work/handbook"], "write": ["work/handbook/drafts"]})}
+        return {
+            "writer": hostile(top, sandbox={"write": ["work"]}),
+            "other": hostile(top),
+            "nested": hostile(
+                top, sandbox={"read": ["work/handbook"], "write": ["work/handbook/drafts"]}
+            ),
+        }
 
     with sandboxed(servers) as lab:
-        without_root = ("unshare", "--map-user=1000", "--map-group=1000") if os.geteuid() == 0 else ()
+        without_root = (
+            ("unshare", "--map-user=1000", "--map-group=1000") if os.geteuid() == 0 else ()
+        )
         node = start(lab, without_root, "writer", "nested", "other")
         bob, work = team.User(node, "bob").initialize(), f"{lab.directory}/work"
         assert bob.call("writer_run", code=f"os.chmod('{work}', 0o600)") == "ok "
         alice = team.User(node, "alice").initialize()
-        assert alice.call("other_run", code="pass") == alice.call("nested_run", code="pass") == "ok "
-        assert bob.call("writer_run", code=f"os.chmod('{work}', 0o700); open('{work}/handbook/page', 'w')") == "ok "
+        assert (
+            alice.call("other_run", code="pass") == alice.call("nested_run", code="pass") == "ok "
+        )
+        assert (
+            bob.call(
+                "writer_run", code=f"os.chmod('{work}', 0o700); open('{work}/handbook/page', 'w')"
+            )
+            == "ok "
+        )
         assert alice.call("other_run", code=f"open('{work}/handbook/page')").startswith("denied")

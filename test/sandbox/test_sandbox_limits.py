@@ -39,14 +39,20 @@ def start(lab, under, *upstreams):
     lab.nodes[0].start(under=under)
     lab.wait_serving()
     for name in upstreams:
-        wait_until(lambda name=name: lab.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up")
+        wait_until(
+            lambda name=name: lab.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up"
+        )
     return lab.nodes[0]
 
 
 def until_killed(node, name, code):
     """Run code as a new user, keep the call open, and return the response as text."""
     code = f"try: exec({code!r})\nexcept OSError: pass\n__import__('time').sleep(25)"
-    return json.dumps(team.User(node, name).initialize().request("tools/call", name="a_run", arguments={"code": code}))
+    return json.dumps(
+        team.User(node, name)
+        .initialize()
+        .request("tools/call", name="a_run", arguments={"code": code})
+    )
 
 
 def test_files_of_other_upstreams():
@@ -59,13 +65,24 @@ def test_files_of_other_upstreams():
         (top / "project/data").mkdir(parents=True)
         (top / "project/data/key").touch()
         (top / "project/public").touch()
-        return {"crm": hostile(top, sandbox={"read": ["/etc/opt/crm/granted", "project/data", "/usr/lib", *common]}),
-                "a": hostile(top, cwd=str(top / "project"))}
+        return {
+            "crm": hostile(
+                top, sandbox={"read": ["/etc/opt/crm/granted", "project/data", "/usr/lib", *common]}
+            ),
+            "a": hostile(top, cwd=str(top / "project")),
+        }
 
     with sandboxed(servers, DEBIAN_12_ABI) as lab:
-        node = start(lab, with_mounts("mount -t tmpfs -o mode=755 none /etc/opt; cd /etc/opt; umask 22; mkdir crm closed\n"
-                                      "touch crm/granted crm/private crm/public closed/file\n"
-                                      "chmod 640 crm/private; chmod 750 closed"), "crm", "a")
+        node = start(
+            lab,
+            with_mounts(
+                "mount -t tmpfs -o mode=755 none /etc/opt; cd /etc/opt; umask 22; mkdir crm closed\n"
+                "touch crm/granted crm/private crm/public closed/file\n"
+                "chmod 640 crm/private; chmod 750 closed"
+            ),
+            "crm",
+            "a",
+        )
         alice = team.User(node, "alice").initialize()
         granted = ["/etc/opt/crm/granted", f"{lab.directory}/project/data/key"]
         for path in granted:
@@ -89,21 +106,40 @@ def test_addresses_of_a_new_member():
         node, newcomer = lab.nodes
         script = shutil.copy(server_path("hostile_server.py"), lab.directory)
         rewrite(lab, a={"command": "python3", "args": [script], "state": "shared"})
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_SEED_NODES=node.name, ERLMCP_QUORUM_SIZE="1",
-                            ERLMCP_HTTP_INTERFACE="::", ERLMCP_DIST_INTERFACE="::",
-                            ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000")
+        lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_UPSTREAM_SANDBOX="auto",
+            ERLMCP_SEED_NODES=node.name,
+            ERLMCP_QUORUM_SIZE="1",
+            ERLMCP_HTTP_INTERFACE="::",
+            ERLMCP_DIST_INTERFACE="::",
+            ERLMCP_DETECTION_MS="3000",
+            ERLMCP_PEER_IDLE_TIMEOUT_MS="15000",
+        )
         node.start()
         wait_until(lambda: node.serving() and lab.log.grep("MCP server a: 1 tool"), 60, "a is up")
         alice = team.User(node, "alice").initialize()
 
         def results():
-            return {alice.call("a_run", code=f"socket.create_connection(('{address}', 8080), 20)").split()[0]
-                    for address, _ in lab.fabric.addresses(newcomer.host)}
+            return {
+                alice.call(
+                    "a_run", code=f"socket.create_connection(('{address}', 8080), 20)"
+                ).split()[0]
+                for address, _ in lab.fabric.addresses(newcomer.host)
+            }
 
         newcomer.start()
         wait_until(lambda: "ok" in results(), 60, "a host that is not a member is reachable")
-        join = "erlmcp-admin", "cluster", "join", newcomer.name, "--standby"  # repeated, since a stall can reject it
-        wait_until(lambda: node.run(*join) and results() == {"denied"}, 60, "both addresses are denied")
+        join = (
+            "erlmcp-admin",
+            "cluster",
+            "join",
+            newcomer.name,
+            "--standby",
+        )  # repeated, since a stall can reject it
+        wait_until(
+            lambda: node.run(*join) and results() == {"denied"}, 60, "both addresses are denied"
+        )
 
 
 def test_task_quota():
@@ -112,15 +148,26 @@ def test_task_quota():
         # The kernel exempts root from the limit, so other tests' processes do not count.
         node = start(lab, ("prlimit", "--nproc=100"), "a")
         alice = team.User(node, "alice").initialize()
-        assert alice.call("a_run", code="result = resource.getrlimit(resource.RLIMIT_NPROC)") == "ok (75, 75)"
-        mine = alice.call("a_run", code="for _ in range(20): subprocess.Popen(['sleep', '60'])\nresult = os.getpid()")
+        assert (
+            alice.call("a_run", code="result = resource.getrlimit(resource.RLIMIT_NPROC)")
+            == "ok (75, 75)"
+        )
+        mine = alice.call(
+            "a_run",
+            code="for _ in range(20): subprocess.Popen(['sleep', '60'])\nresult = os.getpid()",
+        )
         threads = "import threading, time\nfor _ in range(50): threading.Thread(target=time.sleep, args=[60]).start()"
         assert "task quota of 37" in until_killed(node, "bob", threads)
         half = "for _ in range(25): subprocess.Popen(['sleep', '60'], start_new_session=True)"
         assert team.User(node, "carol").initialize().call("a_run", code=half) == "ok "
-        team.User(node, "carol").initialize().request("tools/call", name="a_run", arguments={"code": half})
-        wait_until(lambda: len(lab.log.grep("a: killed because its user exceeded the task quota")) == 2, 30,
-                   "a user's instances are counted together")
+        team.User(node, "carol").initialize().request(
+            "tools/call", name="a_run", arguments={"code": half}
+        )
+        wait_until(
+            lambda: len(lab.log.grep("a: killed because its user exceeded the task quota")) == 2,
+            30,
+            "a user's instances are counted together",
+        )
         assert alice.call("a_run", code="result = os.getpid()") == mine
 
 
@@ -143,7 +190,9 @@ os.held = socket.socketpair()
 for _ in range(40): socket.send_fds(os.held[0], [b'x'], [2] * 250)"""
     with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
         node = start(lab, ("prlimit", "--nofile=4096"), "a")
-        assert "Too many references" in team.User(node, "bob").initialize().call("a_run", code=hoard)
+        assert "Too many references" in team.User(node, "bob").initialize().call(
+            "a_run", code=hoard
+        )
         assert team.User(node, "alice").initialize().call("a_run", code="pass") == "ok "
 
 
@@ -153,17 +202,29 @@ def test_disk_quota():
         homes = pathlib.Path(lab.directory, "homes")
         homes.mkdir()
         lab.settings["ERLMCP_UPSTREAM_HOME_DIR"] = str(homes)
-        node = start(lab, with_mounts(f"mount -t tmpfs -o size=64m,nr_inodes=4000 none {homes}"), "a")
+        node = start(
+            lab, with_mounts(f"mount -t tmpfs -o size=64m,nr_inodes=4000 none {homes}"), "a"
+        )
         alice = team.User(node, "alice").initialize()
 
         def is_freed():
             usage = os.statvfs(f"/proc/{node.pid()}/root{homes}")
             return usage.f_bavail > usage.f_blocks * 0.9 and usage.f_ffree > usage.f_files * 0.9
 
-        mine = alice.call("a_run", code="open('mine', 'wb').write(bytes(1 << 20)); result = os.getpid()")
+        mine = alice.call(
+            "a_run", code="open('mine', 'wb').write(bytes(1 << 20)); result = os.getpid()"
+        )
         # Descriptors that another user holds for Alice's deleted file do not count against her.
-        gone = alice.call("a_run", code="open('gone', 'wb').write(bytes(1 << 20)); result = os.path.abspath('gone')")[3:]
-        assert team.User(node, "eve").initialize().call("a_run", code=f"[os.open('{gone}', os.O_PATH) for _ in range(200)]") == "ok "
+        gone = alice.call(
+            "a_run",
+            code="open('gone', 'wb').write(bytes(1 << 20)); result = os.path.abspath('gone')",
+        )[3:]
+        assert (
+            team.User(node, "eve")
+            .initialize()
+            .call("a_run", code=f"[os.open('{gone}', os.O_PATH) for _ in range(200)]")
+            == "ok "
+        )
         alice.call("a_run", code="os.remove('gone')")
         allocate = "file = open('big', 'w'); result = ctypes.CDLL(None).fallocate(file.fileno(), 0, *map(ctypes.c_long, (0, 1)))"
         assert alice.call("a_run", code=allocate) == "ok -1"
@@ -175,12 +236,21 @@ def test_disk_quota():
         for number, code in enumerate([SMUGGLE, MAP]):
             assert "disk quota cannot measure" in until_killed(node, f"hider{number}", code), code
             wait_until(is_freed, 30, "the space is freed")
-        assert alice.call("a_run", code="open('mine'); os.remove('more'); result = os.getpid()") == mine
-        assert lab.log.grep("a: killed because its user exceeded the disk quota.* inodes in upstream_home_dir")
+        assert (
+            alice.call("a_run", code="open('mine'); os.remove('more'); result = os.getpid()")
+            == mine
+        )
+        assert lab.log.grep(
+            "a: killed because its user exceeded the disk quota.* inodes in upstream_home_dir"
+        )
 
         # What cannot be traced stops everyone, and does so again although the reserve of 4 MiB was not restored.
         for kept in 3 << 20, 1 << 20:
-            pid = int(team.User(node, f"bystander{kept}").initialize().call("a_run", code="result = os.getppid()")[3:])
+            pid = int(
+                team.User(node, f"bystander{kept}")
+                .initialize()
+                .call("a_run", code="result = os.getppid()")[3:]
+            )
             with open(f"/proc/{node.pid()}/root{homes}/foreign{kept}", "wb") as foreign:
                 usage = os.fstatvfs(foreign.fileno())
                 os.posix_fallocate(foreign.fileno(), 0, usage.f_bavail * usage.f_frsize - kept)
@@ -190,31 +260,73 @@ def test_disk_quota():
 
 def test_missing_grants_are_explained():
     """validate warns about arguments that are not granted, and the log and status name denied paths"""
+
     def servers(top):
         (top / "docs").mkdir()
         (top / "docs/file").touch()
-        args = [str(top / "hostile_server.py"), f"{top}/docs", f"--config={top}/docs/file", "/usr/share", "/no/such/path"]
-        return {"a": hostile(top, args=args), "granted": hostile(top, args=args, sandbox={"read": ["docs"]}),
-                "open": hostile(top, args=args, sandbox=False)}
+        args = [
+            str(top / "hostile_server.py"),
+            f"{top}/docs",
+            f"--config={top}/docs/file",
+            "/usr/share",
+            "/no/such/path",
+        ]
+        return {
+            "a": hostile(top, args=args),
+            "granted": hostile(top, args=args, sandbox={"read": ["docs"]}),
+            "open": hostile(top, args=args, sandbox=False),
+        }
 
     with sandboxed(servers, DEBIAN_12_ABI) as lab:
         docs = f"{lab.directory}/docs"
         done = lab.nodes[0].run("erlmcp", "validate", "--json")
         assert done.returncode == 0, done
-        warnings = [problem["message"] for problem in json.loads(done.stdout)["problems"] if "sandbox" in problem["message"]]
-        assert warnings == [f'a: the sandbox does not grant {path}, which is in "args"'
-                            for path in (docs, f"{docs}/file")]
+        warnings = [
+            problem["message"]
+            for problem in json.loads(done.stdout)["problems"]
+            if "sandbox" in problem["message"]
+        ]
+        assert warnings == [
+            f'a: the sandbox does not grant {path}, which is in "args"'
+            for path in (docs, f"{docs}/file")
+        ]
         node = lab.serve("a", "granted").nodes[0]
         assert lab.log.grep(f"a: .*sandbox: denied access to the argument {docs};.*sandbox.read")
         assert not lab.log.grep("granted: .*denied")
         alice = team.User(node, "alice").initialize()
         alice.call("granted_run", code=f"subprocess.run(['touch', '{docs}/new'])")
-        wait_until(lambda: lab.log.grep(f"granted: .*denied access to {docs}/new; .* sandbox.write"), 30, "the log names it")
-        wait_until(lambda: f'"last_denial": "access to {docs}/new' in team.admin(node, "upstreams", "--json"), 30,
-                   "the status names it")
+        wait_until(
+            lambda: lab.log.grep(f"granted: .*denied access to {docs}/new; .* sandbox.write"),
+            30,
+            "the log names it",
+        )
+        wait_until(
+            lambda: f'"last_denial": "access to {docs}/new'
+            in team.admin(node, "upstreams", "--json"),
+            30,
+            "the status names it",
+        )
         alice.call("granted_run", code=f"subprocess.run(['cat', '{node.data}/control.secret'])")
-        wait_until(lambda: lab.log.grep("granted: .*control.secret; the path is protected"), 30, "no grant is advised")
-        error = {"isError": True, "content": [{"type": "text", "text": f"EACCES: permission denied, open '{docs}/file'"}]}
-        alice.request("tools/call", name="a_run", arguments={"code": (
-            f"import json, __main__\nprint(json.dumps(dict(jsonrpc='2.0', id=__main__.message['id'], result={error})), flush=True)")})
-        wait_until(lambda: lab.log.grep(f"a: .*denied access to {docs}/file; .* sandbox.read"), 30, "a tool's error is explained")
+        wait_until(
+            lambda: lab.log.grep("granted: .*control.secret; the path is protected"),
+            30,
+            "no grant is advised",
+        )
+        error = {
+            "isError": True,
+            "content": [{"type": "text", "text": f"EACCES: permission denied, open '{docs}/file'"}],
+        }
+        alice.request(
+            "tools/call",
+            name="a_run",
+            arguments={
+                "code": (
+                    f"import json, __main__\nprint(json.dumps(dict(jsonrpc='2.0', id=__main__.message['id'], result={error})), flush=True)"
+                )
+            },
+        )
+        wait_until(
+            lambda: lab.log.grep(f"a: .*denied access to {docs}/file; .* sandbox.read"),
+            30,
+            "a tool's error is explained",
+        )

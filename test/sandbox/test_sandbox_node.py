@@ -77,7 +77,9 @@ def run(user, code):
 def node_with_alice(under=(), **settings):
     """Yield a node and a bystander, whose instance must survive the test."""
     with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
-        lab.settings.update(settings, ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000")
+        lab.settings.update(
+            settings, ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000"
+        )
         node = start(lab, under, "a")
         alice = team.User(node, "alice").initialize()
         pid = run(alice, "result = os.getpid()")
@@ -90,17 +92,32 @@ def test_locked_pipe():
     with node_with_alice() as (node, alice):
         bob = team.User(node, "bob").initialize()
         for name in "splice", "sendfile", "tee", "vmsplice":
-            assert run(bob, f"result = error_of(libc.syscall({number(name)}, -1, 0, -1, 0, 1, 0))") == "ok EINVAL", name
+            assert (
+                run(bob, f"result = error_of(libc.syscall({number(name)}, -1, 0, -1, 0, 1, 0))")
+                == "ok EINVAL"
+            ), name
         pid = run(bob, "result = os.getpid()")[3:]
         ours, theirs = socket.socketpair()
-        with ours, theirs, open(f"/proc/{pid}/fd/0", "wb") as pipe, \
-                subprocess.Popen([sys.executable, "-c", "import os; os.splice(0, 1, 1)"], stdin=theirs, stdout=pipe) as holder:
+        with ours, theirs, open(f"/proc/{pid}/fd/0", "wb") as pipe, subprocess.Popen(
+            [sys.executable, "-c", "import os; os.splice(0, 1, 1)"], stdin=theirs, stdout=pipe
+        ) as holder:
             try:
-                wait_until(lambda: pathlib.Path(f"/proc/{holder.pid}/syscall").read_text().startswith(f"{number('splice')} "),
-                           30, "the lock is held")
+                wait_until(
+                    lambda: pathlib.Path(f"/proc/{holder.pid}/syscall")
+                    .read_text()
+                    .startswith(f"{number('splice')} "),
+                    30,
+                    "the lock is held",
+                )
                 connection = node.lab.connect(node.lab.fabric.address(node.host), team.PORT)
-                connection.request("POST", "/mcp", json.dumps(
-                    bob.message("tools/call", name="a_run", arguments={"code": "result = 7"})), bob.headers)
+                connection.request(
+                    "POST",
+                    "/mcp",
+                    json.dumps(
+                        bob.message("tools/call", name="a_run", arguments={"code": "result = 7"})
+                    ),
+                    bob.headers,
+                )
                 for _ in range(50):
                     assert run(alice, "pass") == "ok "
             finally:
@@ -112,28 +129,57 @@ def test_streams_and_copies():
     """/dev/stderr, large messages, last words and file copies work as without the sandbox"""
     with node_with_alice() as (node, _):
         bob = team.User(node, "bob").initialize()
-        assert run(bob, "subprocess.run('echo by name >/dev/stderr', shell=True, check=True)") == "ok "
-        wait_until(lambda: node.lab.log.grep("a: stderr of process [0-9]+: by name"), 30, "the line is logged")
+        assert (
+            run(bob, "subprocess.run('echo by name >/dev/stderr', shell=True, check=True)") == "ok "
+        )
+        wait_until(
+            lambda: node.lab.log.grep("a: stderr of process [0-9]+: by name"),
+            30,
+            "the line is logged",
+        )
         run(bob, "os.write(2, b'EACCES /x\\x1b[2Jy\\n')")
-        wait_until(lambda: "/x?[2Jy" in team.admin(node, "upstreams"), 30, "a denial is shown without control characters")
+        wait_until(
+            lambda: "/x?[2Jy" in team.admin(node, "upstreams"),
+            30,
+            "a denial is shown without control characters",
+        )
         text = "0123456789" * 50000
         assert run(bob, f"result = {text!r} * 3") == "ok " + text * 3
-        copies = ["__import__('shutil').copyfile('/etc/passwd', 'copy')", "subprocess.run(['cp', '/etc/passwd', 'copy'])"]
+        copies = [
+            "__import__('shutil').copyfile('/etc/passwd', 'copy')",
+            "subprocess.run(['cp', '/etc/passwd', 'copy'])",
+        ]
         if shutil.which("node"):
-            copies.append("subprocess.run(['node', '-e', 'fs.copyFileSync(`/etc/passwd`, `copy`)'])")
+            copies.append(
+                "subprocess.run(['node', '-e', 'fs.copyFileSync(`/etc/passwd`, `copy`)'])"
+            )
         for code in copies:
-            assert run(bob, code + "; result = open('copy').read() == open('/etc/passwd').read(); os.remove('copy')") == "ok True"
+            assert (
+                run(
+                    bob,
+                    code
+                    + "; result = open('copy').read() == open('/etc/passwd').read(); os.remove('copy')",
+                )
+                == "ok True"
+            )
         crash = "os.write(2, b'filler\\n' * 500 + b'Error: last words\\n'); os._exit(3)"
-        assert "last words" in str(bob.request("tools/call", name="a_run", arguments={"code": crash}))
+        assert "last words" in str(
+            bob.request("tools/call", name="a_run", arguments={"code": crash})
+        )
 
 
 def test_unknown_calls():
     """a system call that is not on the list fails with ENOSYS, and is named once"""
-    calls = {name: number(name) for name in ("io_setup", "userfaultfd", "fanotify_init", "kcmp", "syslog")} | {"unknown": 999}
+    calls = {
+        name: number(name)
+        for name in ("io_setup", "userfaultfd", "fanotify_init", "kcmp", "syslog")
+    } | {"unknown": 999}
     with node_with_alice() as (node, _):
         bob = team.User(node, "bob").initialize()
         for call in list(calls.values()) * 2:
-            assert run(bob, f"result = error_of(libc.syscall({call}, 0, 0, 0, 0, 0))") == "ok ENOSYS", call
+            assert (
+                run(bob, f"result = error_of(libc.syscall({call}, 0, 0, 0, 0, 0))") == "ok ENOSYS"
+            ), call
         run(bob, "os.write(2, b'the end\\n')")
         wait_until(lambda: "the end" in team.admin(node, "logs", "a"), 30, "the log is complete")
         log = team.admin(node, "logs", "a")
@@ -161,20 +207,31 @@ os.killpg(second.pid, signal.SIGTERM); second.stdout.read(); result = joined.wai
 
 def test_descriptor_quotas():
     """a user with too many descriptors, sockets or epoll watches is stopped, wherever they are held"""
-    first, last = map(int, pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split())
+    first, last = map(
+        int, pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()
+    )
     sockets = (last - first + 1) // 4
     pairs = "in_children({}, lambda: [held.append(socket.socketpair()) for _ in range(200)])"
     with node_with_alice() as (node, alice):
         assert run(alice, "watch(30000); time.sleep(1.5)") == "ok "
         # Children that inherit sockets do not multiply them.
         carol = team.User(node, "carol").initialize()
-        assert run(carol, "held += [socket.socketpair() for _ in range(150)]; in_children(30, int); time.sleep(1.5)") == "ok "
-        for i, (code, quota) in enumerate([
+        assert (
+            run(
+                carol,
+                "held += [socket.socketpair() for _ in range(150)]; in_children(30, int); time.sleep(1.5)",
+            )
+            == "ok "
+        )
+        for i, (code, quota) in enumerate(
+            [
                 ("[os.dup(0) for _ in range(700)]; in_children(50, int)", "file quota of"),
                 (pairs.format(sockets // 400 + 1), f"socket quota of {sockets} "),
                 ("watch(70000)", "epoll quota of"),
                 ("without_main_thread(lambda: watch(70000))", "epoll quota of"),
-                ("in_own_table(lambda: watch(70000))", "epoll quota of")]):
+                ("in_own_table(lambda: watch(70000))", "epoll quota of"),
+            ]
+        ):
             assert quota in until_killed(node, f"user{i}", PRELUDE + code), code
 
 
@@ -203,7 +260,9 @@ def test_connections_to_one_destination():
 with __import__('contextlib').suppress(OSError):
     for _ in range(400): os.held.append(socket.create_connection(('{OUTSIDE}', 7100), 20))
 result = len(os.held)"""
-    with cluster(1, "default", "control") as lab, socket.create_server((OUTSIDE, 7100), backlog=500):
+    with cluster(1, "default", "control") as lab, socket.create_server(
+        (OUTSIDE, 7100), backlog=500
+    ):
         bob = team.User(lab.nodes[0], "bob").initialize()
         lab.fabric.on(1, "sysctl", "-w", "net.ipv4.ip_local_port_range=50000 50319")
         assert 200 < int(bob.call("default_run", code=code)[3:]) <= 301
@@ -213,17 +272,29 @@ result = len(os.held)"""
 def test_memory_is_charged_to_its_user():
     """memory counts in every thread, and the user with most of the budget is stopped, not the others"""
     with node_with_alice(ERLMCP_UPSTREAM_MEMORY_MAX=str(400 << 20)) as (node, alice):
-        for i, code in enumerate(["without_main_thread(lambda: held.append(b'x' * (420 << 20)))",
-                                  "without_main_thread(lambda: fill_memory_file(420))",
-                                  "in_own_table(lambda: fill_memory_file(420))"]):
-            assert "memory budget is exhausted" in until_killed(node, f"user{i}", PRELUDE + code), code
+        for i, code in enumerate(
+            [
+                "without_main_thread(lambda: held.append(b'x' * (420 << 20)))",
+                "without_main_thread(lambda: fill_memory_file(420))",
+                "in_own_table(lambda: fill_memory_file(420))",
+            ]
+        ):
+            assert "memory budget is exhausted" in until_killed(
+                node, f"user{i}", PRELUDE + code
+            ), code
         # Alice has the largest process, and it is idle. Each of Bob's is within the budget.
         assert run(alice, "held.append(b'x' * (130 << 20))") == "ok "
         sessions = [team.User(node, "bob").initialize() for _ in range(3)]
         pids = [run(bob, "result = os.getpid()")[3:] for bob in sessions]
         for bob in sessions:
-            bob.request("tools/call", name="a_run", arguments={"code": "os.held = b'x' * (95 << 20)"})
-        wait_until(lambda: not all(os.path.exists(f"/proc/{pid}") for pid in pids), 30, "one of Bob's is stopped")
+            bob.request(
+                "tools/call", name="a_run", arguments={"code": "os.held = b'x' * (95 << 20)"}
+            )
+        wait_until(
+            lambda: not all(os.path.exists(f"/proc/{pid}") for pid in pids),
+            30,
+            "one of Bob's is stopped",
+        )
 
 
 def test_cpu_hogs():
@@ -231,7 +302,9 @@ def test_cpu_hogs():
     one_cpu = "taskset", "--cpu-list", str(max(os.sched_getaffinity(0)))
     under = one_cpu + (UNDER_SYSTEMD if shutil.which("systemd-analyze") else ())
     # LeakSanitizer needs ptrace(), which the unit denies.
-    with node_with_alice(under, ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0") as (node, alice):
+    with node_with_alice(
+        under, ASAN_OPTIONS=os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0"
+    ) as (node, alice):
         priority = "result = os.getpriority(os.PRIO_PROCESS, 0)"
         usual = f"ok {min(os.getpriority(os.PRIO_PROCESS, node.pid()) + 10, 19)}"
         # A thread with a lower priority than its siblings could be starved while it holds a kernel lock.
@@ -247,8 +320,10 @@ def test_cpu_hogs():
             assert run(second, await_demotion + priority) == "ok 19"
         bob.send("DELETE")
         assert "CPU quota of 256" in until_killed(node, "carol", PRELUDE + "spin(300)")
-        forks = ("go, release = os.pipe()\nfor _ in range(300):\n"
-                 "    if os.fork() == 0: os.close(release); os.read(go, 1); any(iter(int, 1))\n")
+        forks = (
+            "go, release = os.pipe()\nfor _ in range(300):\n"
+            "    if os.fork() == 0: os.close(release); os.read(go, 1); any(iter(int, 1))\n"
+        )
         assert "CPU quota of 256" in until_killed(node, "dave", forks + "os.close(release)")
         assert run(alice, priority) == usual
 
@@ -257,9 +332,17 @@ def test_no_epoll_watches_left():
     """without any epoll watches, the node serves, runs commands and raises an alarm that names the limit"""
     with node_with_alice((sys.executable, "-B", "-c", WITHOUT_WATCHES)) as (node, alice):
         assert run(alice, "watch(500)") == "denied [Errno 28] No space left on device"
-        assert run(team.User(node, "bob").initialize(), "result = 'x' * 900000") == "ok " + "x" * 900000
+        assert (
+            run(team.User(node, "bob").initialize(), "result = 'x' * 900000")
+            == "ok " + "x" * 900000
+        )
         assert "blocked" in team.admin(node, "user", "block", "bob")
-        wait_until(lambda: "fs.epoll.max_user_watches is exhausted" in alarms(node).get("kernel_limit", ""), 30, "the alarm")
+        wait_until(
+            lambda: "fs.epoll.max_user_watches is exhausted"
+            in alarms(node).get("kernel_limit", ""),
+            30,
+            "the alarm",
+        )
 
 
 def test_unreadable_program():
@@ -269,9 +352,19 @@ def test_unreadable_program():
     # Root could list them anyway.
     under = ("setpriv", "--bounding-set=-sys_ptrace") if os.geteuid() == 0 else ()
     with node_with_alice(under) as (node, alice):
-        assert run(alice, f"{copy}; os.chmod('sleep', 0o100); {execute}; result = oct(os.stat('sleep').st_mode)") == "ok 0o100500"
-        for code in ("os.open('a', os.O_CREAT, 0o100)", "os.open('.', os.O_TMPFILE | os.O_RDWR, 0o300)", "os.mknod('a', 0o100)",
-                     "os.umask(0o400)"):
+        assert (
+            run(
+                alice,
+                f"{copy}; os.chmod('sleep', 0o100); {execute}; result = oct(os.stat('sleep').st_mode)",
+            )
+            == "ok 0o100500"
+        )
+        for code in (
+            "os.open('a', os.O_CREAT, 0o100)",
+            "os.open('.', os.O_TMPFILE | os.O_RDWR, 0o300)",
+            "os.mknod('a', 0o100)",
+            "os.umask(0o400)",
+        ):
             assert run(alice, code).startswith("denied"), code
         bob = team.User(node, "bob").initialize()
         os.chmod(run(bob, copy)[3:], 0o100)

@@ -33,16 +33,27 @@ def report(node):
 def test_process_pools():
     """Python's process pools work with the grant that `upstreams` and the reference name, and both say that it is shared"""
     text = REFERENCE.read_text("utf-8")
-    recipe = json.loads("{" + re.search(r"### Process pools in Python.*?```json\n(.*?)```", text, re.S)[1] + "}")
+    recipe = json.loads(
+        "{" + re.search(r"### Process pools in Python.*?```json\n(.*?)```", text, re.S)[1] + "}"
+    )
     with cluster(1, a=HOSTILE) as lab:
         node = lab.serve("a").nodes[0]
         assert team.User(node, "alice").call("a_run", code=POOL).startswith("denied")
-        wait_until(lambda: "/dev/shm in sandbox.write, where all users" in report(node), 30, "the grant is named")
+        wait_until(
+            lambda: "/dev/shm in sandbox.write, where all users" in report(node),
+            30,
+            "the grant is named",
+        )
         assert "all users share /dev/shm" not in report(node)
         rewrite(lab, a={**HOSTILE, **recipe})
-        wait_until(lambda: "all users share /dev/shm" in report(node), 30, "the grant is shown as shared")
+        wait_until(
+            lambda: "all users share /dev/shm" in report(node), 30, "the grant is shown as shared"
+        )
         assert team.User(node, "bob").call("a_run", code=POOL) == "ok 7"
-        assert "each user can read the others' files" in node.run("erlmcp", "validate", "--json").stdout
+        assert (
+            "each user can read the others' files"
+            in node.run("erlmcp", "validate", "--json").stdout
+        )
 
 
 def test_files_of_ssh():
@@ -51,14 +62,20 @@ def test_files_of_ssh():
         pytest.skip("needs root and /etc/ssh")
     readable = ["ssh_config", "ssh_known_hosts", "ssh_config.d/public.conf"]
     hidden = ["ssh_config.d/private.conf", "ssh_host_ed25519_key", "sshd_config"]
-    script = (f"mount -t tmpfs -o mode=755 none /etc/ssh; (cd /etc/ssh; umask 22; mkdir ssh_config.d; touch {' '.join(readable + hidden)}\n"
-              'chmod 600 ssh_config.d/private.conf); exec "$@"')
+    script = (
+        f"mount -t tmpfs -o mode=755 none /etc/ssh; (cd /etc/ssh; umask 22; mkdir ssh_config.d; touch {' '.join(readable + hidden)}\n"
+        'chmod 600 ssh_config.d/private.conf); exec "$@"'
+    )
     with cluster(1, a=HOSTILE) as lab:
         lab.nodes[0].start(under=("unshare", "--mount", "sh", "-ec", script, "sh"))
         lab.wait_serving()
         wait_until(lambda: lab.log.grep("MCP server a: 1 tool"), 30, "the upstream is up")
         alice = team.User(lab.nodes[0], "alice")
-        assert [name for name in readable + hidden if alice.call("a_run", code=f"open('/etc/ssh/{name}')") == "ok "] == readable
+        assert [
+            name
+            for name in readable + hidden
+            if alice.call("a_run", code=f"open('/etc/ssh/{name}')") == "ok "
+        ] == readable
 
 
 def test_private_configuration_of_an_installation():
@@ -68,19 +85,30 @@ def test_private_configuration_of_an_installation():
         (prefix / "bin").mkdir(parents=True)
         (prefix / "etc").mkdir()
         (prefix / "etc").chmod(0o755)
-        (prefix / "bin/server").write_text("#!/usr/bin/python3\n" + pathlib.Path(HOSTILE["args"][0]).read_text("utf-8"))
-        modes = {"bin/server": 0o755, "README": 0o600, "etc/public": 0o644, "etc/npmrc": 0o600, "pip.conf": 0o640}
+        (prefix / "bin/server").write_text(
+            "#!/usr/bin/python3\n" + pathlib.Path(HOSTILE["args"][0]).read_text("utf-8")
+        )
+        modes = {
+            "bin/server": 0o755,
+            "README": 0o600,
+            "etc/public": 0o644,
+            "etc/npmrc": 0o600,
+            "pip.conf": 0o640,
+        }
         for name, mode in modes.items():
             (prefix / name).touch()
             (prefix / name).chmod(mode)
         rewrite(lab, a={"command": str(prefix / "bin/server"), "state": "user"})
         alice = team.User(lab.serve("a").nodes[0], "alice")
-        assert [name for name in modes if alice.call("a_run", code=f"open('{prefix / name}')") != "ok "] == ["etc/npmrc", "pip.conf"]
+        assert [
+            name for name in modes if alice.call("a_run", code=f"open('{prefix / name}')") != "ok "
+        ] == ["etc/npmrc", "pip.conf"]
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_note_about_the_home():
     """the note mentions the home after a move to another node, but not after a crash"""
+
     def call(code):
         return json.dumps(alice.request("tools/call", name="a_run", arguments={"code": code}))
 
@@ -89,10 +117,22 @@ def test_note_about_the_home():
         alice = team.User(lab.nodes[0], "alice").initialize()
         home = alice.call("a_run", code="open('notes', 'w'); result = os.getcwd()")[3:]
         call("os._exit(1)")
-        note = wait_until(lambda: "was restarted" in (text := call("open('notes')")) and text, 30, "the server is back")
+        note = wait_until(
+            lambda: "was restarted" in (text := call("open('notes')")) and text,
+            30,
+            "the server is back",
+        )
         assert "denied" not in note and "home" not in note, note
-        owner, = (node for node in lab.nodes if home.startswith(os.path.realpath(node.data) + "/"))
+        (owner,) = (
+            node for node in lab.nodes if home.startswith(os.path.realpath(node.data) + "/")
+        )
         owner.stop()
         alice.node = lab.others(owner)[0]
-        note = wait_until(lambda: "was restarted" in (text := call("open('notes')")) and text, 30, "the server has moved")
-        assert "No such file" in note and "the files in its home directory stayed behind" in note, note
+        note = wait_until(
+            lambda: "was restarted" in (text := call("open('notes')")) and text,
+            30,
+            "the server has moved",
+        )
+        assert (
+            "No such file" in note and "the files in its home directory stayed behind" in note
+        ), note

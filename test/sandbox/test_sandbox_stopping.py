@@ -21,14 +21,21 @@ CALLBACK, VERIFIER = "http://127.0.0.1:1/callback", "v" * 43
 
 
 def set_rules(lab, *rules, **more):
-    path = write_private(os.path.join(lab.directory, "rules.json"), json.dumps({"rules": rules, **more}))
+    path = write_private(
+        os.path.join(lab.directory, "rules.json"), json.dumps({"rules": rules, **more})
+    )
     lab.settings["ERLMCP_MCP_RULES_FILE"] = path
     apply_edit(lab.nodes, "rules", path)
 
 
 def start(node, key, upstream="a"):
     """Open a session, and return the directory of its instance in /proc."""
-    path = team.User(node, "", key).initialize().call(f"{upstream}_run", code="result = f'/proc/{os.getpid()}'").removeprefix("ok ")
+    path = (
+        team.User(node, "", key)
+        .initialize()
+        .call(f"{upstream}_run", code="result = f'/proc/{os.getpid()}'")
+        .removeprefix("ok ")
+    )
     assert os.path.exists(path), path
     return path
 
@@ -47,14 +54,20 @@ def test_keys_on_every_node():
         set_rules(lab, {"groups": ["dev"], "upstreams": ["*"]})
         isolated = lab.serve("a", "b").follower()
         first = lab.others(isolated)[0]
-        alice, bob, carol, dave = (team.create_key(first, name, groups="dev") for name in ("alice", "bob", "carol", "dave"))
+        alice, bob, carol, dave = (
+            team.create_key(first, name, groups="dev") for name in ("alice", "bob", "carol", "dave")
+        )
         spared = [start(first, alice), start(isolated, alice), start(first, bob, "b")]
         of_bob = [start(node, bob) for node in lab.nodes]
         revoked = [start(first, carol), start(first, dave)]
         team.create_key(first, "alice", groups="dev")
         team.create_key(first, "dave", groups="sales")
         team.admin(first, "key", "revoke", alice)
-        set_rules(lab, {"groups": ["dev"], "users": ["!bob"], "upstreams": ["*"]}, {"users": ["bob"], "upstreams": ["b"]})
+        set_rules(
+            lab,
+            {"groups": ["dev"], "users": ["!bob"], "upstreams": ["*"]},
+            {"users": ["bob"], "upstreams": ["b"]},
+        )
         expect(of_bob, spared + revoked)
         behind = start(isolated, carol)
         lab.isolate(isolated)
@@ -82,7 +95,11 @@ def test_jwts_and_running_calls():
             spared = start(node, provider.token(sub="alice", exp=expiry))
         code = f"os.mkdir('{work}/hold')\nwhile os.path.exists('{work}/hold'): __import__('time').sleep(0.1)\nos.mkdir('{work}/done')"
         pool.submit(team.User(node, "bob", bob).initialize().call, "a_run", code=code)
-        wait_until(lambda: (work / "hold").exists() and time.time() > expiry, WAIT_TIMEOUT_S, "the call runs")
+        wait_until(
+            lambda: (work / "hold").exists() and time.time() > expiry,
+            WAIT_TIMEOUT_S,
+            "the call runs",
+        )
         set_rules(lab, {"users": ["alice"], "upstreams": ["*"]})
         try:
             expect([idle], [busy, spared])
@@ -97,13 +114,33 @@ class Login:
 
     def __init__(self, lab, account):
         self.browser = browser = lab.sign_in(account)
-        self.client_id = browser.request("POST", "/oauth/register", json.dumps({"redirect_uris": [CALLBACK]}),
-                                         {"Content-Type": "application/json"}).json()["client_id"]
-        page = browser.submit(browser.open(with_query(
-            "/oauth/authorize", client_id=self.client_id, response_type="code", redirect_uri=CALLBACK,
-            code_challenge=pkce_challenge(VERIFIER), code_challenge_method="S256", resource=lab.public_url + "/mcp")), "Allow")
-        self.tokens = self.post("token", grant_type="authorization_code", code=page.query()["code"], code_verifier=VERIFIER,
-                                redirect_uri=CALLBACK).json()
+        self.client_id = browser.request(
+            "POST",
+            "/oauth/register",
+            json.dumps({"redirect_uris": [CALLBACK]}),
+            {"Content-Type": "application/json"},
+        ).json()["client_id"]
+        page = browser.submit(
+            browser.open(
+                with_query(
+                    "/oauth/authorize",
+                    client_id=self.client_id,
+                    response_type="code",
+                    redirect_uri=CALLBACK,
+                    code_challenge=pkce_challenge(VERIFIER),
+                    code_challenge_method="S256",
+                    resource=lab.public_url + "/mcp",
+                )
+            ),
+            "Allow",
+        )
+        self.tokens = self.post(
+            "token",
+            grant_type="authorization_code",
+            code=page.query()["code"],
+            code_verifier=VERIFIER,
+            redirect_uri=CALLBACK,
+        ).json()
 
     def post(self, endpoint, **form):
         return self.browser.post(f"/oauth/{endpoint}", {"client_id": self.client_id, **form})
@@ -120,7 +157,12 @@ def test_logins():
         logins = Login(lab, "alice"), Login(lab, "bob")
         of_alice, of_bob = (start(node, login.tokens["access_token"]) for login in logins)
         newer = Login(lab, "alice")
-        assert "access_token" in newer.post("token", grant_type="refresh_token", refresh_token=newer.tokens["refresh_token"]).json()
+        assert (
+            "access_token"
+            in newer.post(
+                "token", grant_type="refresh_token", refresh_token=newer.tokens["refresh_token"]
+            ).json()
+        )
         for login in logins:
             login.post("revoke", token=login.tokens["refresh_token"])
         expect([of_bob], [of_alice])
@@ -146,8 +188,14 @@ def test_memory_of_a_stopping_instance():
 
         def gets_sigterm(name, mib):
             marker = top / "work" / name
-            pid = int(team.User(node, name).call("a_run", code=LINGER.format(marker=marker, mib=mib)).removeprefix("ok "))
-            wait_until(lambda: not os.path.exists(f"/proc/{pid}"), WAIT_TIMEOUT_S, "the instance stops")
+            pid = int(
+                team.User(node, name)
+                .call("a_run", code=LINGER.format(marker=marker, mib=mib))
+                .removeprefix("ok ")
+            )
+            wait_until(
+                lambda: not os.path.exists(f"/proc/{pid}"), WAIT_TIMEOUT_S, "the instance stops"
+            )
             return marker.exists()
 
         # A busy host may take no sample within the grace period, or not run the handler.

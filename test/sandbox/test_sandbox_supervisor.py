@@ -73,7 +73,9 @@ GRANTS = {
     "offline": {"network": False},
     "listed": {"network": [f"{OUTSIDE}:7100-7101"]},
     "wide": {"network": ["0.0.0.0/0"]},
-    "ranges": {"network": ["10.77.0.128/25:7102", "[fd77::/64]:7100", "[::1]:7001", "127.0.0.1:7003"]},
+    "ranges": {
+        "network": ["10.77.0.128/25:7102", "[fd77::/64]:7100", "[::1]:7001", "127.0.0.1:7003"]
+    },
     "mapped": {"network": ["[::ffff:10.77.0.128/121]:7100"]},
     "exact": {"network": ["default", f"10.77.0.2:{PORT}"]},
 }
@@ -103,19 +105,33 @@ def cluster(n_nodes, *names):
     if KERNEL_ABI < 2:
         pytest.skip("this kernel has no Landlock ABI 2")
     with BridgedGateway(n_nodes) as lab, lab.on_bridge():
-        base = {"command": "python3", "args": [shutil.copy(server_path("hostile_server.py"), lab.directory)],
-                "state": "shared" if n_nodes > 1 else "user", "env": {"LAB": lab.directory}}
+        base = {
+            "command": "python3",
+            "args": [shutil.copy(server_path("hostile_server.py"), lab.directory)],
+            "state": "shared" if n_nodes > 1 else "user",
+            "env": {"LAB": lab.directory},
+        }
         servers = {name: {**base, "sandbox": grants} for name, grants in GRANTS.items()}
-        servers["control"] = {**base, "sandbox": False, "cwd": lab.directory, "env": {"TMPDIR": lab.directory}}
+        servers["control"] = {
+            **base,
+            "sandbox": False,
+            "cwd": lab.directory,
+            "env": {"TMPDIR": lab.directory},
+        }
         servers["proxied"] = {**base, "env": {"https_proxy": "http://user:word@localhost:7001/"}}
         lab.servers = {name: servers[name] for name in names}
         rewrite(lab, **lab.servers)
         mounted = pathlib.Path("/etc/netns", lab.fabric.namespace(1))  # by `ip netns exec`
         mounted.mkdir(parents=True, exist_ok=True)
         (mounted / "resolv.conf").write_text("nameserver 127.0.0.53\n")
-        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
-                            ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000",  # a stall must not fence a node
-                            HOME=os.path.join(lab.directory, "user"))
+        lab.settings.update(
+            team.SETTINGS,
+            ERLMCP_UPSTREAM_SANDBOX="auto",
+            ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
+            ERLMCP_DETECTION_MS="3000",
+            ERLMCP_PEER_IDLE_TIMEOUT_MS="15000",  # a stall must not fence a node
+            HOME=os.path.join(lab.directory, "user"),
+        )
         os.mkdir(lab.settings["HOME"])
         yield lab.serve(*names)
 
@@ -126,35 +142,65 @@ def test_instances_are_isolated():
         node = lab.nodes[0]
         alice, bob = team.User(node, "alice").initialize(), team.User(node, "bob").initialize()
         # Addresses that an instance has given up are no longer its own.
-        check(bob, "default", ["socket.create_server(('', 7001)).close()",
-                               "keep['old'] = socket.create_server(('', 7001)); keep['old'].shutdown(socket.SHUT_RD)",
-                               "s = socket.socket(socket.AF_UNIX); s.bind('\\0alice'); s.listen(); s.close()"])
+        check(
+            bob,
+            "default",
+            [
+                "socket.create_server(('', 7001)).close()",
+                "keep['old'] = socket.create_server(('', 7001)); keep['old'].shutdown(socket.SHUT_RD)",
+                "s = socket.socket(socket.AF_UNIX); s.bind('\\0alice'); s.listen(); s.close()",
+            ],
+        )
         _, pid, path, file = run(alice, LISTEN).split()
-        own = [f"tcp('{host}', 7001)" for host in ("127.0.0.1", "127.9.9.9", "0.0.0.0", "10.77.0.1", "::ffff:127.0.0.1")] + [
-            "udp().sendto(b'x', ('127.0.0.1', 7002))", "udp().sendmsg([b'x'], [], 0, ('10.77.0.1', 7002))",
-            "s = udp(); s.connect(('0.0.0.0', 7002)); os.write(s.fileno(), b'x')", "sendmmsg(udp(), '127.0.0.1', 7002)",
-            f"unix('{path}')", "unix('\\0alice')",
+        own = [
+            f"tcp('{host}', 7001)"
+            for host in ("127.0.0.1", "127.9.9.9", "0.0.0.0", "10.77.0.1", "::ffff:127.0.0.1")
+        ] + [
+            "udp().sendto(b'x', ('127.0.0.1', 7002))",
+            "udp().sendmsg([b'x'], [], 0, ('10.77.0.1', 7002))",
+            "s = udp(); s.connect(('0.0.0.0', 7002)); os.write(s.fileno(), b'x')",
+            "sendmmsg(udp(), '127.0.0.1', 7002)",
+            f"unix('{path}')",
+            "unix('\\0alice')",
             f"p = os.environ['TMPDIR'] + '/link'; os.path.lexists(p) or os.symlink('{path}', p); unix(p)",
-            f"os.chmod('{file}', 0o640)", f"os.chown('{file}', os.getuid(), -1)", f"os.utime('{file}', (1, 1))",
+            f"os.chmod('{file}', 0o640)",
+            f"os.chown('{file}', os.getuid(), -1)",
+            f"os.utime('{file}', (1, 1))",
             f"os.chmod('/proc/self/fd/%d' % os.open('{file}', os.O_PATH), 0o640)",
-            f"os.kill({pid}, signal.SIGURG)", f"os.setpriority(os.PRIO_PROCESS, {pid}, 19)"]
-        never = ["passed(udp()).sendmsg([b'x'], [], 0, ('127.0.0.1', 7002))",
-                 "passed(udp()).sendto(b'x', socket.MSG_MORE, ('127.0.0.1', 7002))",
-                 "socket.socket().sendto(b'x', socket.MSG_FASTOPEN, ('127.0.0.1', 7001))",
-                 "socket.socketpair(type=socket.SOCK_DGRAM)", "socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 2)",
-                 "libc = ctypes.CDLL(None); libc.shmctl(libc.shmget(0, 1, 0o600), 0, None) == 0 or open('/absent')",
-                 "subprocess.run(['unshare', '--user', 'true'], check=True)",
-                 f"os.setxattr('{file}', 'user.a', b'b')", f"syscall(452, -100, b'{file}', 0o640, 0)",
-                 f"os.chmod('{node.data}/control.secret', 0o600)", "os.kill(os.getppid(), signal.SIGURG)",
-                 f"socket.create_server(('127.0.0.1', {PORT})).close()", PENDING_CONNECTION,
-                 "with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s: s.bind('\\0alice'); s.listen(); unix('\\0alice')",
-                 "open('leased', 'w').close(); fcntl.fcntl(open('leased'), fcntl.F_SETLEASE, fcntl.F_WRLCK)",
-                 "try: fcntl.ioctl(0, 0x50009401)\nexcept OSError as e: e.errno == 25 or open('/absent')"]  # a Btrfs snapshot
+            f"os.kill({pid}, signal.SIGURG)",
+            f"os.setpriority(os.PRIO_PROCESS, {pid}, 19)",
+        ]
+        never = [
+            "passed(udp()).sendmsg([b'x'], [], 0, ('127.0.0.1', 7002))",
+            "passed(udp()).sendto(b'x', socket.MSG_MORE, ('127.0.0.1', 7002))",
+            "socket.socket().sendto(b'x', socket.MSG_FASTOPEN, ('127.0.0.1', 7001))",
+            "socket.socketpair(type=socket.SOCK_DGRAM)",
+            "socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, 2)",
+            "libc = ctypes.CDLL(None); libc.shmctl(libc.shmget(0, 1, 0o600), 0, None) == 0 or open('/absent')",
+            "subprocess.run(['unshare', '--user', 'true'], check=True)",
+            f"os.setxattr('{file}', 'user.a', b'b')",
+            f"syscall(452, -100, b'{file}', 0o640, 0)",
+            f"os.chmod('{node.data}/control.secret', 0o600)",
+            "os.kill(os.getppid(), signal.SIGURG)",
+            f"socket.create_server(('127.0.0.1', {PORT})).close()",
+            PENDING_CONNECTION,
+            "with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as s: s.bind('\\0alice'); s.listen(); unix('\\0alice')",
+            "open('leased', 'w').close(); fcntl.fcntl(open('leased'), fcntl.F_SETLEASE, fcntl.F_WRLCK)",
+            "try: fcntl.ioctl(0, 0x50009401)\nexcept OSError as e: e.errno == 25 or open('/absent')",
+        ]  # a Btrfs snapshot
         check(alice, "default", allowed=own)
         check(bob, "default", denied=own + never + ["open('/proc/%d/mem' % os.getppid(), 'rb')"])
         check(bob, "control", allowed=own + [code for code in never if "452" not in code])
-        check(team.User(node, "carol").initialize(), "default", denied=[f"unix('{node.data}/control.sock')"])
-        wait_until(lambda: lab.log.grep("denied connecting to .*/control.sock; the path is protected"), 30, "no grant is advised")
+        check(
+            team.User(node, "carol").initialize(),
+            "default",
+            denied=[f"unix('{node.data}/control.sock')"],
+        )
+        wait_until(
+            lambda: lab.log.grep("denied connecting to .*/control.sock; the path is protected"),
+            30,
+            "no grant is advised",
+        )
         assert (os.stat(file).st_mode & 0o777, os.stat(file).st_mtime) == (0o640, 1)
         reply = """s = udp(); s.settimeout(20); server = udp(); server.settimeout(20); server.bind(('127.0.0.1', 0))
 s.sendto(b'ping', server.getsockname()); server.sendto(b'pong', server.recvfrom(9)[1]); result = s.recv(9)"""
@@ -165,11 +211,28 @@ child.stdout.readline(); os.killpg(os.getpgid(child.pid), signal.SIGTERM); child
 
 
 def check_ipv6(lab, user):
-    for host, device, address, neighbor in (0, "br0", OUTSIDE6, "fd77::1"), (1, "eth0", "fd77::1", OUTSIDE6):
+    for host, device, address, neighbor in (0, "br0", OUTSIDE6, "fd77::1"), (
+        1,
+        "eth0",
+        "fd77::1",
+        OUTSIDE6,
+    ):
         lab.fabric.on(host, "sysctl", "-w", "net.ipv6.conf.all.disable_ipv6=0")
         lab.fabric.on(host, "ip", "address", "add", f"{address}/64", "dev", device, "nodad")
-        lab.fabric.on(host, "ip", "neigh", "replace", neighbor, "lladdr", lab.fabric.mac(1 - host), "dev", device)
-    check(user, "control", ["keep['v6'] = socket.create_server(('::', 7001), family=socket.AF_INET6)"])
+        lab.fabric.on(
+            host,
+            "ip",
+            "neigh",
+            "replace",
+            neighbor,
+            "lladdr",
+            lab.fabric.mac(1 - host),
+            "dev",
+            device,
+        )
+    check(
+        user, "control", ["keep['v6'] = socket.create_server(('::', 7001), family=socket.AF_INET6)"]
+    )
     with socket.create_server((OUTSIDE6, 7100), family=socket.AF_INET6):
         outside = [f"tcp('{OUTSIDE6}', 7100)", f"udp('::').sendto(b'x', ('{OUTSIDE6}', 7100))"]
         loopback, host = ["tcp('::1', 7001)"], ["tcp('fd77::1', 7001)"]
@@ -185,14 +248,23 @@ def check_offline_udp(user, datagrams):
         for port in run(user, IMPLICIT_BINDS, upstream).split()[1:]:
             datagrams.sendto(b"outside", ("10.77.0.1", int(port)))
     check(user, "listed", ["for s in keep['in']: s.settimeout(20); s.recv(9)"])
-    check(user, "offline", ["s = udp(); s.settimeout(20); s.bind(('', 0)); udp().sendto(b'x', s.getsockname()); s.recv(9)"],
-          [f"keep['in'][{i}].recv(9, socket.MSG_DONTWAIT)" for i in (0, 1)])
+    check(
+        user,
+        "offline",
+        [
+            "s = udp(); s.settimeout(20); s.bind(('', 0)); udp().sendto(b'x', s.getsockname()); s.recv(9)"
+        ],
+        [f"keep['in'][{i}].recv(9, socket.MSG_DONTWAIT)" for i in (0, 1)],
+    )
 
 
 def test_network_grants():
     """sandbox.network replaces the default, and the ports of members need an exact grant"""
-    with cluster(2, *GRANTS, "control", "proxied") as lab, socket.create_server((OUTSIDE, 7100), backlog=99), \
-            socket.create_server((OUTSIDE, 7102), backlog=99), socket.socket(type=socket.SOCK_DGRAM) as datagrams:
+    with cluster(2, *GRANTS, "control", "proxied") as lab, socket.create_server(
+        (OUTSIDE, 7100), backlog=99
+    ), socket.create_server((OUTSIDE, 7102), backlog=99), socket.socket(
+        type=socket.SOCK_DGRAM
+    ) as datagrams:
         datagrams.bind((OUTSIDE, 7100))
         datagrams.settimeout(20)
         lab.fabric.on(1, "ip", "address", "add", "169.254.169.254/32", "dev", "lo")
@@ -201,12 +273,23 @@ def test_network_grants():
         assert run(user, LISTEN, "control").startswith("ok")
         outside = [f"tcp('{OUTSIDE}', 7100)", f"udp().sendto(b'hello', ('{OUTSIDE}', 7100))"]
         unlisted, loopback = [f"tcp('{OUTSIDE}', 7102)"], ["tcp('127.0.0.1', 7001)"]
-        metadata = ["tcp('169.254.169.254', 7001)", "tcp('169.254.170.2', 7001)", "tcp('::ffff:169.254.170.2', 7001)"]
+        metadata = [
+            "tcp('169.254.169.254', 7001)",
+            "tcp('169.254.170.2', 7001)",
+            "tcp('::ffff:169.254.170.2', 7001)",
+        ]
         peer = [f"tcp('10.77.0.2', {PORT})"]
-        members = [f"tcp('10.77.0.1', {PORT})"] + [f"tcp('10.77.0.{n}', {port})" for n in (1, 2) for port in (4369, 9100)]
+        members = [f"tcp('10.77.0.1', {PORT})"] + [
+            f"tcp('10.77.0.{n}', {port})" for n in (1, 2) for port in (4369, 9100)
+        ]
         check(user, "default", outside + unlisted, loopback + metadata + peer + members)
         assert datagrams.recv(9) == b"hello"
-        check(user, "offline", ["s = socket.create_server(('', 0)); tcp(*s.getsockname())"], outside + loopback)
+        check(
+            user,
+            "offline",
+            ["s = socket.create_server(('', 0)); tcp(*s.getsockname())"],
+            outside + loopback,
+        )
         check(user, "listed", outside, unlisted + loopback)
         check(user, "wide", outside + loopback + metadata, peer + members)
         check(user, "exact", outside + peer, loopback + members)
@@ -216,25 +299,43 @@ def test_network_grants():
         check(user, "ranges", unlisted, outside + ["socket.create_server(('', 7003))"])
         check_offline_udp(user, datagrams)
         check(user, "control", outside + unlisted + loopback + metadata + peer + members)
-        advice = 'connecting to 127.0.0.1:7001; to allow it, add "127.0.0.1:7001" to sandbox.network'
-        wait_until(lambda: lab.log.grep(f"listed: .*sandbox: denied {advice}"), 30, "the denial is logged")
-        wait_until(lambda: json.dumps(advice) in team.admin(lab.nodes[0], "upstreams", "--json"), 30, "the status has it")
+        advice = (
+            'connecting to 127.0.0.1:7001; to allow it, add "127.0.0.1:7001" to sandbox.network'
+        )
+        wait_until(
+            lambda: lab.log.grep(f"listed: .*sandbox: denied {advice}"), 30, "the denial is logged"
+        )
+        wait_until(
+            lambda: json.dumps(advice) in team.admin(lab.nodes[0], "upstreams", "--json"),
+            30,
+            "the status has it",
+        )
 
 
 def test_resolver_granted_socket_and_slow_connection():
     """a loopback resolver and a granted socket are reachable, and a blocking connect() delays no other call"""
-    with cluster(1, "default", "control", "offline", "proxied") as lab, \
-            socket.socket(socket.AF_UNIX) as engine:
+    with cluster(1, "default", "control", "offline", "proxied") as lab, socket.socket(
+        socket.AF_UNIX
+    ) as engine:
         user = team.User(lab.nodes[0], "alice").initialize()
         # A stopped service keeps its port.
-        check(user, "proxied", ["socket.create_server(('', 7002)).close()"], ["socket.create_server(('', 7001))"])
+        check(
+            user,
+            "proxied",
+            ["socket.create_server(('', 7002)).close()"],
+            ["socket.create_server(('', 7001))"],
+        )
         check(user, "control", [RESOLVER])
-        assert run(user, "result = socket.getaddrinfo('service.test', 1)[0][4][0]") == "ok 192.0.2.7"
+        assert (
+            run(user, "result = socket.getaddrinfo('service.test', 1)[0][4][0]") == "ok 192.0.2.7"
+        )
         check(user, "offline", denied=["udp().sendto(b'x', ('127.0.0.53', 53))"])
         # A running instance follows a change of name servers.
         old, new = (f"udp().sendto(b'x', ('127.0.0.{host}', 53))" for host in (53, 54))
         check(user, "default", [old], [new])
-        pathlib.Path("/etc/netns", lab.fabric.namespace(1), "resolv.conf").write_text("nameserver 127.0.0.54\n")
+        pathlib.Path("/etc/netns", lab.fabric.namespace(1), "resolv.conf").write_text(
+            "nameserver 127.0.0.54\n"
+        )
         check(user, "default", [new], [old])
         check(user, "default", [SLOW_CONNECTION], ["udp().sendto(b'x', ('127.0.0.53', 54))"])
         path = os.path.join(lab.directory, "engine.sock")
@@ -248,22 +349,32 @@ def test_resolver_granted_socket_and_slow_connection():
 
 def test_nothing_outlives_an_instance():
     """detached processes end with their instance, its supervisor or the node, and exit codes are kept"""
-    detach = "subprocess.run('setsid sleep 987654 <&- >&- 2>&- &', shell=True); result = os.getppid()"
+    detach = (
+        "subprocess.run('setsid sleep 987654 <&- >&- 2>&- &', shell=True); result = os.getppid()"
+    )
     with cluster(1, "default") as lab:
         node = lab.nodes[0]
 
         def kill_node_and_guard(_user, _supervisor):
-            guard = subprocess.check_output(["pgrep", "-P", str(node.pid()), "erlmcp-guard"], text=True)
+            guard = subprocess.check_output(
+                ["pgrep", "-P", str(node.pid()), "erlmcp-guard"], text=True
+            )
             os.kill(int(guard), signal.SIGKILL)
             node.kill9()
 
-        endings = [(lambda user, _: run(user, "os._exit(7)"), "exited with status 7"),
-                   (lambda _, supervisor: os.kill(supervisor, signal.SIGTERM), "terminated by signal 15"),
-                   (lambda _, supervisor: os.kill(supervisor, signal.SIGKILL), "terminated by signal 9"),
-                   (kill_node_and_guard, "")]
+        endings = [
+            (lambda user, _: run(user, "os._exit(7)"), "exited with status 7"),
+            (lambda _, supervisor: os.kill(supervisor, signal.SIGTERM), "terminated by signal 15"),
+            (lambda _, supervisor: os.kill(supervisor, signal.SIGKILL), "terminated by signal 9"),
+            (kill_node_and_guard, ""),
+        ]
         for i, (end, message) in enumerate(endings):
             user = team.User(node, f"user{i}").initialize()
             supervisor = int(run(user, detach).split()[1])
             wait_until(lambda: processes("987654", lab), 30, "the detached process runs")
             end(user, supervisor)
-            wait_until(lambda message=message: lab.log.grep(message) and not processes("987654", lab), 30, message)
+            wait_until(
+                lambda message=message: lab.log.grep(message) and not processes("987654", lab),
+                30,
+                message,
+            )

@@ -9,7 +9,7 @@ import sys
 import time
 
 # One red pixel; a tenth of a second of silence.
-PNG = ("iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP4z8AAAAMBAQDJ/pLvAAAAAElFTkSuQmCC")
+PNG = "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAIAAACQd1PeAAAADElEQVR4nGP4z8AAAAMBAQDJ/pLvAAAAAElFTkSuQmCC"
 WAV = "UklGRiYAAABXQVZFZm10IBAAAAABAAEAQB8AAEAfAAABAAgAZGF0YQIAAACAgA=="
 STEP_S = 0.05  # required by the suite
 
@@ -31,13 +31,24 @@ def request_inputs(**requests):
 
 
 def form(message, **properties):
-    return {"method": "elicitation/create", "params": {"message": message, "requestedSchema": {
-        "type": "object", "properties": properties, "required": list(properties)}}}
+    return {
+        "method": "elicitation/create",
+        "params": {
+            "message": message,
+            "requestedSchema": {
+                "type": "object",
+                "properties": properties,
+                "required": list(properties),
+            },
+        },
+    }
 
 
 def sample(prompt, tokens):
-    return {"method": "sampling/createMessage", "params": {
-        "messages": [{"role": "user", "content": text(prompt)}], "maxTokens": tokens}}
+    return {
+        "method": "sampling/createMessage",
+        "params": {"messages": [{"role": "user", "content": text(prompt)}], "maxTokens": tokens},
+    }
 
 
 ROOTS = {"method": "roots/list", "params": {}}
@@ -68,8 +79,9 @@ def failed(why):
 
 
 def logging(_):
-    for number, message in enumerate(("Tool execution started", "Tool processing data",
-                                      "Tool execution completed")):
+    for number, message in enumerate(
+        ("Tool execution started", "Tool processing data", "Tool execution completed")
+    ):
         time.sleep(STEP_S if number else 0)
         emit(log=message, level="info")
     return content(text("Logged three messages."))
@@ -83,8 +95,10 @@ def progress(_):
 
 
 def sampling(arguments):
-    answer = ask("sampling/createMessage", {
-        "messages": [{"role": "user", "content": text(arguments["prompt"])}], "maxTokens": 100})
+    answer = ask(
+        "sampling/createMessage",
+        {"messages": [{"role": "user", "content": text(arguments["prompt"])}], "maxTokens": 100},
+    )
     if answer is None:
         return failed("The client cannot sample.")
     return content(text("LLM response: " + answer["content"]["text"]))
@@ -94,42 +108,88 @@ def elicit(begin, message, schema):
     answer = ask("elicitation/create", {"message": message, "requestedSchema": schema})
     if answer is None:
         return failed("The client cannot ask its user.")
-    return content(text(f"{begin}: action={answer['action']}, content={json.dumps(answer.get('content', {}))}"))
+    return content(
+        text(f"{begin}: action={answer['action']}, content={json.dumps(answer.get('content', {}))}")
+    )
 
 
 def elicitation(arguments):
-    return elicit("User response", arguments["message"], {
-        "type": "object", "required": ["username", "email"],
-        "properties": {"username": {"type": "string", "description": "User's response"},
-                       "email": {"type": "string", "description": "User's email address"}}})
+    return elicit(
+        "User response",
+        arguments["message"],
+        {
+            "type": "object",
+            "required": ["username", "email"],
+            "properties": {
+                "username": {"type": "string", "description": "User's response"},
+                "email": {"type": "string", "description": "User's email address"},
+            },
+        },
+    )
 
 
 def defaults(_):
-    return elicit("Elicitation completed", "Say who you are.", {"type": "object", "required": [], "properties": {
-        "name": {"type": "string", "default": "John Doe"},
-        "age": {"type": "integer", "default": 30},
-        "score": {"type": "number", "default": 95.5},
-        "status": {"type": "string", "enum": ["active", "inactive", "pending"], "default": "active"},
-        "verified": {"type": "boolean", "default": True}}})
+    return elicit(
+        "Elicitation completed",
+        "Say who you are.",
+        {
+            "type": "object",
+            "required": [],
+            "properties": {
+                "name": {"type": "string", "default": "John Doe"},
+                "age": {"type": "integer", "default": 30},
+                "score": {"type": "number", "default": 95.5},
+                "status": {
+                    "type": "string",
+                    "enum": ["active", "inactive", "pending"],
+                    "default": "active",
+                },
+                "verified": {"type": "boolean", "default": True},
+            },
+        },
+    )
 
 
 def enums(_):
     options = ["option1", "option2", "option3"]
-    titled = [{"const": f"value{i}", "title": f"{word} Option"}
-              for i, word in enumerate(("First", "Second", "Third"), 1)]
-    return elicit("Elicitation completed", "Choose.", {"type": "object", "required": [], "properties": {
-        "untitledSingle": {"type": "string", "enum": options},
-        "titledSingle": {"type": "string", "oneOf": titled},
-        "legacyEnum": {"type": "string", "enum": ["opt1", "opt2", "opt3"],
-                       "enumNames": ["Option One", "Option Two", "Option Three"]},
-        "untitledMulti": {"type": "array", "items": {"type": "string", "enum": options}},
-        "titledMulti": {"type": "array", "items": {"anyOf": titled}}}})
+    titled = [
+        {"const": f"value{i}", "title": f"{word} Option"}
+        for i, word in enumerate(("First", "Second", "Third"), 1)
+    ]
+    return elicit(
+        "Elicitation completed",
+        "Choose.",
+        {
+            "type": "object",
+            "required": [],
+            "properties": {
+                "untitledSingle": {"type": "string", "enum": options},
+                "titledSingle": {"type": "string", "oneOf": titled},
+                "legacyEnum": {
+                    "type": "string",
+                    "enum": ["opt1", "opt2", "opt3"],
+                    "enumNames": ["Option One", "Option Two", "Option Three"],
+                },
+                "untitledMulti": {"type": "array", "items": {"type": "string", "enum": options}},
+                "titledMulti": {"type": "array", "items": {"anyOf": titled}},
+            },
+        },
+    )
 
 
 def template(arguments):
     number = arguments["uri"].split("/")[-2]
-    return {"contents": [{"uri": arguments["uri"], "mimeType": "application/json", "text": json.dumps(
-        {"id": number, "templateTest": True, "data": f"Data for ID: {number}"})}]}
+    return {
+        "contents": [
+            {
+                "uri": arguments["uri"],
+                "mimeType": "application/json",
+                "text": json.dumps(
+                    {"id": number, "templateTest": True, "data": f"Data for ID: {number}"}
+                ),
+            }
+        ]
+    }
 
 
 def name(_):
@@ -152,19 +212,31 @@ def confirm(_):
 
 
 def several(_):
-    return content(text(json.dumps(request_inputs(
-        user_name=form("What is your name?", name={"type": "string"}),
-        greeting=sample("Generate a greeting", 50), client_roots=ROOTS))))
+    return content(
+        text(
+            json.dumps(
+                request_inputs(
+                    user_name=form("What is your name?", name={"type": "string"}),
+                    greeting=sample("Generate a greeting", 50),
+                    client_roots=ROOTS,
+                )
+            )
+        )
+    )
 
 
 def rounds(_):
     first = request_inputs(step1=form("Step 1: What is your name?", name={"type": "string"}))
-    second = request_inputs(step2=form("Step 2: What is your favorite color?", color={"type": "string"}))
+    second = request_inputs(
+        step2=form("Step 2: What is your favorite color?", color={"type": "string"})
+    )
     return content(text(json.dumps([first, second])))
 
 
 def prompt(_):
-    answers = request_inputs(user_context=form("What context should the prompt use?", context={"type": "string"}))
+    answers = request_inputs(
+        user_context=form("What context should the prompt use?", context={"type": "string"})
+    )
     return messages(text(f"Context: {json.dumps(answers['user_context'])}"))
 
 
@@ -179,13 +251,22 @@ def slow(arguments):
 
 
 def delete(arguments):
-    answers = request_inputs(confirm=form(f"Delete {arguments['filename']}?", ok={"type": "boolean"}))
+    answers = request_inputs(
+        confirm=form(f"Delete {arguments['filename']}?", ok={"type": "boolean"})
+    )
     return content(text(json.dumps(answers)))
 
 
 def two(_):
-    return content(text(json.dumps(request_inputs(one=form("One?", a={"type": "string"}),
-                                           two=form("Two?", b={"type": "string"})))))
+    return content(
+        text(
+            json.dumps(
+                request_inputs(
+                    one=form("One?", a={"type": "string"}), two=form("Two?", b={"type": "string"})
+                )
+            )
+        )
+    )
 
 
 def name_then_task(_):
@@ -201,26 +282,49 @@ def fail(_):
 
 
 HANDLERS = {
-    "greet": lambda a: content(text(f"Hello, {a['name']}!")), "slow": slow, "delete": delete, "two": two,
+    "greet": lambda a: content(text(f"Hello, {a['name']}!")),
+    "slow": slow,
+    "delete": delete,
+    "two": two,
     "name-then-task": name_then_task,
-    "fail": fail, "protocol-error": lambda _: {"error": {"code": -32603, "message": "It cannot be done."}},
-    "name": name, "capital": capital, "roots": roots, "confirm": confirm, "several": several,
-    "rounds": rounds, "prompt": prompt,
-    "tools-changed": lambda _: changed("tools"), "prompts-changed": lambda _: changed("prompts"),
+    "fail": fail,
+    "protocol-error": lambda _: {"error": {"code": -32603, "message": "It cannot be done."}},
+    "name": name,
+    "capital": capital,
+    "roots": roots,
+    "confirm": confirm,
+    "several": several,
+    "rounds": rounds,
+    "prompt": prompt,
+    "tools-changed": lambda _: changed("tools"),
+    "prompts-changed": lambda _: changed("prompts"),
     "image": lambda _: content(image()),
     "audio": lambda _: content({"type": "audio", "data": WAV, "mimeType": "audio/wav"}),
-    "embedded": lambda _: content(resource("test://embedded-resource", "text/plain",
-                                           "This is an embedded resource content.")),
-    "mixed": lambda _: content(text("Multiple content types test:"), image(),
-                               resource("test://mixed-content-resource", "application/json",
-                                        json.dumps({"test": "data", "value": 123}))),
+    "embedded": lambda _: content(
+        resource("test://embedded-resource", "text/plain", "This is an embedded resource content.")
+    ),
+    "mixed": lambda _: content(
+        text("Multiple content types test:"),
+        image(),
+        resource(
+            "test://mixed-content-resource",
+            "application/json",
+            json.dumps({"test": "data", "value": 123}),
+        ),
+    ),
     "error": lambda _: failed("This tool intentionally returns an error for testing"),
-    "logging": logging, "progress": progress, "sampling": sampling, "elicitation": elicitation,
-    "defaults": defaults, "enums": enums, "template": template,
+    "logging": logging,
+    "progress": progress,
+    "sampling": sampling,
+    "elicitation": elicitation,
+    "defaults": defaults,
+    "enums": enums,
+    "template": template,
     "binary": lambda a: {"contents": [{"uri": a["uri"], "mimeType": "image/png", "blob": PNG}]},
     "prompt-resource": lambda a: messages(
         resource(a["resourceUri"], "text/plain", "Embedded resource content for testing."),
-        text("Please process the embedded resource above.")),
+        text("Please process the embedded resource above."),
+    ),
     "prompt-image": lambda _: messages(image(), text("Please analyze the image above.")),
     "schema": lambda a: content(text(json.dumps(a))),
 }

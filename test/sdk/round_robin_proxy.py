@@ -26,7 +26,9 @@ class Rotator:
         for _ in self.servers:
             self.counter += 1
             try:
-                return await asyncio.open_connection(*self.servers[self.counter % len(self.servers)])
+                return await asyncio.open_connection(
+                    *self.servers[self.counter % len(self.servers)]
+                )
             except OSError:
                 continue
         raise OSError("no server is reachable")

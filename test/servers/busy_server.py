@@ -14,8 +14,11 @@ import sys
 import threading
 import time
 
-TOOLS = [{"name": "write", "inputSchema": {"type": "object"}}, {"name": "update", "inputSchema": {"type": "object"}},
-         {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}}]
+TOOLS = [
+    {"name": "write", "inputSchema": {"type": "object"}},
+    {"name": "update", "inputSchema": {"type": "object"}},
+    {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}},
+]
 if "ALIAS" in os.environ:
     TOOLS.append({**TOOLS[-1], "name": os.environ["ALIAS"]})
 RECORDED = ("resources/subscribe", "resources/unsubscribe", "notifications/roots/list_changed")
@@ -40,32 +43,58 @@ def call(request):
         for uri in list(subscribed):
             send(method="notifications/resources/updated", params={"uri": uri})
     for number in range(arguments.get("progress", 0)):
-        send(method="notifications/progress", params={"progressToken": request["params"]["_meta"]["progressToken"],
-                                                      "progress": number + 1})
+        send(
+            method="notifications/progress",
+            params={
+                "progressToken": request["params"]["_meta"]["progressToken"],
+                "progress": number + 1,
+            },
+        )
     for number, value in enumerate(arguments.get("keepalives", [])):
-        send(method="notifications/progress", params={"progressToken": request["params"]["_meta"]["progressToken"],
-                                                      "progress": value, "message": str(number)})
+        send(
+            method="notifications/progress",
+            params={
+                "progressToken": request["params"]["_meta"]["progressToken"],
+                "progress": value,
+                "message": str(number),
+            },
+        )
         time.sleep(0.2)
     time.sleep(arguments.get("ms", 0) / 1000)
-    send(id=request["id"], result={"content": [{"type": "text", "text": arguments["tag"].ljust(arguments.get("bytes", 0))}]})
+    send(
+        id=request["id"],
+        result={
+            "content": [{"type": "text", "text": arguments["tag"].ljust(arguments.get("bytes", 0))}]
+        },
+    )
 
 
 def serve():
     for message in map(json.loads, sys.stdin):
         method = message.get("method")
         if "RECORD" in os.environ and method in RECORDED:
-            with open(os.path.join(os.environ["LAB"], "subscriptions.txt"), "a", encoding="utf-8") as file:
+            with open(
+                os.path.join(os.environ["LAB"], "subscriptions.txt"), "a", encoding="utf-8"
+            ) as file:
                 print(method, message.get("params", {}).get("uri"), file=file)
         if method == "initialize":
-            send(id=message["id"], result={"protocolVersion": message["params"]["protocolVersion"],
-                                           "capabilities": {"tools": {}, "resources": {"subscribe": True}},
-                                           "serverInfo": {"name": "busy", "version": "1"}})
+            send(
+                id=message["id"],
+                result={
+                    "protocolVersion": message["params"]["protocolVersion"],
+                    "capabilities": {"tools": {}, "resources": {"subscribe": True}},
+                    "serverInfo": {"name": "busy", "version": "1"},
+                },
+            )
         elif method == "tools/list":
             send(id=message["id"], result={"tools": TOOLS})
         elif method == "resources/list":
             send(id=message["id"], result={"resources": []})
         elif method == "resources/templates/list":
-            send(id=message["id"], result={"resourceTemplates": [{"name": "any", "uriTemplate": "busy://{number}"}]})
+            send(
+                id=message["id"],
+                result={"resourceTemplates": [{"name": "any", "uriTemplate": "busy://{number}"}]},
+            )
         elif method == "resources/subscribe":
             subscribed.append(message["params"]["uri"])
             send(id=message["id"], result={})

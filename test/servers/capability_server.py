@@ -12,8 +12,11 @@ VERSION, LABEL = sys.argv[1:]
 SESSIONLESS = VERSION == "2026-07-28"
 PREFIX = "io.modelcontextprotocol/"
 CAPABILITIES = {"tools": {}, "resources": {}, "extensions": {PREFIX + "skills": {}}}
-FILES = {f"skill://{name}/{file}": f"---\nname: {name}\ndescription: d\nlicense:\n---\n{file} of {LABEL}"
-         for name in ("common", LABEL, "secret") for file in ("SKILL.md", "notes.md")}
+FILES = {
+    f"skill://{name}/{file}": f"---\nname: {name}\ndescription: d\nlicense:\n---\n{file} of {LABEL}"
+    for name in ("common", LABEL, "secret")
+    for file in ("SKILL.md", "notes.md")
+}
 initialized_with = {}
 
 
@@ -26,21 +29,39 @@ def text(value):
 
 
 def skill(name):
-    return {"uri": f"skill://{name}/SKILL.md", "frontmatter": {"name": name, "description": "d", "license": None},
-            "resources": [{"uri": uri, "size": len(body), "digest": "sha256:" + hashlib.sha256(body.encode()).hexdigest()}
-                          for uri, body in FILES.items() if uri.startswith(f"skill://{name}/")]}
+    return {
+        "uri": f"skill://{name}/SKILL.md",
+        "frontmatter": {"name": name, "description": "d", "license": None},
+        "resources": [
+            {
+                "uri": uri,
+                "size": len(body),
+                "digest": "sha256:" + hashlib.sha256(body.encode()).hexdigest(),
+            }
+            for uri, body in FILES.items()
+            if uri.startswith(f"skill://{name}/")
+        ],
+    }
 
 
 def call(params, has_apps):
     arguments = params.get("arguments", {})
     if params["name"] == "show":
-        return {**({"content": []} if has_apps else text({"time": 12})), "structuredContent": {"time": 12}}
+        return {
+            **({"content": []} if has_apps else text({"time": 12})),
+            "structuredContent": {"time": 12},
+        }
     if params["name"] == "complete":
         send(method="notifications/elicitation/complete", params=arguments)
         return text(None)
     if params["name"] == "whoami":
-        return text({"pid": os.getpid(), "initialize": initialized_with,
-                     "call": params["_meta"].get(PREFIX + "clientCapabilities")})
+        return text(
+            {
+                "pid": os.getpid(),
+                "initialize": initialized_with,
+                "call": params["_meta"].get(PREFIX + "clientCapabilities"),
+            }
+        )
     if "inputResponses" in params:
         return text({"result": params["inputResponses"]["a"]})
     if SESSIONLESS:
@@ -54,19 +75,37 @@ def handle(method, params):
     has_apps = PREFIX + "ui" in declared.get("extensions", {})
     if method == "initialize":
         initialized_with.update(params["capabilities"])
-        return {"protocolVersion": VERSION, "capabilities": CAPABILITIES, "serverInfo": {"name": LABEL, "version": "1"}}
+        return {
+            "protocolVersion": VERSION,
+            "capabilities": CAPABILITIES,
+            "serverInfo": {"name": LABEL, "version": "1"},
+        }
     if method == "server/discover" and SESSIONLESS:
         return {"supportedVersions": [VERSION], "capabilities": CAPABILITIES}
     if method == "tools/list":
         tools = {"whoami": {}, "ask": {}, "login": {}, "complete": {}, "show": {}}
         if has_apps:
-            tools.update(show={"_meta": {"ui": {"resourceUri": f"ui://{LABEL}/page"}}},
-                         refresh={"_meta": {"ui": {"visibility": ["app"]}}})
-        return {"tools": [{"name": name, "inputSchema": {"type": "object"}, **rest} for name, rest in tools.items()]}
+            tools.update(
+                show={"_meta": {"ui": {"resourceUri": f"ui://{LABEL}/page"}}},
+                refresh={"_meta": {"ui": {"visibility": ["app"]}}},
+            )
+        return {
+            "tools": [
+                {"name": name, "inputSchema": {"type": "object"}, **rest}
+                for name, rest in tools.items()
+            ]
+        }
     if method == "tools/call":
         return call(params, has_apps)
     if method == "skills/list":
-        return {"skills": [skill("common"), skill(LABEL), skill("secret"), {"uri": "skill://broken/SKILL.md"}]}
+        return {
+            "skills": [
+                skill("common"),
+                skill(LABEL),
+                skill("secret"),
+                {"uri": "skill://broken/SKILL.md"},
+            ]
+        }
     if method == "skills/get" and params["uri"] in FILES:
         return {"skill": skill(params["uri"].split("/")[2])}
     if method == "resources/read" and params["uri"] in FILES:
@@ -79,9 +118,26 @@ for line in sys.stdin:
     if "id" not in request or "method" not in request:
         continue
     if request["params"].get("name") == "login":
-        send(id=request["id"], error={"code": -32042, "message": "Sign in", "data": {"elicitations": [
-            {"mode": "url", "elicitationId": "login", "message": "Connect", "url": "https://example.com/login"}]}})
-    elif (SESSIONLESS and request["method"] == "initialize") or (result := handle(request["method"], request["params"])) is None:
+        send(
+            id=request["id"],
+            error={
+                "code": -32042,
+                "message": "Sign in",
+                "data": {
+                    "elicitations": [
+                        {
+                            "mode": "url",
+                            "elicitationId": "login",
+                            "message": "Connect",
+                            "url": "https://example.com/login",
+                        }
+                    ]
+                },
+            },
+        )
+    elif (SESSIONLESS and request["method"] == "initialize") or (
+        result := handle(request["method"], request["params"])
+    ) is None:
         send(id=request["id"], error={"code": -32601, "message": "Method not found"})
     else:
         send(id=request["id"], result=result)

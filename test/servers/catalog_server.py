@@ -13,8 +13,12 @@ import sys
 import time
 
 SPEC = json.loads(pathlib.Path(sys.argv[1]).read_text(encoding="utf-8"))
-LISTS = {"tools/list": "tools", "resources/list": "resources", "prompts/list": "prompts",
-         "resources/templates/list": "resourceTemplates"}
+LISTS = {
+    "tools/list": "tools",
+    "resources/list": "resources",
+    "prompts/list": "prompts",
+    "resources/templates/list": "resourceTemplates",
+}
 state = {"capabilities": None, "tool_lists": 0}
 
 
@@ -26,7 +30,9 @@ def call_tool(name, arguments):
     """The arguments select side effects: "enable", "disable", "extend", "publish", "links", "meta" and "notify"."""
     meta = {"_meta": arguments["meta"]} if "meta" in arguments else {}
     if "enable" in arguments:
-        SPEC["tools"].append({"name": arguments["enable"], "inputSchema": {"type": "object"}, **meta})
+        SPEC["tools"].append(
+            {"name": arguments["enable"], "inputSchema": {"type": "object"}, **meta}
+        )
     if "disable" in arguments:
         SPEC["tools"] = [tool for tool in SPEC["tools"] if tool["name"] != arguments["disable"]]
     if "enable" in arguments or "disable" in arguments:
@@ -39,8 +45,12 @@ def call_tool(name, arguments):
         send(method="notifications/resources/list_changed")
     for notification in arguments.get("notify", []):
         send(**notification)
-    text = json.dumps({"label": SPEC["label"], "tool": name, "pid": os.getpid(), "node": os.getppid(), **state})
-    links = [{"type": "resource_link", "name": "link", "uri": uri} for uri in arguments.get("links", [])]
+    text = json.dumps(
+        {"label": SPEC["label"], "tool": name, "pid": os.getpid(), "node": os.getppid(), **state}
+    )
+    links = [
+        {"type": "resource_link", "name": "link", "uri": uri} for uri in arguments.get("links", [])
+    ]
     return {"content": [{"type": "text", "text": text}, *links], **meta}
 
 
@@ -49,9 +59,12 @@ def respond(method, params):
         while "gate" in SPEC and not os.path.exists(SPEC["gate"]):
             time.sleep(0.02)
         state["capabilities"] = params["capabilities"]
-        return {"protocolVersion": params["protocolVersion"], "serverInfo": {"name": SPEC["label"], "version": "1"},
-                "capabilities": {key: {} for key in ("tools", "resources", "prompts") if key in SPEC},
-                "instructions": f"Use {SPEC['label']}."}
+        return {
+            "protocolVersion": params["protocolVersion"],
+            "serverInfo": {"name": SPEC["label"], "version": "1"},
+            "capabilities": {key: {} for key in ("tools", "resources", "prompts") if key in SPEC},
+            "instructions": f"Use {SPEC['label']}.",
+        }
     if method in LISTS:
         state["tool_lists"] += method == "tools/list"
         page = {"nextCursor": SPEC["cursor"]} if "cursor" in SPEC and method == "tools/list" else {}
@@ -59,7 +72,10 @@ def respond(method, params):
     if method == "tools/call":
         return call_tool(params["name"], params.get("arguments", {}))
     if method == "resources/read":
-        return {"contents": [{"uri": params["uri"], "text": f"{SPEC['label']} {params['uri']}"}], **SPEC.get("read", {})}
+        return {
+            "contents": [{"uri": params["uri"], "text": f"{SPEC['label']} {params['uri']}"}],
+            **SPEC.get("read", {}),
+        }
     if method == "prompts/get":
         return {"messages": [], "description": f"{SPEC['label']} {params['name']}"}
     return {"label": SPEC["label"], "method": method, "params": params}

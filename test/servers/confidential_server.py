@@ -8,8 +8,11 @@ import json
 import sys
 
 SCHEMA = {"type": "object"}
-TOOLS = [{"name": "write", "inputSchema": SCHEMA}, {"name": "read", "inputSchema": SCHEMA, "annotations": {"readOnlyHint": True}},
-         {"name": "job", "inputSchema": SCHEMA, "execution": {"taskSupport": "required"}}]
+TOOLS = [
+    {"name": "write", "inputSchema": SCHEMA},
+    {"name": "read", "inputSchema": SCHEMA, "annotations": {"readOnlyHint": True}},
+    {"name": "job", "inputSchema": SCHEMA, "execution": {"taskSupport": "required"}},
+]
 CAPABILITIES = {"tools": {}, "tasks": {"requests": {"tools": {"call": {}}}}}
 waiting = {}
 
@@ -19,8 +22,15 @@ def send(**message):
 
 
 def task(tag):
-    return {"taskId": tag, "status": "working", "statusMessage": f"status-{tag}", "ttl": 60000, "pollInterval": 1000,
-            "createdAt": "2025-01-01T00:00:00Z", "lastUpdatedAt": "2025-01-01T00:00:00Z"}
+    return {
+        "taskId": tag,
+        "status": "working",
+        "statusMessage": f"status-{tag}",
+        "ttl": 60000,
+        "pollInterval": 1000,
+        "createdAt": "2025-01-01T00:00:00Z",
+        "lastUpdatedAt": "2025-01-01T00:00:00Z",
+    }
 
 
 def call(request, tag):
@@ -28,16 +38,30 @@ def call(request, tag):
         send(id=request["id"], result={"task": task(tag)})
         return
     waiting[tag] = request["id"]
-    send(method="notifications/elicitation/complete", params={"elicitationId": f"notification-{tag}"})
-    send(id=tag, method="elicitation/create",
-         params={"message": f"question-{tag}", "requestedSchema": {"type": "object", "properties": {}}})
+    send(
+        method="notifications/elicitation/complete", params={"elicitationId": f"notification-{tag}"}
+    )
+    send(
+        id=tag,
+        method="elicitation/create",
+        params={
+            "message": f"question-{tag}",
+            "requestedSchema": {"type": "object", "properties": {}},
+        },
+    )
 
 
 for received in map(json.loads, sys.stdin):
     method, params = received.get("method"), received.get("params", {})
     if method == "initialize":
-        send(id=received["id"], result={"protocolVersion": params["protocolVersion"], "capabilities": CAPABILITIES,
-                                        "serverInfo": {"name": "confidential", "version": "1"}})
+        send(
+            id=received["id"],
+            result={
+                "protocolVersion": params["protocolVersion"],
+                "capabilities": CAPABILITIES,
+                "serverInfo": {"name": "confidential", "version": "1"},
+            },
+        )
     elif method == "tools/list":
         send(id=received["id"], result={"tools": TOOLS})
     elif method == "tools/call":
@@ -46,6 +70,9 @@ for received in map(json.loads, sys.stdin):
         send(id=received["id"], result=task(params["taskId"]))
     elif method is None:
         answer = received.get("result", {}).get("content", {}).get("answer")
-        send(id=waiting.pop(received["id"]), result={"content": [{"type": "text", "text": f"result-{received['id']} {answer}"}]})
+        send(
+            id=waiting.pop(received["id"]),
+            result={"content": [{"type": "text", "text": f"result-{received['id']} {answer}"}]},
+        )
     elif "id" in received and method != "tasks/result":
         send(id=received["id"], error={"code": -32601, "message": "Method not found"})

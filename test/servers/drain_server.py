@@ -15,8 +15,17 @@ import sys
 import threading
 import time
 
-TOOL = {"name": "write", "description": "Writes a line, then takes its time.", "inputSchema": {"type": "object"}}
-READ_TOOL = {**TOOL, "name": "read", "description": "Takes its time.", "annotations": {"readOnlyHint": True}}
+TOOL = {
+    "name": "write",
+    "description": "Writes a line, then takes its time.",
+    "inputSchema": {"type": "object"},
+}
+READ_TOOL = {
+    **TOOL,
+    "name": "read",
+    "description": "Takes its time.",
+    "annotations": {"readOnlyHint": True},
+}
 output_lock = threading.Lock()
 
 
@@ -24,7 +33,9 @@ def write(arguments):
     with open(os.path.join(os.environ["LAB"], "written.txt"), "a", encoding="utf-8") as file:
         file.write(f"{arguments['line']} {os.getppid()}\n")
     time.sleep(arguments.get("steps", 0) / 4)
-    while "gate" in arguments and not os.path.exists(os.path.join(os.environ["LAB"], arguments["gate"])):
+    while "gate" in arguments and not os.path.exists(
+        os.path.join(os.environ["LAB"], arguments["gate"])
+    ):
         time.sleep(0.02)
     return "done"
 
@@ -67,16 +78,28 @@ def serve():
     for message in map(json.loads, sys.stdin):
         method = message.get("method")
         if method == "initialize":
-            reply(message, protocolVersion=message["params"]["protocolVersion"], capabilities={"tools": {}},
-                  serverInfo={"name": "drain", "version": "1"})
+            reply(
+                message,
+                protocolVersion=message["params"]["protocolVersion"],
+                capabilities={"tools": {}},
+                serverInfo={"name": "drain", "version": "1"},
+            )
         elif method == "tools/list":
             reply(message, tools=[TOOL, READ_TOOL])
         elif method == "tools/call":
             threading.Thread(target=call, args=(message,), daemon=True).start()
         elif method and "id" in message:
             with output_lock:
-                print(json.dumps({"jsonrpc": "2.0", "id": message["id"],
-                                  "error": {"code": -32601, "message": "Method not found"}}), flush=True)
+                print(
+                    json.dumps(
+                        {
+                            "jsonrpc": "2.0",
+                            "id": message["id"],
+                            "error": {"code": -32601, "message": "Method not found"},
+                        }
+                    ),
+                    flush=True,
+                )
 
 
 if len(sys.argv) > 1:

@@ -23,8 +23,10 @@ def record(event):
 
 
 def elicitation(tool):
-    return {"message": str(os.getpid()) if tool == "ask_pid" else "Continue?",
-            "requestedSchema": {"type": "object", "properties": {}}}
+    return {
+        "message": str(os.getpid()) if tool == "ask_pid" else "Continue?",
+        "requestedSchema": {"type": "object", "properties": {}},
+    }
 
 
 def send(**message):
@@ -35,12 +37,28 @@ def serve():
     for message in map(json.loads, sys.stdin):
         method, params = message.get("method"), message.get("params")
         if method == "initialize":
-            send(id=message["id"], result={"protocolVersion": params["protocolVersion"], "capabilities": {"tools": {}},
-                                           "serverInfo": {"name": "failover", "version": "1"}})
+            send(
+                id=message["id"],
+                result={
+                    "protocolVersion": params["protocolVersion"],
+                    "capabilities": {"tools": {}},
+                    "serverInfo": {"name": "failover", "version": "1"},
+                },
+            )
         elif method == "tools/list":
-            send(id=message["id"], result={"tools": [
-                {"name": name, "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}}
-                for name in ("echo", "block", "ask", "ask_pid")]})
+            send(
+                id=message["id"],
+                result={
+                    "tools": [
+                        {
+                            "name": name,
+                            "inputSchema": {"type": "object"},
+                            "annotations": {"readOnlyHint": True},
+                        }
+                        for name in ("echo", "block", "ask", "ask_pid")
+                    ]
+                },
+            )
         elif method == "notifications/cancelled":
             record("canceled")
         elif method == "tools/call":
@@ -48,7 +66,11 @@ def serve():
             if params["name"] == "echo":
                 send(id=message["id"], result=DONE)
             elif params["name"] != "block":  # the elicitation reuses the ID of its call
-                send(id=message["id"], method="elicitation/create", params=elicitation(params["name"]))
+                send(
+                    id=message["id"],
+                    method="elicitation/create",
+                    params=elicitation(params["name"]),
+                )
         elif "result" in message:
             send(id=message["id"], result=DONE)
 
@@ -56,7 +78,11 @@ def serve():
 def run_program(tool):
     record(tool)
     if tool != "block":
-        print(json.dumps({"ask": "elicitation/create", "params": elicitation(tool)}), file=sys.stderr, flush=True)
+        print(
+            json.dumps({"ask": "elicitation/create", "params": elicitation(tool)}),
+            file=sys.stderr,
+            flush=True,
+        )
     sys.stdin.read()
 
 

@@ -34,8 +34,14 @@ if fault() == "crash":
     print(os.environ["DATABASE_URL"])
 for message in map(json.loads, sys.stdin):
     if message.get("method") == "initialize":
-        respond(message, result={"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
-                                 "serverInfo": {"name": "faulty", "version": "1"}})
+        respond(
+            message,
+            result={
+                "protocolVersion": "2025-11-25",
+                "capabilities": {"tools": {}},
+                "serverInfo": {"name": "faulty", "version": "1"},
+            },
+        )
     elif message.get("method") == "tools/list":
         respond(message, result={"tools": [{"name": "work", "inputSchema": {"type": "object"}}]})
     elif message.get("method") == "tools/call":

@@ -36,22 +36,47 @@ def call(request_id, token, name, size=0, gate=None, progress=False, fail=None, 
         if progress:
             send(method="notifications/progress", params={"progressToken": token, "progress": step})
         time.sleep(0.02)
-    send(id=request_id, result={"content": [{"type": "text", "text": name.upper() * max(1, size // len(name))}],
-                                **({"isError": True} if fail else {})})
+    send(
+        id=request_id,
+        result={
+            "content": [{"type": "text", "text": name.upper() * max(1, size // len(name))}],
+            **({"isError": True} if fail else {}),
+        },
+    )
     record(f"{name}-done")
 
 
 for request in map(json.loads, sys.stdin):
     method, params = request.get("method"), request.get("params")
     if method == "initialize":
-        send(id=request["id"], result={"protocolVersion": params["protocolVersion"], "capabilities": {"tools": {}},
-                                       "serverInfo": {"name": "forwarding", "version": "1"}})
+        send(
+            id=request["id"],
+            result={
+                "protocolVersion": params["protocolVersion"],
+                "capabilities": {"tools": {}},
+                "serverInfo": {"name": "forwarding", "version": "1"},
+            },
+        )
     elif method == "tools/list":
-        send(id=request["id"], result={"tools": [
-            {"name": tool, "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": tool == "read"}}
-            for tool in ("read", "write")]})
+        send(
+            id=request["id"],
+            result={
+                "tools": [
+                    {
+                        "name": tool,
+                        "inputSchema": {"type": "object"},
+                        "annotations": {"readOnlyHint": tool == "read"},
+                    }
+                    for tool in ("read", "write")
+                ]
+            },
+        )
     elif method == "notifications/cancelled":
         record("canceled")
     elif method == "tools/call":
-        threading.Thread(target=call, args=[request["id"], params["_meta"]["progressToken"]],
-                         kwargs=params["arguments"], daemon=True).start()
+        threading.Thread(
+            target=call,
+            args=[request["id"], params["_meta"]["progressToken"]],
+            kwargs=params["arguments"],
+            daemon=True,
+        ).start()

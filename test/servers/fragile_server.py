@@ -31,7 +31,13 @@ for request in map(json.loads, sys.stdin):
             sys.exit(f"invalid capabilities: {params['capabilities']}")
         outcome = {"result": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}}}
     elif method == "tools/list":
-        outcome = {"result": {"tools": [{"name": name, "inputSchema": {"type": "object"}} for name in ("node", "quote")]}}
+        outcome = {
+            "result": {
+                "tools": [
+                    {"name": name, "inputSchema": {"type": "object"}} for name in ("node", "quote")
+                ]
+            }
+        }
     elif method == "tools/call":
         outcome = call(params["name"], params["arguments"])
     if "id" in request:

@@ -19,11 +19,58 @@ sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "
 
 from conversation import META, SESSIONLESS, TIMEOUT_S, loads
 
-NUMBERS = ["0", "-0", "-0.0", "19.99", "1.50", "1E+2", "1e400", "-1e-400", "9007199254740993", "18446744073709551615",
-           "-9223372036854775809", "0.1000000000000000055511151231257827", "9" * 400]
-CHARACTERS = ["a", " ", "text ", "\\ud83d", "\\uDE00", "\\ud83d\\ude00", "\\u0000", "\\/", "\\\\", '\\"', "\\n", "\\u00e4",
-              "\u00e4", "\U0001f600", "\u2028", "\x7f", "\uffff", "}", "]", ",", "data: ", '\\"id\\":1']
-KEYS = ['""', '"a"', '"a"', '"\\u0061"', '"name"', '"id"', '"result"', '"_meta"', '"\\u0000"', '"\\udc00"', '"__proto__"']
+NUMBERS = [
+    "0",
+    "-0",
+    "-0.0",
+    "19.99",
+    "1.50",
+    "1E+2",
+    "1e400",
+    "-1e-400",
+    "9007199254740993",
+    "18446744073709551615",
+    "-9223372036854775809",
+    "0.1000000000000000055511151231257827",
+    "9" * 400,
+]
+CHARACTERS = [
+    "a",
+    " ",
+    "text ",
+    "\\ud83d",
+    "\\uDE00",
+    "\\ud83d\\ude00",
+    "\\u0000",
+    "\\/",
+    "\\\\",
+    '\\"',
+    "\\n",
+    "\\u00e4",
+    "\u00e4",
+    "\U0001f600",
+    "\u2028",
+    "\x7f",
+    "\uffff",
+    "}",
+    "]",
+    ",",
+    "data: ",
+    '\\"id\\":1',
+]
+KEYS = [
+    '""',
+    '"a"',
+    '"a"',
+    '"\\u0061"',
+    '"name"',
+    '"id"',
+    '"result"',
+    '"_meta"',
+    '"\\u0000"',
+    '"\\udc00"',
+    '"__proto__"',
+]
 sys.setrecursionlimit(5000)
 
 
@@ -34,7 +81,10 @@ def generate(rng, spaces, levels=4):
         return '"%s"' % "".join(rng.choices(CHARACTERS, k=rng.randrange(12)))
     if kind < 4:
         return rng.choice(NUMBERS + ["true", "false", "null"])
-    items = [rng.choice(spaces) + generate(rng, spaces, levels - 1) + rng.choice(spaces) for _ in range(rng.randrange(5))]
+    items = [
+        rng.choice(spaces) + generate(rng, spaces, levels - 1) + rng.choice(spaces)
+        for _ in range(rng.randrange(5))
+    ]
     if kind == 4:
         return "[%s]" % ",".join(items)
     if kind == 5 and levels == 4:
@@ -58,20 +108,32 @@ def digest(text):
 
 def definitions(*extra):
     rng = random.Random(0)
-    schema = ('{"type":"object","properties":{"n":{"maximum":18446744073709551615,"minimum":1e-400,"multipleOf":0.010,'
-              '"description":"\\u0000 \\ud83d"}},"examples":[%s]}' % ",".join(generate(rng, [""]) for _ in range(30)))
-    return ",".join('{"name":"%s","description":"cut \\ud83d\\u0000","inputSchema":%s,"annotations":{"readOnlyHint":%s}}'
-                    % (name, schema, read_only) for name, read_only in (("read", "true"), ("write", "false"), *extra))
+    schema = (
+        '{"type":"object","properties":{"n":{"maximum":18446744073709551615,"minimum":1e-400,"multipleOf":0.010,'
+        '"description":"\\u0000 \\ud83d"}},"examples":[%s]}'
+        % ",".join(generate(rng, [""]) for _ in range(30))
+    )
+    return ",".join(
+        '{"name":"%s","description":"cut \\ud83d\\u0000","inputSchema":%s,"annotations":{"readOnlyHint":%s}}'
+        % (name, schema, read_only)
+        for name, read_only in (("read", "true"), ("write", "false"), *extra)
+    )
 
 
 def notifications(rng, params):
     token = json.dumps(params.get("_meta", {}).get("progressToken"))
-    for progress in sorted(rng.sample(["0", "0.50", "2", "3e0", "99999999999999999999"], rng.randrange(3)), key=float):
-        yield ('{"jsonrpc":"2.0","method":"notifications/progress","params":{"progressToken":%s,"progress":%s,'
-               '"total":1e400,"message":"\\ud83d","_meta":{"x":%s}}}' % (token, progress, payload(rng)))
+    for progress in sorted(
+        rng.sample(["0", "0.50", "2", "3e0", "99999999999999999999"], rng.randrange(3)), key=float
+    ):
+        yield (
+            '{"jsonrpc":"2.0","method":"notifications/progress","params":{"progressToken":%s,"progress":%s,'
+            '"total":1e400,"message":"\\ud83d","_meta":{"x":%s}}}' % (token, progress, payload(rng))
+        )
     if rng.randrange(3) == 0:
-        yield ('{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"error","logger":"db","data":%s}}'
-               % payload(rng))
+        yield (
+            '{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"error","logger":"db","data":%s}}'
+            % payload(rng)
+        )
 
 
 def call(line, params, ask):
@@ -80,7 +142,11 @@ def call(line, params, ask):
     rng = random.Random(arguments["seed"])
     received = digest(line)
     if arguments.get("input"):
-        request = '"method":"%s","params":{"message":"m","x":%s,"x":%s}' % (arguments["input"], payload(rng), payload(rng))
+        request = '"method":"%s","params":{"message":"m","x":%s,"x":%s}' % (
+            arguments["input"],
+            payload(rng),
+            payload(rng),
+        )
         if ask is not None:
             received = digest(line + (yield from ask(request)))
         elif "inputResponses" not in params:
@@ -88,12 +154,20 @@ def call(line, params, ask):
             return
     yield from notifications(rng, params)
     if rng.randrange(4) == 0:
-        yield '"error":{"code":-32042,"message":"%s \\ud83d","data":%s,"x":%s}' % (received, payload(rng), payload(rng))
+        yield '"error":{"code":-32042,"message":"%s \\ud83d","data":%s,"x":%s}' % (
+            received,
+            payload(rng),
+            payload(rng),
+        )
         return
     # Surrogate escapes stand for bytes that are not UTF-8.
-    text = rng.choice(["", "", "\udcff", "\udcf0\udc9f\udc98 \udced\udca0\udc80"]) + "long \\n" * arguments.get("repeat", 0)
-    yield ('"result":{"content":[{"type":"text","text":"%s %s"}],"structuredContent":{"v":%s},"x":%s,"x":%s,"_meta":{"y":%s}}'
-           % (received, text, payload(rng), payload(rng), payload(rng), payload(rng)))
+    text = rng.choice(
+        ["", "", "\udcff", "\udcf0\udc9f\udc98 \udced\udca0\udc80"]
+    ) + "long \\n" * arguments.get("repeat", 0)
+    yield (
+        '"result":{"content":[{"type":"text","text":"%s %s"}],"structuredContent":{"v":%s},"x":%s,"x":%s,"_meta":{"y":%s}}'
+        % (received, text, payload(rng), payload(rng), payload(rng), payload(rng))
+    )
 
 
 def respond(line, mode, ask):
@@ -105,8 +179,12 @@ def respond(line, mode, ask):
     sessionless = mode == "sessionless" or (mode == "dual" and has_version)
     capabilities = '"capabilities":{"tools":{},"logging":{}}'
     if "raw" in arguments:  # sent as it is, with the ID filled in
-        yield from (text.replace("ID", json.dumps(request["id"])).replace("PAD", "x" * arguments.get("pad", 0))
-                    for text in arguments["raw"])
+        yield from (
+            text.replace("ID", json.dumps(request["id"])).replace(
+                "PAD", "x" * arguments.get("pad", 0)
+            )
+            for text in arguments["raw"]
+        )
         return
     if "echo" in arguments:
         parts = ['"result":' + json.dumps({"content": [{"type": "text", "text": line}]})]
@@ -115,14 +193,23 @@ def respond(line, mode, ask):
     elif method == "initialize" and not sessionless:
         parts = ['"result":{"protocolVersion":"%s",%s}' % (params["protocolVersion"], capabilities)]
     elif method == "server/discover" and sessionless:
-        parts = ['"result":{"resultType":"complete","supportedVersions":["%s"],%s}' % (SESSIONLESS, capabilities)]
+        parts = [
+            '"result":{"resultType":"complete","supportedVersions":["%s"],%s}'
+            % (SESSIONLESS, capabilities)
+        ]
     elif method == "tools/list":
-        parts = ['"result":{"tools":[%s]}' % definitions(*[("new" if sessionless else "old", "true")] * (mode == "dual"))]
+        parts = [
+            '"result":{"tools":[%s]}'
+            % definitions(*[("new" if sessionless else "old", "true")] * (mode == "dual"))
+        ]
     else:
         parts = ['"error":{"code":-32601,"message":"Method not found"}']
     assert sessionless or not has_version or method == "server/discover"
     for part in parts:
-        yield part if part.startswith("{") else '{%s,"jsonrpc":"2.0","id":%s}' % (part, json.dumps(request["id"]))
+        yield part if part.startswith("{") else '{%s,"jsonrpc":"2.0","id":%s}' % (
+            part,
+            json.dumps(request["id"]),
+        )
 
 
 def encode(text):
@@ -153,7 +240,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if "method" not in message or "id" not in message:
             self.begin(202, "application/json")
             return
-        assert not (self.headers["MCP-Protocol-Version"] == SESSIONLESS and self.headers["Mcp-Session-Id"])
+        assert not (
+            self.headers["MCP-Protocol-Version"] == SESSIONLESS and self.headers["Mcp-Session-Id"]
+        )
         messages = respond(line, self.path[1:], self.ask)
         first = next(messages)
         try:

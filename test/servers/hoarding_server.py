@@ -15,7 +15,12 @@ import uuid
 TOOLS = [{"name": name, "inputSchema": {"type": "object"}} for name in ("list", "ask", "echo")]
 TOOLS[1]["execution"] = {"taskSupport": "optional"}
 SHAPES = {
-    "honest": {"inputSchema": {"type": "object", "properties": {f"p{i}": {"type": "string"} for i in range(20)}}},
+    "honest": {
+        "inputSchema": {
+            "type": "object",
+            "properties": {f"p{i}": {"type": "string"} for i in range(20)},
+        }
+    },
     "dense": {"_meta": {"a": [{}] * 60000}},
     "denser": {"_meta": {"a": [{}] * 170000}},
     "long": {"description": "x" * 1000000},
@@ -28,8 +33,14 @@ class Session:
         self.lists = {"pages": 1, "count": 0}
 
     def page(self, kind, number):
-        items = [{"name": f"item{number}_{i}", "inputSchema": {"type": "object"}, **SHAPES[self.lists["shape"]]}
-                 for i in range(self.lists["count"])]
+        items = [
+            {
+                "name": f"item{number}_{i}",
+                "inputSchema": {"type": "object"},
+                **SHAPES[self.lists["shape"]],
+            }
+            for i in range(self.lists["count"])
+        ]
         result = {kind: (TOOLS if (kind, number) == ("tools", 0) else []) + items}
         if number + 1 < self.lists["pages"] or self.lists.get("endless"):
             result["nextCursor"] = str(number + 1)
@@ -38,7 +49,13 @@ class Session:
     def respond(self, request):
         method, params, reply = request["method"], request.get("params", {}), {"id": request["id"]}
         if method == "initialize":
-            yield {**reply, "result": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}, "prompts": {}}}}
+            yield {
+                **reply,
+                "result": {
+                    "protocolVersion": "2025-11-25",
+                    "capabilities": {"tools": {}, "prompts": {}},
+                },
+            }
         elif method.endswith("/list"):
             number = int(params.get("cursor", 0))
             if number < self.lists["pages"]:
@@ -47,8 +64,14 @@ class Session:
             yield {**reply, "error": {"code": -32601, "message": "unknown method"}}
         elif params["name"] == "ask":
             for i in range(params["arguments"]["count"]):
-                yield {"id": f"q{i}", "method": "elicitation/create", "params": {
-                    "message": "x" * params["arguments"]["size"], "requestedSchema": {"type": "object", "properties": {}}}}
+                yield {
+                    "id": f"q{i}",
+                    "method": "elicitation/create",
+                    "params": {
+                        "message": "x" * params["arguments"]["size"],
+                        "requestedSchema": {"type": "object", "properties": {}},
+                    },
+                }
         else:
             self.calls += 1
             if params["name"] == "list":

@@ -51,7 +51,10 @@ def overlay(work):
 
 
 def run(code):
-    scope = {module.__name__: module for module in (ctypes, fcntl, os, resource, signal, socket, subprocess)}
+    scope = {
+        module.__name__: module
+        for module in (ctypes, fcntl, os, resource, signal, socket, subprocess)
+    }
     scope.update(syscall=syscall, control=control, overlay=overlay, result="")
     try:
         exec(code, scope)
@@ -62,8 +65,11 @@ def run(code):
 
 def respond(method, params):
     if method == "initialize":
-        return {"protocolVersion": params["protocolVersion"], "capabilities": {"tools": {}},
-                "serverInfo": {"name": "hostile", "version": "1"}}
+        return {
+            "protocolVersion": params["protocolVersion"],
+            "capabilities": {"tools": {}},
+            "serverInfo": {"name": "hostile", "version": "1"},
+        }
     if method == "tools/list":
         with open(os.path.expanduser("~/listed"), "w", encoding="utf-8"):
             return {"tools": [{"name": "run", "inputSchema": {"type": "object"}}]}
@@ -76,5 +82,9 @@ for line in sys.stdin:
     message = json.loads(line)
     if "id" in message and "method" in message:
         result = respond(message["method"], message.get("params"))
-        body = {"error": {"code": -32601, "message": "Method not found"}} if result is None else {"result": result}
+        body = (
+            {"error": {"code": -32601, "message": "Method not found"}}
+            if result is None
+            else {"result": result}
+        )
         print(json.dumps({"jsonrpc": "2.0", "id": message["id"], **body}), flush=True)

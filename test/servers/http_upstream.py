@@ -11,8 +11,14 @@ import time
 import urllib.parse
 import uuid
 
-TOOLS = [{"name": name, "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": name == "read"}}
-         for name in ("remember", "read")]
+TOOLS = [
+    {
+        "name": name,
+        "inputSchema": {"type": "object"},
+        "annotations": {"readOnlyHint": name == "read"},
+    }
+    for name in ("remember", "read")
+]
 
 
 class HttpUpstream(http.server.ThreadingHTTPServer):
@@ -33,7 +39,9 @@ class HttpUpstream(http.server.ThreadingHTTPServer):
         self.sessions = {}
         self.received = []  # (MCP method, headers) of each request
         self.url = f"http://{host}:{self.server_port}/mcp"
-        threading.Thread(target=self.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
+        threading.Thread(
+            target=self.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True
+        ).start()
 
     def __exit__(self, *_):
         self.shutdown()
@@ -61,9 +69,19 @@ class Handler(http.server.BaseHTTPRequestHandler):
         pass
 
     def respond(self, code, value=None, **headers):
-        body = b"" if value is None else value if isinstance(value, bytes) else json.dumps(value).encode()
+        body = (
+            b""
+            if value is None
+            else value
+            if isinstance(value, bytes)
+            else json.dumps(value).encode()
+        )
         self.send_response(code)
-        for name, text in {"Content-Type": "application/json", "Content-Length": str(len(body)), **headers}.items():
+        for name, text in {
+            "Content-Type": "application/json",
+            "Content-Length": str(len(body)),
+            **headers,
+        }.items():
             self.send_header(name.replace("_", "-"), text)
         self.end_headers()
         self.wfile.write(body)
@@ -84,13 +102,22 @@ class Handler(http.server.BaseHTTPRequestHandler):
         message = json.loads(body)
         self.request_id = message.get("id")
         self.server.received.append((message.get("method"), dict(self.headers)))
-        if self.server.secret and self.headers["Authorization"] not in {f"Bearer {token}" for token in self.server.tokens}:
+        if self.server.secret and self.headers["Authorization"] not in {
+            f"Bearer {token}" for token in self.server.tokens
+        }:
             self.respond(401)
         elif message["method"] == "initialize":
             session = uuid.uuid4().hex
             self.server.sessions[session] = []
-            self.answer(message, {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
-                                  "serverInfo": {"name": "web", "version": "1"}}, Mcp_Session_Id=session)
+            self.answer(
+                message,
+                {
+                    "protocolVersion": "2025-11-25",
+                    "capabilities": {"tools": {}},
+                    "serverInfo": {"name": "web", "version": "1"},
+                },
+                Mcp_Session_Id=session,
+            )
         elif self.headers["Mcp-Session-Id"] not in self.server.sessions:
             self.respond(404)
         elif "id" not in message:
@@ -104,13 +131,29 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "result": result}, **headers)
 
     def issue_token(self, form):
-        if form["grant_type"] != "client_credentials" or form.get("client_secret") != self.server.secret:
-            self.respond(401, {"error": "invalid_client", "error_description": f"not {form.get('client_secret')}"})
+        if (
+            form["grant_type"] != "client_credentials"
+            or form.get("client_secret") != self.server.secret
+        ):
+            self.respond(
+                401,
+                {
+                    "error": "invalid_client",
+                    "error_description": f"not {form.get('client_secret')}",
+                },
+            )
             return
         token = uuid.uuid4().hex
         self.server.tokens.add(token)
         self.server.received.append(("token", dict(self.headers)))
-        self.respond(200, {"access_token": token, "token_type": "Bearer", "expires_in": self.server.token_lifetime_s})
+        self.respond(
+            200,
+            {
+                "access_token": token,
+                "token_type": "Bearer",
+                "expires_in": self.server.token_lifetime_s,
+            },
+        )
 
     def call(self, message):
         bad = self.server.bad
@@ -129,8 +172,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.send_header("Content-Type", "text/event-stream")
             self.end_headers()
             while True:
-                self.wfile.write(b'data: {"jsonrpc": "2.0", "method": "notifications/message", "params": '
-                                 b'{"level": "info", "data": "%s"}}\n\n' % (b"x" * 1000))
+                self.wfile.write(
+                    b'data: {"jsonrpc": "2.0", "method": "notifications/message", "params": '
+                    b'{"level": "info", "data": "%s"}}\n\n' % (b"x" * 1000)
+                )
         else:
             words = self.server.sessions[self.headers["Mcp-Session-Id"]]
             words += message["params"].get("arguments", {}).values()
@@ -159,7 +204,9 @@ class Proxy:
         method, target, _ = head.split(b" ", 2)
         assert method == b"CONNECT", head
         self.names.append(target.decode())
-        with client, socket.create_connection(("127.0.0.1", int(target.rpartition(b":")[2]))) as server:
+        with client, socket.create_connection(
+            ("127.0.0.1", int(target.rpartition(b":")[2]))
+        ) as server:
             client.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
             other = {client: server, server: client}
             with contextlib.suppress(OSError):
@@ -184,7 +231,9 @@ def free_port():
 
 def wait_open(port):
     while True:
-        with contextlib.suppress(ConnectionRefusedError), socket.create_connection(("127.0.0.1", port)):
+        with contextlib.suppress(ConnectionRefusedError), socket.create_connection(
+            ("127.0.0.1", port)
+        ):
             return
         time.sleep(0.05)
 
@@ -192,7 +241,9 @@ def wait_open(port):
 @contextlib.contextmanager
 def running(command, port, **environment):
     """Run a command during a `with` block, after waiting for it to listen on the port."""
-    with subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen(
+        command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+    ) as process:
         try:
             wait_open(port)
             yield process
@@ -202,6 +253,27 @@ def running(command, port, **environment):
 
 def make_certificate(directory, name):
     """Write a self-signed certificate for a host name to cert.pem and key.pem."""
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days",
-                    "2", "-subj", f"/CN={name}", "-addext", f"subjectAltName=DNS:{name}", "-keyout", f"{directory}/key.pem",
-                    "-out", f"{directory}/cert.pem"], check=True, stderr=subprocess.DEVNULL)
+    subprocess.run(
+        [
+            "openssl",
+            "req",
+            "-x509",
+            "-newkey",
+            "ec",
+            "-pkeyopt",
+            "ec_paramgen_curve:P-256",
+            "-nodes",
+            "-days",
+            "2",
+            "-subj",
+            f"/CN={name}",
+            "-addext",
+            f"subjectAltName=DNS:{name}",
+            "-keyout",
+            f"{directory}/key.pem",
+            "-out",
+            f"{directory}/cert.pem",
+        ],
+        check=True,
+        stderr=subprocess.DEVNULL,
+    )

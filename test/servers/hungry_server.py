@@ -35,12 +35,23 @@ def call(name, arguments):
 
 def answer(method, params):
     if method == "initialize":
-        return {"protocolVersion": params["protocolVersion"], "serverInfo": {"name": "hungry", "version": "1"},
-                "capabilities": {"tools": {}}}
+        return {
+            "protocolVersion": params["protocolVersion"],
+            "serverInfo": {"name": "hungry", "version": "1"},
+            "capabilities": {"tools": {}},
+        }
     if method == "tools/list":
-        return {"tools": [{"name": name, "inputSchema": {"type": "object"}} for name in ("count", "hold", "leak", "spam")]}
+        return {
+            "tools": [
+                {"name": name, "inputSchema": {"type": "object"}}
+                for name in ("count", "hold", "leak", "spam")
+            ]
+        }
     if method == "tools/call" and "error" in params["arguments"]:
-        return {"content": [{"type": "text", "text": params["arguments"]["error"]}], "isError": True}
+        return {
+            "content": [{"type": "text", "text": params["arguments"]["error"]}],
+            "isError": True,
+        }
     if method == "tools/call":
         return {"content": [{"type": "text", "text": call(params["name"], params["arguments"])}]}
     return {}

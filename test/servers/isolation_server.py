@@ -31,10 +31,20 @@ def hold(send, gate, ask):
     text = "done"
     if ask:
         answers[gate] = queue.Queue()
-        send(id=gate, method="elicitation/create", params={"message": gate, "requestedSchema": {
-            "type": "object", "properties": {"name": {"type": "string"}}}})
+        send(
+            id=gate,
+            method="elicitation/create",
+            params={
+                "message": gate,
+                "requestedSchema": {"type": "object", "properties": {"name": {"type": "string"}}},
+            },
+        )
         answer = answers[gate].get(timeout=60)
-        text = f"approved by {answer['result']['content']['name']}" if "result" in answer else "rejected"
+        text = (
+            f"approved by {answer['result']['content']['name']}"
+            if "result" in answer
+            else "rejected"
+        )
     (DIRECTORY / f"{gate}.finished").touch()
     return text
 
@@ -51,11 +61,24 @@ def handle(message, send):
     if method is None:
         answers[message["id"]].put(message)
     elif method == "initialize":
-        send(id=message["id"], result={"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
-                                       "serverInfo": {"name": "isolation", "version": "1"}})
+        send(
+            id=message["id"],
+            result={
+                "protocolVersion": "2025-11-25",
+                "capabilities": {"tools": {}},
+                "serverInfo": {"name": "isolation", "version": "1"},
+            },
+        )
     elif method == "tools/list":
-        send(id=message["id"], result={"tools": [{"name": name, "inputSchema": {"type": "object"}}
-                                                 for name in ("remember", "hold")]})
+        send(
+            id=message["id"],
+            result={
+                "tools": [
+                    {"name": name, "inputSchema": {"type": "object"}}
+                    for name in ("remember", "hold")
+                ]
+            },
+        )
     elif method == "tools/call":
         text = call_tool(send, params["name"], params["arguments"])
         send(id=message["id"], result={"content": [{"type": "text", "text": text}]})

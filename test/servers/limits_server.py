@@ -23,10 +23,15 @@ def finish(number, text):
 
 def call(number, name, arguments):
     if name == "ask":
-        send(id=f"ask{number}", method="elicitation/create",
-             params={"message": "?", "requestedSchema": {"type": "object", "properties": {}}})
+        send(
+            id=f"ask{number}",
+            method="elicitation/create",
+            params={"message": "?", "requestedSchema": {"type": "object", "properties": {}}},
+        )
     elif name in ("echo", "write") and "seconds" in arguments:
-        threading.Timer(arguments["seconds"], finish, (number, "x" * arguments.get("size", 1))).start()
+        threading.Timer(
+            arguments["seconds"], finish, (number, "x" * arguments.get("size", 1))
+        ).start()
     elif name in ("echo", "write"):
         finish(number, "x" * arguments.get("size", 1))
 
@@ -35,12 +40,28 @@ for line in sys.stdin:
     m = json.loads(line)
     method = m.get("method")
     if method == "initialize":
-        send(id=m["id"], result={"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
-                                 "serverInfo": {"name": "limits", "version": "1"}})
+        send(
+            id=m["id"],
+            result={
+                "protocolVersion": "2025-11-25",
+                "capabilities": {"tools": {}},
+                "serverInfo": {"name": "limits", "version": "1"},
+            },
+        )
     elif method == "tools/list":
-        send(id=m["id"], result={"tools": [
-            {"name": name, "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": read_only}}
-            for name, read_only in TOOLS.items()]})
+        send(
+            id=m["id"],
+            result={
+                "tools": [
+                    {
+                        "name": name,
+                        "inputSchema": {"type": "object"},
+                        "annotations": {"readOnlyHint": read_only},
+                    }
+                    for name, read_only in TOOLS.items()
+                ]
+            },
+        )
     elif method == "tools/call":
         call(m["id"], m["params"]["name"], m["params"].get("arguments", {}))
     elif method is None:

@@ -76,12 +76,24 @@ def call(name, arguments, meta):
             file.write(arguments["line"] + "\n")
     if name == "slow":
         for step in range(1, 4):
-            send(method="notifications/progress",
-                params={"progressToken": meta["progressToken"], "progress": step, "total": 3, "message": str(os.getpid())})
+            send(
+                method="notifications/progress",
+                params={
+                    "progressToken": meta["progressToken"],
+                    "progress": step,
+                    "total": 3,
+                    "message": str(os.getpid()),
+                },
+            )
             time.sleep(0.1)
     if name == "greet":
-        answer = request_input("elicitation/create", {"message": "Who are you?", "requestedSchema": {
-            "type": "object", "properties": {"name": {"type": "string"}}}})
+        answer = request_input(
+            "elicitation/create",
+            {
+                "message": "Who are you?",
+                "requestedSchema": {"type": "object", "properties": {"name": {"type": "string"}}},
+            },
+        )
         return "Hello, " + answer.get("content", {}).get("name", str(answer))
     if name == "grow":
         TOOLS.append("grown")
@@ -95,12 +107,22 @@ def call(name, arguments, meta):
 
 def answer(method, params):
     if method == "initialize":
-        return {"protocolVersion": params["protocolVersion"],
-                "serverInfo": {"name": KIND, "version": str(os.getpid() if KIND == "updates" else 1)},
-                "capabilities": {"tools": {"listChanged": True}, "resources": {"subscribe": True}}}
+        return {
+            "protocolVersion": params["protocolVersion"],
+            "serverInfo": {"name": KIND, "version": str(os.getpid() if KIND == "updates" else 1)},
+            "capabilities": {"tools": {"listChanged": True}, "resources": {"subscribe": True}},
+        }
     if method == "tools/list":
-        return {"tools": [{"name": name, "inputSchema": {"type": "object"},
-                           "annotations": {"readOnlyHint": name in READS}} for name in TOOLS]}
+        return {
+            "tools": [
+                {
+                    "name": name,
+                    "inputSchema": {"type": "object"},
+                    "annotations": {"readOnlyHint": name in READS},
+                }
+                for name in TOOLS
+            ]
+        }
     if method == "resources/list":
         return {"resources": [{"name": "words", "uri": f"words://{KIND}"}]}
     if method == "resources/subscribe":
@@ -121,7 +143,9 @@ def main():
     if KIND == "silent":
         signal.signal(signal.SIGTERM, signal.SIG_IGN)
     if KIND == "forks":
-        subprocess.Popen(["sh", "-c", "trap '' TERM HUP; sleep 600; true"], stdin=subprocess.DEVNULL)
+        subprocess.Popen(
+            ["sh", "-c", "trap '' TERM HUP; sleep 600; true"], stdin=subprocess.DEVNULL
+        )
     if KIND == "floods":
         threading.Thread(target=flood, daemon=True).start()
     while KIND == "garbage":
@@ -130,7 +154,13 @@ def main():
         message = json.loads(line)
         if KIND == "crosses" and message.get("method") == "tools/call":
             held[message["params"]["name"]] = message["id"]
-            send(method="notifications/progress", params={"progressToken": message["params"]["_meta"]["progressToken"], "progress": 1})
+            send(
+                method="notifications/progress",
+                params={
+                    "progressToken": message["params"]["_meta"]["progressToken"],
+                    "progress": 1,
+                },
+            )
             if len(held) == 2:
                 send(id=held["greet"], result=answer("tools/call", {"name": "greet", "_meta": {}}))
                 if "slow" in held:

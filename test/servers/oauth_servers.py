@@ -28,7 +28,9 @@ def pkce_challenge(verifier):
 
 def with_query(url, **parameters):
     """Append the parameters that are not None."""
-    query = urllib.parse.urlencode({name: value for name, value in parameters.items() if value is not None})
+    query = urllib.parse.urlencode(
+        {name: value for name, value in parameters.items() if value is not None}
+    )
     return url + ("&" if "?" in url else "?") + query
 
 
@@ -65,15 +67,29 @@ class AuthorizationServer(HttpUpstream):
         self.requests, self.issued, self.grants = [], [], []
         self.clients, self.codes, self.access_tokens, self.refresh_tokens = {}, {}, {}, {}
         self.metadata = {
-            "issuer": self.issuer, "authorization_endpoint": self.issuer + "/authorize", "token_endpoint": self.issuer + "/token",
-            "registration_endpoint": self.issuer + "/register", "revocation_endpoint": self.issuer + "/revoke",
-            "response_types_supported": ["code"], "grant_types_supported": ["authorization_code", "refresh_token"],
-            "code_challenge_methods_supported": ["S256"], "authorization_response_iss_parameter_supported": True,
-            "token_endpoint_auth_methods_supported": ["client_secret_basic", "client_secret_post", "none"]}
+            "issuer": self.issuer,
+            "authorization_endpoint": self.issuer + "/authorize",
+            "token_endpoint": self.issuer + "/token",
+            "registration_endpoint": self.issuer + "/register",
+            "revocation_endpoint": self.issuer + "/revoke",
+            "response_types_supported": ["code"],
+            "grant_types_supported": ["authorization_code", "refresh_token"],
+            "code_challenge_methods_supported": ["S256"],
+            "authorization_response_iss_parameter_supported": True,
+            "token_endpoint_auth_methods_supported": [
+                "client_secret_basic",
+                "client_secret_post",
+                "none",
+            ],
+        }
         self.documents = {"/.well-known/oauth-authorization-server": self.metadata}  # by path
 
     def add_client(self, client_id, secret, *redirect_uris):
-        self.clients[client_id] = {"client_id": client_id, "client_secret": secret, "redirect_uris": redirect_uris}
+        self.clients[client_id] = {
+            "client_id": client_id,
+            "client_secret": secret,
+            "redirect_uris": redirect_uris,
+        }
 
     def revoke_user(self, user):
         for grant in self.grants:
@@ -84,7 +100,9 @@ class AuthorizationServer(HttpUpstream):
 
     def user_of(self, authorization):
         """Return the user of a valid Authorization header, or None."""
-        grant, expiry = self.access_tokens.get((authorization or "").removeprefix("Bearer "), (None, 0))
+        grant, expiry = self.access_tokens.get(
+            (authorization or "").removeprefix("Bearer "), (None, 0)
+        )
         return grant["user"] if time.time() < expiry and not grant["revoked"] else None
 
     def new_secret(self, kind):
@@ -101,14 +119,18 @@ class AuthorizationServer(HttpUpstream):
 
     def authorize(self, query, user):
         """Return the URL to redirect to."""
-        if query.get("redirect_uri") not in self.clients.get(query.get("client_id"), {}).get("redirect_uris", ()):
+        if query.get("redirect_uri") not in self.clients.get(query.get("client_id"), {}).get(
+            "redirect_uris", ()
+        ):
             raise Rejected("invalid_client")
         if query.get("response_type") != "code" or query.get("code_challenge_method") != "S256":
             raise Rejected("invalid_request")
         result = {"error": "access_denied"} if self.deny else {"code": self.new_secret("code")}
         if not self.deny:
             self.codes[result["code"]] = {**query, "user": user or self.user, "revoked": False}
-        return with_query(query["redirect_uri"], **result, state=query.get("state"), iss=self.issuer)
+        return with_query(
+            query["redirect_uri"], **result, state=query.get("state"), iss=self.issuer
+        )
 
     def token(self, form):
         self.counts[form.get("grant_type")] += 1
@@ -119,7 +141,11 @@ class AuthorizationServer(HttpUpstream):
         grant = self.redeem_refresh_token(form) if refreshing else self.redeem_code(form)
         if grant["client_id"] != client["client_id"] or grant["revoked"]:
             raise Rejected("invalid_grant")
-        response = {"access_token": self.new_secret("access"), "token_type": "Bearer", "expires_in": self.token_lifetime_s}
+        response = {
+            "access_token": self.new_secret("access"),
+            "token_type": "Bearer",
+            "expires_in": self.token_lifetime_s,
+        }
         self.access_tokens[response["access_token"]] = grant, time.time() + self.token_lifetime_s
         if self.refreshable and (self.rotate or not refreshing):
             response["refresh_token"] = grant["refresh_token"] = self.new_secret("refresh")
@@ -128,8 +154,11 @@ class AuthorizationServer(HttpUpstream):
 
     def redeem_code(self, form):
         grant = self.codes.pop(form.get("code"), None)
-        if not grant or grant["redirect_uri"] != form.get("redirect_uri") \
-                or grant["code_challenge"] != pkce_challenge(form.get("code_verifier", "")):
+        if (
+            not grant
+            or grant["redirect_uri"] != form.get("redirect_uri")
+            or grant["code_challenge"] != pkce_challenge(form.get("code_verifier", ""))
+        ):
             raise Rejected("invalid_grant")
         self.grants.append(grant)
         return grant
@@ -145,7 +174,10 @@ class AuthorizationServer(HttpUpstream):
 
     def revoke(self, form):
         self.counts["revoke"] += 1
-        grant = self.refresh_tokens.get(form.get("token")) or self.access_tokens.get(form.get("token"), ({},))[0]
+        grant = (
+            self.refresh_tokens.get(form.get("token"))
+            or self.access_tokens.get(form.get("token"), ({},))[0]
+        )
         grant["revoked"] = True
         return {}
 
@@ -164,30 +196,74 @@ class OpenIdProvider(AuthorizationServer):
         self.claims = collections.defaultdict(dict)
         self.header = {"alg": "RS256", "typ": "JWT", "kid": "first"}
         self.key = tempfile.NamedTemporaryFile()
-        subprocess.run(["openssl", "genrsa", "-out", self.key.name, "2048"], check=True, stderr=subprocess.DEVNULL)
-        modulus = subprocess.check_output(["openssl", "rsa", "-in", self.key.name, "-noout", "-modulus"], text=True)
-        self.metadata.update(jwks_uri=self.issuer + "/jwks", userinfo_endpoint=self.issuer + "/userinfo",
-                             subject_types_supported=["public"], id_token_signing_alg_values_supported=["RS256"],
-                             scopes_supported=["openid", "email", "profile", "offline_access"])
+        subprocess.run(
+            ["openssl", "genrsa", "-out", self.key.name, "2048"],
+            check=True,
+            stderr=subprocess.DEVNULL,
+        )
+        modulus = subprocess.check_output(
+            ["openssl", "rsa", "-in", self.key.name, "-noout", "-modulus"], text=True
+        )
+        self.metadata.update(
+            jwks_uri=self.issuer + "/jwks",
+            userinfo_endpoint=self.issuer + "/userinfo",
+            subject_types_supported=["public"],
+            id_token_signing_alg_values_supported=["RS256"],
+            scopes_supported=["openid", "email", "profile", "offline_access"],
+        )
         self.documents["/.well-known/openid-configuration"] = self.metadata
-        self.documents["/jwks"] = {"keys": [{"kty": "RSA", "use": "sig", "alg": "RS256", "kid": "first", "e": "AQAB",
-                                             "n": base64url(bytes.fromhex(modulus.partition("=")[2]))}]}
+        self.documents["/jwks"] = {
+            "keys": [
+                {
+                    "kty": "RSA",
+                    "use": "sig",
+                    "alg": "RS256",
+                    "kid": "first",
+                    "e": "AQAB",
+                    "n": base64url(bytes.fromhex(modulus.partition("=")[2])),
+                }
+            ]
+        }
 
     def claims_of(self, user, **defaults):
-        claims = {"sub": f"id-of-{user}", "email": f"{user}@example.com", "email_verified": True, "preferred_username": user,
-                  "groups": ["dev"], **defaults, **self.claims[user]}
+        claims = {
+            "sub": f"id-of-{user}",
+            "email": f"{user}@example.com",
+            "email_verified": True,
+            "preferred_username": user,
+            "groups": ["dev"],
+            **defaults,
+            **self.claims[user],
+        }
         return {name: value for name, value in claims.items() if value is not None}
 
     def sign(self, claims):
         signed = ".".join(base64url(json.dumps(part).encode()) for part in (self.header, claims))
-        return signed + "." + base64url(subprocess.check_output(["openssl", "dgst", "-sha256", "-sign", self.key.name],
-                                                                input=signed.encode()))
+        return (
+            signed
+            + "."
+            + base64url(
+                subprocess.check_output(
+                    ["openssl", "dgst", "-sha256", "-sign", self.key.name], input=signed.encode()
+                )
+            )
+        )
 
     def complete_response(self, response, grant, form):
         now = int(time.time())
-        return {**response, "id_token": self.sign(self.claims_of(
-            grant["user"], iss=self.issuer, aud=grant["client_id"], iat=now, exp=now + 3600,
-            nonce=grant.get("nonce") if "code" in form else None))}
+        return {
+            **response,
+            "id_token": self.sign(
+                self.claims_of(
+                    grant["user"],
+                    iss=self.issuer,
+                    aud=grant["client_id"],
+                    iat=now,
+                    exp=now + 3600,
+                    nonce=grant.get("nonce") if "code" in form else None,
+                )
+            ),
+        }
 
 
 class ProtectedUpstream(AuthorizationServer):
@@ -195,9 +271,15 @@ class ProtectedUpstream(AuthorizationServer):
 
     def __init__(self, **options):
         super().__init__(**options)
-        self.resource_metadata = {"resource": self.url, "authorization_servers": [self.issuer], "scopes_supported": ["notes"]}
+        self.resource_metadata = {
+            "resource": self.url,
+            "authorization_servers": [self.issuer],
+            "scopes_supported": ["notes"],
+        }
         self.documents["/.well-known/oauth-protected-resource/mcp"] = self.resource_metadata
-        self.challenge = f'Bearer resource_metadata="{self.issuer}/.well-known/oauth-protected-resource/mcp"'
+        self.challenge = (
+            f'Bearer resource_metadata="{self.issuer}/.well-known/oauth-protected-resource/mcp"'
+        )
 
     def complete_response(self, response, grant, form):
         if not grant.get("resource") == form.get("resource") == self.url:
@@ -221,7 +303,9 @@ class OAuthHandler(Handler):
         form = json.loads(body) if self.path == "/register" else dict(urllib.parse.parse_qsl(body))
         scheme, _, credentials = self.headers.get("Authorization", "").partition(" ")
         if scheme == "Basic":
-            form["client_id"], form["client_secret"] = map(urllib.parse.unquote_plus, base64.b64decode(credentials).decode().split(":"))
+            form["client_id"], form["client_secret"] = map(
+                urllib.parse.unquote_plus, base64.b64decode(credentials).decode().split(":")
+            )
         self.serve_oauth(self.path, form)
 
     def serve_oauth(self, path, parameters):
@@ -242,7 +326,11 @@ class OAuthHandler(Handler):
         if path in server.documents:
             return 200, server.documents[path], {}
         if path == "/authorize":
-            return 302, None, {"Location": server.authorize(parameters, self.headers["X-Test-User"])}
+            return (
+                302,
+                None,
+                {"Location": server.authorize(parameters, self.headers["X-Test-User"])},
+            )
         if path == "/userinfo":
             user = server.user_of(self.headers["Authorization"])
             return (200, server.claims_of(user), {}) if user else (401, None, {})
@@ -261,7 +349,9 @@ class OAuthHandler(Handler):
 
     def answer(self, message, result, **headers):
         if "tools" in result:
-            result = {"tools": [*result["tools"], {"name": "whoami", "inputSchema": {"type": "object"}}]}
+            result = {
+                "tools": [*result["tools"], {"name": "whoami", "inputSchema": {"type": "object"}}]
+            }
         elif message.get("params", {}).get("name") == "whoami":
             result = {"content": [{"type": "text", "text": self.user}]}
         super().answer(message, result, **headers)

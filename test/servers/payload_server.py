@@ -10,11 +10,22 @@ A call with the argument `ledger` first appends its `tag` to that file.
 import json
 import sys
 
-TOOLS = [{"name": name, "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": name != "write"}}
-         for name in ("read", "write", "hang", "stall")]
-RESULTS = {"initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
-                          "serverInfo": {"name": "payloads", "version": "1"}},
-           "tools/list": {"tools": TOOLS}}
+TOOLS = [
+    {
+        "name": name,
+        "inputSchema": {"type": "object"},
+        "annotations": {"readOnlyHint": name != "write"},
+    }
+    for name in ("read", "write", "hang", "stall")
+]
+RESULTS = {
+    "initialize": {
+        "protocolVersion": "2025-11-25",
+        "capabilities": {"tools": {}},
+        "serverInfo": {"name": "payloads", "version": "1"},
+    },
+    "tools/list": {"tools": TOOLS},
+}
 
 
 def respond(request):

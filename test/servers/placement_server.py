@@ -39,15 +39,30 @@ calls = 0
 for message in map(json.loads, sys.stdin):
     method, params, result = message.get("method"), message.get("params"), {}
     if method == "initialize":
-        result = {"protocolVersion": params["protocolVersion"], "capabilities": {"tools": {}},
-                  "serverInfo": {"name": "placement", "version": "1"}}
+        result = {
+            "protocolVersion": params["protocolVersion"],
+            "capabilities": {"tools": {}},
+            "serverInfo": {"name": "placement", "version": "1"},
+        }
     elif method == "tools/list":
-        result = {"tools": [{"name": name, "inputSchema": {"type": "object"},
-                             "annotations": {"readOnlyHint": name == "mirror"}} for name in ("count", "mirror", "hold")]}
+        result = {
+            "tools": [
+                {
+                    "name": name,
+                    "inputSchema": {"type": "object"},
+                    "annotations": {"readOnlyHint": name == "mirror"},
+                }
+                for name in ("count", "mirror", "hold")
+            ]
+        }
     elif method == "tools/call":
         calls += params["name"] == "count"
         if params["name"] == "hold":
             hold()
-        result = {"content": [{"type": "text", "text": params["arguments"].get("text", f"{NODE} {calls}")}]}
+        result = {
+            "content": [
+                {"type": "text", "text": params["arguments"].get("text", f"{NODE} {calls}")}
+            ]
+        }
     if "id" in message:
         print(json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}), flush=True)

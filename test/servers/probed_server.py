@@ -19,8 +19,11 @@ def discover():
         sys.exit(1)
     if FLAW == "hangs":
         signal.pause()
-    return {"ignores": None, "babbles": {"result": [1]},
-            "pretends": {"result": {"supportedVersions": ["2026-07-28"], "capabilities": CAPABILITIES}}}[FLAW]
+    return {
+        "ignores": None,
+        "babbles": {"result": [1]},
+        "pretends": {"result": {"supportedVersions": ["2026-07-28"], "capabilities": CAPABILITIES}},
+    }[FLAW]
 
 
 for line in sys.stdin:

@@ -40,7 +40,10 @@ def text(value, **more):
 
 
 def ask(responses, name, method="elicitation/create", tries=1, pause=0, wait=None):
-    request = {"method": method, "params": {"message": name, "requestedSchema": {"type": "object", "properties": {}}}}
+    request = {
+        "method": method,
+        "params": {"message": name, "requestedSchema": {"type": "object", "properties": {}}},
+    }
     if MODE == "sessionless" and not responses:
         return {"resultType": "input_required", "inputRequests": {"question": request}}
     runs.append(name)
@@ -56,7 +59,9 @@ def ask(responses, name, method="elicitation/create", tries=1, pause=0, wait=Non
         if "result" in answer:
             break
         time.sleep(pause)
-    return text(f"{name}: {answer['result']['content']['name'] if 'result' in answer else 'rejected'}")
+    return text(
+        f"{name}: {answer['result']['content']['name'] if 'result' in answer else 'rejected'}"
+    )
 
 
 def call(params):
@@ -71,19 +76,39 @@ def call(params):
 
 def handle(message):
     method = message["method"]
-    if method == ("initialize" if MODE == "sessionless" else "server/discover") or method == "subscriptions/listen":
+    if (
+        method == ("initialize" if MODE == "sessionless" else "server/discover")
+        or method == "subscriptions/listen"
+    ):
         send(id=message["id"], error={"code": -32601, "message": "Method not found"})
     elif method == "tools/call":
         send(id=message["id"], result=call(message["params"]))
     else:
-        send(id=message["id"], result={
-            "initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}, "tasks": {"requests": {"tools": {"call": {}}}}},
-                           "serverInfo": {"name": "prompts", "version": "1"}},
-            "server/discover": {"supportedVersions": ["2026-07-28"], "capabilities": {"tools": {}}},
-            "tools/list": {"tools": [{"name": name, "inputSchema": {"type": "object"},
-                                      "execution": {"taskSupport": "optional"},
-                                      "annotations": {"readOnlyHint": name != "write"}}
-                                     for name in ("read", "write", "sleep", "runs")]}}.get(method, {}))
+        send(
+            id=message["id"],
+            result={
+                "initialize": {
+                    "protocolVersion": "2025-11-25",
+                    "capabilities": {"tools": {}, "tasks": {"requests": {"tools": {"call": {}}}}},
+                    "serverInfo": {"name": "prompts", "version": "1"},
+                },
+                "server/discover": {
+                    "supportedVersions": ["2026-07-28"],
+                    "capabilities": {"tools": {}},
+                },
+                "tools/list": {
+                    "tools": [
+                        {
+                            "name": name,
+                            "inputSchema": {"type": "object"},
+                            "execution": {"taskSupport": "optional"},
+                            "annotations": {"readOnlyHint": name != "write"},
+                        }
+                        for name in ("read", "write", "sleep", "runs")
+                    ]
+                },
+            }.get(method, {}),
+        )
 
 
 def work():

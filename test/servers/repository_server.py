@@ -13,21 +13,38 @@ import time
 
 SCHEMA = {"type": "object", "properties": {"repo": {"type": "string"}, "wait": {"type": "string"}}}
 RESULTS = {
-    "initialize": {"protocolVersion": "2025-11-25", "serverInfo": {"name": "git", "version": "1"},
-                   "capabilities": {"tools": {}, "prompts": {}, "resources": {}, "tasks": {"requests": {"tools": {"call": {}}}}}},
-    "tools/list": {"tools": [{"name": "push", "inputSchema": SCHEMA},
-                             {"name": "build", "inputSchema": SCHEMA, "execution": {"taskSupport": "optional"}},
-                             {"name": "log", "inputSchema": SCHEMA, "annotations": {"readOnlyHint": True}}]},
+    "initialize": {
+        "protocolVersion": "2025-11-25",
+        "serverInfo": {"name": "git", "version": "1"},
+        "capabilities": {
+            "tools": {},
+            "prompts": {},
+            "resources": {},
+            "tasks": {"requests": {"tools": {"call": {}}}},
+        },
+    },
+    "tools/list": {
+        "tools": [
+            {"name": "push", "inputSchema": SCHEMA},
+            {"name": "build", "inputSchema": SCHEMA, "execution": {"taskSupport": "optional"}},
+            {"name": "log", "inputSchema": SCHEMA, "annotations": {"readOnlyHint": True}},
+        ]
+    },
     "prompts/list": {"prompts": [{"name": "review", "arguments": [{"name": "repo"}]}]},
     "resources/list": {"resources": []},
-    "resources/templates/list": {"resourceTemplates": [{"name": "repo", "uriTemplate": "git://{repo}"}]},
-    "ping": {}}
+    "resources/templates/list": {
+        "resourceTemplates": [{"name": "repo", "uriTemplate": "git://{repo}"}]
+    },
+    "ping": {},
+}
 
 
 def respond(method, params):
     if params.get("arguments") == {"repo": "enable"}:  # a tool that only this client has
         RESULTS["tools/list"]["tools"].append({"name": "own", "inputSchema": SCHEMA})
-        print(json.dumps({"jsonrpc": "2.0", "method": "notifications/tools/list_changed"}), flush=True)
+        print(
+            json.dumps({"jsonrpc": "2.0", "method": "notifications/tools/list_changed"}), flush=True
+        )
     if method in RESULTS:
         return {"result": RESULTS[method]}
     arguments = params.get("arguments", {})
@@ -37,16 +54,31 @@ def respond(method, params):
         with open(sys.argv[1], "a", encoding="utf-8") as log:
             print(name, os.getppid(), file=log)
         for _ in range(3000):
-            if os.path.exists(arguments.get("wait", "/")) and not os.path.exists(f"{sys.argv[1]}.{name}"):
+            if os.path.exists(arguments.get("wait", "/")) and not os.path.exists(
+                f"{sys.argv[1]}.{name}"
+            ):
                 break
             time.sleep(0.02)
     if "error" in name:
         return {"error": {"code": -32603 if "secret" in name else -32601, "message": text}}
-    return {"result": {"tools/call": {"content": [{"type": "text", "text": text}]},
-                       "prompts/get": {"messages": [], "description": text},
-                       "resources/read": {"contents": [{"uri": name, "text": text}]}}[method]}
+    return {
+        "result": {
+            "tools/call": {"content": [{"type": "text", "text": text}]},
+            "prompts/get": {"messages": [], "description": text},
+            "resources/read": {"contents": [{"uri": name, "text": text}]},
+        }[method]
+    }
 
 
 for request in map(json.loads, sys.stdin):
     if "id" in request and "method" in request:
-        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], **respond(request["method"], request.get("params", {}))}), flush=True)
+        print(
+            json.dumps(
+                {
+                    "jsonrpc": "2.0",
+                    "id": request["id"],
+                    **respond(request["method"], request.get("params", {})),
+                }
+            ),
+            flush=True,
+        )

@@ -21,10 +21,16 @@ def text(value):
 
 def call_tool(params):
     if params["name"] == "capabilities":
-        return text(params["_meta"]["io.modelcontextprotocol/clientCapabilities"] if SESSIONLESS else declared)
+        return text(
+            params["_meta"]["io.modelcontextprotocol/clientCapabilities"]
+            if SESSIONLESS
+            else declared
+        )
     if not SESSIONLESS:
         send(id="roots", method="roots/list")
-        return text(next(message for message in map(json.loads, sys.stdin) if message.get("id") == "roots"))
+        return text(
+            next(message for message in map(json.loads, sys.stdin) if message.get("id") == "roots")
+        )
     if "inputResponses" in params:
         return text(params["inputResponses"])
     return {"resultType": "input_required", "inputRequests": {"roots": {"method": "roots/list"}}}
@@ -37,8 +43,14 @@ def handle(method, params):
     if method == "server/discover":
         return {"result": {"supportedVersions": [VERSION], "capabilities": {"tools": {}}}}
     if method == "tools/list":
-        return {"result": {"tools": [{"name": name, "inputSchema": {"type": "object"}}
-                                     for name in ("capabilities", "roots")]}}
+        return {
+            "result": {
+                "tools": [
+                    {"name": name, "inputSchema": {"type": "object"}}
+                    for name in ("capabilities", "roots")
+                ]
+            }
+        }
     if method == "tools/call":
         return {"result": call_tool(params)}
     return {"error": {"code": -32601, "message": "Method not found"}}

@@ -23,8 +23,10 @@ import time
 EFFECTS = os.environ["EFFECTS"]
 WAIT_MAX_S = 300
 PROGRESS_INTERVAL_S = 0.25
-TOOLS = [{"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}},
-         {"name": "write", "inputSchema": {"type": "object"}}]
+TOOLS = [
+    {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}},
+    {"name": "write", "inputSchema": {"type": "object"}},
+]
 
 question_ids = itertools.count(1)
 questions = {}  # (session, ID) of an elicitation: (event, list that receives the response)
@@ -34,8 +36,14 @@ def elicit(session, tag, send):
     """Return the tag that the client answered with, or the own tag if there is no answer."""
     number, answered, responses = next(question_ids), threading.Event(), []
     questions[session, number] = answered, responses
-    send(id=number, method="elicitation/create", params={
-        "message": tag, "requestedSchema": {"type": "object", "properties": {"tag": {"type": "string"}}}})
+    send(
+        id=number,
+        method="elicitation/create",
+        params={
+            "message": tag,
+            "requestedSchema": {"type": "object", "properties": {"tag": {"type": "string"}}},
+        },
+    )
     answered.wait(WAIT_MAX_S)
     return responses[0].get("result", {}).get("content", {}).get("tag", tag) if responses else tag
 
@@ -48,7 +56,9 @@ def run_tool(session, params, send):
     if arguments.get("ask"):
         answer = elicit(session, tag, send)
     end = time.monotonic() + WAIT_MAX_S
-    while arguments.get("gate") and time.monotonic() < end and not os.path.exists(f"{EFFECTS}-{tag}"):
+    while (
+        arguments.get("gate") and time.monotonic() < end and not os.path.exists(f"{EFFECTS}-{tag}")
+    ):
         time.sleep(0.01)
     end = time.monotonic() + arguments.get("seconds", 0)
     token = params.get("_meta", {}).get("progressToken")
@@ -57,7 +67,10 @@ def run_tool(session, params, send):
             break
         time.sleep(min(left, PROGRESS_INTERVAL_S))
         if arguments.get("progress") and token is not None:
-            send(method="notifications/progress", params={"progressToken": token, "progress": step, "message": tag})
+            send(
+                method="notifications/progress",
+                params={"progressToken": token, "progress": step, "message": tag},
+            )
     text = tag if answer == tag else f"{tag}-was-answered-with-{answer}"
     return {"content": [{"type": "text", "text": f"{text} {os.environ.get('NODE', '-')}"}]}
 
@@ -68,8 +81,14 @@ def handle(session, message, send):
         question[1].append(message)
         question[0].set()
     elif method == "initialize":
-        send(id=message["id"], result={"protocolVersion": params["protocolVersion"], "capabilities": {"tools": {}},
-                                       "serverInfo": {"name": "tagged", "version": "1"}})
+        send(
+            id=message["id"],
+            result={
+                "protocolVersion": params["protocolVersion"],
+                "capabilities": {"tools": {}},
+                "serverInfo": {"name": "tagged", "version": "1"},
+            },
+        )
     elif method == "tools/list":
         send(id=message["id"], result={"tools": TOOLS})
     elif method == "tools/call":
@@ -80,7 +99,9 @@ def handle(session, message, send):
 
 def serve_stdio():
     def send(**message):
-        os.write(1, json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n")  # atomic, being short
+        os.write(
+            1, json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n"
+        )  # atomic, being short
 
     for message in map(json.loads, sys.stdin):
         threading.Thread(target=handle, args=(None, message, send), daemon=True).start()
@@ -88,6 +109,7 @@ def serve_stdio():
 
 def serve_http(host, port):
     import http.server  # pylint: disable=import-outside-toplevel; it would slow down every stdio process
+
     sessions = set()
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -128,7 +150,9 @@ def serve_http(host, port):
             http.server.socketserver.TCPServer.server_bind(self)
 
         def handle_error(self, request, client_address):
-            if not isinstance(sys.exc_info()[1], (OSError, json.JSONDecodeError)):  # a node was killed
+            if not isinstance(
+                sys.exc_info()[1], (OSError, json.JSONDecodeError)
+            ):  # a node was killed
                 super().handle_error(request, client_address)
 
     server = Server((host, port), Handler)

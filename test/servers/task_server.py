@@ -34,8 +34,16 @@ class Task:
         self.id = f"upstream-{len(tasks)}"
         self.name, self.hold, self.fixed_outcome = name, hold, outcome
         self.related = {META + "related-task": {"taskId": self.id}}
-        self.open = {f"{self.id} {n}": {"method": "elicitation/create", "params": {
-            "message": f"{name} {n}", "requestedSchema": {"type": "object", "properties": {}}}} for n in range(ask)}
+        self.open = {
+            f"{self.id} {n}": {
+                "method": "elicitation/create",
+                "params": {
+                    "message": f"{name} {n}",
+                    "requestedSchema": {"type": "object", "properties": {}},
+                },
+            }
+            for n in range(ask)
+        }
         self.sent = set()
         self.answers = []
         self.waiting = []  # IDs of tasks/result requests
@@ -46,16 +54,24 @@ class Task:
     def status(self):
         if self.canceled or self.open or self.hold:
             return "cancelled" if self.canceled else "input_required" if self.open else "working"
-        failed = self.outcome().startswith('"error"') or (not EXTENSION and '"isError":true' in self.outcome())
+        failed = self.outcome().startswith('"error"') or (
+            not EXTENSION and '"isError":true' in self.outcome()
+        )
         return "failed" if failed else "completed"
 
     def outcome(self):
         result = text(" ".join([self.name, *self.answers]))
-        return self.fixed_outcome or '"result":' + json.dumps(result if EXTENSION else {**result, "_meta": self.related})
+        return self.fixed_outcome or '"result":' + json.dumps(
+            result if EXTENSION else {**result, "_meta": self.related}
+        )
 
     def describe(self):
         times = {"createdAt": "2026-01-01T00:00:00Z", "lastUpdatedAt": "2026-01-01T00:00:00Z"}
-        timing = {"ttlMs": 60000, "pollIntervalMs": 100} if EXTENSION else {"ttl": 60000, "pollInterval": 100}
+        timing = (
+            {"ttlMs": 60000, "pollIntervalMs": 100}
+            if EXTENSION
+            else {"ttl": 60000, "pollInterval": 100}
+        )
         message = {"statusMessage": f"holding {self.name}"} if self.status() == "working" else {}
         return {"taskId": self.id, "status": self.status(), **times, **timing, **message}
 
@@ -66,16 +82,25 @@ class Task:
     def serve_waiting(self):
         for key in sorted(self.open.keys() - self.sent) if self.waiting else []:
             self.sent.add(key)
-            send(id=key, method="elicitation/create", params={**self.open[key]["params"], "_meta": self.related})
+            send(
+                id=key,
+                method="elicitation/create",
+                params={**self.open[key]["params"], "_meta": self.related},
+            )
         while self.waiting and self.status() in ("completed", "failed"):
-            print('{"jsonrpc":"2.0","id":%s,%s}' % (json.dumps(self.waiting.pop()), self.outcome()), flush=True)
+            print(
+                '{"jsonrpc":"2.0","id":%s,%s}' % (json.dumps(self.waiting.pop()), self.outcome()),
+                flush=True,
+            )
 
 
 def call(params):
     name, arguments = params["name"], params.get("arguments", {})
     declared = params.get("_meta", {}).get(META + "clientCapabilities", {})
     if name == "log":
-        return {"result": text(" ".join(event for task, event in events if task == arguments["name"]))}
+        return {
+            "result": text(" ".join(event for task, event in events if task == arguments["name"]))
+        }
     if name == "release":
         for task in tasks.values():
             task.hold = task.hold and task.name != arguments["name"]
@@ -85,8 +110,13 @@ def call(params):
         return {"result": {**task, "resultType": "task"} if EXTENSION else {"task": task}}
     if name == "maybe":
         return {"result": text("not a task")}
-    return {"error": {"code": -32021 if EXTENSION else -32601, "message": "this tool needs a task",
-                      "data": {"requiredCapabilities": {"extensions": {META + "tasks": {}}}}}}
+    return {
+        "error": {
+            "code": -32021 if EXTENSION else -32601,
+            "message": "this tool needs a task",
+            "data": {"requiredCapabilities": {"extensions": {META + "tasks": {}}}},
+        }
+    }
 
 
 def handle_task(request_id, method, params):
@@ -112,17 +142,43 @@ def handle_task(request_id, method, params):
 
 def respond(method, params):
     if method == "initialize" and not EXTENSION:
-        return {"result": {"protocolVersion": "2025-11-25", "serverInfo": {"name": "tasks", "version": "1"}, "capabilities": {
-            "tools": {}, "tasks": {"list": {}, "cancel": {}, "requests": {"tools": {"call": {}}}}}}}
+        return {
+            "result": {
+                "protocolVersion": "2025-11-25",
+                "serverInfo": {"name": "tasks", "version": "1"},
+                "capabilities": {
+                    "tools": {},
+                    "tasks": {"list": {}, "cancel": {}, "requests": {"tools": {"call": {}}}},
+                },
+            }
+        }
     if method == "server/discover" and EXTENSION:
-        return {"result": {"supportedVersions": ["2026-07-28"], "capabilities": {"tools": {}, "extensions": {META + "tasks": {}}}}}
+        return {
+            "result": {
+                "supportedVersions": ["2026-07-28"],
+                "capabilities": {"tools": {}, "extensions": {META + "tasks": {}}},
+            }
+        }
     if method == "tools/list":
-        return {"result": {"tools": [
-            {"name": name, "inputSchema": {"type": "object"}, **({} if EXTENSION else {"execution": {"taskSupport": support}})}
-            for name, support in SUPPORT.items()]}}
+        return {
+            "result": {
+                "tools": [
+                    {
+                        "name": name,
+                        "inputSchema": {"type": "object"},
+                        **({} if EXTENSION else {"execution": {"taskSupport": support}}),
+                    }
+                    for name, support in SUPPORT.items()
+                ]
+            }
+        }
     if method == "tools/call":
         return call(params)
-    return {"result": {}} if method == "ping" else {"error": {"code": -32601, "message": "Method not found"}}
+    return (
+        {"result": {}}
+        if method == "ping"
+        else {"error": {"code": -32601, "message": "Method not found"}}
+    )
 
 
 for line in sys.stdin:

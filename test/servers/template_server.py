@@ -3,24 +3,48 @@
 import json
 import sys
 
-TEMPLATES = ["log://{year}-{month}-{day}", "x://" + "{v}" * 20 + "!",
-             *(f"many://{{a}}-{i}-{{b}}" for i in range(500))]
+TEMPLATES = [
+    "log://{year}-{month}-{day}",
+    "x://" + "{v}" * 20 + "!",
+    *(f"many://{{a}}-{i}-{{b}}" for i in range(500)),
+]
 
 
 def upstream_reply(request):
     """The test upstream's response. As in the TypeScript SDK, the ID follows the result."""
     arguments = request.get("params", {}).get("arguments", {})
     results = {
-        "initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}, "resources": {}}},
-        "tools/list": {"tools": [{"name": "get", "inputSchema": {"type": "object"},
-                                  "annotations": {"readOnlyHint": True}}]},
-        "resources/templates/list": {"resourceTemplates": [{"name": "t", "uriTemplate": t} for t in TEMPLATES]},
+        "initialize": {
+            "protocolVersion": "2025-11-25",
+            "capabilities": {"tools": {}, "resources": {}},
+        },
+        "tools/list": {
+            "tools": [
+                {
+                    "name": "get",
+                    "inputSchema": {"type": "object"},
+                    "annotations": {"readOnlyHint": True},
+                }
+            ]
+        },
+        "resources/templates/list": {
+            "resourceTemplates": [{"name": "t", "uriTemplate": t} for t in TEMPLATES]
+        },
         "resources/read": {"contents": []},
-        "tools/call": {"content": [{"type": "resource_link", "name": "r", "uri": uri}
-                                   for uri in arguments.get("links", [])],
-                       "structuredContent": {"id": '"}\\', "rows": [arguments.get("row")] * arguments.get("rows", 0)}},
+        "tools/call": {
+            "content": [
+                {"type": "resource_link", "name": "r", "uri": uri}
+                for uri in arguments.get("links", [])
+            ],
+            "structuredContent": {
+                "id": '"}\\',
+                "rows": [arguments.get("row")] * arguments.get("rows", 0),
+            },
+        },
     }
-    return json.dumps({"result": results.get(request["method"], {}), "jsonrpc": "2.0", "id": request["id"]})
+    return json.dumps(
+        {"result": results.get(request["method"], {}), "jsonrpc": "2.0", "id": request["id"]}
+    )
 
 
 if __name__ == "__main__":

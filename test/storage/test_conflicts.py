@@ -9,8 +9,12 @@ import pytest
 from lab import WAIT_TIMEOUT_S, wait_until
 from store import Cluster
 
-SETTINGS = {"ERLMCP_DETECTION_MS": "1000", "ERLMCP_ELECTION_MS": "1000",
-            "ERLMCP_SNAPSHOT_THRESHOLD": "128", "ERLMCP_SNAPSHOT_TRAILING": "16"}
+SETTINGS = {
+    "ERLMCP_DETECTION_MS": "1000",
+    "ERLMCP_ELECTION_MS": "1000",
+    "ERLMCP_SNAPSHOT_THRESHOLD": "128",
+    "ERLMCP_SNAPSHOT_TRAILING": "16",
+}
 VALIDATE = "erlmcp_session_ha:validate_consistency()."
 
 
@@ -36,8 +40,11 @@ def wait_commit_saved(node):
     """Wait until the node would know its current commit index after a restart."""
     commit = node.wait_status()["raft"]["commit"]
     path = pathlib.Path(node.data, "raft", "state", "committed")
-    wait_until(lambda: path.exists() and int.from_bytes(path.read_bytes()[16:24], "little") >= commit,
-               WAIT_TIMEOUT_S, f"{node} saves its commit index")
+    wait_until(
+        lambda: path.exists() and int.from_bytes(path.read_bytes()[16:24], "little") >= commit,
+        WAIT_TIMEOUT_S,
+        f"{node} saves its commit index",
+    )
 
 
 def assert_one_remedy(node, command, runbook):
@@ -63,7 +70,10 @@ def diverge(c, lost=20, later=0, restart=False, roll_back=True):
     victim.start()
     c.wait_serving(victim, witness)
     # Keep the new term and boot count, as a snapshot of the running node's volume would.
-    for path in [pathlib.Path(victim.data, "identity"), *pathlib.Path(victim.data, "raft").glob("metadata*")]:
+    for path in [
+        pathlib.Path(victim.data, "identity"),
+        *pathlib.Path(victim.data, "raft").glob("metadata*"),
+    ]:
         shutil.copy(path, copy / path.relative_to(victim.data))
     write_entries(victim, lost)
     c.wait_put(victim, 2)
@@ -90,7 +100,9 @@ def diverge(c, lost=20, later=0, restart=False, roll_back=True):
 
 
 def wait_fenced_by_conflict(c, witness):
-    wait_until(lambda: witness.log.grep("conflicting logs: .* is fenced"), 60, f"{witness} fences itself")
+    wait_until(
+        lambda: witness.log.grep("conflicting logs: .* is fenced"), 60, f"{witness} fences itself"
+    )
     wait_alarm(c.nodes, "log_conflict")
     c.wait_refused(witness)
 
@@ -110,7 +122,11 @@ def test_readmit():
                 assert code == 1 and "conflict" in output, output
         for node in (witness, healthy):
             assert_one_remedy(node, "cluster readmit", "RB-009, Conflicting logs")
-            wait_until(lambda: "2 of 3 votes count;" in admin(node, "explain")[1], WAIT_TIMEOUT_S, "the fenced node does not count")
+            wait_until(
+                lambda: "2 of 3 votes count;" in admin(node, "explain")[1],
+                WAIT_TIMEOUT_S,
+                "the fenced node does not count",
+            )
             assert ("neither votes nor serves" in admin(node, "explain")[1]) == (node is witness)
         assert admin(healthy, "may-stop")[0] == 1
         assert "not fenced by a log conflict" in admin(healthy, "cluster", "readmit")[1]
@@ -119,17 +135,27 @@ def test_readmit():
         witness.restart()
         wait_alarm([witness], "log_conflict")
         status = witness.wait_status()
-        assert (status["state"], status["countdown_left_ms"], status["raft"]["stored"]) == ("fenced", None, stored)
+        assert (status["state"], status["countdown_left_ms"], status["raft"]["stored"]) == (
+            "fenced",
+            None,
+            stored,
+        )
         assert "no reachable member is serving" in admin(witness, "cluster", "readmit")[1]
         c.heal()
         healthy.restart()
         wait_alarm(c.nodes, "log_conflict")
 
-        wait_until(lambda: admin(witness, "cluster", "readmit")[0] == 0, 60, "the node is readmitted")
+        wait_until(
+            lambda: admin(witness, "cluster", "readmit")[0] == 0, 60, "the node is readmitted"
+        )
         c.assert_value_on_all_nodes(4)
         assert list(pathlib.Path(witness.data).glob("raft.aside-*/0*"))
         assert not any("log_conflict" in alarms(node) for node in c.nodes)
-        wait_until(lambda: "status => consistent" in healthy.eval(VALIDATE), 60, "the members are consistent")
+        wait_until(
+            lambda: "status => consistent" in healthy.eval(VALIDATE),
+            60,
+            "the members are consistent",
+        )
 
 
 @pytest.mark.parametrize("lost, later", [(300, 0), (20, 400)])

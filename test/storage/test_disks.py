@@ -170,6 +170,7 @@ def transfers_leadership(c, leader):
     def moved():
         c.put(rest[0], 1)
         return rest[0].status().get("leader") not in (None, leader.name)
+
     wait_until(moved, 60, f"a node other than {leader} is leader")
     return bool(leader.log.grep("slow disk: a majority stored entries"))
 
@@ -188,13 +189,20 @@ def test_slow_leader():
                 slow = SlowDisk(leader, 3)
             rest = c.others(leader)
             assert leader.log.grep("slow disk: a majority stored entries")
-            wait_until(lambda: any("slow disk" in alarm["text"]
-                                   for alarm in leader.status().get("alarms", [])), 60, "the alarm")
+            wait_until(
+                lambda: any(
+                    "slow disk" in alarm["text"] for alarm in leader.status().get("alarms", [])
+                ),
+                60,
+                "the alarm",
+            )
             now = c.leader(among=rest, timeout=60)
             write = median_duration(lambda: c.wait_put(now, 1), 21)
             ask = median_duration(lambda: now.eval("node()."), 21)
-            print(f"# with a slow follower a write takes {1000 * write:.0f} ms, "
-                  f"including {1000 * ask:.0f} ms of CLI overhead")
+            print(
+                f"# with a slow follower a write takes {1000 * write:.0f} ms, "
+                f"including {1000 * ask:.0f} ms of CLI overhead"
+            )
             assert c.leader(among=rest, timeout=60) != leader, "the slow node became leader again"
             assert write - ask < 0.25, "the slow follower delayed writes"
         finally:
@@ -212,12 +220,18 @@ class StuckDevices(FrozenDisks):
     def mount(self, node):
         below = node.data + ".host"
         os.mkdir(below)
-        for size, image, where in ((self.MIB + 64, below + ".img", below),
-                                   (self.MIB, below + "/img", node.data)):
+        for size, image, where in (
+            (self.MIB + 64, below + ".img", below),
+            (self.MIB, below + "/img", node.data),
+        ):
             with open(image, "wb") as file:
                 file.truncate(size << 20)
-            done = subprocess.run(["sh", "-c", f"mkfs.ext4 -q -m 0 {image} && mount -o loop {image} {where}"],
-                                  capture_output=True, timeout=60, check=False)
+            done = subprocess.run(
+                ["sh", "-c", f"mkfs.ext4 -q -m 0 {image} && mount -o loop {image} {where}"],
+                capture_output=True,
+                timeout=60,
+                check=False,
+            )
             if done.returncode != 0:
                 pytest.skip("loop devices are not allowed here")
         return "loop devices on loop devices"
@@ -230,8 +244,11 @@ def check_disk_stall(c, victim):
     c.freeze_disk(victim)
     c.wait_put(rest[0], 2)
     for node in c.nodes:
-        wait_until(lambda asked=node: "disk_hangs" in alarms_of(asked, victim), 60,
-                   f"{node} knows that the disk of {victim} hangs")
+        wait_until(
+            lambda asked=node: "disk_hangs" in alarms_of(asked, victim),
+            60,
+            f"{node} knows that the disk of {victim} hangs",
+        )
         assert victim.data in alarms_of(node, victim)["disk_hangs"]
     assert c.leader(among=rest) != victim, "the stalled node is still leader"
     c.wait_put(rest[1], 3)
@@ -239,22 +256,31 @@ def check_disk_stall(c, victim):
     assert ready.startswith("not ready: disk_hangs"), ready
     wait_until(lambda: readiness_agrees(victim, "disk_hangs"), 60, "all reports agree")
     refused = victim.run("erlmcp-admin", "doctor", timeout=20)
-    assert refused.returncode == 2 and "is not responding" in " ".join(refused.stdout.split()), refused.stdout
+    assert refused.returncode == 2 and "is not responding" in " ".join(
+        refused.stdout.split()
+    ), refused.stdout
     # Force an election, which requires the victim to persist a new term.
     now = c.leader(among=rest)
     now.restart()
     c.wait_serving(*rest)
     c.wait_put(rest[0], 4)
     assert "disk_hangs" in alarms_of(victim, victim), "the alarm is no longer reported"
-    wait_until(lambda: "RB-009, A disk hangs" in victim.run("erlmcp-admin", "explain").stdout, 60,
-               "explain names the disk")
+    wait_until(
+        lambda: "RB-009, A disk hangs" in victim.run("erlmcp-admin", "explain").stdout,
+        60,
+        "explain names the disk",
+    )
     timeline = " ".join(victim.run("erlmcp-admin", "timeline").stdout.split())
     assert "disk hangs" in timeline, timeline
     c.freeze_disk(victim, False)
     c.assert_value_on_all_nodes(4)
     wait_until(lambda: "disk_hangs" not in alarms_of(rest[0], victim), 60, "the alarm is cleared")
-    wait_until(lambda: victim.log.grep("ALARM: disk hangs"), 60, "the buffered log lines are written")
-    assert not victim.log.grep("This node was paused for [0-9]{4,} ms"), "the event loop blocked on the disk"
+    wait_until(
+        lambda: victim.log.grep("ALARM: disk hangs"), 60, "the buffered log lines are written"
+    )
+    assert not victim.log.grep(
+        "This node was paused for [0-9]{4,} ms"
+    ), "the event loop blocked on the disk"
 
 
 def test_leader_with_a_stuck_device():
@@ -280,10 +306,17 @@ def test_alone_with_a_frozen_member(cluster):
     survivor, killed = cluster.others(frozen)
     cluster.freeze_disk(frozen)
     cluster.wait_put(survivor, 1)
-    wait_until(lambda: "disk_hangs" in alarms_of(survivor, frozen) and not frozen.serving(), 60, f"{frozen} is fenced")
+    wait_until(
+        lambda: "disk_hangs" in alarms_of(survivor, frozen) and not frozen.serving(),
+        60,
+        f"{frozen} is fenced",
+    )
     killed.kill9()
-    wait_until(lambda: "too few disks" in " ".join(survivor.run("erlmcp-admin", "explain").stdout.split()), 60,
-               "explain names the disks")
+    wait_until(
+        lambda: "too few disks" in " ".join(survivor.run("erlmcp-admin", "explain").stdout.split()),
+        60,
+        "explain names the disks",
+    )
 
 
 def test_rejoin_with_a_frozen_leader(cluster):
@@ -293,7 +326,11 @@ def test_rejoin_with_a_frozen_leader(cluster):
     killed.kill9()
     cluster.freeze_disk(leader)
     killed.start()
-    wait_until(lambda: "disk_hangs" in alarms_of(killed, leader), 60, f"{killed} receives the alarm of {leader}")
+    wait_until(
+        lambda: "disk_hangs" in alarms_of(killed, leader),
+        60,
+        f"{killed} receives the alarm of {leader}",
+    )
 
 
 @pytest.mark.retry_on_stall
@@ -305,10 +342,16 @@ def test_frozen_with_nothing_to_store(cluster):
     wait_until(lambda: "disk_hangs" in alarms_of(leader, frozen), 60, "the alarm")
     asked = leader.run("erlmcp-admin", "may-stop")
     assert asked.returncode == 1, asked
-    wait_until(lambda: "cannot write to disk" in leader.status().get("why", ""), 60, "the status reports the frozen member")
+    wait_until(
+        lambda: "cannot write to disk" in leader.status().get("why", ""),
+        60,
+        "the status reports the frozen member",
+    )
     asked = leader.run("erlmcp-admin", "cluster", "leave", other.name, "--no-wait")
     assert asked.returncode == 1, asked
-    premise(f"{frozen} cannot write its log" in " ".join((asked.stdout + asked.stderr).split()), asked)
+    premise(
+        f"{frozen} cannot write its log" in " ".join((asked.stdout + asked.stderr).split()), asked
+    )
     cluster.wait_put(leader, 1)
     assert "disk_hangs" in alarms_of(frozen, frozen)
 
@@ -332,8 +375,11 @@ class FrozenHomes(FrozenGateway):
     def __init__(self, **servers):
         super().__init__(**servers)
         for node in self.nodes:
-            node.settings.update(RELAXED_TIMEOUTS, ERLMCP_DATA_DIR=node.data + ".raft",
-                                 ERLMCP_UPSTREAM_HOME_DIR=node.data + "/homes")
+            node.settings.update(
+                RELAXED_TIMEOUTS,
+                ERLMCP_DATA_DIR=node.data + ".raft",
+                ERLMCP_UPSTREAM_HOME_DIR=node.data + "/homes",
+            )
 
 
 def test_first_call_on_a_frozen_disk():
@@ -363,25 +409,37 @@ def test_no_instance_starts_on_a_frozen_disk():
 
 def test_home_directories_on_a_frozen_disk():
     """calls whose upstream cannot create its home directory run on another node"""
-    with FrozenHomes(up=stdio("session"), own=stdio("user", env={"NAME": "${user:name}"})) as c, c.on_bridge():
+    with FrozenHomes(
+        up=stdio("session"), own=stdio("user", env={"NAME": "${user:name}"})
+    ) as c, c.on_bridge():
         c.wait_ready()
         sessions = [Session(c, user) for user in ("alice", "alice", "bob")]
         frozen = c.follower()
         c.entries = c.others(frozen)
         c.freeze_disk(frozen)
-        calls = [session.start(name, tool, entry=frozen) for session in sessions[:2] for name in c.servers
-                 for tool in ("write", "read")]
+        calls = [
+            session.start(name, tool, entry=frozen)
+            for session in sessions[:2]
+            for name in c.servers
+            for tool in ("write", "read")
+        ]
         for _ in range(600):  # more calls keep arriving for the blocked instance, at any node
             calls.append(sessions[0].start("up", "write", entry=random.choice(c.nodes)))
             c.pass_time(0.05)
             if calls[0].response:
                 break
-        assert {call.wait(30) for call in calls} == {OK}, [call.describe() for call in calls if call.outcome() != OK]
+        assert {call.wait(30) for call in calls} == {OK}, [
+            call.describe() for call in calls if call.outcome() != OK
+        ]
         assert frozen not in {call.node() for call in calls}
         assert sessions[2].start("up", "write", entry=frozen).node() != frozen
         c.freeze_disk(frozen, False)
-        wait_until(lambda: Session(c, "bob").start("up", "write", entry=frozen).node() == frozen or c.pass_time(1),
-                   WAIT_TIMEOUT_S, "the node starts instances again")
+        wait_until(
+            lambda: Session(c, "bob").start("up", "write", entry=frozen).node() == frozen
+            or c.pass_time(1),
+            WAIT_TIMEOUT_S,
+            "the node starts instances again",
+        )
         c.check()
 
 

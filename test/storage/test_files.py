@@ -19,8 +19,19 @@ from lab import THOROUGH, build_directory, make_directory, wait_until
 from scrape import get, readiness_agrees
 from store import Cluster
 
-CALLS = ("io_submit", "pwrite64", "pwritev2", "fsync", "fdatasync", "rename", "linkat",
-         "ftruncate", "unlink", "fallocate", "openat")
+CALLS = (
+    "io_submit",
+    "pwrite64",
+    "pwritev2",
+    "fsync",
+    "fdatasync",
+    "rename",
+    "linkat",
+    "ftruncate",
+    "unlink",
+    "fallocate",
+    "openat",
+)
 ENTRIES_PER_RUN = 12  # each entry holds one number
 RUN_TIMEOUT_S = 120
 
@@ -50,14 +61,32 @@ class Writer:
 
     def run_once(self, fault=None):
         """Run the writer with an optional strace injection, and return its exit code and output."""
-        command = [self.program, self.directory, str(self.n_nodes), str(self.next), str(ENTRIES_PER_RUN)]
+        command = [
+            self.program,
+            self.directory,
+            str(self.n_nodes),
+            str(self.next),
+            str(ENTRIES_PER_RUN),
+        ]
         if fault and fault.startswith("io_submit"):  # strace counts the calls of each thread
             command = ["env", "UV_THREADPOOL_SIZE=1"] + command
         if fault:
-            command = ["strace", "-f", "-qqq", "-o", "/dev/null", "-e", "trace=" + fault.split(":")[0],
-                       "-e", "signal=none", "-e", "inject=" + fault] + command
-        done = subprocess.run(command, capture_output=True, text=True, timeout=RUN_TIMEOUT_S,
-                              check=False)
+            command = [
+                "strace",
+                "-f",
+                "-qqq",
+                "-o",
+                "/dev/null",
+                "-e",
+                "trace=" + fault.split(":")[0],
+                "-e",
+                "signal=none",
+                "-e",
+                "inject=" + fault,
+            ] + command
+        done = subprocess.run(
+            command, capture_output=True, text=True, timeout=RUN_TIMEOUT_S, check=False
+        )
         self.check(done.stdout)
         self.next += ENTRIES_PER_RUN
         return done.returncode, done.stdout + done.stderr
@@ -148,10 +177,13 @@ def test_failing_calls():
                 if code == 0:
                     continue
                 failed += 1
-                assert "fatal: " in text or "cannot start: " in text, \
-                    f"{call} {occurrence}: {code}, no reason given: {text[-200:]}"
+                assert (
+                    "fatal: " in text or "cannot start: " in text
+                ), f"{call} {occurrence}: {code}, no reason given: {text[-200:]}"
                 before_failure = text.split("fatal: ")[0]
-                assert text.count("ok ") == before_failure.count("ok "), "acknowledged after a failure"
+                assert text.count("ok ") == before_failure.count(
+                    "ok "
+                ), "acknowledged after a failure"
         w.run_without_faults()
     assert failed > 10
     print(f"# {failed} runs ended with a failed system call")
@@ -192,19 +224,29 @@ def test_full_follower(cluster):
     cluster.fill(full)
     cluster.exhaust_preallocation()
     wait_until(lambda: accepts_write(cluster, 7), 60, "the others accept a write")
-    wait_until(lambda: len(cluster.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
+    wait_until(
+        lambda: len(cluster.nodes_with_alarm("member_not_storing")) == 3,
+        60,
+        "every node raises the alarm",
+    )
     for node in cluster.nodes:
         assert f"{full} cannot write to disk: one more failure stops writes" in node.status()["why"]
     # The node applies the entries that fit in memory. After that it falls behind and cannot serve reads.
-    wait_until(lambda: cluster.write_large_values() >= 0 and "not ready: left_behind: " in get(full, "/readyz")[1],
-               300, "the full node is not ready")
+    wait_until(
+        lambda: cluster.write_large_values() >= 0
+        and "not ready: left_behind: " in get(full, "/readyz")[1],
+        300,
+        "the full node is not ready",
+    )
     wait_until(lambda: readiness_agrees(full, "left_behind"), 60, "all reports agree")
     left = cluster.others(full)
     for node in left:
         wait_until(lambda n=node: get(n, "/readyz")[0] == 200, 60, f"{node} is ready")
     cluster.free_space(full)
     assert_converged(cluster, 7)
-    wait_until(lambda: not cluster.nodes_with_alarm("member_not_storing"), 60, "the alarms are cleared")
+    wait_until(
+        lambda: not cluster.nodes_with_alarm("member_not_storing"), 60, "the alarms are cleared"
+    )
 
 
 def test_leader_failure_with_full_follower(cluster):
@@ -212,14 +254,24 @@ def test_leader_failure_with_full_follower(cluster):
     full = cluster.follower()
     cluster.fill(full)
     cluster.exhaust_preallocation()
-    wait_until(lambda: len(cluster.nodes_with_alarm("member_not_storing")) == 3, 60, "every node raises the alarm")
+    wait_until(
+        lambda: len(cluster.nodes_with_alarm("member_not_storing")) == 3,
+        60,
+        "every node raises the alarm",
+    )
     leader = cluster.leader()
     leader.kill9()
     other = cluster.others(full, leader)[0]
-    wait_until(lambda: "not ready: too_few_store: " in get(other, "/readyz")[1], 60,
-               "the new leader reports why it is not ready")
+    wait_until(
+        lambda: "not ready: too_few_store: " in get(other, "/readyz")[1],
+        60,
+        "the new leader reports why it is not ready",
+    )
     wait_until(lambda: readiness_agrees(other, "too_few_store"), 60, "all reports agree")
-    assert f"{full} cannot write to disk: writes are blocked, 1 writable, 2 needed" in other.status()["why"]
+    assert (
+        f"{full} cannot write to disk: writes are blocked, 1 writable, 2 needed"
+        in other.status()["why"]
+    )
     assert "Free space" in other.run("erlmcp-admin", "explain").stdout
     cluster.free_space(full)
     cluster.wait_serving(full, other, timeout=60)
@@ -233,8 +285,9 @@ def test_full_majority(cluster):
     for node in cluster.nodes:
         cluster.fill(node)
     wait_until(cluster.refused, 300, "writes are rejected")
-    wait_until(lambda: len(cluster.nodes_with_alarm()) >= 2, 60,
-               "at least two nodes raise disk_full")
+    wait_until(
+        lambda: len(cluster.nodes_with_alarm()) >= 2, 60, "at least two nodes raise disk_full"
+    )
     actual = cluster.read(cluster.leader(timeout=60))
     assert actual == 7, f"the read returned {actual}, expected 7"
     for node in cluster.nodes:
@@ -261,9 +314,24 @@ def test_failed_sync_of_a_member():
     with Cluster() as c:
         leader = c.leader()
         tracer = subprocess.Popen(
-            ["strace", "-f", "-qqq", "-o", "/dev/null", "-e", "trace=io_submit", "-e", "signal=none",
-             "-e", "inject=io_submit:error=EIO", "-p", str(leader.pid())],
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            [
+                "strace",
+                "-f",
+                "-qqq",
+                "-o",
+                "/dev/null",
+                "-e",
+                "trace=io_submit",
+                "-e",
+                "signal=none",
+                "-e",
+                "inject=io_submit:error=EIO",
+                "-p",
+                str(leader.pid()),
+            ],
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+        )
         rest = c.others(leader)
         try:
             wait_until(lambda: exits_on_write(c, leader), 60, f"{leader} exits")

@@ -25,8 +25,14 @@ def closed_segments(node):
 def wait_checkpoint(node):
     """Wait until the node's commit checkpoint covers what it has applied."""
     applied = node.wait_status()["raft"]["applied"]
-    wait_until(lambda: any(struct.unpack_from("<Q", path.read_bytes(), 16)[0] >= applied
-                           for path in files(node, "state/committed")), WAIT_TIMEOUT_S, f"{node} saves a checkpoint")
+    wait_until(
+        lambda: any(
+            struct.unpack_from("<Q", path.read_bytes(), 16)[0] >= applied
+            for path in files(node, "state/committed")
+        ),
+        WAIT_TIMEOUT_S,
+        f"{node} saves a checkpoint",
+    )
 
 
 def write_closed_and_open_segment(c):
@@ -61,7 +67,9 @@ def empty_open_segments(node):
     return "lacks entry .* which this node had stored"
 
 
-@pytest.mark.parametrize("role, damage", [("leader", lose_closed_segment), ("follower", empty_open_segments)])
+@pytest.mark.parametrize(
+    "role, damage", [("leader", lose_closed_segment), ("follower", empty_open_segments)]
+)
 def test_loss_during_outage(role, damage):
     """a member notices lost entries by itself when all members restart, and only that member is replaced"""
     with Cluster(mode="loopback") as c:
@@ -123,10 +131,19 @@ def test_every_log_moved_aside():
         for node in c.nodes:
             empty_open_segments(node)
         c.start()
-        wait_until(lambda: all("recover a log that was moved aside" in node.run("erlmcp-admin", "explain", "--json").stdout
-                               for node in c.nodes), WAIT_TIMEOUT_S, "the nodes give the remedy")
+        wait_until(
+            lambda: all(
+                "recover a log that was moved aside"
+                in node.run("erlmcp-admin", "explain", "--json").stdout
+                for node in c.nodes
+            ),
+            WAIT_TIMEOUT_S,
+            "the nodes give the remedy",
+        )
         for program in ("erlmcp", "erlmcp-admin"):
-            assert "recover a log that was moved aside" in " ".join(c.node(1).run(program, "status").stdout.split())
+            assert "recover a log that was moved aside" in " ".join(
+                c.node(1).run(program, "status").stdout.split()
+            )
         kill(*c.nodes)
         node = c.node(1)
         data = pathlib.Path(node.data)
@@ -152,6 +169,7 @@ def copy_disk_and_write(c, node):
     def restore():
         shutil.rmtree(log)
         copy.rename(log)
+
     return restore
 
 
@@ -161,11 +179,15 @@ def test_rolled_back_leader():
     with Cluster(mode="loopback") as c:
         leader = c.leader()
         restore = copy_disk_and_write(c, leader)
-        c.assert_value_on_all_nodes(NEW)  # the heartbeats that confirm the leader's read report its log
+        c.assert_value_on_all_nodes(
+            NEW
+        )  # the heartbeats that confirm the leader's read report its log
         leader.kill9()
         restore()
         leader.start()
-        wait_until(lambda: leader.log.grep("rolled-back disk"), WAIT_TIMEOUT_S, "the rollback is reported")
+        wait_until(
+            lambda: leader.log.grep("rolled-back disk"), WAIT_TIMEOUT_S, "the rollback is reported"
+        )
         c.assert_value_on_all_nodes(NEW)
 
 

@@ -21,7 +21,9 @@ DROPPED = 1
 
 
 def incarnations(cluster):
-    return {member["name"]: member["raft_id"] for member in cluster.leader().wait_status()["members"]}
+    return {
+        member["name"]: member["raft_id"] for member in cluster.leader().wait_status()["members"]
+    }
 
 
 def assert_recovers(cluster, clients, members):
@@ -32,8 +34,13 @@ def assert_recovers(cluster, clients, members):
 
 
 def assert_consistent(cluster):
-    wait_until(lambda: cluster.leader().eval("erlmcp_session_ha:validate_consistency().").startswith("{ok,"),
-               WAIT_TIMEOUT_S, "the replicas are consistent")
+    wait_until(
+        lambda: cluster.leader()
+        .eval("erlmcp_session_ha:validate_consistency().")
+        .startswith("{ok,"),
+        WAIT_TIMEOUT_S,
+        "the replicas are consistent",
+    )
 
 
 def all_nodes(cluster, _clients):
@@ -75,8 +82,17 @@ def majority(cluster, _clients):
 @pytest.mark.parametrize("settings", [{}, FREQUENT_SNAPSHOTS], ids=["log", "snapshots"])
 def test_power_failures(settings, tmp_path):
     """power failures lose no acknowledged write, and need no operator"""
-    scenarios = [all_nodes, all_with_lagging_follower, all_with_deposed_leader, all_during_recovery, leader_only, majority]
-    with VolatileDisks(**settings) as cluster, Registers(cluster, tmp_path / "history.jsonl", FILLER_BYTES) as clients:
+    scenarios = [
+        all_nodes,
+        all_with_lagging_follower,
+        all_with_deposed_leader,
+        all_during_recovery,
+        leader_only,
+        majority,
+    ]
+    with VolatileDisks(**settings) as cluster, Registers(
+        cluster, tmp_path / "history.jsonl", FILLER_BYTES
+    ) as clients:
         members = incarnations(cluster)
         clients.wait_writes()
         for scenario in scenarios * ROUNDS:
@@ -90,8 +106,10 @@ def test_power_failures(settings, tmp_path):
 
 def test_write_errors(tmp_path):
     """a node exits when its device fails a write, and a power failure after that loses nothing"""
-    with (VolatileDisks(**FREQUENT_SNAPSHOTS) as cluster,
-          Registers(cluster, tmp_path / "history.jsonl", FILLER_BYTES) as clients):
+    with (
+        VolatileDisks(**FREQUENT_SNAPSHOTS) as cluster,
+        Registers(cluster, tmp_path / "history.jsonl", FILLER_BYTES) as clients,
+    ):
         members = incarnations(cluster)
         for choose in [cluster.leader, cluster.follower] * ROUNDS:
             victim = choose()
@@ -122,7 +140,9 @@ def test_write_error_while_stopping(tmp_path):
         mark = leader.log.mark()
         victim.signal(signal.SIGTERM)
         victim.signal(signal.SIGINT)  # skips draining
-        wait_until(lambda: leader.log.grep(f"{victim.name}' lost", mark), WAIT_TIMEOUT_S, "its links close")
+        wait_until(
+            lambda: leader.log.grep(f"{victim.name}' lost", mark), WAIT_TIMEOUT_S, "its links close"
+        )
         disk.power_off()
         assert victim.wait_exit() == os.EX_IOERR
         assert victim.log.grep("FATAL: cannot write the log")
@@ -134,8 +154,11 @@ def test_write_error_while_stopping(tmp_path):
 
 def test_ignored_flushes_are_detected(tmp_path):
     """control: with disks that ignore flushes, a power failure loses writes, and the history shows it"""
-    with (VolatileDisks() as cluster, pytest.raises(NotLinearizable),
-          Registers(cluster, tmp_path / "history.jsonl") as clients):
+    with (
+        VolatileDisks() as cluster,
+        pytest.raises(NotLinearizable),
+        Registers(cluster, tmp_path / "history.jsonl") as clients,
+    ):
         clients.wait_writes()
         cluster.ignore_flushes.touch()
         clients.wait_writes(count=30)

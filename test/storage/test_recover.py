@@ -17,8 +17,7 @@ from lab import TOP, wait_until
 from recovery import admin, admin_ok, files_of, fill, sessions
 from store import Cluster, with_request_id
 
-CHECK = os.path.join(TOP, "scripts",
-                     "check-partition.sh")
+CHECK = os.path.join(TOP, "scripts", "check-partition.sh")
 
 
 def expect_rejection(node, reason, *args):
@@ -29,13 +28,19 @@ def expect_rejection(node, reason, *args):
 
 def join_node(first, node):
     """Wait until `node` connects to `first`, then retry the join until it succeeds."""
-    wait_until(lambda: any(m["name"] == node.name and m["hears_us"]
-                           for m in first.status().get("members", [])), 60, f"{first} sees {node}")
+    wait_until(
+        lambda: any(
+            m["name"] == node.name and m["hears_us"] for m in first.status().get("members", [])
+        ),
+        60,
+        f"{first} sees {node}",
+    )
     last = []
 
     def try_join():
         last[:] = admin(first, "cluster", "join", node.name)
         return last[0] == 0
+
     try:
         wait_until(try_join, 60)
     except AssertionError:
@@ -53,20 +58,24 @@ def confirmed_backup(node, file):
         node.eval_with_retries("erlmcp_session:count().")
         output[0] = admin_ok(node, "backup", file)
         return False
+
     wait_until(confirmed, 90, f"a majority confirms the backup of {node}")
     return output[0]
 
 
 def check_recovering(node, voters=1):
     """Check that the node serves with fewer voters than ERLMCP_QUORUM_SIZE and warns about it."""
+
     def poll():
         status = node.status()
         return status.get("serving") and status
+
     status = wait_until(poll, 60, f"{node} serves")
     assert status["quorum"]["regrowing"] and status["quorum"]["size"] == 3, status["quorum"]
     assert f"recovered with {voters} of 3 voters" in status["quorum"]["warning"], status["quorum"]
-    assert any(a["text"].startswith("recovered with too few voters") for a in status["alarms"]), \
-        status["alarms"]
+    assert any(
+        a["text"].startswith("recovered with too few voters") for a in status["alarms"]
+    ), status["alarms"]
     wait_until(lambda: node.shell("sh", CHECK).returncode == 0, 60, f"{node} passes the check")
 
 
@@ -99,15 +108,24 @@ def test_backup_and_restore(cluster):
     fill(cluster.nodes[1], 300)
     file = os.path.join(cluster.directory, "backup")
     output = confirmed_backup(cluster.nodes[2], file)
-    assert re.search(r"301 sessions and call journals at index \d+", output) and "WARNING" not in output, output
-    assert "will not be overwritten" in expect_rejection(cluster.nodes[2], "already exists", "backup", file)
+    assert (
+        re.search(r"301 sessions and call journals at index \d+", output)
+        and "WARNING" not in output
+    ), output
+    assert "will not be overwritten" in expect_rejection(
+        cluster.nodes[2], "already exists", "backup", file
+    )
     assert sessions(cluster.nodes[0]) == 301
     assert "301 sessions" in admin_ok(cluster.nodes[0], "backup", "verify", file)
     expect_rejection(cluster.nodes[0], "a node is running in", "restore", file)
     for node in cluster.nodes:
         node.stop(timeout=60)
-    expect_rejection(cluster.nodes[0], "already exists: restore requires an empty data directory",
-                     "restore", file)
+    expect_rejection(
+        cluster.nodes[0],
+        "already exists: restore requires an empty data directory",
+        "restore",
+        file,
+    )
     first, *others = cluster.nodes
     first.wipe()
     assert "Nothing was changed" in admin_ok(first, "restore", file, "--dry-run")
@@ -134,11 +152,19 @@ def test_fetch_and_salvage(cluster):
     fill(survivor, 20)
     expected = f"{sessions(survivor)} sessions"
     file = os.path.join(cluster.directory, "fetched")
-    wait_until(lambda: admin(others[0], "backup", "fetch", file, survivor.name)[0] == 0, 60, "the backup is fetched")
-    assert expected in admin_ok(survivor, "backup", "verify", file) and os.path.getsize(file) > 400000
+    wait_until(
+        lambda: admin(others[0], "backup", "fetch", file, survivor.name)[0] == 0,
+        60,
+        "the backup is fetched",
+    )
+    assert (
+        expected in admin_ok(survivor, "backup", "verify", file) and os.path.getsize(file) > 400000
+    )
     assert not files_of(survivor, prefix="export")
     expect_rejection(others[0], "already exists", "backup", "fetch", file, survivor.name)
-    in_pod = survivor.shell(cluster.program("erlmcp-admin"), "restore", file, KUBERNETES_SERVICE_HOST="10.0.0.1")
+    in_pod = survivor.shell(
+        cluster.program("erlmcp-admin"), "restore", file, KUBERNETES_SERVICE_HOST="10.0.0.1"
+    )
     assert "kubernetes-backups.md" in in_pod.stderr and "erlmcp stop" not in in_pod.stderr, in_pod
 
     for node in cluster.nodes:
@@ -148,11 +174,15 @@ def test_fetch_and_salvage(cluster):
         os.remove(checkpoint)  # as if all writes had been made in the last second
     survivor.start()
     survivor.wait_status()
-    expect_rejection(others[0], "did not send a backup", "backup", "fetch", file + "2", survivor.name)
+    expect_rejection(
+        others[0], "did not send a backup", "backup", "fetch", file + "2", survivor.name
+    )
     assert not [name for name in os.listdir(cluster.directory) if name.startswith("fetched2")]
     assert f": {expected}" not in admin_ok(survivor, "backup", file + "3")
     salvaged = admin_ok(survivor, "backup", "salvage", file + "4")
-    assert expected in salvaged and 2 <= int(re.search(r"up to index \d+ in term (\d+)", salvaged)[1]), salvaged
+    assert expected in salvaged and 2 <= int(
+        re.search(r"up to index \d+ in term (\d+)", salvaged)[1]
+    ), salvaged
 
 
 def test_backup_while_writing(cluster):
@@ -174,7 +204,11 @@ def test_backup_while_writing(cluster):
             before = 201 + 5 * len(counts)
             confirmed_backup(cluster.nodes[2], file)
             after = 201 + 5 * (len(counts) + 1)
-            got = int(re.search(r"(\d+) sessions", admin_ok(cluster.nodes[2], "backup", "verify", file)).group(1))
+            got = int(
+                re.search(
+                    r"(\d+) sessions", admin_ok(cluster.nodes[2], "backup", "verify", file)
+                ).group(1)
+            )
             assert before <= got <= after, f"{before} <= {got} <= {after}"
     finally:
         stop.set()
@@ -259,14 +293,28 @@ def test_data_directory_of_another_user():
         admin_ok(node, "backup", file)
         node.stop(timeout=60)
         subprocess.run(["chown", "-R", str(NOBODY), node.data], check=True)
-        for args in (("cluster", "recover"), ("cluster", "recover", "--yes"), ("backup", "salvage", file + "2")):
+        for args in (
+            ("cluster", "recover"),
+            ("cluster", "recover", "--yes"),
+            ("backup", "salvage", file + "2"),
+        ):
             expect_rejection(node, "sudo -u nobody", *args)
 
         subprocess.run(["chown", "-R", "0", node.data], check=True)
         os.chown(os.path.join(node.data, "identity"), NOBODY, -1)
-        done = node.shell("setpriv", "--bounding-set=-dac_override,-dac_read_search", c.program("erlmcp"), "foreground")
+        done = node.shell(
+            "setpriv",
+            "--bounding-set=-dac_override,-dac_read_search",
+            c.program("erlmcp"),
+            "foreground",
+        )
         output = done.stdout + done.stderr
-        assert done.returncode != 0 and "Permission denied" in output and "chown" in output and "aside" not in output, output
+        assert (
+            done.returncode != 0
+            and "Permission denied" in output
+            and "chown" in output
+            and "aside" not in output
+        ), output
 
         shutil.rmtree(node.data)
         os.mkdir(node.data)
@@ -307,7 +355,9 @@ def test_recover_while_empty_nodes_run(cluster):
     cluster.pass_time(1.5)
     lost.kill9()
     first.kill9()
-    output = expect_rejection(first, "erlmcp-admin: cannot recover while a majority", "cluster", "recover")
+    output = expect_rejection(
+        first, "erlmcp-admin: cannot recover while a majority", "cluster", "recover"
+    )
     assert [output.count(f"  {node.name} ") for node in cluster.nodes] == [1, 1, 1], output
     assert "certainly committed" not in output, output
 
@@ -315,18 +365,25 @@ def test_recover_while_empty_nodes_run(cluster):
 def test_recover(cluster):
     """the last of three members recovers as a new cluster and rejects the old members"""
     first, second, third = cluster.nodes
-    wait_until(lambda: "{ok," in first.eval(f"erlmcp_session:claim({cluster.session})."), 60,
-               "the state is upgraded")
+    wait_until(
+        lambda: "{ok," in first.eval(f"erlmcp_session:claim({cluster.session})."),
+        60,
+        "the state is upgraded",
+    )
     cluster.wait_put(1, 7)
     fill(first, 100)
     expect_rejection(first, "a node is running in", "cluster", "recover")
     first.stop(timeout=60)
-    output = expect_rejection(first, "Otherwise recovery is not needed", "cluster", "recover", "--yes")
+    output = expect_rejection(
+        first, "Otherwise recovery is not needed", "cluster", "recover", "--yes"
+    )
     assert "2 of 3" in output or "3 of 3" in output, output
     second.kill9()
     third.kill9()
     output = admin_ok(first, "cluster", "recover")
-    assert "Nothing was changed" in output and output.count("NOT RESPONDING: presumed lost") == 2, output
+    assert (
+        "Nothing was changed" in output and output.count("NOT RESPONDING: presumed lost") == 2
+    ), output
     assert "1 of 3 voters are available, quorum is 2" in output and "101 sessions" in output, output
     output = admin_ok(first, "cluster", "recover", "--yes")
     aside = re.search(r"kept in (\S+raft\.aside-\d+)", output)
@@ -340,8 +397,11 @@ def test_recover(cluster):
     third.start()
     cluster.wait_serving(second, third)
     for node in cluster.nodes:
-        wait_until(lambda n=node: n.log.grep("SPLIT.BRAIN|split.brain|another cluster"), 60,
-                   f"{node} raises the alarm")
+        wait_until(
+            lambda n=node: n.log.grep("SPLIT.BRAIN|split.brain|another cluster"),
+            60,
+            f"{node} raises the alarm",
+        )
     cluster.wait_put(first, 8)
     assert cluster.read(first) == 8
     assert cluster.read(second) == 7
@@ -352,15 +412,22 @@ def test_recover(cluster):
 
 def write_differently(c, first, second):
     """Write different stream events to the two clusters."""
-    both = [id for id in re.findall(r'<<"(\w{32})">>', first.eval_with_retries("erlmcp_session:list()."))
-            if id not in c.session][:3]
+    both = [
+        id
+        for id in re.findall(r'<<"(\w{32})">>', first.eval_with_retries("erlmcp_session:list()."))
+        if id not in c.session
+    ][:3]
     for node, word in ((first, "this"), (second, "that")):
-        for call in (f'erlmcp_session:append(<<"{both[0]}">>, 1, {word})',
-                     f'erlmcp_session:append(<<"{both[1]}">>, 2, {word})'):
+        for call in (
+            f'erlmcp_session:append(<<"{both[0]}">>, 1, {word})',
+            f'erlmcp_session:append(<<"{both[1]}">>, 2, {word})',
+        ):
             assert node.eval_with_retries(with_request_id(call) + ".").startswith("{ok,"), call
     # Identical events at different log indexes must not count as a difference.
     for node in (first, second):
-        output = node.eval_with_retries(with_request_id(f'erlmcp_session:append(<<"{both[2]}">>, 1, same)') + ".")
+        output = node.eval_with_retries(
+            with_request_id(f'erlmcp_session:append(<<"{both[2]}">>, 1, same)') + "."
+        )
         assert output == "{ok,1}", output
     return both
 
@@ -372,6 +439,7 @@ def run_resolve(first, *args):
     def poll():
         last[:] = admin(first, *args)
         return last[0] == 0 or not re.search("is not responding|did not respond within", last[1])
+
     wait_until(poll, 60, f"{args} is answered")
     assert last[0] == 0, f"{args}: {last}"
     return last[1]
@@ -392,7 +460,9 @@ def resolve(c, first, second, third):
     assert all(id in output for id in differ[:2]) and differ[2] not in output, output
     assert "Nothing was changed" in output, output
     c.wait_serving(second, third)
-    expect_rejection(first, "there is nothing to resolve", "cluster", "resolve", first.name, "--keep", "THIS")
+    expect_rejection(
+        first, "there is nothing to resolve", "cluster", "resolve", first.name, "--keep", "THIS"
+    )
     assert admin(first, "cluster", "resolve", second.name)[0] == 64
     output = run_resolve(first, *args, "--yes")
     assert output.count("is moving its data aside") == 2, output
@@ -413,8 +483,9 @@ def test_resolve_unrelated_clusters(cluster):
     cluster.wait_serving(first, second)
     fill(second, 5)
     for args in ((), ("--yes",)):
-        output = expect_rejection(first, "are unrelated", "cluster", "resolve", second.name, "--keep",
-                                  "THIS", *args)
+        output = expect_rejection(
+            first, "are unrelated", "cluster", "resolve", second.name, "--keep", "THIS", *args
+        )
         assert first.name in output and second.name in output and "cluster leave" in output, output
     assert second.serving() and sessions(second) == 5
 
@@ -435,7 +506,11 @@ def test_quorum_size_after_recovery(cluster):
     second.start()
     join_node(first, second)
     # The second node learns of the recovery and retains that across a restart.
-    wait_until(lambda: second.status().get("quorum", {}).get("regrowing"), 60, "the second node reports the recovery")
+    wait_until(
+        lambda: second.status().get("quorum", {}).get("regrowing"),
+        60,
+        "the second node reports the recovery",
+    )
     second.restart()
     cluster.wait_serving(first, second)
     check_recovering(second, 2)
@@ -485,7 +560,9 @@ def test_damaged_log(cluster):
     """a member with a corrupt log preserves it, does not vote, and rejoins automatically"""
     victim = cluster.follower()
     fill_logs(cluster)
-    before = wait_until(lambda: victim.status().get("cluster_id"), 60, f"{victim} belongs to a cluster")
+    before = wait_until(
+        lambda: victim.status().get("cluster_id"), 60, f"{victim} belongs to a cluster"
+    )
     victim.kill9()
     path = damage_log(victim)
     cluster.wait_put(cluster.others(victim)[0], 3)
@@ -501,8 +578,11 @@ def test_damaged_log(cluster):
     with open(os.path.join(victim.data, "flight.log"), encoding="utf-8") as flight:
         assert '"set_aside"' in flight.read()
     assert wait_until(lambda: victim.status().get("cluster_id"), 60, f"{victim} responds") == before
-    wait_until(lambda: not files_of(victim, prefix="lost-disk"), 60,
-               "the node is admitted and removes its lost-disk marker")
+    wait_until(
+        lambda: not files_of(victim, prefix="lost-disk"),
+        60,
+        "the node is admitted and removes its lost-disk marker",
+    )
     victim.restart()
     cluster.assert_value_on_all_nodes(3)
 
@@ -512,8 +592,13 @@ def test_damaged_state():
     with Cluster(ERLMCP_SNAPSHOT_THRESHOLD="16", ERLMCP_SNAPSHOT_TRAILING="1") as c:
         fill(c.nodes[0], 60)
         victim = c.follower()
-        wait_until(lambda: [f for f in files_of(victim, "raft", prefix="snapshot-") if f.endswith(".meta")],
-                   60, "a snapshot is written")
+        wait_until(
+            lambda: [
+                f for f in files_of(victim, "raft", prefix="snapshot-") if f.endswith(".meta")
+            ],
+            60,
+            "a snapshot is written",
+        )
         victim.kill9()
         for path in files_of(victim, "raft", "state", prefix="chunk-"):
             if not path.endswith(".tmp"):  # a .tmp file is an interrupted write
@@ -533,31 +618,46 @@ def test_all_damaged(cluster):
     for node in cluster.nodes:
         node.start()
     for node in cluster.nodes:
-        wait_until(lambda n=node: n.log.grep("is kept in .*raft.aside"), 60, f"{node} sets its data aside")
+        wait_until(
+            lambda n=node: n.log.grep("is kept in .*raft.aside"), 60, f"{node} sets its data aside"
+        )
         wait_until(lambda n=node: n.state() == "forming", 60, f"{node} waits")
     cluster.pass_time(2)
     for node in cluster.nodes:
         state = wait_until(node.state, 60, f"{node} responds")
         assert state == "forming", f"{node}: {state}"
-        code, output = admin(node, "cluster", "bootstrap", "--members",
-                             ",".join(n.name for n in cluster.nodes))
+        code, output = admin(
+            node, "cluster", "bootstrap", "--members", ",".join(n.name for n in cluster.nodes)
+        )
         assert code == 1 and "after log corruption" in output, output
 
 
 def test_scheduled_backup_needs_quorum(cluster, tmp_path):
     """without a quorum, the timer's script neither deletes the last good backup nor reports a new one"""
-    (tmp_path / "bin").symlink_to(os.path.abspath(os.path.join(os.environ["LAB_BUILD"], "src", "cmd")))
+    (tmp_path / "bin").symlink_to(
+        os.path.abspath(os.path.join(os.environ["LAB_BUILD"], "src", "cmd"))
+    )
     for name in "scripts", "backups":
         (tmp_path / name).mkdir()
     script = shutil.copy(os.path.join(TOP, "scripts", "scheduled-backup.sh"), tmp_path / "scripts")
     node, *others = cluster.nodes
-    env = {"PATH": os.defpath, "ERLMCP_DATA_DIR": node.data, "BACKUP_DIRECTORY": tmp_path / "backups", "BACKUP_KEEP": "1"}
+    env = {
+        "PATH": os.defpath,
+        "ERLMCP_DATA_DIR": node.data,
+        "BACKUP_DIRECTORY": tmp_path / "backups",
+        "BACKUP_KEEP": "1",
+    }
 
     def back_up():
-        return subprocess.run([script], env=env, capture_output=True, text=True, check=False, timeout=60)
+        return subprocess.run(
+            [script], env=env, capture_output=True, text=True, check=False, timeout=60
+        )
 
     def saved():
-        return os.listdir(tmp_path / "backups"), os.path.getmtime(os.path.join(node.data, "last-backup"))
+        return os.listdir(tmp_path / "backups"), os.path.getmtime(
+            os.path.join(node.data, "last-backup")
+        )
+
     wait_until(lambda: back_up().returncode == 0, 60, "a backup")
     before = saved()
     for other in others:

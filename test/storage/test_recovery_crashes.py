@@ -25,9 +25,19 @@ from store import Cluster
 
 # The commit happens within the first few calls to rename, fsync, mkdir and rmdir. strace counts
 # per thread, so the tests keep the state small to stop other threads from reaching the count first.
-KILL_POINTS = {"rename": range(1, 30), "fsync": range(1, 30), "mkdir": range(1, 30), "rmdir": range(1, 30),
-          "fdatasync": (1,), "unlink": (1, 4, 16), "openat": (20, 60, 120, 180), "pwrite64": (1, 3),
-          "write": (1, 3), "io_submit": (1,), "link": (1,)}
+KILL_POINTS = {
+    "rename": range(1, 30),
+    "fsync": range(1, 30),
+    "mkdir": range(1, 30),
+    "rmdir": range(1, 30),
+    "fdatasync": (1,),
+    "unlink": (1, 4, 16),
+    "openat": (20, 60, 120, 180),
+    "pwrite64": (1, 3),
+    "write": (1, 3),
+    "io_submit": (1,),
+    "link": (1,),
+}
 
 
 def copy(source, target):
@@ -52,11 +62,24 @@ def has_log(directory):
 def run_and_kill(node, call, occurrence, *args):
     """Kill the command at the given occurrence of a system call. Return False if it finished first."""
     command = node.lab.fabric.command(
-        node.host, "strace", "-f", "-qqq", "-o", "/dev/null", "-e", f"trace={call}", "-e",
-        "signal=none", "-e", f"inject={call}:signal=KILL:when={occurrence}",
-        node.lab.program("erlmcp-admin"), *args)
-    code = subprocess.run(command, capture_output=True, timeout=180, check=False,
-                          env=node.environment()).returncode
+        node.host,
+        "strace",
+        "-f",
+        "-qqq",
+        "-o",
+        "/dev/null",
+        "-e",
+        f"trace={call}",
+        "-e",
+        "signal=none",
+        "-e",
+        f"inject={call}:signal=KILL:when={occurrence}",
+        node.lab.program("erlmcp-admin"),
+        *args,
+    )
+    code = subprocess.run(
+        command, capture_output=True, timeout=180, check=False, env=node.environment()
+    ).returncode
     assert code in (0, -9, 137), code
     return code != 0
 
@@ -82,9 +105,13 @@ def sweep(node, args, before, check_result, in_place):
             if is_committed(node):
                 committed += 1
             elif now != old:
-                assert now is not None and has_log(node.data), f"{call} {occurrence}: {now}, and no log"
+                assert now is not None and has_log(
+                    node.data
+                ), f"{call} {occurrence}: {now}, and no log"
             else:
-                assert has_log(node.data) == has_log(before), f"{call} {occurrence}: the log is gone"
+                assert has_log(node.data) == has_log(
+                    before
+                ), f"{call} {occurrence}: the log is gone"
             if (is_committed(node) or now != old) and kills % 3 == 0:
                 # Starting the node also completes the change.
                 node.start()
@@ -95,7 +122,9 @@ def sweep(node, args, before, check_result, in_place):
                 output = admin_ok(node, *args) if now == old or is_committed(node) else ""
                 assert now != old or is_committed(node) or output or not in_place, output
             assert cluster_of(node.data) not in (None, old), f"{call} {occurrence}: no new cluster"
-            assert not is_committed(node) and not os.path.exists(os.path.join(node.data, "rescue.new"))
+            assert not is_committed(node) and not os.path.exists(
+                os.path.join(node.data, "rescue.new")
+            )
             check_result(call, occurrence)
     print(f"# {kills} kills, {committed} after the commit, {starts} completed at startup")
     return kills
@@ -119,8 +148,12 @@ def test_recover_killed():
             stamps = {name.split("-")[-1] for name in aside}
             assert len(aside) == 2 and len(stamps) == 1, f"{call} {occurrence}: {aside}"
             log = os.path.join(first.data, next(name for name in aside if name.startswith("raft")))
-            kept = subprocess.run(["diff", "-r", log, os.path.join(before, "raft")],
-                                  capture_output=True, text=True, check=False)
+            kept = subprocess.run(
+                ["diff", "-r", log, os.path.join(before, "raft")],
+                capture_output=True,
+                text=True,
+                check=False,
+            )
             assert kept.returncode == 0, f"{call} {occurrence}: {kept.stdout}"
 
         assert sweep(first, ("cluster", "recover", "--yes"), before, check_result, True) > 25
@@ -152,20 +185,40 @@ def test_discard_killed():
     needs_strace()
     with Cluster() as c:
         victim = c.follower()
-        cluster = re.search(r'<<"(\w+)">>', victim.eval("element(1, element(2, "
-                                                        "erlmcp_recovery:summary())).")).group(1)
+        cluster = re.search(
+            r'<<"(\w+)">>', victim.eval("element(1, element(2, " "erlmcp_recovery:summary())).")
+        ).group(1)
         outcomes = set()
-        for call, occurrence in (("rename", 1), ("rename", 2), ("rename", 3), ("fsync", 1), ("fsync", 3)):
+        for call, occurrence in (
+            ("rename", 1),
+            ("rename", 2),
+            ("rename", 3),
+            ("fsync", 1),
+            ("fsync", 3),
+        ):
             c.wait_fully_connected()
             tracer = subprocess.Popen(
-                ["strace", "-f", "-qqq", "-o", "/dev/null", "-p", str(victim.pid()), "-e",
-                 f"trace={call}", "-e", f"inject={call}:signal=KILL:when={occurrence}"],
-                stderr=subprocess.DEVNULL)
+                [
+                    "strace",
+                    "-f",
+                    "-qqq",
+                    "-o",
+                    "/dev/null",
+                    "-p",
+                    str(victim.pid()),
+                    "-e",
+                    f"trace={call}",
+                    "-e",
+                    f"inject={call}:signal=KILL:when={occurrence}",
+                ],
+                stderr=subprocess.DEVNULL,
+            )
             wait_until(lambda: traced(victim), WAIT_TIMEOUT_S, "strace attaches")
 
             def discard_data():
                 victim.run("erlmcp", "eval", f'erlmcp_recovery:give_up(<<"{cluster}">>).')
                 return not victim.running()
+
             wait_until(discard_data, WAIT_TIMEOUT_S, f"{call} {occurrence}: it is killed")
             tracer.wait()
             lost = os.path.exists(os.path.join(victim.data, "lost-disk"))

@@ -14,7 +14,7 @@ MARKER = "rarely_changed"
 
 
 def truncated(path):
-    path.write_bytes(path.read_bytes()[:path.stat().st_size // 2])
+    path.write_bytes(path.read_bytes()[: path.stat().st_size // 2])
 
 
 def deleted(path):
@@ -54,6 +54,7 @@ class LaggingFollower(State):
         def taken():
             self.sender.eval(f"[erlmcp_session:put({session}, k, N) || N <- lists:seq(1, 8)].")
             return len(self.sender.log.grep("Snapshot: the state at", mark)) >= count
+
         wait_until(taken, WAIT_TIMEOUT_S, f"{self.sender} takes {count} snapshots")
 
     def assert_catches_up(self, damaged_snapshots):
@@ -61,7 +62,10 @@ class LaggingFollower(State):
         assert self.read(self.receiver, MARKER) == 7
         assert self.receiver.log.grep("snapshot at index .* was received")
         assert len(self.receiver.log.grep("was not received completely")) <= 2
-        assert len(self.sender.log.grep(r"\[warning\] Snapshot damaged: raft/state/chunk-")) == damaged_snapshots
+        assert (
+            len(self.sender.log.grep(r"\[warning\] Snapshot damaged: raft/state/chunk-"))
+            == damaged_snapshots
+        )
         assert Metrics(self.sender).value("erlmcp_snapshots_damaged_total") == damaged_snapshots
 
     def assert_sender_restarts_from_its_disk(self):

@@ -7,7 +7,10 @@ import sys
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 OWNER = TOP / "src/mcp/effect.c"
-CLAIM = re.compile(r"(not|never) (been )?executed|did not (run|execute)|has not run|never ran|was not run(?! again)", re.IGNORECASE)
+CLAIM = re.compile(
+    r"(not|never) (been )?executed|did not (run|execute)|has not run|never ran|was not run(?! again)",
+    re.IGNORECASE,
+)
 LITERAL = r'"((?:[^"\\\n]|\\.)*)"'
 # Comments and character constants are matched only to skip them. Adjacent literals form one string.
 TOKEN = re.compile(rf"/\*.*?\*/|'(?:[^'\\]|\\.)+'|(?P<string>(?:{LITERAL}[\s\\]*)+)", re.DOTALL)
@@ -21,8 +24,12 @@ def lines_with_claims(path):
 
 
 def main():
-    problems = [f"{path.relative_to(TOP)}:{line}: only effect_describe() may say that a call has not run"
-                for path in sorted(TOP.glob("src/**/*.[ch]")) if path != OWNER for line in lines_with_claims(path)]
+    problems = [
+        f"{path.relative_to(TOP)}:{line}: only effect_describe() may say that a call has not run"
+        for path in sorted(TOP.glob("src/**/*.[ch]"))
+        if path != OWNER
+        for line in lines_with_claims(path)
+    ]
     if not any(lines_with_claims(OWNER)):
         problems.append("tools/lint/claims.py does not recognize the wording of src/mcp/effect.c")
     return "\n".join(problems) or None

@@ -21,10 +21,18 @@ EXCEPTIONS = {"erlang/net": 9, "replication/replica": 19}
 def read_symbols(build):
     """Return {symbol: the file that defines it} and {file: the symbols that it uses}, for src/."""
     commands = json.loads((build / "compile_commands.json").read_text())
-    sources = {command["output"]: command["file"].rpartition("/src/")[2] for command in commands
-               if command["output"].startswith("src/") and (build / command["output"]).exists()}
-    listing = subprocess.run(["nm", "--extern-only", "--portability", "--print-file-name", *sources],
-                             cwd=build, check=True, text=True, stdout=subprocess.PIPE).stdout
+    sources = {
+        command["output"]: command["file"].rpartition("/src/")[2]
+        for command in commands
+        if command["output"].startswith("src/") and (build / command["output"]).exists()
+    }
+    listing = subprocess.run(
+        ["nm", "--extern-only", "--portability", "--print-file-name", *sources],
+        cwd=build,
+        check=True,
+        text=True,
+        stdout=subprocess.PIPE,
+    ).stdout
     definitions, uses = {}, collections.defaultdict(set)
     for line in listing.splitlines():
         output, symbol, kind = line.split()[:3]
@@ -48,26 +56,36 @@ def reachable(graph, start):
 def find_cycles(graph):
     """Return the strongly connected components of more than one file, largest first."""
     closure = {source: reachable(graph, source) for source in graph}
-    components = {tuple(sorted(other for other in closure[source] if source in closure.get(other, ())))
-                  for source in graph}
-    return sorted((files for files in components if len(files) > 1), key=lambda files: (-len(files), files))
+    components = {
+        tuple(sorted(other for other in closure[source] if source in closure.get(other, ())))
+        for source in graph
+    }
+    return sorted(
+        (files for files in components if len(files) > 1), key=lambda files: (-len(files), files)
+    )
 
 
 def main(build, *detailed):
     definitions, uses = read_symbols(pathlib.Path(build))
-    graph = {source: {definitions[symbol] for symbol in symbols if symbol in definitions}
-             for source, symbols in uses.items()}
+    graph = {
+        source: {definitions[symbol] for symbol in symbols if symbol in definitions}
+        for source, symbols in uses.items()
+    }
     reported, failed = set(), not graph
     for files in find_cycles(graph):
         module = files[0].rpartition("/")[0]
         too_large = len(files) > EXCEPTIONS.get(module, FILES_MAX)
         failed |= too_large
         if too_large or module not in reported or module in detailed:
-            print(f"{module}: {len(files)} files{', too many' if too_large else ''}: {' '.join(files)}")
+            print(
+                f"{module}: {len(files)} files{', too many' if too_large else ''}: {' '.join(files)}"
+            )
         reported.add(module)
         for source in files if module in detailed else ():
             for target in sorted(graph[source].intersection(files)):
-                symbols = sorted(symbol for symbol in uses[source] if definitions.get(symbol) == target)
+                symbols = sorted(
+                    symbol for symbol in uses[source] if definitions.get(symbol) == target
+                )
                 print(f"    {source} -> {target}: {' '.join(symbols)}")
     return int(failed)
 

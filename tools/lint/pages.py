@@ -48,10 +48,16 @@ def page_errors(text):
     page = Page(text)
     yield from page.errors
     yield from (f"<{tag}> is not closed" for tag in page.open)
-    yield from (f"duplicate element ID {name}" for name in set(page.ids) if page.ids.count(name) > 1)
+    yield from (
+        f"duplicate element ID {name}" for name in set(page.ids) if page.ids.count(name) > 1
+    )
     for address in page.urls:
         name = address.removeprefix("page/")
-        if not address.startswith("data:") and name != "../" and not os.path.exists(os.path.join(DIRECTORY, name)):
+        if (
+            not address.startswith("data:")
+            and name != "../"
+            and not os.path.exists(os.path.join(DIRECTORY, name))
+        ):
             yield f"{address} does not exist"
 
 
@@ -68,9 +74,11 @@ def script_errors(text, path):
         if lines > FUNCTION_MAX:
             yield f"{match.group(1)} has {lines} lines"
     if not text.startswith('"use strict";\n'):
-        yield "it does not begin with \"use strict\""
+        yield 'it does not begin with "use strict"'
     if shutil.which("node"):
-        done = subprocess.run(["node", "--check", path], capture_output=True, text=True, check=False)
+        done = subprocess.run(
+            ["node", "--check", path], capture_output=True, text=True, check=False
+        )
         yield from done.stderr.splitlines()[:5]
 
 
@@ -80,10 +88,16 @@ def errors(path):
     lines = text.splitlines()
     if len(lines) > FILE_MAX:
         yield f"{len(lines)} lines"
-    yield from (f"{number}: longer than {COLUMNS_MAX} columns"
-                for number, line in enumerate(lines, 1) if len(line.expandtabs(4)) > COLUMNS_MAX)
-    yield from (f"external URL {address}" for address in re.findall(r"https?://[^\"'\s]+", text)
-                if address != "http://www.w3.org/2000/svg")
+    yield from (
+        f"{number}: longer than {COLUMNS_MAX} columns"
+        for number, line in enumerate(lines, 1)
+        if len(line.expandtabs(4)) > COLUMNS_MAX
+    )
+    yield from (
+        f"external URL {address}"
+        for address in re.findall(r"https?://[^\"'\s]+", text)
+        if address != "http://www.w3.org/2000/svg"
+    )
     if path.endswith(".html"):
         yield from page_errors(text)
     elif path.endswith(".css"):
@@ -93,8 +107,12 @@ def errors(path):
 
 
 def main():
-    found = [f"{name}: {error}" for name in sorted(os.listdir(DIRECTORY)) if name.endswith((".html", ".css", ".js"))
-             for error in errors(os.path.join(DIRECTORY, name))]
+    found = [
+        f"{name}: {error}"
+        for name in sorted(os.listdir(DIRECTORY))
+        if name.endswith((".html", ".css", ".js"))
+        for error in errors(os.path.join(DIRECTORY, name))
+    ]
     print("\n".join(found))
     return 1 if found else 0
 

@@ -19,8 +19,11 @@ REQUIRED = ("source", "kept-by", "test")
 QUOTE = re.compile(r'^(\S+) "(.+)"$')
 RUNNER_CHECKERS = {"crash"}  # reported by the runner, not listed in check.h
 # The sections in which each list item and each table row is a promise.
-STATEMENTS = [("doc/internals/safety.md", "Guarantees"), ("SECURITY.md", "Attackers"),
-              ("SECURITY.md", "How long data is kept")]
+STATEMENTS = [
+    ("doc/internals/safety.md", "Guarantees"),
+    ("SECURITY.md", "Attackers"),
+    ("SECURITY.md", "How long data is kept"),
+]
 
 
 def read(path):
@@ -68,6 +71,7 @@ def parse(text):
 
 # Each validator returns an error message, or None if the reference is valid.
 
+
 def validate_quote(source):
     quote = QUOTE.match(source)
     if quote is None:
@@ -96,7 +100,9 @@ def validate_checker(name, checkers=frozenset(known_checkers()) | RUNNER_CHECKER
     kind, _, invariant = name.partition(" ")
     if kind != "model":
         return None if name in checkers else "no such checker"
-    models = "".join(path.read_text() for path in sorted((ROOT / "doc/internals/model").glob("*.pml")))
+    models = "".join(
+        path.read_text() for path in sorted((ROOT / "doc/internals/model").glob("*.pml"))
+    )
     return None if f"/* {invariant} */" in models else "no such invariant"
 
 
@@ -119,8 +125,13 @@ def validate_mutant(name):
     return None if (ROOT / "test" / "mutants" / f"{name}.patch").is_file() else "no such patch"
 
 
-VALIDATORS = {"source": validate_quote, "kept-by": validate_function, "checker": validate_checker,
-           "test": validate_test, "mutant": validate_mutant}
+VALIDATORS = {
+    "source": validate_quote,
+    "kept-by": validate_function,
+    "checker": validate_checker,
+    "test": validate_test,
+    "mutant": validate_mutant,
+}
 
 
 def statements_of(document, heading):
@@ -139,7 +150,9 @@ def unquoted_statements(sources):
         if not statements:
             yield f'{document} has no list or table under "{heading}"'
         quotations = [flat(m[2]) for m in map(QUOTE.match, sources) if m and m[1] == document]
-        matches = [[statement for statement in statements if words in statement] for words in quotations]
+        matches = [
+            [statement for statement in statements if words in statement] for words in quotations
+        ]
         for statement in statements:
             if [statement] not in matches:
                 yield f'{document} promises "{statement}", but no guarantee quotes it'
@@ -163,13 +176,26 @@ def unreferenced(promises):
 @functools.cache
 def markers_of_cases(path):
     """Return the names of the pytest markers of each function in a Python file, including those of the file."""
+
     def names(nodes):
-        return {name for node in nodes for name in re.findall(r"^pytest\.mark\.(\w+)", ast.unparse(node))}
+        return {
+            name
+            for node in nodes
+            for name in re.findall(r"^pytest\.mark\.(\w+)", ast.unparse(node))
+        }
 
     statements = ast.parse(read(path) or "").body
-    common = [node.value for node in statements if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "pytestmark"]
+    common = [
+        node.value
+        for node in statements
+        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "pytestmark"
+    ]
     common = [marker for value in common for marker in getattr(value, "elts", [value])]
-    return {node.name: names(common + node.decorator_list) for node in statements if isinstance(node, ast.FunctionDef)}
+    return {
+        node.name: names(common + node.decorator_list)
+        for node in statements
+        if isinstance(node, ast.FunctionDef)
+    }
 
 
 def tier_of(test):

@@ -17,7 +17,18 @@ import sys
 import tarfile
 import tempfile
 
-from target import Missing, canonical, emulator, find_program, libraries, locate, owners, query, tool, triplet
+from target import (
+    Missing,
+    canonical,
+    emulator,
+    find_program,
+    libraries,
+    locate,
+    owners,
+    query,
+    tool,
+    triplet,
+)
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 # The node's UID, chosen to be unlikely to match a user on the host.
@@ -28,20 +39,44 @@ CAP_NET_RAW = 13
 
 # Third-party programs and their target directories. Programs that launch others must not come from
 # busybox, which prefers its own applets to PATH.
-PROGRAMS = {"tini": "/usr/bin", "dash": "/usr/bin", "env": "/usr/bin", "timeout": "/usr/bin",
-            "busybox": "/usr/bin", "ping": "/usr/bin", "netstat": "/usr/bin", "ip": "/usr/sbin",
-            "tc": "/usr/sbin"}
+PROGRAMS = {
+    "tini": "/usr/bin",
+    "dash": "/usr/bin",
+    "env": "/usr/bin",
+    "timeout": "/usr/bin",
+    "busybox": "/usr/bin",
+    "ping": "/usr/bin",
+    "netstat": "/usr/bin",
+    "ip": "/usr/sbin",
+    "tc": "/usr/sbin",
+}
 # File capabilities: (permitted, effective). ping raises its capability itself and still works in a
 # container that lacks it. tc cannot, and fails to start there.
-CAPABILITIES = {"/usr/bin/ping": (1 << CAP_NET_RAW, False),
-                "/usr/sbin/tc": (1 << CAP_NET_ADMIN, True)}
-DIRECTORIES = {"/dev": 0o755, "/etc": 0o755, "/opt": 0o755, "/proc": 0o555, "/run": 0o755,
-               "/sys": 0o555, "/tmp": 0o1777, "/usr": 0o755, "/var": 0o755}
-LINKS = {"/bin": "usr/bin", "/sbin": "usr/sbin", "/usr/bin/sh": "dash", "/lib": "usr/lib",
-         "/var/run": "/run"}
+CAPABILITIES = {
+    "/usr/bin/ping": (1 << CAP_NET_RAW, False),
+    "/usr/sbin/tc": (1 << CAP_NET_ADMIN, True),
+}
+DIRECTORIES = {
+    "/dev": 0o755,
+    "/etc": 0o755,
+    "/opt": 0o755,
+    "/proc": 0o555,
+    "/run": 0o755,
+    "/sys": 0o555,
+    "/tmp": 0o1777,
+    "/usr": 0o755,
+    "/var": 0o755,
+}
+LINKS = {
+    "/bin": "usr/bin",
+    "/sbin": "usr/sbin",
+    "/usr/bin/sh": "dash",
+    "/lib": "usr/lib",
+    "/var/run": "/run",
+}
 TEXTS = {
     "/etc/passwd": "root:x:0:0:root:/:/bin/sh\n"
-                   f"erlmcp:x:{USER_ID}:{USER_ID}:erlmcp:/opt/erlmcp/data:/bin/sh\n",
+    f"erlmcp:x:{USER_ID}:{USER_ID}:erlmcp:/opt/erlmcp/data:/bin/sh\n",
     "/etc/group": f"root:x:0:\nerlmcp:x:{USER_ID}:\n",
     "/etc/nsswitch.conf": "passwd: files\ngroup: files\nhosts: files dns\n",
 }
@@ -145,7 +180,9 @@ def add_ca_bundle(root):
     """Add the CA bundle used to verify HTTPS upstreams."""
     files = sorted("/" + name for name in glob.glob(CA_CERTIFICATES[1:], root_dir=locate("/")))
     if not files:
-        raise Missing("ca-certificates is not installed: tools/deps/ensure.sh tools/deps/packages-image.txt")
+        raise Missing(
+            "ca-certificates is not installed: tools/deps/ensure.sh tools/deps/packages-image.txt"
+        )
     root.directory(os.path.dirname(BUNDLE))
     root.text(BUNDLE, "".join(contents(locate(file)).decode("ascii") for file in files))
     root.sources.update(files)
@@ -157,8 +194,12 @@ def add_programs(root):
         source = find_program(name)
         root.foreign(os.path.join(where, name), source, 0o755)
         root.need(locate(source))
-    names = subprocess.run([*emulator(), locate(find_program("busybox")), "--list"], capture_output=True,
-                           text=True, check=True).stdout.split()
+    names = subprocess.run(
+        [*emulator(), locate(find_program("busybox")), "--list"],
+        capture_output=True,
+        text=True,
+        check=True,
+    ).stdout.split()
     for name in names:
         path = os.path.join("/usr/bin", name)
         if name not in PROGRAMS and path not in root.entries:
@@ -168,14 +209,20 @@ def add_programs(root):
 def add_release(root, build):
     """Our own programs and scripts, as `make install` lays them out."""
     with tempfile.TemporaryDirectory(prefix="erlmcp-image-") as staging:
-        subprocess.run([os.path.join(TOP, "tools", "install.sh"), build, staging, "/opt/erlmcp"],
-                       check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(
+            [os.path.join(TOP, "tools", "install.sh"), build, staging, "/opt/erlmcp"],
+            check=True,
+            stdout=subprocess.DEVNULL,
+        )
         for directory, names, files in os.walk(staging):
             names.sort()
-            inside = directory[len(staging):] or "/"
+            inside = directory[len(staging) :] or "/"
             if inside not in ("/", "/opt"):
-                root.directory(inside, 0o750 if inside in WRITABLE else 0o755,
-                               USER_ID if inside in WRITABLE else 0)
+                root.directory(
+                    inside,
+                    0o750 if inside in WRITABLE else 0o755,
+                    USER_ID if inside in WRITABLE else 0,
+                )
             for name in files:
                 source = os.path.join(directory, name)
                 if os.path.islink(source):
@@ -210,8 +257,9 @@ def source_date():
         return int(os.environ["SOURCE_DATE_EPOCH"])
     if not shutil.which("git"):
         return 0
-    done = subprocess.run(["git", "-C", TOP, "log", "-1", "--format=%ct"], capture_output=True,
-                          text=True, check=False)
+    done = subprocess.run(
+        ["git", "-C", TOP, "log", "-1", "--format=%ct"], capture_output=True, text=True, check=False
+    )
     return int(done.stdout) if done.returncode == 0 else 0
 
 

@@ -36,7 +36,9 @@ def health_check(argument):
 def stage_config(stage, path=f"{TOP}/Dockerfile"):
     """Return the image configuration of a Dockerfile's stage. Exits on unsupported instructions."""
     with open(path, encoding="utf-8") as file:
-        stages = re.findall(r"(?ms)^FROM (\S+)(?: AS (\S+))?$(.*?)(?=^FROM |\Z)", file.read().replace("\\\n", " "))
+        stages = re.findall(
+            r"(?ms)^FROM (\S+)(?: AS (\S+))?$(.*?)(?=^FROM |\Z)", file.read().replace("\\\n", " ")
+        )
     parent, body = {name: (parent, body) for parent, name, body in stages}[stage]
     config = {} if parent == "scratch" else stage_config(parent, path)
     lines = re.findall(r"(?m)^([A-Z]+) (.*)$", body)
@@ -50,11 +52,14 @@ def stage_config(stage, path=f"{TOP}/Dockerfile"):
         elif instruction == "EXPOSE":
             ranges = [[int(end) for end in word.split("-")] for word in argument.split()]
             config.setdefault("ExposedPorts", {}).update(
-                {f"{port}/tcp": {} for ends in ranges for port in range(ends[0], ends[-1] + 1)})
+                {f"{port}/tcp": {} for ends in ranges for port in range(ends[0], ends[-1] + 1)}
+            )
         elif instruction == "HEALTHCHECK":
             config["Healthcheck"] = health_check(argument)
         elif not LAYER_INSTRUCTION.fullmatch(f"{instruction} {argument}"):
-            sys.exit(f"{path}: tools/release/image_archive.py does not support {instruction} {argument}")
+            sys.exit(
+                f"{path}: tools/release/image_archive.py does not support {instruction} {argument}"
+            )
     return config
 
 
@@ -66,8 +71,14 @@ def write(output, name, config, layer_paths):
             data = file.read()
         layers[hashlib.sha256(data).hexdigest()] = data
     machine = architecture()
-    image = json.dumps({"os": "linux", "architecture": ARCHITECTURES.get(machine, machine), "config": config,
-                        "rootfs": {"type": "layers", "diff_ids": [f"sha256:{one}" for one in layers]}}).encode()
+    image = json.dumps(
+        {
+            "os": "linux",
+            "architecture": ARCHITECTURES.get(machine, machine),
+            "config": config,
+            "rootfs": {"type": "layers", "diff_ids": [f"sha256:{one}" for one in layers]},
+        }
+    ).encode()
     image_file = hashlib.sha256(image).hexdigest() + ".json"
     files = {f"{digest}.tar": data for digest, data in layers.items()}
     manifest = [{"Config": image_file, "RepoTags": [name], "Layers": list(files)}]

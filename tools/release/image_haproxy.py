@@ -17,7 +17,9 @@ def main(output):
     try:
         program = find_program("haproxy")
     except Missing:
-        sys.exit("image: haproxy is not installed: tools/deps/ensure.sh tools/deps/packages-haproxy.txt")
+        sys.exit(
+            "image: haproxy is not installed: tools/deps/ensure.sh tools/deps/packages-haproxy.txt"
+        )
     root.foreign("/usr/sbin/haproxy", program, 0o755)
     root.need(program)
     add_origins(root, "packages-haproxy.txt")

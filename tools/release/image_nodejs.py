@@ -38,7 +38,9 @@ def add_tree(root, top):
     for directory, names, files in os.walk(top):
         names.sort()
         root.directory(directory)
-        for name in sorted(files) + [one for one in names if os.path.islink(os.path.join(directory, one))]:
+        for name in sorted(files) + [
+            one for one in names if os.path.islink(os.path.join(directory, one))
+        ]:
             path = os.path.join(directory, name)
             if os.path.islink(path):
                 root.link(path, os.readlink(path))
@@ -49,7 +51,9 @@ def add_tree(root, top):
 def with_dependencies(names):
     """Return these packages and the installed ones that they depend on, recursively."""
     depends, providers = {}, {}
-    for line in query("-W", "-f", "${db:Status-Status};${Package};${Provides};${Pre-Depends},${Depends}\n").splitlines():
+    for line in query(
+        "-W", "-f", "${db:Status-Status};${Package};${Provides};${Pre-Depends},${Depends}\n"
+    ).splitlines():
         status, name, provides, relations = re.sub(r"\(.*?\)|:\w+| ", "", line).split(";")
         if status == "installed":
             depends[name] = relations.split(",")
@@ -60,7 +64,9 @@ def with_dependencies(names):
     found = [providers[name] for name in names]
     for name in found:
         for alternatives in depends[name]:
-            choice = next((providers[one] for one in alternatives.split("|") if one in providers), None)
+            choice = next(
+                (providers[one] for one in alternatives.split("|") if one in providers), None
+            )
             if choice and choice not in found and not UNUSED_PACKAGES.fullmatch(choice):
                 found.append(choice)
     return found
@@ -70,7 +76,9 @@ def add_packages(root, names):
     """Copy packages and their dependencies, except for edited configuration, which may hold secrets."""
     packages = with_dependencies(names)
     digests = dict(re.findall(r"(?m)^ (\S+) (\w+)", query("-W", "-f", "${Conffiles}\n", *packages)))
-    listings = [re.findall(r"(?m)^/.+/.+", listing) for listing in query("-L", *packages).split("\n\n")]
+    listings = [
+        re.findall(r"(?m)^/.+/.+", listing) for listing in query("-L", *packages).split("\n\n")
+    ]
     for source in itertools.chain(*listings):
         path = canonical(source)
         if UNUSED_FILES.match(path):
@@ -78,13 +86,19 @@ def add_packages(root, names):
         if os.path.islink(source):
             root.directory(os.path.dirname(path))
             root.link(path, os.readlink(source))
-        elif os.path.isfile(source) and (source not in digests or digests[source] == hashlib.md5(contents(source)).hexdigest()):
+        elif os.path.isfile(source) and (
+            source not in digests or digests[source] == hashlib.md5(contents(source)).hexdigest()
+        ):
             root.file(path, source)
     for listing in listings:  # one file identifies a package
         root.sources.update(itertools.islice(filter(os.path.isfile, listing), 1))
     # Packages create these links when they are installed.
     for path in glob.glob("/usr/bin/*") + glob.glob("/usr/lib/*/*.so.*"):
-        if os.path.islink(path) and os.readlink(path).startswith("/etc/alternatives/") and os.path.realpath(path) in root.entries:
+        if (
+            os.path.islink(path)
+            and os.readlink(path).startswith("/etc/alternatives/")
+            and os.path.realpath(path) in root.entries
+        ):
             root.link(path, os.path.realpath(path))
 
 
@@ -105,7 +119,9 @@ def add_python(root):
     """Add Python with the bytecode of its library, which it could not write in the image."""
     add_packages(root, ["python3"])
     root.link("/usr/bin/python", "python3")  # the name in most servers' instructions
-    root.foreign("/usr/bin/realpath", find_program("realpath"))  # uv's launchers pass --, which BusyBox rejects
+    root.foreign(
+        "/usr/bin/realpath", find_program("realpath")
+    )  # uv's launchers pass --, which BusyBox rejects
     root.directory("/usr/lib/ssl")
     root.link("/usr/lib/ssl/cert.pem", BUNDLE)
     for path in glob.glob("/usr/lib/python3.*/**/*.cpython-???.pyc", recursive=True):
@@ -127,14 +143,21 @@ def add_uv(root):
     for name in "uv", "uvx":
         program = os.path.realpath(shutil.which(name))
         if not contents(program).startswith(b"\x7fELF"):
-            raise Missing(f"{program} is a wrapper script: put the directory of the real {name} first in PATH")
+            raise Missing(
+                f"{program} is a wrapper script: put the directory of the real {name} first in PATH"
+            )
         root.file(f"/usr/bin/{name}", program, 0o755)
         present = set(map(os.path.basename, root.entries))
         for library in libraries(program):
             if os.path.basename(library) not in present:
                 root.file(f"/usr/lib/{os.path.basename(library)}", library, 0o755)
-    version = subprocess.run(["uv", "--version"], capture_output=True, text=True, check=True).stdout.split()[1]
-    root.text(f"/opt/erlmcp/{ORIGINS}", root.entries[f"/opt/erlmcp/{ORIGINS}"][1].decode() + f"uv {version}\n")
+    version = subprocess.run(
+        ["uv", "--version"], capture_output=True, text=True, check=True
+    ).stdout.split()[1]
+    root.text(
+        f"/opt/erlmcp/{ORIGINS}",
+        root.entries[f"/opt/erlmcp/{ORIGINS}"][1].decode() + f"uv {version}\n",
+    )
     root.file("/usr/share/doc/uv/copyright", "/usr/share/common-licenses/Apache-2.0")
 
 
@@ -146,7 +169,9 @@ def add_chromium(root):
     for directory in (CHROMIUM, *FONTS):
         add_tree(root, directory)
     root.entries.pop(os.path.join(CHROMIUM, "chromedriver"), None)
-    root.sources.update(path for directory in (CHROMIUM, *FONTS) for path in glob.glob(f"{directory}/*.*"))
+    root.sources.update(
+        path for directory in (CHROMIUM, *FONTS) for path in glob.glob(f"{directory}/*.*")
+    )
     root.sources.add(program)
     # Debian's /usr/bin/chromium is a wrapper script for desktops.
     root.link("/usr/bin/chromium", program)

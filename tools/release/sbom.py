@@ -33,24 +33,34 @@ def component(namespace, name, version, **qualifiers):
 
 def libraft():
     wrap = raft_wrap()
-    return {**component("github/cowsql", "raft", wrap["directory"].replace("raft-", "v")),
-            "description": "libraft, linked statically",
-            "licenses": [{"expression": "LGPL-3.0-only WITH LGPL-3.0-linking-exception"}],
-            "externalReferences": [{"type": "distribution", "url": wrap["source_url"]}]}
+    return {
+        **component("github/cowsql", "raft", wrap["directory"].replace("raft-", "v")),
+        "description": "libraft, linked statically",
+        "licenses": [{"expression": "LGPL-3.0-only WITH LGPL-3.0-linking-exception"}],
+        "externalReferences": [{"type": "distribution", "url": wrap["source_url"]}],
+    }
 
 
 def listed_package(name, version):
     """Yield the component for a line of a package list, and those that were compiled into it."""
     fields = "${Version}\\t${Architecture}\\t${source:Package}@${source:Version}\\t${Maintainer}\\t${Built-Using}\\n"
-    installed, *details = target.query("-W", "-f", fields, name, check=False).split("\n")[0].split("\t")
+    installed, *details = (
+        target.query("-W", "-f", fields, name, check=False).split("\n")[0].split("\t")
+    )
     if installed != version:
         yield component("pypi" if name == "uv" else "generic", name, version)
         return
     architecture, source, maintainer, built_using = details
     system = os_release()
-    namespace, distro = f"deb/{system['ID']}", f"{system['ID']}-{system.get('VERSION_ID', 'unstable')}"
+    namespace, distro = (
+        f"deb/{system['ID']}",
+        f"{system['ID']}-{system.get('VERSION_ID', 'unstable')}",
+    )
     # Security advisories name the source package, which scanners take from `upstream`.
-    yield {**component(namespace, name, version, arch=architecture, distro=distro, upstream=source), "publisher": maintainer}
+    yield {
+        **component(namespace, name, version, arch=architecture, distro=distro, upstream=source),
+        "publisher": maintainer,
+    }
     for part in re.findall(r"(\S+) \(= (\S+)\)", built_using):
         yield component(namespace, *part, arch="source", distro=distro)
 
@@ -80,20 +90,32 @@ def describe(artifact, version):
             if not found:
                 sys.exit(f"sbom: {artifact} has no list of packages")
     components = dict(sorted({one["purl"]: one for one in (libraft(), *found)}.items()))
-    product = {"type": "container" if artifact.suffix == ".tar" else "application", "bom-ref": artifact.name,
-               "name": "erlmcp", "version": version, "licenses": [{"license": {"id": "Apache-2.0"}}],
-               "hashes": [{"alg": "SHA-256", "content": digest}]}
+    product = {
+        "type": "container" if artifact.suffix == ".tar" else "application",
+        "bom-ref": artifact.name,
+        "name": "erlmcp",
+        "version": version,
+        "licenses": [{"license": {"id": "Apache-2.0"}}],
+        "hashes": [{"alg": "SHA-256", "content": digest}],
+    }
     timestamp = datetime.datetime.fromtimestamp(source_date(), datetime.timezone.utc).isoformat()
-    return {"bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
-            "serialNumber": uuid.uuid5(uuid.NAMESPACE_URL, f"sha256:{digest}").urn,
-            "metadata": {"timestamp": timestamp, "component": product}, "components": list(components.values()),
-            "dependencies": [{"ref": artifact.name, "dependsOn": list(components)}]}
+    return {
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.5",
+        "version": 1,
+        "serialNumber": uuid.uuid5(uuid.NAMESPACE_URL, f"sha256:{digest}").urn,
+        "metadata": {"timestamp": timestamp, "component": product},
+        "components": list(components.values()),
+        "dependencies": [{"ref": artifact.name, "dependsOn": list(components)}],
+    }
 
 
 def main(version, *artifacts):
     for artifact in artifacts:
         document = describe(pathlib.Path(artifact), version)
-        pathlib.Path(f"{artifact}.cdx.json").write_text(json.dumps(document, indent=2) + "\n", "utf-8")
+        pathlib.Path(f"{artifact}.cdx.json").write_text(
+            json.dumps(document, indent=2) + "\n", "utf-8"
+        )
 
 
 if __name__ == "__main__":

@@ -23,8 +23,9 @@ class Missing(Exception):
 
 
 def output_of(*command, check=True):
-    return subprocess.run(command, capture_output=True, text=True, check=check,
-                          env={**os.environ, "LC_ALL": "C"}).stdout
+    return subprocess.run(
+        command, capture_output=True, text=True, check=check, env={**os.environ, "LC_ALL": "C"}
+    ).stdout
 
 
 def locate(path):
@@ -68,8 +69,11 @@ def find_program(name):
 def direct_libraries(file):
     headers = output_of("readelf", "--wide", "--program-headers", "--dynamic", file, check=False)
     origin = os.path.dirname(os.path.realpath(file)).removeprefix(ROOT)
-    directories = [directory.replace("$ORIGIN", origin)
-                   for value in re.findall(r"Library r(?:un)?path: \[(.*)\]", headers) for directory in value.split(":")]
+    directories = [
+        directory.replace("$ORIGIN", origin)
+        for value in re.findall(r"Library r(?:un)?path: \[(.*)\]", headers)
+        for directory in value.split(":")
+    ]
     directories += [f"/usr/lib/{triplet()}", f"/lib/{triplet()}", "/usr/lib"]
     paths = re.findall(r"program interpreter: (.*)\]", headers)
     # The C library also names the loader, which the kernel has already loaded from its official path.

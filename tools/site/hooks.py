@@ -18,8 +18,10 @@ DOC = TOP / "doc"
 # Pages that must stay in the top directory, but belong in the site.
 TOP_PAGES = ("CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "THIRD_PARTY.md")
 # Matches code as well as links, so that brackets in code are left alone.
-CODE_OR_LINK = re.compile(r"```.*?```|`[^`]*`|\[(?P<text>(?:[^][]|\[[^][]*\])*)\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)\s]*)?\)",
-                          re.DOTALL)
+CODE_OR_LINK = re.compile(
+    r"```.*?```|`[^`]*`|\[(?P<text>(?:[^][]|\[[^][]*\])*)\]\((?P<path>[^):#\s]+)(?P<anchor>#[^)\s]*)?\)",
+    re.DOTALL,
+)
 
 log = logging.getLogger("mkdocs.hooks")
 
@@ -74,16 +76,21 @@ def on_files(files, config):
 def on_nav(nav, config, files):
     for file in files.documentation_pages():
         if file.page not in nav.pages:
-            log.warning("%s is missing from the navigation: list it in doc/README.md", file.src_path)
+            log.warning(
+                "%s is missing from the navigation: list it in doc/README.md", file.src_path
+            )
 
 
 def on_page_markdown(markdown, page, config, files):
     """Rewrite the links to directories, and those that enter or leave doc/."""
+
     def rewrite(match):
         if not match["path"]:
             return match[0]
         text, anchor = match["text"], match["anchor"] or ""
-        target = pathlib.Path(os.path.normpath(pathlib.Path(page.file.abs_src_path).parent / match["path"]))
+        target = pathlib.Path(
+            os.path.normpath(pathlib.Path(page.file.abs_src_path).parent / match["path"])
+        )
         if not target.exists():
             log.warning("%s links to %s, which does not exist", page.file.src_path, match["path"])
             return text
@@ -93,7 +100,9 @@ def on_page_markdown(markdown, page, config, files):
                 return f"[{text}]({source_url}/{path}{anchor})"
             return f"`{path}`" if path.endswith(text.strip("`")) else f"{text} (`{path}`)"
         if target.is_dir():
-            target = min(target.glob("*.md"), key=lambda page: (page.name != "README.md", page.name))
+            target = min(
+                target.glob("*.md"), key=lambda page: (page.name != "README.md", page.name)
+            )
         return f"[{text}]({os.path.relpath(site_path(target), os.path.dirname(page.file.src_path) or '.')}{anchor})"
 
     return CODE_OR_LINK.sub(rewrite, markdown)
@@ -127,4 +136,6 @@ def on_post_build(config):
         for link in map(urllib.parse.urlsplit, document.links):
             target = documents.get((path.parent / link.path / "index.html").resolve())
             if link.fragment and not link.netloc and target and link.fragment not in target.anchors:
-                log.warning("%s links to %s, but that page has no such heading", name, link.geturl())
+                log.warning(
+                    "%s links to %s, but that page has no such heading", name, link.geturl()
+                )

@@ -8,27 +8,39 @@ import threading
 import time
 
 SECONDS_MAX = 30
-HELLO = {"name": "hello",
-         "description": "Returns the name of the node that ran the call, optionally after waiting.",
-         "inputSchema": {"type": "object",
-                         "properties": {"seconds": {"type": "number", "minimum": 0, "maximum": SECONDS_MAX}}},
-         "annotations": {"readOnlyHint": True}}  # lets erlmcp retry the call on another node
+HELLO = {
+    "name": "hello",
+    "description": "Returns the name of the node that ran the call, optionally after waiting.",
+    "inputSchema": {
+        "type": "object",
+        "properties": {"seconds": {"type": "number", "minimum": 0, "maximum": SECONDS_MAX}},
+    },
+    "annotations": {"readOnlyHint": True},
+}  # lets erlmcp retry the call on another node
 
 
 def hello(params):
     seconds = (params.get("arguments") or {}).get("seconds", 0)
     if not isinstance(seconds, (int, float)) or not 0 <= seconds <= SECONDS_MAX:
-        return {"content": [{"type": "text", "text": f"seconds must be from 0 to {SECONDS_MAX}"}], "isError": True}
+        return {
+            "content": [{"type": "text", "text": f"seconds must be from 0 to {SECONDS_MAX}"}],
+            "isError": True,
+        }
     print(f"hello: responding in {seconds} seconds", file=sys.stderr, flush=True)
     time.sleep(seconds)
     return {"content": [{"type": "text", "text": f"Hello from {socket.gethostname()}."}]}
 
 
-METHODS = {"initialize": lambda _: {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
-                                    "serverInfo": {"name": "example", "version": "1"}},
-           "ping": lambda _: {},
-           "tools/list": lambda _: {"tools": [HELLO]},
-           "tools/call": hello}
+METHODS = {
+    "initialize": lambda _: {
+        "protocolVersion": "2025-11-25",
+        "capabilities": {"tools": {}},
+        "serverInfo": {"name": "example", "version": "1"},
+    },
+    "ping": lambda _: {},
+    "tools/list": lambda _: {"tools": [HELLO]},
+    "tools/call": hello,
+}
 
 
 def respond(request):

@@ -19,10 +19,21 @@ class ActionModule(ActionBase):
         arguments = self._task.args
         path = Path(arguments["record"])
         record = json.loads(path.read_text()) if path.exists() else {}
-        files = {os.path.relpath(file["dest"], "/etc/erlmcp"): base64.b64encode(Path(file["src"]).read_bytes()).decode()
-                 for file in arguments["files"]}
+        files = {
+            os.path.relpath(file["dest"], "/etc/erlmcp"): base64.b64encode(
+                Path(file["src"]).read_bytes()
+            ).decode()
+            for file in arguments["files"]
+        }
         result = self._execute_module(
-            module_args={**arguments, "files": files, "record": record, "if_revision": str(arguments["if_revision"])}, task_vars=task_vars)
+            module_args={
+                **arguments,
+                "files": files,
+                "record": record,
+                "if_revision": str(arguments["if_revision"]),
+            },
+            task_vars=task_vars,
+        )
         if result.get("record", record) != record:
             path.write_text(json.dumps(result["record"], sort_keys=True) + "\n")
         if result.get("changed"):

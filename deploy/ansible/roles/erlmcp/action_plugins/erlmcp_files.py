@@ -14,9 +14,15 @@ class ActionModule(ActionBase):
             self._loader.cleanup_tmp_file(source.name)
         else:
             content = file["content"].encode()
-        return {"dest": file["dest"], "mode": file.get("mode", "0640"), "base64": base64.b64encode(content).decode()}
+        return {
+            "dest": file["dest"],
+            "mode": file.get("mode", "0640"),
+            "base64": base64.b64encode(content).decode(),
+        }
 
     def run(self, tmp=None, task_vars=None):
         super().run(tmp, task_vars)
         files = [self.encode(file) for file in self._task.args["files"]]
-        return self._execute_module(module_args={**self._task.args, "files": files}, task_vars=task_vars)
+        return self._execute_module(
+            module_args={**self._task.args, "files": files}, task_vars=task_vars
+        )

@@ -26,14 +26,23 @@ def haproxy(text, addresses, node_port, public_port):
 
     addresses maps the nodes' host names to IP addresses, because HAProxy ignores tcp-ut for names.
     """
-    servers = "".join(f"\tserver {host} {address}:{node_port} tcp-ut 5s verifyhost {host}\n" for host, address in sorted(addresses.items()))
+    servers = "".join(
+        f"\tserver {host} {address}:{node_port} tcp-ut 5s verifyhost {host}\n"
+        for host, address in sorted(addresses.items())
+    )
     text += "\n"
     for pattern, replacement in (
         # Listening streams never end, so the old process would otherwise outlive every reload.
-        (r"\A(#.*\n)*global\n", HEADER + "global\n\tuser haproxy\n\tgroup haproxy\n\thard-stop-after 10m\n"),
+        (
+            r"\A(#.*\n)*global\n",
+            HEADER + "global\n\tuser haproxy\n\tgroup haproxy\n\thard-stop-after 10m\n",
+        ),
         # After a reload, close a connection after a response, never just as the client reuses it.
-        (r"^defaults\n", "defaults\n\toption idle-close-on-response\n"
-                         "\tdefault-server ssl verify required ca-file /etc/haproxy/erlmcp-ca.pem\n"),
+        (
+            r"^defaults\n",
+            "defaults\n\toption idle-close-on-response\n"
+            "\tdefault-server ssl verify required ca-file /etc/haproxy/erlmcp-ca.pem\n",
+        ),
         (r"bind :8443 ", f"bind :{public_port} "),
         # The interval also limits the TLS handshake of a health check.
         (r" inter 300ms ", " inter 1s "),
@@ -41,10 +50,16 @@ def haproxy(text, addresses, node_port, public_port):
     ):
         text, count = re.subn(pattern, replacement, text, flags=re.MULTILINE)
         if count == 0:
-            raise AnsibleFilterError(f"cannot adapt deploy/balancers/haproxy-tls.cfg: nothing matches {pattern}")
+            raise AnsibleFilterError(
+                f"cannot adapt deploy/balancers/haproxy-tls.cfg: nothing matches {pattern}"
+            )
     return text
 
 
 class FilterModule:
     def filters(self):
-        return {"erlmcp_node_names": node_names, "erlmcp_environment": environment, "erlmcp_haproxy": haproxy}
+        return {
+            "erlmcp_node_names": node_names,
+            "erlmcp_environment": environment,
+            "erlmcp_haproxy": haproxy,
+        }

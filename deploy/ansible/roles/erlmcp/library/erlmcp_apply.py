@@ -45,21 +45,28 @@ def require_equal_files(module, current):
     output = admin(module, *APPLY, "--dry-run", check=False)
     if not re.search(r"^unchanged: ", output, re.MULTILINE):
         preview = output.split("The change can be applied.")[0]
-        module.fail_json(msg=f"Not applied: revision {current} is in force, and it did not come from your files.\n"
-                             f"{admin(module, 'history')}\nYour files would change it as follows:\n{preview}\n"
-                             "Bring your files up to date with `erlmcp-admin show`.\n"
-                             f"To replace that revision with them, add -e erlmcp_if_revision={current}.")
+        module.fail_json(
+            msg=f"Not applied: revision {current} is in force, and it did not come from your files.\n"
+            f"{admin(module, 'history')}\nYour files would change it as follows:\n{preview}\n"
+            "Bring your files up to date with `erlmcp-admin show`.\n"
+            f"To replace that revision with them, add -e erlmcp_if_revision={current}."
+        )
     return output
 
 
 def apply(module, checksum):
     record, history = module.params["record"], read_history(module)
     current = max(history, default=0)
-    ours = current > 0 and (current, history[current]["time_ms"]) == (record.get("revision"), record.get("time_ms"))
+    ours = current > 0 and (current, history[current]["time_ms"]) == (
+        record.get("revision"),
+        record.get("time_ms"),
+    )
     if ours and record["checksum"] == checksum:
         return {"changed": False}
     # A new cluster adopts the nodes' files without trying the servers.
-    unchecked = record.get("revision") == 0 and all(entry["via"] == "file" for entry in history.values())
+    unchecked = record.get("revision") == 0 and all(
+        entry["via"] == "file" for entry in history.values()
+    )
     if ours or unchecked or module.params["if_revision"] == str(current):
         options = []
         # 0.5.0 has none of these options, so only the comparison above protects it.
@@ -71,8 +78,15 @@ def apply(module, checksum):
     else:
         output = require_equal_files(module, current)
     outcome, number = re.findall(r"^(applied|unchanged): revision (\d+)", output, re.MULTILINE)[-1]
-    return {"changed": outcome == "applied", "msg": output,
-            "record": {"revision": int(number), "time_ms": read_history(module)[int(number)]["time_ms"], "checksum": checksum}}
+    return {
+        "changed": outcome == "applied",
+        "msg": output,
+        "record": {
+            "revision": int(number),
+            "time_ms": read_history(module)[int(number)]["time_ms"],
+            "checksum": checksum,
+        },
+    }
 
 
 def stage_and_apply(module):
@@ -80,7 +94,9 @@ def stage_and_apply(module):
         path = Path(name)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(base64.b64decode(content))
-    checksum = hashlib.sha256(json.dumps(module.params["files"], sort_keys=True).encode()).hexdigest()
+    checksum = hashlib.sha256(
+        json.dumps(module.params["files"], sort_keys=True).encode()
+    ).hexdigest()
     for attempt in range(1, ATTEMPTS + 1):
         try:
             module.exit_json(**apply(module, checksum))
@@ -91,8 +107,14 @@ def stage_and_apply(module):
 
 
 def main():
-    module = AnsibleModule({"files": {"type": "dict", "no_log": True}, "record": {"type": "dict"}, "if_revision": {},
-                            "allow_lockout": {"type": "bool"}})
+    module = AnsibleModule(
+        {
+            "files": {"type": "dict", "no_log": True},
+            "record": {"type": "dict"},
+            "if_revision": {},
+            "allow_lockout": {"type": "bool"},
+        }
+    )
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
         stage_and_apply(module)

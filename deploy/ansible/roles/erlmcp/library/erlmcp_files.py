@@ -43,21 +43,34 @@ def activate(module, previous):
                 path.unlink()
             else:
                 write(path, *file)
-        module.fail_json(msg=f"`{command}` failed, so the previous files were put back:\n{output}{errors}")
+        module.fail_json(
+            msg=f"`{command}` failed, so the previous files were put back:\n{output}{errors}"
+        )
 
 
 def main():
-    module = AnsibleModule({
-        "files": {"type": "list", "elements": "dict", "options": {"dest": {}, "mode": {}, "base64": {"no_log": True}}},
-        "group": {"required": True},
-        "activate": {"type": "list", "elements": "str", "default": []},
-    })
+    module = AnsibleModule(
+        {
+            "files": {
+                "type": "list",
+                "elements": "dict",
+                "options": {"dest": {}, "mode": {}, "base64": {"no_log": True}},
+            },
+            "group": {"required": True},
+            "activate": {"type": "list", "elements": "str", "default": []},
+        }
+    )
     os.umask(0o022)
     group = grp.getgrnam(module.params["group"]).gr_gid
     previous = {}
     for file in module.params["files"]:
         path = Path(file["dest"])
-        found, wanted = read(path), (base64.b64decode(file["base64"]), int(file["mode"], 8), 0, group)
+        found, wanted = read(path), (
+            base64.b64decode(file["base64"]),
+            int(file["mode"], 8),
+            0,
+            group,
+        )
         if found != wanted:
             previous[path] = found
             write(path, *wanted)

@@ -27,23 +27,38 @@ def query_status(module):
         status = json.loads(module.run_command(["/usr/bin/erlmcp-admin", "status", "--json"])[1])
     except ValueError:
         return {}
-    return {"serving": status["serving"], "cluster_id": status["cluster_id"], "leader": status["leader"] == status["node"],
-            "voters": status["quorum"]["configured"], "members": [member["name"] for member in status["members"] if member["member"]]}
+    return {
+        "serving": status["serving"],
+        "cluster_id": status["cluster_id"],
+        "leader": status["leader"] == status["node"],
+        "voters": status["quorum"]["configured"],
+        "members": [member["name"] for member in status["members"] if member["member"]],
+    }
 
 
 def inspect_node(module):
     text = read("/etc/erlmcp/erlmcp.env")
-    settings = {name: value for name, _, value in re.findall(r"""^[ \t]*(\w+)=(["']?)(.*?)\2[ \t]*$""", text, re.MULTILINE)}
+    settings = {
+        name: value
+        for name, _, value in re.findall(
+            r"""^[ \t]*(\w+)=(["']?)(.*?)\2[ \t]*$""", text, re.MULTILINE
+        )
+    }
     installed = Path("/usr/bin/erlmcp-admin").exists()
     has_data = Path(settings.get("ERLMCP_DATA_DIR", "/var/lib/erlmcp"), "raft/metadata1").exists()
     status = query_status(module) if installed else {}
-    secrets = {"cookie": settings.get("ERLANG_COOKIE"), "ca.pem": read(settings.get("ERLMCP_DIST_TLS_CA_FILE")),
-               "secrets.key": read(settings.get("ERLMCP_SECRETS_KEY_FILE"))}
+    secrets = {
+        "cookie": settings.get("ERLANG_COOKIE"),
+        "ca.pem": read(settings.get("ERLMCP_DIST_TLS_CA_FILE")),
+        "secrets.key": read(settings.get("ERLMCP_SECRETS_KEY_FILE")),
+    }
     return {
         "has_data": has_data,
         # A member that is running, and must therefore not be stopped without asking the cluster.
-        "active": has_data and (bool(status) or module.run_command("systemctl is-active erlmcp")[0] == 0),
-        "seeded": has_data and all(Path("/etc/erlmcp", name).exists() for name in ("servers.json", "rules.json")),
+        "active": has_data
+        and (bool(status) or module.run_command("systemctl is-active erlmcp")[0] == 0),
+        "seeded": has_data
+        and all(Path("/etc/erlmcp", name).exists() for name in ("servers.json", "rules.json")),
         "status": status,
         "node_name": settings.get("ERLMCP_NODE_NAME"),
         "manual_settings": [] if text.startswith("# Managed by Ansible") else sorted(settings),
@@ -63,9 +78,14 @@ def inspect_balancer(module):
                 probe.connect(address)  # Selects a route, but sends nothing.
                 sources.add(probe.getsockname()[0])
         except OSError as error:
-            module.fail_json(msg=f"This host cannot find {host}: {error}. Correct DNS, or set erlmcp_node_name for that host.")
+            module.fail_json(
+                msg=f"This host cannot find {host}: {error}. Correct DNS, or set erlmcp_node_name for that host."
+            )
         addresses[host] = address[0]
-    enabled = all(module.run_command(["systemctl", question, "haproxy"])[0] == 0 for question in ("is-enabled", "is-active"))
+    enabled = all(
+        module.run_command(["systemctl", question, "haproxy"])[0] == 0
+        for question in ("is-enabled", "is-active")
+    )
     return {"addresses": addresses, "sources": sorted(sources), "haproxy_enabled": enabled}
 
 
@@ -75,12 +95,22 @@ def missing_packages(module):
         programs["haproxy"] = "haproxy"
     if shutil.which("dpkg"):
         programs["update-ca-certificates"] = "ca-certificates"
-    return [package for program, package in programs.items() if not shutil.which(program, path=SERVICE_PATH)]
+    return [
+        package
+        for program, package in programs.items()
+        if not shutil.which(program, path=SERVICE_PATH)
+    ]
 
 
 def main():
-    module = AnsibleModule({"nodes": {"type": "list", "elements": "str"}, "balancer": {"type": "bool"}, "nodejs": {"type": "bool"}},
-                           supports_check_mode=True)
+    module = AnsibleModule(
+        {
+            "nodes": {"type": "list", "elements": "str"},
+            "balancer": {"type": "bool"},
+            "nodejs": {"type": "bool"},
+        },
+        supports_check_mode=True,
+    )
     balancer = inspect_balancer(module) if module.params["balancer"] else {}
     module.exit_json(missing_packages=missing_packages(module), **inspect_node(module), **balancer)
 

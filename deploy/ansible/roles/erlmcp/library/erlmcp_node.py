@@ -15,18 +15,26 @@ CHECKSUM = Path("/var/lib/erlmcp-ansible/checksum")
 
 
 def run(module, command, failure):
-    code, output, errors = module.run_command(command, environ_update={"DEBIAN_FRONTEND": "noninteractive"})
+    code, output, errors = module.run_command(
+        command, environ_update={"DEBIAN_FRONTEND": "noninteractive"}
+    )
     if code != 0:
         module.fail_json(msg=f"{failure}:\n{output}{errors}")
 
 
 def fail_with_log(module, failure):
     log = module.run_command("journalctl --unit erlmcp --lines 15 --output cat --no-pager")[1]
-    module.fail_json(msg=f"{failure}\nCorrect the cause and run the playbook again. The node's log ends with:\n{log}")
+    module.fail_json(
+        msg=f"{failure}\nCorrect the cause and run the playbook again. The node's log ends with:\n{log}"
+    )
 
 
 def stop(module):
-    run(module, [ADMIN, "may-stop", "--wait", str(module.params["wait_seconds"])], "The cluster cannot spare this node")
+    run(
+        module,
+        [ADMIN, "may-stop", "--wait", str(module.params["wait_seconds"])],
+        "The cluster cannot spare this node",
+    )
     run(module, "systemctl stop erlmcp", "Cannot stop the node")
     CHECKSUM.write_text("")
     return True
@@ -36,11 +44,30 @@ def install(module):
     package = module.params["package"]
     PACKAGE.write_text("")
     if package.endswith(".deb"):
-        run(module, ["apt-get", "install", "--yes", "--reinstall", "--allow-downgrades", "--no-install-recommends",
-                     "-o", "DPkg::Lock::Timeout=300", "-o", "DPkg::Options::=--force-confold", package], "Cannot install the package")
+        run(
+            module,
+            [
+                "apt-get",
+                "install",
+                "--yes",
+                "--reinstall",
+                "--allow-downgrades",
+                "--no-install-recommends",
+                "-o",
+                "DPkg::Lock::Timeout=300",
+                "-o",
+                "DPkg::Options::=--force-confold",
+                package,
+            ],
+            "Cannot install the package",
+        )
     else:
         with tempfile.TemporaryDirectory(dir=PACKAGE.parent) as directory:
-            run(module, ["tar", "-xf", package, "-C", directory, "--strip-components=1", "--no-same-owner"], "Cannot unpack the archive")
+            run(
+                module,
+                ["tar", "-xf", package, "-C", directory, "--strip-components=1", "--no-same-owner"],
+                "Cannot unpack the archive",
+            )
             run(module, ["sh", f"{directory}/install.sh"], "Cannot install the archive")
     PACKAGE.write_text(module.sha256(package))
     Path(package).unlink()
@@ -83,9 +110,13 @@ def wait_until_ready(module):
 def enable(module):
     changed = False
     for unit in ("erlmcp.service", "erlmcp-backup.timer"):
-        state = module.run_command(["systemctl", "show", "--property=LoadState,ActiveState,UnitFileState", unit])[1].split()
+        state = module.run_command(
+            ["systemctl", "show", "--property=LoadState,ActiveState,UnitFileState", unit]
+        )[1].split()
         if "LoadState=not-found" in state:
-            module.warn(f"This version of erlmcp has no {unit}. Upgrade it to get scheduled backups.")
+            module.warn(
+                f"This version of erlmcp has no {unit}. Upgrade it to get scheduled backups."
+            )
         elif "ActiveState=active" not in state or "UnitFileState=enabled" not in state:
             run(module, ["systemctl", "enable", "--now", unit], f"Cannot enable {unit}")
             changed = True
@@ -93,12 +124,24 @@ def enable(module):
 
 
 # Each step returns whether it changed the host.
-STEPS = {"stopped": stop, "installed": install, "started": start, "ready": wait_until_ready, "enabled": enable}
+STEPS = {
+    "stopped": stop,
+    "installed": install,
+    "started": start,
+    "ready": wait_until_ready,
+    "enabled": enable,
+}
 
 
 def main():
-    module = AnsibleModule({"state": {"choices": list(STEPS), "required": True}, "package": {}, "checksum": {},
-                            "wait_seconds": {"type": "int"}})
+    module = AnsibleModule(
+        {
+            "state": {"choices": list(STEPS), "required": True},
+            "package": {},
+            "checksum": {},
+            "wait_seconds": {"type": "int"},
+        }
+    )
     module.exit_json(changed=STEPS[module.params["state"]](module))
 
 
