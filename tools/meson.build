@@ -3,7 +3,7 @@ foreach name : ['layers', 'tables', 'words']
   test(name, find_program('lint' / name + '.sh'), suite: 'structure')
 endforeach
 # `make lint` has those whose verdict depends on the version of a tool.
-foreach name : ['format', 'scripts', 'sizes', 'spelling']
+foreach name : ['python-format', 'format', 'scripts', 'sizes', 'spelling']
   test(name, find_program('lint' / name + '.sh'), suite: 'lint', timeout: 120)
 endforeach
 test('cycles', find_program('python3'), args: [files('lint/cycles.py'), meson.project_build_root()],

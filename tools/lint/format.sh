@@ -12,6 +12,7 @@ fi
 if [ "${1:-}" = --write ]; then
 	tools/files.sh '*.c' '*.h' | xargs "$formatter" -i
 	tools/lint/scripts.sh --write
+	tools/lint/python-format.sh --write || [ $? = 77 ]
 	exit 0
 fi
 if ! "$formatter" --version | grep -q 'version 14\.'; then
