@@ -94,9 +94,11 @@ def test_sigterm_finishes_calls():
 def test_stop_is_announced_to_load_balancers():
     """an idle node that is polled returns 404 before it exits, but not after init:stop(), when fenced or when unpolled"""
     notice = "giving load balancers"
-    with Cluster(5, **LONG).up() as lab:
+    with Cluster(5, **LONG) as lab:
+        lab.start()
+        lab.wait_fully_connected()  # up() would poll every node
         polled, unpolled, evaluated, fenced, _ = lab.nodes
-        assert lab.readyz(polled) == 200
+        wait_until(lambda: lab.readyz(polled) == 200, WAIT_TIMEOUT_S, "the node is ready")
         polled.signal(signal.SIGTERM)
         codes = []
         wait_until(
