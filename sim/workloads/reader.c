@@ -199,7 +199,7 @@ void readers_on_reply(struct node *node, struct ipc_reply *reply)
 		if (reply->outcome == IPC_EVENTS)
 			receive_events(w, r, reply);
 		else if (reply->outcome == IPC_TRIMMED)
-			r->after = reply->first - 1;
+			r->after = reply->oldest_event - 1;
 		else if (reply->outcome != IPC_REJECTED)
 			r->object = 0;
 		if (reply->outcome == IPC_REJECTED)

@@ -262,21 +262,27 @@ static void on_thread_close(void *arg)
 	http_server_close(f->http, on_http_closed, f);
 }
 
+static void execute_ipc_request(struct frontend *f, struct ipc_request *request)
+{
+	if (request->type == IPC_TABLE)
+		frontend_tables_execute(f, request);
+	else
+		ipc_handle_request(f->ipc, request);
+}
+
 static struct mailbox_message *on_ipc_requests(void *arg, struct mailbox_message *oldest)
 {
 	struct frontend *f = arg;
 	const int64_t until_us = frontend_now_us(f) + MESSAGE_SLICE_US;
 
 	while (oldest != NULL) {
-		struct ipc_request *r = CONTAINER_OF(oldest, struct ipc_request, message);
+		struct mailbox_message *message = oldest;
 
 		oldest = oldest->next;
-		if (r->type == IPC_TABLE)
-			frontend_tables_execute(f, r);
-		else if (r->type == IPC_FRONTEND_REPLY)
-			frontend_queries_on_reply(f, r);
+		if (message->kind == FRONTEND_MESSAGE_REPLY)
+			frontend_queries_on_reply(f, message);
 		else
-			ipc_handle_request(f->ipc, r);
+			execute_ipc_request(f, CONTAINER_OF(message, struct ipc_request, message));
 		if (frontend_now_us(f) >= until_us)
 			break;
 	}

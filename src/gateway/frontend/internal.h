@@ -137,15 +137,25 @@ void frontend_tables_update_mirror(struct frontend *f, const struct ipc_reply *r
 
 /* requests.c */
 
-/* Pass an IPC_FRONTEND_REPLY to its query, if that is still pending, and free the message. Runs on
- * the replica's loop. */
-void frontend_queries_on_reply(struct frontend *f, struct ipc_request *message);
+/* Values of mailbox_message.kind between the two loops. requests.c defines all but the first. */
+enum frontend_message_kind {
+	FRONTEND_MESSAGE_IPC =
+	    0, /* a struct ipc_request or, to the HTTP thread, a struct ipc_reply */
+	FRONTEND_MESSAGE_REQUEST,
+	FRONTEND_MESSAGE_CANCEL,
+	FRONTEND_MESSAGE_REPLY,
+};
+
+/* Pass a FRONTEND_MESSAGE_REPLY to its query, if that is still pending, and free the message. Runs
+ * on the replica's loop. */
+void frontend_queries_on_reply(struct frontend *f, struct mailbox_message *message);
 /* Fail the queries whose timeout has passed. Runs on the replica's loop. */
 void frontend_queries_expire(struct frontend *f);
-/* Pass a copy of an IPC_FRONTEND_REQUEST to its handler. HTTP thread only. */
-void frontend_requests_dispatch(struct frontend *f, const struct ipc_reply *message);
-/* Report a cancellation to the handler of a query, unless it has replied. HTTP thread only. */
-void frontend_requests_cancel(struct frontend *f, uint64_t id);
+/* Pass a FRONTEND_MESSAGE_REQUEST to its handler, and take ownership of it. HTTP thread only. */
+void frontend_requests_dispatch(struct frontend *f, struct mailbox_message *message);
+/* Report a FRONTEND_MESSAGE_CANCEL to the query's handler, unless that has replied, and free the
+ * message. HTTP thread only. */
+void frontend_requests_cancel(struct frontend *f, struct mailbox_message *message);
 /* Free the requests that got no reply, after the HTTP thread has ended. */
 void frontend_requests_free(struct frontend *f);
 

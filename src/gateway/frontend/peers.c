@@ -165,10 +165,10 @@ void frontend_peers_dispatch(struct frontend *f, const struct ipc_reply *reply)
 		const struct frontend_service *service = &f->config.services[i];
 
 		if (reply->outcome == IPC_PEER_MESSAGE)
-			deliver_message(service, reply->first,
+			deliver_message(service, reply->process,
 			                (struct bytes_view){reply->bytes, reply->len});
 		if (reply->outcome == IPC_PEER_RESET && service->ops->on_peer_reset != NULL)
-			service->ops->on_peer_reset(service->arg, reply->first);
+			service->ops->on_peer_reset(service->arg, reply->process);
 	}
 }
 

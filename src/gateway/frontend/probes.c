@@ -79,7 +79,7 @@ static void on_status_reply(struct replica_request *req, const struct ipc_reply 
 
 	frontend_detach(&p->client);
 	if (reply->outcome == IPC_DONE)
-		send_probe_response(f, p->client.connection, p->page, reply->first, &text);
+		send_probe_response(f, p->client.connection, p->page, reply->query_code, &text);
 	else
 		send_fallback_response(f, p->client.connection, p->page);
 	free(p);

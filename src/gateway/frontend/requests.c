@@ -8,18 +8,56 @@
 #include "gateway/frontend/internal.h"
 #include "lib/os/loop_thread.h"
 
+/* A request, from when it is sent until its handler replies. */
+struct open_request {
+	struct mailbox_message message;
+	enum frontend_request_type type;
+	struct frontend_request request;
+	struct queue link; /* in frontend.open_requests, once it has arrived */
+	uint64_t id;       /* of the query, or 0 for a notification */
+	uint8_t payload[];
+};
+
+struct cancellation {
+	struct mailbox_message message;
+	uint64_t id; /* of the query */
+};
+
+struct query_reply {
+	struct mailbox_message message;
+	uint64_t id; /* of the query */
+	enum status st;
+	size_t len;
+	uint8_t body[];
+};
+
 /* --- The node's loop ------------------------------------------------------------------------- */
+
+/* Takes ownership of message. */
+static void send_to_http_thread(struct frontend *f, struct mailbox_message *message)
+{
+	if (f->stopped)
+		free(message);
+	else
+		loop_thread_send(f->thread, message);
+}
 
 /* Returns false if out of memory. */
 static bool send_request(struct frontend *f, uint64_t id, enum frontend_request_type type,
                          const void *payload, size_t len)
 {
-	struct ipc_reply *message = ipc_reply_new(id, IPC_FRONTEND_REQUEST, payload, len);
+	struct open_request *open = calloc(1, sizeof *open + len + 1);
 
-	if (message == NULL)
+	if (open == NULL)
 		return false;
-	message->first = type;
-	replica_client_deliver(f, message);
+	if (len > 0)
+		memcpy(open->payload, payload, len);
+	open->message.kind = FRONTEND_MESSAGE_REQUEST;
+	open->type = type;
+	open->id = id;
+	open->request =
+	    (struct frontend_request){.frontend = f, .payload = open->payload, .len = len};
+	send_to_http_thread(f, &open->message);
 	return true;
 }
 
@@ -53,18 +91,21 @@ void frontend_send_notification(struct frontend *f, enum frontend_request_type t
 
 void frontend_cancel_query(struct frontend *f, const struct frontend_query *query)
 {
-	struct ipc_reply *message = ipc_reply_new(query->id, IPC_FRONTEND_CANCEL, NULL, 0);
+	struct cancellation *cancellation = malloc(sizeof *cancellation);
 
-	assert(message != NULL);
-	replica_client_deliver(f, message);
+	assert(cancellation != NULL);
+	*cancellation =
+	    (struct cancellation){.message.kind = FRONTEND_MESSAGE_CANCEL, .id = query->id};
+	send_to_http_thread(f, &cancellation->message);
 }
 
-void frontend_queries_on_reply(struct frontend *f, struct ipc_request *message)
+void frontend_queries_on_reply(struct frontend *f, struct mailbox_message *message)
 {
-	const struct frontend_reply reply = {message->st, {message->bytes, message->len}};
+	const struct query_reply *received = CONTAINER_OF(message, struct query_reply, message);
+	const struct frontend_reply reply = {received->st, {received->body, received->len}};
 
 	QUEUE_EACH (struct frontend_query, query, &f->queries.pending, link) {
-		if (query->id == message->ticket) {
+		if (query->id == received->id) {
 			complete_query(query, &reply);
 			break;
 		}
@@ -92,53 +133,53 @@ void frontend_close_queries(struct frontend *f)
 
 /* --- HTTP thread ----------------------------------------------------------------------------- */
 
-/* A request that its handler has not replied to yet. */
-struct open_request {
-	struct frontend_request request;
-	struct queue link; /* in frontend.open_requests */
-	uint64_t id;       /* of the query, or 0 for a notification */
-	uint8_t payload[];
-};
+/* body may be NULL. Returns NULL if it has failed, or if out of memory. */
+static struct query_reply *query_reply_new(uint64_t id, enum status st, const struct buf *body)
+{
+	const size_t len = body == NULL ? 0 : body->len;
+	struct query_reply *reply;
+
+	if (body != NULL && buf_status(body) != ST_OK)
+		return NULL;
+	reply = malloc(sizeof *reply + len);
+	if (reply == NULL)
+		return NULL;
+	*reply = (struct query_reply){
+	    .message.kind = FRONTEND_MESSAGE_REPLY, .id = id, .st = st, .len = len};
+	if (len > 0)
+		memcpy(reply->body, body->base, len);
+	return reply;
+}
 
 static void send_reply(struct frontend *f, uint64_t id, enum status st, const struct buf *body)
 {
-	struct ipc_request *message = NULL;
+	struct query_reply *reply;
 
 	if (id == 0)
 		return;
-	if (body != NULL && buf_status(body) == ST_OK)
-		message = ipc_request_new(IPC_FRONTEND_REPLY, id, body->base, body->len);
-	if (body != NULL && message == NULL)
-		st = ST_NOMEM;
-	if (message == NULL)
-		message = ipc_request_new(IPC_FRONTEND_REPLY, id, NULL, 0);
-	assert(message != NULL);
-	message->st = st;
-	loop_thread_send_to_parent(f->thread, &message->message);
+	reply = query_reply_new(id, st, body);
+	if (reply == NULL)
+		reply = query_reply_new(id, ST_NOMEM, NULL);
+	assert(reply != NULL);
+	loop_thread_send_to_parent(f->thread, &reply->message);
 }
 
-void frontend_requests_dispatch(struct frontend *f, const struct ipc_reply *message)
+void frontend_requests_dispatch(struct frontend *f, struct mailbox_message *message)
 {
-	const struct frontend_handler *handler = &f->config.handlers[message->first];
-	struct open_request *open = calloc(1, sizeof *open + message->len + 1);
+	struct open_request *open = CONTAINER_OF(message, struct open_request, message);
+	const struct frontend_handler *handler = &f->config.handlers[open->type];
 
-	assert(handler->handle != NULL && message->len >= handler->payload_min);
-	if (open == NULL) {
-		assert(message->ticket != 0); /* a notification must not be lost */
-		send_reply(f, message->ticket, ST_NOMEM, NULL);
-		return;
-	}
-	memcpy(open->payload, message->bytes, message->len);
-	open->id = message->ticket;
-	open->request =
-	    (struct frontend_request){.frontend = f, .payload = open->payload, .len = message->len};
+	assert(handler->handle != NULL && open->request.len >= handler->payload_min);
 	queue_init(&open->request.handler_link);
 	queue_push(&f->open_requests, &open->link);
 	handler->handle(&open->request);
 }
 
-void frontend_requests_cancel(struct frontend *f, uint64_t id)
+void frontend_requests_cancel(struct frontend *f, struct mailbox_message *message)
 {
+	const uint64_t id = CONTAINER_OF(message, struct cancellation, message)->id;
+
+	free(message);
 	QUEUE_EACH (struct open_request, open, &f->open_requests, link) {
 		if (open->id == id && open->request.on_cancel != NULL) {
 			open->request.on_cancel(&open->request);

@@ -65,7 +65,7 @@ struct node_request {
 };
 
 /* Send a query to the node's loop, preceded by the HTTP statistics if they have changed.
- * req->on_reply receives IPC_DONE with the code in `first`, or IPC_REJECTED, whose status is
+ * req->on_reply receives IPC_DONE with the code in query_code, or IPC_REJECTED, whose status is
  * ST_TIMEOUT if that loop is stalled. HTTP thread only. */
 void frontend_query_node(struct frontend *f, struct replica_request *req,
                          enum node_request_type type, const void *payload, size_t len);

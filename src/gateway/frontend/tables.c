@@ -39,7 +39,7 @@ void frontend_mirror_table(struct frontend *f, struct table_mirror *mirror)
 
 void frontend_tables_update_mirror(struct frontend *f, const struct ipc_reply *reply)
 {
-	struct table_mirror *mirror = f->mirrors.list[reply->first].mirror;
+	struct table_mirror *mirror = f->mirrors.list[reply->mirror].mirror;
 	const struct bytes_view update = {reply->bytes, reply->len};
 
 	table_mirror_update(mirror, reply->st == ST_OK ? &update : NULL);
@@ -76,7 +76,7 @@ static void send_update(struct frontend *f, size_t index, const struct store *st
 	if (update.len > 0 || buf_status(&update) != ST_OK) {
 		struct ipc_reply *reply = ipc_reply_of(0, IPC_MIRROR, &update);
 
-		reply->first = index;
+		reply->mirror = index;
 		replica_client_deliver(f, reply);
 	}
 	(void)tables_usage(f->config.tables, table); /* so that metrics have it */

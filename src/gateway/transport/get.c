@@ -164,7 +164,7 @@ static void on_session_lookup(struct replica_request *lookup, const struct ipc_r
 		request_send_error(request, 405, NULL, RPC_REJECTED,
 		                   "the response to this call is no longer stored");
 	} else {
-		request->gateway->process = reply->first;
+		request->gateway->process = reply->process;
 		start_stream(request, stored);
 	}
 }

@@ -304,7 +304,7 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 		while (ipc_next_stream(&session, &s) && s.id != pending->token.stream)
 			s.next = 0;
 	response->gateway->process =
-	    reply->outcome == IPC_DONE ? reply->first : response->gateway->process;
+	    reply->outcome == IPC_DONE ? reply->process : response->gateway->process;
 	if (reply->outcome == IPC_REJECTED)
 		response_send_error(response, 503, response->id, RPC_REJECTED,
 		                    status_text(reply->st));

@@ -13,6 +13,7 @@
 /* Intrusive list link. Embed it as the first member of each message sent through a mailbox. */
 struct mailbox_message {
 	struct mailbox_message *next;
+	unsigned kind; /* lets a consumer of several structs tell which one this is */
 };
 
 /* A lock-free multi-producer, single-consumer message queue. */

@@ -91,7 +91,7 @@ static struct ipc_reply *notification_new(enum ipc_outcome outcome, uint64_t pro
 
 	if (reply == NULL)
 		return NULL;
-	*reply = (struct ipc_reply){.outcome = outcome, .first = process, .len = len};
+	*reply = (struct ipc_reply){.outcome = outcome, .process = process, .len = len};
 	reply->bytes[len] = '\0';
 	return reply;
 }

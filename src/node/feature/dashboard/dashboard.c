@@ -448,7 +448,7 @@ static void on_status_reply(struct replica_request *query, const struct ipc_repl
 	if (reply->outcome != IPC_DONE)
 		broadcast_health_only(d);
 	else if (reply->len > 0)
-		broadcast_event(d, (const char *)reply->bytes, reply->len, reply->first);
+		broadcast_event(d, (const char *)reply->bytes, reply->len, reply->query_code);
 }
 
 static void poll_status(struct dashboard *d)

@@ -72,9 +72,9 @@ static void on_deliver(void *arg, struct ipc_reply *reply)
 	struct test_node *node = arg;
 
 	if (reply->outcome == IPC_PEER_MESSAGE)
-		check_message(node, (unsigned)(reply->first - PROCESS_BASE), reply);
+		check_message(node, (unsigned)(reply->process - PROCESS_BASE), reply);
 	else if (reply->outcome == IPC_PEER_RESET)
-		node->resets[reply->first - PROCESS_BASE]++;
+		node->resets[reply->process - PROCESS_BASE]++;
 	free(reply);
 }
 
