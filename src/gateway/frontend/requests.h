@@ -33,6 +33,7 @@ enum node_request_type {
 	TO_NODE_UPSTREAM_CONFIG, /* struct upstream_config_report */
 	TO_NODE_CATALOG_STATUS,  /* the JSON of upstream_set_catalog_status() */
 	TO_NODE_FILES_STATUS,    /* a string about the servers and rules files, or "" */
+	TO_NODE_REVISION,        /* the revision in force, as its entry in revision_history() */
 	TO_NODE_PREREQUISITES,   /* struct prerequisites */
 
 	/* Queries for an HTTP response. The reply is its body, and the code is its status. */

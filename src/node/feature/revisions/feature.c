@@ -1,7 +1,5 @@
 #include "node/feature/revisions/feature.h"
 
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -33,36 +31,9 @@ struct job {
 	json_t *response; /* owned; set in JOB_DONE */
 };
 
-static struct job jobs[JOBS_MAX]; /* used on the node's loop */
-static _Atomic uint64_t in_force;
-static json_t *in_force_entry; /* its entry in the history; guarded by entry_lock */
-static pthread_mutex_t entry_lock = PTHREAD_MUTEX_INITIALIZER;
-
-uint64_t revisions_in_force(void)
-{
-	return in_force;
-}
-
-json_t *revisions_describe_in_force(void)
-{
-	json_t *entry;
-
-	(void)pthread_mutex_lock(&entry_lock);
-	entry = json_deep_copy(in_force_entry);
-	(void)pthread_mutex_unlock(&entry_lock);
-	return entry;
-}
-
-static void set_in_force(const json_t *entry)
-{
-	(void)pthread_mutex_lock(&entry_lock);
-	json_decref(in_force_entry);
-	in_force_entry = json_deep_copy(entry);
-	in_force = (uint64_t)json_get_int(entry, "number");
-	(void)pthread_mutex_unlock(&entry_lock);
-}
-
 /* --- HTTP thread ----------------------------------------------------------------------------- */
+
+static uint64_t published_revision; /* the last one that the node's loop was told of */
 
 static struct gateway *get_gateway(void)
 {
@@ -74,13 +45,22 @@ static json_t *unavailable(const char *cause)
 	return json_pack("{s:i, s:s}", "outcome", CHANGE_UNAVAILABLE, "error", cause);
 }
 
-static void publish_revision(void *gateway)
+static void publish_revision(void *arg)
 {
+	struct gateway *gw = arg;
 	json_auto_t *history =
-	    in_force == revision_current(gateway).number ? NULL : revision_history(gateway);
+	    published_revision == revision_current(gw).number ? NULL : revision_history(gw);
+	json_t *entry = json_array_get(history, 0);
+	AUTO_BUF text = buf_with_limit(API_MEMORY_MAX);
 
-	if (history != NULL)
-		set_in_force(json_array_get(history, 0));
+	if (history == NULL)
+		return;
+	if (entry != NULL)
+		json_write(&text, json_incref(entry));
+	if (buf_status(&text) != ST_OK)
+		return; /* the next tick tries again */
+	published_revision = (uint64_t)json_get_int(entry, "number");
+	frontend_notify_node(gw->frontend, TO_NODE_REVISION, text.base, text.len);
 }
 
 /* Takes ownership of response. */
@@ -178,6 +158,25 @@ void revisions_on_request(struct frontend_request *message)
 }
 
 /* --- The node's loop ------------------------------------------------------------------------- */
+
+static struct job jobs[JOBS_MAX];
+static json_t *in_force; /* the history entry of the revision that the node serves, or NULL */
+
+void revisions_set_in_force(struct bytes_view entry)
+{
+	json_decref(in_force);
+	in_force = json_parse(entry);
+}
+
+uint64_t revisions_in_force(void)
+{
+	return (uint64_t)json_get_int(in_force, "number");
+}
+
+json_t *revisions_describe_in_force(void)
+{
+	return json_deep_copy(in_force);
+}
 
 /* Return a new array of the members whose names are not keys of checked. */
 static json_t *list_unchecked(const struct api_host *api, const json_t *checked)
@@ -327,6 +326,7 @@ static enum status start_revisions(struct feature_context *self)
 	static const struct frontend_service_ops ops = {.name = "revisions",
 	                                                .tick = publish_revision};
 
+	published_revision = 0;
 	self->service = (struct frontend_service){&ops, self->host->gateway};
 	return ST_OK;
 }
@@ -334,7 +334,8 @@ static enum status start_revisions(struct feature_context *self)
 static void stop_revisions(struct feature_context *self)
 {
 	(void)self;
-	set_in_force(NULL);
+	json_decref(in_force);
+	in_force = NULL;
 	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
 		json_decref(job->response);
 		*job = (struct job){.state = JOB_FREE};

@@ -16,6 +16,8 @@
 
 #include <jansson.h>
 
+#include "lib/base/cursor.h"
+
 struct frontend_request;
 
 /* Handle TO_FRONTEND_REVISION. The payload is a struct api_caller followed by the command's
@@ -26,10 +28,14 @@ void revisions_on_request(struct frontend_request *message);
  * loop, with the monotonic time. */
 void revisions_cancel_abandoned(int64_t now_us);
 
-/* Return the revision that this node serves, or 0 if there is none. Thread-safe. */
+/* Handle the payload of TO_NODE_REVISION, on the node's loop. */
+void revisions_set_in_force(struct bytes_view entry);
+
+/* Return the revision that this node serves, or 0 if there is none. Call it on the node's loop. */
 uint64_t revisions_in_force(void);
 
-/* Return a new copy of that revision's entry in revision_history(), or NULL. Thread-safe. */
+/* Return a new copy of that revision's entry in revision_history(), or NULL. Call it on the node's
+ * loop. */
 json_t *revisions_describe_in_force(void);
 
 #endif
