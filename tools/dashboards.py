@@ -89,21 +89,21 @@ OVERVIEW = (
             ],
         ),
         (
-            "Requests",
+            "MCP calls",
             [
                 (
-                    "Requests",
+                    "Calls by outcome",
                     "reqps",
                     "line",
-                    [(rate("erlmcp_operations_total", "outcome"), "{{outcome}}")],
+                    [(rate("erlmcp_calls_total", "outcome"), "{{outcome}}")],
                 ),
                 (
-                    "Latency, p50 and p99",
+                    "Call duration, p50 and p99",
                     "s",
                     "line",
                     [
-                        (quantile(0.5, "erlmcp_operation_seconds"), "p50 {{instance}}"),
-                        (quantile(0.99, "erlmcp_operation_seconds"), "p99 {{instance}}"),
+                        (quantile(0.5, "erlmcp_call_duration_seconds"), "p50 {{instance}}"),
+                        (quantile(0.99, "erlmcp_call_duration_seconds"), "p99 {{instance}}"),
                     ],
                 ),
                 ("Sessions", "short", "line", [(f"erlmcp_sessions{{{NODE}}}", "{{instance}}")]),
