@@ -49,14 +49,21 @@ old_releases = for release in "" 0.5.0 0.4.0 0.3.0; do RELEASE=$$release $(previ
 # Used by the scripts in tools/.
 export BUILD CROSS_ROOT JOBS
 
-.PHONY: help deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-timing test-system \
+.PHONY: help help-all deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-timing test-system \
 	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants coverage soak soak-team soak-files bench bench-mcp fuzz \
 	bench-deployment install image engine package dist release release-assets publish format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+COMMON_TARGETS = run test build install package image docs lint format clean help-all
+# Prints the targets that match a regular expression, each with its comment.
+describe = awk -F ':.*\#\# ' -v names="^$(1)$$" 'NF == 2 && $$1 ~ names { printf "  make %-17s %s\n", $$1, $$2 }' Makefile
+
+help: ## list the common targets
+	@for name in $(COMMON_TARGETS); do $(call describe,$$name); done
+
+help-all: ## list all targets, including longer tests, drills, benchmarks and releases
+	@$(call describe,[a-z0-9-]+)
 
 deps: ## install missing packages for the build and the demo (Debian 12 and 13, root or sudo)
 	@tools/deps/ensure.sh tools/deps/packages.txt
