@@ -45,11 +45,11 @@ static json_t *child_object(json_t *parent, const char *key)
 static bool patch_link(json_t *patch, const struct page_qualifier *qualifier, size_t index,
                        const json_t *link)
 {
-	const char *uri = json_string_value(link);
+	const char *uri = payload_text(link);
 	const char *prefix;
 	json_t *holder;
 
-	if (payload_type(link) != JSON_STRING || json_string_length(link) == 0)
+	if (uri == NULL || payload_stored_bytes(link).len == 0)
 		return true;
 	prefix = apps_page_prefix(qualifier, uri);
 	if (prefix[0] == '\0')
@@ -57,8 +57,7 @@ static bool patch_link(json_t *patch, const struct page_qualifier *qualifier, si
 	holder = child_object(patch, "_meta");
 	return json_object_set_new(
 	           links[index].in_ui ? child_object(holder, "ui") : holder, links[index].key,
-	           strlen(uri) == json_string_length(link) ? json_sprintf("%s%s", prefix, uri)
-	                                                   : json_null()) == 0;
+	           json_is_str(link, uri) ? json_sprintf("%s%s", prefix, uri) : json_null()) == 0;
 }
 
 /* Return a new reference to a page link in a _meta object, which may be opaque, or NULL if it is
@@ -95,7 +94,7 @@ bool apps_tool_links_to(const json_t *tool, const char *uri)
 		json_auto_t *link = apps_link(meta, i);
 
 		found = payload_type(link) == JSON_STRING &&
-		        (uri == NULL || strcmp(json_string_value(link), uri) == 0);
+		        (uri == NULL || strcmp(payload_text(link), uri) == 0);
 	}
 	return found;
 }

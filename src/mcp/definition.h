@@ -11,8 +11,8 @@
 #include <jansson.h>
 
 /* Return the member that identifies a definition, such as "name" or "uri", borrowed from it.
- * Returns NULL unless it is a nonempty string without a NUL. Unlike json_opt_str(), this excludes
- * opaque values (mcp/payload.h), which all read as "". definition may be NULL or of any type. */
+ * Returns NULL unless it is a nonempty string without a NUL. definition may be NULL or of any type.
+ */
 const char *definition_name(const json_t *definition, const char *key);
 
 /* Check the optional members of a definition. Returns a static message about the first one that is

@@ -15,8 +15,8 @@ size_t footprint_of(json_t *value)
 	json_t *child;
 	size_t i;
 
-	if (json_is_string(value)) {
-		bytes = COST_STRING + json_string_length(value);
+	if (json_is_string(value) || payload_is_opaque(value)) {
+		bytes = COST_STRING + payload_stored_bytes(value).len;
 	} else if (json_is_number(value)) {
 		bytes = COST_NUMBER;
 	} else if (json_is_array(value)) {
@@ -35,8 +35,11 @@ json_t *footprint_compact(const json_t *value)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
+	if (value == NULL)
+		return NULL;
 	payload_write(&text, value);
-	return buf_status(&text) == ST_OK ? payload_new(buf_view(&text)) : NULL;
+	json_require_memory(&text);
+	return payload_new(buf_view(&text));
 }
 
 json_t *footprint_expand_small(json_t *value, unsigned levels)

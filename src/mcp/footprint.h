@@ -15,7 +15,7 @@ enum { COST_OBJECT = 240, COST_ARRAY = 144, COST_STRING = 96, COST_NUMBER = 48, 
 size_t footprint_of(json_t *value);
 
 /* Return a new opaque copy (mcp/payload.h) of a borrowed value, which occupies little more than its
- * text. payload_expand() restores it. Returns NULL if value is NULL or memory ran out. */
+ * text. payload_expand() restores it. Returns NULL if value is NULL. */
 json_t *footprint_compact(const json_t *value);
 
 /* Like payload_expand(), for a value that is kept decoded and has no reason to be complex, such as

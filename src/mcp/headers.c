@@ -67,7 +67,7 @@ static void append_param_header(struct buf *b, const char *field, const json_t *
 	if (value == NULL || json_is_null(value))
 		return;
 	if (payload_type(value) == JSON_STRING)
-		buf_bytes(&text, json_string_value(value), json_string_length(value));
+		buf_bytes(&text, payload_text(value), json_string_length(value));
 	else
 		rpc_put_value(&text, value);
 	if (buf_text(&text) != NULL)

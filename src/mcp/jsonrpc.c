@@ -179,7 +179,7 @@ static bool is_valid_id(const json_t *id)
 {
 	double number;
 
-	if (json_string_length(id) > RPC_ID_MAX)
+	if (payload_stored_bytes(id).len > RPC_ID_MAX)
 		return false;
 	return payload_number(id, &number) ? number == floor(number)
 	                                   : payload_type(id) == JSON_STRING;

@@ -234,7 +234,7 @@ json_t *note_add(json_t *result, const char *note, enum note_room room)
 		return NULL;
 	return payload_patched(
 	    noted, json_pack("{s:{s:o}}", "structuredContent", NOTE_MEMBER,
-	                     payload_type(earlier) == JSON_STRING
+	                     json_is_string(earlier)
 	                         ? json_sprintf("%s %s", json_string_value(earlier), note)
 	                         : json_string(note)));
 }

@@ -10,8 +10,6 @@
 #include "lib/base/json_scan.h"
 #include "mcp/footprint.h"
 
-static const char opaque_tag[] = {'\0', '\xff'};
-
 enum { NUMBER_TEXT_MAX = 32 }; /* holds any int64_t or double that we format */
 
 /* Jansson needs mutable pointers for iteration and reference counting. */
@@ -29,16 +27,24 @@ static void *unconst(const void *pointer)
 
 bool payload_is_opaque(const json_t *value)
 {
-	return json_string_length(value) > sizeof opaque_tag &&
-	       memcmp(json_string_value(value), opaque_tag, sizeof opaque_tag) == 0;
+	return json_opaque_text(value).len > 0;
 }
 
 struct bytes_view payload_bytes(const json_t *value)
 {
-	if (!payload_is_opaque(value))
-		return (struct bytes_view){(const uint8_t *)"", 0};
-	return (struct bytes_view){(const uint8_t *)json_string_value(value) + sizeof opaque_tag,
-	                           json_string_length(value) - sizeof opaque_tag};
+	return json_opaque_text(value);
+}
+
+struct bytes_view payload_stored_bytes(const json_t *value)
+{
+	return json_is_string(value) ? json_string_view(value) : payload_bytes(value);
+}
+
+const char *payload_text(const json_t *value)
+{
+	if (payload_is_opaque(value) && payload_type(value) == JSON_STRING)
+		return "";
+	return json_string_value(value);
 }
 
 json_type payload_type(const json_t *value)
@@ -80,6 +86,7 @@ static json_t *opaque_from_buf(struct buf *b)
 	json_t *value =
 	    buf_status(b) == ST_OK ? json_stringn_nocheck((const char *)b->base, b->len) : NULL;
 
+	json_require_memory(b);
 	buf_close(b);
 	return value;
 }
@@ -89,7 +96,7 @@ static json_t *opaque_without_line_breaks(struct bytes_view text)
 	struct buf b = buf_with_limit(SIZE_MAX);
 	uint8_t *out;
 
-	buf_bytes(&b, opaque_tag, sizeof opaque_tag);
+	buf_bytes(&b, JSON_OPAQUE_TAG, JSON_OPAQUE_TAG_LEN);
 	out = buf_extend(&b, text.len);
 	for (size_t i = 0; out != NULL && i < text.len; i++) {
 		if (text.at[i] == '\n' || text.at[i] == '\r')
@@ -105,15 +112,15 @@ static json_t *opaque_new(struct bytes_view text, size_t preceding)
 {
 	json_t *value;
 
-	if (preceding < sizeof opaque_tag || memchr(text.at, '\n', text.len) != NULL ||
+	if (preceding < JSON_OPAQUE_TAG_LEN || memchr(text.at, '\n', text.len) != NULL ||
 	    memchr(text.at, '\r', text.len) != NULL)
 		return opaque_without_line_breaks(text);
 	/* Jansson always copies a string. To avoid a second copy, include the preceding bytes and
 	 * overwrite them with the tag. */
-	value = json_stringn_nocheck((const char *)text.at - sizeof opaque_tag,
-	                             text.len + sizeof opaque_tag);
-	if (value != NULL)
-		memcpy(unconst(json_string_value(value)), opaque_tag, sizeof opaque_tag);
+	value = json_stringn_nocheck((const char *)text.at - JSON_OPAQUE_TAG_LEN,
+	                             text.len + JSON_OPAQUE_TAG_LEN);
+	if (json_is_string(value))
+		memcpy(unconst(json_string_value(value)), JSON_OPAQUE_TAG, JSON_OPAQUE_TAG_LEN);
 	return value;
 }
 
@@ -402,6 +409,7 @@ json_t *payload_parse(struct bytes_view text, const struct payload_shape *shape,
 
 	buf_init(&d.scratch, SIZE_MAX);
 	value = decode_value(&d, shape, 0);
+	json_require_memory(&d.scratch);
 	buf_close(&d.scratch);
 	if (value != NULL && json_scan_finish(&d.scanner))
 		return value;
@@ -451,6 +459,7 @@ json_t *payload_decode(const json_t *value, char reason[PAYLOAD_REASON_MAX])
 		buf_printf(&text, "{}");
 	else
 		payload_write(&text, value);
+	json_require_memory(&text);
 	return payload_parse(buf_view(&text), &plain, tree_bytes_max, reason);
 }
 
@@ -548,7 +557,9 @@ json_t *payload_patched(const json_t *object, json_t *patch)
 {
 	struct buf b = buf_with_limit(SIZE_MAX);
 
-	buf_bytes(&b, opaque_tag, sizeof opaque_tag);
+	if (patch == NULL)
+		return NULL;
+	buf_bytes(&b, JSON_OPAQUE_TAG, JSON_OPAQUE_TAG_LEN);
 	payload_patch(&b, payload_bytes(object), patch);
 	json_decref(patch);
 	return opaque_from_buf(&b);

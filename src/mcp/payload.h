@@ -3,21 +3,18 @@
  * An opaque value is a node in a Jansson tree that holds validated JSON text, like Go's
  * json.RawMessage. payload_write() reproduces that text, except for line breaks between tokens.
  *
- * Jansson has no such type, so the node is a string that starts with the bytes 00 FF, which valid
- * UTF-8 cannot contain. Reference counting, copying and json_equal() work as usual. However,
- * json_is_string() is true for every opaque value, json_string_value() reads as "", and
- * json_dumps() fails. Unless stated otherwise, the functions here accept opaque values, ordinary
- * values and NULL. */
+ * Reference counting, copying and json_equal() work as usual, but json_dumps() fails. Every
+ * json_is_*() test is false, even if the value stands for a string (lib/base/json.h). Unless stated
+ * otherwise, the functions here accept opaque values, ordinary values and NULL. */
 #ifndef MCP_PAYLOAD_H
 #define MCP_PAYLOAD_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 
 /* Limits on decoding. They do not apply to text that stays opaque. */
 enum {
@@ -72,6 +69,12 @@ bool payload_is_opaque(const json_t *value);
 /* Return the single-line text of an opaque value, borrowed from it. The view of any other value is
  * empty. */
 struct bytes_view payload_bytes(const json_t *value);
+/* Return the contents of a string or the text of an opaque value, borrowed from it, in order to
+ * measure or search it. The view of any other value is empty. */
+struct bytes_view payload_stored_bytes(const json_t *value);
+/* Return a borrowed C string if value stands for a string, and otherwise NULL. An opaque string,
+ * such as one with an unpaired surrogate, reads as "", so never use the result as a name. */
+const char *payload_text(const json_t *value);
 /* Return the type of the JSON that value stands for. Opaque numbers are JSON_REAL, and NULL is
  * JSON_NULL. */
 json_type payload_type(const json_t *value);
@@ -104,7 +107,7 @@ void payload_write(struct buf *b, const json_t *value);
  * patch must be ASCII, with at most 64 in one object. Errors are recorded in the status of b. */
 void payload_patch(struct buf *b, struct bytes_view text, const json_t *patch);
 /* Return a new opaque value: the opaque object with patch applied, as by payload_patch(). Takes
- * ownership of patch. Returns NULL if out of memory. */
+ * ownership of patch. Returns NULL if patch is NULL or has too many members. */
 json_t *payload_patched(const json_t *object, json_t *patch);
 
 #endif

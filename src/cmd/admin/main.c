@@ -19,6 +19,7 @@
 #include "cmd/admin/sync.h"
 #include "cmd/admin/timeline/timeline.h"
 #include "cmd/admin/upstreams.h"
+#include "lib/base/json.h"
 #include "node/cli/cli.h"
 #include "node/cli/help.h"
 #include "node/cli/status.h"
@@ -474,6 +475,7 @@ int main(int argc, char **argv)
 	struct cli c = {.program = "erlmcp-admin", .help = &pages};
 	const struct feature *feature;
 
+	json_abort_when_out_of_memory();
 	if (argc > 0 && strcmp(argv[0], SANDBOX_LAUNCHER) == 0)
 		sandbox_launcher_main(argv);
 	if (argc == 2 && strcmp(argv[1], SANDBOX_PROBE_OPTION) == 0)

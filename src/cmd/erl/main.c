@@ -12,6 +12,7 @@
 #include "cmd/erl/tls_options.h"
 #include "config/config.h"
 #include "erlang/eval/eval.h"
+#include "lib/base/json.h"
 
 enum {
 	JOBS_MAX = 32,         /* maximum number of -eval and -s options */
@@ -340,6 +341,7 @@ int main(int argc, char **argv)
 	static const char version[] = "erlmcp " ERLMCP_VERSION " (a subset of erl, no emulator)";
 	struct erl_options e = {.name = NULL};
 
+	json_abort_when_out_of_memory();
 	tls_options_from_environment(&e.tls);
 	for (int i = 1; i < argc;) {
 		const int n =

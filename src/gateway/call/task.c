@@ -58,7 +58,7 @@ static json_t *describe_failure(const json_t *response)
 	                   ? payload_member(json_array_get(content, 0), "text")
 	                   : payload_member(json_object_get(response, "error"), "message");
 
-	if (payload_type(text) == JSON_STRING && json_string_length(text) <= FAILURE_TEXT_MAX)
+	if (payload_type(text) == JSON_STRING && payload_stored_bytes(text).len <= FAILURE_TEXT_MAX)
 		return text;
 	json_decref(text);
 	return NULL;

@@ -199,8 +199,8 @@ static bool header_equals_json(const struct http_text *header, const json_t *val
 	double number;
 
 	if (payload_type(value) == JSON_STRING)
-		return header_equals(header, json_string_value(value)) ||
-		       header_equals_base64(header, json_string_value(value));
+		return header_equals(header, payload_text(value)) ||
+		       header_equals_base64(header, payload_text(value));
 	if (!payload_number(value, &number))
 		return header_equals(header, json_is_true(value)    ? "true"
 		                             : json_is_false(value) ? "false"

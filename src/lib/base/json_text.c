@@ -49,6 +49,7 @@ json_t *json_text(const char *text)
 	utf8_append_sanitized(&b, text_view(text));
 	if (buf_text(&b) != NULL)
 		j = json_stringn((const char *)b.base, b.len);
+	json_require_memory(&b);
 	return j;
 }
 

@@ -5,16 +5,15 @@
 #ifndef LIB_BASE_JSON_TEXT_H
 #define LIB_BASE_JSON_TEXT_H
 
-#include <jansson.h>
 #include <stdbool.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 /* Append text to b, replacing invalid UTF-8 with U+FFFD as browsers, Node.js and Python do. */
 void utf8_append_sanitized(struct buf *b, struct bytes_view text);
 
-/* Create a JSON string, replacing invalid UTF-8 bytes with U+FFFD. Returns a new reference, or NULL
- * if out of memory. */
+/* Create a JSON string, replacing invalid UTF-8 bytes with U+FFFD. Returns a new reference. */
 json_t *json_text(const char *text);
 
 /* Append root to b as compact JSON and release the reference to root. Sets the status of b to

@@ -1,5 +1,5 @@
 # Status codes, buffers, containers, addresses and JSON helpers.
-base_src = files('address.c', 'address_range.c', 'arena.c', 'budget.c', 'buf.c', 'calendar.c',
+base_src = files('address.c', 'address_range.c', 'arena.c', 'budget.c', 'buf.c', 'calendar.c', 'json.c',
   'json_scan.c', 'json_text.c', 'patterns.c', 'printable.c', 'refusal.c', 'spelling.c', 'status.c',
   'text.c')
 base_deps = [jansson_dep]

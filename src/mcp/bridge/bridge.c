@@ -328,7 +328,7 @@ static void handle_tool_page(struct bridge *b, const struct request *r, const js
 		if (name != NULL)
 			(void)json_object_set_new(b->tools, name, json_boolean(json_is_true(hint)));
 	}
-	if (r->internal && json_is_string(cursor) && b->tool_pages < TOOL_PAGES_MAX)
+	if (r->internal && payload_type(cursor) == JSON_STRING && b->tool_pages < TOOL_PAGES_MAX)
 		request_tool_page(b, json_object_get(r->params, "_meta"), cursor);
 	else if (r->internal)
 		release_held_calls(b, NULL);

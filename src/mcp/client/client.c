@@ -466,7 +466,7 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
                                       const json_t *error)
 {
 	const char *version = json_opt_str(result, "protocolVersion");
-	const char *message = json_opt_str(error, "message");
+	const char *message = payload_text(json_object_get(error, "message"));
 	const enum mcp_version v =
 	    version == NULL ? MCP_VERSION_NONE : mcp_version_parse(version, strlen(version));
 
@@ -1130,7 +1130,7 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 {
 	const bool failed =
 	    list->shed || (result == NULL && json_get_int(error, "code") != RPC_METHOD_NOT_FOUND);
-	const char *message = json_opt_str(error, "message");
+	const char *message = payload_text(json_object_get(error, "message"));
 	json_t *cursor = mcp_list_add_page(list, result);
 	struct mcp_client_event *e;
 

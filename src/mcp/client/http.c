@@ -813,7 +813,7 @@ static void deliver_rpc_error(struct mcp_http *h, struct http_message *m, const 
 static void report_http_error(struct mcp_http *h, struct http_message *m, const json_t *body)
 {
 	const json_t *error = json_object_get(body, "error");
-	const char *message = json_opt_str(error, "message");
+	const char *message = payload_text(json_object_get(error, "message"));
 	const bool unknown =
 	    m->is_mutating &&
 	    http_error_leaves_outcome_unknown(m->status_code, body, http_message_response_has_id(m),
@@ -839,7 +839,7 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 {
 	json_auto_t *root = parse_body(h, buf_view(&m->response_body));
 	const json_t *error = json_object_get(root, "error");
-	const char *message = json_opt_str(error, "message");
+	const char *message = payload_text(json_object_get(error, "message"));
 
 	if (is_session_expired(h, m, message)) {
 		const bool rejected = http_error_is_unknown_session(m->status_code, message) &&

@@ -137,7 +137,7 @@ bool http_error_redirects_request(unsigned code)
 bool http_error_leaves_outcome_unknown(unsigned code, const json_t *body, bool has_id, bool started)
 {
 	const bool has_error =
-	    json_is_string(json_object_get(json_object_get(body, "error"), "message"));
+	    payload_type(json_object_get(json_object_get(body, "error"), "message")) == JSON_STRING;
 
 	if (code == 500 && has_id && has_error)
 		return false;

@@ -125,7 +125,7 @@ static bool charge(struct mcp_list *list, const json_t *value)
 json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result)
 {
 	json_t *cursor = json_object_get(result, "nextCursor");
-	const char *text = json_string_value(cursor);
+	const struct bytes_view key = payload_stored_bytes(cursor);
 	json_t *item;
 	size_t i;
 
@@ -136,13 +136,13 @@ json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result)
 			return NULL;
 		(void)json_array_append_new(list->items, footprint_compact(item));
 	}
-	if (text == NULL || !charge(list, cursor))
+	if (payload_type(cursor) != JSON_STRING || !charge(list, cursor))
 		return NULL;
-	if (json_object_getn(list->cursors, text, json_string_length(cursor)) != NULL) {
+	if (json_object_getn(list->cursors, (const char *)key.at, key.len) != NULL) {
 		list->problem = "may be incomplete: the server repeated a cursor";
 		return NULL;
 	}
-	if (json_object_setn_new_nocheck(list->cursors, text, json_string_length(cursor),
+	if (json_object_setn_new_nocheck(list->cursors, (const char *)key.at, key.len,
 	                                 json_true()) != 0)
 		return NULL;
 	return cursor;

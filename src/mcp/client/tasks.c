@@ -18,16 +18,11 @@ enum {
 /* The JSON-RPC ID of a call that only waits for its task. No response matches it. */
 static const uint64_t no_request_id = UINT64_MAX;
 
-static bool is_text(const json_t *value)
-{
-	return json_is_string(value) && !payload_is_opaque(value);
-}
-
 static bool member_equals(const json_t *object, const char *key, const char *text)
 {
 	json_auto_t *value = payload_member(object, key);
 
-	return is_text(value) && strcmp(json_string_value(value), text) == 0;
+	return json_is_string(value) && strcmp(json_string_value(value), text) == 0;
 }
 
 /* Return the call whose task has this ID, or whose latest poll has this handle; or NULL. */
@@ -185,7 +180,7 @@ static void fail_call(struct mcp_client *c, struct request *r, const char *reaso
                       const json_t *task)
 {
 	json_auto_t *detail = payload_member(task, "statusMessage");
-	json_t *message = is_text(detail)
+	json_t *message = json_is_string(detail)
 	                      ? json_sprintf("%s: %s", reason, json_string_value(detail))
 	                      : json_string(reason);
 	json_auto_t *error =
@@ -243,7 +238,7 @@ static void report_status(struct mcp_client *c, struct request *r, const json_t 
 {
 	json_t *message = payload_member(task, "statusMessage");
 
-	if (!is_text(message)) {
+	if (!json_is_string(message)) {
 		json_decref(message);
 		message = NULL;
 	}
@@ -298,7 +293,7 @@ static bool adopt_task(struct mcp_client *c, int64_t now_ms, struct request *r, 
 	else if (!r->sessionless && (r->task.options != NULL || r->task.abandoned))
 		task = payload_member(result, "task");
 	id = payload_member(task, "taskId");
-	if (!is_text(id) || json_string_length(id) > CLIENT_TASK_ID_MAX) {
+	if (!json_is_string(id) || json_string_length(id) > CLIENT_TASK_ID_MAX) {
 		const bool announced = r->sessionless ? task != NULL : id != NULL;
 
 		json_decref(id);

@@ -18,7 +18,7 @@ static json_t *new_record(enum pin_kind kind, const struct pin_digest *digest, j
 	json_t *name = json_object_get(definition, "name");
 
 	return json_pack("{s:i, s:s, s:O*, s:O*}", "kind", (int)kind, "digest", digest->text,
-	                 "name", json_string_length(name) <= CATALOG_NAME_MAX ? name : NULL,
+	                 "name", payload_stored_bytes(name).len <= CATALOG_NAME_MAX ? name : NULL,
 	                 "definition",
 	                 payload_bytes(compact).len <= DEFINITION_BYTES_MAX ? compact : NULL);
 }

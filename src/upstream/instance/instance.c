@@ -460,10 +460,7 @@ static void explain_response(struct instance *inst, const json_t *value, bool is
 		explain_denial(inst, payload_bytes(value),
 		               !mcp_result_is_error(payload_bytes(value)));
 	else
-		explain_denial(inst,
-		               (struct bytes_view){(const uint8_t *)json_string_value(message),
-		                                   json_string_length(message)},
-		               false);
+		explain_denial(inst, payload_stored_bytes(message), false);
 }
 
 static void on_stderr(void *arg, const char *line, size_t len)

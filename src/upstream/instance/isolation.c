@@ -148,8 +148,7 @@ uint64_t instance_find_respondent(struct instance *inst, uint64_t origin, bool i
 	return find_only_active_client(inst, is_roots ? MESSAGE_ROOTS : MESSAGE_PROMPT);
 }
 
-/* Return id as a borrowed key, or NULL if a C string cannot represent it. That includes opaque
- * values, which would all share the key "". */
+/* Return id as a borrowed key, or NULL if a C string cannot represent it. */
 static const char *elicitation_key(const json_t *id)
 {
 	const char *text = json_string_value(id);

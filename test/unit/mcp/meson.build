@@ -3,3 +3,7 @@ foreach name : ['ambiguity', 'catalog', 'sse_parser', 'resume_token', 'protocol'
     include_directories: [src_inc, test_inc]), suite: ['unit', 'mcp'], protocol: 'tap',
     env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
+
+test('mcp payload', executable('test_payload', 'test_payload.c', dependencies: [mcp_dep, cmocka_dep],
+  include_directories: [src_inc, test_inc], link_args: ['-Wl,--wrap=malloc', '-Wl,--wrap=realloc']),
+  suite: ['unit', 'mcp'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

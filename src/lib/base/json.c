@@ -1,0 +1,63 @@
+#include "lib/base/json.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#undef json_string_value
+#undef json_string_length
+
+static struct bytes_view string_node_bytes(const json_t *value)
+{
+	return (struct bytes_view){(const uint8_t *)json_string_value(value),
+	                           json_string_length(value)};
+}
+
+static bool has_opaque_tag(struct bytes_view node)
+{
+	return node.len > JSON_OPAQUE_TAG_LEN &&
+	       memcmp(node.at, JSON_OPAQUE_TAG, JSON_OPAQUE_TAG_LEN) == 0;
+}
+
+struct bytes_view json_opaque_text(const json_t *value)
+{
+	const struct bytes_view node = string_node_bytes(value);
+
+	if (!has_opaque_tag(node))
+		return (struct bytes_view){(const uint8_t *)"", 0};
+	return (struct bytes_view){node.at + JSON_OPAQUE_TAG_LEN, node.len - JSON_OPAQUE_TAG_LEN};
+}
+
+struct bytes_view json_string_view(const json_t *value)
+{
+	const struct bytes_view node = string_node_bytes(value);
+
+	return has_opaque_tag(node) ? (struct bytes_view){NULL, 0} : node;
+}
+
+/* The crash report and its alarm quote a failed assertion, so they name the cause. */
+static _Noreturn void abort_for_lack_of_memory(void)
+{
+	assert(!"out of memory for JSON: check ulimit -v, ulimit -d and vm.overcommit_memory");
+	abort();
+}
+
+static void *allocate_or_abort(size_t size)
+{
+	void *memory = malloc(size);
+
+	if (memory == NULL)
+		abort_for_lack_of_memory();
+	return memory;
+}
+
+void json_abort_when_out_of_memory(void)
+{
+	json_set_alloc_funcs(allocate_or_abort, free);
+}
+
+void json_require_memory(const struct buf *b)
+{
+	if (buf_status(b) == ST_NOMEM)
+		abort_for_lack_of_memory();
+}
