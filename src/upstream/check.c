@@ -20,6 +20,14 @@
 
 enum { WARNINGS_MAX = 1000 };
 
+static bool assign_or_load(struct upstream_file *file, json_t *document,
+                           char reason[UPSTREAM_REASON_MAX])
+{
+	if (document != NULL)
+		return upstream_file_assign(file, document);
+	return upstream_file_load(file, reason) == ST_OK;
+}
+
 struct upstream_set *upstream_check_open(const char *path, json_t *document,
                                          const struct upstream_set_options *options,
                                          const struct upstream_set_ops *ops,
@@ -36,9 +44,7 @@ struct upstream_set *upstream_check_open(const char *path, json_t *document,
 	queue_init(&set->upstreams);
 	queue_init(&set->trials);
 	set->file = upstream_file_new(set, path);
-	if (set->file != NULL &&
-	    (document != NULL ? upstream_file_assign(set->file, document)
-	                      : upstream_file_load(set->file, reason) == ST_OK))
+	if (set->file != NULL && assign_or_load(set->file, document, reason))
 		return set;
 	upstream_set_free(set);
 	return NULL;

@@ -267,11 +267,13 @@ static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
 static bool keep_despite_error(const struct upstream *up, struct upstream_file *parsed)
 {
 	const json_t *skip = json_object_get(parsed->skipped, up->config->name);
+	const enum status tolerated = up->set->committed ? ST_NOT_FOUND : ST_INVALID;
 
-	if (skipped_status(skip) != (up->set->committed ? ST_NOT_FOUND : ST_INVALID) ||
-	    (up->set->committed &&
-	     json_equal(up->config->entry, json_object_get(upstream_config_entries(parsed->json),
-	                                                   up->config->name)) != 1))
+	if (skipped_status(skip) != tolerated)
+		return false;
+	if (up->set->committed &&
+	    json_equal(up->config->entry, json_object_get(upstream_config_entries(parsed->json),
+	                                                  up->config->name)) != 1)
 		return false;
 	upstream_log(up->config, UPSTREAM_LOG_WARNING,
 	             "configuration reload failed: %s. Keeping the previous entry",

@@ -397,6 +397,14 @@ void secrets_redact(struct secret_set secrets, char *text, size_t cap)
 	free(mask);
 }
 
+/* Return the length of the JSON escape sequence at text, or 1 for any other byte. */
+static size_t json_unit_length(const char *text)
+{
+	if (text[0] != '\\')
+		return 1;
+	return text[1] == 'u' ? 6 : 2;
+}
+
 /* Extend the mask to whole escape sequences in the JSON string whose contents begin at start, and
  * return the position of its closing quote. */
 static size_t align_to_escapes(const char *text, size_t start, uint8_t *mask)
@@ -404,7 +412,7 @@ static size_t align_to_escapes(const char *text, size_t start, uint8_t *mask)
 	size_t i = start;
 
 	while (text[i] != '"') {
-		const size_t n = text[i] != '\\' ? 1 : text[i + 1] == 'u' ? 6 : 2;
+		const size_t n = json_unit_length(text + i);
 
 		if (n > 1 && memchr(mask + i, 1, n) != NULL)
 			memset(mask + i, 1, n);

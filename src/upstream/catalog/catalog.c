@@ -528,9 +528,10 @@ static bool lacks_sessionless_list(const struct upstream *up, bool awaited)
 {
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		const json_t *sessionless = list_of(upstream_sessionless_lists(up), kind);
+		const bool is_missing = sessionless == NULL && !awaited;
+		const bool has_failed = sessionless != NULL && !json_is_array(sessionless);
 
-		if (json_is_array(list_of(up->catalog->lists, kind)) &&
-		    (sessionless == NULL ? !awaited : !json_is_array(sessionless)))
+		if (json_is_array(list_of(up->catalog->lists, kind)) && (is_missing || has_failed))
 			return true;
 	}
 	return false;

@@ -199,10 +199,10 @@ static char *hashed_prefix(const char *name)
 	n -= n > 0 && stem[n - 1] == '-';
 	stem[n] = '\0';
 	/* Some models require a tool name to start with a letter. */
-	return asprintf(&ret, "%s-%06x_", n == 0 ? "server" : stem,
-	                (unsigned)((hash >> 24 ^ hash) & 0xffffff)) < 0
-	           ? NULL
-	           : ret;
+	if (asprintf(&ret, "%s-%06x_", n == 0 ? "server" : stem,
+	             (unsigned)((hash >> 24 ^ hash) & 0xffffff)) < 0)
+		return NULL;
+	return ret;
 }
 
 static enum status read_prefix(struct upstream_config *config, char *reason)

@@ -35,10 +35,11 @@ static enum mcp_http_kind read_transport_kind(const json_t *entry)
 
 	if (type == NULL)
 		return MCP_HTTP_AUTO;
-	return strcmp(type, "sse") == 0               ? MCP_HTTP_LEGACY_SSE
-	       : strcmp(type, "http") == 0            ? MCP_HTTP_STREAMABLE
-	       : strncmp(type, "streamable", 10) == 0 ? MCP_HTTP_STREAMABLE
-	                                              : MCP_HTTP_AUTO;
+	if (strcmp(type, "sse") == 0)
+		return MCP_HTTP_LEGACY_SSE;
+	if (strcmp(type, "http") == 0 || strncmp(type, "streamable", 10) == 0)
+		return MCP_HTTP_STREAMABLE;
+	return MCP_HTTP_AUTO;
 }
 
 /* Read an optional string and expand its variables. The caller frees *ret, which is left unchanged
@@ -122,9 +123,10 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 		else
 			st = append_header(config, &b, headers, name, reason);
 	}
-	if (st == ST_OK)
-		*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
-	return st != ST_OK ? st : *ret == NULL ? ST_NOMEM : ST_OK;
+	if (st != ST_OK)
+		return st;
+	*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
+	return *ret == NULL ? ST_NOMEM : ST_OK;
 }
 
 /* Expand the variables in a string, or in the strings of an array, in place. */

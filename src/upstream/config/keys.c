@@ -400,6 +400,13 @@ static const json_t *filter_list(const struct client_filter *filter, const char 
 	return filter->member == NULL ? value : json_object_get(value, filter->member);
 }
 
+static bool is_unsupported_filter(const struct client_filter *filter, const json_t *list)
+{
+	if (!filter->names_servers)
+		return json_array_size(list) > 0;
+	return list != NULL && !json_is_null(list) && !is_pattern_list(list, false);
+}
+
 static bool is_global_filter(const char *name, const json_t *value)
 {
 	for (size_t i = 0; i < COUNT(entry_keys); i++) {
@@ -412,9 +419,7 @@ static bool is_global_filter(const char *name, const json_t *value)
 		const struct client_filter *filter = &client_filters[i];
 		const json_t *list = filter_list(filter, name, value);
 
-		if (filter->names_servers
-		        ? list != NULL && !json_is_null(list) && !is_pattern_list(list, false)
-		        : json_array_size(list) > 0)
+		if (is_unsupported_filter(filter, list))
 			return true;
 	}
 	if (strcmp(name, "policy") == 0) /* a hook belongs in an entry */

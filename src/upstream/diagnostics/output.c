@@ -193,11 +193,11 @@ static void log_excerpt(struct upstream *up, const char *const *lines, size_t n,
 {
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 	const uint32_t hash = principal_name_hash(lines[cause]);
+	const int64_t interval_ms =
+	    hash == up->output->excerpt_hash ? EXCERPT_REPEAT_MS : UPSTREAM_LOG_WINDOW_MS;
 	size_t first = n > EXCERPT_LINES_MAX ? n - EXCERPT_LINES_MAX : 0;
 
-	if (up->output->excerpt_ms != 0 &&
-	    now_ms - up->output->excerpt_ms <
-	        (hash == up->output->excerpt_hash ? EXCERPT_REPEAT_MS : UPSTREAM_LOG_WINDOW_MS))
+	if (up->output->excerpt_ms != 0 && now_ms - up->output->excerpt_ms < interval_ms)
 		return;
 	up->output->excerpt_ms = now_ms;
 	up->output->excerpt_hash = hash;

@@ -123,8 +123,9 @@ static bool ensure_instance_slot(struct upstream *up)
 	/* False positive: the analyzer misses that instances are unlinked before they are freed. */
 	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (instance_is_idle(inst) && principal_group(inst->principal) == group &&
-		    (victim == NULL || (instance_is_running(victim) && !instance_is_running(inst))))
+		if (!instance_is_idle(inst) || principal_group(inst->principal) != group)
+			continue;
+		if (victim == NULL || (instance_is_running(victim) && !instance_is_running(inst)))
 			victim = inst;
 	}
 	if (victim != NULL)
@@ -418,6 +419,13 @@ static bool lister_has_finished(const struct instance *inst)
 
 enum { FAILED_LIST_REFRESH_MS = 30000 };
 
+static bool needs_instance_here(const struct upstream *up, bool lists_stale, bool must_start)
+{
+	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER)
+		return up->placed_here;
+	return !up->lists_fetched || lists_stale || must_start;
+}
+
 /* Start an instance to fetch the upstream's lists if necessary, and keep it as a spare for the
  * first client. A cluster-wide upstream is always kept running on its owner. The lists of an HTTP
  * upstream are refreshed periodically, because it can be redeployed without notice, and so are
@@ -439,11 +447,9 @@ static void discover(struct upstream *up, int64_t now_ms)
 		return;
 	if (up->set->served == NULL)
 		up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
-	if (up->set->held || !package_is_ready(up->package) ||
-	    (up->config->scope == UPSTREAM_SCOPE_CLUSTER && !up->placed_here) ||
-	    (up->lists_fetched && up->config->scope != UPSTREAM_SCOPE_CLUSTER && !lists_stale &&
-	     !must_start) ||
-	    now_ms < up->backoff.retry_at_ms)
+	if (up->set->held || !package_is_ready(up->package) || now_ms < up->backoff.retry_at_ms)
+		return;
+	if (!needs_instance_here(up, lists_stale, must_start))
 		return;
 	QUEUE_EACH (struct instance, instance, &up->instances, link) {
 		inst = instance;

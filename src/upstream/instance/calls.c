@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
@@ -73,9 +74,12 @@ static uint64_t queued_number(const json_t *queued, const char *key)
 /* A call cannot have caused an input request that arrived before it was sent. */
 static bool may_relay(const struct upstream_call *pending, uint64_t client, uint64_t input_id)
 {
-	return pending->client == client && pending->request_id < input_id &&
-	       (pending->request_id != 0 || input_id == UINT64_MAX /* roots/list */) &&
-	       !pending->wait.is_stale && !pending->call->input_withdrawn;
+	const bool is_roots_list = input_id == UINT64_MAX;
+	const bool may_be_cause =
+	    pending->request_id < input_id && (pending->request_id != 0 || is_roots_list);
+
+	return pending->client == client && may_be_cause && !pending->wait.is_stale &&
+	       !pending->call->input_withdrawn;
 }
 
 /* Return whether another call may have caused the input request that this one carries. With
@@ -211,8 +215,9 @@ void upstream_call_abort(struct upstream_call *pending, const char *reason)
 	struct instance *inst = pending->instance;
 	struct call *call = pending->call;
 	json_t *challenge = inst->challenge;
+	const bool login_is_insufficient = challenge != NULL || inst->renewal.needs_login;
 
-	if ((challenge != NULL || inst->renewal.needs_login) && inst->role == INSTANCE_ASSIGNED &&
+	if (login_is_insufficient && inst->role == INSTANCE_ASSIGNED &&
 	    inst->upstream->config->needs_login && pending->not_executed) {
 		inst->challenge = NULL;
 		upstream_call_free(pending);
@@ -814,7 +819,9 @@ static void on_input_response(struct call *call, json_t *responses)
 /* Of several calls that may have caused an input request, prefer one whose client is waiting. */
 static int relay_preference(const struct upstream_call *pending)
 {
-	return call_presence(pending->call) == CLIENT_DISCONNECTED ? 0 : pending->is_task ? 1 : 2;
+	if (call_presence(pending->call) == CLIENT_DISCONNECTED)
+		return 0;
+	return pending->is_task ? 1 : 2;
 }
 
 /* Return the call that carries a queued input request, or NULL: the one that caused it if that is
@@ -956,13 +963,16 @@ static bool dispatch_input_request(struct instance *inst, size_t index)
 	struct upstream_call *pending = find_relay_call(inst, queued, roots, &active);
 	const uint64_t client = queued_number(queued, "client");
 	const bool own_roots = roots && client == CLIENT_OWNER;
+	const bool is_settling = now_us(inst) / 1000 < inst->settling_until_ms;
+	const bool is_for_settling_client = pending != NULL && client == inst->settling_client;
+	const bool awaits_call = pending == NULL && (active || own_roots);
 	char name[32];
 
-	if (now_us(inst) / 1000 < inst->settling_until_ms && queued_number(queued, "origin") == 0 &&
-	    !own_roots && (pending == NULL || client != inst->settling_client)) {
+	if (is_settling && queued_number(queued, "origin") == 0 && !own_roots &&
+	    !is_for_settling_client) {
 		inst->settling_until_ms = now_us(inst) / 1000 + WIND_DOWN_MS;
 		pending = NULL; /* it may come from the abandoned call */
-	} else if (pending == NULL ? active || own_roots : may_follow_withdrawal(inst, queued)) {
+	} else if (awaits_call || (pending != NULL && may_follow_withdrawal(inst, queued))) {
 		return false;
 	}
 	if (pending != NULL && relay_input_round(pending, input_id))
@@ -1050,7 +1060,7 @@ static bool must_give_way(struct upstream_call *asking, const struct upstream_ca
 		wait->ping = mcp_client_ping(inst->client, now_ms);
 		wait->ping_ms = now_ms;
 	}
-	if (now_ms - wait->attended_ms < (patience_ms < limit_ms ? patience_ms : limit_ms))
+	if (now_ms - wait->attended_ms < MIN(patience_ms, limit_ms))
 		return false;
 	if (mcp_client_request_pending(inst->client, wait->ping))
 		return now_ms - wait->ping_ms >= STALL_MS;

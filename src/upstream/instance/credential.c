@@ -135,8 +135,9 @@ static struct credential_wait *find_wait(const struct upstream *up, const struct
 		/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): waits are unlinked first */
 		const struct call *waiting = wait->request.call;
 
-		if (call != NULL ? waiting == call
-		                 : memcmp(&waiting->affinity_key, key, sizeof *key) == 0)
+		if (call != NULL && waiting == call)
+			return wait;
+		if (call == NULL && memcmp(&waiting->affinity_key, key, sizeof *key) == 0)
 			return wait;
 	}
 	return NULL;

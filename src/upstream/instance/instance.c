@@ -190,10 +190,11 @@ static bool should_await_probe(const struct instance *inst)
 	struct upstream *up = inst->upstream;
 	const struct upstream_set_ops *ops = &up->set->ops;
 
-	return inst->role == INSTANCE_ASSIGNED && !is_displaced(inst) &&
-	       up->backoff.failures == 0 && ops->has_other_node != NULL &&
-	       ops->has_other_node(ops->arg, &up->provider) &&
-	       (ops->has_better_node == NULL || !ops->has_better_node(ops->arg, &up->provider));
+	if (inst->role != INSTANCE_ASSIGNED || is_displaced(inst) || up->backoff.failures > 0)
+		return false;
+	if (ops->has_other_node == NULL || !ops->has_other_node(ops->arg, &up->provider))
+		return false;
+	return ops->has_better_node == NULL || !ops->has_better_node(ops->arg, &up->provider);
 }
 
 static bool is_repeatable(const struct upstream_call *pending)
@@ -487,12 +488,15 @@ static bool is_shared(void *arg)
 {
 	const struct instance *inst = arg;
 	const struct upstream_config *config = inst->upstream->config;
+	const bool belongs_to_principal =
+	    inst->role == INSTANCE_ASSIGNED && inst->owner.is_principal;
 
-	return upstream_config_is_shared(config) ||
-	       (inst->role == INSTANCE_ASSIGNED && inst->owner.is_principal &&
-	        config->scope != UPSTREAM_SCOPE_USER &&
-	        (inst->principal == NULL ||
-	         !principal_is_user(inst->principal, strlen(inst->principal))));
+	if (upstream_config_is_shared(config))
+		return true;
+	if (!belongs_to_principal || config->scope == UPSTREAM_SCOPE_USER)
+		return false;
+	return inst->principal == NULL ||
+	       !principal_is_user(inst->principal, strlen(inst->principal));
 }
 
 static void on_token_rejected(void *arg)
@@ -735,9 +739,11 @@ bool instance_start(struct instance *inst, char ret_reason[UPSTREAM_REASON_MAX])
 static bool idle_timeout_expired(const struct instance *inst, int64_t now_ms)
 {
 	const struct upstream *up = inst->upstream;
+	const bool has_timeout =
+	    !upstream_config_is_shared(up->config) && up->config->idle_timeout_ms > 0;
+	const bool is_needed_for_lists = inst->role != INSTANCE_ASSIGNED && !up->lists_fetched;
 
-	return !upstream_config_is_shared(up->config) && up->config->idle_timeout_ms > 0 &&
-	       instance_is_ready(inst) && (inst->role == INSTANCE_ASSIGNED || up->lists_fetched) &&
+	return has_timeout && instance_is_ready(inst) && !is_needed_for_lists &&
 	       now_ms - inst->last_used_ms >= up->config->idle_timeout_ms;
 }
 

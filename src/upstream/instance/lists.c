@@ -188,10 +188,13 @@ bool instance_awaits_tools(const struct instance *inst)
 {
 	const bool is_dual = json_is_object(mcp_client_discovery(inst->client));
 	json_t *const *hints = inst->lists.hints;
+	const bool lacks_hints =
+	    hints[is_dual] == NULL || (hints[0] == NULL && !inst->sessionless_only);
 
-	return !instance_is_ready(inst) ||
-	       ((hints[is_dual] == NULL || (hints[0] == NULL && !inst->sessionless_only)) &&
-	        upstream_set_now_ms(inst->upstream->set) - inst->lists.expected_ms < TOOLS_WAIT_MS);
+	if (!instance_is_ready(inst))
+		return true;
+	return lacks_hints &&
+	       upstream_set_now_ms(inst->upstream->set) - inst->lists.expected_ms < TOOLS_WAIT_MS;
 }
 
 static void note_lists_fetched(struct instance *inst, const json_t *tools, bool sessionless)
@@ -216,6 +219,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	                       up->config->user_templates == NULL;
 	/* Entry nodes must know every definition on which pinning_find_refusal() decides. */
 	const bool is_pinned = pins_of(up->config->entry) != NULL;
+	const bool needs_overrides = !stateless || is_pinned;
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 	json_t *tools = json_object_get(lists, "tools");
 
@@ -231,7 +235,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));
 
 		if ((inst->role == INSTANCE_ASSIGNED || instance_is_lister(inst)) &&
-		    json_is_array(list) && (!stateless || is_pinned))
+		    json_is_array(list) && needs_overrides)
 			update_overrides(inst, kind, list, sessionless);
 		if (stateless && inst->role == INSTANCE_ASSIGNED && json_is_array(list) &&
 		    (*received & 1U << kind) != 0)
@@ -255,9 +259,10 @@ bool instance_lists_are_changing(struct instance *inst)
 void upstream_recompute_overrides(struct upstream *up)
 {
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (inst->role == INSTANCE_ASSIGNED && instance_is_ready(inst) &&
-		    (up->config->user_templates != NULL || pins_of(up->config->entry) != NULL ||
-		     transport_has_state(inst->transport)))
+		if (inst->role != INSTANCE_ASSIGNED || !instance_is_ready(inst))
+			continue;
+		if (up->config->user_templates != NULL || pins_of(up->config->entry) != NULL ||
+		    transport_has_state(inst->transport))
 			mcp_client_refresh_lists(inst->client);
 	}
 }

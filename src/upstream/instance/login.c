@@ -170,6 +170,11 @@ static json_t *outline_tools(const json_t *tools)
 	return outlines;
 }
 
+static bool has_configured_login(const struct upstream *up)
+{
+	return up->config->needs_login && up->config->login != NULL;
+}
+
 json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *reason)
 {
 	struct upstream *up = inst->upstream;
@@ -187,7 +192,7 @@ json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *rea
 	}
 	/* Users who have tools still need "connect". */
 	if (json_is_array(tools) && json_array_size(tools) == 0 &&
-	    (instance_is_lister(inst) || (up->config->needs_login && up->config->login != NULL))) {
+	    (instance_is_lister(inst) || has_configured_login(up))) {
 		shared = json_copy(lists); /* any other lists of this event are empty as well */
 		(void)json_object_del(shared, "tools");
 		return shared;
@@ -208,11 +213,13 @@ json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *rea
 
 bool login_is_connect_call(const struct upstream *up, const struct call *call)
 {
-	return up->config->needs_login && call->entry->kind == CATALOG_TOOL &&
-	       call->context.caller.identity.user != NULL &&
-	       strcmp(call->entry->name, UPSTREAM_CONNECT_TOOL) == 0 &&
-	       (upstream_is_connect_tool(call->entry->definition) ||
-	        (call->entry->text.json.len == 0 && call->entry->read_only));
+	if (!up->config->needs_login || call->context.caller.identity.user == NULL)
+		return false;
+	if (call->entry->kind != CATALOG_TOOL ||
+	    strcmp(call->entry->name, UPSTREAM_CONNECT_TOOL) != 0)
+		return false;
+	return upstream_is_connect_tool(call->entry->definition) ||
+	       (call->entry->text.json.len == 0 && call->entry->read_only);
 }
 
 void login_send_link(struct upstream *up, struct call *call, enum call_effect effect,

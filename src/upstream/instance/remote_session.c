@@ -361,9 +361,10 @@ static void abandon_session(struct instance *inst)
  * that awaits a probe has been stopped once already, and kept its session then. */
 static bool may_be_intact(const struct instance *inst)
 {
-	return inst->remote.keep || inst->state == INSTANCE_AWAITING_PROBE ||
-	       (inst->remote.phase == REMOTE_SESSION_PROBING && http_of(inst) != NULL &&
-	        mcp_http_is_retrying(http_of(inst)));
+	if (inst->remote.keep || inst->state == INSTANCE_AWAITING_PROBE)
+		return true;
+	return inst->remote.phase == REMOTE_SESSION_PROBING && http_of(inst) != NULL &&
+	       mcp_http_is_retrying(http_of(inst));
 }
 
 bool remote_session_stop(struct instance *inst)

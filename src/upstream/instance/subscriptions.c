@@ -94,12 +94,14 @@ void instance_restore_subscriptions(struct instance *inst)
 static bool is_subscribed(const struct instance *inst, const char *uri)
 {
 	enum { INHERITED_PER_TICK_MAX = 16 };
+	const bool has_several_clients =
+	    inst->role != INSTANCE_ASSIGNED || inst->owner.is_principal;
 
 	if (json_object_get(inst->subscriptions, uri) != NULL)
 		return true;
-	return inst->remote.continued &&
-	       (inst->role != INSTANCE_ASSIGNED || inst->owner.is_principal) && uri != NULL &&
-	       strlen(uri) <= CATALOG_NAME_MAX &&
+	if (!inst->remote.continued || !has_several_clients)
+		return false;
+	return uri != NULL && strlen(uri) <= CATALOG_NAME_MAX &&
 	       json_object_size(inst->updated_uris) < INHERITED_PER_TICK_MAX &&
 	       upstream_allows(inst->upstream->config, CATALOG_RESOURCE, uri);
 }

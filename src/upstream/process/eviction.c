@@ -51,17 +51,23 @@ static enum victim_class classify_idle(const struct pool_process *process,
 {
 	const struct principal *requester = request->principal;
 	const bool established = is_established(process);
-	const bool other = requester != NULL && requester != process->principal;
-	const uint64_t average = process->principal->weight / process->principal->processes;
+	const bool is_other_principal = requester != NULL && requester != process->principal;
+	const bool is_spared = senior || (established && !request->established);
+	const enum victim_class ordinary_class = established ? VICTIM_ESTABLISHED : VICTIM_NEW;
+	const uint64_t owner_weight = process->principal->weight;
+	const uint64_t average_weight = owner_weight / process->principal->processes;
 
-	if (recent && other && process->principal->weight <= requester->weight)
+	if (!recent)
+		return ordinary_class;
+	if (is_other_principal && owner_weight <= requester->weight)
 		return VICTIM_NONE;
-	if (!recent || (!senior && (!established || request->established)))
-		return established ? VICTIM_ESTABLISHED : VICTIM_NEW;
-	return other && requester->name[0] != '\0' &&
-	               process->principal->weight > requester->weight + average
-	           ? VICTIM_FAIR_SHARE
-	           : VICTIM_NONE;
+	if (!is_spared)
+		return ordinary_class;
+	/* A spared process gives way only to another named principal. The margin of one process
+	 * keeps the two from evicting each other in turn. */
+	if (!is_other_principal || requester->name[0] == '\0')
+		return VICTIM_NONE;
+	return owner_weight > requester->weight + average_weight ? VICTIM_FAIR_SHARE : VICTIM_NONE;
 }
 
 /* Call for the processes in start order, after weigh_principals(). */
@@ -79,11 +85,14 @@ static enum victim_class classify(const struct pool_process *process, const stru
 	if (is_on_trial(process->upstream) ||
 	    (is_on_trial(request->upstream) && activity.has_client))
 		return VICTIM_NONE;
-	if (!activity.ready)
-		return activity.has_client && now_ms - process->since_ms >= POOL_SLOW_START_MS &&
-		               request->upstream != NULL && request->upstream != process->upstream
-		           ? VICTIM_STUCK
-		           : VICTIM_NONE;
+	if (!activity.ready) {
+		const bool is_slow = now_ms - process->since_ms >= POOL_SLOW_START_MS;
+		const bool blocks_other_upstream =
+		    request->upstream != NULL && request->upstream != process->upstream;
+
+		return activity.has_client && is_slow && blocks_other_upstream ? VICTIM_STUCK
+		                                                               : VICTIM_NONE;
+	}
 	if (activity.has_calls)
 		return VICTIM_NONE;
 	if (!activity.has_client) /* it would be restarted at once if its lists were still needed */

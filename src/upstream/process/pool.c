@@ -302,6 +302,10 @@ static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane
 {
 	struct usage usage = measure_usage(pool, lane);
 	enum limit limit = find_limit(pool, lane, &usage);
+	const bool limit_is_uncertain =
+	    (usage.trials > 0 && limit != LIMIT_NONE) ||
+	    (is_memory_limit(limit) &&
+	     pool->sequence < process_at(lane->waiting.next)->visible_from);
 	struct pool_process *process;
 	char limit_text[128];
 
@@ -310,9 +314,7 @@ static enum lane_outcome serve_lane(struct process_pool *pool, struct lane *lane
 		return LANE_BLOCKED;
 	}
 	/* Estimates and old measurements are no reason to evict. */
-	if (!has_start_slot(pool, &usage) || (usage.trials > 0 && limit != LIMIT_NONE) ||
-	    (is_memory_limit(limit) &&
-	     pool->sequence < process_at(lane->waiting.next)->visible_from)) {
+	if (!has_start_slot(pool, &usage) || limit_is_uncertain) {
 		expire_requests(pool, lane, LIMIT_NONE);
 		return LANE_BLOCKED;
 	}
@@ -628,8 +630,9 @@ static void update_estimate(const struct process_pool *pool, struct upstream *up
 		const bool served = process->settled && process->settles_from != 0;
 
 		if (process->upstream != up || !activity_of(process).ready ||
-		    process->is_installer || process->memory == 0 ||
-		    (!served && process->busy && process->memory < expected_memory(up)))
+		    process->is_installer || process->memory == 0)
+			continue;
+		if (!served && process->busy && process->memory < expected_memory(up))
 			continue;
 		sum[served] += process->memory;
 		n[served]++;
@@ -648,11 +651,12 @@ static struct pool_process *find_largest(const struct process_pool *pool)
 	struct pool_process *largest = NULL;
 
 	QUEUE_EACH (struct pool_process, process, &pool->running, link) {
+		const bool is_busy_newcomer = process->memory > 0 && !is_established(process) &&
+		                              activity_of(process).has_calls;
+
 		if (largest == NULL || process->memory >= largest->memory)
 			largest = process;
-		if (process->memory > 0 && !is_established(process) &&
-		    activity_of(process).has_calls &&
-		    (newcomer == NULL || process->memory >= newcomer->memory))
+		if (is_busy_newcomer && (newcomer == NULL || process->memory >= newcomer->memory))
 			newcomer = process;
 	}
 	if (newcomer == NULL || (largest->memory > OUTLIER_FACTOR * newcomer->memory &&
@@ -716,8 +720,9 @@ static bool stop_memory_hog(struct process_pool *pool, const struct process_repo
 	struct pool_process *idle;
 	char limit_text[128];
 
-	if (hog == NULL || (hog->holder.user == NULL && !hog->is_installer) ||
-	    (next_victim != NULL && !activity_of(next_victim).has_client))
+	if (hog == NULL || (hog->holder.user == NULL && !hog->is_installer))
+		return false;
+	if (next_victim != NULL && !activity_of(next_victim).has_client)
 		return false;
 	describe_limit(hog->upstream, LIMIT_MEMORY, limit_text, sizeof limit_text);
 	idle = hog->memory > pool->memory_limit

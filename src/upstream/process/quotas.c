@@ -51,6 +51,15 @@ struct upstream_limits limits_for_host(const struct upstream_limits *configured,
 	return limits;
 }
 
+static const char *shared_resource_name(enum limit limit)
+{
+	if (limit == LIMIT_PRINCIPAL)
+		return "the node's processes";
+	if (limit == LIMIT_UPSTREAM_SHARE)
+		return "the upstream's maxProcesses";
+	return "the memory for upstreams";
+}
+
 void limit_describe(enum limit limit, const struct upstream_limits *limits, unsigned processes_max,
                     uint64_t memory_limit, char *ret, size_t cap)
 {
@@ -61,9 +70,7 @@ void limit_describe(enum limit limit, const struct upstream_limits *limits, unsi
 	else if (limit >= LIMIT_PRINCIPAL && limits->principal_processes == UINT32_MAX)
 		(void)snprintf(ret, cap,
 		               "the user has half of %s (upstream_principal_processes_max)",
-		               limit == LIMIT_PRINCIPAL        ? "the node's processes"
-		               : limit == LIMIT_UPSTREAM_SHARE ? "the upstream's maxProcesses"
-		                                               : "the memory for upstreams");
+		               shared_resource_name(limit));
 	else if (limit == LIMIT_PRINCIPAL)
 		(void)snprintf(ret, cap,
 		               "the caller's process limit is reached "

@@ -254,6 +254,15 @@ enum status exec_provider_add(struct exec_provider *p, json_t *file, const char 
 	return st;
 }
 
+static bool is_valid_section(const char *key, const json_t *section)
+{
+	for (size_t i = 0; i < sizeof sections / sizeof sections[0]; i++) {
+		if (strcmp(key, sections[i].name) == 0)
+			return json_is_object(section);
+	}
+	return strcmp(key, "instructions") == 0 || strcmp(key, "$schema") == 0;
+}
+
 /* Return the first unknown or malformed top-level key, or NULL if all are valid. A misspelled
  * section would otherwise be silently ignored. */
 static const char *find_invalid_section(json_t *file)
@@ -262,14 +271,7 @@ static const char *find_invalid_section(json_t *file)
 	json_t *section;
 
 	json_object_foreach (file, key, section) {
-		size_t i = 0;
-
-		while (i < sizeof sections / sizeof sections[0] &&
-		       strcmp(key, sections[i].name) != 0)
-			i++;
-		if (i == sizeof sections / sizeof sections[0]
-		        ? strcmp(key, "instructions") != 0 && strcmp(key, "$schema") != 0
-		        : !json_is_object(section))
+		if (!is_valid_section(key, section))
 			return key;
 	}
 	return NULL;

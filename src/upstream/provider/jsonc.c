@@ -134,12 +134,16 @@ static bool has_name(char *member, const char *end, const json_t *name)
 /* Return the start of the member or element that key selects in the value at pos, or NULL. */
 static char *find_item(char *pos, const char *end, const json_t *key)
 {
-	if (pos == end || *pos != (json_is_string(key) ? '{' : '['))
+	const bool by_name = json_is_string(key);
+	const int opener = by_name ? '{' : '[';
+
+	if (pos == end || *pos != opener)
 		return NULL;
 	for (json_int_t i = 0; pos < end && (i == 0 || *pos == ','); i++) {
 		pos = skip_any(pos + 1, end, " \t\r\n");
-		if (pos < end &&
-		    (json_is_string(key) ? has_name(pos, end, key) : i == json_integer_value(key)))
+		if (pos < end && by_name && has_name(pos, end, key))
+			return pos;
+		if (pos < end && !by_name && i == json_integer_value(key))
 			return pos;
 		pos = skip_item(pos, end);
 	}

@@ -80,9 +80,11 @@ static bool is_new_deleted_file(const struct held_files *files, const char *root
                                 const char *number, struct stat *ret)
 {
 	char target[PATH_MAX];
+	const bool has_target = read_target(descriptors, number, target);
 
-	if (read_target(descriptors, number, target) ? below(root, target) == NULL
-	                                             : errno != ENAMETOOLONG)
+	if (!has_target && errno != ENAMETOOLONG)
+		return false;
+	if (has_target && below(root, target) == NULL)
 		return false;
 	return fstatat(dirfd(descriptors), number, ret, 0) == 0 && ret->st_nlink == 0 &&
 	       !is_counted(files, ret->st_ino);

@@ -93,9 +93,9 @@ static bool is_general_directory(const char *dir)
 	static const char *const general[] = {"",     "/",    "/home", "/root",    "/tmp", "/var",
 	                                      "/srv", "/run", "/opt",  "/var/tmp", "/etc", NULL};
 	const char *home = getenv("HOME") == NULL ? NULL : realpath(getenv("HOME"), NULL);
+	const bool is_own_home = home != NULL && strcmp(dir, home) == 0;
 
-	return is_one_of(dir, general) || strcmp(parent_of(dir), "/home") == 0 ||
-	       (home != NULL && strcmp(dir, home) == 0) ||
+	return is_one_of(dir, general) || strcmp(parent_of(dir), "/home") == 0 || is_own_home ||
 	       strcmp(strrchr(dir, '/'), "/.local") == 0;
 }
 
@@ -333,8 +333,9 @@ static bool holds_only_certificates(const char *path)
 /* real is canonical, or NULL if it cannot be granted. Returns whether the file was granted. */
 static bool grant_certificate_file(struct ruleset *r, const char *real, bool check_contents)
 {
-	if (real == NULL || !is_file(real) ||
-	    ((check_contents || ruleset_hides(r, real)) && !holds_only_certificates(real)))
+	if (real == NULL || !is_file(real))
+		return false;
+	if ((check_contents || ruleset_hides(r, real)) && !holds_only_certificates(real))
 		return false;
 	ruleset_grant_private(r, real, false);
 	return true;

@@ -205,9 +205,11 @@ static bool rule_matches(const struct network_rule *rule, const union address *t
 	const unsigned whole = rule->bits / 8;
 	const unsigned rest = rule->bits % 8;
 
-	return rule->base.any.sa_family == to->any.sa_family && memcmp(base, bytes, whole) == 0 &&
-	       (rest == 0 || (base[whole] ^ bytes[whole]) >> (8 - rest) == 0) &&
-	       address_port(to) >= rule->first_port && address_port(to) <= rule->last_port;
+	if (rule->base.any.sa_family != to->any.sa_family || memcmp(base, bytes, whole) != 0)
+		return false;
+	if (rest != 0 && (base[whole] ^ bytes[whole]) >> (8 - rest) != 0)
+		return false;
+	return address_port(to) >= rule->first_port && address_port(to) <= rule->last_port;
 }
 
 static bool is_exact(const struct network_rule *rule)

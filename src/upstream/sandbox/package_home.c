@@ -46,6 +46,14 @@ static bool is_from_package(const FTSENT *entry)
 	return strstr(target, "/" SANDBOX_PACKAGES "/") != NULL;
 }
 
+/* The fts_number of a directory is set once something in it has been removed. */
+static bool should_remove(const FTSENT *entry)
+{
+	if (entry->fts_info == FTS_DP)
+		return entry->fts_number != 0;
+	return is_from_package(entry);
+}
+
 /* Installers take an existing directory for a finished download, so emptied ones go too. */
 static void remove_package_files(const char *home)
 {
@@ -57,8 +65,7 @@ static void remove_package_files(const char *home)
 			continue;
 		if (entry->fts_info == FTS_D && entry->fts_level > DIRECTORY_LEVELS)
 			(void)fts_set(tree, entry, FTS_SKIP);
-		else if (entry->fts_info == FTS_DP ? entry->fts_number != 0
-		                                   : is_from_package(entry))
+		else if (should_remove(entry))
 			entry->fts_parent->fts_number |= remove(entry->fts_path) == 0;
 	}
 	if (tree != NULL)

@@ -166,11 +166,14 @@ void ruleset_exclude(const struct ruleset *r, struct string_list *list, const ch
 static bool is_copy_of(const char *path, const char *file)
 {
 	const size_t len = strlen(file);
+	const bool has_name_of_copy = strncmp(path, file, len) == 0 && path[len] != '\0' &&
+	                              strchr(".-~", path[len]) != NULL &&
+	                              strchr(path + len, '/') == NULL;
 	struct stat st;
 
-	return strncmp(path, file, len) == 0 && path[len] != '\0' &&
-	       strchr(".-~", path[len]) != NULL && strchr(path + len, '/') == NULL &&
-	       !is_directory(path) && (stat(file, &st) != 0 || !S_ISDIR(st.st_mode));
+	if (!has_name_of_copy || is_directory(path))
+		return false;
+	return stat(file, &st) != 0 || !S_ISDIR(st.st_mode);
 }
 
 static bool is_secret(const struct ruleset *r, const char *path)
@@ -299,10 +302,13 @@ static bool is_left_out(const struct ruleset *r, const char *path, enum grant_ki
 {
 	struct stat st;
 
-	return lstat(path, &st) != 0 || S_ISLNK(st.st_mode) || is_secret(r, path) ||
-	       (kind <= GRANT_IMPLICIT && list_has(&r->hidden, path)) ||
-	       (kind == GRANT_SYSTEM && !is_public(&st)) ||
-	       (S_ISDIR(st.st_mode) && is_data_directory(path));
+	if (lstat(path, &st) != 0 || S_ISLNK(st.st_mode) || is_secret(r, path))
+		return true;
+	if (kind <= GRANT_IMPLICIT && list_has(&r->hidden, path))
+		return true;
+	if (kind == GRANT_SYSTEM && !is_public(&st))
+		return true;
+	return S_ISDIR(st.st_mode) && is_data_directory(path);
 }
 
 /* Add the entries of dir that are not excluded to pending. */
@@ -383,6 +389,16 @@ static uint64_t write_access(const struct ruleset *r, const char *path)
 	return ACCESS_WRITE;
 }
 
+/* Return whether something below path must be excluded from a grant of this kind. */
+static bool contains_exclusion(const struct ruleset *r, const char *path, enum grant_kind kind)
+{
+	if (find_below(&r->secret, path, false) != NULL)
+		return true;
+	if (kind == GRANT_WRITE && find_below(&r->pinned, path, false) != NULL)
+		return true;
+	return kind <= GRANT_IMPLICIT && find_below(&r->hidden, path, false) != NULL;
+}
+
 bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)
 {
 	struct string_list pending = {0};
@@ -408,9 +424,7 @@ bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)
 	while (pending.n > 0) {
 		const char *next = pending.items[--pending.n];
 
-		if (find_below(&r->secret, next, false) != NULL ||
-		    (kind == GRANT_WRITE && find_below(&r->pinned, next, false) != NULL) ||
-		    (kind <= GRANT_IMPLICIT && find_below(&r->hidden, next, false) != NULL))
+		if (contains_exclusion(r, next, kind))
 			split_directory(r, next, kind, &pending);
 		else
 			add_rule(r, next,

@@ -53,14 +53,16 @@ static long result_without_socket(const struct caller *caller, long for_socket)
  * path. Programs also create one just for ioctl(), so they get the closest safe type. */
 static int choose_type(int family, int type, int protocol)
 {
+	const bool is_tcp = type == SOCK_STREAM && (protocol == 0 || protocol == IPPROTO_TCP);
+	const bool is_udp = type == SOCK_DGRAM && (protocol == 0 || protocol == IPPROTO_UDP);
+
 	if (family == AF_UNIX)
 		return type == SOCK_STREAM ? SOCK_STREAM : SOCK_SEQPACKET;
 	if (family == AF_NETLINK)
 		return protocol == NETLINK_ROUTE && type >= 0 ? type : -EPROTONOSUPPORT;
 	if (family != AF_INET && family != AF_INET6)
 		return -EAFNOSUPPORT;
-	if ((type == SOCK_STREAM && (protocol == 0 || protocol == IPPROTO_TCP)) ||
-	    (type == SOCK_DGRAM && (protocol == 0 || protocol == IPPROTO_UDP)))
+	if (is_tcp || is_udp)
 		return type;
 	return -EPROTONOSUPPORT;
 }

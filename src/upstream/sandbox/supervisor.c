@@ -273,6 +273,11 @@ static void detach_from_command(char *const *command)
 	}
 }
 
+static bool lead_process_group(void)
+{
+	return getpgrp() == getpid() || setpgid(0, 0) == 0;
+}
+
 /* The supervisor has the command's file system rights outside /proc, so it cannot be tricked into
  * exceeding them. The command enforces them again: Landlock lets a process inspect only those in
  * nested domains. As a subreaper, the supervisor stays the ancestor of every process, which Yama
@@ -298,8 +303,7 @@ void supervisor_start(struct ruleset *ruleset, struct destinations *destinations
 	fds[POLL_SIGNALS].fd = signalfd(-1, &all, SFD_CLOEXEC | SFD_NONBLOCK);
 	fds[POLL_SOCKETS].fd = socket_table_open();
 	if (fds[POLL_NODE].fd < 0 || fds[POLL_SIGNALS].fd < 0 || fds[POLL_SOCKETS].fd < 0 ||
-	    (getpgrp() != getpid() && setpgid(0, 0) != 0) ||
-	    prctl(PR_SET_CHILD_SUBREAPER, 1L, 0L, 0L, 0L) != 0 ||
+	    !lead_process_group() || prctl(PR_SET_CHILD_SUBREAPER, 1L, 0L, 0L, 0L) != 0 ||
 	    socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, channel) != 0)
 		launcher_fail("cannot start the supervisor: %s", strerror(errno));
 	relay_open();
