@@ -31,8 +31,10 @@ bool api_key_parse(const char *text, size_t len, char ret_id[API_KEY_ID_SIZE])
 {
 	if (len != API_KEY_SIZE - 1 || memcmp(text, API_KEY_PREFIX, ID_OFFSET) != 0)
 		return false;
+	if (text[SEPARATOR_OFFSET] != '_')
+		return false;
 	for (size_t i = ID_OFFSET; i < len; i++) {
-		if (i == SEPARATOR_OFFSET ? text[i] != '_' : !is_hex_digit(text[i]))
+		if (i != SEPARATOR_OFFSET && !is_hex_digit(text[i]))
 			return false;
 	}
 	memcpy(ret_id, text + ID_OFFSET, API_KEY_ID_SIZE - 1);

@@ -103,8 +103,10 @@ bool oauth_authorization_read_response(struct http_text query, const char *issue
 	char value[SERVER_URL_MAX];
 	char description[SERVER_URL_MAX];
 	const enum status st = form_field(query, "iss", value, sizeof value);
+	const bool names_issuer = st == ST_OK && strcmp(value, issuer) == 0;
+	const bool omits_optional_issuer = st == ST_NOT_FOUND && !sends_iss;
 
-	if (st == ST_NOT_FOUND ? sends_iss : st != ST_OK || strcmp(value, issuer) != 0) {
+	if (!names_issuer && !omits_optional_issuer) {
 		(void)snprintf(description, sizeof description, "iss is \"%.130s\", not \"%.130s\"",
 		               value, issuer);
 		oauth_error_set(ret_error, "the response does not name the expected issuer", NULL,

@@ -159,6 +159,16 @@ static const char *known_key(size_t i)
 	return known[i].key;
 }
 
+static const char *reason_to_ignore(const struct oauth_options_parser *parser,
+                                    const struct option *option)
+{
+	if (parser->use == OAUTH_SIGN_IN)
+		return "it applies only to upstreams";
+	if (option->uses == OAUTH_SIGN_IN)
+		return "it applies only to sign-in";
+	return "without \"issuer\", \"tokenUrl\" selects client credentials";
+}
+
 /* Return the option with this key, or NULL after a warning. */
 static const struct option *find_option(const struct oauth_options_parser *parser, const char *key)
 {
@@ -172,11 +182,7 @@ static const struct option *find_option(const struct oauth_options_parser *parse
 		return &known[i];
 	if (i < N_KNOWN)
 		(void)snprintf(message, sizeof message, "ignoring \"%s\" in %s: %s", key,
-		               parser->name,
-		               parser->use == OAUTH_SIGN_IN ? "it applies only to upstreams"
-		               : known[i].uses == OAUTH_SIGN_IN
-		                   ? "it applies only to sign-in"
-		                   : "without \"issuer\", \"tokenUrl\" selects client credentials");
+		               parser->name, reason_to_ignore(parser, &known[i]));
 	else
 		(void)snprintf(
 		    message, sizeof message, "ignoring unknown key \"%.64s\" in %s; %s\"%s\"%s",

@@ -76,11 +76,12 @@ static void append_basic_header(struct oauth_request *request,
 	char *user = curl_easy_escape(NULL, client->client_id, 0);
 	char *password = curl_easy_escape(NULL, client->secret, 0);
 	const bool is_encoded = client->method == OAUTH_SECRET_BASIC;
+	const char *sent_user = is_encoded ? user : client->client_id;
+	const char *sent_password = is_encoded ? password : client->secret;
 	char *pair = NULL;
 	const int len = user == NULL || password == NULL
 	                    ? -1
-	                    : asprintf(&pair, "%s:%s", is_encoded ? user : client->client_id,
-	                               is_encoded ? password : client->secret);
+	                    : asprintf(&pair, "%s:%s", sent_user, sent_password);
 	char *digits = len < 0 ? NULL : malloc(((size_t)len + 2) / 3 * 4 + 1);
 
 	if (digits != NULL) {

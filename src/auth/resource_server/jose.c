@@ -52,9 +52,10 @@ static bool is_base64url(const char *text, size_t len)
 {
 	for (size_t i = 0; i < len; i++) {
 		const char c = text[i];
+		const bool is_letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+		const bool is_digit = c >= '0' && c <= '9';
 
-		if ((c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') &&
-		    c != '-' && c != '_')
+		if (!is_letter && !is_digit && c != '-' && c != '_')
 			return false;
 	}
 	return len > 0 && len % 4 != 1;
@@ -155,8 +156,11 @@ static bool import_key(const json_t *jwk, struct signature_key *ret)
 
 	*ret = (struct signature_key){
 	    .algorithm = jose_find_algorithm(json_string_value(alg), json_string_length(alg))};
-	if (!is_verification_key(jwk) || (alg != NULL && ret->algorithm == NULL) ||
-	    (kid != NULL && !json_is_string(kid)))
+	if (!is_verification_key(jwk))
+		return false;
+	if (alg != NULL && ret->algorithm == NULL)
+		return false;
+	if (kid != NULL && !json_is_string(kid))
 		return false;
 	if (is_text(json_object_get(jwk, "kty"), "RSA"))
 		import_rsa(jwk, ret);

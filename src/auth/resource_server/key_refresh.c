@@ -114,6 +114,13 @@ static void on_key_set(struct key_refresh *r, json_t *document)
 		finish(r, NULL);
 }
 
+static bool is_configured_issuer(const struct key_refresh *r, const char *issuer)
+{
+	if (r->is_openid)
+		return oauth_issuers_match(issuer, r->settings->issuer);
+	return strcmp(issuer, r->settings->issuer) == 0; /* RFC 8414, 3.3 */
+}
+
 static void on_metadata(struct key_refresh *r, json_t *metadata)
 {
 	const char *issuer = json_opt_str(metadata, "issuer");
@@ -132,8 +139,7 @@ static void on_metadata(struct key_refresh *r, json_t *metadata)
 			finish(r,
 			       "no metadata with a jwks_uri here or at the other well-known URLs; "
 			       "correct oauth_issuer or set oauth_jwks_uri");
-	} else if (r->is_openid ? !oauth_issuers_match(issuer, r->settings->issuer)
-	                        : strcmp(issuer, r->settings->issuer) != 0) { /* RFC 8414, 3.3 */
+	} else if (!is_configured_issuer(r, issuer)) {
 		(void)snprintf(
 		    problem, sizeof problem,
 		    "%s must equal the issuer in the metadata, not \"%.120s\": set %s = %.120s",

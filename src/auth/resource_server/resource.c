@@ -113,11 +113,15 @@ static bool has_full_scope(const char *list, const char *name, size_t len)
 	for (size_t n; (n = oauth_list_next(&list)) > 0; list += n) {
 		const char *slash = memrchr(list, '/', n);
 		const size_t rest = slash == NULL ? 0 : (size_t)(list + n - slash - 1);
+		const bool starts_with_uri =
+		    rest > 0 && memmem(list, n - rest - 1, "://", 3) != NULL;
 
-		if (rest > 0 && memmem(list, n - rest - 1, "://", 3) != NULL &&
-		    ((rest == len && memcmp(slash + 1, name, len) == 0) ||
-		     (memchr(name, '/', len) == NULL &&
-		      oauth_list_contains(".default", slash + 1, rest))))
+		if (!starts_with_uri)
+			continue;
+		if (rest == len && memcmp(slash + 1, name, len) == 0)
+			return true;
+		if (memchr(name, '/', len) == NULL &&
+		    oauth_list_contains(".default", slash + 1, rest))
 			return true;
 	}
 	return false;
@@ -136,9 +140,11 @@ static void append_scopes(struct buf *b, const struct resource_server_settings *
 		const char *at = lists[i];
 
 		for (size_t n; (n = oauth_list_next(&at)) > 0; at += n) {
-			if ((i == 0 && has_full_scope(s->scopes, at, n)) ||
-			    (i > 0 && oauth_list_contains(lists[0], at, n)) ||
-			    (i > 1 && oauth_list_contains(lists[1], at, n)))
+			const bool is_implied = i == 0 && has_full_scope(s->scopes, at, n);
+			const bool is_duplicate = (i > 0 && oauth_list_contains(lists[0], at, n)) ||
+			                          (i > 1 && oauth_list_contains(lists[1], at, n));
+
+			if (is_implied || is_duplicate)
 				continue;
 			buf_printf(b, "%s%.*s", before, (int)n, at);
 			before = separator;

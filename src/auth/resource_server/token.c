@@ -187,11 +187,11 @@ static bool is_own_identifier(const struct resource_server_settings *s, const ch
 {
 	static const char scheme[] = "api://";
 	const size_t skip = sizeof scheme - 1;
+	const bool has_scheme = len > skip && memcmp(uri, scheme, skip) == 0;
 
 	return oauth_list_contains(s->resource, uri, len) ||
 	       oauth_list_contains(s->audience, uri, len) ||
-	       (len > skip && memcmp(uri, scheme, skip) == 0 &&
-	        oauth_list_contains(s->audience, uri + skip, len - skip));
+	       (has_scheme && oauth_list_contains(s->audience, uri + skip, len - skip));
 }
 
 /* Clients of Microsoft Entra ID request the scope IDENTIFIER/NAME, and "scp" then has only NAME.
@@ -219,9 +219,10 @@ static json_t *read_scopes(const struct resource_server_settings *s, json_t *cla
 	const char *granted = json_get_str(claims, "scp");
 
 	/* A comma is part of a scope in a token, but would separate the items of a list. */
-	if (scopes == NULL || scope != NULL || strchr(granted, ',') != NULL ||
-	    (add_full_scopes(s, s->required_scopes, granted, scopes) &&
-	     add_full_scopes(s, s->scopes, granted, scopes)))
+	if (scopes == NULL || scope != NULL || strchr(granted, ',') != NULL)
+		return scopes;
+	if (add_full_scopes(s, s->required_scopes, granted, scopes) &&
+	    add_full_scopes(s, s->scopes, granted, scopes))
 		return scopes;
 	json_decref(scopes);
 	return NULL;

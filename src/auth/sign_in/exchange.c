@@ -328,9 +328,10 @@ static void on_token_response(struct sign_in_exchange *exchange, unsigned code)
 	const struct oauth_response *response = &exchange->response;
 	const enum oauth_outcome outcome = response->outcome;
 	/* Glewlwyd answers a wrong code with 403 invalid_code. */
+	const bool is_wrong_code =
+	    code == 403 && response->error.code[0] != '\0' && !is_refresh(exchange);
 	const bool is_refusal =
-	    outcome == OAUTH_REFUSED || outcome == OAUTH_REJECTED ||
-	    (code == 403 && response->error.code[0] != '\0' && !is_refresh(exchange));
+	    outcome == OAUTH_REFUSED || outcome == OAUTH_REJECTED || is_wrong_code;
 
 	exchange->error = response->error;
 	if (response->refresh_token != NULL && strlen(response->refresh_token) < OIDC_TOKEN_SIZE)

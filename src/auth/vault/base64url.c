@@ -4,12 +4,26 @@
 
 enum { GROUP_BYTES = 3, GROUP_DIGITS = 4 };
 
+static uint8_t to_url_alphabet(uint8_t digit)
+{
+	if (digit == '+')
+		return '-';
+	return digit == '/' ? '_' : digit;
+}
+
+static uint8_t from_url_alphabet(uint8_t digit)
+{
+	if (digit == '-')
+		return '+';
+	return digit == '_' ? '/' : digit;
+}
+
 /* Encode one to three bytes, and return the number of digits. */
 static size_t encode_group(const uint8_t *bytes, size_t len, uint8_t ret[GROUP_DIGITS + 1])
 {
 	(void)EVP_EncodeBlock(ret, bytes, (int)len);
 	for (size_t i = 0; i <= len; i++)
-		ret[i] = ret[i] == '+' ? '-' : ret[i] == '/' ? '_' : ret[i];
+		ret[i] = to_url_alphabet(ret[i]);
 	return len + 1;
 }
 
@@ -31,11 +45,8 @@ enum status base64url_decode(struct bytes_view text, struct buf *out)
 		uint8_t digits[GROUP_DIGITS + 1] = "AAAA";
 		uint8_t bytes[GROUP_BYTES] = {0};
 
-		for (size_t i = 0; i < n; i++) {
-			const uint8_t digit = text.at[at + i];
-
-			digits[i] = digit == '-' ? '+' : digit == '_' ? '/' : digit;
-		}
+		for (size_t i = 0; i < n; i++)
+			digits[i] = from_url_alphabet(text.at[at + i]);
 		/* OpenSSL tolerates padding, white space and stray bits; the round trip does not.
 		 */
 		if (n == 1 || EVP_DecodeBlock(bytes, digits, GROUP_DIGITS) != GROUP_BYTES ||

@@ -137,14 +137,18 @@ static enum status transform(const struct keyring_key *key, const char *const *b
 	enum status st = ST_NOMEM;
 	uint8_t tag[TAG_SIZE];
 	int len;
+	bool ok;
 
 	if (!encrypt)
 		memcpy(tag, in.at + in.len, TAG_SIZE);
-	if (cipher != NULL && in.len <= INT_MAX &&
-	    hash_binding(key, DOMAIN_SEAL, salt, binding, aes_key) == ST_OK &&
-	    EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, aes_key, nonce, encrypt) == 1 &&
-	    (in.len == 0 || EVP_CipherUpdate(cipher, out, &len, in.at, (int)in.len) == 1) &&
-	    (encrypt || EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1))
+	ok = cipher != NULL && in.len <= INT_MAX &&
+	     hash_binding(key, DOMAIN_SEAL, salt, binding, aes_key) == ST_OK &&
+	     EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, aes_key, nonce, encrypt) == 1;
+	if (ok && in.len > 0)
+		ok = EVP_CipherUpdate(cipher, out, &len, in.at, (int)in.len) == 1;
+	if (ok && !encrypt)
+		ok = EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, TAG_SIZE, tag) == 1;
+	if (ok)
 		st = EVP_CipherFinal_ex(cipher, tag, &len) == 1 ? ST_OK : ST_MALFORMED;
 	if (st == ST_OK && encrypt &&
 	    EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, TAG_SIZE, out + in.len) != 1)
