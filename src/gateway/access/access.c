@@ -23,12 +23,16 @@ struct access {
 
 /* --- Loading --------------------------------------------------------------------------------- */
 
+static bool rules_differ(const struct access_rules *a, const struct access_rules *b)
+{
+	if (a == NULL || b == NULL)
+		return a != b;
+	return memcmp(access_rules_digest(a), access_rules_digest(b), ACCESS_DIGEST_BYTES) != 0;
+}
+
 static void replace_rules(struct access *a, struct access_rules *rules)
 {
-	if (rules == NULL || a->rules == NULL
-	        ? rules != a->rules
-	        : memcmp(access_rules_digest(rules), access_rules_digest(a->rules),
-	                 ACCESS_DIGEST_BYTES) != 0)
+	if (rules_differ(rules, a->rules))
 		a->rules_changed = true;
 	if (a->rules != a->deny_all)
 		access_rules_free(a->rules);

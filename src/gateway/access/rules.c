@@ -585,6 +585,11 @@ static bool needs_operator(const struct access_target *t)
 	return t->upstream == NULL && t->name != NULL && text_starts_with(t->name, reserved);
 }
 
+static bool grants_operator_role(const struct rule *rule, const struct caller *caller)
+{
+	return rule->values[KEY_OPERATOR] != NULL && match_caller(rule, caller) == GRANTED;
+}
+
 /* Return the index of the first rule that grants the target or, if it is NULL, the operator role.
  * Rules without "arguments" come first. Returns rules->n if there is none. */
 static size_t find_grant(const struct access_rules *rules, const struct caller *caller,
@@ -593,9 +598,9 @@ static size_t find_grant(const struct access_rules *rules, const struct caller *
 	for (size_t i = 0; i < rules->n; i++) {
 		const struct rule *rule = &rules->rules[i];
 
-		if (t == NULL ? rule->values[KEY_OPERATOR] != NULL &&
-		                    match_caller(rule, caller) == GRANTED
-		              : rule->schema == NULL && match_rule(rule, caller, t) == GRANTED)
+		if (t == NULL && grants_operator_role(rule, caller))
+			return i;
+		if (t != NULL && rule->schema == NULL && match_rule(rule, caller, t) == GRANTED)
 			return i;
 	}
 	return t == NULL ? rules->n : find_constrained_grant(rules, caller, t, violations);
@@ -710,8 +715,8 @@ bool access_rules_explain(const struct access_rules *rules, const struct caller 
                           const struct access_target *target, struct buf *ret)
 {
 	const bool admin = needs_operator(target);
-	const size_t grant =
-	    rules == NULL ? 0 : find_grant(rules, caller, admin ? NULL : target, NULL);
+	const struct access_target *wanted = admin ? NULL : target;
+	const size_t grant = rules == NULL ? 0 : find_grant(rules, caller, wanted, NULL);
 	const bool allowed =
 	    rules == NULL ? access_rules_allow(rules, caller, target) : grant < rules->n;
 

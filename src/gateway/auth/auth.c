@@ -355,8 +355,11 @@ enum auth_result auth_check(struct authentication *a, const struct http_head *he
 	if (!gw->config.allow_anonymous && !credentials_required(gw) &&
 	    (!local || http_is_forwarded_from_remote(head)))
 		return AUTH_REMOTE_DENIED;
-	if ((origin != NULL ? !is_allowed_origin(gw, origin) : is_cross_site(head, a->is_page)) ||
-	    !check_host(gw, host, local))
+	if (origin != NULL && !is_allowed_origin(gw, origin))
+		return AUTH_BAD_HOST_OR_ORIGIN;
+	if (origin == NULL && is_cross_site(head, a->is_page))
+		return AUTH_BAD_HOST_OR_ORIGIN;
+	if (!check_host(gw, host, local))
 		return AUTH_BAD_HOST_OR_ORIGIN;
 	/* A CORS preflight request carries no credentials. */
 	if (!credentials_required(gw) || (head->method == HTTP_METHOD_OPTIONS && !a->is_page))

@@ -306,7 +306,9 @@ static enum auth_lapse check_admission(struct authentication *a)
 		return LAPSE_NONE;
 	email = json_object_get(auth_find_provider_user(gw, caller->user), "email");
 	st = gw->config.admit(gw, caller, json_string_value(email), &a->reason);
-	return st == ST_OK ? LAPSE_NONE : st == ST_REFUSED ? LAPSE_REVOKED : LAPSE_UNVERIFIABLE;
+	if (st == ST_OK)
+		return LAPSE_NONE;
+	return st == ST_REFUSED ? LAPSE_REVOKED : LAPSE_UNVERIFIABLE;
 }
 
 enum auth_lapse auth_find_lapse(struct authentication *a)
@@ -314,10 +316,10 @@ enum auth_lapse auth_find_lapse(struct authentication *a)
 	const struct auth_state *s = a->gateway->auth;
 	const struct user_identity caller = a->caller.identity;
 	const int64_t now_ms = frontend_agreed_wall_ms(a->gateway->frontend);
+	const bool needs_lost_logins = caller.login_id != NULL && s->logins.lost;
 	enum auth_lapse lapse;
 
-	if (s->keys.lost || s->blocks.lost || s->provider_users.lost ||
-	    (caller.login_id != NULL && s->logins.lost)) {
+	if (s->keys.lost || s->blocks.lost || s->provider_users.lost || needs_lost_logins) {
 		a->reason = status_text(ST_NOMEM);
 		return LAPSE_UNVERIFIABLE;
 	}

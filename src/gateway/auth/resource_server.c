@@ -122,6 +122,7 @@ static void on_body(struct http_pool_user *u, uint64_t request_id, const void *b
 static void update_alarm(const struct resource_server *s)
 {
 	const bool has_keys = jwks_count(s->refresh.keys) > 0;
+	const unsigned threshold = has_keys ? ALARM_FAILURES : 1;
 	char detail[FRONTEND_LOG_MAX];
 
 	(void)snprintf(detail, sizeof detail, "%s; %s. Check the provider and the oauth_ settings",
@@ -129,14 +130,14 @@ static void update_alarm(const struct resource_server *s)
 	               has_keys ? "tokens signed with cached keys still work"
 	                        : "no access token can be verified");
 	frontend_set_alarm(s->frontend, ALARM_OAUTH_KEYS,
-	                   s->refresh.failures >= (has_keys ? ALARM_FAILURES : 1) ? detail : NULL);
+	                   s->refresh.failures >= threshold ? detail : NULL);
 }
 
 const char *resource_server_problem(const struct resource_server *server)
 {
-	return jwks_count(server->refresh.keys) > 0 ? NULL
-	       : server->refresh.failures == 0      ? ""
-	                                            : server->refresh.error;
+	if (jwks_count(server->refresh.keys) > 0)
+		return NULL;
+	return server->refresh.failures == 0 ? "" : server->refresh.error;
 }
 
 static void process_response(struct resource_server *s)
@@ -294,9 +295,11 @@ static bool is_host_of(const char *url, const struct http_text *name)
 
 bool oauth_is_own_host(const struct gateway_config *config, const struct http_text *name)
 {
-	return name->len > 0 &&
-	       ((config->oauth != NULL && is_host_of(config->oauth->settings->resource, name)) ||
-	        (config->account_url != NULL && is_host_of(config->account_url, name)));
+	if (name->len == 0)
+		return false;
+	if (config->oauth != NULL && is_host_of(config->oauth->settings->resource, name))
+		return true;
+	return config->account_url != NULL && is_host_of(config->account_url, name);
 }
 
 void oauth_select_resource(struct authentication *a, const struct http_text *path)

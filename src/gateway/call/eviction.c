@@ -96,18 +96,22 @@ void journal_delete(struct gateway *gw, const struct session_id *session, uint32
 
 /* --- Alarm ----------------------------------------------------------------------------------- */
 
+static const char *exceeded_setting(enum store_result result)
+{
+	if (result == RESULT_STORE_LIMIT)
+		return "state_bytes_max";
+	return result == RESULT_SESSION_LIMIT ? "session_bytes_max" : "principal_state_bytes_max";
+}
+
 void journal_report_no_room(struct gateway *gw, enum store_result result)
 {
-	const char *setting = result == RESULT_STORE_LIMIT     ? "state_bytes_max"
-	                      : result == RESULT_SESSION_LIMIT ? "session_bytes_max"
-	                                                       : "principal_state_bytes_max";
 	char detail[320];
 
 	(void)snprintf(detail, sizeof detail,
 	               "%s, even without the results that were delivered. New calls are rejected, "
 	               "or lose their result if their node fails. Raise %s, or look for clients "
 	               "that do not collect their results",
-	               store_result_text(result), setting);
+	               store_result_text(result), exceeded_setting(result));
 	gw->calls->no_room_us = frontend_now_us(gw->frontend);
 	frontend_set_alarm(gw->frontend, ALARM_STATE_FULL, detail);
 }

@@ -94,8 +94,11 @@ static void on_changed(struct call *c, const char *list, const char *uri)
 static void on_promote_to_task(struct call *c, json_t *message)
 {
 	struct gateway_call *call = gateway_call_of(c);
+	const bool status_stays_empty = message == NULL && call->status_message == NULL;
 
-	if (call->is_task ? message == NULL && call->status_message == NULL : !call->may_be_task)
+	if (!call->is_task && !call->may_be_task)
+		return;
+	if (call->is_task && status_stays_empty)
 		return;
 	gateway_call_ref(call);
 	call->is_task = true;
@@ -114,10 +117,14 @@ static bool on_reroute(struct call *c, enum reroute_cause cause)
 	struct gateway_call *call = gateway_call_of(c);
 	const bool must_move = cause == REROUTE_CANNOT_START;
 
-	if (call->gateway->closing || (c->entry->provider->affinity == NULL && !must_move) ||
-	    call->reroutes >= REROUTES_MAX || (must_move && gateway_call_start_is_overdue(call)) ||
-	    (must_move &&
-	     !placement_policy_should_move(placement_policy_of(call->gateway), c->entry->provider)))
+	if (call->gateway->closing || call->reroutes >= REROUTES_MAX)
+		return false;
+	if (!must_move && c->entry->provider->affinity == NULL)
+		return false;
+	if (must_move && gateway_call_start_is_overdue(call))
+		return false;
+	if (must_move &&
+	    !placement_policy_should_move(placement_policy_of(call->gateway), c->entry->provider))
 		return false;
 	gateway_call_ref(call);
 	call->reroutes++;

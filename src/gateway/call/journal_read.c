@@ -572,11 +572,12 @@ void gateway_call_expect_journal(struct gateway_call *call)
 
 void gateway_call_follow_journal(struct gateway_call *call)
 {
+	const bool may_have_journal =
+	    call->replication == CALL_JOURNALED || call->state == CALL_FORWARDED;
+	const bool expects_more = !call->journal.ended || call->forward.relay != 0;
 	struct stream_cursor cursor = call->cursor;
 
-	if (call->state == CALL_DONE ||
-	    (call->replication != CALL_JOURNALED && call->state != CALL_FORWARDED) ||
-	    (call->journal.ended && call->forward.relay == 0))
+	if (call->state == CALL_DONE || !may_have_journal || !expects_more)
 		return;
 	cursor.owner = monitored_process(call);
 	cursor.owner_grace_us = monitor_grace_us(call);

@@ -15,18 +15,27 @@
 #include "lib/base/json_text.h"
 #include "replication/store/limits.h"
 
+/* Return whether the journal must record that the outcome in event, of len bytes, was delivered. */
+static bool must_record_delivery(const struct gateway_call *call, uint64_t event, size_t len)
+{
+	if (event == 0 || call->journal_deleted || queue_empty(&call->subscribers))
+		return false;
+	/* The result of a task can be fetched many times. */
+	if (call->is_task && call->cursor.after > event)
+		return false;
+	/* A read-only call needs the record only so that its journal is evicted first, or its
+	 * stored result can be cut. */
+	if (call->retryable && call->client.sessionless)
+		return !call->journal.completed && len >= EXPENDABLE_BYTES_MIN - EVENT_STUB_BYTES;
+	return true;
+}
+
 void gateway_call_respond(struct gateway_call *call, uint64_t event, struct bytes_view text)
 {
 	const struct journal_position outcome = gateway_call_position(call, event);
 	struct subscriber *s;
 
-	/* A read-only call needs this event only so that its journal is evicted first, or its
-	 * stored result can be cut. The result of a task can be fetched many times. */
-	if (event != 0 &&
-	    (!call->retryable || !call->client.sessionless ||
-	     (!call->journal.completed && text.len >= EXPENDABLE_BYTES_MIN - EVENT_STUB_BYTES)) &&
-	    (!call->is_task || call->cursor.after <= event) && !call->journal_deleted &&
-	    !queue_empty(&call->subscribers))
+	if (must_record_delivery(call, event, text.len))
 		gateway_call_append(
 		    call, &(struct journal_event){.type = JOURNAL_DELIVERED, .outcome = event});
 	relay_send(call, FORWARD_RESPONSE, event, text);

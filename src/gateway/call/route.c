@@ -328,8 +328,9 @@ void gateway_call_on_begin_progress(struct gateway_call *call)
 		gateway_call_route(call);
 		return;
 	}
-	if (call->state != CALL_BEGINNING || !call->journal.started || call->begin.marker_pending ||
-	    (call->begin.error == NULL && write_ahead_is_pending(call->audit.entry)))
+	if (call->state != CALL_BEGINNING || !call->journal.started || call->begin.marker_pending)
+		return;
+	if (call->begin.error == NULL && write_ahead_is_pending(call->audit.entry))
 		return;
 	if (call->begin.duplicate)
 		gateway_call_finish_tool_error(call, CALL_DUPLICATE_MESSAGE);

@@ -88,14 +88,17 @@ bool frontend_wants_page(const struct http_head *head)
 	return accept != NULL && http_list_contains(accept, "text/html");
 }
 
+static const char *error_title(unsigned code)
+{
+	if (code >= 500)
+		return "Temporarily unavailable";
+	return code >= 404 ? "Page not found" : "Access denied";
+}
+
 void frontend_send_http_error(struct frontend *f, uint64_t connection, unsigned code,
                               const struct http_field *header, const char *message)
 {
-	send_error(f, connection, code, header,
-	           code >= 500   ? "Temporarily unavailable"
-	           : code >= 404 ? "Page not found"
-	                         : "Access denied",
-	           message);
+	send_error(f, connection, code, header, error_title(code), message);
 }
 
 void frontend_redirect(struct frontend *f, uint64_t connection, const char *location,

@@ -38,12 +38,13 @@ static void send_probe_response(struct frontend *f, uint64_t connection,
 	struct http_response response = {
 	    .code = (unsigned)code,
 	    .content_type = code == 200 || !metrics ? page_content_type(page) : plain_type,
-	    .headers = code != 200 ? retry_after
-	               : metrics   ? vary
-	                           : NULL,
 	    .body = text->at,
 	    .len = text->len};
 
+	if (code != 200)
+		response.headers = retry_after;
+	else if (metrics)
+		response.headers = vary;
 	frontend_respond(f, connection, &response);
 }
 

@@ -203,10 +203,12 @@ void outbox_send_subscriptions(struct gateway *gw, struct notice_group *group,
 {
 	const struct provider_affinity *affinity = key->provider->affinity;
 	const bool has_several_clients = affinity != NULL && placement_has_several_clients(key);
+	const enum notice_type needless_type =
+	    has_several_clients ? NOTICE_UNSUBSCRIBE : NOTICE_RESTORE;
 	struct pending_notice *pending;
 
 	/* Such an instance stays subscribed. Any other owner restores subscriptions by itself. */
-	if (type == (has_several_clients ? NOTICE_UNSUBSCRIBE : NOTICE_RESTORE))
+	if (type == needless_type)
 		return;
 	if (affinity == NULL) {
 		placement_apply_subscriptions(key, &(struct notice){.type = type, .list = list});

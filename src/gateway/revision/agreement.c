@@ -53,8 +53,9 @@ static const struct files_report *find_report(const struct agreement *a, const c
 	const struct agreement_peer *found = NULL;
 
 	for (const struct agreement_peer *p = a->peers; p < a->peers + MEMBERS_MAX; p++) {
-		if (p->expires_us > (found == NULL ? now_us : found->expires_us) &&
-		    strcmp(p->report.node, node) == 0)
+		const int64_t latest_us = found == NULL ? now_us : found->expires_us;
+
+		if (p->expires_us > latest_us && strcmp(p->report.node, node) == 0)
 			found = p;
 	}
 	return found == NULL ? NULL : &found->report;

@@ -242,10 +242,19 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 
 /* --- The end of a change --------------------------------------------------------------------- */
 
+static const char *audited_action(const struct revision_change *request)
+{
+	if (request->dry_run)
+		return "dry_run";
+	return request->rollback ? "rollback" : "apply";
+}
+
 static void audit_change(const struct change *change, const struct revision_change_result *result)
 {
 	const struct revision_change *request = &change->request;
 	const bool succeeded = result->error[0] == '\0';
+	const enum call_outcome failure =
+	    result->outcome == CHANGE_UNKNOWN ? CALL_OUTCOME_UNKNOWN : CALL_OUTCOME_ERROR;
 	AUTO_BUF detail = buf_with_limit(REPORT_MAX);
 
 	buf_printf(&detail, "%srevision %" PRIu64,
@@ -262,17 +271,12 @@ static void audit_change(const struct change *change, const struct revision_chan
 	           result->outcome == CHANGE_IDENTICAL ? ", unchanged" : "");
 	gateway_record_change(
 	    change->gw, &(struct admin_change){.time_ms = frontend_wall_ms(change->gw->frontend),
-	                                       .action = request->dry_run    ? "dry_run"
-	                                                 : request->rollback ? "rollback"
-	                                                                     : "apply",
+	                                       .action = audited_action(request),
 	                                       .via = change->via,
 	                                       .operator_name = change->author,
 	                                       .detail = buf_text(&detail),
 	                                       .reason = succeeded ? NULL : result->error,
-	                                       .outcome = succeeded ? CALL_OUTCOME_OK
-	                                                  : result->outcome == CHANGE_UNKNOWN
-	                                                      ? CALL_OUTCOME_UNKNOWN
-	                                                      : CALL_OUTCOME_ERROR});
+	                                       .outcome = succeeded ? CALL_OUTCOME_OK : failure});
 }
 
 static void finish(struct change *change, enum revision_change_outcome outcome, const char *error)

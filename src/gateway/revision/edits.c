@@ -233,6 +233,15 @@ static const char *find_problem(const struct file_edits *edits, enum revision_pa
 	return verdict == VERDICT_EDITED ? "edits take effect only when they are applied" : NULL;
 }
 
+static const char *describe_deviation(const struct file_contents *file, const char *problem)
+{
+	if (file->missing)
+		return "is missing";
+	if (problem != NULL)
+		return "has an edit that is not in force";
+	return "is older than the revision in force";
+}
+
 static void report_file(struct file_edits *edits, enum revision_part part,
                         const struct file_contents *file, struct buf *status, struct buf *alarm)
 {
@@ -244,9 +253,7 @@ static void report_file(struct file_edits *edits, enum revision_part part,
 
 	if (file->missing || problem != NULL || last->verdict == VERDICT_OUTDATED)
 		buf_printf(status, "%sthe %s file %s", status->len == 0 ? "" : "; ", name,
-		           file->missing     ? "is missing"
-		           : problem != NULL ? "has an edit that is not in force"
-		                             : "is older than the revision in force");
+		           describe_deviation(file, problem));
 	if (problem == NULL) {
 		last->alarm_due_us = 0;
 		last->logged = false;

@@ -348,6 +348,7 @@ static void load_part(struct revision_store *store, enum revision_part part)
 	char source[KEY_SIZE];
 	json_auto_t *document = NULL;
 	const enum status st = revision_read(gw, current.number, part, &document);
+	bool loaded = true;
 
 	(void)snprintf(source, sizeof source, "revision %" PRIu64, current.changed[part]);
 	(void)snprintf(error, sizeof store->errors[part],
@@ -357,10 +358,11 @@ static void load_part(struct revision_store *store, enum revision_part part)
 	                   ? "this node lacks their key. Restore secrets_key_file, or run"
 	                   : "they are invalid on this node. Run",
 	               part_names[part]);
-	if (part == REVISION_RULES
-	        ? access_apply(gw, document, document == NULL ? error : source, true)
-	        : gw->config.upstreams == NULL ||
-	              upstream_set_apply(gw->config.upstreams, document, true) == ST_OK)
+	if (part == REVISION_RULES)
+		loaded = access_apply(gw, document, document == NULL ? error : source, true);
+	else if (gw->config.upstreams != NULL)
+		loaded = upstream_set_apply(gw->config.upstreams, document, true) == ST_OK;
+	if (loaded)
 		error[0] = '\0';
 	/* Requests that await their confirmed read were admitted by the previous "signIn". */
 	if (part == REVISION_RULES) {
@@ -564,15 +566,17 @@ static enum status add_part(struct operation *op, json_t *head, const char *name
 	char *text = json_dumps(document, JSON_COMPACT | JSON_ENCODE_ANY);
 	struct bytes_view bytes = {(const uint8_t *)text, text == NULL ? 0 : strlen(text)};
 	const bool seals = must_seal(gw, name, bytes.len);
-	enum status st = text == NULL                    ? ST_NOMEM
-	                 : bytes.len > REVISION_PART_MAX ? ST_INVALID
-	                                                 : ST_OK;
+	enum status st = ST_OK;
 	char key[KEY_SIZE];
 	const int prefix = snprintf(key, sizeof key, "%" PRIu64 "/%016" PRIx64 "/",
 	                            integer_of(head, "generation"), frontend_random(gw->frontend));
 	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
 
-	if (st == ST_OK && seals) {
+	if (text == NULL) {
+		st = ST_NOMEM;
+	} else if (bytes.len > REVISION_PART_MAX) {
+		st = ST_INVALID;
+	} else if (seals) {
 		st = keyring_seal_binary(sealing_is_available(gw) ? sealing_keyring(gw) : NULL,
 		                         KEYRING_BINDING("revision", name), bytes, &sealed);
 		bytes = buf_view(&sealed);

@@ -117,16 +117,20 @@ static const char *known_call_method(const char *method, const char *otherwise)
 	return otherwise;
 }
 
+static const char *outcome_label(const struct call_record *record)
+{
+	if (record->unanswered)
+		return "unanswered";
+	return record->timed_out ? "timeout" : call_outcome_name(record->outcome);
+}
+
 void telemetry_count_call(struct gateway *gw, const struct call_record *record)
 {
 	struct telemetry *t = gw->telemetry;
 	struct call_labels labels = {.server = record->upstream == NULL ? "" : record->upstream,
 	                             .method = known_call_method(record->method, CALL_LABEL_OTHER),
 	                             .tool = "",
-	                             .outcome = record->unanswered ? "unanswered"
-	                                        : record->timed_out
-	                                            ? "timeout"
-	                                            : call_outcome_name(record->outcome)};
+	                             .outcome = outcome_label(record)};
 
 	if (t == NULL || record->recovered)
 		return;

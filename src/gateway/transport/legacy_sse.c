@@ -316,8 +316,9 @@ static bool find_denied_label(const struct gateway *gw, const struct caller *cal
 	const bool any_grant_suffices = event.len > 0 && event.at[0] == ACCESS_LABEL_INSTRUCTIONS;
 
 	while (take_label(&event, ret)) {
-		if (!(any_grant_suffices ? access_allows_some(gw, caller, ret->upstream)
-		                         : gateway_may_deliver(gw, caller, ret)))
+		if (any_grant_suffices && !access_allows_some(gw, caller, ret->upstream))
+			return true;
+		if (!any_grant_suffices && !gateway_may_deliver(gw, caller, ret))
 			return true;
 	}
 	return false;

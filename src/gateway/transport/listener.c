@@ -350,6 +350,13 @@ void change_listener_announce_lists(struct change_listener *listener)
 		send_notification(listener, lists[i].method, NULL);
 }
 
+/* On /mcp, the client could not tell which upstream an unknown notification is from. */
+static bool is_attributable(const struct change_listener *listener, const char *method)
+{
+	return listener->response->request->endpoint != NULL ||
+	       strcmp(method, "notifications/elicitation/complete") == 0;
+}
+
 static void notify_client(struct change_listener *listener, const json_t *change)
 {
 	const char *list = json_opt_str(change, "list");
@@ -364,10 +371,8 @@ static void notify_client(struct change_listener *listener, const json_t *change
 		return;
 	if (list != NULL && strcmp(list, CHANGE_SUBSCRIPTIONS_LOST) == 0)
 		schedule_restore(listener, 0);
-	/* On /mcp, the client could not tell which upstream an unknown notification is from. */
 	if (method != NULL && listener->filter == NULL && may_receive_unknown(listener, change) &&
-	    (listener->response->request->endpoint != NULL ||
-	     strcmp(method, "notifications/elicitation/complete") == 0))
+	    is_attributable(listener, method))
 		send_notification(listener, method, json_incref(json_object_get(change, "params")));
 	if (uri != NULL || json_object_get(change, "resources") != NULL)
 		collect_changed_uri(listener, json_opt_str(change, "upstream"), uri);

@@ -51,6 +51,15 @@ static bool attach_idempotency_key(const struct http_head *head, json_t *root)
 	return ok;
 }
 
+/* id is the Mcp-Session-Id header, which HTTP+SSE does not use. */
+static bool parse_session_id(struct mcp_request *request, const struct http_head *head,
+                             const struct http_text *id)
+{
+	if (request->legacy_sse)
+		return legacy_sse_parse_session(head, &request->session.id);
+	return session_id_parse(id->at, id->len, &request->session.id) == ST_OK;
+}
+
 static bool check_envelope(struct mcp_request *request, const struct http_head *head)
 {
 	const struct http_text *id = http_header(head, "mcp-session-id");
@@ -63,10 +72,7 @@ static bool check_envelope(struct mcp_request *request, const struct http_head *
 	if (post && !request->legacy_sse && !check_version_header(request, head))
 		return false;
 	request->has_session_id = request->legacy_sse ? post : id != NULL;
-	if (request->has_session_id &&
-	    !(request->legacy_sse
-	          ? legacy_sse_parse_session(head, &request->session.id)
-	          : session_id_parse(id->at, id->len, &request->session.id) == ST_OK))
+	if (request->has_session_id && !parse_session_id(request, head, id))
 		return reject_unknown_session(request);
 	request->session.id = endpoint_map_session_id(
 	    request->gateway, request_endpoint_name(request), &request->session.id);

@@ -118,9 +118,10 @@ static void send_subscription(struct session_write *w)
 static void on_written(struct state_write *c, enum status st, const struct store_reply *a)
 {
 	struct session_write *w = CONTAINER_OF(c, struct session_write, call);
+	const bool succeeded =
+	    st == ST_OK && (a->result == RESULT_OK || a->result == RESULT_NO_KEY);
 
-	if (w->request != NULL && w->targets != NULL && st == ST_OK &&
-	    (a->result == RESULT_OK || a->result == RESULT_NO_KEY)) {
+	if (w->request != NULL && w->targets != NULL && succeeded) {
 		send_subscription(w);
 		return;
 	}
@@ -131,7 +132,7 @@ static void on_written(struct state_write *c, enum status st, const struct store
 		else if (a->result == RESULT_NOT_FOUND || a->result == RESULT_WRONG_PRINCIPAL)
 			request_send_error(w->request, 404, w->id, RPC_SESSION_NOT_FOUND,
 			                   "Session not found");
-		else if (a->result != RESULT_OK && a->result != RESULT_NO_KEY)
+		else if (!succeeded)
 			request_send_store_error(w->request, w->id, a->result);
 		else
 			send_success(w);

@@ -193,6 +193,13 @@ static bool validate_request(struct mcp_request *request, const struct http_head
 	return false;
 }
 
+static const char *literal_text(const json_t *value)
+{
+	if (json_is_true(value))
+		return "true";
+	return json_is_false(value) ? "false" : "null";
+}
+
 static bool header_equals_json(const struct http_text *header, const json_t *value)
 {
 	char text[64] = "";
@@ -202,9 +209,7 @@ static bool header_equals_json(const struct http_text *header, const json_t *val
 		return header_equals(header, payload_text(value)) ||
 		       header_equals_base64(header, payload_text(value));
 	if (!payload_number(value, &number))
-		return header_equals(header, json_is_true(value)    ? "true"
-		                             : json_is_false(value) ? "false"
-		                                                    : "null");
+		return header_equals(header, literal_text(value));
 	if (header->len >= sizeof text)
 		return false;
 	memcpy(text, header->at, header->len);
