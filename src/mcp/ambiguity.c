@@ -194,8 +194,10 @@ json_t *ambiguity_decode(const json_t *arguments, char reason[AMBIGUITY_REASON_M
 		scanner = json_scanner_of(buf_view(&text));
 	}
 	decoded = payload_decode(arguments, reason);
-	ok = decoded != NULL && check_scalars(&c, &scanner) &&
-	     (json_scan_finish(&scanner) || reject(&c, "invalid JSON")) && check_keys(&c, decoded);
+	ok = decoded != NULL && check_scalars(&c, &scanner);
+	if (ok && !json_scan_finish(&scanner))
+		ok = reject(&c, "invalid JSON");
+	ok = ok && check_keys(&c, decoded);
 	buf_close(&c.scratch);
 	return ok ? json_incref(decoded) : NULL;
 }

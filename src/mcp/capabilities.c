@@ -15,12 +15,15 @@ enum { URL_ELICITATION_REQUIRED = -32042 /* an error code of MCP 2025-11-25 */ }
 
 json_t *capabilities_default(enum capability_scope scope)
 {
-	json_t *all = scope == CAPABILITIES_PASSIVE ? json_object()
-	              : scope == CAPABILITIES_TYPICAL
-	                  ? json_pack("{s:{}, s:{}}", "sampling", "elicitation")
-	                  : json_pack("{s:{s:{}, s:{}}, s:{s:{}, s:{}}}", "sampling", "context",
-	                              "tools", "elicitation", "form", "url");
+	json_t *all;
 
+	if (scope == CAPABILITIES_PASSIVE)
+		all = json_object();
+	else if (scope == CAPABILITIES_TYPICAL)
+		all = json_pack("{s:{}, s:{}}", "sampling", "elicitation");
+	else
+		all = json_pack("{s:{s:{}, s:{}}, s:{s:{}, s:{}}}", "sampling", "context", "tools",
+		                "elicitation", "form", "url");
 	if (scope != CAPABILITIES_PASSIVE)
 		(void)json_object_set_new(all, "roots", json_pack("{s:b}", "listChanged", true));
 	(void)json_object_set_new(all, "extensions",

@@ -139,21 +139,25 @@ bool catalog_has_read_only_hint(const json_t *definition)
 	return json_get_bool(json_object_get(definition, "annotations"), "readOnlyHint");
 }
 
+static bool is_valid_task_support(const char *support)
+{
+	if (support == NULL)
+		return false;
+	return strcmp(support, "forbidden") == 0 || strcmp(support, "optional") == 0 ||
+	       strcmp(support, "required") == 0;
+}
+
 /* Read a tool's task support and read-only hint, and compile its input schema. */
 static enum status parse_tool(struct catalog_entry *entry, char *reason)
 {
 	json_t *input = json_object_get(entry->definition, "inputSchema");
 	const char *type = json_opt_str(input, "type");
-	const char *support =
-	    json_opt_str(json_object_get(entry->definition, "execution"), "taskSupport");
+	const json_t *execution = json_object_get(entry->definition, "execution");
+	const char *support = json_opt_str(execution, "taskSupport");
 	char schema_error[SCHEMA_REASON_MAX];
 	enum status st;
 
-	if (json_object_get(json_object_get(entry->definition, "execution"), "taskSupport") !=
-	        NULL &&
-	    (support == NULL ||
-	     (strcmp(support, "forbidden") != 0 && strcmp(support, "optional") != 0 &&
-	      strcmp(support, "required") != 0)))
+	if (json_object_get(execution, "taskSupport") != NULL && !is_valid_task_support(support))
 		return report_invalid(
 		    reason, "execution.taskSupport must be forbidden, optional or required", "");
 	entry->read_only = catalog_has_read_only_hint(entry->definition);

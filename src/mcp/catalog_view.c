@@ -71,10 +71,12 @@ static bool is_page_of_selected_tool(const struct catalog_source *s, const char 
 bool catalog_source_selects(const struct catalog_source *source, enum catalog_kind kind,
                             const char *name)
 {
-	return selection_includes(source->selection, kind, source->prefix, name) ||
-	       (kind == CATALOG_RESOURCE && apps_is_page(name) &&
-	        is_page_of_selected_tool(source, name) &&
-	        patterns_find_exclusion(selection_patterns(source->selection, kind), name) == NULL);
+	if (selection_includes(source->selection, kind, source->prefix, name))
+		return true;
+	if (kind != CATALOG_RESOURCE || !apps_is_page(name))
+		return false;
+	return is_page_of_selected_tool(source, name) &&
+	       patterns_find_exclusion(selection_patterns(source->selection, kind), name) == NULL;
 }
 
 static bool source_allows(const struct catalog_source *s, const char *uri)
@@ -318,10 +320,10 @@ static struct catalog_route find_name(const struct catalog_view *view, enum cata
 		return best;
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
 		const bool tied = best.source != NULL && name_rank(s) == name_rank(best.source);
+		const bool outranked = best.source != NULL && name_rank(s) < name_rank(best.source);
 		const struct catalog_entry *entry;
 
-		if (!text_starts_with(name, s->prefix) || (tied && best.entry != NULL) ||
-		    (best.source != NULL && name_rank(s) < name_rank(best.source)))
+		if (!text_starts_with(name, s->prefix) || (tied && best.entry != NULL) || outranked)
 			continue;
 		if (hides_name(s, kind, name + strlen(s->prefix)) ||
 		    selection_new_name(s->selection, kind, name + strlen(s->prefix)) != NULL)
@@ -357,6 +359,14 @@ static struct catalog_route find_tool(struct catalog_view *view, const char *nam
 	return route;
 }
 
+static bool source_fits_scheme(struct catalog_view *view, const struct catalog_source *source,
+                               const char *uri)
+{
+	if (apps_is_page(uri))
+		return source_has_apps(view, source);
+	return source_uses_scheme(view, source, uri);
+}
+
 /* Return the only source that could serve an unlisted URI, or NULL if there are none or several. */
 static const struct catalog_source *find_only_candidate(struct catalog_view *view, const char *uri,
                                                         bool by_scheme)
@@ -364,9 +374,9 @@ static const struct catalog_source *find_only_candidate(struct catalog_view *vie
 	const struct catalog_source *found = NULL;
 
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
-		if (!s->serves_unlisted || !source_allows(s, uri) ||
-		    (by_scheme && !(apps_is_page(uri) ? source_has_apps(view, s)
-		                                      : source_uses_scheme(view, s, uri))))
+		if (!s->serves_unlisted || !source_allows(s, uri))
+			continue;
+		if (by_scheme && !source_fits_scheme(view, s, uri))
 			continue;
 		if (found != NULL)
 			return NULL;
@@ -402,6 +412,11 @@ static struct catalog_route find_listed_uri(struct catalog_view *view, enum cata
 	return route;
 }
 
+static bool leads_to_unnamed_source(const struct catalog_route *route)
+{
+	return route->source != NULL && route->source->name == NULL;
+}
+
 static struct catalog_route find_uri(struct catalog_view *view, enum catalog_kind kind,
                                      const char *uri)
 {
@@ -421,8 +436,7 @@ static struct catalog_route find_uri(struct catalog_view *view, enum catalog_kin
 	route = find_listed_uri(view, kind, uri, view->sources + view->n);
 	if (route.entry != NULL && route.entry->kind == CATALOG_SKILL)
 		route.entry = NULL;
-	if (kind == CATALOG_RESOURCE && apps_is_page(uri) &&
-	    (route.source == NULL || route.source->name != NULL) &&
+	if (kind == CATALOG_RESOURCE && apps_is_page(uri) && !leads_to_unnamed_source(&route) &&
 	    find_for_app(view, kind, uri, &route))
 		return route;
 	if (route.source == NULL)

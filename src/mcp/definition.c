@@ -94,7 +94,9 @@ static bool is_priority(const json_t *value)
 static bool starts_with_shape(const char *text, const char *shape)
 {
 	for (; *shape != '\0'; text++, shape++) {
-		if (*shape == '0' ? !isdigit((unsigned char)*text) : *text != *shape)
+		const bool fits_digit = *shape == '0' && isdigit((unsigned char)*text);
+
+		if (!fits_digit && *text != *shape)
 			return false;
 	}
 	return true;

@@ -108,11 +108,15 @@ static enum note_room room_in_subschema(const json_t *schema, bool is_root)
 
 	if (!is_root && json_is_str(type, "null")) /* no object matches, with or without a note */
 		return NOTE_ROOM_OPEN;
-	if (has_any_keyword(schema, obstacles) || depends_on_note(schema) ||
-	    (!is_root && has_any_keyword(schema, branch_obstacles)) ||
-	    (type != NULL && !json_is_str(type, "object")) ||
-	    (properties != NULL && !json_is_object(properties)) ||
-	    !accepts_any_string(json_object_get(properties, NOTE_MEMBER)) ||
+	if (has_any_keyword(schema, obstacles) || depends_on_note(schema))
+		return NOTE_ROOM_NONE;
+	if (!is_root && has_any_keyword(schema, branch_obstacles))
+		return NOTE_ROOM_NONE;
+	if (type != NULL && !json_is_str(type, "object"))
+		return NOTE_ROOM_NONE;
+	if (properties != NULL && !json_is_object(properties))
+		return NOTE_ROOM_NONE;
+	if (!accepts_any_string(json_object_get(properties, NOTE_MEMBER)) ||
 	    !accepts_any_string(json_object_get(schema, "propertyNames")))
 		return NOTE_ROOM_NONE;
 	return accepts_any_string(json_object_get(schema, "additionalProperties")) &&

@@ -159,8 +159,10 @@ static void write_scalar(struct buf *b, const json_t *value)
 		               json_integer_value(value));
 	else if (json_is_real(value))
 		format_real(json_real_value(value), number);
+	else if (json_is_boolean(value))
+		text = json_is_true(value) ? "true" : "false";
 	else
-		text = json_is_true(value) ? "true" : json_is_false(value) ? "false" : "null";
+		text = "null";
 	buf_bytes(b, text, strlen(text));
 }
 
@@ -387,9 +389,10 @@ static json_t *decode_array(struct decoder *d, const struct payload_shape *shape
 static json_t *decode_value(struct decoder *d, const struct payload_shape *shape, unsigned depth)
 {
 	const uint8_t first = json_scan_peek(&d->scanner);
-	const bool descend =
-	    shape->mode == PAYLOAD_PLAIN || (first == '{' && shape->members != NULL) ||
-	    (shape->mode == PAYLOAD_EXACT && shape->levels > 0 && depth < PAYLOAD_DEPTH_MAX);
+	const bool selects_members = first == '{' && shape->members != NULL;
+	const bool has_levels_left =
+	    shape->mode == PAYLOAD_EXACT && shape->levels > 0 && depth < PAYLOAD_DEPTH_MAX;
+	const bool descend = shape->mode == PAYLOAD_PLAIN || selects_members || has_levels_left;
 
 	if (!descend || (first != '{' && first != '['))
 		return decode_leaf(d, shape->mode);

@@ -72,10 +72,22 @@ static long parse_escape(const char **at, bool in_class)
 	return code >= 0xd800 && code <= 0xdfff ? ATOM_INVALID : code;
 }
 
+/* Return the bits that the first byte of a UTF-8 sequence contributes to its code point. */
+static long lead_byte_bits(unsigned char lead)
+{
+	if (lead >= 0xf0)
+		return lead & 0x07;
+	if (lead >= 0xe0)
+		return lead & 0x0f;
+	if (lead >= 0xc0)
+		return lead & 0x1f;
+	return lead & 0x7f;
+}
+
 static long parse_class_atom(const char **at)
 {
 	const unsigned char lead = (unsigned char)**at;
-	long code = lead & (lead >= 0xf0 ? 0x07 : lead >= 0xe0 ? 0x0f : lead >= 0xc0 ? 0x1f : 0x7f);
+	long code = lead_byte_bits(lead);
 
 	if (lead == '\0')
 		return ATOM_INVALID;
@@ -264,7 +276,9 @@ static bool is_list_of_names(const json_t *value, bool type_names)
 	size_t i;
 
 	json_array_foreach (value, i, item) {
-		if (type_names ? !is_type_name(item) : payload_type(item) != JSON_STRING)
+		if (type_names && !is_type_name(item))
+			return false;
+		if (!type_names && payload_type(item) != JSON_STRING)
 			return false;
 	}
 	return json_is_array(value);

@@ -155,6 +155,13 @@ static int compare_numbers(const json_t *a, const json_t *b)
 	       (json_number_value(a) < json_number_value(b));
 }
 
+static const char *describe_bound(bool is_minimum, bool exclusive)
+{
+	if (is_minimum)
+		return exclusive ? "more than" : "at least";
+	return exclusive ? "less than" : "at most";
+}
+
 static bool validate_bound(struct validator *v, const struct value_path *path, json_t *operand,
                            json_t *value, const char *rule)
 {
@@ -166,10 +173,7 @@ static bool validate_bound(struct validator *v, const struct value_path *path, j
 		return true;
 	order = is_minimum ? compare_numbers(value, operand) : compare_numbers(operand, value);
 	return order > 0 || (order == 0 && !exclusive) ||
-	       validator_fail(v, path, "must be %s %.17g",
-	                      is_minimum  ? exclusive ? "more than" : "at least"
-	                      : exclusive ? "less than"
-	                                  : "at most",
+	       validator_fail(v, path, "must be %s %.17g", describe_bound(is_minimum, exclusive),
 	                      json_number_value(operand));
 }
 
@@ -220,8 +224,9 @@ static bool validate_size(struct validator *v, const struct value_path *path, co
 {
 	const bool at_least = what[0] == '+';
 	const double limit = json_number_value(operand);
+	const bool within_limit = at_least ? (double)size >= limit : (double)size <= limit;
 
-	if (!json_is_number(operand) || (at_least ? (double)size >= limit : (double)size <= limit))
+	if (!json_is_number(operand) || within_limit)
 		return true;
 	return validator_fail(v, path, "must have at %s %.17g %s", at_least ? "least" : "most",
 	                      limit, what + 1);
@@ -298,6 +303,7 @@ static bool validate_contains(struct validator *v, const struct value_path *path
 {
 	const json_t *min = json_object_get(schema, "minContains");
 	const json_t *max = json_object_get(schema, "maxContains");
+	const double required = json_is_number(min) ? json_number_value(min) : 1;
 	json_t *item;
 	double n = 0;
 	size_t i;
@@ -306,7 +312,7 @@ static bool validate_contains(struct validator *v, const struct value_path *path
 		return true;
 	json_array_foreach (value, i, item)
 		n += validator_try(v, path, operand, item);
-	if (n < (json_is_number(min) ? json_number_value(min) : 1))
+	if (n < required)
 		return validator_fail(v, path, "has too few items matching the contains schema");
 	return !json_is_number(max) || n <= json_number_value(max) ||
 	       validator_fail(v, path, "has too many items matching the contains schema");

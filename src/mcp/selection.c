@@ -15,10 +15,11 @@ const json_t *selection_patterns(const json_t *selection, enum catalog_kind kind
 
 static bool includes_everything(const json_t *selection)
 {
-	return selection == NULL ||
-	       (json_is_object(selection) && selection_patterns(selection, CATALOG_TOOL) == NULL &&
-	        selection_patterns(selection, CATALOG_PROMPT) == NULL &&
-	        selection_patterns(selection, CATALOG_RESOURCE) == NULL);
+	if (selection == NULL)
+		return true;
+	return json_is_object(selection) && selection_patterns(selection, CATALOG_TOOL) == NULL &&
+	       selection_patterns(selection, CATALOG_PROMPT) == NULL &&
+	       selection_patterns(selection, CATALOG_RESOURCE) == NULL;
 }
 
 bool selection_includes(const json_t *selection, enum catalog_kind kind, const char *prefix,

@@ -342,10 +342,12 @@ static void save_setting(struct bridge *b, const struct mcp_outgoing *message)
 {
 	const char *method = message->rpc.method;
 	const char *uri = json_opt_str(message->rpc.params, "uri");
-	const char *key = strcmp(method, "logging/setLevel") == 0      ? ""
-	                  : strcmp(method, "resources/subscribe") == 0 ? uri
-	                                                               : NULL;
+	const char *key = NULL;
 
+	if (strcmp(method, "logging/setLevel") == 0)
+		key = "";
+	else if (strcmp(method, "resources/subscribe") == 0)
+		key = uri;
 	if (key != NULL)
 		(void)json_object_set_new(
 		    b->session.settings, key,
@@ -626,10 +628,12 @@ int64_t bridge_tick_ms(const struct bridge *b)
 
 static const char *http_error_hint(unsigned code)
 {
-	return code == 401 ? ": ERLMCP_MCP_TOKEN or --token-file must hold a valid API key, access "
-	                     "token or mcp_token"
-	       : code == 404 ? ": the MCP endpoint of an erlmcp node is /mcp or /mcp/NAME"
-	                     : "";
+	if (code == 401)
+		return ": ERLMCP_MCP_TOKEN or --token-file must hold a valid API key, access "
+		       "token or mcp_token";
+	if (code == 404)
+		return ": the MCP endpoint of an erlmcp node is /mcp or /mcp/NAME";
+	return "";
 }
 
 /* Report a message that will get no response, and free its request. */

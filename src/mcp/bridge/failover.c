@@ -284,9 +284,9 @@ void failover_tick(struct failover *f, int64_t now_ms)
 	busy = mcp_http_get_backlog(f->http).awaited;
 	for (size_t i = 0; i < f->n_nodes && !f->shut_down; i++) {
 		struct node *n = &f->nodes[i];
-		const int64_t period_ms = !busy     ? BRIDGE_IDLE_PROBE_INTERVAL_MS
-		                          : n->down ? DOWN_PROBE_INTERVAL_MS
-		                                    : BRIDGE_PROBE_INTERVAL_MS;
+		const int64_t busy_period_ms =
+		    n->down ? DOWN_PROBE_INTERVAL_MS : BRIDGE_PROBE_INTERVAL_MS;
+		const int64_t period_ms = busy ? busy_period_ms : BRIDGE_IDLE_PROBE_INTERVAL_MS;
 
 		if (n->probe.http_id != 0 && probe_timed_out(n, now_ms)) {
 			attempt_new(&f->aborted, n, n->probe.http_id, 0);

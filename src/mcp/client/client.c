@@ -462,6 +462,14 @@ void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *resul
 	client_fetch_lists(c, now_ms);
 }
 
+static bool has_supported_version(const struct mcp_client *c, json_t *result,
+                                  enum mcp_version version)
+{
+	if (c->sessionless)
+		return client_sessionless_is_supported(result);
+	return version != MCP_VERSION_NONE && version <= MCP_2025_11_25;
+}
+
 static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json_t *result,
                                       const json_t *error)
 {
@@ -478,8 +486,7 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
 	if (result == NULL)
 		client_fail(c, "server rejected the MCP handshake: ",
 		            message == NULL ? "no error message provided" : message);
-	else if (c->sessionless ? !client_sessionless_is_supported(result)
-	                        : v == MCP_VERSION_NONE || v > MCP_2025_11_25)
+	else if (!has_supported_version(c, result, v))
 		client_fail(c, "server requires an unsupported MCP version: ",
 		            version == NULL ? "none" : version);
 	else if (!client_sessionless_probe(c, now_ms, result))
@@ -982,11 +989,16 @@ void mcp_client_tick(struct mcp_client *c, int64_t now_ms)
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
+static enum capability_scope default_scope(const struct mcp_client_config *config)
+{
+	if (!config->accepts_input_requests)
+		return CAPABILITIES_PASSIVE;
+	return config->has_several_clients ? CAPABILITIES_ALL : CAPABILITIES_TYPICAL;
+}
+
 json_t *mcp_client_capabilities(const struct mcp_client_config *config, const json_t *declared)
 {
-	const enum capability_scope scope = !config->accepts_input_requests ? CAPABILITIES_PASSIVE
-	                                    : config->has_several_clients   ? CAPABILITIES_ALL
-	                                                                    : CAPABILITIES_TYPICAL;
+	const enum capability_scope scope = default_scope(config);
 	json_t *capabilities;
 
 	if (!json_is_object(declared))

@@ -300,6 +300,7 @@ static void build_headers(struct mcp_http *h, const struct http_message *m, bool
 
 static void start_request(struct mcp_http *h, struct http_message *m, struct mcp_http_action *ret)
 {
+	const char *bodiless_method = m->check == SESSION_CHECK_DELETE ? "DELETE" : "GET";
 	bool is_post;
 
 	if (m->session != 0 && m->session != current_session(h))
@@ -319,9 +320,7 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 	    .type = MCP_HTTP_START_REQUEST,
 	    .request_id = m->request_id,
 	    .http_id = m->http_id,
-	    .method = is_post                            ? "POST"
-	              : m->check == SESSION_CHECK_DELETE ? "DELETE"
-	                                                 : "GET",
+	    .method = is_post ? "POST" : bodiless_method,
 	    .url = h->kind == MCP_HTTP_LEGACY_SSE && is_post ? h->endpoint : h->url,
 	    .headers = buf_text(&h->headers),
 	    .no_retry = is_post && m->is_mutating,
@@ -339,9 +338,11 @@ static struct http_message *next_due_message(const struct mcp_http *h)
 	bool wait = h->kind == MCP_HTTP_LEGACY_SSE && h->endpoint[0] == '\0';
 
 	QUEUE_EACH (struct http_message, m, &h->messages, link) {
-		if (!h->paused && m->http_id == 0 && !m->done && !m->held &&
-		    m->due_ms <= h->now_ms && !(m->is_server_stream && h->muted) &&
-		    (!wait || (m->is_server_stream && h->kind == MCP_HTTP_LEGACY_SSE)))
+		const bool is_due = m->http_id == 0 && !m->done && m->due_ms <= h->now_ms;
+		const bool is_withheld = h->paused || m->held || (m->is_server_stream && h->muted);
+		const bool opens_session = m->is_server_stream && h->kind == MCP_HTTP_LEGACY_SSE;
+
+		if (is_due && !is_withheld && (!wait || opens_session))
 			return m;
 		wait = wait || (m->is_initialize && !m->done) || m->ends_handshake;
 	}
@@ -779,9 +780,11 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 static bool is_session_expired(const struct mcp_http *h, const struct http_message *m,
                                const char *message)
 {
-	return !h->cluster && !m->sessionless && h->session_id[0] != '\0' &&
-	       (http_error_suggests_expiry(m->status_code, message) ||
-	        (h->unconfirmed && !m->is_mutating && !http_error_is_outage(m->status_code)));
+	if (h->cluster || m->sessionless || h->session_id[0] == '\0')
+		return false;
+	if (http_error_suggests_expiry(m->status_code, message))
+		return true;
+	return h->unconfirmed && !m->is_mutating && !http_error_is_outage(m->status_code);
 }
 
 static void describe_response(const struct mcp_http *h, const struct http_message *m,
@@ -892,13 +895,11 @@ static void handle_server_stream_end(struct mcp_http *h, struct http_message *m,
 
 	describe_response(h, m, reason);
 	if (h->kind == MCP_HTTP_LEGACY_SSE) {
-		mcp_http_fail(h, NULL,
-		              h->initialize_error[0] != '\0' && !h->had_server_stream
-		                  ? h->initialize_error
-		              : failure != NULL ? failure
-		              : m->status_code == 200
-		                  ? "the upstream closed its SSE stream, ending the session"
-		                  : reason);
+		if (h->initialize_error[0] != '\0' && !h->had_server_stream)
+			failure = h->initialize_error;
+		else if (failure == NULL && m->status_code == 200)
+			failure = "the upstream closed its SSE stream, ending the session";
+		mcp_http_fail(h, NULL, failure != NULL ? failure : reason);
 	} else if (rejected && h->had_server_stream && is_session_expired(h, m, NULL)) {
 		fail_expired(h, NULL);
 	} else if (m->status_code ==
@@ -937,9 +938,11 @@ static bool needs_check(const struct mcp_http *h, const struct http_message *m)
 	json_auto_t *root = NULL;
 	bool expired;
 
-	if (m->is_sse || !can_check_session(h, m) ||
-	    (m->is_server_stream && (!h->had_server_stream || m->status_code == 409)) ||
-	    !session_check_is_needed(m->status_code, buf_view(&m->response_body)))
+	if (m->is_sse || !can_check_session(h, m))
+		return false;
+	if (m->is_server_stream && (!h->had_server_stream || m->status_code == 409))
+		return false;
+	if (!session_check_is_needed(m->status_code, buf_view(&m->response_body)))
 		return false;
 	root = m->is_server_stream ? NULL : parse_body(h, buf_view(&m->response_body));
 	expired = is_session_expired(h, m, json_opt_str(json_object_get(root, "error"), "message"));

@@ -141,8 +141,9 @@ bool http_error_leaves_outcome_unknown(unsigned code, const json_t *body, bool h
 
 	if (code == 500 && has_id && has_error)
 		return false;
-	return started || (has_id && !has_error) ||
-	       (code / 100 != 4 && !http_error_redirects_request(code));
+	if (started || (has_id && !has_error))
+		return true;
+	return code / 100 != 4 && !http_error_redirects_request(code);
 }
 
 /* Append only the scheme, host and port of url, because its other parts may hold credentials. */

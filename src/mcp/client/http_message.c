@@ -158,9 +158,9 @@ int64_t http_message_sse_retry_ms(const struct http_message *m)
 {
 	const int64_t server_ms = m->sse.retry_ms;
 
-	return server_ms < 0                  ? SSE_RETRY_DEFAULT_MS
-	       : server_ms < SSE_RETRY_MIN_MS ? SSE_RETRY_MIN_MS
-	                                      : server_ms;
+	if (server_ms < 0)
+		return SSE_RETRY_DEFAULT_MS;
+	return server_ms < SSE_RETRY_MIN_MS ? SSE_RETRY_MIN_MS : server_ms;
 }
 
 void http_message_back_off(struct http_message *m, struct prng *random, int64_t now_ms,

@@ -18,10 +18,12 @@ enum {
 bool client_sessionless_try_discover(struct mcp_client *c, int64_t now_ms, const json_t *error)
 {
 	const json_int_t code = json_get_int(error, "code");
+	const bool suggests_sessionless =
+	    code == RPC_METHOD_NOT_FOUND || code == RPC_INVALID_PARAMS ||
+	    code == RPC_HEADER_MISMATCH || code == RPC_MISSING_CAPABILITY ||
+	    code == RPC_UNSUPPORTED_VERSION;
 
-	if (c->sessionless || (code != RPC_METHOD_NOT_FOUND && code != RPC_INVALID_PARAMS &&
-	                       code != RPC_HEADER_MISMATCH && code != RPC_MISSING_CAPABILITY &&
-	                       code != RPC_UNSUPPORTED_VERSION))
+	if (c->sessionless || !suggests_sessionless)
 		return false;
 	c->sessionless = true;
 	return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
@@ -64,9 +66,10 @@ json_t *mcp_client_discovery(const struct mcp_client *c)
 
 bool client_sessionless_applies(const struct mcp_client *c, enum mcp_generation generation)
 {
-	return c->sessionless || (json_is_object(c->discovery) &&
-	                          (generation == MCP_GENERATION_SESSIONLESS ||
-	                           (generation == MCP_GENERATION_ANY && c->stateless_http)));
+	const bool prefers_sessionless = generation == MCP_GENERATION_SESSIONLESS ||
+	                                 (generation == MCP_GENERATION_ANY && c->stateless_http);
+
+	return c->sessionless || (json_is_object(c->discovery) && prefers_sessionless);
 }
 
 bool client_sessionless_probe(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)

@@ -153,8 +153,11 @@ static void release_client_data(struct request *r)
 /* A sessionless client cannot have the task before the server has created it. */
 bool client_task_defer_cancellation(const struct mcp_client *c, struct request *r)
 {
-	if (c->state != CLIENT_READY || r->task.id != NULL || r->pending_inputs > 0 ||
-	    !(r->sessionless ? r->task.accepted && r->session_based : r->task.options != NULL))
+	if (c->state != CLIENT_READY || r->task.id != NULL || r->pending_inputs > 0)
+		return false;
+	if (r->sessionless && (!r->task.accepted || !r->session_based))
+		return false;
+	if (!r->sessionless && r->task.options == NULL)
 		return false;
 	r->kind = REQUEST_TASK;
 	r->task.abandoned = true;
