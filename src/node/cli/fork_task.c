@@ -55,7 +55,8 @@ static void read_output(struct fork_task *task)
 	uint8_t *dst = buf_extend(&task->out, READ_BYTES);
 	const ssize_t n = dst == NULL ? 0 : read(task->fd, dst, READ_BYTES);
 
-	task->out.len -= dst == NULL ? 0 : READ_BYTES - (size_t)(n > 0 ? n : 0);
+	if (dst != NULL)
+		task->out.len -= READ_BYTES - (size_t)(n > 0 ? n : 0);
 	if (n > 0 || (n < 0 && errno == EINTR))
 		return;
 	(void)close(task->fd);

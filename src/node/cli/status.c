@@ -573,14 +573,19 @@ static void print_disk_cell(const struct formatter *p, const json_t *report)
 	buf_printf(p->out, " %6s", text);
 }
 
+static int member_mark(const json_t *member, const json_t *report)
+{
+	if (json_get_int(report, "n_alarms") > 0)
+		return '!';
+	return json_get_bool(member, "self") ? '*' : ' ';
+}
+
 /* Print one table row. lag_known is true if the queried node knows the commit index. */
 static void print_member_row(const struct formatter *p, const json_t *m, size_t number, int width,
                              bool lag_known)
 {
 	const json_t *report = is_reachable(m) ? json_object_get(m, "report") : NULL;
-	const int mark = json_get_int(report, "n_alarms") > 0 ? '!'
-	                 : json_get_bool(m, "self")           ? '*'
-	                                                      : ' ';
+	const int mark = member_mark(m, report);
 	char state_text[32];
 	const char *state = state_label(p->status, m, state_text);
 	const size_t len = strlen(state);

@@ -140,9 +140,8 @@ static void track_catch_up(struct node *n, int64_t now_us)
 	c = sample_status(n);
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member_status *m = &c->members[i];
-		const uint64_t member_applied = m->self        ? n->sample.raft.last_applied
-		                                : m->reachable ? m->applied
-		                                               : 0;
+		const uint64_t reported = m->reachable ? m->applied : 0;
+		const uint64_t member_applied = m->self ? n->sample.raft.last_applied : reported;
 
 		if ((m->member || m->self) && member_applied < min_applied)
 			min_applied = member_applied;

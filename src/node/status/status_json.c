@@ -144,6 +144,7 @@ static json_t *member_json(const struct member_status *m, const struct raft_view
 {
 	const bool known = m->self || m->since_contact_us >= 0;
 	const uint64_t applied = m->self ? raft->last_applied : m->applied;
+	const uint64_t lag = raft->commit > applied ? raft->commit - applied : 0;
 	const bool clock_known = m->clock.error_us >= 0;
 	const bool wall_known = m->wall.error_us >= 0;
 
@@ -159,8 +160,7 @@ static json_t *member_json(const struct member_status *m, const struct raft_view
 	    m->rtt_us < 0 ? json_null() : json_integer(m->rtt_us), "clock_offset_us",
 	    clock_known ? json_integer(m->clock.us) : json_null(), "clock_error_us",
 	    clock_known ? json_integer(m->clock.error_us) : json_null(), "applied",
-	    known ? uint_json(applied) : json_null(), "lag",
-	    known ? uint_json(raft->commit > applied ? raft->commit - applied : 0) : json_null(),
+	    known ? uint_json(applied) : json_null(), "lag", known ? uint_json(lag) : json_null(),
 	    "stored", known ? uint_json(m->stored) : json_null(), "storing", m->writable,
 	    "wall_offset_ms", wall_known ? signed_ms_json(m->wall.us) : json_null(), "refused",
 	    refusal_to_string(m->refusal), "dead", m->dead);

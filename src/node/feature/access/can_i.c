@@ -91,15 +91,19 @@ static void print_list(const char *label, const json_t *items)
 		             json_string_value(json_array_get(items, i)));
 }
 
+static const char *describe_caller(const struct question *q)
+{
+	if (q->user != NULL)
+		return q->user;
+	return strcmp(q->principal, "token") == 0 ? "the shared token" : "an anonymous caller";
+}
+
 static void print_answer(const struct question *q, const struct user_identity *identity,
                          const struct control_result *response)
 {
 	const bool allowed = response->exit_code == CLI_OK;
 
-	(void)printf("%s: %s", allowed ? "yes" : "no",
-	             q->user != NULL                      ? q->user
-	             : strcmp(q->principal, "token") == 0 ? "the shared token"
-	                                                  : "an anonymous caller");
+	(void)printf("%s: %s", allowed ? "yes" : "no", describe_caller(q));
 	if (identity->key_id != NULL)
 		(void)printf(" with key %s", identity->key_id);
 	print_list(" in groups ", identity->groups);

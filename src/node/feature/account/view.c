@@ -75,6 +75,13 @@ static bool is_own_link(const char *url, const char *user)
 	       connect_link_matches(&(struct connect_link){user, upstream, scope}, tag);
 }
 
+static bool may_be_link(const char *word, const char *user)
+{
+	if (user == NULL)
+		return url_origin_length(word) > 0;
+	return is_own_link(word, user);
+}
+
 /* Append text with its URLs as links. user is NULL for the operator's text. Any other text may come
  * from an upstream, so only that user's own links become clickable. A final request ID is left to
  * the caller. */
@@ -88,8 +95,7 @@ static void put_linked(struct buf *html, const char *text, const char *user)
 			len--;
 		len += len == 0;
 		word = strndup(text, len);
-		if (word != NULL &&
-		    (user == NULL ? url_origin_length(word) > 0 : is_own_link(word, user)))
+		if (word != NULL && may_be_link(word, user))
 			html_printf(html, "<a href=\"%s\">%s</a>", word, word);
 		else
 			html_printf(html, "%s", word);
@@ -270,8 +276,9 @@ static void render_secret(struct buf *html, const struct account_view *view, con
 	const char *upstream = json_opt_str(secret, "upstream");
 	const char *state = json_opt_str(secret, "state");
 	const bool stored = strcmp(state, "stored") == 0;
+	const char *style = stored ? "good" : "warn";
 
-	begin_account(html, view, upstream, !wanted ? "muted" : stored ? "good" : "warn");
+	begin_account(html, view, upstream, wanted ? style : "muted");
 	if (!wanted)
 		html_printf(html, "Your token is no longer used.");
 	else if (strcmp(state, "missing") == 0)
@@ -489,11 +496,15 @@ static size_t render_upstreams(struct buf *html, const struct account_view *view
 	for (size_t i = 0; i < catalog.n; i++) {
 		const char *name = catalog.sources[i].name;
 		const size_t start = end;
+		bool is_visible;
 
 		while (end < n_tools && tools[end].source == &catalog.sources[i])
 			end++;
-		if (name != NULL ? endpoint_is_granted(view->gateway, view->caller, name)
-		                 : end > start) {
+		if (name != NULL)
+			is_visible = endpoint_is_granted(view->gateway, view->caller, name);
+		else
+			is_visible = end > start;
+		if (is_visible) {
 			render_endpoint(html, view, name, "", end > start ? &tools[start] : NULL,
 			                end - start);
 			shown++;

@@ -100,11 +100,13 @@ struct column {
 static void format_status(const json_t *row, char ret[CELL_MAX])
 {
 	const long long expires_ms = json_get_int(row, "expires_ms");
+	const char *status = "active";
 
-	(void)snprintf(ret, CELL_MAX, "%s",
-	               json_get_bool(row, "blocked")                       ? "blocked"
-	               : expires_ms != 0 && expires_ms / 1000 < time(NULL) ? "expired"
-	                                                                   : "active");
+	if (json_get_bool(row, "blocked"))
+		status = "blocked";
+	else if (expires_ms != 0 && expires_ms / 1000 < time(NULL))
+		status = "expired";
+	(void)snprintf(ret, CELL_MAX, "%s", status);
 }
 
 /* A client chooses its own name, which must not control the operator's terminal. */
@@ -122,15 +124,14 @@ static void format_cell(const json_t *row, const char *field, char ret[CELL_MAX]
 {
 	const json_t *value = json_object_get(row, field);
 	const time_t seconds = (time_t)(json_integer_value(value) / 1000);
+	const char *placeholder = json_is_integer(value) ? "never" : "-";
 	const json_t *item;
 	struct tm utc;
 	size_t len = 0;
 	size_t i;
 
 	(void)snprintf(ret, CELL_MAX, "%s",
-	               json_is_string(value)    ? json_string_value(value)
-	               : json_is_integer(value) ? "never"
-	                                        : "-");
+	               json_is_string(value) ? json_string_value(value) : placeholder);
 	if (json_is_boolean(value))
 		format_status(row, ret);
 	if (json_is_integer(value) && strstr(field, "_ms") == NULL)

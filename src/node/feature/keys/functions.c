@@ -315,6 +315,17 @@ static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
 	delete_row(call, &api_keys_table, id);
 }
 
+static enum offboarding_action offboarding_action_of(const char *function)
+{
+	if (strcmp(function, "block_user") == 0)
+		return OFFBOARDING_BLOCK;
+	if (strcmp(function, "unblock_user") == 0)
+		return OFFBOARDING_UNBLOCK;
+	if (strcmp(function, "remove_user") == 0)
+		return OFFBOARDING_REMOVE;
+	return OFFBOARDING_BLOCK_IN_ADVANCE;
+}
+
 static void api_auth_change_user(struct api_host *host, struct api_call *call)
 {
 	const char *function = call->entry->function;
@@ -322,13 +333,7 @@ static void api_auth_change_user(struct api_host *host, struct api_call *call)
 
 	(void)host;
 	if (user != NULL)
-		offboarding_start(call,
-		                  strcmp(function, "block_user") == 0     ? OFFBOARDING_BLOCK
-		                  : strcmp(function, "unblock_user") == 0 ? OFFBOARDING_UNBLOCK
-		                  : strcmp(function, "remove_user") == 0
-		                      ? OFFBOARDING_REMOVE
-		                      : OFFBOARDING_BLOCK_IN_ADVANCE,
-		                  user);
+		offboarding_start(call, offboarding_action_of(function), user);
 }
 
 /* --- Listing --------------------------------------------------------------------------------- */

@@ -77,6 +77,13 @@ static void plan_block(struct offboarding *job, const char *name, json_t *accoun
 	free(text);
 }
 
+static bool deletes_from_table(enum offboarding_action action, enum user_table_id id)
+{
+	if (action == OFFBOARDING_UNBLOCK)
+		return id == USER_SESSIONS || id == USER_BLOCKS;
+	return id != USER_BLOCKS && id != USER_REVOCATIONS;
+}
+
 /* Browser sessions are rejected during a block, and deleted before it so that they do not resume. A
  * grant is deleted only if it still has the tokens that were queued for revocation. */
 static void plan_deletion(void *arg, enum user_table_id id, const struct table_row *row,
@@ -86,8 +93,7 @@ static void plan_deletion(void *arg, enum user_table_id id, const struct table_r
 	char key[SESSION_KEY_MAX + 1];
 	char revocation_key[REVOCATION_KEY_SIZE];
 
-	if (job->action == OFFBOARDING_UNBLOCK ? id != USER_SESSIONS && id != USER_BLOCKS
-	                                       : id == USER_BLOCKS || id == USER_REVOCATIONS)
+	if (!deletes_from_table(job->action, id))
 		return;
 	(void)snprintf(key, sizeof key, "%.*s", (int)row->key.len, row->key.at);
 	if (id == USER_BLOCKS)
@@ -144,6 +150,13 @@ static void describe_success(const struct offboarding *job, struct buf *text)
 		                 "connections whose provider has no means to withdraw them.");
 }
 
+static const char *rejection_tag(enum status st)
+{
+	if (st == ST_NOT_FOUND)
+		return "not_found";
+	return st == ST_LIMIT ? "limit" : "unknown";
+}
+
 static void finish(struct offboarding *job, enum status st)
 {
 	struct api_call *call = job->call;
@@ -175,11 +188,7 @@ static void finish(struct offboarding *job, enum status st)
 		api_reply(call, api_ok_term(&call->arena,
 		                            term_binary(&call->arena, text.base, text.len)));
 	else
-		api_reject(call,
-		           st == ST_NOT_FOUND ? "not_found"
-		           : st == ST_LIMIT   ? "limit"
-		                              : "unknown",
-		           buf_text(&text));
+		api_reject(call, rejection_tag(st), buf_text(&text));
 }
 
 static struct step *first_step(struct offboarding *job)

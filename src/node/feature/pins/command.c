@@ -121,6 +121,13 @@ static json_t *merge_definitions(json_t *by_digest, const json_t *kept)
 	return sorted;
 }
 
+static bool finish_output(FILE *out, bool is_stdout)
+{
+	if (is_stdout)
+		return fflush(out) == 0;
+	return fclose(out) == 0;
+}
+
 /* Only ASCII is written, so that invisible characters cannot hide text from the reviewer. */
 static int write_pin_file(const struct pin_options *options, const json_t *all, const json_t *kept)
 {
@@ -140,7 +147,7 @@ static int write_pin_file(const struct pin_options *options, const json_t *all, 
 	ok = out != NULL &&
 	     json_dumpf(file, out, JSON_INDENT(2) | JSON_SORT_KEYS | JSON_ENSURE_ASCII) == 0 &&
 	     fputc('\n', out) != EOF;
-	if (out == NULL || (to_stdout ? fflush(out) : fclose(out)) != 0 || !ok) {
+	if (out == NULL || !finish_output(out, to_stdout) || !ok) {
 		(void)fprintf(
 		    stderr,
 		    "erlmcp-admin: pin: cannot write %s: %s; choose another path with --file\n",

@@ -285,6 +285,13 @@ static void print_report(const json_t *result)
 		             json_string_value(name));
 }
 
+static const char *describe_effect_of_failure(size_t outcome, bool is_change)
+{
+	if (outcome == CHANGE_UNKNOWN)
+		return "The outcome is unknown: see `erlmcp-admin history`.\n";
+	return is_change ? "Nothing was changed.\n" : "";
+}
+
 static int print_result(const struct command *command, const json_t *result, bool is_change)
 {
 	const unsigned long long given = (unsigned long long)json_get_int(result, "outcome");
@@ -296,10 +303,7 @@ static int print_result(const struct command *command, const json_t *result, boo
 	if (exit_codes[outcome] != CLI_OK) {
 		(void)fprintf(stderr, "%s: %s: %s\n%s", command->cli->program,
 		              command->cli->command, json_get_str(result, "error"),
-		              outcome == CHANGE_UNKNOWN
-		                  ? "The outcome is unknown: see `erlmcp-admin history`.\n"
-		              : is_change ? "Nothing was changed.\n"
-		                          : "");
+		              describe_effect_of_failure(outcome, is_change));
 		return exit_codes[outcome];
 	}
 	if (history != NULL)

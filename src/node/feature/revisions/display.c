@@ -61,10 +61,10 @@ static bool print_part(const json_t *shown, const char *name, FILE *heading)
 int revisions_print_parts(const json_t *shown)
 {
 	const bool has_servers = json_object_get(shown, "servers") != NULL;
+	const char *first_part = has_servers ? "servers" : "rules";
 
 	if (!has_servers || json_object_get(shown, "rules") == NULL)
-		return print_part(shown, has_servers ? "servers" : "rules", stderr) ? CLI_OK
-		                                                                    : CLI_FAILED;
+		return print_part(shown, first_part, stderr) ? CLI_OK : CLI_FAILED;
 	(void)print_part(shown, "servers", stdout);
 	(void)print_part(shown, "rules", stdout);
 	return CLI_OK;

@@ -67,6 +67,11 @@ static void validate_secrets(json_t *list, const struct node_config *config, con
 
 /* --- Commands -------------------------------------------------------------------------------- */
 
+static bool same_owner(const struct stat *a, const struct stat *b)
+{
+	return a->st_uid == b->st_uid && a->st_gid == b->st_gid;
+}
+
 /* Append a key to text and write it to path, which keeps the owner and mode of `old`, if any.
  * Returns NULL, or the cause of the failure. */
 static const char *add_key(const char *path, const struct stat *old, struct buf *text,
@@ -85,9 +90,9 @@ static const char *add_key(const char *path, const struct stat *old, struct buf 
 		return cause;
 	if (atomic_file_replace(path, old == NULL ? 0600 : old->st_mode & 0777, text->base,
 	                        text->len) != ST_OK ||
-	    stat(path, &status) != 0 ||
-	    (old != NULL && (status.st_uid != old->st_uid || status.st_gid != old->st_gid) &&
-	     chown(path, old->st_uid, old->st_gid) != 0))
+	    stat(path, &status) != 0)
+		return strerror(errno);
+	if (old != NULL && !same_owner(&status, old) && chown(path, old->st_uid, old->st_gid) != 0)
 		return strerror(errno);
 	return NULL;
 }

@@ -73,12 +73,14 @@ static bool on_row(struct table_mirror *mirror, const struct table_row *old,
 {
 	const struct keyring *keyring = secrets_keyring();
 	json_auto_t *record = row == NULL ? NULL : personal_secret_parse(row->value);
+	const bool has_other_key =
+	    keyring != NULL && row != NULL &&
+	    keyring_find(keyring, personal_secret_sealed(record)) != (int)keyring->sealing;
 
 	(void)mirror;
 	(void)old;
 	if (keyring == NULL || secrets.has_old_rows || secrets.unknown_id[0] != '\0' ||
-	    (row != NULL &&
-	     keyring_find(keyring, personal_secret_sealed(record)) != (int)keyring->sealing))
+	    has_other_key)
 		secrets.changed = true;
 	/* A deletion moves the rows that a pass has yet to reach. */
 	if (row == NULL
@@ -98,6 +100,21 @@ static json_t *wanted_secrets(const struct frontend *f)
 
 /* --- The account page ------------------------------------------------------------------------ */
 
+/* st is the status of open_row(). */
+static const char *row_state_name(enum status st)
+{
+	switch (st) {
+	case ST_OK:
+		return "stored";
+	case ST_NOT_FOUND:
+		return "missing";
+	case ST_REFUSED:
+		return "outdated";
+	default:
+		return "unreadable";
+	}
+}
+
 /* record is NULL if the user has stored nothing. */
 static json_t *describe_row(const json_t *wanted, const char *user, const char *upstream,
                             const json_t *record)
@@ -105,10 +122,7 @@ static json_t *describe_row(const json_t *wanted, const char *user, const char *
 	json_t *saved = NULL;
 	const enum status st =
 	    record == NULL ? ST_NOT_FOUND : open_row(wanted, user, upstream, record, &saved);
-	const char *state = st == ST_OK          ? "stored"
-	                    : st == ST_NOT_FOUND ? "missing"
-	                    : st == ST_REFUSED   ? "outdated"
-	                                         : "unreadable";
+	const char *state = row_state_name(st);
 
 	for (void *at = json_object_iter(saved); at != NULL; at = json_object_iter_next(saved, at))
 		(void)json_object_iter_set_new(saved, at, json_true());
@@ -245,6 +259,15 @@ struct secret_read {
 	struct user_credential_request *request;
 };
 
+static const char *explain_missing_token(enum status st)
+{
+	if (st == ST_NOT_FOUND)
+		return "it needs a personal token";
+	if (st == ST_REFUSED)
+		return "its URL or command has changed since you stored your token";
+	return "your stored token can no longer be decrypted";
+}
+
 /* st is the status of open_row(), or that of the read if there was no row. */
 static void report_failure(struct user_credential_request *request, enum status st, bool has_row)
 {
@@ -259,12 +282,7 @@ static void report_failure(struct user_credential_request *request, enum status 
 		               "set account_url");
 	else if (is_missing)
 		(void)snprintf(text, sizeof text, "%s; paste your token at %.1024s/account",
-		               st == ST_NOT_FOUND ? "it needs a personal token"
-		               : st == ST_REFUSED
-		                   ? "its URL or command has changed since you stored "
-		                     "your token"
-		                   : "your stored token can no longer be decrypted",
-		               base_url);
+		               explain_missing_token(st), base_url);
 	else if (has_row && st == ST_UNSUPPORTED)
 		(void)snprintf(text, sizeof text,
 		               "this node lacks the key that decrypts your token; ask an operator "

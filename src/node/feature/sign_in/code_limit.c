@@ -27,6 +27,18 @@ static bool take(struct code_charge *charge, enum budget budget, const char *nam
 	return true;
 }
 
+/* Charge the first of the budgets shared by all networks that admits this one. */
+static bool take_shared(struct code_charge *charge, const char *network, bool is_known,
+                        int64_t now_us)
+{
+	if (take(charge, ANYONE, NULL, now_us))
+		return true;
+	if (is_known && take(charge, ALL_KNOWN, NULL, now_us))
+		return true;
+	return take(charge, FIRST_OF_NETWORK, network, now_us) &&
+	       take(charge, ALL_FIRST, NULL, now_us);
+}
+
 bool code_limit_charge(struct code_charge *charge, const char *state, uint64_t network,
                        const char *user, int64_t now_us)
 {
@@ -39,10 +51,7 @@ bool code_limit_charge(struct code_charge *charge, const char *state, uint64_t n
 	if (user != NULL && take(charge, PER_USER, user, now_us))
 		return true;
 	if (take(charge, PER_NETWORK, name, now_us) && take(charge, PER_SIGN_IN, state, now_us) &&
-	    (take(charge, ANYONE, NULL, now_us) ||
-	     (is_known && take(charge, ALL_KNOWN, NULL, now_us)) ||
-	     (take(charge, FIRST_OF_NETWORK, name, now_us) &&
-	      take(charge, ALL_FIRST, NULL, now_us))))
+	    take_shared(charge, name, is_known, now_us))
 		return true;
 	code_limit_refund(charge);
 	return false;

@@ -82,9 +82,12 @@ void sign_in_reject(struct frontend *f, uint64_t connection, unsigned code,
 
 	if (identity != NULL)
 		event.identity = *identity;
-	event.outcome = code == 503                   ? CALL_OUTCOME_UNAVAILABLE
-	                : event.identity.user != NULL ? CALL_OUTCOME_FORBIDDEN
-	                                              : CALL_OUTCOME_UNAUTHENTICATED;
+	if (code == 503)
+		event.outcome = CALL_OUTCOME_UNAVAILABLE;
+	else if (event.identity.user != NULL)
+		event.outcome = CALL_OUTCOME_FORBIDDEN;
+	else
+		event.outcome = CALL_OUTCOME_UNAUTHENTICATED;
 	browser_record(f, connection, &event);
 	idp_monitor_count_sign_in(code);
 	page_begin(&html, "You are not signed in");

@@ -61,9 +61,12 @@ void idp_monitor_log_callback(const struct oauth_error *error)
 
 void idp_monitor_count_sign_in(unsigned http_status)
 {
-	monitor.sign_ins[http_status == 200   ? COUNT_OK
-	                 : http_status == 503 ? COUNT_UNAVAILABLE
-	                                      : COUNT_REFUSED]++;
+	if (http_status == 200)
+		monitor.sign_ins[COUNT_OK]++;
+	else if (http_status == 503)
+		monitor.sign_ins[COUNT_UNAVAILABLE]++;
+	else
+		monitor.sign_ins[COUNT_REFUSED]++;
 }
 
 void idp_monitor_record(const struct idp_call *call, enum sign_in_step outcome)
@@ -80,16 +83,24 @@ void idp_monitor_record(const struct idp_call *call, enum sign_in_step outcome)
 		monitor.probe_due_us = monitor.probed_us + PROBE_RETRY_US;
 	if (!is_recheck)
 		return;
-	monitor.rechecks[is_outage                  ? COUNT_UNAVAILABLE
-	                 : outcome == OIDC_VERIFIED ? COUNT_OK
-	                                            : COUNT_REFUSED]++;
 	if (outcome == OIDC_VERIFIED) {
+		monitor.rechecks[COUNT_OK]++;
 		monitor.failed_rechecks = 0;
 	} else if (is_outage) {
+		monitor.rechecks[COUNT_UNAVAILABLE]++;
 		monitor.failed_rechecks++;
 		monitor.recheck_failed_us = frontend_now_us(monitor.frontend);
 		(void)idp_describe(exchange->reason, exchange->error.detail, monitor.alarm);
+	} else {
+		monitor.rechecks[COUNT_REFUSED]++;
 	}
+}
+
+static int64_t probe_delay_us(void)
+{
+	if (monitor.failed_probes == 0)
+		return PROBE_INTERVAL_US;
+	return monitor.failed_probes < ALARM_PROBES ? PROBE_RETRY_US : PROBE_ALARM_US;
 }
 
 static void on_probed(struct idp_call *call, enum sign_in_step outcome)
@@ -104,10 +115,7 @@ static void on_probed(struct idp_call *call, enum sign_in_step outcome)
 		monitor.failed_rechecks = 0;
 	monitor.failed_probes = outcome == OIDC_VERIFIED ? 0 : monitor.failed_probes + 1;
 	monitor.probed_us = frontend_now_us(monitor.frontend);
-	monitor.probe_due_us =
-	    monitor.probed_us + (monitor.failed_probes == 0             ? PROBE_INTERVAL_US
-	                         : monitor.failed_probes < ALARM_PROBES ? PROBE_RETRY_US
-	                                                                : PROBE_ALARM_US);
+	monitor.probe_due_us = monitor.probed_us + probe_delay_us();
 	buf_printf(&reply, "%s", problem);
 	QUEUE_EACH (struct frontend_request, request, &monitor.probe_requests, handler_link)
 		frontend_reply(request, ST_OK, &reply);
@@ -115,7 +123,9 @@ static void on_probed(struct idp_call *call, enum sign_in_step outcome)
 
 const char *idp_monitor_problem(void)
 {
-	return monitor.probed_us == 0 ? "" : monitor.failed_probes > 0 ? monitor.alarm : NULL;
+	if (monitor.probed_us == 0)
+		return "";
+	return monitor.failed_probes > 0 ? monitor.alarm : NULL;
 }
 
 void idp_monitor_on_probe_request(struct frontend_request *request)

@@ -33,10 +33,10 @@ static void on_exchanged(struct idp_call *call, enum sign_in_step outcome)
 	    outcome == OIDC_REJECTED && strcmp(call->exchange.error.code, "invalid_request") == 0};
 
 	idp_monitor_record(call, outcome);
-	if (outcome != OIDC_VERIFIED) {
-		result.st = outcome == OIDC_REFUSED    ? ST_REFUSED
-		            : outcome == OIDC_REJECTED ? ST_INVALID
-		                                       : ST_AGAIN;
+	if (outcome == OIDC_REFUSED) {
+		result.st = ST_REFUSED;
+	} else if (outcome != OIDC_VERIFIED) {
+		result.st = outcome == OIDC_REJECTED ? ST_INVALID : ST_AGAIN;
 	} else if (!user_names_equal(user->name, identity.user)) {
 		result.reason = "the user's name at the identity provider has changed";
 	} else {

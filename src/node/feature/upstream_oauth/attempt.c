@@ -82,9 +82,10 @@ static void send_rejection(struct frontend *f, uint64_t connection, struct call_
 	record.request_id = id;
 	record.method = "(PAGE)";
 	record.tool = "connect";
-	record.outcome = code == 403  ? CALL_OUTCOME_FORBIDDEN
-	                 : code < 500 ? CALL_OUTCOME_INVALID
-	                              : CALL_OUTCOME_UNAVAILABLE;
+	if (code == 403)
+		record.outcome = CALL_OUTCOME_FORBIDDEN;
+	else
+		record.outcome = code < 500 ? CALL_OUTCOME_INVALID : CALL_OUTCOME_UNAVAILABLE;
 	(void)audit_log_record(gw->audit, &record);
 	page_begin(&html, "Not connected");
 	html_printf(&html,

@@ -253,6 +253,15 @@ static void perform(struct refresher *refresher, enum grant_action action)
 		refresher->used_ms = monotonic_ms();
 }
 
+static const char *describe_consequence(enum oauth_outcome failure)
+{
+	if (failure == OAUTH_REFUSED)
+		return "the provider refuses it, so the user must connect again";
+	if (failure == OAUTH_REJECTED)
+		return "it is kept, but the user is asked to connect again";
+	return "it is kept, and the next call tries again";
+}
+
 static void report_outcome(const struct refresher *refresher, const struct oauth_error *error)
 {
 	const enum oauth_outcome outcome = refresher->outcome;
@@ -265,12 +274,8 @@ static void report_outcome(const struct refresher *refresher, const struct oauth
 		    outcome == OAUTH_ISSUED ? "" : "the latest refresh failed: ", error->detail);
 	if (outcome == OAUTH_ISSUED)
 		return;
-	(void)snprintf(
-	    line, sizeof line, "cannot refresh the login of %s: %s; %s", refresher->subject,
-	    error->detail,
-	    outcome == OAUTH_REFUSED    ? "the provider refuses it, so the user must connect again"
-	    : outcome == OAUTH_REJECTED ? "it is kept, but the user is asked to connect again"
-	                                : "it is kept, and the next call tries again");
+	(void)snprintf(line, sizeof line, "cannot refresh the login of %s: %s; %s",
+	               refresher->subject, error->detail, describe_consequence(outcome));
 	frontend_log(state()->frontend, LOG_WARNING, line);
 }
 
@@ -448,6 +453,15 @@ static void complete_lookup(struct lookup *lookup, enum status st, const char *t
 	request->done(request, st, text);
 }
 
+static const char *explain_failed_lookup(enum status st)
+{
+	if (st == ST_IO)
+		return "the server's login provider is unavailable";
+	if (st == ST_UNSUPPORTED)
+		return "secrets_key_file lacks the key to decrypt it";
+	return status_text(st);
+}
+
 static void fail_lookup(struct lookup *lookup, enum status st)
 {
 	char text[MESSAGE_SIZE];
@@ -458,10 +472,7 @@ static void fail_lookup(struct lookup *lookup, enum status st)
 		(void)snprintf(text, sizeof text,
 		               "cannot obtain your access token: %s. Your account is still "
 		               "connected; retry later",
-		               st == ST_IO ? "the server's login provider is unavailable"
-		               : st == ST_UNSUPPORTED
-		                   ? "secrets_key_file lacks the key to decrypt it"
-		                   : status_text(st));
+		               explain_failed_lookup(st));
 	complete_lookup(lookup, st == ST_CLOSED ? ST_BUSY : st, text);
 }
 
@@ -577,8 +588,10 @@ static void on_changed(struct replica_request *write, const struct ipc_reply *re
 	struct change *change = CONTAINER_OF(write, struct change, write);
 	struct table_row stored;
 	const enum status st = frontend_table_result(reply, &stored);
+	const bool was_deleted = change->is_delete && st == ST_OK;
+	const bool user_was_blocked = !change->is_delete && st == ST_REFUSED;
 
-	if (st == (change->is_delete ? ST_OK : ST_REFUSED)) /* or its user was just blocked */
+	if (was_deleted || user_was_blocked)
 		revoker_add(change->key, stored.value);
 	if (st != ST_NOT_FOUND)
 		audit(change->is_delete ? "disconnect_account" : "connect_account", "http",
