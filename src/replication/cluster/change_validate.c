@@ -242,7 +242,9 @@ static bool validate_replace(struct validation *v)
 		return reject(v, ST_INVALID,
 		              "%.100s is already a voter: remove %.100s with `cluster leave`",
 		              v->subject->name, v->other->name);
-	if (v->subject != NULL ? !check_reachable(v) : !check_admissible(v))
+	if (v->subject != NULL && !check_reachable(v))
+		return false;
+	if (v->subject == NULL && !check_admissible(v))
 		return false;
 	id = v->node->header.raft_id;
 	if (!v->other->voter)
@@ -393,8 +395,9 @@ static bool check_caught_up(struct validation *v)
 {
 	const uint64_t match = v->subject->match;
 	const uint64_t behind = v->raft->commit > match ? v->raft->commit - match : 0;
+	const uint64_t lag_max = v->node->reported.state == CLUSTER_SYNCING ? 0 : CAUGHT_UP_LAG_MAX;
 
-	if (behind <= (v->node->reported.state == CLUSTER_SYNCING ? 0 : CAUGHT_UP_LAG_MAX))
+	if (behind <= lag_max)
 		return true;
 	return reject(v, ST_REFUSED,
 	              "%.100s is %" PRIu64 " entries behind; try again when it has caught up",

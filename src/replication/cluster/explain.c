@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "replication/cluster/change_quorum.h"
 #include "replication/cluster/conflict.h"
@@ -51,7 +52,9 @@ static void describe_voter(const struct cluster *c, const struct raft_view *raft
 	if (raft->role == ROLE_LEADER && !ret->self && promise > 0)
 		ret->promise_us = promise > now_us ? promise - now_us : 0;
 	ret->counts_for_quorum = raft->role == ROLE_LEADER ? promise > now_us : ret->reachable;
-	if (ret->self ? conflict_is_fenced(c) : m != NULL && m->conflict.fenced)
+	if (ret->self && conflict_is_fenced(c))
+		ret->counts_for_quorum = false;
+	if (!ret->self && m != NULL && m->conflict.fenced)
 		ret->counts_for_quorum = false;
 }
 
@@ -64,9 +67,10 @@ static void describe_expected_member(const struct cluster *c, const struct membe
 	ret->reachable = ret->self || view_mutually_reachable(c, m);
 	ret->counts_for_quorum = ret->reachable;
 	ret->promise_us = -1;
-	ret->contact_age_us = ret->self                ? 0
-	                      : m->last_contact_us < 0 ? -1
-	                                               : now_us - m->last_contact_us;
+	if (ret->self)
+		ret->contact_age_us = 0;
+	else
+		ret->contact_age_us = m->last_contact_us < 0 ? -1 : now_us - m->last_contact_us;
 	ret->rejection = refused_reason(m, now_us);
 }
 
@@ -111,7 +115,7 @@ void cluster_explain(const struct cluster *c, const struct raft_view *raft, int6
 	ret->voting_suspended = cluster_must_abstain(c, now_us);
 	ret->reachable = view_reachable_voters(c, raft);
 	ret->needed = view_current_quorum(c, raft);
-	ret->countdown_left_us = countdown < 0 ? -1 : countdown > now_us ? countdown - now_us : 0;
+	ret->countdown_left_us = countdown < 0 ? -1 : MAX(countdown - now_us, 0);
 	ret->longest_rtt_us = cluster_longest_rtt_us(c);
 	describe_voters(c, raft, now_us, ret);
 }

@@ -154,6 +154,13 @@ static void next_standby(struct plan_context *p)
 		set_step(p, STEP_END, 0, "%.100s is a standby", p->subject_name);
 }
 
+static bool ensure_role_of_replaced(struct plan_context *p)
+{
+	if (p->other->voter)
+		return ensure_voter(p);
+	return ensure_learner(p);
+}
+
 static void next_replace(struct plan_context *p)
 {
 	if (p->other == NULL && p->subject == NULL)
@@ -161,7 +168,7 @@ static void next_replace(struct plan_context *p)
 	else if (p->other == NULL)
 		set_step(p, STEP_END, 0, "%.100s has joined as a %s", p->subject_name,
 		         p->subject->voter ? "voter" : "standby");
-	else if (p->other->voter ? ensure_voter(p) : ensure_learner(p))
+	else if (ensure_role_of_replaced(p))
 		plan_removal(p, p->other);
 }
 

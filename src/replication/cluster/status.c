@@ -42,10 +42,12 @@ static void fill_member(const struct cluster *c, const struct raft_view *raft, i
 {
 	const struct member *m = &c->members[index];
 	const struct raft_member *configured = raft_view_find_name(raft, m->name);
+	const uint64_t configured_id = configured != NULL ? configured->id : 0;
+	const int64_t since_contact_us = m->last_contact_us < 0 ? -1 : now_us - m->last_contact_us;
 	bool self = index == c->self;
 
 	memcpy(ret->name, m->name, sizeof ret->name);
-	ret->raft_id = m->identified ? m->header.raft_id : configured != NULL ? configured->id : 0;
+	ret->raft_id = m->identified ? m->header.raft_id : configured_id;
 	if (m->identified && raft_view_find_id(raft, m->header.raft_id) != NULL)
 		configured = raft_view_find_id(raft, m->header.raft_id);
 	ret->member = view_is_configured(raft, m);
@@ -55,9 +57,7 @@ static void fill_member(const struct cluster *c, const struct raft_view *raft, i
 	ret->reachable = self || m->alive;
 	ret->dead = !self && view_is_dead(c, m);
 	ret->sees_local_node = self || view_mutually_reachable(c, m);
-	ret->since_contact_us = self                     ? 0
-	                        : m->last_contact_us < 0 ? -1
-	                                                 : now_us - m->last_contact_us;
+	ret->since_contact_us = self ? 0 : since_contact_us;
 	ret->rtt_us = self ? 0 : m->rtt_us;
 	ret->clock = cluster_clock_offset(c, m->name, now_us);
 	ret->wall = clocks_wall_offset(c, m, now_us);

@@ -306,6 +306,13 @@ static int fsm_snapshot_finalize(struct raft_fsm *fsm, struct raft_buffer *bufs[
 	return 0;
 }
 
+static int load_error_to_raft(enum status st)
+{
+	if (st == ST_NOMEM)
+		return RAFT_NOMEM;
+	return st == ST_NO_FILES ? RAFT_IOERR : RAFT_CORRUPT;
+}
+
 /* Restore the store from a snapshot manifest. Takes ownership of buf on success. */
 static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
@@ -326,7 +333,7 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 		st = ST_CORRUPT;
 	}
 	if (!c->started && st != ST_OK)
-		return st == ST_NOMEM ? RAFT_NOMEM : st == ST_NO_FILES ? RAFT_IOERR : RAFT_CORRUPT;
+		return load_error_to_raft(st);
 	if (st != ST_OK)
 		consensus_fatal(c, "the leader's snapshot cannot be restored");
 	raft_free(buf->base);

@@ -228,7 +228,9 @@ static int io_init(struct raft_io *io, raft_id id, const char *address)
 		st = log_verify_and_repair(&s->crc, s->dir, errmsg, sizeof errmsg);
 	if (st != ST_OK) {
 		snprintf(io->errmsg, sizeof io->errmsg, "%s", errmsg);
-		return st == ST_CORRUPT ? RAFT_CORRUPT : st == ST_NOMEM ? RAFT_NOMEM : RAFT_IOERR;
+		if (st == ST_CORRUPT)
+			return RAFT_CORRUPT;
+		return st == ST_NOMEM ? RAFT_NOMEM : RAFT_IOERR;
 	}
 	rv = s->log.backend.init(io, id, address);
 	if (rv == 0 && !s->has_checksums && s->metadata.version > 0)

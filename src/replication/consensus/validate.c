@@ -206,7 +206,7 @@ static enum status check_vote(struct consensus *c, raft_id from, struct wire_raf
 static enum status check_vote_result(struct consensus *c, raft_id from, struct wire_raft_message *w)
 {
 	struct raft_request_vote_result *m = &w->message.request_vote_result;
-	bool pre_vote;
+	raft_term requested_term;
 
 	if (m->term == 0)
 		return reject_message(c, from, "term 0");
@@ -214,8 +214,8 @@ static enum status check_vote_result(struct consensus *c, raft_id from, struct w
 		return drop_late_message(c, from, "vote from a non-member");
 	if (c->raft.state != RAFT_CANDIDATE)
 		return ST_INVALID; /* late result: the election has ended */
-	pre_vote = c->raft.candidate_state.in_pre_vote;
-	if (m->vote_granted && m->term > c->raft.current_term + (pre_vote ? 1 : 0))
+	requested_term = c->raft.current_term + (c->raft.candidate_state.in_pre_vote ? 1 : 0);
+	if (m->vote_granted && m->term > requested_term)
 		return reject_message(c, from, "vote granted for a term that was not requested");
 	return ST_OK;
 }
@@ -336,6 +336,13 @@ static const char *check_loaded_entry(const struct raft_entry *entry, raft_index
 	return check_entry(&e);
 }
 
+static bool has_gap_before_log(const struct loaded_state *l)
+{
+	if (l->snapshot == NULL)
+		return l->start != 1;
+	return l->start > l->snapshot->index + 1;
+}
+
 enum status validate_loaded_state(const struct loaded_state *l, const char **reason)
 {
 	const struct raft_snapshot *s = l->snapshot;
@@ -349,7 +356,7 @@ enum status validate_loaded_state(const struct loaded_state *l, const char **rea
 	if (s == NULL && l->n > 0 && (l->start != 1 || l->entries[0].type != RAFT_CHANGE))
 		return ST_CORRUPT;
 	*reason = "entries are missing after the snapshot";
-	if (s == NULL ? l->start != 1 : l->start > s->index + 1)
+	if (has_gap_before_log(l))
 		return ST_CORRUPT;
 	*reason = "invalid snapshot metadata";
 	if (s != NULL && (s->index == 0 || s->term == 0 || s->term > l->term || s->n_bufs != 1 ||

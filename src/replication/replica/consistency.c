@@ -259,9 +259,10 @@ static void compare_objects(struct consistency_check *check, size_t node_index, 
 			            ? -1
 			            : memcmp(o->id.bytes, reference->objects[b].id.bytes,
 			                     SESSION_ID_BYTES);
-		finding.fault = order < 0   ? OBJECT_FAULT_EXTRA
-		                : order > 0 ? OBJECT_FAULT_MISSING
-		                            : OBJECT_FAULT_MISMATCH;
+		if (order == 0)
+			finding.fault = OBJECT_FAULT_MISMATCH;
+		else
+			finding.fault = order < 0 ? OBJECT_FAULT_EXTRA : OBJECT_FAULT_MISSING;
 		if (order > 0)
 			o = &reference->objects[b];
 		finding.id = o->id;

@@ -38,9 +38,10 @@ static int64_t adopted_row_expiry_ms(const struct session_id *id, struct bytes_v
 	if (!is_tables_session(id) || key.at[0] != '/' || cursor_u64(&in, &wall_ms) != ST_OK ||
 	    wall_ms == 0)
 		return 0;
-	return log_time_after(head->now_ms, starts_with(key, "/browser_sessions/") ? DAY_MS / 3
-	                                    : starts_with(key, "/secrets_keys/")   ? DAY_MS
-	                                                                           : 30 * DAY_MS);
+	if (starts_with(key, "/browser_sessions/"))
+		return log_time_after(head->now_ms, DAY_MS / 3);
+	return log_time_after(head->now_ms,
+	                      starts_with(key, "/secrets_keys/") ? DAY_MS : 30 * DAY_MS);
 }
 
 /* --- Setting lifetimes ----------------------------------------------------------------------- */

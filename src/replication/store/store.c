@@ -65,10 +65,12 @@ enum { STORE_RESERVE_UNIT = 1024 * 1024, STORE_SMALL_WRITE_MAX = 4096 };
 bool store_has_room(const struct store *s, uint64_t bytes, bool new_session)
 {
 	const uint64_t eighth = s->limits.bytes / 8 / STORE_RESERVE_UNIT * STORE_RESERVE_UNIT;
-	const uint64_t reserve = new_session                     ? eighth
-	                         : bytes > STORE_SMALL_WRITE_MAX ? 2 * eighth
-	                                                         : 0;
+	uint64_t reserve = 0;
 
+	if (new_session)
+		reserve = eighth;
+	else if (bytes > STORE_SMALL_WRITE_MAX)
+		reserve = 2 * eighth;
 	return s->bytes + bytes <= s->limits.bytes - reserve;
 }
 
@@ -81,15 +83,21 @@ uint64_t store_principal_bytes_max(const struct store_limits *l, bool is_user)
 
 /* Each kind of growth may fill only part of the quota, so that a principal that can no longer start
  * anything can still complete and cancel its calls. */
+static unsigned usable_eighths(enum store_growth growth, uint64_t bytes)
+{
+	if (growth == GROWTH_CLIENT_SESSION)
+		return 4;
+	if (growth == GROWTH_NEW_CALL)
+		return 6;
+	return bytes > STORE_SMALL_WRITE_MAX ? 7 : 8;
+}
+
 bool store_principal_has_room(const struct store *s, const struct session_attrs *a,
                               uint64_t uncounted, uint64_t bytes, enum store_growth growth)
 {
 	const struct principal_usage u = principals_usage(&s->principals, a);
 	const uint64_t limit = store_principal_bytes_max(&s->limits, u.is_user);
-	const unsigned eighths = growth == GROWTH_CLIENT_SESSION ? 4
-	                         : growth == GROWTH_NEW_CALL     ? 6
-	                         : bytes > STORE_SMALL_WRITE_MAX ? 7
-	                                                         : 8;
+	const unsigned eighths = usable_eighths(growth, bytes);
 
 	return a->principal_len == 0 || u.bytes + uncounted + bytes <= limit / 8 * eighths;
 }

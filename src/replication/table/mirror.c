@@ -137,9 +137,10 @@ static bool apply_row(struct table_mirror *mirror, const struct table_row *row)
 {
 	size_t at;
 	const bool exists = search_rows(mirror, row->key, &at);
+	const uint64_t known_revision = exists ? mirror->rows[at].revision : 0;
 	uint8_t *copy;
 
-	if (row->revision == (exists ? mirror->rows[at].revision : 0))
+	if (row->revision == known_revision)
 		return true;
 	if (row->revision == 0) {
 		(void)report_row(mirror, &mirror->rows[at], NULL);

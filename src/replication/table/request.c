@@ -305,6 +305,8 @@ static void on_confirmed(struct state_query *read, enum status st)
 	const struct table_row stored =
 	    layout_find(state_store(op->tables->state), request->table, request->key);
 	const bool is_live = table_row_is_live(&stored, op->now_ms);
+	const bool nothing_to_get = request->action == TABLE_GET && !is_live;
+	const bool nothing_to_delete = request->action == TABLE_DELETE && stored.revision == 0;
 	const struct command_key unchanged = {(const uint8_t *)op->name, strlen(op->name), true,
 	                                      stored.revision};
 
@@ -313,9 +315,7 @@ static void on_confirmed(struct state_query *read, enum status st)
 		recheck_veto(op, st, &unchanged);
 	else if (st != ST_OK)
 		finish(op, st, NULL);
-	else if (request->action == TABLE_GET
-	             ? !is_live
-	             : request->action == TABLE_DELETE && stored.revision == 0)
+	else if (nothing_to_get || nothing_to_delete)
 		finish(op, ST_NOT_FOUND, NULL);
 	else if (!is_live && is_vetoed(op))
 		reject_vetoed(op);
