@@ -191,21 +191,21 @@ bool config_quorum_warning(const struct node_config *v, char *ret, size_t cap)
 {
 	const size_t majority = v->n_expected / 2 + 1;
 	const size_t configured_majority = v->quorum_size / 2 + 1;
+	const char *consequence = "a majority of the actual members is still required";
 
 	/* A joining node needs only one seed to contact, so its seed list may be incomplete. */
 	if (v->standalone || v->quorum_size == v->n_expected || v->join != 0)
 		return false;
+	if (configured_majority > v->n_expected)
+		consequence = "this node can never reach a quorum of that size and will not serve";
+	else if (configured_majority > majority)
+		consequence = "this node may fence itself even when it is in a majority";
 	config_snprintf(ret, cap,
 	                "ERLMCP_QUORUM_SIZE is %u, but %zu member%s expected: %s. "
 	                "Set ERLMCP_QUORUM_SIZE to %zu on every node (RB-008, False Positive), or "
 	                "correct ERLMCP_SEED_NODES",
 	                v->quorum_size, v->n_expected, v->n_expected == 1 ? " is" : "s are",
-	                configured_majority > v->n_expected
-	                    ? "this node can never reach a quorum of that size and will not serve"
-	                : configured_majority > majority
-	                    ? "this node may fence itself even when it is in a majority"
-	                    : "a majority of the actual members is still required",
-	                v->n_expected);
+	                consequence, v->n_expected);
 	return true;
 }
 

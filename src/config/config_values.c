@@ -270,7 +270,7 @@ static bool tuple_to_address(const char *text, char *ret, size_t cap)
 	unsigned p[8] = {0};
 	size_t n = 0;
 
-	while (n < 8 && *text == (n == 0 ? '{' : ',')) {
+	for (char separator = '{'; n < 8 && *text == separator; separator = ',') {
 		text++;
 		if (!parse_tuple_element(&text, &p[n++]))
 			return false;

@@ -212,6 +212,7 @@ static void print_clocks(const struct formatter *p)
 static void print_disk(const struct formatter *p)
 {
 	const json_t *d = field(p->status, "disk");
+	const char *warning = "";
 	char space[96] = "free space not known";
 	char sizes[2][32];
 	char line[1400];
@@ -222,13 +223,13 @@ static void print_disk(const struct formatter *p)
 		                                sizeof sizes[0]),
 		               format_disk_size((double)json_get_int(d, "all_bytes"), sizes[1],
 		                                sizeof sizes[1]));
+	if (json_get_bool(d, "full"))
+		warning = " (a majority of voters is low on disk space: writes are rejected)";
+	else if (json_get_bool(d, "short"))
+		warning = " (low on disk space)";
 	(void)snprintf(line, sizeof line, "%s: %s%s; stored %lld, committed %lld",
-	               json_get_str(d, "path"), space,
-	               json_get_bool(d, "full")
-	                   ? " (a majority of voters is low on disk space: writes are rejected)"
-	               : json_get_bool(d, "short") ? " (low on disk space)"
-	                                           : "",
-	               json_get_int(d, "stored"), json_get_int(d, "commit"));
+	               json_get_str(d, "path"), space, warning, json_get_int(d, "stored"),
+	               json_get_int(d, "commit"));
 	print_field(p, "Disk", line);
 }
 

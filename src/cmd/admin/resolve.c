@@ -175,7 +175,10 @@ static bool compare_clusters(struct resolve *r)
 		have[1] = peek_entry(b, id[1], digest[1]);
 		if (!have[0] && !have[1])
 			return a->exhausted && b->exhausted;
-		order = !have[0] ? 1 : !have[1] ? -1 : strcmp(id[0], id[1]);
+		if (have[0] && have[1])
+			order = strcmp(id[0], id[1]);
+		else
+			order = have[0] ? -1 : 1;
 		if (order < 0)
 			add_difference(&differences[ONLY_THIS], id[0]);
 		else if (order > 0)

@@ -453,6 +453,12 @@ static void print_findings(struct buf *b, json_t *findings)
 	}
 }
 
+static const char *explain_missing_digest(const json_t *config)
+{
+	return json_get_bool(config, "loaded") ? "digest not known yet"
+	                                       : "not loaded, so it serves no MCP requests";
+}
+
 /* Append the digest and any load error of each node's configuration to b, and add them to its
  * upstreams in by_node. Returns false if there is an error or a difference. */
 static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
@@ -473,10 +479,7 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 		for (size_t i = 0; i < json_array_size(list); i++)
 			(void)json_object_set(json_array_get(list, i), "configuration", config);
 		buf_printf(b, "Configuration on %s: %s\n", node,
-		           digest[0] != '\0' ? digest
-		           : json_get_bool(config, "loaded")
-		               ? "digest not known yet"
-		               : "not loaded, so it serves no MCP requests");
+		           digest[0] != '\0' ? digest : explain_missing_digest(config));
 		if (json_get_str(config, "error")[0] != '\0') {
 			buf_printf(b, "  invalid: ");
 			printable_text(b, json_get_str(config, "error"));

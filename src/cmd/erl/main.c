@@ -269,14 +269,13 @@ static enum status load_config(const struct erl_options *e, struct config *c)
 	};
 	const char *dir = getenv("HOME");
 	const char *epmd_port = getenv("ERL_EPMD_PORT");
+	const char *given_cookie = e->cookie == NULL ? "" : e->cookie;
 	char host[NODE_NAME_MAX] = "localhost";
 
 	(void)snprintf(home, sizeof home, "HOME=%s", dir == NULL ? "" : dir);
 	(void)snprintf(port, sizeof port, "ERL_EPMD_PORT=%s", epmd_port == NULL ? "" : epmd_port);
 	(void)snprintf(cookie, sizeof cookie, "ERLANG_COOKIE=%s",
-	               e->name == NULL     ? "nocookie"
-	               : e->cookie == NULL ? ""
-	                                   : e->cookie);
+	               e->name == NULL ? "nocookie" : given_cookie);
 	(void)snprintf(name, sizeof name, "%s", e->name == NULL ? "" : e->name);
 	if (e->short_name && strchr(name, '@') == NULL) {
 		if (config_host_system.hostname(NULL, host, sizeof host) == ST_OK)
@@ -298,7 +297,9 @@ static bool resolve_tls(struct erl_options *e)
 		return false;
 	if (e->tls.key[0] == '\0')
 		memcpy(e->tls.key, e->tls.cert, sizeof e->tls.key);
-	if (e->tls.cert[0] == '\0' ? e->protocol == NULL : e->tls.ca[0] != '\0')
+	if (e->tls.cert[0] == '\0' && e->protocol == NULL)
+		return true;
+	if (e->tls.cert[0] != '\0' && e->tls.ca[0] != '\0')
 		return true;
 	(void)usage(
 	    "TLS needs a certificate, its key and a CA: use -ssl_dist_optfile, or set "

@@ -13,11 +13,14 @@ enum { FILE_MAX = 64 * 1024, TERMS_MAX = 16 << 20 };
 
 void tls_options_set(struct tls_options *o, const char *name, const char *value)
 {
-	char *field = strcmp(name, "client_certfile") == 0     ? o->cert
-	              : strcmp(name, "client_keyfile") == 0    ? o->key
-	              : strcmp(name, "client_cacertfile") == 0 ? o->ca
-	                                                       : NULL;
+	char *field = NULL;
 
+	if (strcmp(name, "client_certfile") == 0)
+		field = o->cert;
+	else if (strcmp(name, "client_keyfile") == 0)
+		field = o->key;
+	else if (strcmp(name, "client_cacertfile") == 0)
+		field = o->ca;
 	if (field != NULL && value != NULL)
 		(void)snprintf(field, CONFIG_PATH_MAX, "%s", value);
 }

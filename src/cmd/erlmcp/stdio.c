@@ -334,11 +334,14 @@ static int create_bridge(struct bridge_driver *d, char *urls, const char *token)
 static bool parse_options(const struct cli *c, int argc, char **argv, struct stdio_options *ret)
 {
 	for (int i = 0; i < argc; i += 2) {
-		char **value = strcmp(argv[i], "--connect") == 0      ? &ret->urls
-		               : strcmp(argv[i], "--ca-file") == 0    ? &ret->ca_file
-		               : strcmp(argv[i], "--token-file") == 0 ? &ret->token_file
-		                                                      : NULL;
+		char **value = NULL;
 
+		if (strcmp(argv[i], "--connect") == 0)
+			value = &ret->urls;
+		else if (strcmp(argv[i], "--ca-file") == 0)
+			value = &ret->ca_file;
+		else if (strcmp(argv[i], "--token-file") == 0)
+			value = &ret->token_file;
 		if (value == NULL || *value != NULL || i + 1 == argc)
 			return false;
 		*value = argv[i + 1];

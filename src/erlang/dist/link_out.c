@@ -125,13 +125,14 @@ static size_t parts_write(const struct link_parts *parts, uint8_t *base)
 enum status link_out_enqueue(struct link_out *out, enum link_class klass,
                              const struct link_parts *parts)
 {
+	const size_t len_max =
+	    out->fragments ? (size_t)LINK_MESSAGE_MAX : (size_t)LINK_FRAME_MAX - FRAME_OVERHEAD_MAX;
 	size_t len = parts->control.len + parts->payload.len + parts->tail.len;
 	bool fragmented = out->fragments && len > LINK_FRAGMENT_SIZE;
 	struct link_out_message *m;
 
 	assert(parts->control.len > 0 && parts->control.len <= LINK_CONTROL_MAX);
-	if (len > (out->fragments ? (size_t)LINK_MESSAGE_MAX
-	                          : (size_t)LINK_FRAME_MAX - FRAME_OVERHEAD_MAX))
+	if (len > len_max)
 		return ST_LIMIT;
 	/* An empty queue accepts one message even if it exceeds the queue limit. */
 	if (out->queued[klass] > 0 && out->queued[klass] + len > queue_limits[klass])

@@ -45,9 +45,11 @@ static bool append_chardata(struct buf *text, const struct term *t, bool unicode
 {
 	for (; term_type(t) == TERM_CONS; t = term_tail(t)) {
 		const struct term *item = term_head(t);
+		const bool appended = term_type(item) == TERM_INT
+		                          ? append_char(text, term_int_value(item), unicode)
+		                          : append_chardata(text, item, unicode);
 
-		if (term_type(item) == TERM_INT ? !append_char(text, term_int_value(item), unicode)
-		                                : !append_chardata(text, item, unicode))
+		if (!appended)
 			return false;
 	}
 	if (term_type(t) == TERM_BINARY)

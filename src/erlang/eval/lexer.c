@@ -174,12 +174,13 @@ static enum status scan_number(struct lexer *lx, struct token *ret)
 static int64_t scan_hex_escape(struct lexer *lx)
 {
 	const bool braces = peek(lx, 0) == '{';
+	const int digits_max = braces ? 7 : 2;
 	int64_t v = 0;
 	int n = 0;
 
 	if (braces)
 		(void)next_char(lx);
-	while (is_digit(peek(lx, 0), 16) && n < (braces ? 7 : 2)) {
+	while (is_digit(peek(lx, 0), 16) && n < digits_max) {
 		int64_t c = next_char(lx);
 
 		v = v * 16 + (c <= '9' ? c - '0' : (c | 0x20) - 'a' + 10);

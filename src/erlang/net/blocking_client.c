@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <uv.h>
 
 #include "erlang/term/term.h"
@@ -200,7 +201,7 @@ static void names_cb(void *arg, const struct net_epmd_entry *names, size_t n, co
 
 	(void)reason;
 	q->replied = names != NULL;
-	q->n = names == NULL ? 0 : n < q->cap ? n : q->cap;
+	q->n = names == NULL ? 0 : MIN(n, q->cap);
 	if (q->n > 0)
 		memcpy(q->ret, names, q->n * sizeof *names);
 	q->client->done = true;

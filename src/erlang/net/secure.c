@@ -96,6 +96,12 @@ bool secure_flush(struct net_conn *c)
 	return rc == 0;
 }
 
+static const char *handshake_hint(const char *error)
+{
+	return strstr(error, "alert") != NULL ? ". The peer rejected this side's certificate"
+	                                      : ". Check the peer's certificate and CA";
+}
+
 static void fail_stream(struct net_conn *c, enum status st)
 {
 	const char *error = tls_stream_error(c->secure.stream);
@@ -110,10 +116,7 @@ static void fail_stream(struct net_conn *c, enum status st)
 		(void)uv_try_write((uv_stream_t *)&c->tcp, &alert, 1);
 	(void)snprintf(reason, sizeof reason, "TLS %s: %.80s%s",
 	               c->state == CONN_UP ? "failed" : "handshake failed", error,
-	               c->state == CONN_UP ? ""
-	               : strstr(error, "alert") != NULL
-	                   ? ". The peer rejected this side's certificate"
-	                   : ". Check the peer's certificate and CA");
+	               c->state == CONN_UP ? "" : handshake_hint(error));
 	reject(c, reason);
 }
 

@@ -277,6 +277,7 @@ static bool lay_out_node(struct printer *p, const struct layout_node *node, stru
 {
 	const long open = node->shape == SHAPE_MAP ? 2 : 1;
 	const bool list = node->shape == SHAPE_LIST;
+	const char *brace = node->shape == SHAPE_MAP ? "#{" : "{";
 	bool ok;
 
 	if (node->shape == SHAPE_TEXT || fits_on_line(p, node, &pos)) {
@@ -287,7 +288,7 @@ static bool lay_out_node(struct printer *p, const struct layout_node *node, stru
 		lay_out_bytes(p, node, pos);
 		return true;
 	}
-	emit_text(p, list ? "[" : node->shape == SHAPE_MAP ? "#{" : "{");
+	emit_text(p, list ? "[" : brace);
 	pos.width += 1;
 	if (node->shape == SHAPE_TAGGED) {
 		ok = lay_out_tagged(p, node, pos);

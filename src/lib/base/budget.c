@@ -8,11 +8,16 @@ void budget_init(struct budget *b, size_t limit)
 	queue_init(&b->holders);
 }
 
+static unsigned usable_eighths(size_t size)
+{
+	if (size <= SMALL_MAX)
+		return 8;
+	return size <= MEDIUM_MAX ? 6 : 5;
+}
+
 bool budget_admits(struct budget *b, size_t size, size_t added)
 {
-	const unsigned eighths = size <= SMALL_MAX ? 8 : size <= MEDIUM_MAX ? 6 : 5;
-
-	if (b == NULL || b->stats.used + added <= b->stats.limit / 8 * eighths)
+	if (b == NULL || b->stats.used + added <= b->stats.limit / 8 * usable_eighths(size))
 		return true;
 	b->stats.rejections++;
 	return false;

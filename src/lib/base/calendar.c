@@ -1,6 +1,7 @@
 #include "lib/base/calendar.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 /* The calculation uses 400-year eras and starts years in March, so that the leap day comes last. */
 void date_from_days(int64_t days, int64_t *year, unsigned *month, unsigned *day)
@@ -44,7 +45,7 @@ static int64_t read_digits(const char *at, size_t n)
 void timestamp_format(int64_t unix_ms, char ret[TIMESTAMP_SIZE])
 {
 	const int64_t last_ms = 253402300799999;
-	const int64_t ms = unix_ms < 0 ? 0 : unix_ms > last_ms ? last_ms : unix_ms;
+	const int64_t ms = unix_ms < 0 ? 0 : MIN(unix_ms, last_ms);
 	int64_t year;
 	unsigned month;
 	unsigned day;

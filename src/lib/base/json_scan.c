@@ -178,13 +178,17 @@ static bool scan_number(struct json_scanner *s)
 
 static bool scan_scalar(struct json_scanner *s, uint8_t first)
 {
-	const char *literal = first == 't' ? "true" : first == 'f' ? "false" : "null";
+	const char *literal = "null";
 	size_t len;
 
 	if (first == '"')
 		return scan_string(s);
 	if (first == '-' || (first >= '0' && first <= '9'))
 		return scan_number(s);
+	if (first == 't')
+		literal = "true";
+	else if (first == 'f')
+		literal = "false";
 	len = strlen(literal);
 	if ((size_t)(s->end - s->at) < len || memcmp(s->at, literal, len) != 0)
 		return fail_at(s, s->at, "expected a JSON value");
@@ -268,7 +272,11 @@ static bool advance_to_value(struct json_scanner *s, struct nesting *n)
 	struct bytes_view key;
 
 	while (n->depth > 0 && s->error == NULL) {
-		if ((n->inner & 1) != 0 ? json_scan_next_member(s, &key) : next_item(s, ']'))
+		const bool in_object = (n->inner & 1) != 0;
+		const bool has_next =
+		    in_object ? json_scan_next_member(s, &key) : next_item(s, ']');
+
+		if (has_next)
 			return true;
 		nesting_pop(n);
 	}
@@ -355,7 +363,9 @@ bool json_string_equals(struct bytes_view string, const char *text)
 	const uint8_t *at = string.at + 1;
 
 	for (; at < end && *text != '\0'; text++) {
-		if ((*at == '\\' ? read_escape(&at, end) : *at++) != (uint8_t)*text)
+		const uint32_t code = *at == '\\' ? read_escape(&at, end) : *at++;
+
+		if (code != (uint8_t)*text)
 			return false;
 	}
 	return at == end && *text == '\0';

@@ -38,8 +38,12 @@ static void append_escaped(struct buf *b, const char *text, bool json)
 		uint32_t code = *at;
 		const size_t n = utf8_read(at, (size_t)(end - at), &code);
 
-		if (code == '\n' || code == '\t' || code == '\r')
-			append_backslash_escape(b, code == '\n' ? 'n' : code == '\t' ? 't' : 'r');
+		if (code == '\n')
+			append_backslash_escape(b, 'n');
+		else if (code == '\t')
+			append_backslash_escape(b, 't');
+		else if (code == '\r')
+			append_backslash_escape(b, 'r');
 		else if (n == 0 && json)
 			buf_bytes(b, UTF8_REPLACEMENT, strlen(UTF8_REPLACEMENT));
 		else if (n == 0 || is_control(code))

@@ -28,7 +28,9 @@ static enum status poll_until(int fd, short events, int64_t deadline_ms)
 			return ST_TIMEOUT;
 		rc = poll(&p, 1, (int)left);
 	} while (rc < 0 && errno == EINTR);
-	return rc > 0 ? ST_OK : rc == 0 ? ST_TIMEOUT : ST_IO;
+	if (rc < 0)
+		return ST_IO;
+	return rc == 0 ? ST_TIMEOUT : ST_OK;
 }
 
 static enum status status_from_connect_errno(int error)

@@ -276,11 +276,10 @@ static void read_body(struct http_conn *c, int64_t now_us)
 	buf_consume(&c->in, used);
 	if (st == ST_AGAIN) {
 		track_body_progress(c, now_us);
+	} else if (st == ST_MALFORMED) {
+		reject_request(c, now_us, &malformed);
 	} else if (st != ST_OK) {
-		reject_request(c, now_us,
-		               st == ST_MALFORMED ? &malformed
-		               : st == ST_LIMIT   ? &too_large
-		                                  : &no_memory);
+		reject_request(c, now_us, st == ST_LIMIT ? &too_large : &no_memory);
 	} else {
 		c->request->body = c->body.base;
 		c->request->body_len = c->body.len;

@@ -30,6 +30,20 @@ static void set_int_option(int fd, int level, int option, int value)
 	(void)setsockopt(fd, level, option, &value, sizeof value);
 }
 
+static enum status status_of_listen_error(int error)
+{
+	switch (error) {
+	case EADDRINUSE:
+		return ST_EXISTS;
+	case EADDRNOTAVAIL:
+		return ST_INVALID;
+	case EACCES:
+		return ST_REFUSED;
+	default:
+		return ST_IO;
+	}
+}
+
 static enum status listen_on(const union address *address, int *ret_fd)
 {
 	int fd = socket(address->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -45,10 +59,7 @@ static enum status listen_on(const union address *address, int *ret_fd)
 		*ret_fd = fd;
 		return ST_OK;
 	}
-	st = errno == EADDRINUSE      ? ST_EXISTS
-	     : errno == EADDRNOTAVAIL ? ST_INVALID
-	     : errno == EACCES        ? ST_REFUSED
-	                              : ST_IO;
+	st = status_of_listen_error(errno);
 	close(fd);
 	return st;
 }

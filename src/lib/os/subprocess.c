@@ -647,9 +647,10 @@ static bool open_pipes(bool as_sockets, int parent_fds[STDIO_FDS], int child_fds
 		parent_fds[i] = child_fds[i] = -1;
 	for (int i = 0; i < STDIO_FDS; i++) {
 		int ends[2];
+		const int rc = as_sockets ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)
+		                          : pipe2(ends, O_CLOEXEC);
 
-		if ((as_sockets ? socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)
-		                : pipe2(ends, O_CLOEXEC)) != 0)
+		if (rc != 0)
 			return false;
 		parent_fds[i] = ends[i == STDIN_FILENO];
 		child_fds[i] = ends[i != STDIN_FILENO];

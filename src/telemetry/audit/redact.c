@@ -231,8 +231,11 @@ static bool next_value(struct redactor *r, uint8_t closer, bool first, bool *ret
 {
 	struct bytes_view key;
 
-	if (r->scanner.error != NULL || !(closer == '}' ? json_scan_next_member(&r->scanner, &key)
-	                                                : json_scan_next_element(&r->scanner)))
+	if (r->scanner.error != NULL)
+		return false;
+	if (closer == '}' && !json_scan_next_member(&r->scanner, &key))
+		return false;
+	if (closer != '}' && !json_scan_next_element(&r->scanner))
 		return false;
 	if (!first)
 		buf_u8(r->out, ',');

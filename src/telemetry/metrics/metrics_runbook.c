@@ -99,6 +99,13 @@ static void print_hints(const struct metrics *m, const struct runbook_metric all
 		    "run `erlmcp-admin timeline` to find the delay.\n");
 }
 
+static const char *verdict_label(const struct runbook_metric *r)
+{
+	if (isnan(r->value))
+		return "-";
+	return meets_target(r) ? "yes" : "NO";
+}
+
 void runbook_metrics_print(const struct metrics *m, struct buf *b)
 {
 	struct runbook_metric all[RUNBOOK_METRICS];
@@ -119,10 +126,7 @@ void runbook_metrics_print(const struct metrics *m, struct buf *b)
 		else if (!isnan(r->worst))
 			(void)snprintf(worst, sizeof worst, "<= %g s", r->worst);
 		buf_printf(b, "%-25s %-9s %-12s %-10s %6llu  %s\n", r->title, target, value, worst,
-		           (unsigned long long)r->n,
-		           isnan(r->value)   ? "-"
-		           : meets_target(r) ? "yes"
-		                             : "NO");
+		           (unsigned long long)r->n, verdict_label(r));
 	}
 	print_hints(m, all, b);
 	buf_printf(

@@ -13,8 +13,9 @@ bool traceparent_parse(const char *text, size_t len, char ret[TRACEPARENT_SIZE])
 	for (size_t i = 0; i < LEN; i++) {
 		const char c = text[i];
 		const bool hex = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
+		const bool is_expected = zeros[i] == '-' ? c == '-' : hex;
 
-		if (zeros[i] == '-' ? c != '-' : !hex)
+		if (!is_expected)
 			return false;
 	}
 	if (memcmp(text + TRACE_ID, zeros + TRACE_ID, 32) == 0 ||

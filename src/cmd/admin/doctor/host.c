@@ -335,21 +335,24 @@ static void report_unresponsive(struct doctor *d, long pid)
 		              "%s (process %ld) is not responding", node, pid);
 }
 
+static int grade_state(const char *state)
+{
+	if (strcmp(state, "serving") == 0)
+		return DOCTOR_OK;
+	return strcmp(state, "degraded") == 0 ? DOCTOR_WARNING : DOCTOR_FAILURE;
+}
+
 void doctor_check_node(struct doctor *d)
 {
 	const struct node_config *v = &d->cli->config.values;
 	const char *state = json_get_str(d->status, "state");
-	const bool serves = strcmp(state, "serving") == 0 || strcmp(state, "degraded") == 0;
 	char age[32];
 	pid_t pid = 0;
 
 	if (d->node_up) {
 		const json_t *rule = json_object_get(d->status, "rule");
 
-		doctor_report(d,
-		              strcmp(state, "serving") == 0 ? DOCTOR_OK
-		              : serves                      ? DOCTOR_WARNING
-		                                            : DOCTOR_FAILURE,
+		doctor_report(d, grade_state(state),
 		              strcmp(state, "serving") == 0 ? NULL : json_get_str(rule, "remedy"),
 		              "%s has been %s for %s: %s", v->node_name, state,
 		              format_duration_field(d->status, "state_age_ms", age, sizeof age),

@@ -77,6 +77,18 @@ static void pause_ms(long ms)
 	(void)nanosleep(&pause, NULL);
 }
 
+static bool is_same_host(const void *address, const void *other)
+{
+	const struct sockaddr_in *a = address;
+	const struct sockaddr_in *b = other;
+	const struct sockaddr_in6 *a6 = address;
+	const struct sockaddr_in6 *b6 = other;
+
+	if (a->sin_family == AF_INET)
+		return a->sin_addr.s_addr == b->sin_addr.s_addr;
+	return memcmp(&a6->sin6_addr, &b6->sin6_addr, 16) == 0;
+}
+
 /* Find the name of the interface that has the socket's local address. */
 static void find_interface(int fd, char ret[64])
 {
@@ -88,15 +100,9 @@ static void find_interface(int fd, char ret[64])
 	if (getsockname(fd, (struct sockaddr *)&local, &len) != 0 || getifaddrs(&all) != 0)
 		return;
 	for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
-		const struct sockaddr_in *a = (const struct sockaddr_in *)(const void *)i->ifa_addr;
-		const struct sockaddr_in *b = (const struct sockaddr_in *)(const void *)&local;
-		const struct sockaddr_in6 *a6 = (const struct sockaddr_in6 *)(const void *)a;
-		const struct sockaddr_in6 *b6 = (const struct sockaddr_in6 *)(const void *)&local;
-
-		if (a == NULL || a->sin_family != local.ss_family)
+		if (i->ifa_addr == NULL || i->ifa_addr->sa_family != local.ss_family)
 			continue;
-		if (local.ss_family == AF_INET ? a->sin_addr.s_addr == b->sin_addr.s_addr
-		                               : memcmp(&a6->sin6_addr, &b6->sin6_addr, 16) == 0)
+		if (is_same_host(i->ifa_addr, &local))
 			(void)snprintf(ret, 64, "%s", i->ifa_name);
 	}
 	freeifaddrs(all);

@@ -425,9 +425,9 @@ static void on_socket_ready(uv_poll_t *poll, int status, int events)
 {
 	struct socket_watcher *s = CONTAINER_OF(poll, struct socket_watcher, poll);
 	struct http_client *c = s->client;
-	const int flags = status < 0 ? CURL_CSELECT_ERR
-	                             : ((events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0) |
-	                                   ((events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0);
+	const int readable = (events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0;
+	const int writable = (events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0;
+	const int flags = status < 0 ? CURL_CSELECT_ERR : readable | writable;
 	int running;
 
 	(void)curl_multi_socket_action(c->multi, s->fd, flags, &running);

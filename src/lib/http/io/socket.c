@@ -152,11 +152,13 @@ bool http_socket_send(struct http_socket *sock, struct http_conn *c, int64_t now
 void http_socket_update_poll(struct http_socket *sock, const struct http_conn *c,
                              uv_poll_cb event_cb)
 {
-	int events = http_conn_read_capacity(c) > 0 ? UV_READABLE
-	             : http_conn_aborts_on_eof(c)   ? UV_DISCONNECT
-	                                            : 0;
+	int events = 0;
 	size_t unsent;
 
+	if (http_conn_read_capacity(c) > 0)
+		events = UV_READABLE;
+	else if (http_conn_aborts_on_eof(c))
+		events = UV_DISCONNECT;
 	if (http_conn_pending_output(c, &unsent) != NULL)
 		events |= UV_WRITABLE;
 	poll_for(sock, events, event_cb);
