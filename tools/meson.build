@@ -9,6 +9,7 @@ endforeach
 test('cycles', find_program('python3'), args: [files('lint/cycles.py'), meson.project_build_root()],
   suite: 'structure')
 test('claims', find_program('python3'), args: files('lint/claims.py'), suite: 'structure')
+test('conditionals', find_program('python3'), args: files('lint/conditionals.py'), suite: 'structure')
 test('pages', find_program('python3'), args: files('lint/pages.py'), suite: 'structure')
 test('safety', find_program('python3'), args: files('lint/safety.py'), suite: 'structure',
   env: {'PYTHONDONTWRITEBYTECODE': '1'})
