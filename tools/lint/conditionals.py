@@ -79,7 +79,7 @@ def main():
     for example, expected in EXAMPLES.items():
         assert [message for _, message in find_errors(example)] == expected, example
     status = 0
-    for path in sorted((ROOT / "src").rglob("*.c")):
+    for path in sorted((ROOT / "src").rglob("*.[ch]")):
         text = path.read_text()
         for offset, message in find_errors(text):
             line = text.count("\n", 0, offset) + 1

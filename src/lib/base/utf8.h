@@ -55,7 +55,10 @@ static inline size_t utf8_read(const uint8_t *src, size_t len, uint32_t *ret)
 	}
 	if (src[0] < 0xc2 || src[0] > 0xf4)
 		return 0;
-	width = src[0] < 0xe0 ? 2 : src[0] < 0xf0 ? 3 : 4;
+	if (src[0] < 0xe0)
+		width = 2;
+	else
+		width = src[0] < 0xf0 ? 3 : 4;
 	if (len < width)
 		return 0;
 	code = src[0] & (0x7fu >> width);
