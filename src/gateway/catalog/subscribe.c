@@ -40,6 +40,7 @@ static json_t *route_subscription(const struct gateway *gw, const struct catalog
 		name = NULL;
 	}
 	subscriptions_put_target(&text, name, name == NULL ? uri : found.name);
+	json_require_memory(&text);
 	target = buf_status(&text) == ST_OK
 	             ? json_stringn_nocheck((const char *)text.base, text.len)
 	             : NULL;

@@ -107,7 +107,7 @@ void lists_send_completion(struct response *response)
 	const struct catalog_client client = request_catalog_client(response->request);
 	const struct rpc_message *message = &response->request->message;
 	const json_t *argument = json_object_get(message->params, "argument");
-	const char *prefix = json_opt_str(argument, "value");
+	const char *prefix = payload_text(json_object_get(argument, "value"));
 	const char *name = json_opt_str(argument, "name");
 	const struct catalog_entry *entry =
 	    catalog_find_own_completion(response->gateway, &client, message->params);

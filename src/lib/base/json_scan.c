@@ -3,6 +3,7 @@
 #include <endian.h>
 #include <string.h>
 
+#include "lib/base/json.h"
 #include "lib/base/text.h"
 #include "lib/base/utf8.h"
 
@@ -252,6 +253,7 @@ static bool nesting_push(struct nesting *n, bool is_object)
 {
 	if (n->depth > 0 && n->depth % 64 == 0)
 		buf_bytes(&n->outer, &n->inner, sizeof n->inner);
+	json_require_memory(&n->outer);
 	n->inner = n->inner << 1 | is_object;
 	n->depth++;
 	return buf_status(&n->outer) == ST_OK;

@@ -55,6 +55,7 @@ static void put_escaped(struct buf *b, struct bytes_view text)
 	char *escaped;
 
 	utf8_append_sanitized(&valid, text);
+	json_require_memory(&valid);
 	string = json_stringn((const char *)valid.base, valid.len);
 	escaped = json_dumps(string, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
 	put_literal(b, escaped == NULL ? "null" : escaped);

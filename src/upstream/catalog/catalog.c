@@ -6,6 +6,7 @@
 
 #include "lib/base/budget.h"
 #include "lib/base/json_text.h"
+#include "mcp/payload.h"
 #include "mcp/skill.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/list_notes.h"
@@ -274,7 +275,7 @@ bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless
 static json_t *summarize_handshake(const struct upstream *up, const json_t *result)
 {
 	json_t *instructions = json_object_get(result, "instructions");
-	const bool too_long = json_string_length(instructions) > INSTRUCTIONS_MAX;
+	const bool too_long = payload_stored_bytes(instructions).len > INSTRUCTIONS_MAX;
 
 	if (up->config->hides_descriptions || too_long || json_string_length(instructions) == 0 ||
 	    json_string_value(instructions)[0] == '\0')

@@ -58,6 +58,7 @@ static void add_difference(json_t *diff, const char *name, json_t *value, struct
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	rpc_put_value(&text, value);
+	json_require_memory(&text);
 	size->serialized += strlen(name) + text.len + strlen("\"\":,");
 	size->decoded += footprint_of(value);
 	if (diff_fits(size))
