@@ -21,16 +21,26 @@ static const char *resource_type(enum catalog_kind kind)
 	return kind == CATALOG_METHOD ? "method" : "resource";
 }
 
-/* Return a new JSON Schema that names the arguments of a tool or prompt, or NULL. */
-static json_t *declared_arguments(const struct catalog_entry *entry)
+/* Return a new JSON Schema that names the arguments of a tool or prompt. Returns NULL with a
+ * message in reason if its declaration cannot be decoded. */
+static json_t *declared_arguments(const struct catalog_entry *entry,
+                                  char reason[AUTHZEN_REASON_SIZE])
 {
 	json_auto_t *member = payload_member(
 	    entry->definition, entry->kind == CATALOG_TOOL ? "inputSchema" : "arguments");
-	json_auto_t *declared = payload_decode(member, NULL);
+	char cause[PAYLOAD_REASON_MAX];
+	json_auto_t *declared = payload_decode(member, cause);
 	json_t *properties;
 	json_t *argument;
 	size_t i;
 
+	if (declared == NULL) {
+		(void)snprintf(reason, AUTHZEN_REASON_SIZE,
+		               "they cannot be compared with the server's definition, which its "
+		               "operator must correct: %.100s",
+		               cause);
+		return NULL;
+	}
 	if (entry->kind == CATALOG_TOOL)
 		return json_incref(declared);
 	properties = json_object();
@@ -65,8 +75,10 @@ json_t *authzen_decode_arguments(const struct call *call, char reason[AUTHZEN_RE
 	if (strcmp(call->method, "tools/call") != 0 && strcmp(call->method, "prompts/get") != 0)
 		return decode_params(call, reason);
 	arguments = ambiguity_decode(json_object_get(call->params, "arguments"), reason);
-	schema = declared_arguments(call->entry);
-	if (arguments == NULL || !ambiguity_check_names(arguments, schema, reason))
+	if (arguments == NULL)
+		return NULL;
+	schema = declared_arguments(call->entry, reason);
+	if (schema == NULL || !ambiguity_check_names(arguments, schema, reason))
 		return NULL;
 	return json_incref(arguments);
 }

@@ -7,6 +7,7 @@
 #include "gateway/call/policy_hook.h"
 #include "gateway/core/session.h"
 #include "mcp/catalog.h"
+#include "mcp/payload.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/provider/provider.h"
@@ -58,6 +59,19 @@ TEST(engine_is_not_asked_about_what_it_cannot_see)
 	assert_false(put_request(&body, "token", "{}", "{\"id\":1,\"neither\":{}}"));
 	assert_int_equal(body.len, 0);
 	assert_true(put_request(&body, "token", "{}", "{\"id\":1,\"error\":{}}"));
+}
+
+TEST(undecodable_schema_does_not_disable_the_check_of_names)
+{
+	json_auto_t *definition = payload_new(text_view(
+	    "{\"inputSchema\":{\"properties\":{\"path\":{\"default\":{\"a\":1,\"a\":2}}}}}"));
+	json_auto_t *params = json_pack("{s:{s:s}}", "arguments", "PATH", "/etc");
+	const struct catalog_entry tool = {.kind = CATALOG_TOOL, .definition = definition};
+	const struct call call = {.entry = &tool, .method = "tools/call", .params = params};
+	char reason[AUTHZEN_REASON_SIZE];
+
+	assert_null(authzen_decode_arguments(&call, reason));
+	assert_non_null(strstr(reason, "duplicate object key"));
 }
 
 static void on_denial(struct gateway_call *call, const char *denial)
@@ -128,6 +142,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(caller_without_a_name_is_no_user),
 	    cmocka_unit_test(engine_is_not_asked_about_what_it_cannot_see),
+	    cmocka_unit_test(undecodable_schema_does_not_disable_the_check_of_names),
 	    cmocka_unit_test(denial_always_has_a_reason),
 	    cmocka_unit_test(long_reason_is_cut_between_characters),
 	    cmocka_unit_test(owner_denies_ambiguous_arguments_that_the_entry_node_has_passed),
