@@ -3,6 +3,10 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/url.h"
+
+_Static_assert((int)URL_SIZE <= (int)SERVER_URL_MAX, "every valid URL fits");
+
 static bool is_valid_url_text(const char *text)
 {
 	size_t len = 0;
@@ -14,19 +18,17 @@ static bool is_valid_url_text(const char *text)
 
 size_t url_origin_length(const char *url)
 {
-	const size_t scheme = strncasecmp(url, "https://", 8) == 0  ? 8
-	                      : strncasecmp(url, "http://", 7) == 0 ? 7
-	                                                            : 0;
-	const size_t host = scheme == 0 ? 0 : strcspn(url + scheme, "/?#");
+	struct url parsed;
 
-	return host == 0 || !is_valid_url_text(url) ? 0 : scheme + host;
+	return url_parse(url, &parsed) ? parsed.written.origin_len : 0;
 }
 
 /* Return the length of the prefix of base to which a relative reference is appended. */
 static size_t base_prefix_length(const char *base, const char *reference)
 {
-	const size_t origin = url_origin_length(base);
-	const size_t path = origin + strcspn(base + origin, "?#");
+	const struct url_parts parts = url_split(base, strlen(base));
+	const size_t origin = parts.origin_len;
+	const size_t path = origin + parts.path.len;
 	size_t dir_end = path;
 
 	if (reference[0] == '/')

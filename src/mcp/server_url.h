@@ -8,9 +8,8 @@
 /* Buffer size for the URL of an MCP server, including the NUL. */
 enum { SERVER_URL_MAX = 4096 };
 
-/* Return the length of the origin (scheme, host and port) at the start of url. Returns 0 if the URL
- * is not http or https, has no host, is too long, or contains anything but visible ASCII
- * characters. */
+/* Return the length of the origin (scheme, host and port) at the start of url. Returns 0 if
+ * url_parse() rejects it. */
 size_t url_origin_length(const char *url);
 /* Resolve a URL reference against base (RFC 3986, 5.2, without removing dot segments). Returns
  * false if the reference is invalid or has a different origin, which would leak credentials to

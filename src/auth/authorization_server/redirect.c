@@ -4,39 +4,30 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <curl/curl.h>
-
 #include "auth/resource_server/settings.h"
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "mcp/server_url.h"
 
 /* MCP allows only https and loopback URIs, but Cursor has versions that use no other. */
 static const char cursor_uri[] = "cursor://anysphere.cursor-mcp/oauth/callback";
 
 /* Store the host of a URL that starts with prefix, such as "https://". Browsers and libcurl
- * disagree about unusual URLs, so the host must be spelled exactly as libcurl reports it. */
+ * disagree about unusual URLs, so the host must be spelled as libcurl reports it. */
 static bool get_host(const char *url, const char *prefix, char ret[CLIENT_URL_SIZE])
 {
-	const size_t origin = url_origin_length(url);
-	const size_t start = strlen(prefix);
-	char *host = NULL;
-	CURLU *parts;
-	bool ok;
+	struct url parsed;
 
-	if (origin == 0 || strlen(url) >= CLIENT_URL_SIZE || strncmp(url, prefix, start) != 0 ||
-	    strpbrk(url, "#\"<>\\") != NULL || memchr(url, '@', origin) != NULL ||
-	    memchr(url, '%', origin) != NULL)
+	if (strlen(url) >= CLIENT_URL_SIZE || !text_starts_with(url, prefix) ||
+	    strpbrk(url, "#\"<>\\") != NULL)
 		return false;
-	parts = curl_url();
-	ok = parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	     curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK &&
-	     text_starts_with(url + start, host) &&
-	     strchr(":/?", url[start + strlen(host)]) != NULL;
-	if (ok)
-		(void)snprintf(ret, CLIENT_URL_SIZE, "%s", host);
-	curl_free(host);
-	curl_url_cleanup(parts);
-	return ok;
+	if (!url_parse(url, &parsed) || parsed.written.userinfo.at != NULL)
+		return false;
+	(void)snprintf(ret, CLIENT_URL_SIZE, "%.*s", (int)parsed.written.host.len,
+	               parsed.written.host.at);
+	if (ret[0] == '[')
+		return strcmp(ret, parsed.host) == 0;
+	return strcasecmp(ret, parsed.host) == 0;
 }
 
 static bool get_loopback_host(const char *uri, char ret[CLIENT_URL_SIZE])

@@ -8,6 +8,7 @@
 #include "auth/oauth_client/metadata.h"
 #include "auth/oauth_client/options.h"
 #include "lib/base/json_text.h"
+#include "lib/base/url.h"
 
 enum { REDIRECTS_MAX = 3 };
 
@@ -146,8 +147,7 @@ static void on_metadata(struct key_refresh *r, json_t *metadata)
 		    setting, r->settings->issuer, setting, issuer);
 		finish(r, problem);
 	} else if (!oauth_key_url_is_allowed(r->settings, url) ||
-	           (!r->settings->allow_http_jwks && strncasecmp(issuer, "https:", 6) == 0 &&
-	            strncasecmp(url, "https:", 6) != 0)) {
+	           (!r->settings->allow_http_jwks && url_is_https(issuer) && !url_is_https(url))) {
 		finish(r, "the jwks_uri in the metadata is not an https:// URL (http:// needs "
 		          "oauth_allow_http_jwks)");
 	} else {

@@ -7,6 +7,7 @@
 
 #include "auth/resource_server/jose.h"
 #include "lib/base/address.h"
+#include "lib/base/url.h"
 #include "mcp/server_url.h"
 
 size_t oauth_list_next(const char **list)
@@ -33,37 +34,37 @@ bool oauth_scopes_are_valid(const char *list)
 	return true;
 }
 
-static bool is_loopback_authority(const char *authority)
+/* Only the usual spellings count, since browsers and other clients read these URLs too. */
+static bool is_loopback_host(struct url_span written)
 {
-	const size_t len = strcspn(authority, ":/?");
-	char host[ADDRESS_TEXT_MAX];
+	char host[URL_HOST_SIZE];
 	union address address;
 
-	if (strncmp(authority, "[::1]", 5) == 0)
-		return strchr(":/?", authority[5]) != NULL;
-	if (len >= sizeof host)
-		return false;
-	(void)snprintf(host, sizeof host, "%.*s", (int)len, authority);
-	return strcmp(host, "localhost") == 0 ||
-	       (address_parse(host, 0, &address) && address_is_loopback(&address));
+	(void)snprintf(host, sizeof host, "%.*s", (int)written.len, written.at);
+	if (strcmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0)
+		return true;
+	return address_parse(host, 0, &address) && address_is_loopback(&address);
 }
 
-static bool is_well_formed_url(const char *url)
+static bool parse_plain_url(const char *url, struct url *ret)
 {
-	const size_t origin = url_origin_length(url);
-
-	return origin != 0 && memchr(url, '@', origin) == NULL && strpbrk(url, "#\"\\") == NULL;
+	return url_parse(url, ret) && ret->written.userinfo.at == NULL &&
+	       strpbrk(url, "#\"\\") == NULL;
 }
 
 bool oauth_url_is_secure(const char *url)
 {
-	return is_well_formed_url(url) &&
-	       (strncasecmp(url, "https://", 8) == 0 || is_loopback_authority(url + 7));
+	struct url parsed;
+
+	return parse_plain_url(url, &parsed) &&
+	       (parsed.is_https || is_loopback_host(parsed.written.host));
 }
 
 bool oauth_key_url_is_allowed(const struct resource_server_settings *s, const char *url)
 {
-	return s->allow_http_jwks ? is_well_formed_url(url) : oauth_url_is_secure(url);
+	struct url parsed;
+
+	return s->allow_http_jwks ? parse_plain_url(url, &parsed) : oauth_url_is_secure(url);
 }
 
 static bool is_identifier(const char *url)

@@ -5,6 +5,7 @@
 #include <strings.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/url.h"
 
 enum { CLOCK_SKEW_MS = 60000, KEYS_INTERVAL_MS = 300000 };
 
@@ -42,8 +43,7 @@ static const char *find_endpoint(const struct oidc_provider *provider, const cha
 	const char *url = json_get_str(provider->discovery.metadata, name);
 
 	return oauth_url_is_secure(url) &&
-	               (strncasecmp(url, "https:", 6) == 0 ||
-	                strncasecmp(provider->settings->issuer, "http:", 5) == 0)
+	               (url_is_https(url) || !url_is_https(provider->settings->issuer))
 	           ? url
 	           : NULL;
 }

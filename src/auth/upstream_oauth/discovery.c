@@ -4,113 +4,89 @@
 #include <stdio.h>
 #include <string.h>
 
-#include <curl/curl.h>
-
 #include "auth/oauth_client/options.h"
 #include "auth/upstream_oauth/challenge.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 
 /* --- URLs ------------------------------------------------------------------------------------- */
 
-/* The members are NULL if the URL is invalid. */
-struct url_parts {
-	json_t *origin; /* without a default port */
-	char *host;
-	char *path; /* without a trailing slash */
-	bool is_https;
-	bool is_plain; /* no credentials or fragment, and safe to paste into the servers file */
-};
-
-static bool has_part(CURLU *url, CURLUPart part)
+/* Parse a URL, and remove the final slash of its path. */
+static bool parse_trimmed(const char *text, struct url *ret)
 {
-	char *text = NULL;
-	const bool found = curl_url_get(url, part, &text, 0) == CURLUE_OK;
+	char *slash;
 
-	curl_free(text);
-	return found;
+	if (!url_parse(text, ret))
+		return false;
+	slash = strrchr(ret->path, '/');
+	if (slash != NULL && slash[1] == '\0')
+		*slash = '\0';
+	return true;
 }
 
-static struct url_parts split_url(const char *text)
+/* Parse a URL from the metadata. It must have no credentials or fragment, and be safe to paste into
+ * the servers file. */
+static bool parse_plain(const char *text, struct url *ret)
 {
-	struct url_parts parts = {0};
-	CURLU *url = curl_url();
-	char *scheme = NULL;
-	char *port = NULL;
-
-	if (url != NULL && text != NULL && curl_url_set(url, CURLUPART_URL, text, 0) == CURLUE_OK &&
-	    curl_url_get(url, CURLUPART_SCHEME, &scheme, 0) == CURLUE_OK &&
-	    (strcmp(scheme, "https") == 0 || strcmp(scheme, "http") == 0) &&
-	    curl_url_get(url, CURLUPART_HOST, &parts.host, 0) == CURLUE_OK &&
-	    curl_url_get(url, CURLUPART_PATH, &parts.path, 0) == CURLUE_OK) {
-		const size_t len = strlen(parts.path);
-
-		(void)curl_url_get(url, CURLUPART_PORT, &port, CURLU_NO_DEFAULT_PORT);
-		text_lowercase(parts.host);
-		if (len > 0 && parts.path[len - 1] == '/')
-			parts.path[len - 1] = '\0';
-		parts.origin = json_sprintf("%s://%s%s%s", scheme, parts.host,
-		                            port != NULL ? ":" : "", port != NULL ? port : "");
-		parts.is_https = strcmp(scheme, "https") == 0;
-		parts.is_plain = !has_part(url, CURLUPART_USER) && strpbrk(text, "#\\\"") == NULL &&
-		                 strstr(text, "${") == NULL;
-	}
-	curl_free(scheme);
-	curl_free(port);
-	curl_url_cleanup(url);
-	return parts;
+	return parse_trimmed(text, ret) && ret->written.userinfo.at == NULL &&
+	       strpbrk(text, "#\\\"") == NULL && strstr(text, "${") == NULL;
 }
 
-static void free_parts(struct url_parts *parts)
+/* Return a new string without a default port. */
+static json_t *format_origin(const struct url *url)
 {
-	json_decref(parts->origin);
-	curl_free(parts->host);
-	curl_free(parts->path);
+	const char *scheme = url->is_https ? "https" : "http";
+	const unsigned default_port = url->is_https ? 443 : 80;
+
+	if (url->port == default_port)
+		return json_sprintf("%s://%s", scheme, url->host);
+	return json_sprintf("%s://%s:%u", scheme, url->host, url->port);
 }
 
 /* Only an upstream that the operator reaches without TLS may name URLs without it, and only on its
  * own host or this one. */
 static bool is_acceptable_url(const struct discovery *discovery, const char *text)
 {
-	struct url_parts upstream = split_url(json_string_value(discovery->resource));
-	struct url_parts url = split_url(text);
-	const bool acceptable =
-	    url.origin != NULL && upstream.origin != NULL && url.is_plain &&
-	    strlen(text) <= DISCOVERY_URL_MAX && url_origin_length(text) > 0 &&
-	    (url.is_https || (!upstream.is_https && (strcmp(url.host, upstream.host) == 0 ||
-	                                             strcmp(url.host, "localhost") == 0 ||
-	                                             strcmp(url.host, "127.0.0.1") == 0)));
+	struct url upstream;
+	struct url url;
 
-	free_parts(&upstream);
-	free_parts(&url);
-	return acceptable;
+	if (!url_parse(json_string_value(discovery->resource), &upstream) ||
+	    !parse_plain(text, &url) || strlen(text) > DISCOVERY_URL_MAX)
+		return false;
+	if (url.is_https)
+		return true;
+	if (upstream.is_https)
+		return false;
+	return strcmp(url.host, upstream.host) == 0 || strcmp(url.host, "localhost") == 0 ||
+	       strcmp(url.host, "127.0.0.1") == 0;
 }
 
 /* Otherwise an upstream could obtain a token that is meant for another (RFC 9728, 7.3). */
 static bool covers_upstream(const struct discovery *discovery, const char *resource)
 {
-	struct url_parts upstream = split_url(json_string_value(discovery->resource));
-	struct url_parts named = split_url(resource);
-	const size_t len = named.origin == NULL ? 0 : strlen(named.path);
-	const bool covers = named.origin != NULL && upstream.origin != NULL &&
-	                    json_equal(named.origin, upstream.origin) == 1 && named.is_plain &&
-	                    strncmp(upstream.path, named.path, len) == 0 &&
-	                    (upstream.path[len] == '\0' || upstream.path[len] == '/');
+	struct url upstream;
+	struct url named;
+	size_t len;
 
-	free_parts(&upstream);
-	free_parts(&named);
-	return covers;
+	if (!parse_trimmed(json_string_value(discovery->resource), &upstream) ||
+	    !parse_plain(resource, &named))
+		return false;
+	if (named.is_https != upstream.is_https || strcmp(named.host, upstream.host) != 0 ||
+	    named.port != upstream.port)
+		return false;
+	len = strlen(named.path);
+	return text_starts_with(upstream.path, named.path) &&
+	       (upstream.path[len] == '\0' || upstream.path[len] == '/');
 }
 
 static bool has_host_of(const char *text, const json_t *other)
 {
-	struct url_parts a = split_url(text);
-	struct url_parts b = split_url(json_string_value(other));
-	const bool same = a.origin != NULL && b.origin != NULL && strcmp(a.host, b.host) == 0;
+	struct url a;
+	struct url b;
 
-	free_parts(&a);
-	free_parts(&b);
-	return same;
+	return url_parse(text, &a) && url_parse(json_string_value(other), &b) &&
+	       strcmp(a.host, b.host) == 0;
 }
 
 /* --- The authorization server ----------------------------------------------------------------- */
@@ -206,8 +182,10 @@ static void add_candidate(struct discovery *discovery, json_t *url)
 static void select_issuer(struct discovery *discovery)
 {
 	json_t *named = json_object_get(discovery->options, "issuer");
-	struct url_parts upstream = split_url(json_string_value(discovery->resource));
-	json_t *selected = discovery->advertised != NULL ? discovery->advertised : upstream.origin;
+	struct url upstream = {0};
+	const bool is_valid = url_parse(json_string_value(discovery->resource), &upstream);
+	json_auto_t *origin = is_valid ? format_origin(&upstream) : NULL;
+	json_t *selected = discovery->advertised != NULL ? discovery->advertised : origin;
 	char url[SERVER_URL_MAX];
 	const char *issuer;
 
@@ -232,7 +210,6 @@ static void select_issuer(struct discovery *discovery)
 			add_candidate(discovery, json_string(url));
 		}
 	}
-	free_parts(&upstream);
 }
 
 /* --- The upstream ----------------------------------------------------------------------------- */
@@ -310,8 +287,9 @@ void discovery_start(struct discovery *discovery, const char *url, const char *c
                      json_t *options)
 {
 	static const char location[] = "%s/.well-known/oauth-protected-resource%s";
-	struct url_parts parts = split_url(url);
-	const char *origin = json_string_value(parts.origin);
+	struct url parts;
+	json_auto_t *formatted = parse_trimmed(url, &parts) ? format_origin(&parts) : NULL;
+	const char *origin = json_string_value(formatted);
 	char named[DISCOVERY_URL_MAX + 1];
 
 	*discovery =
@@ -328,7 +306,6 @@ void discovery_start(struct discovery *discovery, const char *url, const char *c
 		add_candidate(discovery, json_sprintf(location, origin, parts.path));
 		add_candidate(discovery, json_sprintf(location, origin, ""));
 	}
-	free_parts(&parts);
 	check_progress(discovery);
 }
 

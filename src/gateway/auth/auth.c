@@ -18,6 +18,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/json_text.h"
+#include "lib/base/url.h"
 #include "lib/http/forwarding.h"
 #include "replication/table/mirror.h"
 
@@ -120,13 +121,11 @@ static bool is_cross_site(const struct http_head *head, bool is_page)
 /* Return whether origin, of the form scheme://host[:port], names an allowed host. */
 static bool is_allowed_origin(const struct gateway *gw, const struct http_text *origin)
 {
-	const char *slashes = memmem(origin->at, origin->len, "://", 3);
-	struct http_text host;
+	const struct url_parts parts = url_split(origin->at, origin->len);
+	const struct http_text host = {parts.host_and_port.at, parts.host_and_port.len};
 
-	if (slashes == NULL)
+	if (parts.scheme.at == NULL || parts.userinfo.at != NULL || parts.origin_len != origin->len)
 		return false;
-	host.at = slashes + 3;
-	host.len = (size_t)(origin->at + origin->len - host.at);
 	return is_allowed_host(gw, &host);
 }
 

@@ -15,6 +15,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/url.h"
 #include "lib/http/io/pool.h"
 #include "lib/os/async_writer.h"
 #include "lib/os/atomic_file.h"
@@ -287,10 +288,7 @@ void resource_server_free(struct resource_server *server)
 
 static bool is_host_of(const char *url, const struct http_text *name)
 {
-	const char *host = strstr(url, "://") + 3;
-
-	return strncasecmp(host, name->at, name->len) == 0 &&
-	       name->len == (host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":/"));
+	return url_span_iequals(url_split(url, strlen(url)).host, name->at, name->len);
 }
 
 bool oauth_is_own_host(const struct gateway_config *config, const struct http_text *name)

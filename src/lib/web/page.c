@@ -5,6 +5,7 @@
 #include <openssl/evp.h>
 #include <openssl/sha.h>
 
+#include "lib/base/url.h"
 #include "lib/web/html.h"
 
 /* The colors are those of the status page. */
@@ -65,8 +66,11 @@ void page_configure(const char *company, const char *base_url)
 {
 	account_url = base_url;
 	(void)snprintf(company_name, sizeof company_name, "%s", company);
-	if (company[0] == '\0' && base_url != NULL)
-		(void)sscanf(base_url, "%*[^:]://%255[^/]", company_name);
+	if (company[0] == '\0' && base_url != NULL) {
+		const struct url_span host = url_split(base_url, strlen(base_url)).host_and_port;
+
+		(void)snprintf(company_name, sizeof company_name, "%.*s", (int)host.len, host.at);
+	}
 }
 
 void page_put_brand(struct buf *html)

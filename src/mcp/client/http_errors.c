@@ -5,9 +5,9 @@
 #include <strings.h>
 
 #include "lib/base/printable.h"
+#include "lib/base/url.h"
 #include "mcp/client/internal.h"
 #include "mcp/jsonrpc.h"
-#include "mcp/server_url.h"
 
 #define WHITESPACE      " \t\r\n"
 #define CREDENTIAL_KEYS "\"headers\", \"tokenFile\" or \"oauth\""
@@ -149,15 +149,13 @@ bool http_error_leaves_outcome_unknown(unsigned code, const json_t *body, bool h
 /* Append only the scheme, host and port of url, because its other parts may hold credentials. */
 static void append_origin(struct buf *b, const char *url)
 {
-	const size_t len = url_origin_length(url);
-	const size_t scheme_len = strcspn(url, ":") + strlen("://");
-	const char *user_end = memrchr(url, '@', len);
-	const size_t host = user_end == NULL ? scheme_len : (size_t)(user_end - url) + 1;
+	struct url parsed;
 
-	if (len == 0)
-		buf_printf(b, "an invalid URL");
+	if (url_parse(url, &parsed))
+		buf_printf(b, "%.*s://%.*s", (int)parsed.written.scheme.len, url,
+		           (int)parsed.written.host_and_port.len, parsed.written.host_and_port.at);
 	else
-		buf_printf(b, "%.*s%.*s", (int)scheme_len, url, (int)(len - host), url + host);
+		buf_printf(b, "an invalid URL");
 }
 
 void http_error_describe_endpoint(const char *endpoint, const char *url, struct buf *ret)

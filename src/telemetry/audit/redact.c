@@ -7,6 +7,7 @@
 
 #include "lib/base/json_scan.h"
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "telemetry/audit/call_record.h"
 
 enum {
@@ -147,14 +148,6 @@ static size_t value_length(const char *value)
 	return scheme + strcspn(value + scheme, " \t\r\n&;\"'");
 }
 
-/* Return the length of the "user:password" at the start of a URL's authority, or 0. */
-static size_t userinfo_length(const char *authority)
-{
-	const char *at = memrchr(authority, '@', strcspn(authority, "/ \t\r\n"));
-
-	return at == NULL ? 0 : (size_t)(at - authority);
-}
-
 /* Examine the word or character at text. Returns the number of bytes to keep, and stores the length
  * of the secret that follows them in *ret_secret. At least one of the two is positive. */
 static size_t next_piece(const char *text, size_t *ret_secret)
@@ -164,7 +157,7 @@ static size_t next_piece(const char *text, size_t *ret_secret)
 
 	*ret_secret = 0;
 	if (strncmp(text, "://", 3) == 0) {
-		*ret_secret = userinfo_length(text + 3);
+		*ret_secret = url_find_credentials(text, strcspn(text, " \t\r\n")).len;
 		return 3;
 	}
 	if (strncmp(text, "-----BEGIN", 10) == 0 || redact_is_token(text, len)) {

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/url.h"
 #include "lib/http/head.h"
 
 #define DEFAULT_ENDPOINT "http://localhost:4318"
@@ -221,17 +222,22 @@ static char *read_url(const struct trace_environment *env)
 {
 	const struct variable v = exporter_variable(env, "ENDPOINT");
 	const char *url = v.value == NULL ? DEFAULT_ENDPOINT : v.value;
-	size_t len = strcspn(url, "?#");
-	const char *query = url + len;
+	struct url parsed;
+	const char *query;
+	size_t len;
 	char *full;
 
-	if (strncasecmp(url, "http://", 7) != 0 && strncasecmp(url, "https://", 8) != 0) {
-		warn(env, "%s must start with http:// or https://, as in %s. Tracing is off",
+	if (!url_parse(url, &parsed)) {
+		warn(env,
+		     "%s must start with http:// or https:// and be a valid URL, as in %s. Tracing "
+		     "is off",
 		     v.name, DEFAULT_ENDPOINT);
 		return NULL;
 	}
 	if (strstr(v.name, "_TRACES_") != NULL)
 		return strdup(url);
+	len = parsed.written.origin_len + parsed.written.path.len;
+	query = url + len;
 	len -= url[len - 1] == '/';
 	return asprintf(&full, "%.*s/v1/traces%s", (int)len, url, query) < 0 ? NULL : full;
 }

@@ -11,6 +11,7 @@
 #include "auth/identity/signer.h"
 #include "lib/base/buf.h"
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "mcp/payload.h"
 #include "mcp/protocol.h"
 #include "telemetry/audit/redact.h"
@@ -85,15 +86,16 @@ static bool add_secret(json_t **secrets, const char *text, size_t len, size_t le
 /* Drivers often print the password of a connection string by itself. */
 static bool add_url_password(json_t **secrets, const char *value)
 {
-	const char *scheme_end = strstr(value, "://");
-	const char *user = scheme_end == NULL ? "" : scheme_end + strlen("://");
-	const char *at = memrchr(user, '@', strcspn(user, "/"));
-	const char *colon = at == NULL ? NULL : memchr(user, ':', (size_t)(at - user));
+	const struct url_span user = url_find_credentials(value, strlen(value));
+	const char *colon;
 
-	if (at != NULL && colon == NULL)
-		return add_secret(secrets, user, (size_t)(at - user), URL_TOKEN_MIN);
-	return colon == NULL ||
-	       add_secret(secrets, colon + 1, (size_t)(at - colon - 1), NAMED_SECRET_MIN);
+	if (user.at == NULL)
+		return true;
+	colon = memchr(user.at, ':', user.len);
+	if (colon == NULL)
+		return add_secret(secrets, user.at, user.len, URL_TOKEN_MIN);
+	return add_secret(secrets, colon + 1, (size_t)(user.at + user.len - colon - 1),
+	                  NAMED_SECRET_MIN);
 }
 
 /* Whether the first component of an absolute path exists. Users may control the others. */

@@ -7,6 +7,7 @@
 
 #include "auth/oauth_client/options.h"
 #include "lib/base/json_text.h"
+#include "lib/base/url.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"
@@ -256,11 +257,6 @@ static enum status read_client_certificate(struct upstream_config *config, char 
 	return st;
 }
 
-static bool is_https(const char *url)
-{
-	return url != NULL && strncasecmp(url, "https:", strlen("https:")) == 0;
-}
-
 static bool has_authorization(const struct upstream_config *config)
 {
 	const struct credentials_config *auth = credentials_config(config->credentials);
@@ -288,7 +284,9 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 		return st;
 	if (url_origin_length(config->url) == 0)
 		return upstream_config_error(
-		    reason, "url must begin with http:// or https:// and include a host", "");
+		    reason,
+		    "url must begin with http:// or https:// and have a valid host, port and path",
+		    "");
 	config->kind = read_transport_kind(entry);
 	auth = credentials_config(config->credentials);
 	st = read_headers(config, json_object_get(entry, "headers"), &auth->headers, reason);
@@ -298,8 +296,8 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 		st = read_client_certificate(config, reason);
 	if (st == ST_OK)
 		st = read_oauth(config, json_object_get(entry, "oauth"), reason);
-	if (st == ST_OK && auth->cert_file != NULL && !is_https(config->url) &&
-	    !is_https(json_opt_str(auth->oauth, "tokenUrl")))
+	if (st == ST_OK && auth->cert_file != NULL && !url_is_https(config->url) &&
+	    !url_is_https(json_opt_str(auth->oauth, "tokenUrl")))
 		return upstream_config_error(reason, "\"clientCertFile\" requires an https:// URL",
 		                             "");
 	if (st == ST_OK && auth->token_file != NULL && auth->oauth != NULL)

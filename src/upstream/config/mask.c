@@ -4,22 +4,21 @@
 #include <string.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/url.h"
 #include "telemetry/audit/redact.h"
 
 /* Return a new string without the user information of a URL, and without the value of any
  * NAME=VALUE whose name suggests a secret, as in "--token=..." or "?api_key=...". */
 static json_t *mask_text(const char *text)
 {
-	const char *scheme_end = strstr(text, "://");
-	const char *user = scheme_end == NULL ? NULL : scheme_end + strlen("://");
-	const char *host = user == NULL ? NULL : memrchr(user, '@', strcspn(user, "/"));
+	const struct url_span user = url_find_credentials(text, strlen(text));
 	const char *name = text;
 	char word[64];
 	AUTO_BUF b = buf_with_limit(SIZE_MAX);
 
 	for (const char *at = text; *at != '\0'; at++) {
-		if (at == user && host != NULL)
-			at = host;
+		if (at == user.at)
+			at += user.len;
 		buf_u8(&b, (uint8_t)*at);
 		if (strchr("?& ", *at) != NULL)
 			name = at + 1;

@@ -121,9 +121,9 @@ enum status upstream_read_policy_config(struct upstream_config *config, char *re
 	    timeout == NULL ? TIMEOUT_DEFAULT_MS : (int64_t)(json_number_value(timeout) * 1000);
 	st = expand_value(config, json_object_get(policy, "url"), &config->policy->url, reason);
 	if (st == ST_OK && url_origin_length(config->policy->url) == 0)
-		return upstream_config_error(
-		    reason,
-		    "\"url\" in \"policy\" must begin with http:// or https:// and include a host",
-		    "");
+		return upstream_config_error(reason,
+		                             "\"url\" in \"policy\" must begin with http:// or "
+		                             "https:// and have a valid host, port and path",
+		                             "");
 	return st == ST_OK ? read_headers(config, json_object_get(policy, "headers"), reason) : st;
 }

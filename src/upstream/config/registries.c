@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "lib/base/url.h"
 #include "lib/os/regular_file.h"
 #include "upstream/config/config.h"
 #include "upstream/config/variables.h"
@@ -66,6 +67,16 @@ static bool chooses_registry(const struct upstream_config *config, const struct 
 	       find_value(config->argv, language->overrides) != NULL;
 }
 
+static bool has_invalid_port(const struct url_parts *parts)
+{
+	const char *end = parts->path.at;
+	const char *colon = memrchr(parts->host_and_port.at, ':', parts->host_and_port.len);
+
+	if (colon == NULL || end[-1] == ']')
+		return false;
+	return colon + 1 == end || colon + 1 + strspn(colon + 1, "0123456789") != end;
+}
+
 /* Append the space-separated [NAME=]URL words of text without the parts that hold credentials. A
  * password may contain an unescaped "/", "?" or "#", so an authority that has a colon but no port
  * extends to the last "@". */
@@ -73,16 +84,13 @@ static void append_public_urls(struct buf *b, const char *text)
 {
 	while (*(text += strspn(text, SPACE)) != '\0') {
 		const char *end = text + strcspn(text, SPACE);
-		const char *scheme_end = memmem(text, (size_t)(end - text), "://", 3);
-		const char *host = scheme_end == NULL ? text : scheme_end + 3;
-		const char *path = host + strcspn(host, "/?#" SPACE);
-		const char *at = memrchr(host, '@', (size_t)(path - host));
-		const char *colon = memrchr(host, ':', (size_t)(path - host));
+		const struct url_parts parts = url_split(text, (size_t)(end - text));
+		const char *host = parts.host.at;
+		const char *authority = parts.userinfo.at != NULL ? parts.userinfo.at : host;
+		const char *at =
+		    has_invalid_port(&parts) ? memrchr(host, '@', (size_t)(end - host)) : NULL;
 
-		buf_bytes(b, text, (size_t)(host - text));
-		if (colon != NULL && (at == NULL || at < colon) && path[-1] != ']' &&
-		    (colon + 1 == path || colon + 1 + strspn(colon + 1, "0123456789") != path))
-			at = memrchr(host, '@', (size_t)(end - host));
+		buf_bytes(b, text, (size_t)(authority - text));
 		host = at == NULL ? host : at + 1;
 		buf_bytes(b, host, strcspn(host, "?#" SPACE));
 		if (end[strspn(end, SPACE)] != '\0')

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/url.h"
+
 enum { TEXT_MAX = 128 };
 
 /* What the default leaves out, besides this host and the other members. Multicast and broadcast
@@ -134,10 +136,7 @@ static void add_host(struct network_policy *policy, const char *host, unsigned p
 
 void network_policy_add_url(struct network_policy *policy, const char *url)
 {
-	const char *scheme_end = strstr(url, "://");
-	const char *start = scheme_end == NULL ? url : scheme_end + 3;
-	const char *end = start + strcspn(start, "/?#");
-	const char *user_end = memrchr(start, '@', (size_t)(end - start));
+	const struct url_span written = url_split(url, strlen(url)).host_and_port;
 	unsigned port = strncmp(url, "https:", 6) == 0 ? 443 : 80;
 	char authority[TEXT_MAX];
 	const char *host;
@@ -145,8 +144,7 @@ void network_policy_add_url(struct network_policy *policy, const char *url)
 
 	if (strncmp(url, "socks", 5) == 0)
 		port = 1080;
-	start = user_end == NULL ? start : user_end + 1;
-	(void)snprintf(authority, sizeof authority, "%.*s", (int)(end - start), start);
+	(void)snprintf(authority, sizeof authority, "%.*s", (int)written.len, written.at);
 	host = split_port(authority, &port_text);
 	if (host == NULL || (port_text != NULL && !parse_number(port_text, UINT16_MAX, &port)))
 		return;

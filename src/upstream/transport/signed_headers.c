@@ -1,10 +1,12 @@
 #include "upstream/transport/signed_headers.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/buf.h"
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "upstream/config/config.h"
 #include "upstream/config/user_values.h"
 
@@ -14,16 +16,13 @@
  * memory. Anyone who sees a token can read its claims, even after it has expired. */
 static char *audience_of(const char *url)
 {
-	char *audience = strndup(url, strcspn(url, "?#"));
-	char *authority = audience == NULL ? NULL : strstr(audience, "://");
-	const char *at;
+	const struct url_parts parts = url_split(url, strlen(url));
+	char *audience;
 
-	if (authority == NULL)
-		return audience;
-	authority += strlen("://");
-	at = memrchr(authority, '@', strcspn(authority, "/"));
-	if (at != NULL)
-		memmove(authority, at + 1, strlen(at + 1) + 1);
+	if (asprintf(&audience, "%.*s://%.*s%.*s", (int)parts.scheme.len, url,
+	             (int)parts.host_and_port.len, parts.host_and_port.at, (int)parts.path.len,
+	             parts.path.at) < 0)
+		return NULL;
 	return audience;
 }
 

@@ -214,7 +214,7 @@ TEST(invalid_config_reports_specific_error)
 	    {"{\"mcpServers\": {\"a\": 1}}", ": a: entry must be a JSON object"},
 	    {"{\"mcpServers\": {\"a\": {}}}", ": a: entry must have a \"command\" or a \"url\""},
 	    {"{\"mcpServers\": {\"a\": {\"url\": \"a/mcp\"}}}",
-	     ": a: url must begin with http:// or https:// and include a host"},
+	     ": a: url must begin with http:// or https:// and have a valid host, port and path"},
 	    {"{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"headers\": {\"K\": \"a\\nb\"}}}}",
 	     ": a: invalid name or value for HTTP header K"},
 	    {"{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"oauth\": {\"tokenUrl\": "

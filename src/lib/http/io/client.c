@@ -13,6 +13,7 @@
 #include "lib/base/address.h"
 #include "lib/base/buf.h"
 #include "lib/base/queue.h"
+#include "lib/base/url.h"
 #include "lib/net/outgoing.h"
 #include "lib/net/socket.h"
 #include "lib/net/tls.h"
@@ -562,22 +563,20 @@ static bool is_in_no_proxy(const char *host)
 	return found;
 }
 
-/* Return true if the host of url is a loopback host or is listed in NO_PROXY. */
+/* Return true if the host of url is a loopback host or is listed in NO_PROXY. An invalid URL
+ * may name such a host too, and a proxy would hide its address from the guard. */
 static bool bypasses_proxy(const char *url)
 {
-	CURLU *parts = curl_url();
-	char *host = NULL;
-	bool bypasses = false;
 	union address address;
+	struct url parsed;
 
-	if (parts != NULL && curl_url_set(parts, CURLUPART_URL, url, 0) == CURLUE_OK &&
-	    curl_url_get(parts, CURLUPART_HOST, &host, 0) == CURLUE_OK)
-		bypasses = strcmp(host, "localhost") == 0 ||
-		           (address_parse(host, 0, &address) && address_is_loopback(&address)) ||
-		           strcmp(host, "[::1]") == 0 || is_in_no_proxy(host);
-	curl_free(host);
-	curl_url_cleanup(parts);
-	return bypasses;
+	if (!url_parse(url, &parsed))
+		return true;
+	if (strcmp(parsed.host, "localhost") == 0 || strcmp(parsed.host, "[::1]") == 0)
+		return true;
+	if (address_parse(parsed.host, 0, &address) && address_is_loopback(&address))
+		return true;
+	return is_in_no_proxy(parsed.host);
 }
 
 /* Set the POST body. An at-most-once request on a shared connection uses read and seek callbacks,
@@ -635,11 +634,6 @@ static int on_socket_created(void *arg, curl_socket_t fd, curlsocktype purpose)
 	                                                                     : CURL_SOCKOPT_ERROR;
 }
 
-static bool uses_tls(const struct http_client_request *q)
-{
-	return strncasecmp(q->url, "https:", strlen("https:")) == 0;
-}
-
 /* libcurl knows only where the distribution that built it keeps the CA certificates. */
 static void find_trust_store(struct http_client *c)
 {
@@ -678,7 +672,7 @@ static bool set_ca_options(struct http_transfer *t, const struct http_client_req
 	                       q->ca_file == NULL ? c->host_ca_directories : NULL);
 	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAINFO, c->proxy_ca_file);
 	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAPATH, c->host_ca_directories);
-	if (path == NULL || !uses_tls(q))
+	if (path == NULL || !url_is_https(q->url))
 		return true;
 	t->ca_file = strdup(path);
 	return t->ca_file != NULL;
@@ -714,7 +708,8 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	    (long)(config->multiplex ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
 	/* Only a TLS handshake tells libcurl early whether a new connection can be shared. Without
 	 * one, a request would wait for another to finish, which a GET stream never does. */
-	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, config->multiplex && uses_tls(q) ? 1L : 0L);
+	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT,
+	                       config->multiplex && url_is_https(q->url) ? 1L : 0L);
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT,
 	                       q->at_most_once && !config->multiplex ? 1L : 0L);
 	if (q->at_most_once)
@@ -724,13 +719,13 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETDATA, t);
 	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTFUNCTION, on_socket_created);
 	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTDATA, t);
-	if (uses_tls(q))
+	if (url_is_https(q->url))
 		set_certificate_options(t, q);
 	if (bypasses_proxy(q->url))
 		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
 	else if (q->guard != NULL && q->guard->proxy == NULL)
 		t->missing_proxy = "fetch_proxy, because this request ignores HTTPS_PROXY";
-	else if (q->guard == NULL && uses_tls(q) && !environment_has_proxy())
+	else if (q->guard == NULL && url_is_https(q->url) && !environment_has_proxy())
 		t->missing_proxy = "HTTPS_PROXY";
 }
 

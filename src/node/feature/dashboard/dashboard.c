@@ -19,6 +19,7 @@
 #include "gateway/frontend/probes.h"
 #include "gateway/revision/store.h"
 #include "lib/base/json_text.h"
+#include "lib/base/url.h"
 #include "lib/web/page.h"
 #include "node/feature/dashboard/web.h"
 #include "node/feature/list.h"
@@ -194,10 +195,10 @@ static void on_page_lapse(struct authentication *a, enum auth_lapse lapse)
 static bool is_at_account_url(const struct http_head *head)
 {
 	const struct http_text *host = http_header(head, "host");
-	const char *authority = strstr(sign_in_base_url(), "://") + 3;
+	const char *url = sign_in_base_url();
 
-	return host != NULL && host->len == strcspn(authority, "/") &&
-	       strncasecmp(host->at, authority, host->len) == 0;
+	return host != NULL &&
+	       url_span_iequals(url_split(url, strlen(url)).host_and_port, host->at, host->len);
 }
 
 /* Return the file for the path of a route, or NULL. */

@@ -53,6 +53,7 @@ TEST(tracing_is_on_only_if_requested)
 	assert_false(LOAD(ENDPOINT, "OTEL_TRACES_EXPORTER", "zipkin"));
 	assert_non_null(strstr(warning, "zipkin is not supported"));
 	assert_false(LOAD("OTEL_EXPORTER_OTLP_ENDPOINT", "file:///etc/passwd"));
+	assert_false(LOAD("OTEL_EXPORTER_OTLP_ENDPOINT", "http://["));
 	assert_true(LOAD("OTEL_TRACES_EXPORTER", "console,otlp"));
 	assert_string_equal(config.url, "http://localhost:4318/v1/traces");
 	assert_true(LOAD(ENDPOINT));
@@ -117,8 +118,8 @@ TEST(spans_are_dropped_when_the_queue_is_full_and_when_retries_end)
 	struct tracer *t = NULL;
 	uv_loop_t loop;
 
-	assert_true(
-	    LOAD("OTEL_EXPORTER_OTLP_ENDPOINT", "http://[", "OTEL_BSP_MAX_QUEUE_SIZE", "4"));
+	assert_true(LOAD(ENDPOINT, "OTEL_BSP_MAX_QUEUE_SIZE", "4"));
+	config.url[strlen("http://")] = '[';
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(tracer_open(&loop, &config, &ops, (const uint64_t[]){1, 2}, &t), ST_OK);
 	for (int i = 0; i < 10; i++) {
