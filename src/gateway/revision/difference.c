@@ -14,7 +14,7 @@ struct version {
 };
 
 struct comparison {
-	enum revision_part part;
+	bool is_masked;  /* otherwise, arrays are compared element by element, in any order */
 	struct buf path; /* printable */
 	struct buf *out;
 	size_t json_flags; /* for printed values */
@@ -97,10 +97,12 @@ static void compare_members(struct comparison *comparison, struct version before
 static bool has_hidden_change(struct version before, struct version after)
 {
 	for (size_t i = 0; i < json_array_size(before.shown); i++) {
-		if (json_equal(json_array_get(before.shown, i), json_array_get(after.shown, i)) ==
-		        1 &&
-		    json_equal(json_array_get(before.actual, i), json_array_get(after.actual, i)) !=
-		        1)
+		const bool looks_same = json_equal(json_array_get(before.shown, i),
+		                                   json_array_get(after.shown, i)) == 1;
+		const bool is_same = json_equal(json_array_get(before.actual, i),
+		                                json_array_get(after.actual, i)) == 1;
+
+		if (looks_same && !is_same)
 			return true;
 	}
 	return false;
@@ -110,14 +112,14 @@ static bool has_hidden_change(struct version before, struct version after)
 static void compare_values(struct comparison *comparison, struct version before,
                            struct version after)
 {
-	const bool are_rules = comparison->part == REVISION_RULES;
+	const bool are_arrays = json_is_array(before.shown) && json_is_array(after.shown);
 	const size_t start = comparison->out->len;
 
 	if (before.actual == after.actual || json_equal(before.actual, after.actual) == 1)
 		return;
 	if (json_is_object(before.shown) && json_is_object(after.shown)) {
 		compare_members(comparison, before, after);
-	} else if (are_rules && json_is_array(before.shown) && json_is_array(after.shown)) {
+	} else if (are_arrays && !comparison->is_masked) {
 		print_elements(comparison, '-', before.shown, after.shown);
 		print_elements(comparison, '+', after.shown, before.shown);
 	} else if (json_equal(before.shown, after.shown) != 1) {
@@ -126,8 +128,8 @@ static void compare_values(struct comparison *comparison, struct version before,
 	}
 	if (comparison->out->len == start || has_hidden_change(before, after))
 		print_line(comparison, '~',
-		           are_rules ? "entries are reordered or repeated"
-		                     : "a masked value changes");
+		           comparison->is_masked ? "a masked value changes"
+		                                 : "entries are reordered or repeated");
 }
 
 /* The order of the servers resolves conflicts between their names. */
@@ -166,10 +168,12 @@ static void compare_servers(struct comparison *comparison, json_t *before, json_
 
 void revision_difference(enum revision_part part, json_t *before, json_t *after, struct buf *ret)
 {
-	struct comparison comparison = {part, buf_with_limit(SIZE_MAX), ret, 0};
-
 	/* A servers file that was given as the rules by mistake has secrets too. */
-	if (part == REVISION_SERVERS || upstream_config_entries(after) != NULL)
+	const bool has_servers = part == REVISION_SERVERS || upstream_config_entries(after) != NULL;
+	struct comparison comparison = {
+	    .is_masked = has_servers, .path = buf_with_limit(SIZE_MAX), .out = ret};
+
+	if (has_servers)
 		compare_servers(&comparison, before, after);
 	else
 		compare_values(&comparison, (struct version){before, before},
@@ -179,8 +183,8 @@ void revision_difference(enum revision_part part, json_t *before, json_t *after,
 
 void revision_value_difference(json_t *before, json_t *after, struct buf *ret)
 {
-	struct comparison comparison = {REVISION_RULES, buf_with_limit(SIZE_MAX), ret,
-	                                JSON_ENSURE_ASCII};
+	struct comparison comparison = {
+	    .path = buf_with_limit(SIZE_MAX), .out = ret, .json_flags = JSON_ENSURE_ASCII};
 
 	compare_values(&comparison, (struct version){before, before},
 	               (struct version){after, after});
