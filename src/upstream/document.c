@@ -42,10 +42,7 @@ const char *upstream_document_find_literal(json_t *document)
 	json_t *entry;
 
 	json_object_foreach (upstream_config_entries(document), name, entry) {
-		json_auto_t *secrets = NULL;
-		const enum status st = literals_collect(entry, &secrets);
-
-		if (st != ST_NOT_FOUND)
+		if (literals_occur(entry))
 			return name;
 	}
 	return NULL;

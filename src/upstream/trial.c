@@ -11,7 +11,7 @@
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
-#include "upstream/config/literals.h"
+#include "upstream/config/secret_mask.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/output_log.h"
 #include "upstream/document.h"
@@ -182,7 +182,7 @@ static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 	}
 	if (!keeps_url(up)) /* the challenge came from another server */
 		(void)json_object_del(trial->set.logins, name);
-	if (literals_collect(up->config->entry, &up->config->secrets) == ST_NOMEM)
+	if (!secret_mask_collect(up->config->entry, &up->config->secrets))
 		fail(trial, name, status_text(ST_NOMEM));
 	if (!up->under_test || trial->result != ST_AGAIN)
 		stop_testing(up);

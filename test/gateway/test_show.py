@@ -140,6 +140,7 @@ def test_masks():
             ("input", {"url": URL + "2"}),
             ("env", {"command": "y"}),
             ("env", {"args": ["b"]}),
+            ("env", {"env": {"ANYTHING": "https://other.example", "PIN": MASK}}),
             ("args0", {"args": ["--print", MASK]}),
             ("env", {"env": {"OTHER": MASK}}),
             ("oauth", {"oauth": {**entries["oauth"]["oauth"], "tokenUrl": URL + "2"}}),

@@ -128,9 +128,7 @@ static bool matches(const char *pattern, const char *text)
 	return fnmatch(pattern, text, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
 }
 
-/* Whether a variable whose name suggests a secret only says where one is or how it is used.
- * Callers pass the name "secret" or "token" for a value that is known to be one. */
-static bool is_ordinary_text(const char *name, const char *value)
+bool secrets_is_ordinary_text(const char *name, const char *value)
 {
 	static const struct {
 		const char *name;
@@ -157,7 +155,7 @@ static bool is_ordinary_text(const char *name, const char *value)
 
 bool secrets_add(json_t **secrets, const char *name, const char *value, bool substituted)
 {
-	const bool named = redact_is_secret_name(name) && !is_ordinary_text(name, value);
+	const bool named = redact_is_secret_name(name) && !secrets_is_ordinary_text(name, value);
 	bool ok = add_url_password(secrets, value);
 
 	/* Error messages are of little use without the paths in them. */

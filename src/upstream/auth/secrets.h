@@ -24,6 +24,11 @@ struct secret_set {
  * since they occur in any text. Returns false if out of memory. */
 CHECKED bool secrets_add(json_t **secrets, const char *name, const char *value, bool substituted);
 
+/* Return whether a variable whose name suggests a secret only says where one is or how it is used,
+ * as TOKEN_FILE and AUTH_MODE do. The names "secret" and "token" mark a value as a secret. This may
+ * test whether a top-level directory exists. */
+bool secrets_is_ordinary_text(const char *name, const char *value);
+
 /* Add the secrets in more, which may be NULL, to *secrets. Returns false if out of memory. */
 CHECKED bool secrets_merge(json_t **secrets, json_t *more);
 

@@ -17,6 +17,7 @@
 #include "upstream/config/policy.h"
 #include "upstream/config/registries.h"
 #include "upstream/config/sandbox.h"
+#include "upstream/config/secret_text.h"
 #include "upstream/config/stdio.h"
 #include "upstream/config/user_values.h"
 #include "upstream/config/variables.h"
@@ -367,14 +368,21 @@ static enum status read_entry(struct upstream_config *config, char *reason)
 	return st == ST_OK ? read_settings(config, reason) : st;
 }
 
-/* Messages quote arguments, such as the URL of a package in a private repository. */
-static enum status collect_url_credentials(struct upstream_config *config)
+/* Messages quote URLs and arguments, such as the URL of a package in a private repository. */
+static enum status collect_credentials(struct upstream_config *config)
 {
-	for (size_t i = 0; config->url == NULL && config->argv[i] != NULL; i++) {
-		if (!secrets_add(&config->secrets, "args", config->argv[i], false))
-			return ST_NOMEM;
+	json_t **secrets = &config->secrets;
+	bool ok = config->url == NULL || secret_text_collect_credentials(secrets, "", config->url);
+
+	for (size_t i = 0; ok && config->url == NULL && config->argv[i] != NULL; i++) {
+		const char *previous = i == 0 ? "" : config->argv[i - 1];
+
+		ok = secrets_add(secrets, "args", config->argv[i], false) &&
+		     secret_text_collect_credentials(secrets, previous, config->argv[i]);
 	}
-	return ST_OK;
+	if (ok && config->policy != NULL)
+		ok = secret_text_collect_credentials(secrets, "", config->policy->url);
+	return ok ? ST_OK : ST_NOMEM;
 }
 
 /* A whole line may have been pasted as a name, as in {"X-Key: 1234": ""}. An error quotes the name,
@@ -417,7 +425,7 @@ enum status upstream_config_parse(const struct upstream_file *file, const char *
 	config->input_defaults = variables_input_defaults(file->json, entry);
 	st = config->name == NULL || config->entry == NULL ? ST_NOMEM : read_entry(config, reason);
 	if (st == ST_OK)
-		st = collect_url_credentials(config);
+		st = collect_credentials(config);
 	if (st == ST_INVALID || st == ST_NOT_FOUND) {
 		redact_pasted_names(json_object_get(entry, "headers"), reason);
 		redact_pasted_names(json_object_get(entry, "env"), reason);

@@ -11,7 +11,6 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/layout.h"
-#include "upstream/config/literals.h"
 #include "upstream/config/pins.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/config/tool_sets.h"
@@ -154,7 +153,7 @@ enum status upstream_file_reject(const struct upstream_file *file, const char *n
 	                     "%s \"%.128s\": ", entry != NULL ? "upstream" : "tool set", name);
 	struct secret_set secrets = {.configured = NULL};
 
-	if (literals_collect(entry, &secrets.configured) != ST_NOMEM)
+	if (secret_mask_collect(entry, &secrets.configured))
 		(void)snprintf(reason + len, UPSTREAM_REASON_MAX - len, "%s", cause);
 	secrets_redact(secrets, reason + len, UPSTREAM_REASON_MAX - len);
 	json_decref(secrets.configured);

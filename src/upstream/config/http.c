@@ -14,6 +14,7 @@
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/sandbox.h"
+#include "upstream/config/secret_text.h"
 #include "upstream/config/user_values.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/options.h"
@@ -79,7 +80,7 @@ static enum status append_header(struct upstream_config *config, struct buf *b, 
 	}
 	if (st == ST_OK && (!valid_name || !mcp_header_value_is_safe(value)))
 		st = upstream_config_error(reason, "invalid name or value for HTTP header ", name);
-	if (st == ST_OK && !secrets_add(&config->secrets, name, value, false))
+	if (st == ST_OK && !secret_text_collect_value(&config->secrets, name, value))
 		st = ST_NOMEM;
 	if (st == ST_OK)
 		buf_printf(b, "%s: %s\n", name, value);
@@ -130,6 +131,14 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 	return *ret == NULL ? ST_NOMEM : ST_OK;
 }
 
+/* The names "tokenUrl" and "authMethod" only suggest a secret. Returns false if out of memory. */
+static bool collect_option(struct upstream_config *config, const char *name, const char *text)
+{
+	if (url_origin_length(text) > 0)
+		return secret_text_collect_credentials(&config->secrets, "", text);
+	return strcmp(name, "authMethod") == 0 || secrets_add(&config->secrets, name, text, false);
+}
+
 /* Expand the variables in a string, or in the strings of an array, in place. */
 static enum status expand_option(struct upstream_config *config, const char *name, json_t *value,
                                  char *reason)
@@ -143,10 +152,8 @@ static enum status expand_option(struct upstream_config *config, const char *nam
 
 		if (json_is_string(item))
 			st = variables_expand(config, item, name, &text, reason);
-		if (text != NULL &&
-		    (json_string_set_nocheck(item, text) != 0 ||
-		     (url_origin_length(text) == 0 && strcmp(name, "authMethod") != 0 &&
-		      !secrets_add(&config->secrets, name, text, false))))
+		if (text != NULL && (json_string_set_nocheck(item, text) != 0 ||
+		                     !collect_option(config, name, text)))
 			st = ST_NOMEM;
 		free(text);
 	}

@@ -11,6 +11,7 @@
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
 #include "upstream/config/config.h"
+#include "upstream/config/entry_keys.h"
 #include "upstream/config/pins.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/core/options.h"
@@ -19,88 +20,13 @@
 
 enum { INSTRUCTIONS_MAX = 16 << 10 }; /* bytes */
 
-enum key_type {
-	KEY_CUSTOM, /* validated where it is read */
-	KEY_BOOLEAN,
-	KEY_STRING,
-	KEY_PATTERNS,
-	KEY_ALLOW_LIST,
-	KEY_DENY_LIST,
-	KEY_ENTRY_FILTER, /* an allow list for prompts or resources */
-	KEY_SECONDS,
-	KEY_INSTRUCTIONS,
-	KEY_DISPLAY, /* for the account page; other programs' keys may resemble it */
-};
-
-static const struct entry_key {
-	const char *name;
-	enum key_type type;
-} entry_keys[] = {
-    {"command", KEY_STRING},
-    {"args", KEY_CUSTOM},
-    {"env", KEY_CUSTOM},
-    {"discovery", KEY_CUSTOM},
-    {"title", KEY_DISPLAY},
-    {"description", KEY_DISPLAY},
-    {"secrets", KEY_DISPLAY},
-    {"envFile", KEY_STRING},
-    {"cwd", KEY_STRING},
-    {"sandbox", KEY_CUSTOM},
-    {"install", KEY_BOOLEAN},
-    {"type", KEY_STRING},
-    {"url", KEY_STRING},
-    {"serverUrl", KEY_STRING},
-    {"httpUrl", KEY_STRING},
-    {"headers", KEY_CUSTOM},
-    {"tokenFile", KEY_STRING},
-    {"oauth", KEY_CUSTOM},
-    {"clientCertFile", KEY_STRING},
-    {"clientKeyFile", KEY_STRING},
-    {"disabled", KEY_BOOLEAN},
-    {"enabled", KEY_BOOLEAN},
-    {"isActive", KEY_BOOLEAN},
-    {"active", KEY_BOOLEAN},
-    {"expand", KEY_BOOLEAN},
-    {"forwardHeaders", KEY_CUSTOM},
-    {"forwardRoots", KEY_BOOLEAN},
-    {"policy", KEY_CUSTOM},
-    {"prefix", KEY_CUSTOM},
-    {"timeout", KEY_CUSTOM},
-    {"memory", KEY_CUSTOM},
-    {"maxProcesses", KEY_CUSTOM},
-    {"idleTimeout", KEY_CUSTOM},
-    {"state", KEY_CUSTOM},
-    {"readOnly", KEY_PATTERNS},
-    {"trustHints", KEY_BOOLEAN},
-    {"pins", KEY_CUSTOM},
-    {"startupWait", KEY_SECONDS},
-    {"instructions", KEY_INSTRUCTIONS},
-    {"prompts", KEY_ENTRY_FILTER},
-    {"resources", KEY_ENTRY_FILTER},
-    {"tools", KEY_ALLOW_LIST},
-    /* The names that MCP clients use for their tool filters. */
-    {"allowedTools", KEY_ALLOW_LIST},
-    {"enabledTools", KEY_ALLOW_LIST},
-    {"includeTools", KEY_ALLOW_LIST},
-    {"disabledTools", KEY_DENY_LIST},
-    {"excludeTools", KEY_DENY_LIST},
-    {"blockedTools", KEY_DENY_LIST},
-};
-
 /* --- Validation ---------------------------------------------------------------------------- */
 
 static const char *entry_key_name(size_t i)
 {
-	return entry_keys[i].type == KEY_DISPLAY ? NULL : entry_keys[i].name;
-}
+	const struct entry_key *key = &entry_keys[i];
 
-static const struct entry_key *find_entry_key(const char *name)
-{
-	for (size_t i = 0; i < COUNT(entry_keys); i++) {
-		if (strcmp(entry_keys[i].name, name) == 0)
-			return &entry_keys[i];
-	}
-	return NULL;
+	return key->type == KEY_DISPLAY || key->type == KEY_FOREIGN ? NULL : key->name;
 }
 
 static bool is_pattern_list(const json_t *list, bool allow_negation)
@@ -158,11 +84,8 @@ static bool is_comment_key(const char *name)
 }
 
 /* Comments, and client settings that only resemble a typo or a restriction. */
-static bool is_harmless_key(const char *name, const json_t *value)
+static bool is_ignorable_key(const char *name, const json_t *value)
 {
-	static const char *const harmless[] = {"alwaysAllow", "autoAllow",  "auth",
-	                                       "comment",     "comments",   "serverName",
-	                                       "initTimeout", "callTimeout"};
 	const char *text = json_string_value(value);
 
 	if (strcmp(name, "sandboxEnabled") == 0)
@@ -170,11 +93,7 @@ static bool is_harmless_key(const char *name, const json_t *value)
 	if (strcmp(name, "status") == 0)
 		return text != NULL && !upstream_is_valid_scope(text) &&
 		       strcasecmp(text, "disabled") != 0 && strcasecmp(text, "inactive") != 0;
-	for (size_t i = 0; i < COUNT(harmless); i++) {
-		if (strcmp(harmless[i], name) == 0)
-			return true;
-	}
-	return is_comment_key(name);
+	return entry_key_find(entry_keys, name)->type == KEY_FOREIGN || is_comment_key(name);
 }
 
 static bool matches_any_case(const char *pattern, const char *text)
@@ -210,7 +129,7 @@ static bool resembles_restriction(const char *name, const json_t *value)
  * plugins and rules name the restriction in a value, as in {"action": "deny"}. */
 static bool is_nested_restriction(const char *name, const json_t *value)
 {
-	if (is_harmless_key(name, value) || json_is_null(value))
+	if (is_ignorable_key(name, value) || json_is_null(value))
 		return false;
 	if (matches_any_case("@(enabled|?(is)active)", name))
 		return !json_is_true(value);
@@ -275,18 +194,18 @@ static enum status check_nested_keys(const struct entry_key *key, const char *na
 static enum status check_unknown_key(const struct upstream_config *config, const char *name,
                                      const json_t *value, char *reason)
 {
-	const char *nearest = spelling_nearest(name, entry_key_name, COUNT(entry_keys));
+	const char *nearest = spelling_nearest(name, entry_key_name, entry_key_count);
 
 	if (strcmp(name, "enforce") == 0 && pins_of(config->entry) != NULL)
 		return upstream_config_error(
 		    reason, "\"enforce\" has no effect here; move it into \"pins\"", "");
-	if (is_harmless_key(name, value) ||
+	if (is_ignorable_key(name, value) ||
 	    (nearest == NULL && !resembles_restriction(name, value))) {
 		upstream_log(config, UPSTREAM_LOG_NOTICE, "ignoring unknown key \"%.64s\"", name);
 		return ST_OK;
 	}
 	/* "disallowedTools" is closest to "allowedTools", which would invert the list. */
-	if (nearest != NULL && (find_entry_key(nearest)->type != KEY_ALLOW_LIST ||
+	if (nearest != NULL && (entry_key_find(entry_keys, nearest)->type != KEY_ALLOW_LIST ||
 	                        spelling_distance(name, nearest) == 1))
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "unknown key \"%.64s\" (did you mean \"%s\"?)", name, nearest);
@@ -300,11 +219,14 @@ static enum status check_unknown_key(const struct upstream_config *config, const
  * "none" or "off", so it remains an error there. */
 void upstream_remove_null_keys(json_t *entry)
 {
-	for (size_t i = 0; i < COUNT(entry_keys); i++) {
+	for (size_t i = 0; i < entry_key_count; i++) {
 		const struct entry_key *key = &entry_keys[i];
+		const bool may_mean_none = key->type == KEY_ALLOW_LIST ||
+		                           key->type == KEY_ENTRY_FILTER ||
+		                           key->type == KEY_BOOLEAN;
 
-		if (key->type != KEY_ALLOW_LIST && key->type != KEY_ENTRY_FILTER &&
-		    key->type != KEY_BOOLEAN && json_is_null(json_object_get(entry, key->name)))
+		if (!may_mean_none && key->type != KEY_FOREIGN &&
+		    json_is_null(json_object_get(entry, key->name)))
 			(void)json_object_del(entry, key->name);
 	}
 }
@@ -313,14 +235,16 @@ void upstream_remove_null_keys(json_t *entry)
 static void log_if_unused(const struct upstream_config *config, const char *name,
                           const json_t *value, const json_t *url)
 {
-	const char *unused =
-	    url == NULL ? "@(url|serverUrl|httpUrl|headers|tokenFile|oauth|client@(Cert|Key)File)"
-	                : "@(serverUrl|httpUrl|args|env|envFile|cwd|install|memory)";
+	const enum key_transport needed = entry_key_find(entry_keys, name)->transport;
+	const enum key_transport actual = url == NULL ? FOR_COMMAND : FOR_URL;
+	const size_t size =
+	    json_object_size(value) + json_array_size(value) + json_string_length(value);
 
-	if (value == url || fnmatch(unused, name, FNM_EXTMATCH) != 0 ||
-	    (url == NULL && json_object_get(config->entry, "command") == NULL) ||
-	    (json_object_size(value) + json_array_size(value) + json_string_length(value) == 0 &&
-	     !json_is_number(value) && !json_is_boolean(value)))
+	if (needed == FOR_ANY || needed == actual || value == url)
+		return;
+	if (url == NULL && json_object_get(config->entry, "command") == NULL)
+		return;
+	if (size == 0 && !json_is_number(value) && !json_is_boolean(value))
 		return;
 	upstream_log(config, UPSTREAM_LOG_NOTICE,
 	             "ignoring \"%s\", which has no effect in an entry with a %s; remove it", name,
@@ -334,7 +258,7 @@ enum status upstream_check_keys(const struct upstream_config *config, const json
 	json_t *value;
 
 	json_object_foreach (config->entry, name, value) {
-		const struct entry_key *key = find_entry_key(name);
+		const struct entry_key *key = entry_key_find_own(entry_keys, name);
 		enum status st = check_nested_keys(key, name, value, reason);
 
 		if (st == ST_OK)
@@ -409,7 +333,7 @@ static bool is_unsupported_filter(const struct client_filter *filter, const json
 
 static bool is_global_filter(const char *name, const json_t *value)
 {
-	for (size_t i = 0; i < COUNT(entry_keys); i++) {
+	for (size_t i = 0; i < entry_key_count; i++) {
 		if (is_same_key(name, entry_keys[i].name) &&
 		    ((entry_keys[i].type == KEY_ALLOW_LIST && json_is_array(value)) ||
 		     (entry_keys[i].type == KEY_DENY_LIST && json_array_size(value) > 0)))
@@ -544,7 +468,7 @@ static bool pattern_denies(const struct upstream_config *config, const char *pat
 
 static bool allows_tool(const struct upstream_config *config, const char *name)
 {
-	for (size_t k = 0; k < COUNT(entry_keys); k++) {
+	for (size_t k = 0; k < entry_key_count; k++) {
 		const json_t *list = json_object_get(config->entry, entry_keys[k].name);
 		const json_t *item;
 		size_t i;
@@ -598,7 +522,7 @@ bool upstream_config_has_filter(const struct upstream_config *config, enum catal
 		return true;
 	if (kind != CATALOG_TOOL)
 		return entry_filter(config, kind) != NULL;
-	for (size_t k = 0; k < COUNT(entry_keys); k++) {
+	for (size_t k = 0; k < entry_key_count; k++) {
 		const json_t *list = json_object_get(config->entry, entry_keys[k].name);
 
 		if ((entry_keys[k].type == KEY_ALLOW_LIST && list != NULL) ||
@@ -625,7 +549,7 @@ static bool pattern_denies_any(const struct upstream_config *config, const char 
 
 void upstream_warn_unmatched_filters(const struct upstream_config *config, const json_t *tools)
 {
-	for (size_t k = 0; k < COUNT(entry_keys) && json_array_size(tools) > 0; k++) {
+	for (size_t k = 0; k < entry_key_count && json_array_size(tools) > 0; k++) {
 		const json_t *list = json_object_get(config->entry, entry_keys[k].name);
 		const json_t *item;
 		size_t i;

@@ -1,4 +1,4 @@
-/* The keys of an upstream's entry in the configuration file, and the tool filters among them.
+/* Validation of the keys of an upstream's entry (entry_keys.h), and the tool filters among them.
  *
  * The file is often shared with an MCP client, so unknown keys cannot all be errors. But ignoring a
  * restriction would expose what the operator meant to hide. A key is therefore ignored only if it

@@ -1,33 +1,49 @@
 #include "upstream/config/literals.h"
 
-#include "upstream/config/secret_mask.h"
+#include "upstream/config/entry_keys.h"
 #include "upstream/config/secret_text.h"
 
-enum status literals_collect(const json_t *entry, json_t **secrets)
+/* NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
+static bool has_literal(json_t *value, bool expands)
 {
-	const bool expands = !json_is_false(json_object_get(entry, "expand"));
-	json_auto_t *pending =
-	    json_pack("[O?, O?, O?, O?, O?, O?]", json_object_get(entry, "env"),
-	              json_object_get(json_object_get(entry, "command"), "env"),
-	              json_object_get(entry, "headers"), json_object_get(entry, "oauth"),
-	              json_object_get(entry, "discovery"),
-	              json_object_get(json_object_get(entry, "policy"), "headers"));
-	bool ok = pending != NULL && secret_mask_collect(entry, secrets);
-	bool found = false;
+	const char *name;
+	json_t *member;
+	size_t i;
 
-	for (size_t i = 0; ok && i < json_array_size(pending); i++) {
-		json_t *value = json_array_get(pending, i);
-		const char *text = json_string_value(value);
-		const bool is_literal =
-		    text != NULL && !(expands && secret_text_has_only_references(text));
-		const char *key;
-		json_t *member;
-
-		found = found || is_literal || json_is_number(value);
-		if (json_is_array(value))
-			ok = json_array_extend(pending, value) == 0;
-		json_object_foreach (value, key, member)
-			ok = ok && json_array_append(pending, member) == 0;
+	if (json_is_string(value))
+		return !expands || !secret_text_has_only_references(json_string_value(value));
+	json_array_foreach (value, i, member) {
+		if (has_literal(member, expands))
+			return true;
 	}
-	return !ok ? ST_NOMEM : found ? ST_OK : ST_NOT_FOUND;
+	json_object_foreach (value, name, member) {
+		if (has_literal(member, expands))
+			return true;
+	}
+	return json_is_number(value);
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): the tables limit the depth */
+static bool has_literal_in_secret_key(const struct entry_key *table, json_t *object, bool expands)
+{
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (object, name, value) {
+		const struct entry_key *key = entry_key_find_own(table, name);
+
+		if (key == NULL)
+			continue;
+		if (key->secrecy == SECRECY_SECRET && has_literal(value, expands))
+			return true;
+		if (has_literal_in_secret_key(key->members, value, expands))
+			return true;
+	}
+	return false;
+}
+
+bool literals_occur(json_t *entry)
+{
+	return has_literal_in_secret_key(entry_keys, entry,
+	                                 !json_is_false(json_object_get(entry, "expand")));
 }

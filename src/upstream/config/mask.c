@@ -6,6 +6,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/url.h"
 #include "telemetry/audit/redact.h"
+#include "upstream/config/entry_keys.h"
 
 /* Return a new string without the user information of a URL, and without the value of any
  * NAME=VALUE whose name suggests a secret, as in "--token=..." or "?api_key=...". */
@@ -44,41 +45,52 @@ static json_t *mask_value(const char *name, json_t *value)
 	return mask_text(text);
 }
 
-static void mask_members(json_t *object)
+/* NOLINTNEXTLINE(misc-no-recursion): the tables limit the depth */
+static void mask_members(const struct entry_key *table, json_t *object)
 {
 	const char *name;
 	json_t *value;
 
-	json_object_foreach (object, name, value)
+	json_object_foreach (object, name, value) {
+		const struct entry_key *key = entry_key_find_own(table, name);
+
+		if (key != NULL && key->secrecy == SECRECY_SECRET)
+			mask_members(key->members, value);
 		(void)json_object_set_new(object, name, mask_value(name, value));
+	}
 }
 
-json_t *upstream_mask_entry(json_t *entry)
+static void mask_arguments(json_t *masked, const json_t *arguments)
 {
-	static const char *const maps[] = {"env", "headers", "oauth", "discovery", "policy"};
-	static const char *const texts[] = {"command", "url", "serverUrl", "httpUrl"};
-	const json_t *args = json_object_get(entry, "args");
-	json_t *masked = json_deep_copy(entry);
 	const char *option = NULL;
 	json_t *value;
 	size_t i;
 
-	for (i = 0; i < sizeof maps / sizeof maps[0]; i++)
-		mask_members(json_object_get(masked, maps[i]));
-	mask_members(json_object_get(json_object_get(masked, "oauth"), "params"));
-	mask_members(json_object_get(json_object_get(masked, "oauth"), "tokenParams"));
-	mask_members(json_object_get(json_object_get(masked, "policy"), "headers"));
-	for (i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-		value = json_object_get(entry, texts[i]);
-		if (value != NULL)
-			(void)json_object_set_new(masked, texts[i], mask_value(NULL, value));
-	}
-	json_array_foreach (args, i, value) {
-		(void)json_array_set_new(json_object_get(masked, "args"), i,
-		                         mask_value(option, value));
+	json_array_foreach (arguments, i, value) {
+		(void)json_array_set_new(masked, i, mask_value(option, value));
 		option = json_string_value(value);
 		if (option != NULL && (option[0] != '-' || strchr(option, '=') != NULL))
 			option = NULL;
+	}
+}
+
+json_t *upstream_mask_entry(json_t *entry)
+{
+	json_t *masked = json_deep_copy(entry);
+	const char *name;
+	json_t *value;
+
+	json_object_foreach (entry, name, value) {
+		const struct entry_key *key = entry_key_find_own(entry_keys, name);
+
+		if (key == NULL || key->secrecy == SECRECY_PUBLIC)
+			continue;
+		if (key->secrecy != SECRECY_MIXED)
+			mask_members(key->members, json_object_get(masked, name));
+		else if (json_is_array(value))
+			mask_arguments(json_object_get(masked, name), value);
+		else
+			(void)json_object_set_new(masked, name, mask_value(NULL, value));
 	}
 	return masked;
 }

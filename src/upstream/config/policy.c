@@ -9,6 +9,7 @@
 #include "mcp/server_url.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
+#include "upstream/config/secret_text.h"
 #include "upstream/config/variables.h"
 
 enum { TIMEOUT_DEFAULT_MS = 5000, TIMEOUT_MAX_S = 30 };
@@ -78,7 +79,7 @@ static enum status append_header(struct upstream_config *config, struct buf *lin
 		    reason,
 		    "\"policy\" needs printable ASCII without surrounding spaces in the header ",
 		    name);
-	if (st == ST_OK && !secrets_add(&config->secrets, name, value, false))
+	if (st == ST_OK && !secret_text_collect_value(&config->secrets, name, value))
 		st = ST_NOMEM;
 	if (st == ST_OK)
 		buf_printf(lines, "%s: %s\n", name, value);

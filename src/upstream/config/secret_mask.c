@@ -7,52 +7,41 @@
 
 #include "lib/base/json_text.h"
 #include "upstream/auth/secrets.h"
+#include "upstream/config/entry_keys.h"
+#include "upstream/config/harmless_edit.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/secret_text.h"
 #include "upstream/config/tool_sets.h"
 
-#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+/* The parts of a document around the entries. Only their secrecy and members are used. */
+static const struct entry_key secret_key = {.secrecy = SECRECY_SECRET};
+static const struct entry_key public_key = {.secrecy = SECRECY_PUBLIC};
+static const struct entry_key server_key = {.members = entry_keys};
+static const struct entry_key server_names[] = {{0}}; /* stands for a table of every name */
 
-/* What a value is. The elements of an array have the role of the array. */
-enum role {
-	ROLE_SECRET,
-	ROLE_PUBLIC,
-	ROLE_MIXED, /* a URL or command line */
-	ROLE_DOCUMENT,
-	ROLE_ENTRIES,
-	ROLE_ENTRY,
-	ROLE_OAUTH,
-	ROLE_POLICY,
-	ROLE_INPUT,
+static const struct entry_key input_keys[] = {
+    {.name = "id", .secrecy = SECRECY_PUBLIC},
+    {.name = "type", .secrecy = SECRECY_PUBLIC},
+    {.name = "description", .secrecy = SECRECY_PUBLIC},
+    {0},
 };
 
-/* The roles of an object's members. Any other member is a secret. */
-static const struct {
-	enum role parent;
-	enum role role;
-	const char *keys; /* a pattern */
-} member_roles[] = {
-    {ROLE_DOCUMENT, ROLE_ENTRIES, "@(servers|mcpServers|context_servers|mcp.servers)"},
-    {ROLE_DOCUMENT, ROLE_DOCUMENT, "mcp"},
-    {ROLE_DOCUMENT, ROLE_INPUT, "inputs"},
-    {ROLE_DOCUMENT, ROLE_PUBLIC, "@($schema|allowed|excluded|" TOOL_SETS_KEY ")"},
-    {ROLE_INPUT, ROLE_PUBLIC, "@(id|type|description)"},
-    {ROLE_ENTRIES, ROLE_ENTRY, "*"},
-    {ROLE_ENTRY, ROLE_MIXED, "@(command|args|url|serverUrl|httpUrl|transport|transportType)"},
-    {ROLE_ENTRY, ROLE_OAUTH, "oauth"},
-    {ROLE_ENTRY, ROLE_PUBLIC,
-     "@(title|description|instructions|secrets|cwd|sandbox|type|forwardHeaders|prefix|state|"
-     "@(env|token|clientCert|clientKey)File|timeout|idleTimeout|startupWait|memory|maxProcesses|"
-     "readOnly|prompts|resources|tools|*Tools|alwaysAllow|autoApprove)"},
-    {ROLE_ENTRY, ROLE_PUBLIC, "@(pins|trustHints)"},
-    {ROLE_MIXED, ROLE_MIXED, "@(path|args)"}, /* Zed's "command" is an object */
-    {ROLE_OAUTH, ROLE_MIXED, "@(issuer|*Url|resource|audience)"},
-    {ROLE_OAUTH, ROLE_PUBLIC, "@(clientId|authMethod|scope|scopes)"},
-    {ROLE_ENTRY, ROLE_POLICY, "policy"},
-    {ROLE_POLICY, ROLE_MIXED, "url"},
-    {ROLE_POLICY, ROLE_PUBLIC, "@(timeout|results)"},
+static const struct entry_key document_keys[] = {
+    {.name = "servers", .members = server_names},
+    {.name = "mcpServers", .members = server_names},
+    {.name = "context_servers", .members = server_names},
+    {.name = "mcp.servers", .members = server_names},
+    {.name = "mcp", .members = document_keys},
+    {.name = "inputs", .members = input_keys},
+    {.name = "$schema", .secrecy = SECRECY_PUBLIC},
+    {.name = "allowed", .secrecy = SECRECY_PUBLIC},
+    {.name = "excluded", .secrecy = SECRECY_PUBLIC},
+    {.name = TOOL_SETS_KEY, .secrecy = SECRECY_PUBLIC},
+    {0},
 };
+
+static const struct entry_key root_key = {.members = document_keys};
 
 /* --- Masking --------------------------------------------------------------------------------- */
 
@@ -62,15 +51,13 @@ struct masker {
 	bool failed;
 };
 
-static enum role member_role(enum role parent, const char *key)
+static const struct entry_key *describe_member(const struct entry_key *parent, const char *name)
 {
-	for (size_t i = 0; i < COUNT(member_roles); i++) {
-		if (member_roles[i].parent == parent &&
-		    fnmatch(member_roles[i].keys, key, FNM_EXTMATCH) == 0)
-			return member_roles[i].role;
-	}
-	return parent == ROLE_DOCUMENT && upstream_config_is_server_list(key, NULL) ? ROLE_PUBLIC
-	                                                                            : ROLE_SECRET;
+	if (parent->members == server_names)
+		return &server_key;
+	if (parent->members == document_keys && upstream_config_is_server_list(name, NULL))
+		return &public_key;
+	return entry_key_find(parent->members, name);
 }
 
 static void remember(struct masker *masker, const char *start, size_t len)
@@ -117,31 +104,24 @@ static json_t *mask_mixed_text(struct masker *masker, const char *text)
 	return json_string(buf_text(&masked));
 }
 
-static bool is_common_setting(const char *text)
-{
-	return strlen(text) <= strlen("development") &&
-	       fnmatch("@(|[01]|true|false|yes|no|on|off|trace|debug|info|warn|warning|error|"
-	               "production|development|stdio)",
-	               text, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
-}
-
 static json_t *mask_secret(struct masker *masker, json_t *value)
 {
 	const char *text = json_string_value(value);
 
 	if (text == NULL)
 		return json_string(SECRET_MASK);
-	if (is_common_setting(text) || (masker->expands && secret_text_has_only_references(text)))
+	if (secret_text_is_common_setting(text) ||
+	    (masker->expands && secret_text_has_only_references(text)))
 		return json_copy(value);
 	remember(masker, text, strlen(text));
 	remember_spans(masker, text);
 	return json_string(SECRET_MASK);
 }
 
-static json_t *mask_value(struct masker *masker, json_t *value, enum role role);
+static json_t *mask_value(struct masker *masker, json_t *value, const struct entry_key *key);
 
 /* NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
-static json_t *mask_array(struct masker *masker, const json_t *array, enum role role)
+static json_t *mask_array(struct masker *masker, const json_t *array, const struct entry_key *key)
 {
 	json_t *masked = json_array();
 	bool follows_option = false;
@@ -153,7 +133,7 @@ static json_t *mask_array(struct masker *masker, const json_t *array, enum role 
 		const bool is_secret = follows_option && fnmatch("--[a-z]*", text, 0) != 0;
 
 		if (json_array_append_new(
-		        masked, mask_value(masker, element, is_secret ? ROLE_SECRET : role)) != 0)
+		        masked, mask_value(masker, element, is_secret ? &secret_key : key)) != 0)
 			masker->failed = true;
 		follows_option = secret_text_is_option(text);
 	}
@@ -161,25 +141,25 @@ static json_t *mask_array(struct masker *masker, const json_t *array, enum role 
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
-static json_t *mask_object(struct masker *masker, json_t *object, enum role role)
+static json_t *mask_object(struct masker *masker, json_t *object, const struct entry_key *key)
 {
 	json_t *masked = json_object();
 	const bool expanded = masker->expands;
-	const char *key;
+	const char *name;
 	json_t *value;
 
-	if (role == ROLE_ENTRY)
+	if (key == &server_key)
 		masker->expands = !json_is_false(json_object_get(object, "expand"));
-	json_object_foreach (object, key, value) {
-		json_t *member = mask_value(masker, value, member_role(role, key));
+	json_object_foreach (object, name, value) {
+		json_t *member = mask_value(masker, value, describe_member(key, name));
 		/* A whole line was pasted as a name, as in {"X-Key: 1234": ""}. */
-		const char *pasted = role == ROLE_SECRET ? strpbrk(key, "=: ") : NULL;
+		const char *pasted = key->members == NULL ? strpbrk(name, "=: ") : NULL;
 
 		if (pasted != NULL) {
 			pasted += strspn(pasted, "=: ");
 			remember(masker, pasted, strlen(pasted));
 		}
-		if (json_object_set_new(masked, pasted != NULL ? SECRET_MASK : key, member) != 0)
+		if (json_object_set_new(masked, pasted != NULL ? SECRET_MASK : name, member) != 0)
 			masker->failed = true;
 	}
 	masker->expands = expanded;
@@ -187,15 +167,15 @@ static json_t *mask_object(struct masker *masker, json_t *object, enum role role
 }
 
 /* NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
-static json_t *mask_value(struct masker *masker, json_t *value, enum role role)
+static json_t *mask_value(struct masker *masker, json_t *value, const struct entry_key *key)
 {
-	if (role == ROLE_PUBLIC || json_is_boolean(value) || json_is_null(value))
+	if (key->secrecy == SECRECY_PUBLIC || json_is_boolean(value) || json_is_null(value))
 		return json_deep_copy(value);
 	if (json_is_object(value))
-		return mask_object(masker, value, role);
+		return mask_object(masker, value, key);
 	if (json_is_array(value))
-		return mask_array(masker, value, role);
-	if (role != ROLE_MIXED)
+		return mask_array(masker, value, key);
+	if (key->secrecy != SECRECY_MIXED)
 		return mask_secret(masker, value);
 	return json_is_string(value) ? mask_mixed_text(masker, json_string_value(value))
 	                             : json_copy(value);
@@ -204,8 +184,7 @@ static json_t *mask_value(struct masker *masker, json_t *value, enum role role)
 json_t *secret_mask_document(json_t *document)
 {
 	struct masker masker = {.expands = true};
-	json_auto_t *masked =
-	    document == NULL ? NULL : mask_value(&masker, document, ROLE_DOCUMENT);
+	json_auto_t *masked = document == NULL ? NULL : mask_value(&masker, document, &root_key);
 
 	return masker.failed ? NULL : json_incref(masked);
 }
@@ -215,24 +194,15 @@ bool secret_mask_collect(const json_t *entry, json_t **secrets)
 	struct masker masker = {.secrets = secrets};
 	json_auto_t *copy = json_deep_copy(entry);
 
-	json_decref(mask_value(&masker, copy, ROLE_ENTRY));
+	json_decref(mask_value(&masker, copy, &server_key));
 	return !masker.failed && (copy != NULL || entry == NULL);
 }
 
 /* --- Restoring ------------------------------------------------------------------------------- */
 
-static bool may_contain(const json_t *value, const char *wanted)
-{
-	char *text = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
-	const bool found = text == NULL ? value != NULL : strstr(text, wanted) != NULL;
-
-	free(text);
-	return found;
-}
-
 bool secret_mask_occurs(const json_t *value)
 {
-	return may_contain(value, SECRET_MASK);
+	return secret_text_may_occur(value, SECRET_MASK);
 }
 
 /* Inputs are identified by their "id", and other elements by their position. */
@@ -285,63 +255,6 @@ static json_t *get_inputs(const json_t *document)
 	                      : json_object_get(json_object_get(document, "mcp"), "inputs");
 }
 
-static bool is_same(const json_t *one, const json_t *other)
-{
-	return one == other || json_equal(one, other) == 1;
-}
-
-/* Return whether a masked header of "policy", or an input, would go to another policy engine. */
-static bool redirects_policy_secret(const json_t *before, const json_t *after, bool inputs_changed)
-{
-	const json_t *old_policy = json_object_get(before, "policy");
-	const json_t *old_url = json_object_get(old_policy, "url");
-	const json_t *policy = json_object_get(after, "policy");
-	const json_t *headers = json_object_get(policy, "headers");
-
-	/* An earlier edit may have named the engine, while it received no secrets. */
-	if (may_contain(headers, "${input:") &&
-	    !is_same(json_object_get(old_policy, "headers"), headers))
-		return true;
-	return policy != NULL && (headers != NULL || may_contain(policy, "${input:")) &&
-	       (!is_same(old_url, json_object_get(policy, "url")) ||
-	        (inputs_changed && may_contain(old_url, "${input:")));
-}
-
-/* Return a key that decides who receives the secrets of an entry and has changed, or NULL. */
-static const char *find_changed_recipient(const json_t *before, const json_t *after,
-                                          bool inputs_changed)
-{
-	static const struct {
-		const char *key;
-		bool is_in_oauth;
-	} recipients[] = {
-	    {"url", false},
-	    {"serverUrl", false},
-	    {"httpUrl", false},
-	    {"command", false},
-	    {"args", false},
-	    {"expand", false},
-	    {"issuer", true},
-	    {"tokenUrl", true},
-	    {"authorizationUrl", true},
-	    {"registrationUrl", true},
-	    {"revocationUrl", true},
-	};
-
-	for (size_t i = 0; i < COUNT(recipients); i++) {
-		const bool is_in_oauth = recipients[i].is_in_oauth;
-		const char *key = recipients[i].key;
-		const json_t *old =
-		    json_object_get(is_in_oauth ? json_object_get(before, "oauth") : before, key);
-		const json_t *proposed =
-		    json_object_get(is_in_oauth ? json_object_get(after, "oauth") : after, key);
-
-		if (!is_same(old, proposed) || (inputs_changed && may_contain(old, "${input:")))
-			return key;
-	}
-	return redirects_policy_secret(before, after, inputs_changed) ? "policy" : NULL;
-}
-
 /* Return whether an entry refers to an input that has a mask, unless `except` also refers to it. */
 static bool uses_masked_input(const json_t *inputs, const json_t *entry, const json_t *except)
 {
@@ -353,8 +266,8 @@ static bool uses_masked_input(const json_t *inputs, const json_t *entry, const j
 
 		(void)snprintf(reference, sizeof reference, "${input:%s",
 		               json_get_str(input, "id"));
-		if (secret_mask_occurs(input) && may_contain(entry, reference) &&
-		    !may_contain(except, reference))
+		if (secret_mask_occurs(input) && secret_text_may_occur(entry, reference) &&
+		    !secret_text_may_occur(except, reference))
 			return true;
 	}
 	return false;
@@ -364,23 +277,24 @@ enum status secret_mask_check(json_t *edited, json_t *restored, json_t *current,
                               char reason[UPSTREAM_REASON_MAX])
 {
 	static const char fix[] = "replace each " SECRET_MASK " with its value or a ${VARIABLE}";
-	const bool inputs_changed = !is_same(get_inputs(current), get_inputs(restored));
+	const struct edit documents = {current, restored, edited};
 	const char *name;
 	json_t *entry;
 
 	json_object_foreach (upstream_config_entries(edited), name, entry) {
 		const json_t *before = json_object_get(upstream_config_entries(current), name);
 		const json_t *after = json_object_get(upstream_config_entries(restored), name);
-		const char *changed = find_changed_recipient(before, after, inputs_changed);
+		const char *changed = harmless_edit_find_violation(documents, name);
 
 		if (!secret_mask_occurs(entry) &&
 		    !uses_masked_input(get_inputs(edited), entry, NULL))
 			continue;
 		if (before != NULL && changed != NULL)
-			(void)snprintf(reason, UPSTREAM_REASON_MAX,
-			               "upstream \"%.128s\": its \"%s\" changes, so it cannot keep "
-			               "masked secrets: %s",
-			               name, changed, fix);
+			(void)snprintf(
+			    reason, UPSTREAM_REASON_MAX,
+			    "upstream \"%.128s\": its \"%.64s\" changes, so it cannot keep "
+			    "masked secrets: %s",
+			    name, changed, fix);
 		else if (secret_mask_occurs(after) ||
 		         uses_masked_input(get_inputs(edited), entry, before))
 			(void)snprintf(reason, UPSTREAM_REASON_MAX,

@@ -11,10 +11,8 @@
 #include <jansson.h>
 
 #include "lib/base/status.h"
+#include "upstream/config/secret_text.h"
 #include "upstream/core/options.h"
-
-/* Stands for a secret, as a whole string or as part of one. */
-#define SECRET_MASK "<masked>"
 
 /* Return a masked copy of a document, which need not be valid, or NULL if it is NULL or memory runs
  * out. The copy has the same structure, except that malformed keys are masked too. */
@@ -32,8 +30,9 @@ bool secret_mask_occurs(const json_t *value);
  * memory. The copy must pass secret_mask_check() before it is used or even displayed with masks. */
 json_t *secret_mask_restore(json_t *edited, json_t *current);
 
-/* Check that no mask remains in restored, the result of secret_mask_restore(), and that each
- * restored secret goes where it went before. Returns ST_OK, or ST_INVALID with the fix in reason.
+/* Check that no mask remains in restored, the result of secret_mask_restore(), and that the
+ * entries that keep a secret have only harmless edits. Returns ST_OK, or ST_INVALID with the fix in
+ * reason.
  */
 CHECKED enum status secret_mask_check(json_t *edited, json_t *restored, json_t *current,
                                       char reason[UPSTREAM_REASON_MAX]);

@@ -3,10 +3,13 @@
 #include <ctype.h>
 #include <fnmatch.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "lib/base/text.h"
+#include "lib/base/url.h"
 #include "telemetry/audit/redact.h"
+#include "upstream/auth/secrets.h"
 #include "upstream/config/variables.h"
 
 /* The lengths from which a word looks randomly generated. */
@@ -14,20 +17,82 @@ enum { WITH_DIGITS_MIN = 8, MIXED_CASE_MIN = 12, UNBROKEN_MIN = 22 };
 
 enum { NAME_SIZE = 128 };
 
-#define SPACES " \t\r\n"
+#define SPACES    " \t\r\n"
+#define DIGITS    "0123456789"
+#define LOWERCASE "abcdefghijklmnopqrstuvwxyz"
+#define UPPERCASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+
+/* What can stand between a name and its value, also in quoted JSON. */
+#define SEPARATORS SPACES "\"'=:\\"
+
+static bool consists_of(const char *text, const char *characters)
+{
+	return text[strspn(text, characters)] == '\0';
+}
+
+/* patterns are shell wildcards, and end with NULL. Case is ignored. */
+static bool matches_any(const char *const *patterns, const char *text)
+{
+	for (; *patterns != NULL; patterns++) {
+		if (fnmatch(*patterns, text, FNM_CASEFOLD) == 0)
+			return true;
+	}
+	return false;
+}
+
+static bool starts_with_standard_scheme(const char *text)
+{
+	return strncasecmp(text, "bearer ", 7) == 0 || strncasecmp(text, "basic ", 6) == 0;
+}
+
+/* Return the text after an HTTP authentication scheme, or all of it if it has none. */
+static const char *skip_scheme(const char *text)
+{
+	if (starts_with_standard_scheme(text) || strncasecmp(text, "token ", 6) == 0)
+		return text + strcspn(text, " ") + 1;
+	return text;
+}
+
+/* As in ${NAME:-default}. */
+static bool starts_literal_default(const char *at)
+{
+	return text_starts_with(at, ":-") && at[2] != '}' && at[2] != '$';
+}
+
+bool secret_text_is_common_setting(const char *text)
+{
+	static const char *const settings[] = {
+	    "",      "0",          "1",           "true",  "false", "yes",  "no",
+	    "on",    "off",        "trace",       "debug", "info",  "warn", "warning",
+	    "error", "production", "development", "stdio", NULL};
+
+	return matches_any(settings, text);
+}
+
+bool secret_text_may_occur(const json_t *value, const char *wanted)
+{
+	char *text = json_dumps(value, JSON_COMPACT | JSON_ENCODE_ANY);
+	const bool found = text == NULL ? value != NULL : strstr(text, wanted) != NULL;
+
+	free(text);
+	return found;
+}
+
+/* --- What may be a secret -------------------------------------------------------------------- */
 
 bool secret_text_has_only_references(const char *text)
 {
 	const char *end;
 
-	if (strncasecmp(text, "bearer $", 8) == 0 || strncasecmp(text, "basic $", 7) == 0 ||
-	    strncasecmp(text, "token $", 7) == 0)
-		text = strchr(text, '$');
-	if (text[0] == '$' &&
-	    text[1 + strspn(text + 1, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_")] == '\0')
+	if (skip_scheme(text)[0] != '$')
+		return text[0] == '\0';
+	text = skip_scheme(text);
+	if (consists_of(text + 1, UPPERCASE DIGITS "_")) /* $NAME */
 		return true;
-	if (text[0] == '$' && fnmatch("*:-[!}$]*", text, 0) == 0)
-		return false;
+	for (const char *at = text; *at != '\0'; at++) {
+		if (starts_literal_default(at))
+			return false;
+	}
 	while (strncmp(text, "${", 2) == 0 &&
 	       (end = variables_find_closing_brace(text + 2)) != NULL)
 		text = end + 1 + strspn(end + 1, " :,/");
@@ -44,15 +109,22 @@ static size_t word_length(const char *text)
 	return len;
 }
 
+static bool names_credential(const char *name)
+{
+	static const char *const more[] = {"*-pat",       "*-pw",     "*-pin",     "*pwd*",
+	                                   "*signature*", "*bearer*", "*license*", NULL};
+
+	return redact_is_secret_name(name) || matches_any(more, name);
+}
+
 static bool names_secret(const char *word, size_t len)
 {
+	/* The letters may stand for auth, header, key, password and user. */
+	static const char *const ambiguous[] = {"-[ahkpu]", "*-header", "*-headers", NULL};
 	char name[NAME_SIZE];
 
 	(void)snprintf(name, sizeof name, "%.*s", (int)len, word);
-	return redact_is_secret_name(name) ||
-	       fnmatch(
-	           "@(-[ahkpu]|*-@(pat|pw|pin|header|headers)|*@(pwd|signature|bearer|license)*)",
-	           name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+	return names_credential(name) || matches_any(ambiguous, name);
 }
 
 bool secret_text_is_option(const char *argument)
@@ -67,6 +139,7 @@ static bool looks_random(const char *word, size_t len)
 	size_t upper = 0;
 	size_t lower = 0;
 	size_t unbroken = 0;
+	bool has_mixed_case;
 
 	for (size_t i = 0; i < len; i++) {
 		const unsigned char c = (unsigned char)word[i];
@@ -78,8 +151,14 @@ static bool looks_random(const char *word, size_t len)
 		if (unbroken == UNBROKEN_MIN)
 			return true;
 	}
-	return (len >= WITH_DIGITS_MIN && (digits > 1 || (digits > 0 && upper > 0 && lower > 0))) ||
-	       (len >= MIXED_CASE_MIN && upper > 2 && lower > 0) || redact_is_token(word, len);
+	has_mixed_case = upper > 0 && lower > 0;
+	if (len >= WITH_DIGITS_MIN && digits > 1)
+		return true;
+	if (len >= WITH_DIGITS_MIN && digits > 0 && has_mixed_case)
+		return true;
+	if (len >= MIXED_CASE_MIN && upper > 2 && has_mixed_case)
+		return true;
+	return redact_is_token(word, len);
 }
 
 /* Return whether a word is the user in USER:PASSWORD@HOST, which database drivers accept without a
@@ -88,26 +167,29 @@ static bool is_user_with_password(const char *word, size_t len)
 {
 	const char *after = word + len;
 	const char *end = after + strcspn(after, "@/" SPACES);
+	const bool has_form = after[0] == ':' && end > after + 1 && end[0] == '@';
+	const bool is_variable = text_starts_with(after, ":${");
+	const bool is_version = text_starts_with(word, "npm:") || text_starts_with(end, "@sha256:");
 
-	return after[0] == ':' && end > after + 1 && end[0] == '@' &&
-	       !text_starts_with(after, ":${") && !text_starts_with(word, "npm:") &&
-	       !text_starts_with(end, "@sha256:");
+	return has_form && !is_variable && !is_version;
 }
 
 /* Return the start of the secret that a word introduces, or NULL. */
 static const char *find_value(const char *word, size_t len)
 {
 	const char *after = word + len;
-	const size_t gap = strspn(after, SPACES "\"'=:\\");
+	const size_t gap = strspn(after, SEPARATORS);
+	const bool is_option = word[0] == '-';
+	const bool is_assignment = !is_option && after[0] == '=';
+	const bool is_prose = !is_option && gap == strspn(after, SPACES);
 
 	if (gap == 0 || text_starts_with(after, "==")) /* a Python package and its version */
 		return NULL;
 	if (is_user_with_password(word, len))
 		return after + 1;
-	if ((word[0] != '-' && after[0] == '=') || strncasecmp(word, "bearer ", 7) == 0 ||
-	    strncasecmp(word, "basic ", 6) == 0)
+	if (is_assignment || starts_with_standard_scheme(word))
 		return after + gap;
-	if (word[0] != '-' && gap == strspn(after, SPACES))
+	if (is_prose)
 		return NULL;
 	return names_secret(word, len) ? after + gap : NULL;
 }
@@ -119,10 +201,18 @@ static const char *find_user_end(const char *authority)
 	const char *at = authority + strcspn(authority, ":@/" SPACES);
 
 	if (at[0] == ':' && isdigit((unsigned char)at[1]))
-		at += 1 + strspn(at + 1, "0123456789");
+		at += 1 + strspn(at + 1, DIGITS);
 	if (strchr("/" SPACES, *at) != NULL)
 		return NULL;
 	return memrchr(at, '@', strcspn(at, SPACES));
+}
+
+/* As in /srv/, and unlike base64 that starts with a slash. */
+static bool starts_with_ordinary_directory(const char *text)
+{
+	const size_t len = text[0] == '/' ? strspn(text + 1, LOWERCASE) : 0;
+
+	return len >= strlen("srv") && text[1 + len] == '/';
 }
 
 /* Return the length of the text at `at` that is public however it looks: an image's digest, a host,
@@ -135,19 +225,21 @@ static size_t public_length(const char *text, const char *at)
 		return strlen("://") + strcspn(at + strlen("://"), "/?#;,$=" SPACES);
 	if (text_starts_with(at, "${"))
 		return strlen("${") + word_length(at + strlen("${"));
-	if (at == text && fnmatch("/[a-z][a-z][a-z]*", at, 0) == 0 &&
-	    at[1 + strspn(at + 1, "abcdefghijklmnopqrstuvwxyz")] == '/')
+	if (at == text && starts_with_ordinary_directory(at))
 		return strcspn(at, "?:;,$" SPACES);
 	return 0;
 }
 
 static const char *find_start(const char *at, size_t word_len)
 {
+	const bool starts_query_or_fragment = *at == '?' || *at == '#';
+
 	if (word_len > 0)
 		return looks_random(at, word_len) ? at : find_value(at, word_len);
-	if (text_starts_with(at, ":-") && at[2] != '}' && at[2] != '$')
+	if (starts_literal_default(at))
 		return at + 2;
-	if ((*at == '?' || *at == '#') && at[1 + word_length(at + 1)] != '=')
+	/* The name of a parameter stays visible. */
+	if (starts_query_or_fragment && at[1 + word_length(at + 1)] != '=')
 		return at + 1;
 	return NULL;
 }
@@ -169,10 +261,12 @@ struct secret_span secret_text_find(const char *text)
 		const size_t len = skipped > 0 ? skipped : word_length(at);
 		const char *start = skipped > 0 ? NULL : find_start(at, len);
 
-		/* An "@" may also be inside a secret in the query. */
-		if (user_end != NULL && !range_has_only_references(at + 3, user_end))
-			return (struct secret_span){at + 3, user_end,
-			                            at + strcspn(at, "?=") > user_end};
+		if (user_end != NULL && !range_has_only_references(at + 3, user_end)) {
+			/* An "@" may also be inside a secret in the query. */
+			const bool precedes_query = at + strcspn(at, "?=") > user_end;
+
+			return (struct secret_span){at + 3, user_end, precedes_query};
+		}
 		if (start != NULL && secret_text_has_only_references(start))
 			break;
 		if (start != NULL)
@@ -181,4 +275,326 @@ struct secret_span secret_text_find(const char *text)
 		at += len > 0 ? len : 1;
 	}
 	return (struct secret_span){NULL, NULL, false};
+}
+
+/* --- Credentials to redact ------------------------------------------------------------------- */
+
+struct collector {
+	json_t **secrets;
+	const char *text;
+	const char *url_end; /* of the last URL with a host, or text */
+	bool failed;
+};
+
+/* A server may quote a value from a URL as it was sent, or decoded. */
+static void collect(struct collector *collector, const char *start, size_t len)
+{
+	char *value = strndup(start, len);
+	size_t decoded = 0;
+
+	if (value == NULL || !secrets_add(collector->secrets, "secret", value, false)) {
+		collector->failed = true;
+		free(value);
+		return;
+	}
+	for (size_t i = 0; i < len; i++) {
+		const bool is_escape = start[i] == '%' && i + 2 < len &&
+		                       isxdigit((unsigned char)start[i + 1]) &&
+		                       isxdigit((unsigned char)start[i + 2]);
+
+		value[decoded] = start[i];
+		if (is_escape) {
+			value[decoded] = (char)(16 * hex_digit_value(start[i + 1]) +
+			                        hex_digit_value(start[i + 2]));
+			i += 2;
+		}
+		decoded++;
+	}
+	value[decoded] = '\0';
+	if (!secrets_add(collector->secrets, "secret", value, false))
+		collector->failed = true;
+	free(value);
+}
+
+/* Names with versions or dates, such as gpt-4o-2024-08-06 and team2025, have enough digits to look
+ * random. Each of their parts is short, a number, or a lowercase word with a short number. */
+static bool reads_as_name(const char *word, size_t len)
+{
+	enum { SHORT_MAX = 4, NUMBER_MAX = 8, UUID_LENGTH = 36 };
+
+	if (len >= UUID_LENGTH || redact_is_token(word, len))
+		return false;
+	for (size_t i = 0, part; i < len; i += part + 1) {
+		const size_t letters = strspn(word + i, LOWERCASE);
+		const size_t digits = strspn(word + i + letters, DIGITS);
+		const size_t digits_max = letters == 0 ? NUMBER_MAX : SHORT_MAX;
+
+		part = strspn(word + i, LOWERCASE UPPERCASE DIGITS);
+		if (part <= SHORT_MAX)
+			continue;
+		if (part != letters + digits || digits > digits_max || part >= UNBROKEN_MIN)
+			return false;
+	}
+	return true;
+}
+
+static bool looks_generated(const char *word, size_t len)
+{
+	return looks_random(word, len) && !reads_as_name(word, len);
+}
+
+static bool is_named_credential(char name[NAME_SIZE], const char *value)
+{
+	static const char *const short_options[] = {"-[akp]", NULL};
+	static const char *const methods[] = {"none", "basic", "bearer", "oauth", "oauth2", NULL};
+	const bool is_switch = text_starts_with(name, "--no-");
+	const bool is_next_option =
+	    text_starts_with(value, "--") && islower((unsigned char)value[2]);
+	const bool is_setting = secret_text_is_common_setting(value) || matches_any(methods, value);
+	const bool is_url = strstr(value, "://") != NULL; /* which is searched in turn */
+
+	if (is_switch || is_next_option || is_setting || is_url)
+		return false;
+	if (matches_any(short_options, name)) /* unless it is a port, version, path or package */
+		return !consists_of(value, DIGITS ".:") && strchr(value, '/') == NULL;
+	if (!names_credential(name) && strcasecmp(name, "basic") != 0)
+		return false;
+	for (char *dash = name; (dash = strchr(dash, '-')) != NULL;)
+		*dash = '_';
+	return !secrets_is_ordinary_text(name, value);
+}
+
+/* Collect the len bytes at start if the word before them names a credential, and return whether it
+ * does. */
+static bool collect_named(struct collector *collector, const char *word, const char *start,
+                          size_t len)
+{
+	const char *colon = memchr(start, ':', len);
+	char *value = strndup(start, len);
+	char name[NAME_SIZE];
+	bool is_credential;
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)strcspn(word, SEPARATORS), word);
+	if (value == NULL) {
+		collector->failed = true;
+		return false;
+	}
+	if (strcmp(name, "-u") == 0) /* USER:PASSWORD, but not UID:GID or a URL */
+		is_credential = colon != NULL && !consists_of(value, DIGITS ":") &&
+		                strstr(value, "://") == NULL;
+	else
+		is_credential = is_named_credential(name, value);
+	free(value);
+	if (!is_credential)
+		return false;
+	collect(collector, start, len);
+	if (colon != NULL)
+		collect(collector, colon + 1, (size_t)(start + len - colon - 1));
+	return true;
+}
+
+/* Return the characters that end the value which a word introduces. */
+static const char *value_delimiters(const struct collector *collector, const char *word,
+                                    const char *value)
+{
+	if (value[-1] == '"')
+		return "\"\\";
+	if (value[-1] == '\'')
+		return "'";
+	if (word < collector->url_end)
+		return SPACES "&;#\"'";
+	if (word == collector->text && word[0] == '-') /* the argument is --NAME=VALUE */
+		return "";
+	return SPACES ";\"'";
+}
+
+/* Collect the credential that a word is or introduces, and return where to continue. */
+static const char *collect_at_word(struct collector *collector, const char *word, size_t len)
+{
+	const bool is_in_url = word < collector->url_end;
+	const char *value = find_value(word, len);
+
+	if (is_user_with_password(word, len)) {
+		const char *password = word + len + 1;
+
+		collect(collector, password, strcspn(password, "@"));
+		return password + strcspn(password, "@");
+	}
+	if (value != NULL) {
+		const char *start = skip_scheme(value);
+		const size_t value_len = strcspn(start, value_delimiters(collector, word, value));
+
+		if (collect_named(collector, word, start, value_len))
+			return start + value_len;
+	}
+	if (!looks_generated(word, len))
+		return word + len;
+	/* The parts of a JWT or of base64 belong together. */
+	while (word[len] == '.' || (word[len] == '/' && !is_in_url)) {
+		if (word_length(word + len + 1) == 0)
+			break;
+		len += 1 + word_length(word + len + 1);
+	}
+	collect(collector, word, len);
+	return word + len;
+}
+
+/* Collect the password or token after the "://" at separator, and return the end of the host. */
+static const char *collect_in_authority(struct collector *collector, const char *separator)
+{
+	const char *user = separator + strlen("://");
+	const char *end = user + strcspn(user, SPACES);
+	const struct url_span userinfo = url_split(separator, (size_t)(end - separator)).userinfo;
+	const char *user_end = userinfo.at != NULL ? user + userinfo.len : find_user_end(user);
+	const char *parameters = user + strcspn(user, "?;");
+	/* As in //db:1433;password=a@b, where the "@" ends no user information. */
+	const bool is_in_parameter =
+	    user_end != NULL && parameters + strcspn(parameters, "=") < user_end;
+	const char *colon;
+
+	if (user[0] != '/') /* otherwise it names a file */
+		collector->url_end = end;
+	if (user_end == NULL || is_in_parameter)
+		return separator + public_length(collector->text, separator);
+	colon = memchr(user, ':', (size_t)(user_end - user));
+	if (colon != NULL)
+		collect(collector, colon + 1, (size_t)(user_end - colon - 1));
+	if (looks_generated(user, word_length(user)))
+		collect(collector, user, strcspn(user, ":@"));
+	return user_end + strcspn(user_end, "/?#;" SPACES);
+}
+
+/* Errors are of little use without the names of files, packages and images. */
+static size_t path_length(const struct collector *collector, const char *at)
+{
+	const bool may_be_base64 = at == collector->text && !starts_with_ordinary_directory(at);
+
+	if (at[0] != '/' || at < collector->url_end || may_be_base64)
+		return 0;
+	return strcspn(at, "?:;,=@" SPACES);
+}
+
+bool secret_text_collect_credentials(json_t **secrets, const char *previous, const char *text)
+{
+	struct collector collector = {.secrets = secrets, .text = text, .url_end = text};
+	const char *value = skip_scheme(text);
+
+	if (secret_text_is_option(previous) &&
+	    collect_named(&collector, previous, value, strlen(value)))
+		return !collector.failed;
+	for (const char *at = text; *at != '\0';) {
+		if (text_starts_with(at, "://"))
+			at = collect_in_authority(&collector, at);
+		else if (public_length(text, at) > 0)
+			at += public_length(text, at);
+		else if (path_length(&collector, at) > 0)
+			at += path_length(&collector, at);
+		else if (word_length(at) > 0)
+			at = collect_at_word(&collector, at, word_length(at));
+		else
+			at++;
+	}
+	return !collector.failed;
+}
+
+bool secret_text_collect_value(json_t **secrets, const char *name, const char *value)
+{
+	if (strstr(value, "://") != NULL && !secret_text_collect_credentials(secrets, "", value))
+		return false;
+	return secrets_add(secrets, name, value, false);
+}
+
+/* --- Credentials that can be replaced -------------------------------------------------------- */
+
+/* Only the end of a name says what its value is: TOKEN_URL and KEYCLOAK_HOST are recipients. */
+static bool names_only_credential(const char *word, size_t len)
+{
+	static const char *const credentials[] = {
+	    "*token",    "*secret",  "*password", "*passwd",        "*passphrase", "*authorization",
+	    "*cookie",   "key",      "*[-_]key",  "*apikey",        "*accesskey",  "*secretkey",
+	    "*[-_]pass", "*[-_]pwd", "*[-_]pat",  "*access_key_id", NULL};
+	/* These are switches, or decide whom the server trusts. */
+	static const char *const exceptions[] = {"--no-*", "*public?key", "*host?key",
+	                                         "*proxy?pass", NULL};
+	char name[NAME_SIZE];
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)len, word);
+	return len < sizeof name && matches_any(credentials, name) &&
+	       !matches_any(exceptions, name);
+}
+
+/* Return the length of the variables, letters, digits and given punctuation at the start of text.
+ */
+static size_t plain_length(const char *text, const char *punctuation)
+{
+	const char *at = text;
+
+	for (; *at != '\0'; at++) {
+		const char *brace =
+		    text_starts_with(at, "${") ? variables_find_closing_brace(at + 2) : NULL;
+
+		if (brace != NULL && memmem(at, (size_t)(brace - at), ":-", 2) == NULL)
+			at = brace;
+		else if (!isalnum((unsigned char)*at) && strchr(punctuation, *at) == NULL)
+			break;
+	}
+	return (size_t)(at - text);
+}
+
+static bool selects_something(const char *value)
+{
+	const bool is_url = text_starts_with(value + word_length(value), "://");
+	const bool is_path = starts_with_ordinary_directory(value) ||
+	                     text_starts_with(value, "./") || text_starts_with(value, "../");
+	const bool is_option = text_starts_with(value, "--") && islower((unsigned char)value[2]);
+
+	return is_url || is_path || is_option || secret_text_is_common_setting(value);
+}
+
+/* Return the credential that the text at `at` introduces, if any. It ends before any character that
+ * has a meaning in a URL or to a shell. */
+static struct secret_span find_replaceable(const char *at)
+{
+	const size_t len = word_length(at);
+	const char *value = len > 0 ? find_value(at, len) : NULL;
+	const char *end;
+
+	if (text_starts_with(at, "://")) {
+		value = at + strlen("://");
+		end = value + plain_length(value, "-._~%+=!*:");
+		return (struct secret_span){end[0] == '@' ? value : NULL, end, true};
+	}
+	if (value == NULL || !names_only_credential(at, len) || selects_something(value))
+		return (struct secret_span){0};
+	/* NAME:VALUE may also be a host and port, or an image and its tag. */
+	if (at[len] == ':' && skip_scheme(value) == at + len + 1)
+		return (struct secret_span){0};
+	value = skip_scheme(value);
+	return (struct secret_span){value, value + plain_length(value, "-._~%+=/"), true};
+}
+
+char *secret_text_without_credentials(const char *name, const char *text)
+{
+	AUTO_BUF rest = buf_with_limit(SIZE_MAX);
+
+	if (text == NULL)
+		return NULL;
+	if (names_only_credential(name, strlen(name)) && !selects_something(text) &&
+	    strstr(text, "://") == NULL)
+		return strdup(SECRET_MASK);
+	for (const char *at = text; *at != '\0';) {
+		const struct secret_span span = find_replaceable(at);
+		size_t kept = word_length(at) > 0 ? word_length(at) : 1;
+
+		if (span.start != NULL) {
+			buf_printf(&rest, "%.*s" SECRET_MASK, (int)(span.start - at), at);
+			at = span.end;
+			continue;
+		}
+		if (at[0] == '/') /* a host or path always selects something */
+			kept = strcspn(at, "?&;" SPACES);
+		buf_bytes(&rest, at, kept);
+		at += kept;
+	}
+	return buf_text(&rest) == NULL ? NULL : strdup(buf_text(&rest));
 }

@@ -1,9 +1,16 @@
 /* Finds the secrets in a URL or command line, where they are mixed with text that operators need to
- * read. This is a heuristic, which prefers to hide too much. No I/O. */
+ * read. This is a heuristic, which prefers to hide too much. */
 #ifndef UPSTREAM_CONFIG_SECRET_TEXT_H
 #define UPSTREAM_CONFIG_SECRET_TEXT_H
 
 #include <stdbool.h>
+
+#include <jansson.h>
+
+#include "lib/base/status.h"
+
+/* Stands for a secret, as a whole string or as part of one. */
+#define SECRET_MASK "<masked>"
 
 /* A secret within a text, into which all members point. */
 struct secret_span {
@@ -24,5 +31,29 @@ bool secret_text_is_option(const char *argument);
 /* Return whether text consists of references to variables, without literal defaults. An
  * authentication scheme and separators may accompany them. */
 bool secret_text_has_only_references(const char *text);
+
+/* Return whether text is a value such as "true" or "debug", which is never a secret. */
+bool secret_text_is_common_setting(const char *text);
+
+/* Return whether wanted, such as a mask, occurs anywhere in value, which may be NULL. True if out
+ * of memory. */
+bool secret_text_may_occur(const json_t *value, const char *wanted);
+
+/* Add the credentials in a URL or argument to *secrets, as in secrets_add(). They are what
+ * secret_text_find() recognizes by a name or by its form, but not what it finds merely by default,
+ * as in REGION=us-east-1. Variables must have been expanded. previous is the preceding argument, or
+ * "". Returns false if out of memory. */
+CHECKED bool secret_text_collect_credentials(json_t **secrets, const char *previous,
+                                             const char *text);
+
+/* Add the value of a variable or header to *secrets as secrets_add() does, and also the credentials
+ * in it if it has a URL. Returns false if out of memory. */
+CHECKED bool secret_text_collect_value(json_t **secrets, const char *name, const char *value);
+
+/* Return a copy of text with a mask for each part that can only be a credential, and therefore
+ * selects no host, file or program. Unlike the other functions, this prefers to find too little.
+ * name is the variable, header or option that text is the value of, or "". The caller frees the
+ * result, which is NULL if text is or memory runs out. */
+char *secret_text_without_credentials(const char *name, const char *text);
 
 #endif

@@ -6,6 +6,7 @@
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
+#include "upstream/config/secret_text.h"
 #include "upstream/config/user_values.h"
 #include "upstream/config/variables.h"
 
@@ -40,7 +41,7 @@ static enum status read_env_value(struct upstream_config *config, const char *na
 		return json_is_null(value) ? ST_OK : user_values_add(config, name, value, reason);
 	}
 	st = variables_expand(config, value, name, &text, reason);
-	if (st == ST_OK && (!secrets_add(&config->secrets, name, text, false) ||
+	if (st == ST_OK && (!secret_text_collect_value(&config->secrets, name, text) ||
 	                    json_object_set_new(all, name, json_string_nocheck(text)) != 0))
 		st = ST_NOMEM;
 	free(text);

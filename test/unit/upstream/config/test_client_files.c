@@ -230,6 +230,18 @@ TEST(secrets_are_redacted_from_diagnostics)
 	              "{\"t\":\"12345678\",\"isError\":false}");
 }
 
+TEST(literal_credentials_in_urls_and_arguments_are_redacted)
+{
+	load("mcp.json", "{`servers`: {`a`: {`command`: `x --token first`,"
+	                 "`env`: {`API_URL`: `http://h/?key=second`, `REGION`: `us-east-1`}}}}");
+	assert_redacted("first second us-east-1", "[redacted] [redacted] us-east-1");
+	load("mcp.json", "{`servers`: {`a`: {`url`: `http://h/?key=first`,"
+	                 "`policy`: {`url`: `http://u:second@h/`}, `oauth`: {`clientId`: `c`,"
+	                 "`clientSecret`: `s`, `tokenUrl`: `https://h/?key=third`}}}}");
+	assert_redacted("first second third", "[redacted] [redacted] [redacted]");
+	assert_result("{\"t\":\"first\"}", "{\"t\":\"first\"}");
+}
+
 TEST(secrets_are_redacted_in_any_json_spelling)
 {
 	assert_int_equal(setenv("ODD", "a/b&\xc3\xa4\xf0\x9f\x94\x91z", 1) |
@@ -272,6 +284,7 @@ int main(void)
 	    cmocka_unit_test(faulty_or_excluded_entries_are_not_served),
 	    cmocka_unit_test(default_prefixes_are_short_and_distinct),
 	    cmocka_unit_test(secrets_are_redacted_from_diagnostics),
+	    cmocka_unit_test(literal_credentials_in_urls_and_arguments_are_redacted),
 	    cmocka_unit_test(secrets_are_redacted_in_any_json_spelling),
 	};
 
