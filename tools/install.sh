@@ -38,26 +38,9 @@ for page in doc/RAFT_CONSENSUS.md doc/runbooks/*.md doc/reference/*.md doc/opera
 done
 install -m 644 deploy/skills/erlmcp-runbooks/SKILL.md "$skill/"
 
-# Print the path of the newest release's own copy of a configuration file, if it has one. Up to
-# 0.2.0, the files were stored there instead of in etc/.
-versioned_copy() {
-	newest=$(find "$root/releases" -mindepth 2 -maxdepth 2 -name "$1" | sort -V | tail -n 1)
-	[ -L "$newest" ] || echo "$newest"
-}
-
 # Never overwrite or drop settings.
 for file in vm.args sys.config; do
 	target=$root/etc/$file
-	copy=$(versioned_copy "$file")
-	if [ -n "$copy" ]; then
-		if [ ! -e "$target" ] || cmp -s "$target" "deploy/$file" || cmp -s "$target" "$copy"; then
-			mv "$copy" "$target"
-			ln -s "../../etc/$file" "$copy"
-			echo "moved $copy to $target"
-		else
-			echo "warning: $copy is not used; move its settings to $target and delete it" >&2
-		fi
-	fi
 	if [ ! -e "$target" ]; then
 		install -m 644 "deploy/$file" "$target"
 	elif ! cmp -s "$target" "deploy/$file"; then

@@ -56,10 +56,6 @@ install_settings() {
 	for file in etc/vm.args etc/sys.config share/erlmcp/erlmcp.env; do
 		[ -e "/etc/erlmcp/${file##*/}" ] || install -m 644 "$file" /etc/erlmcp/
 	done
-	# Up to 0.5.0, erlmcp-mcp-servers.conf named mcp.json. The link makes either version of it work.
-	if [ -e /etc/erlmcp/mcp.json ] && [ ! -e /etc/erlmcp/servers.json ] && [ ! -L /etc/erlmcp/servers.json ]; then
-		ln -s mcp.json /etc/erlmcp/servers.json
-	fi
 	[ -L "$prefix/etc" ] || ln -s /etc/erlmcp "$prefix/etc"
 	[ -L "$prefix/data" ] || ln -s /var/lib/erlmcp "$prefix/data"
 	[ -L "$prefix/log" ] || ln -s /var/log/erlmcp "$prefix/log"

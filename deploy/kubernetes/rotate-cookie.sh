@@ -16,8 +16,6 @@ usage: rotate-cookie.sh start | finish
 start   restarts the members with a new cookie; they still accept the old one
 finish  restarts them without the old one
 
-`start` deletes Helm's records of revisions of chart 0.3.0, which cannot use a rotated cookie.
-
 environment:
   ERLMCP_NAMESPACE     namespace (erlmcp-prod)
   ERLMCP_STATEFUL_SET  StatefulSet (erlmcp)
@@ -96,21 +94,6 @@ restart_with() { # cookie, previous cookie
 		fail "a member does not have the cookies in $secret; check that nothing else changes that secret, and repeat this command"
 }
 
-# A rollback to such a revision would restore the old cookie, or derive other keys from the new one.
-delete_unsafe_revisions() {
-	release=$(field '.metadata.annotations.meta\.helm\.sh/release-name')
-	for revision in $(in_namespace get secrets -l "owner=helm,name=$release,status!=deployed" -o name); do
-		record=$(secret_value "${revision#*/}" release | base64 -d | base64 -d | gzip -d)
-		case $record in
-		*'name: ERLMCP_PREVIOUS_COOKIE'*) ;;
-		*)
-			echo "Deleting Helm revision ${revision##*.v}: a rollback to it could not use the new cookie."
-			in_namespace delete "$revision"
-			;;
-		esac
-	done
-}
-
 start() {
 	if [ -z "$cookie" ]; then
 		cookie=$(secret_value "${secret%-rotated}" cookie)
@@ -119,7 +102,6 @@ start() {
 			"$secret" "$cookie" | in_namespace create -f -
 	fi
 	check_secret
-	delete_unsafe_revisions
 	if [ -z "$previous" ]; then
 		previous=$cookie
 		random=$(openssl rand -hex 32)

@@ -271,10 +271,8 @@ def test_rendered_job():
 
 # Responds to `explain` with the file named after the pod, and to `apply` with the next line of `codes`.
 FAKE_ADMIN = """#!/bin/sh
-[ "$2" != --help ] || exec echo --allow-lockout --check-all
 case $1 in
 history) cat history ;;
---help) echo "  apply [--servers FILE]" ;;
 explain) pod=${2%%.*} && cat "${pod##*-}" ;;
 apply) echo "$*" >>calls && [ ! -e next ] || mv next checksum; exit "$(sed -n "$(wc -l <calls)p" codes)" ;;
 esac
@@ -296,20 +294,6 @@ esac
         ({}, "ready ready ready", [0], True, "--check-all"),
         ({"allowLockout": True}, "ready ready ready", [0], True, "--allow-lockout"),
         ({"forceApply": True}, "outdated outdated down", [0], True, "--force"),
-        (
-            {"settings": {"ERLMCP_STATE_VERSION_MAX": 1}},
-            "ready ready ready",
-            [3],
-            True,
-            "no revisions",
-        ),
-        (
-            {"settings": {"ERLMCP_STATE_VERSION_MAX": 2}},
-            "ready ready ready",
-            [3, 3, 3],
-            False,
-            "state version is too low",
-        ),
         ({"awaitRestore": True}, "empty empty empty", [], True, "await a restore"),
         ({"awaitRestore": True}, "ready empty empty", [], False, "did not finish"),
         ({}, "empty empty empty", [], False, "did not finish"),

@@ -124,7 +124,7 @@ erlmcp stop
 def check_upgrade():
     """The unpacked package validates the installed release's settings, and replaces it without a prompt."""
     tree = previous_tree(installable=True)
-    (script,) = (tree / "tools").rglob("package.sh")  # directly in tools/ up to 0.5.0
+    script = tree / "tools/release/package.sh"
     with open(os.path.join(TOP, "doc", "operations", "upgrading.md"), encoding="utf-8") as file:
         check = re.search(r"```sh\n(.*?)```", file.read(), re.S)[1]
     with tempfile.TemporaryDirectory(prefix="erlmcp-deb-") as directory:
@@ -177,10 +177,10 @@ def test_package():
 
 
 def test_install_over_older_version():
-    """`make install` moves the settings of an older version to etc/, and keeps them there"""
+    """`make install` keeps the settings in etc/"""
     with tempfile.TemporaryDirectory(prefix="erlmcp-install-") as root:
-        os.makedirs(f"{root}/releases/0.1.9")
-        with open(f"{root}/releases/0.1.9/sys.config", "w", encoding="utf-8") as file:
+        os.makedirs(f"{root}/etc")
+        with open(f"{root}/etc/sys.config", "w", encoding="utf-8") as file:
             file.write("[{erlmcp, [{log_files, 7}]}].\n")
         for _ in range(2):
             subprocess.run(

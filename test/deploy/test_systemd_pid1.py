@@ -224,7 +224,6 @@ BACKUP_SCRIPT = (
 metric() { curl -s http://127.0.0.1:8080/metrics | awk '/^erlmcp_last_backup_/ { printf "%.0f", $2 }'; }
 backups=/var/backups/erlmcp
 printf '%s\n' ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=secret BACKUP_KEEP=2 >>/etc/erlmcp/erlmcp.env
-cmp /etc/erlmcp/mcp.json /etc/erlmcp/servers.json
 
 echo "a backup of a stopped node fails, and is reported as 0"
 systemctl start erlmcp-backup && false
@@ -385,10 +384,9 @@ def test_lifecycle(artifact):
 
 @pytest.mark.parametrize("artifact", ARTIFACTS)
 def test_backup_timer(artifact):
-    """on a host with the servers file of 0.5.0: scheduled backups, their metric, retention and a restore"""
+    """scheduled backups, their metric, retention and a restore"""
     build, install, _, _ = ARTIFACTS[artifact]
-    old_file = "mkdir -p /etc/erlmcp; echo '{}' >/etc/erlmcp/mcp.json\n"
-    code, text = run_scenario({"artifact": build}, old_file + install, BACKUP_SCRIPT)
+    code, text = run_scenario({"artifact": build}, install, BACKUP_SCRIPT)
     assert code == 0, text
 
 

@@ -51,17 +51,11 @@ def nodejs(root, build):
 
 def previous(root, tree):
     """The previous release's image, from its source directory."""
-    (script,) = pathlib.Path(tree, "tools").rglob("image.py")  # directly in tools/ up to 0.5.0
-    old_image = runpy.run_path(str(script))
+    old_image = runpy.run_path(os.path.join(tree, "tools", "release", "image.py"))
     for step in "add_base", "add_programs", "add_ca_bundle":
         old_image[step](root)
     old_image["add_release"](root, os.path.join(tree, "build"))
-    dockerfile = os.path.join(tree, "Dockerfile")
-    if os.path.exists(dockerfile):
-        return image_archive.stage_config("base", dockerfile)
-    return image_archive.stage_config(
-        "", os.path.join(tree, "deploy", "docker", "Dockerfile")
-    )  # up to 0.4.0
+    return image_archive.stage_config("base", os.path.join(tree, "Dockerfile"))
 
 
 def haproxy(root, _build):

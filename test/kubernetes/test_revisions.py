@@ -358,16 +358,12 @@ def test_reverted_manifests(site):
 
 
 def test_rendered_manifests(site):
-    """with `helm template | kubectl apply`, the Job handles a pinned state version, a reverted change, a typo and no rules"""
+    """with `helm template | kubectl apply`, the Job handles a reverted change, a typo and no rules"""
     release = Rendered(site, "test-rendered")
 
     def sync(**changes):
         return release.sync(release.render(**changes))
 
-    assert (
-        sync(settings={**release.values["settings"], "ERLMCP_STATE_VERSION_MAX": 1})
-        and not release.status()["revision"]
-    )
     assert sync() and release.status()["revision"]
     assert sync(**rules(DEV, SRE)) and release.grants("sre") == {"yes"}
     assert sync() and release.grants("sre") == {"no"}

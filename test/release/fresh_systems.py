@@ -293,17 +293,6 @@ def test_interrupted_installation(create_system):
     assert system.host_state() == before
 
 
-def test_leftover_files(create_system):
-    """the APT files of release 0.4.0 are reported with a command that removes them"""
-    system = create_system("debian12", "user")
-    before = system.host_state()
-    system.as_root(
-        "touch /etc/apt/sources.list.d/erlmcp-backports.sources /etc/apt/preferences.d/erlmcp-backports"
-    )
-    system.run(re.search(r"Remove it with: (.*)", system.run("tools/deps/ensure.sh /dev/null"))[1])
-    assert system.host_state() == before and system.run("tools/deps/ensure.sh /dev/null") == ""
-
-
 def test_other_distributions(create_system):
     """without a libraft package, and without APT, the demo runs with libraft built from its archive"""
     system = create_system("debian12", "root")

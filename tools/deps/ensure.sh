@@ -59,17 +59,6 @@ as_root() {
 	"$@" >>"$log"
 }
 
-# Release 0.4.0 added these files. They stop updates of other backports, and can break APT.
-report_leftover_files() {
-	files=
-	for file in /etc/apt/sources.list.d/erlmcp-backports.sources /etc/apt/preferences.d/erlmcp-backports; do
-		[ ! -e "$file" ] || files="$files $file"
-	done
-	[ -z "$files" ] || printf '%s\n' "deps: warning: an earlier erlmcp changed APT's configuration, which can block updates." \
-		"      It is no longer needed. Remove it with: sudo rm$files" >&2
-}
-
-report_leftover_files
 wanted=$(missing "$@")
 [ -n "$wanted" ] || exit 0
 has_apt || fail "this system has no APT. Install the equivalents of these Debian packages, then try again:

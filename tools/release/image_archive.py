@@ -18,8 +18,8 @@ from target import architecture
 
 ARCHITECTURES = {"armhf": "arm", "i386": "386", "ppc64el": "ppc64le"}  # where Debian's name differs
 PLAIN = {"USER": "User", "WORKDIR": "WorkingDir", "STOPSIGNAL": "StopSignal"}
-# Instructions whose effect is already in the layers. Tests also build 0.4.0, which used ADD.
-LAYER_INSTRUCTION = re.compile(r"COPY --from=\S+ /layer /|RUN /setcap .*|ADD root.tar /")
+# Instructions whose effect is already in the layers.
+LAYER_INSTRUCTION = re.compile(r"COPY --from=\S+ /layer /|RUN /setcap .*")
 
 
 def health_check(argument):

@@ -34,7 +34,7 @@ stage_files() {
 	mv "$root"/opt/erlmcp/etc/* "$root/etc/erlmcp/"
 	rmdir "$root/opt/erlmcp/etc"
 	ln -s /etc/erlmcp "$root/opt/erlmcp/etc"
-	# These paths were conffiles up to 0.2.0, and dpkg cannot turn a conffile into a link.
+	# The package has its settings only in /etc/erlmcp.
 	rm "$root/opt/erlmcp/releases/$version"/*
 	install -m 644 LICENSE "$root/usr/share/doc/erlmcp/copyright"
 	install -m 644 deploy/systemd/erlmcp-*.conf "$root/usr/share/doc/erlmcp/"

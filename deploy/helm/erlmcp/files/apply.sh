@@ -92,11 +92,6 @@ wait_for_rollout() {
 	done
 }
 
-# The image can be older than this chart.
-apply_has_option() { # option
-	erlmcp-admin apply --help | grep -q -e "$1"
-}
-
 # Succeeds if the members' files are all that was ever in force, which nothing has checked.
 is_first_apply() { # output of history --json
 	! printf '%s\n' "$1" | grep -o '"via":"[^"]*"' | grep -qvxF '"via":"file"'
@@ -108,17 +103,11 @@ apply_through() { # pod name
 	# The values decide this, so that a missing file can never turn access control off.
 	if [ "$APPLY_RULES" = true ]; then set -- "$@" --rules "$CONFIG/rules.json"; else set -- "$@" --no-rules; fi
 	[ "$APPLY_FORCE" != true ] || set -- "$@" --force
-	if [ "$APPLY_ALLOW_LOCKOUT" = true ] && apply_has_option --allow-lockout; then set -- "$@" --allow-lockout; fi
-	if is_first_apply "$history" && apply_has_option --check-all; then set -- "$@" --check-all; fi
+	if [ "$APPLY_ALLOW_LOCKOUT" = true ]; then set -- "$@" --allow-lockout; fi
+	if is_first_apply "$history"; then set -- "$@" --check-all; fi
 	has_own_files && erlmcp-admin apply "$@"
 }
 
-exit_without_revisions() { # cause
-	echo "WARNING: $1, so there are no revisions. Each pod reloads its files, unchecked, within two minutes."
-	exit 0
-}
-
-erlmcp-admin --help | grep -q '^ *apply ' || exit_without_revisions "the image is older than this chart"
 # The kubelet may still be updating the volume, which it does as this container starts.
 [ "$APPLY_FORCE" = true ] || sleep 2
 has_own_files || echo "Waiting, because the ConfigMap has other files than this release."
@@ -130,12 +119,7 @@ while :; do
 		apply_through "$pod"
 		case $? in
 		0) exit 0 ;;
-		"$EXIT_UNSUPPORTED") # Unless it is pinned, the state version rises shortly after the rollout.
-			[ "$APPLY_STATE_VERSION_MAX" != 1 ] || exit_without_revisions "ERLMCP_STATE_VERSION_MAX is 1"
-			[ "$APPLY_STATE_VERSION_MAX" = 0 ] ||
-				cause="the cluster's state version is too low for the servers or rules. Remove ERLMCP_STATE_VERSION_MAX or the setting named above"
-			;;
-		"$EXIT_UNAVAILABLE" | "$EXIT_UNKNOWN" | "$EXIT_CONFLICT") ;;
+		"$EXIT_UNSUPPORTED" | "$EXIT_UNAVAILABLE" | "$EXIT_UNKNOWN" | "$EXIT_CONFLICT") ;;
 		*) fail "the servers and rules were rejected, and nothing was changed. Correct the values and upgrade again" ;;
 		esac
 		sleep 2

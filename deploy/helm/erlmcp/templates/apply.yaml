@@ -71,7 +71,6 @@ spec:
               "FORCE" (.Values.forceApply | default false)
               "ALLOW_LOCKOUT" (.Values.allowLockout | default false)
               "AWAIT_RESTORE" (.Values.awaitRestore | default false)
-              "STATE_VERSION_MAX" (.Values.settings.ERLMCP_STATE_VERSION_MAX | default 0)
               "TIMEOUT_SECONDS" $timeout }}
             - name: APPLY_{{ $variable }}
               value: {{ $value | quote }}

@@ -68,12 +68,9 @@ def apply(module, checksum):
         entry["via"] == "file" for entry in history.values()
     )
     if ours or unchecked or module.params["if_revision"] == str(current):
-        options = []
-        # 0.5.0 has none of these options, so only the comparison above protects it.
-        if "--if-revision" in admin(module, "apply", "--help", check=False):
-            options += ["--if-revision", str(current)]
-            options += ["--check-all"] if unchecked else []
-            options += ["--allow-lockout"] if module.params["allow_lockout"] else []
+        options = ["--if-revision", str(current)]
+        options += ["--check-all"] if unchecked else []
+        options += ["--allow-lockout"] if module.params["allow_lockout"] else []
         output = admin(module, *APPLY, *options)
     else:
         output = require_equal_files(module, current)
