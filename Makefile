@@ -42,9 +42,8 @@ selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
-# Builds the releases that tests upgrade from. If their commits are missing, those tests are skipped.
+# Builds the release that tests upgrade from. If its commit is missing, those tests are skipped.
 previous_release = tools/release/release-before.sh erlmcp-admin >/dev/null || [ $$? = 77 ]
-old_releases = for release in "" 0.5.0 0.4.0 0.3.0; do RELEASE=$$release $(previous_release) || exit; done
 
 # Used by the scripts in tools/.
 export BUILD CROSS_ROOT JOBS
@@ -115,13 +114,13 @@ test-system: deps-system ## all system tests, or only AREA="gateway cluster ..."
 	@$(if $(call selected,operations),tools/deps/ensure.sh tools/deps/packages-docs.txt)
 	@$(if $(call selected,clients),tools/deps/node.sh test/clients)
 	@$(if $(call selected,popular),tools/deps/ensure.sh tools/deps/packages-popular.txt && tools/deps/node.sh test/popular)
-	@$(if $(call selected,gateway cluster operations deploy containers),$(old_releases))
+	@$(if $(call selected,gateway cluster operations deploy containers),$(previous_release))
 	@tools/test.sh system $(AREA)
 
 test-kubernetes: deps-test deps-dist build ## the chart on a private Kubernetes cluster (root), or on KUBE_CONTEXT; CASES selects
 	@tools/deps/kubernetes.sh
 	@tools/deps/ensure.sh tools/deps/packages-registry.txt
-	@$(old_releases)
+	@$(previous_release)
 	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
 test-fresh: ## `make run` and `make test` in fresh Debian 12 and 13 systems (root, 1 hour); CASES selects
@@ -138,7 +137,7 @@ test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, al
 	@tools/deps/glewlwyd.sh
 	@tools/deps/ensure.sh tools/deps/packages-fresh.txt tools/deps/packages-qemu.txt
 	@tools/deps/container.sh
-	@$(old_releases)
+	@$(previous_release)
 	@tools/test.sh release
 
 docs: ## build the documentation site in build/site; fails on a broken link

@@ -84,7 +84,7 @@
 	X(CHUNKS_LOST, "chunks-lost", "node a crashes and restarts without its snapshot chunks")   \
 	X(DOWNGRADE, "older",                                                                      \
 	  "node a crashes and restarts after `amount` ms on a release limited to state "           \
-	  "version 1")                                                                             \
+	  "version 3")                                                                             \
 	X(FOREIGN_NODE, "foreign-node",                                                            \
 	  "node a crashes and another cluster's node takes its name; b is an optional "            \
 	  "foreign peer")                                                                          \
@@ -159,8 +159,8 @@ struct plan {
 	unsigned nodes;    /* nodes that bootstrap the cluster */
 	unsigned standbys; /* additional nodes that may join later */
 	bool framed;       /* simulate connections as byte streams instead of whole messages */
-	unsigned old_release_node; /* node limited to state version 1 until it is upgraded, or 0 for
-	                              none */
+	unsigned old_release_node; /* node limited to the oldest state version until it is upgraded,
+	                              or 0 for none */
 	/* MCP workload level: 1 enables MCP clients, 2 adds the tools of upstreams, 3 adds
 	 * nondeterministic and failing tools, and 4 adds slow tools and clients that return late.
 	 * Level 5, which is never generated, adds a tool that outlasts its deadline.

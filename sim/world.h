@@ -125,6 +125,9 @@ struct node_clock {
 
 enum process_state { PROCESS_DOWN, PROCESS_UP, PROCESS_STOPPING };
 
+/* Simulated nodes run a future release, so that there is a state version to upgrade to. */
+#define NEXT_STATE_VERSION (state_version_newest + 1)
+
 /* A simulated machine: its clock, disk, erlmcp process and active faults. */
 struct node {
 	struct world *world;

@@ -16,11 +16,10 @@
 /* The documented periods in ms, independent of the gateway's constants. */
 enum {
 	CALL_MS = 5 * 60 * 1000,
-	TASK_MS = 60 * 60 * 1000, /* also for an adopted journal and an unused internal session */
+	TASK_MS = 60 * 60 * 1000, /* also for an unused internal session */
 	GRACE_MS = 5000,          /* the minimum, which exceeds TOOL_PARTITION_GRACE_MS */
 	SLOT_WAIT_MS = 60000,
 	SWEEP_DELAY_MS = 10000, /* a leader's delay, including a few elections */
-	UPGRADE_MS = 60000,     /* a write of state version 1 may arrive this long after it */
 	TAIL_STEP_MS = 2000,
 };
 
@@ -30,26 +29,24 @@ struct record {
 	uint32_t stream;
 	int64_t created_ms;
 	int64_t keep_until_ms; /* it must not expire before this */
-	int64_t gone_by_ms;    /* it must have expired by this; 0 in state version 1 */
+	int64_t gone_by_ms;    /* it must have expired by this; 0 if unknown */
 	int64_t ended_ms;      /* when the call ended for good, or 0 */
 	struct journal journal;
-	int64_t timeout_ms;   /* of its tool */
-	bool is_sealed;       /* its tool is unknown, and timeout_ms only a lower bound */
-	bool may_be_task;     /* its owner may know that it is a task before the journal does */
-	bool was_task;        /* it began as a task */
-	bool has_outcome;     /* an attempt has had one */
-	bool ends_in_outcome; /* or in a cancellation, apart from DELIVERED events */
-	bool evictable;       /* no client needs it any more, or its call can run again */
-	uint64_t result;      /* number of its valid END event, or 0 */
-	size_t result_len;    /* size of that event in the store */
-	uint64_t delivery;    /* position among all deliveries of a result, from 1; or 0 */
+	int64_t timeout_ms; /* of its tool */
+	bool is_sealed;     /* its tool is unknown, and timeout_ms only a lower bound */
+	bool may_be_task;   /* its owner may know that it is a task before the journal does */
+	bool was_task;      /* it began as a task */
+	bool has_outcome;   /* an attempt has had one */
+	bool evictable;     /* no client needs it any more, or its call can run again */
+	uint64_t result;    /* number of its valid END event, or 0 */
+	size_t result_len;  /* size of that event in the store */
+	uint64_t delivery;  /* position among all deliveries of a result, from 1; or 0 */
 };
 
 struct retention {
 	struct world *world;
 	struct store *store;
 	uint64_t index;       /* last entry applied to it */
-	int64_t upgraded_ms;  /* when it left state version 1, or INT64_MIN */
 	struct record *items; /* those that are in the store */
 	size_t n;
 	uint64_t deliveries;
@@ -62,10 +59,10 @@ struct retention *retention_new(struct world *w)
 
 	assert(r != NULL);
 	r->world = w;
-	r->upgraded_ms = INT64_MIN;
 	st = store_new(&r->store);
 	assert(st == ST_OK);
 	(void)st;
+	store_set_max_version(r->store, NEXT_STATE_VERSION);
 	return r;
 }
 
@@ -121,11 +118,6 @@ static void fail_record(const struct retention *r, const struct record *record, 
 	           ")",
 	           record->stream == 0 ? "internal session" : "journal", session, record->stream,
 	           record->created_ms, what, store_time_ms(r->store), limit_ms);
-}
-
-static bool has_lifetimes(const struct retention *r)
-{
-	return store_version(r->store) >= STATE_VERSION_LIFETIMES;
 }
 
 static void raise_to(int64_t *time_ms, int64_t at_least_ms)
@@ -258,28 +250,16 @@ static void update_bounds(struct record *record, const struct journal_event *e, 
 	}
 }
 
-/* Return whether a command was written for state version 1. */
-static bool predates_lifetimes(const struct retention *r, const struct command *cmd)
-{
-	return !has_lifetimes(r) || (cmd->head.lifetime.kind == LIFETIME_NONE &&
-	                             store_time_ms(r->store) - UPGRADE_MS < r->upgraded_ms);
-}
-
-static void note_event(struct retention *r, struct record *record, const struct journal_event *e,
-                       bool is_old)
+static void note_event(struct retention *r, struct record *record, const struct journal_event *e)
 {
 	const bool is_outcome = e->type == JOURNAL_END || e->type == JOURNAL_COMPLETED;
 
 	record->has_outcome = record->has_outcome || is_outcome;
-	/* The retention of an old outcome is measured on a wall clock. */
 	if (e->type == JOURNAL_DELIVERED || e->type == JOURNAL_CANCEL ||
-	    (is_outcome && (is_old || (record->journal.retryable && !record->was_task))))
+	    (is_outcome && record->journal.retryable && !record->was_task))
 		record->evictable = true;
-	if (e->type == JOURNAL_DELIVERED && record->result != 0 && record->delivery == 0 &&
-	    (!is_old || !has_lifetimes(r)))
-		record->delivery = is_old ? 1 : ++r->deliveries + 1; /* old ones have no order */
-	if (e->type != JOURNAL_DELIVERED)
-		record->ends_in_outcome = is_outcome || e->type == JOURNAL_CANCEL;
+	if (e->type == JOURNAL_DELIVERED && record->result != 0 && record->delivery == 0)
+		record->delivery = ++r->deliveries;
 }
 
 /* An internal session is needed only for its journal. */
@@ -295,7 +275,6 @@ static void on_appended(struct retention *r, const struct command *cmd, uint64_t
 {
 	struct record *record = find_record(r, &cmd->id, cmd->fields.numbers[0]);
 	const int64_t now_ms = store_time_ms(r->store);
-	const bool is_old = predates_lifetimes(r, cmd);
 	struct journal_event e;
 	bool valid;
 
@@ -312,11 +291,9 @@ static void on_appended(struct retention *r, const struct command *cmd, uint64_t
 		record->result = number;
 		record->result_len = cmd->fields.strings[0].len;
 	}
-	if (!is_old && record->ended_ms == 0)
+	if (record->ended_ms == 0)
 		update_bounds(record, &e, valid, now_ms);
-	if (is_old && has_lifetimes(r) && record->gone_by_ms == 0)
-		record->keep_until_ms = record->gone_by_ms = now_ms + TASK_MS;
-	note_event(r, record, &e, is_old);
+	note_event(r, record, &e);
 	update_session(r, record);
 }
 
@@ -343,22 +320,6 @@ static void on_created(struct retention *r, const struct command *cmd)
 		record->keep_until_ms = record->gone_by_ms = record->created_ms + CALL_MS;
 	else
 		record->gone_by_ms = record->created_ms + TASK_MS;
-}
-
-static void on_upgraded(struct retention *r)
-{
-	r->upgraded_ms = store_time_ms(r->store);
-	for (struct record *record = r->items; record < r->items + r->n; record++) {
-		if (record->stream == 0)
-			continue;
-		record->keep_until_ms =
-		    r->upgraded_ms +
-		    (record->ends_in_outcome && !record->journal.task ? CALL_MS : TASK_MS);
-		record->gone_by_ms =
-		    r->upgraded_ms +
-		    (record->ends_in_outcome ? longest_retention_ms(record) : TASK_MS);
-		update_session(r, record);
-	}
 }
 
 /* --- Deletion -------------------------------------------------------------------------------- */
@@ -433,10 +394,9 @@ static void check_overdue(const struct retention *r, int64_t delay_ms)
 
 /* --- A full store ---------------------------------------------------------------------------- */
 
-static bool is_expendable(const struct retention *r, const struct record *record)
+static bool is_expendable(const struct record *record)
 {
-	return has_lifetimes(r) && record->delivery != 0 &&
-	       record->result_len > EXPENDABLE_BYTES_MIN;
+	return record->delivery != 0 && record->result_len > EXPENDABLE_BYTES_MIN;
 }
 
 size_t retention_needed_bytes(const struct retention *r)
@@ -444,7 +404,7 @@ size_t retention_needed_bytes(const struct retention *r)
 	size_t bytes = store_bytes(r->store);
 
 	for (const struct record *record = r->items; record < r->items + r->n; record++)
-		bytes -= is_expendable(r, record) ? record->result_len : 0;
+		bytes -= is_expendable(record) ? record->result_len : 0;
 	return bytes;
 }
 
@@ -481,7 +441,7 @@ static const struct record *oldest_expendable(const struct retention *r,
 	const struct record *oldest = NULL;
 
 	for (const struct record *record = r->items; record < r->items + r->n; record++) {
-		if (is_expendable(r, record) &&
+		if (is_expendable(record) &&
 		    (oldest == NULL || record->delivery < oldest->delivery) &&
 		    shares_limit(r, session, &record->session))
 			oldest = record;
@@ -531,7 +491,7 @@ static void check_cuts(const struct retention *r, const struct command *cmd)
 		if (!was_cut(r, record))
 			continue;
 		r->world->stats.calls[SIM_CALL_RESULT_CUT]++;
-		if (!is_expendable(r, record) || !shares_limit(r, &cmd->id, &record->session))
+		if (!is_expendable(record) || !shares_limit(r, &cmd->id, &record->session))
 			fail_record(r, record, CHECK_ROOM, "lost a result that had to stay",
 			            record->keep_until_ms);
 		record->result_len = EVENT_STUB_BYTES;
@@ -601,7 +561,6 @@ static void on_executed(struct retention *r, const struct command *cmd,
 
 static void apply_command(struct retention *r, struct bytes_view bytes)
 {
-	const uint32_t version = store_version(r->store);
 	const uint64_t executed = count_executed(r);
 	const uint64_t cuts = count_cuts(r);
 	struct parse_error fault;
@@ -623,8 +582,6 @@ static void apply_command(struct retention *r, struct bytes_view bytes)
 		check_cuts(r, &cmd);
 	}
 	on_executed(r, &cmd, &reply);
-	if (version == STATE_VERSION_FIRST && has_lifetimes(r))
-		on_upgraded(r);
 }
 
 static void check_digest(const struct retention *r)
@@ -688,6 +645,7 @@ static void reload_store(struct retention *r)
 	struct buf b;
 
 	assert(st == ST_OK);
+	store_set_max_version(loaded, NEXT_STATE_VERSION);
 	buf_init(&b, SIZE_MAX);
 	st = archive_write(r->store, &header, &b);
 	if (st == ST_OK)
@@ -744,7 +702,7 @@ void retention_check_final(struct retention *r)
 	if (r->index + 64 < r->world->checks->committed)
 		world_fail(r->world, CHECK_DURABILITY,
 		           "committed entry %" PRIu64 " was never seen on a disk", r->index + 1);
-	if (!has_lifetimes(r))
+	if (store_version(r->store) == STATE_VERSION_NONE)
 		return;
 	if (r->world->plan.seed % 2 == 0)
 		reload_store(r);

@@ -153,7 +153,7 @@ static bool has_outdated_seeds(const struct node *node)
 	return mask != 0;
 }
 
-/* Return true if the node is limited to the first state version until its next restart, because it
+/* Return true if the node is limited to the oldest state version until its next restart, because it
  * runs an older release or an operator has pinned the version. */
 static bool is_version_pinned(const struct node *node)
 {
@@ -214,7 +214,7 @@ void process_start(struct node *node)
 	            (unsigned long long)node->disk.image.start,
 	            (unsigned long long)(node->disk.image.start + node->disk.image.n - 1));
 	node->max_state_version =
-	    is_version_pinned(node) ? STATE_VERSION_FIRST : state_version_newest;
+	    is_version_pinned(node) ? STATE_VERSION_OLDEST : NEXT_STATE_VERSION;
 	node->config.cluster.max_state_version = node->max_state_version;
 	st = core_new(&node->config, &ops, &id, &disks, &fault, &node->core);
 	if (st != ST_OK) {

@@ -171,8 +171,7 @@ static void write_watched_row(struct world *w, struct node *node)
 
 	if (row->revision != 0 && !row->rewritten) {
 		row->rewritten = true;
-	} else if (all->n_watched < WATCHED_MAX &&
-	           store_version(store) >= STATE_VERSION_LIFETIMES) {
+	} else if (all->n_watched < WATCHED_MAX && store_version(store) != STATE_VERSION_NONE) {
 		row = &all->watched[all->n_watched];
 		(void)snprintf(row->key, sizeof row->key, "%u", all->n_watched++ % WATCHED_MAX);
 		row->lifetime_ms = prng_range(&all->random, 1, WATCHED_TTL_MAX_MS);

@@ -286,6 +286,8 @@ static void check_constraints(struct config *c)
 	     "set all three"},
 	    {v->dist_listen_min > v->dist_listen_max,
 	     "dist_listen_min is above dist_listen_max: swap them"},
+	    {state_version_is_too_old(v->state_version_max),
+	     "state_version_max is too old for this release: first " STATE_VERSION_TOO_OLD_FIX},
 	    {v->state_version_max > state_version_newest,
 	     "state_version_max is above the newest version that this release supports: remove the "
 	     "setting or upgrade erlmcp"},

@@ -14,8 +14,8 @@
 /* The member of structuredContent that holds a note, as a string. */
 #define NOTE_MEMBER "erlmcpNote"
 
-/* A member that the gateway adds to the stored capabilities of a session if every node declares
- * NOTE_MEMBER in its lists, which release 0.5.0 does not. Upstreams do not receive it. */
+/* A member that the gateway adds to the stored capabilities of a session, if it fits. It records
+ * that the client's lists declare NOTE_MEMBER. Upstreams do not receive it. */
 #define NOTE_CAPABILITY "erlmcp/notes"
 
 /* Whether an outputSchema allows NOTE_MEMBER, from best to worst. */

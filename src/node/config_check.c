@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "config/config.h"
-#include "gateway/revision/edits.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
@@ -313,21 +312,6 @@ static void check_tls(json_t *list, const char *setting, enum tls_role role,
 	tls_context_free(context);
 }
 
-static void check_reliance_on_edits(json_t *list, const struct node_config *c)
-{
-	const struct config_problems p = {
-	    .list = list,
-	    .suggestion = "run `erlmcp-admin apply` after each edit, also from configuration "
-	                  "management: see doc/operations/upgrading.md"};
-
-	if ((c->mcp_servers_file[0] != '\0' || is_set(c, "mcp_rules_file")) &&
-	    file_edits_were_applied(c->data_dir))
-		config_problems_add(
-		    &p, PROBLEM_WARNING, 0,
-		    "edits of this host's servers and rules files no longer take effect "
-		    "by themselves after the upgrade from 0.5.0");
-}
-
 /* --- Results --------------------------------------------------------------------------------- */
 
 json_t *config_check_files(const struct node_config *values, bool online)
@@ -356,8 +340,6 @@ json_t *config_check(const struct config *config, bool online)
 
 	check_remote_access(list, &config->values);
 	check_election_limit(list, config);
-	if (online)
-		check_reliance_on_edits(list, &config->values);
 	if (ok)
 		return list;
 	json_decref(list);

@@ -262,6 +262,13 @@ void node_log_unsupported_version(struct node *n)
 	const struct store *s = core_store(n->core);
 	const uint32_t max_version = store_max_version(s);
 
+	if (state_version_is_too_old(store_unsupported_version(s))) {
+		log_line(n->log, LOG_ERROR,
+		         "REFUSED: the data in %s has state version %u, which is too old for this "
+		         "release: first " STATE_VERSION_TOO_OLD_FIX ". The data is intact",
+		         n->config->data_dir, store_unsupported_version(s));
+		return;
+	}
 	log_line(n->log, LOG_ERROR,
 	         "REFUSED: the cluster state has version %u, but %s supports only up to %u. %s. "
 	         "Nothing was changed",

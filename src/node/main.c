@@ -377,7 +377,7 @@ static bool start_replica(struct node *n)
 		clear_lost_disk_marker(n, core_identity(n->core));
 		return true;
 	}
-	/* The data is intact but too new for this release, so leave it in place. */
+	/* The data is intact but too new or too old for this release, so leave it in place. */
 	if (store_unsupported_version(core_store(n->core)) != 0) {
 		node_log_unsupported_version(n);
 		n->exit_code = EXIT_CONFIG;

@@ -124,6 +124,11 @@ enum status recovery_inspect(const char *data_dir, struct store *s, struct recov
 	st = offline_log_read(dir, s, &r.log, errmsg);
 	if (st != ST_OK)
 		return st;
+	if (state_version_is_too_old(store_version(s)))
+		return set_error(errmsg, ST_UNSUPPORTED,
+		                 "the data in %s has state version %u, which is too old for this "
+		                 "release: repeat this command with release 0.6.0",
+		                 data_dir, store_version(s));
 	for (i = 0; i < r.log.n_members; i++) {
 		if (r.log.members[i].id == r.identity.raft_id)
 			memcpy(r.name, r.log.members[i].name, sizeof r.name);

@@ -2,77 +2,23 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <unistd.h>
 
 #include "config/config.h"
 #include "gateway/access/rules.h"
 #include "gateway/revision/checks.h"
-#include "gateway/revision/requirements.h"
 #include "gateway/revision/store.h"
 #include "lib/control/server.h"
-#include "lib/os/regular_file.h"
 #include "node/config_check.h"
 #include "node/feature/problems.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/identity_file.h"
-#include "replication/store/archive.h"
 #include "replication/store/store.h"
 #include "upstream/config/pins.h"
 #include "upstream/provider/jsonc.h"
 
-enum {
-	REQUEST_TIMEOUT_MS = 15000,
-	BACKUP_TIMEOUT_MS = 120000,
-	BACKUP_BYTES_MAX = 64 << 20, /* this process may share the node's memory limit */
-};
+enum { REQUEST_TIMEOUT_MS = 15000 };
 
 /* --- Fetching the revision: each function returns NULL, or the cause of its failure ----------- */
-
-static const char *export_from_backup(const char *path, struct buf *ret)
-{
-	AUTO_BUF file = buf_with_limit(BACKUP_BYTES_MAX);
-	const char *cause = "out of memory";
-	enum status st = regular_file_read(path, &file, &cause);
-	struct archive_header header;
-	struct parse_error fault;
-	struct store *store;
-
-	(void)unlink(path);
-	if (st != ST_OK)
-		return "the node's release provides it only in a backup, which failed or exceeds "
-		       "64 MiB";
-	if (store_new(&store) != ST_OK)
-		return "out of memory";
-	st = archive_restore(file.base, file.len, store, &header, &fault);
-	if (st == ST_OK)
-		st = revision_export(store, ret);
-	store_free(store);
-	return st == ST_OK ? NULL : status_text(st);
-}
-
-/* The check before an upgrade meets a node of release 0.5.0, which cannot export its revision. */
-static const char *fetch_through_backup(const char *data_dir, struct buf *ret)
-{
-	char *directory = realpath(data_dir, NULL);
-	char path[CONFIG_PATH_MAX + 32];
-	char call[sizeof path + 32];
-	const struct control_request request = {data_dir, "eval", (const char *const[]){call}, 1,
-	                                        BACKUP_TIMEOUT_MS};
-	AUTO_CONTROL_RESULT result = {0};
-
-	(void)snprintf(path, sizeof path, "%s/validate.backup",
-	               directory != NULL ? directory : data_dir);
-	free(directory);
-	if (strpbrk(path, "\"\\") != NULL)
-		return "data_dir contains a quote or a backslash";
-	(void)snprintf(call, sizeof call, "erlmcp_backup:create(\"%s\").", path);
-	(void)unlink(path); /* an interrupted check may have left it */
-	if (control_call(&request, &result) != ST_OK)
-		return "the node stopped responding";
-	return export_from_backup(path, ret);
-}
 
 static const char *fetch_export(const char *data_dir, struct buf *ret)
 {
@@ -83,7 +29,8 @@ static const char *fetch_export(const char *data_dir, struct buf *ret)
 	if (control_call(&request, &result) != ST_OK)
 		return "the node is not running, or runs as another user";
 	if (result.exit_code != 0)
-		return fetch_through_backup(data_dir, ret);
+		return "the node cannot export it; if its release is older than 0.6.0, upgrade to "
+		       "that first";
 	buf_bytes(ret, result.out.base, result.out.len);
 	return NULL;
 }
@@ -141,18 +88,14 @@ static void check_rules(json_t *list, const struct node_config *config, const ch
 		                    json_string_value(json_array_get(warnings, i)));
 }
 
-/* label is the file or revision that document comes from. */
-static void check_requirements(json_t *list, enum revision_part part, const char *label,
-                               const json_t *document, uint32_t state_version)
+static void check_state_version(json_t *list, uint32_t state_version)
 {
-	const struct config_problems problems = {
-	    list, part == REVISION_SERVERS ? "mcp_servers_file" : "mcp_rules_file", label,
-	    "see doc/operations/upgrading.md"};
-	char error[REQUIREMENT_ERROR_MAX];
+	const struct config_problems problems = {.list = list,
+	                                         .suggestion = STATE_VERSION_TOO_OLD_FIX};
 
-	if (state_version != STATE_VERSION_NONE &&
-	    !revision_requirements_met(part, document, state_version, error))
-		config_problems_add(&problems, PROBLEM_ERROR, 0, error);
+	if (state_version_is_too_old(state_version))
+		config_problems_add(&problems, PROBLEM_ERROR, 0,
+		                    "the cluster's state version is too old for this release");
 }
 
 static bool may_be_member(const char *data_dir)
@@ -176,20 +119,14 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 	const bool servers_differ = !json_equal(parts[REVISION_SERVERS], files[REVISION_SERVERS]);
 	char text[CONFIG_MESSAGE_MAX];
 
-	check_requirements(list, REVISION_SERVERS, config->mcp_servers_file,
-	                   files[REVISION_SERVERS], state_version);
-	check_requirements(list, REVISION_RULES, config_get_text(config, "mcp_rules_file"),
-	                   files[REVISION_RULES], state_version);
+	check_state_version(list, state_version);
 	if (cause != NULL) {
 		(void)snprintf(text, sizeof text, "cannot check the revision in force: %s", cause);
 		config_problems_add(&problems, PROBLEM_WARNING, 0, text);
 	} else if (number > 0) {
 		(void)snprintf(text, sizeof text, "revision %" PRIu64, number);
-		if (servers_differ && !json_is_null(parts[REVISION_SERVERS])) {
+		if (servers_differ && !json_is_null(parts[REVISION_SERVERS]))
 			config_check_servers(list, config, parts[REVISION_SERVERS], text, true);
-			check_requirements(list, REVISION_SERVERS, text, parts[REVISION_SERVERS],
-			                   state_version);
-		}
 		if (servers_differ || !json_equal(parts[REVISION_RULES], files[REVISION_RULES]))
 			check_rules(list, config, text, parts, false);
 	}

@@ -98,7 +98,7 @@ void upstream_check_usable(const struct upstream_set *set, const char *name,
 	}
 }
 
-/* These are valid, but easily written with another meaning in mind, which they had in 0.4.0. */
+/* These are valid, but easily written with another meaning in mind. */
 static void check_ambiguous_oauth(const struct upstream_config *config)
 {
 	const json_t *oauth = json_object_get(config->entry, "oauth");

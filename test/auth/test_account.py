@@ -10,7 +10,6 @@ import pytest
 import team
 from account_cluster import AccountCluster
 from cookie_browser import CookieBrowser
-from host import previous_release
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import PORT
@@ -301,13 +300,10 @@ def test_only_trusted_urls_become_links():
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-@pytest.mark.parametrize("n_old", [0, pytest.param(1, marks=pytest.mark.needs("old release"))])
-def test_search_for_failures_commits_no_revision(n_old):
-    """release 0.5.0 uses one message type for the page's query and for reports about files"""
+def test_search_for_failures_commits_no_revision():
+    """no node takes the page's query for a report about files"""
     with SignInCluster(3, provider=False) as lab:
         del lab.settings["ERLMCP_MCP_SERVERS_FILE"]
-        for node in lab.nodes[:n_old]:
-            node.release = previous_release(version="0.5.0")
         lab.serve()
         key = team.create_key(lab.nodes[2], "alice")
         browser = lab.sign_in("alice", key)

@@ -113,9 +113,8 @@ def test_scope_and_issuer():
         alice.wait_connected()
 
 
-@pytest.mark.needs("old release")
 def test_connections_of_the_previous_release():
-    """a connection made with 0.5.0 works until its scope is narrowed, and 0.5.0 can still refresh it"""
+    """a connection made with the previous release works until its scope is narrowed"""
     with ProtectedUpstream() as notes, Cluster(1, notes) as lab:
 
         def restart(release):
@@ -125,8 +124,7 @@ def test_connections_of_the_previous_release():
             lab.wait_serving()
 
         (node,) = lab.nodes
-        node.settings["ERLMCP_STATE_VERSION_MAX"] = "2"
-        current, node.release = node.release, previous_release(version="0.5.0")
+        current, node.release = node.release, previous_release()
         lab.serve().configure(scope="read write")
         alice, idle = Person(lab, "alice").connect(), Person(lab, "idle").connect()
         restart(current)
@@ -134,10 +132,6 @@ def test_connections_of_the_previous_release():
         assert "2 connections would stop" in lab.configure("--dry-run", scope="read")
         lab.configure(scope="read")
         assert alice.must_connect() and idle.must_connect()
-        restart(previous_release(version="0.5.0"))
-        notes.expire_access_tokens()
-        alice.wait_connected()
-        assert notes.counts["refresh_token"] > 0
         restart(current)
         wait_until(
             lambda: alice.must_connect() and idle.must_connect(),

@@ -80,8 +80,7 @@ def test_package_update():
             alice.expect(f"server@2.{version} me@one hush")
 
 
-@pytest.mark.needs("old release")
-def test_tokens_of_0_4_0(version="0.4.0"):
+def test_tokens_of_the_previous_release():
     """tokens that either release has stored, and nobody has used, survive updates during and after an upgrade"""
     with SignInCluster(3, provider=False) as lab:
         current, (first, *others) = lab.nodes[0].release, lab.nodes
@@ -100,7 +99,7 @@ def test_tokens_of_0_4_0(version="0.4.0"):
                 person.expect_page("Token saved")
 
         for node in lab.nodes:
-            node.release = previous_release(version="0.4.0")
+            node.release = previous_release()
         configure(lab, "server@1")
         lab.serve()
         people = {name: Person(lab, name) for name in ("before", "old", "new")}

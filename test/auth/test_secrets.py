@@ -521,16 +521,15 @@ def test_every_kind_of_message_is_sealed():
         assert readable_kinds(lab, team.create_key(lab.nodes[0], "alice")) == set()
 
 
-@pytest.mark.needs("old release")
 def test_stored_calls_are_sealed():
-    """beside 0.4.0, all that it can do without is encrypted; after the upgrade, everything is, without base64"""
-    release = previous_release(version="0.4.0")
+    """during and after an upgrade, everything is encrypted, without base64"""
+    release = previous_release()
     with keyed_cluster(3, own="session") as lab:
         first, _, last = lab.nodes
         current, last.release = last.release, release
         lab.serve("confidential", "own")
         key = team.create_key(first, "alice")
-        assert readable_kinds(lab, key) == {"argument", "answer"}
+        assert not readable_kinds(lab, key)
         client = busy.Caller(first, "2025-11-25", key=key)
         message = client.message("tools/call", name="own_write", arguments={"tag": "before"})
         assert [client.send(node, message, "once") for node in lab.nodes] == [(200, "before")] * 3

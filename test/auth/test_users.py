@@ -258,13 +258,12 @@ def test_revocations_are_retried(lab):
     )
 
 
-@pytest.mark.needs("old release")
 @pytest.mark.parametrize("provider", [True, False], ids=["account", "key"])
-def test_capitalized_secrets_of_0_4_0(provider):
+def test_capitalized_secrets(provider):
     """what was sealed for a capitalized address is readable with any spelling, until the user is removed"""
     with Cluster(1, provider=provider) as lab:
         account = "Ann@Example.com"
-        lab.nodes[0].release = previous_release(version="0.4.0")
+        lab.nodes[0].release = previous_release()
         if provider:
             lab.settings["ERLMCP_OIDC_USER_CLAIM"] = "preferred_username"
             lab.provider.claims[account]["email"] = "ann@example.com"
@@ -284,35 +283,22 @@ def test_capitalized_secrets_of_0_4_0(provider):
         assert lab.is_revoked(account) == [True]
 
 
-@pytest.mark.parametrize(
-    "upgraded", [False, pytest.param(True, marks=pytest.mark.needs("old release"))]
-)
-def test_refresh_tokens_stay_with_their_issuer(upgraded):
+def test_refresh_tokens_stay_with_their_issuer():
     """another provider never receives the refresh token of a login, which works again if the change is reverted"""
     with Cluster(1) as lab, OpenIdProvider() as new:
-        if upgraded:
-            lab.nodes[0].release = previous_release(version="0.4.0")
         client = Client(lab.serve("tracker"), "alice").redeem()
         new.add_client(CLIENT_ID, CLIENT_SECRET)
-        lab.restart(
-            ERLMCP_OIDC_ISSUER=new.issuer,
-            ERLMCP_OIDC_PREVIOUS_ISSUER=lab.provider.issuer if upgraded else "",
-        )
+        lab.restart(ERLMCP_OIDC_ISSUER=new.issuer)
         assert client.try_refresh().json()["error"] == "invalid_grant"
         assert new.counts["refresh_token"] == 0
-        lab.restart(ERLMCP_OIDC_ISSUER=lab.provider.issuer, ERLMCP_OIDC_PREVIOUS_ISSUER="")
+        lab.restart(ERLMCP_OIDC_ISSUER=lab.provider.issuer)
         client.refresh()
 
 
-@pytest.mark.parametrize(
-    "upgraded", [False, pytest.param(True, marks=pytest.mark.needs("old release"))]
-)
-def test_change_of_issuer(upgraded):
+def test_change_of_issuer():
     """people keep their secrets after a change of the final slash or of the provider, and nobody else gets them"""
     with Cluster(1) as lab, OpenIdProvider() as new:
         old = lab.provider
-        if upgraded:
-            lab.nodes[0].release = previous_release(version="0.4.0")
         lab.serve("tracker", "notes").store_secrets("alice")
         client = Client(lab, "alice").redeem()
         for account in ("rita", "leaver"):

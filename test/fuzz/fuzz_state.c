@@ -16,6 +16,7 @@
 
 #include "replication/store/chunk.h"
 #include "replication/store/digest_checkpoint.h"
+#include "store_digests.h"
 #include "support/state.h"
 
 enum { INDEX = 1 << 20 };

@@ -324,15 +324,6 @@ def test_lost_secrets_key():
         assert "secrets_key_file" in admin(node, "rollback", code=REJECTED)
 
 
-def test_pinned_state_version():
-    """a cluster that can still be downgraded has no revisions"""
-    with Cluster(1, ERLMCP_STATE_VERSION_MAX="1").serve("notes") as lab:
-        assert "state_version_max" in admin(
-            lab.nodes[0], "apply", "--force", *lab.rules("bob"), code=UNSUPPORTED
-        )
-        admin(lab.nodes[0], "can-i", "ann", "notes_t")
-
-
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="this kernel has no Landlock ABI 2")
 def test_upstreams_cannot_apply():
     """a sandboxed upstream, even one on trial, reaches neither the control socket nor the cluster"""

@@ -1,7 +1,6 @@
 """What apply and validate say about a change: doc/operations/revisions.md and validating.md."""
 
 import json
-import os
 import tempfile
 
 import pytest
@@ -233,7 +232,6 @@ def test_validate_revision(release):
         assert "/var/lib" in str(messages) and "matches nothing" in messages[-1], problems
         assert release == "previous" or all(message in applied for message in messages), applied
         assert "/var/lib" not in node.run("erlmcp", "validate").stdout
-        assert not [name for name in os.listdir(node.data) if "backup" in name]
         assert (
             "key is not in"
             in node.run("erlmcp", "validate", "--online", "--secrets-key-file", "/missing").stdout

@@ -9,7 +9,6 @@ import pytest
 import team
 from diagnostics import alarms
 from gateway import Gateway, python
-from host import previous_release
 from lab import wait_until
 from scrape import Metrics
 
@@ -293,30 +292,3 @@ def test_rules_file_without_effect():
         path(node, "rules").unlink()
         team.admin(node, "apply", "--no-rules")
         wait_alarm(node, "the revision has no rules")
-
-
-@pytest.mark.needs("old release")
-def test_upgrade_from_0_5_0():
-    """validate warns a host that applies its edits, which only members of 0.5.0 keep doing"""
-
-    def is_warned(node):
-        return "no longer take effect" in node.run("erlmcp", "validate", "--online").stdout
-
-    with Site(2) as lab:
-        old, new = lab.nodes
-        old.release = new.release = previous_release(version="0.5.0")
-        lab.serve("a").expect(1, "alice", "a")
-        wait_until(lambda: is_warned(new), 60, "the warning")
-        new.release = "erlmcp"
-        allow_and_restart(new, "mallory")
-        wait_alarm(new, "the rules file")
-        wait_until(lambda: not is_warned(new), 60, "the warning ends")
-        allow(new, "alice")
-        allow(old, "bob")
-        lab.expect(2, "bob", "a")
-        wait_outdated(new, "rules")
-
-        new.release = old.release
-        allow_and_restart(new, "mallory")
-        wait_files(new, "rules file differs")
-        lab.expect(2, "bob", "a")

@@ -198,12 +198,11 @@ def test_causes(cause):
         assert result["thoughtHistoryLength"] == 1 and LOST in result["erlmcpNote"], result
 
 
-@pytest.mark.needs("old release")
 def test_lists_of_the_previous_release(web):
-    """no call fails for a client that may have listed its tools at a 0.5.0 node, even after the upgrade"""
+    """both releases mark their sessions in a mixed cluster, and no call fails in an unmarked one"""
     with gateway(3, web={"url": web.url, "state": "user"}) as lab:
         new, _, old = lab.nodes
-        old.release = previous_release(version="0.5.0")
+        old.release = previous_release()
         lab.serve("web")
         lab.wait_fully_connected()
         key = team.create_key(new, "alice")
@@ -212,36 +211,13 @@ def test_lists_of_the_previous_release(web):
             WAIT_TIMEOUT_S,
             "the old node has the tools",
         )
-        users = [
-            team.User(old, "alice", key).initialize(),
-            team.User(new, "alice", key).initialize(),
-            team.User(new, "alice", key),
-        ]
-        for user in users:
-            user.node = old
-            assert listed_schemas(user)["web_closed"] == SCHEMAS["closed"]
-            user.node = new
+        for node in old, new:
+            user = team.User(node, "alice", key).initialize()
+            assert LOST in call_after_loss(web, user, "closed")["structuredContent"]["erlmcpNote"]
 
-        def check_old_clients():
-            for user in users:
-                assert LOST in call_after_loss(web, user, "open")["structuredContent"]["erlmcpNote"]
-                for name in "closed", "size":
-                    result = call_after_loss(web, user, name)
-                    assert (
-                        result["structuredContent"] == {"count": 1}
-                        and LOST in result["content"][1]["text"]
-                    ), result
-
-        check_old_clients()
-        old.signal(signal.SIGTERM)
-        assert old.wait_exit() == 0
-        old.release = new.release
-        old.start()
-        lab.wait_fully_connected()
-        check_old_clients()
-        assert (
-            LOST
-            in call_after_loss(web, team.User(new, "alice", key).initialize(), "closed")[
-                "structuredContent"
-            ]["erlmcpNote"]
-        )
+        user = team.User(new, "alice", key).initialize(padding="x" * 4075)  # no room for the mark
+        assert LOST in call_after_loss(web, user, "open")["structuredContent"]["erlmcpNote"]
+        for name in "closed", "size":
+            result = call_after_loss(web, user, name)
+            assert result["structuredContent"] == {"count": 1}
+            assert LOST in result["content"][1]["text"]

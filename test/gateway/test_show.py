@@ -14,7 +14,7 @@ import pytest
 
 from host import KERNEL_ABI, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
-from test_apply import CONFLICT, REJECTED, UNSUPPORTED, Cluster, admin, allow, history
+from test_apply import CONFLICT, REJECTED, Cluster, admin, allow, history
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 MASK = "<masked>"
@@ -326,21 +326,14 @@ def test_confirmation():
             assert history(node) == [3, 2, 1]
 
 
-@pytest.mark.needs("old release")
 def test_mixed_cluster():
-    """0.5.0 keeps the marks in the history, and receives no request that it would misread"""
+    """the previous release checks changes, and keeps the marks in the history"""
     lab = Cluster()
     new, old, _ = lab.nodes
-    old.release = previous_release(version="0.5.0")
+    old.release = previous_release()
     with lab.serve("notes"):
         admin(new, "apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
         masked = "--servers", lab.save(edited(show(new, "--servers"), "wiki", timeout=9))
-        for arguments in (
-            ("show",),
-            ("apply", *masked),
-            ("apply", *lab.rules("bob"), "--if-revision", "7"),
-        ):
-            assert "upgraded node" in admin(old, *arguments, code=UNSUPPORTED)
         assert "not checked" not in admin(new, "apply", *masked)
         admin(new, "rollback")
         admin(old, "apply", *lab.rules("bob"))

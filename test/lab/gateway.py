@@ -17,11 +17,7 @@ REJECTED = 1  # an exit code of apply
 
 def can_seed(node):
     settings = node.environment()
-    return (
-        node.release == "erlmcp"
-        and settings.get("ERLMCP_MCP_SERVERS_FILE")
-        and settings.get("ERLMCP_STATE_VERSION_MAX") != "1"
-    )
+    return node.release == "erlmcp" and settings.get("ERLMCP_MCP_SERVERS_FILE")
 
 
 def apply_edit(nodes, part, path):

@@ -49,17 +49,13 @@ def needs_strace():
         raise SkipTest("strace is not allowed here")
 
 
-def previous_release(*programs, version=""):
-    """Return the path of the previous release's erlmcp, or that of `version`. The other named programs are built beside it."""
-    assert not (
-        version and os.environ.get("LAB_CASES")
-    ), 'the test lacks @pytest.mark.needs("old release")'
+def previous_release(*programs):
+    """Return the path of the previous release's erlmcp. The other named programs are built beside it."""
     found = subprocess.run(
         [os.path.join(TOP, "tools", "release", "release-before.sh"), *programs],
         capture_output=True,
         text=True,
         check=False,
-        env={**os.environ, "RELEASE": version},
     )
     if found.returncode == 77:
         raise SkipTest(f"{found.stderr.strip()}: only the simulated next release is tested")
@@ -67,7 +63,7 @@ def previous_release(*programs, version=""):
     return found.stdout.strip()
 
 
-def previous_tree(installable=False, version=""):
+def previous_tree(installable=False):
     """Return the source directory of that release. If installable, its `build` has all programs."""
     programs = ("erlmcp-admin", "epmd", "erl") if installable else ()
-    return pathlib.Path(previous_release(*programs, version=version)).parents[3]
+    return pathlib.Path(previous_release(*programs)).parents[3]

@@ -21,7 +21,6 @@ FACILITIES = (
     "virtual machine",
     "container engine",
     "third-party program",  # one that `make deps-system` does not install
-    "old release",  # a build of a release before the previous one
 )
 
 

@@ -10,7 +10,6 @@ import failover
 import team
 from freezer import frozen, http_thread
 from gateway import Gateway
-from host import previous_release
 from lab import server_path, wait_until
 from roaming_client import Call, RoamingClient
 
@@ -220,19 +219,3 @@ def test_failed_members():
             }
         assert lab.levels() == [None, "debug", None]
         assert lab.admin("log-level", "debug").returncode == 2
-
-
-@pytest.mark.needs("old release")
-def test_member_of_0_5_0():
-    """both commands serve the upgraded members, and say that the other is too old"""
-    with Cluster() as lab:
-        old = lab.nodes[2]
-        old.release = previous_release(version="0.5.0")
-        lab.serve("busy")
-        for arguments in (["in-flight"], ["log-level", "debug", "--all"]):
-            done = lab.admin(*arguments)
-            assert done.returncode == 1
-            assert re.findall(r"(\S+): its release does not have this command", done.stderr) == [
-                old.name
-            ]
-        assert lab.levels() == ["debug", "debug", None]

@@ -67,7 +67,10 @@ def alarm(node, word):
 def test_invalid_rules(upgrade):
     """before the first revision, a typo in the rules stops a rollout, unless every node has lost its rules"""
     with Cluster() as lab:
-        lab.settings["ERLMCP_STATE_VERSION_MAX"] = "1"
+        # Files that differ are not adopted as a revision.
+        other = lab.put("other.json", {"mcpServers": {"notes": {**NOTES, "timeout": 99}}})
+        for settings in lab.nodes[1].settings, lab.original[lab.nodes[1]]:
+            settings["ERLMCP_MCP_SERVERS_FILE"] = other
         for node in lab.nodes if upgrade else []:
             node.release = previous_release()
         first, _, last = lab.ready(revision=False).nodes

@@ -1,7 +1,6 @@
 """A node that cannot start an upstream that the others run. See "A bad rollout" in doc/operations/kubernetes-changes.md."""
 
 import collections
-import json
 import os
 import pathlib
 import sys
@@ -114,43 +113,6 @@ def wait_may_stop(asked, node, code, text=""):
         return done.returncode == code and text in " ".join(done.stdout.split())
 
     wait_until(matches, WAIT_TIMEOUT_S, f"may-stop {node} exits with {code}")
-
-
-@pytest.mark.needs("old release")
-@pytest.mark.parametrize("place, reason", [("entry", "upstream_missing"), ("file", "held_back")])
-def test_upgrade_stops_at_nested_restriction(place, reason):
-    """a revision that only 0.5.0 accepts is reported beforehand, and holds an upgraded node back"""
-    with Cluster(STATES) as lab:
-        lab.follows_files = False
-        for node in lab.nodes:
-            node.release = previous_release(version="0.5.0")
-        first, _, last = lab.ready().nodes
-        wait_until(lambda: first.status().get("revision"), WAIT_TIMEOUT_S, "the files are adopted")
-        content = json.loads(pathlib.Path(lab.file).read_text(encoding="utf-8"))
-        for holder in [content] if place == "file" else content["mcpServers"].values():
-            holder["options"] = {"toolFilter": {"list": ["update"]}}
-        nested = pathlib.Path(lab.directory, "nested.json")
-        nested.write_text(json.dumps(content), encoding="utf-8")
-        done = first.run("erlmcp-admin", "apply", "--servers", str(nested))
-        assert done.returncode == 0, done
-        assert last.run("erlmcp", "validate").returncode == 0
-        done = last.run("erlmcp", "validate", "--online")
-        assert done.returncode == os.EX_CONFIG and '"options"' in done.stdout, done
-
-        session = Caller(last, "2025-06-18", key=lab.key)
-        lab.check_calls(last, session)
-        lab.replace(last, ERLMCP_MCP_SERVERS_FILE=str(nested))
-        wait_unready(last, reason)
-        assert last.log.grep('"options".* would not be enforced')
-        assert get(last, "/readyz")[0] == 503
-        wait_may_stop(last, first, 1, last.name)
-        for node in lab.nodes[:2]:
-            lab.check_calls(node, session)
-
-        done = first.run("erlmcp-admin", "apply", "--servers", lab.file)
-        assert done.returncode == 0, done
-        wait_ready(last)
-        lab.check_calls(last, session)
 
 
 def test_upgrade_stops_at_wrong_installation():

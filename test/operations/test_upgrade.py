@@ -50,14 +50,6 @@ def install(c, node, release):
     c.wait_fully_connected(timeout=60)
 
 
-def raise_version(c):
-    """Remove the pin that allows a rollback, node by node."""
-    for node in c.nodes:
-        node.settings[HOLD] = str(CURRENT)
-        install(c, node, CURRENT)
-    wait_version(c, CURRENT)
-
-
 def wait_version(c, wanted):
     wait_until(
         lambda: all(
@@ -269,72 +261,6 @@ def test_upgrade_from_previous_release():
         wait_consistent(lab)
 
 
-def check_rejects_0_3_0(lab, node, release):
-    """Restart the node with a release that makes 0.3.0 meet this one. It must be cut off, while the others serve."""
-    marks = {member: member.log.mark() for member in lab.nodes}
-    node.stop(timeout=60)
-    node.release = release
-    node.start()
-    for new, old in itertools.permutations(lab.nodes, 2):
-        if new.release == RELEASES[CURRENT] != old.release:
-            error = f"ignoring {old.name}: it runs release 0.3.0, .* upgrade every member to 0.4.0 first"
-            wait_until(
-                lambda new=new, error=error: new.log.grep(error, since=marks[new]),
-                WAIT_TIMEOUT_S,
-                error,
-            )
-    lab.wait_states([other for other in lab.nodes if other is not node], ("degraded",))
-    wait_until(
-        lambda: node.state() and not node.serving(), WAIT_TIMEOUT_S, f"{node} does not serve"
-    )
-
-
-@pytest.mark.needs("old release")
-@pytest.mark.usefixtures("relaxed_timeouts")
-def test_cluster_created_by_0_3_0():
-    """a cluster of 0.3.0 keeps its sessions, keys and blocks on the way through 0.4.0, which it cannot skip"""
-    oldest, between = previous_release(version="0.3.0"), previous_release(version="0.4.0")
-    with Gateway(3, session=busy.upstream(state="session", prefix="")) as lab:
-        lab.settings.update(team.SETTINGS, ERLMCP_CLIENT_PORT="9200", **{HOLD: "1"})
-        first, _, last = lab.nodes
-        for node in lab.nodes:
-            node.release = oldest
-            node.settings["ERLMCP_CLIENT_INTERFACE"] = lab.fabric.address(node.host)
-        lab.serve("session")
-        key = team.create_key(first, "alice")
-        statuses = {key: 200, **change_credentials(first, last, "old")}
-        routes = [
-            (Caller(first, "2025-11-25", key=key), ("read", "write")),
-            (Caller(last, "2025-06-18", "/mcp/session", key), ("read", "write")),
-        ]
-        client = routes[0][0]
-        message = write_message(client, "write", "once")
-        assert client.send(first, message, "once") == (200, "once")
-
-        check_rejects_0_3_0(lab, first, RELEASES[CURRENT])
-        for node in lab.nodes:
-            node.stop(timeout=60)
-            node.release = between
-            node.start()
-            lab.wait_fully_connected(timeout=60)
-        marks = {node: node.log.mark() for node in lab.nodes}
-        with Traffic(lab, routes) as traffic:
-            for node in lab.nodes:
-                install(lab, node, CURRENT)
-                traffic.cover()
-        assert not traffic.failures, "\n".join(traffic.failures)
-        check_keys(lab, statuses)
-        assert client.send(last, message, "once") == (200, "once")
-        assert busy.effects(lab) == collections.Counter(["once", *traffic.acknowledged])
-        for node in lab.nodes:
-            assert not node.log.grep("it runs release", since=marks[node])
-            assert node.log.grep("ERLMCP_CLIENT_PORT .* is ignored", since=marks[node])
-
-        check_rejects_0_3_0(lab, last, oldest)
-        install(lab, last, CURRENT)
-        wait_consistent(lab)
-
-
 class Account:
     """A user with a browser login, an MCP client's login and session, a personal secret and a connected account."""
 
@@ -373,10 +299,8 @@ class Account:
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")
-@pytest.mark.parametrize("state_version", [CURRENT, CURRENT - 1])
-def test_upgrade_keeps_accounts(state_version):
-    """keys, logins, secrets and connections from before and during an upgrade work on every node, also after a rollback
-    and with the new state version"""
+def test_upgrade_keeps_accounts():
+    """keys, logins, secrets and connections from before and during an upgrade work on every node, also after a rollback"""
     release = previous_release()
     tracker = {
         "command": "python3",
@@ -388,7 +312,7 @@ def test_upgrade_keeps_accounts(state_version):
         3, notes={"url": notes.url}, tracker=tracker
     ) as lab:
         for node in lab.nodes:
-            node.release, node.settings[HOLD] = release, str(state_version)
+            node.release, node.settings[HOLD] = release, str(CURRENT)
         lab.serve()
         accounts, statuses = [], {}
         for node, program in [
@@ -416,8 +340,6 @@ def test_upgrade_keeps_accounts(state_version):
                 statuses = change_credentials(lab.nodes[0], lab.nodes[-1], "mixed")
             check_keys(lab, statuses)
         wait_consistent(lab)
-        if state_version < CURRENT:
-            raise_version(lab)
         wait_adopted(lab)
         wait_until(
             lambda: accounts[0].client.statuses() == {200},
@@ -429,10 +351,9 @@ def test_upgrade_keeps_accounts(state_version):
         wait_consistent(lab)
 
 
-@pytest.mark.needs("old release")
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_keeps_connections_at_another_host():
-    """connections of 0.4.0 refresh during and after an upgrade, and survive naming their issuer and rotating a client secret"""
+    """connections refresh during and after an upgrade, and survive rotating a client secret"""
     with ProtectedUpstream(
         host="127.0.0.2"
     ) as notes, AuthorizationServer() as server, SignInCluster(3, provider=False) as lab:
@@ -441,14 +362,16 @@ def test_upgrade_keeps_connections_at_another_host():
         ], server.user_of
         server.add_client("app", "first-secret", lab.public_url + "/connect/callback/manual")
         client = {"issuer": server.issuer, "clientId": "app", "clientSecret": "first-secret"}
-        entries = {"automatic": {"url": notes.url}, "manual": {"url": notes.url, "oauth": client}}
+        entries = {
+            "automatic": {"url": notes.url, "oauth": {"issuer": server.issuer}},
+            "manual": {"url": notes.url, "oauth": client},
+        }
         rewrite(lab, **entries)
         lab.sites.append(server.issuer)
         for node in lab.nodes:
-            node.release = previous_release(version="0.4.0")
+            node.release = previous_release()
         first = lab.serve().nodes[0]
         key = team.create_key(first, "alice")
-        line = f'"issuer": "{server.issuer}"'
 
         def wait_logged(pattern):
             wait_until(
@@ -472,17 +395,8 @@ def test_upgrade_keeps_connections_at_another_host():
                 server.expire_access_tokens()
                 assert user.call(f"{name}_whoami") == "alice", (node, name)
 
-        def reports_with_line():
-            return sum(
-                line in " ".join(first.run("erlmcp-admin", command).stdout.split())
-                for command in ("doctor", "upstreams")
-            )
-
         for name in entries:
             wait_logged(f"{name}: 1 tool")
-            lab.pass_time(
-                1
-            )  # in 0.4.0, a node that is still publishing this list can overwrite the first user's
             assert "is connected" in connect(lab.sign_in("alice", key), name).text
             wait_logged(f"{name}: 3 tools")
         check_refreshes()
@@ -490,24 +404,15 @@ def test_upgrade_keeps_connections_at_another_host():
             install(lab, node, CURRENT)
             lab.wait_serving()
             check_refreshes()
-            wait_until(
-                lambda: reports_with_line() == 2,
-                WAIT_TIMEOUT_S,
-                "doctor and upstreams give the line to add",
-            )
         wait_version(lab, CURRENT)
         wait_adopted(lab)
         bob = lab.sign_in("bob")
-        assert line in connect(bob, "automatic").text
 
-        entries["automatic"]["oauth"] = json.loads("{%s}" % line)
         client["clientSecret"] = server.clients["app"]["client_secret"] = "second-secret"
         rewrite(lab, **entries)
-        for name in entries:
-            wait_logged(f"{name}: configuration changed")
+        wait_logged("manual: configuration changed")
         check_refreshes()
         assert "is connected" in connect(bob, "automatic").text
-        wait_until(lambda: not reports_with_line(), WAIT_TIMEOUT_S, "the reports are clean")
 
 
 def restart_with_cookies(lab, node, cookie, previous=""):
@@ -600,31 +505,6 @@ def test_cookie_rotation():
             check_cookie(node, COOKIE, accepted=False)
             assert not node.log.grep("ALARM: wrong cookie")
         check_cookie(last, "new", accepted=True)
-
-
-@pytest.mark.needs("old release")
-@pytest.mark.parametrize("upgraded", [False, True])
-def test_keys_survive_new_cookie(upgraded):
-    """an upgraded node keeps deduplication under a new cookie, unlike release 0.3.0"""
-    with Gateway(1, shared=busy.upstream(state="shared", prefix="")) as lab:
-        (node,) = lab.nodes
-        node.release = previous_release(version="0.3.0")
-        lab.serve("shared")
-        client, on_upstream = Caller(node, "2025-11-25"), Caller(node, "2025-11-25", "/mcp/shared")
-        message = write_message(client, "write", "once")
-        assert client.send(node, message, "once") == (200, "once")
-        node.stop()
-        node.settings["ERLANG_COOKIE"] = "new"
-        if upgraded:  # in the same restart, so the keys of the old cookie have not been stored
-            node.release, node.settings["ERLMCP_PREVIOUS_COOKIE"] = RELEASES[CURRENT], COOKIE
-        lab.serve()
-        wait_until(
-            lambda: client.send(node, message, "once") == (200, "once"),
-            WAIT_TIMEOUT_S,
-            "the call succeeds",
-        )
-        status, _ = on_upstream.send(node, on_upstream.message("ping"))
-        assert (busy.effects(lab)["once"], status) == ((1, 200) if upgraded else (2, 404))
 
 
 def test_rolling_upgrade(cluster):

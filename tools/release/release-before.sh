@@ -3,12 +3,11 @@
 # binary. Exits with 77 if there is no previous release, or if the commit is not available.
 #
 # It is built once, in build/before, after installing the packages that it needs. Arguments name
-# further programs to build, such as erlmcp-admin. RELEASE selects an older release.
+# further programs to build, such as erlmcp-admin.
 set -eu
 cd "$(dirname "$0")/../.."
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
-release=$(awk -v current="$version" -v wanted="${RELEASE:-}" \
-	'/^[0-9]/ && (wanted == "" ? $1 != current : $1 == wanted) { last = $0 } END { print last }' tools/release/releases.txt)
+release=$(awk -v current="$version" '/^[0-9]/ && $1 != current { last = $0 } END { print last }' tools/release/releases.txt)
 if [ -z "$release" ]; then
 	echo "tools/release/releases.txt lists no release before $version" >&2
 	exit 77
@@ -26,19 +25,6 @@ fail() {
 	exit 1
 }
 
-# Releases up to 0.4.0 expect an installed libraft: the build asks pkg-config, and the image dpkg.
-use_unpacked_libraft() {
-	cat >"$place/raft.pc" <<-'END'
-		Name: raft
-		Description: the library that tools/deps/libraft.sh unpacked
-		Version: 0.22.1
-		Requires: libuv liblz4
-		Libs: -L${pcfiledir}/../../libraft -lraft
-		Cflags: -isystem${pcfiledir}/../../libraft/include
-	END
-	[ ! -e "$place/tools/image.py" ] || sed -i '/^ *check_libraft()$/d' "$place/tools/image.py"
-}
-
 tools/deps/libraft.sh >&2
 if [ ! -e "${BUILD:-build}/libraft/libraft.a" ]; then
 	echo "release ${release% *} needs Debian's package of libraft, which this system does not offer" >&2
@@ -54,13 +40,10 @@ if [ ! -x "$program" ]; then
 	{
 		git archive "$commit" | tar -x -C "$place"
 		# That release may need libraries that the current one no longer uses.
-		packages=$place/tools/deps/packages.txt
-		[ -e "$packages" ] || packages=$place/tools/packages.txt # up to 0.5.0
-		grep -v '^libraft' "$packages" >"$place/needed.txt"
+		grep -v '^libraft' "$place/tools/deps/packages.txt" >"$place/needed.txt"
 		tools/deps/ensure.sh "$place/needed.txt"
-		use_unpacked_libraft
-		ln -s ../../libraft "$place/libraft" # where 0.5.0 and later look for it
-		meson setup "$place/build" "$place" -Dwerror=false -Dpkg_config_path="$place"
+		ln -s ../../libraft "$place/libraft" # where its build looks for it
+		meson setup "$place/build" "$place" -Dwerror=false
 		ninja -C "$place/build" src/cmd/erlmcp
 	} >"$place.log" 2>&1 || fail
 fi

@@ -29,7 +29,7 @@ bool block_is_removal(const struct table_row *row);
 
 /* provider_users_table maps the name of a user who has signed in through the OpenID Connect
  * provider to a JSON object with the "principal" that owns the name, and the verified "email",
- * "groups" and "signed_in_ms" of the latest sign-in. Releases after 0.4.0 add its "issuer", and
+ * "groups" and "signed_in_ms" of the latest sign-in. It may also have its "issuer", and
  * "aliases": the principals that it may have had with another oidc_issuer. Deleting the row frees
  * the name. */
 

@@ -165,7 +165,7 @@ bool sign_in_user_identify(const struct sign_in_settings *settings, const char *
 bool sign_in_user_succeeds(const struct sign_in_settings *settings, const json_t *allow,
                            const struct sign_in_user *user, const json_t *account)
 {
-	const char *issuer = json_opt_str(account, "issuer"); /* release 0.4.0 stored none */
+	const char *issuer = json_opt_str(account, "issuer"); /* optional */
 	const char *email = json_opt_str(account, "email");
 
 	if (settings->previous_issuer[0] == '\0' || email == NULL ||

@@ -111,20 +111,17 @@ bool authorization_read_response(const json_t *pending, struct http_text query, 
 	return false;
 }
 
-/* A flow that began on a node of release 0.5.0 has no "settings". */
 bool authorization_is_current(const json_t *pending, const json_t *options)
 {
 	const json_t *former = json_object_get(pending, "settings");
 	json_auto_t *current = digest_settings(options);
 
-	return former == NULL || json_equal(former, current) == 1;
+	return json_equal(former, current) == 1;
 }
 
-/* Release 0.4.0 has no "source", because it accepts no metadata that names another issuer. */
 const char *authorization_issuer(const json_t *pending)
 {
-	return json_opt_str(pending,
-	                    json_object_get(pending, "source") != NULL ? "source" : "issuer");
+	return json_opt_str(pending, "source");
 }
 
 json_t *authorization_redeem(const json_t *pending, const json_t *options, const char *code,

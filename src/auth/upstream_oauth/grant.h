@@ -69,7 +69,7 @@ CHECKED enum status grant_seal(const struct keyring *keyring, const char *key,
 json_t *grant_unseal(const struct keyring *keyring, const char *key, const struct grant_row *row);
 
 /* Update a grant from this issuer with the upstream's current options, before each request. Its own
- * copies serve only once the entry is gone, and nodes of release 0.4.0. Returns whether its client
+ * copies serve only once the entry is gone. Returns whether its client
  * is the configured one. */
 bool grant_configure(json_t *grant, const char *issuer, const json_t *options);
 

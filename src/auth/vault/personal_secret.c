@@ -181,31 +181,6 @@ enum status personal_secret_open(const struct keyring *keyring,
 	return st == ST_OK && *ret == NULL ? ST_NOMEM : st;
 }
 
-bool personal_secret_has_proof(const json_t *record)
-{
-	return json_opt_str(record, "proof") != NULL &&
-	       strncmp(json_opt_str(record, "proof"), json_opt_str(record, "sealed"),
-	               KEYRING_ID_LEN) == 0;
-}
-
-enum status personal_secret_rebind(const struct keyring *keyring,
-                                   const struct personal_secret_name *name, const json_t *record,
-                                   struct buf *out)
-{
-	json_auto_t *values = NULL;
-	enum status st;
-
-	if (name->unversioned == NULL || (personal_secret_has_proof(record) &&
-	                                  has_digest(record, "destination", name->destination) &&
-	                                  has_digest(record, "unversioned", name->unversioned)))
-		return ST_NOT_FOUND;
-	st = personal_secret_open(keyring, name, record, &values);
-	if (st == ST_OK)
-		st = personal_secret_encode(keyring, name, values,
-		                            json_get_int(record, "updated_ms"), out);
-	return st;
-}
-
 enum status personal_secret_reseal(const struct keyring *keyring, json_t *record, struct buf *out)
 {
 	struct buf plain = buf_with_limit(PERSONAL_SECRET_MAX);

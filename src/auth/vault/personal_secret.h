@@ -6,7 +6,7 @@
  * secrets.
  *
  * The row of a command also has "unversioned" (a digest) and "proof", an empty sealed value that
- * ties both digests together. Release 0.4.0 ignores these two, and does not write them. */
+ * ties both digests together. Without them, it opens only for the exact command. */
 #ifndef AUTH_VAULT_PERSONAL_SECRET_H
 #define AUTH_VAULT_PERSONAL_SECRET_H
 
@@ -56,15 +56,6 @@ struct bytes_view personal_secret_sealed(const json_t *record);
 CHECKED enum status personal_secret_open(const struct keyring *keyring,
                                          const struct personal_secret_name *name,
                                          const json_t *record, json_t **ret);
-
-/* Return whether a parsed row has a "proof" with the same key as its secrets. */
-bool personal_secret_has_proof(const json_t *record);
-
-/* Append a parsed row to out, bound to both forms of name's command. Returns ST_NOT_FOUND if there
- * is nothing to change, or a status of personal_secret_open(). */
-CHECKED enum status personal_secret_rebind(const struct keyring *keyring,
-                                           const struct personal_secret_name *name,
-                                           const json_t *record, struct buf *out);
 
 /* Append a parsed row to out, encrypted with the key that now seals. Returns a status of
  * keyring_unseal(). */

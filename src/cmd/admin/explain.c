@@ -338,10 +338,8 @@ static int fetch_remote(struct cli *c, const char *node, struct buf *ret)
 	if (st == ST_OK)
 		return CLI_OK;
 	(void)fprintf(stderr,
-	              st == ST_UNSUPPORTED
-	                  ? "%s: %s runs an older release that does not support `explain`\n"
-	                  : "%s: %s is not responding: it is down, is unreachable or uses a "
-	                    "different cookie; run erlmcp-admin on its host for details\n",
+	              "%s: %s is not responding: it is down, is unreachable or uses a "
+	              "different cookie; run erlmcp-admin on its host for details\n",
 	              c->program, node);
 	return CLI_DOWN;
 }

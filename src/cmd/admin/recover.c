@@ -417,6 +417,14 @@ static bool read_backup(const struct cli *c, const char *path, struct store *s,
 		return false;
 	st = archive_restore(file.map, file.len, s, ret, &fault);
 	(void)munmap(file.map, file.len);
+	if (st == ST_OK && state_version_is_too_old(store_version(s))) {
+		(void)fprintf(stderr,
+		              "%s: %s has state version %u, which is too old for this release: "
+		              "restore it with release 0.6.0, start that node without "
+		              "ERLMCP_STATE_VERSION_MAX, and take a new backup\n",
+		              c->program, path, store_version(s));
+		return false;
+	}
 	if (st == ST_OK)
 		return true;
 	(void)fprintf(stderr, "%s: %s: byte %zu: %s. The backup was not loaded; %s\n", c->program,

@@ -71,10 +71,7 @@ static const struct term *recovery_rpc(struct resolve *r, const char *node, cons
 	if (term_type(reply) == TERM_TUPLE && term_tuple_size(reply) == 2 &&
 	    term_is_atom(term_element(reply, 0), "ok"))
 		return term_element(reply, 1);
-	(void)fprintf(
-	    stderr,
-	    "%s: %s rejected the request, or runs an older release that does not support it\n",
-	    r->cli->program, node);
+	(void)fprintf(stderr, "%s: %s rejected the request\n", r->cli->program, node);
 	return NULL;
 }
 

@@ -179,7 +179,7 @@ static void submit(struct audit_entry *e)
 /* --- This process's calls -------------------------------------------------------------------- */
 
 /* The stored value is the record's line. If arguments must be sealed, that line lacks them, and is
- * followed by the sealed line that has them. Release 0.4.0 would not recover such a value. */
+ * followed by the sealed line that has them. */
 static void put_value(struct audit_log *log, struct call_record record, struct buf *out)
 {
 	const struct gateway *gw = log->gateway;
@@ -191,8 +191,7 @@ static void put_value(struct audit_log *log, struct call_record record, struct b
 		readable.request = NULL;
 	line = audit_log_format(log, &readable);
 	buf_bytes(out, line.at, line.len);
-	if (seals && frontend_state_version(gw->frontend) >= STATE_VERSION_LIFETIMES &&
-	    !message_seal(gw, &session, 0, audit_log_format(log, &record), out))
+	if (seals && !message_seal(gw, &session, 0, audit_log_format(log, &record), out))
 		return; /* the record is still worth recovering */
 }
 

@@ -60,7 +60,7 @@ static json_t *find_rows(const json_t *index, const char *user)
 	return json_object_get(index, user_name_fold(user, folded, sizeof folded));
 }
 
-/* Secrets are sealed for one spelling of an address, which release 0.4.0 did not always convert to
+/* Secrets are sealed for one spelling of an address, and a stored one is not always in
  * lowercase. A user therefore keeps that of their account, or else that of their API keys. */
 static const char *find_spelling(const struct auth_state *s, const char *user,
                                  char buffer[USER_NAME_MAX])

@@ -127,13 +127,6 @@ void digest_key_load(struct gateway *gw)
 	frontend_table_submit(gw->frontend, &loader->write, &put_if_absent);
 }
 
-void digest_key_tick(struct gateway *gw)
-{
-	if (!gw->digest_key_known && find_row(gw, SECRET_ROW) != NULL &&
-	    !frontend_is_rejecting(gw->frontend))
-		digest_key_load(gw);
-}
-
 bool digest_key_require(struct authentication *a)
 {
 	struct gateway *gw = a->gateway;

@@ -2,8 +2,8 @@
  * cookie and are part of every backup. The first node that needs them fills it. HTTP thread only.
  *
  * The name key is behind internal IDs, home directory names and the session IDs of /mcp/NAME. It is
- * derived from the cookie that the cluster has at that time, because 0.3.0 computed it that way and
- * did not store it. It must therefore protect nothing from a holder of a former cookie.
+ * derived from the cookie that the cluster has at that time. It must therefore protect nothing from
+ * a holder of a former cookie.
  *
  * The digest key is behind everything that a client can see and that is derived from a request:
  * requestState, task IDs and the journal stream in SSE event IDs. It combines the name key with a
@@ -29,10 +29,6 @@ void digest_key_free(struct digest_key_loader *loader);
 
 /* Start an attempt to obtain the keys, unless they are known or one is in progress. */
 void digest_key_load(struct gateway *gw);
-
-/* Store the name key of a cluster that was upgraded from 0.3.0. That cannot wait for a request,
- * because the cookie may be replaced before one arrives. Call it periodically. */
-void digest_key_tick(struct gateway *gw);
 
 /* Return true if the keys are known. Otherwise the request either waits, as with auth_wait(), or
  * a->read_error says why they cannot be loaded. */

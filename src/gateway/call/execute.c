@@ -161,14 +161,10 @@ static const struct call_ops call_ops = {.complete = on_result,
                                          .reroute = on_reroute,
                                          .presence = get_presence};
 
-/* Nothing records when a sessionless client listed its tools, so assume that it was within a day.
- */
 static bool may_have_old_schemas(const struct gateway_call *call)
 {
-	const int64_t day_us = INT64_C(86400) * 1000000;
-
 	if (call->client.sessionless)
-		return placement_policy_saw_old_peer(placement_policy_of(call->gateway), day_us);
+		return false;
 	return !json_get_bool(call_context_capabilities(call->request, false), NOTE_CAPABILITY);
 }
 

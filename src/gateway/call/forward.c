@@ -86,7 +86,7 @@ bool forward_send_request(struct gateway_call *call)
 	                    (call->replication == CALL_JOURNALED ? FORWARD_HANDOFF : 0) |
 	                    (call->late_journal ? FORWARD_LATE_JOURNAL : 0) |
 	                    (call->second_attempt ? FORWARD_SECOND_ATTEMPT : 0) |
-	                    (sealing_is_complete(call->gateway) ? FORWARD_SEALED : 0));
+	                    (sealing_is_required(call->gateway) ? FORWARD_SEALED : 0));
 	f.epoch = call->owner.epoch;
 	f.claims = call->journal.claims;
 	memcpy(f.begin_id, call->begin.id, sizeof f.begin_id);

@@ -4,8 +4,7 @@
 
 #include "mcp/protocol.h"
 
-/* Set in the version byte if a revision follows the other fields. Release 0.4.0 would reject it,
- * but is never a member of a cluster that has revisions. */
+/* Set in the version byte if a revision follows the other fields. */
 enum { HAS_REVISION = 0x80 };
 
 void forwarded_header_encode(struct buf *b, const struct forwarded_message *f)

@@ -55,7 +55,7 @@ enum forward_flag {
 	/* REQUEST: see the fields of struct gateway_call. */
 	FORWARD_LATE_JOURNAL = 32,
 	FORWARD_SECOND_ATTEMPT = 64,
-	/* REQUEST: sealing_is_complete() at the sender, which has read the state with a quorum. A
+	/* REQUEST: sealing_is_required() at the sender, which has read the state with a quorum. A
 	 * receiver whose replica does not show that yet declines. */
 	FORWARD_SEALED = 128,
 };

@@ -73,7 +73,7 @@ static enum status decode_claim(struct cursor *c, struct journal_event *e)
 	return ST_OK;
 }
 
-/* The flag is written only if it is set, and never by 0.4.0. */
+/* The flag is written only if it is set. */
 static enum status decode_completed(struct cursor *c, struct journal_event *e)
 {
 	uint8_t no_room = 0;

@@ -53,7 +53,7 @@ enum journal_event_type {
 	JOURNAL_INPUT_REQUEST = 'q',
 	JOURNAL_INPUT_RESPONSE = 'a',
 	JOURNAL_TASK = 'l',  /* the call became a task; the client no longer waits for it */
-	JOURNAL_RENEW = 'r', /* only extends the lifetime; 0.4.0 skips it */
+	JOURNAL_RENEW = 'r', /* only extends the lifetime */
 	JOURNAL_CANCEL = 'x',
 	JOURNAL_END = 'e',
 	JOURNAL_COMPLETED = 'd', /* the response is not in the journal; fetch it from the owner */

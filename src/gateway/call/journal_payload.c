@@ -2,10 +2,10 @@
 
 #include "gateway/core/sealing.h"
 
-/* Release 0.4.0 unseals only these events. It ignores a status message that it cannot parse. */
+/* Only these events can have the text format. */
 static unsigned flags_of(const struct journal_event *e)
 {
-	return e->type == JOURNAL_END || e->type == JOURNAL_INPUT_REQUEST ? SEAL_COMPATIBLE : 0;
+	return e->type == JOURNAL_END || e->type == JOURNAL_INPUT_REQUEST ? SEAL_MAY_BE_TEXT : 0;
 }
 
 bool journal_event_store(const struct gateway *gw, const struct session_id *session,

@@ -107,8 +107,8 @@ static void accept_new_call(struct gateway_call *call, uint64_t from,
 /* A forwarded call follows no confirmed read on this node, whose replica may lag. */
 static bool knows_how_to_store(const struct gateway *gw, const struct forwarded_message *f)
 {
-	return frontend_state_version(gw->frontend) != STATE_VERSION_NONE &&
-	       ((f->flags & FORWARD_SEALED) == 0 || sealing_is_complete(gw));
+	return frontend_state_version(gw->frontend) >= STATE_VERSION_OLDEST &&
+	       ((f->flags & FORWARD_SEALED) == 0 || sealing_is_required(gw));
 }
 
 static bool knows_revision(const struct gateway *gw, const struct forwarded_message *f)

@@ -23,12 +23,6 @@ bool sealing_is_required(const struct gateway *gw)
 	return keys_of(gw).required;
 }
 
-bool sealing_is_complete(const struct gateway *gw)
-{
-	return sealing_is_required(gw) &&
-	       frontend_state_version(gw->frontend) != STATE_VERSION_FIRST;
-}
-
 bool sealing_is_available(const struct gateway *gw)
 {
 	const struct sealing_keys keys = keys_of(gw);
@@ -47,32 +41,6 @@ bool sealing_has_key(const struct gateway *gw)
 }
 
 /* --- The text format ------------------------------------------------------------------------- */
-
-static bool seal_text(const struct keyring *keyring, const char *session, const json_t *id,
-                      struct bytes_view message, struct buf *out)
-{
-	size_t brace;
-
-	buf_bytes(out, prefix, sizeof prefix - 1);
-	for (size_t at = 0; at < message.len; at += KEYRING_PLAIN_MAX) {
-		const size_t left = message.len - at;
-		const struct bytes_view part = {
-		    message.at + at, left < KEYRING_PLAIN_MAX ? left : KEYRING_PLAIN_MAX};
-
-		if (keyring_seal(keyring, KEYRING_BINDING("message", session), part, out) != ST_OK)
-			return false;
-		buf_u8(out, '.');
-	}
-	buf_u8(out, '"');
-	brace = out->len;
-	if (id == NULL)
-		buf_u8(out, '}');
-	else /* what release 0.4.0 delivers if it lacks the key */
-		rpc_put_error(out, id, RPC_INTERNAL_ERROR, UNDECRYPTABLE_MESSAGE, NULL);
-	if (id != NULL && buf_status(out) == ST_OK)
-		out->base[brace] = ',';
-	return buf_status(out) == ST_OK;
-}
 
 static bool unseal_text(const struct keyring *keyring, const char *session,
                         struct bytes_view stored, struct buf *out)
@@ -129,15 +97,13 @@ static bool split_binary(struct bytes_view stored, struct bytes_view *ret_id,
 bool message_seal(const struct gateway *gw, const struct session_id *session, unsigned flags,
                   struct bytes_view message, struct buf *out)
 {
-	const bool as_text = (flags & SEAL_COMPATIBLE) != 0 && !sealing_is_complete(gw);
-	json_auto_t *id =
-	    as_text || (flags & SEAL_WITH_ID) != 0 ? message_response_id(message) : NULL;
+	json_auto_t *id = (flags & SEAL_WITH_ID) != 0 ? message_response_id(message) : NULL;
 	const size_t start = out->len;
 	char name[SESSION_ID_STR_SIZE];
 	bool sealed;
 
 	session_id_format(session, name);
-	sealed = (as_text ? seal_text : seal_binary)(keys_of(gw).keyring, name, id, message, out);
+	sealed = seal_binary(keys_of(gw).keyring, name, id, message, out);
 	if (!sealed)
 		out->len = start;
 	return sealed;
@@ -146,7 +112,7 @@ bool message_seal(const struct gateway *gw, const struct session_id *session, un
 bool message_is_sealed(struct bytes_view stored, unsigned flags)
 {
 	return (stored.len > 0 && stored.at[0] == BINARY_MARKER) ||
-	       ((flags & SEAL_COMPATIBLE) != 0 && stored.len >= sizeof prefix &&
+	       ((flags & SEAL_MAY_BE_TEXT) != 0 && stored.len >= sizeof prefix &&
 	        memcmp(stored.at, prefix, sizeof prefix - 1) == 0);
 }
 

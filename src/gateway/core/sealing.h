@@ -7,7 +7,7 @@
  *           keyring_seal_binary().
  *   text    A JSON object whose first member, "erlmcp/sealed", has outputs of keyring_seal(), each
  *           followed by a dot. For a response, the other members are those of an error response.
- *           Release 0.4.0 reads only this format, and only in some places. */
+ *           Only state version 1 wrote it, but those messages outlive the upgrade. */
 #ifndef GATEWAY_CORE_SEALING_H
 #define GATEWAY_CORE_SEALING_H
 
@@ -45,10 +45,6 @@ struct sealing_keys {
 /* Return whether new messages must be sealed. */
 bool sealing_is_required(const struct gateway *gw);
 
-/* Return whether they must be, and the cluster has agreed on a state version in which every kind of
- * message can be. Until then, those that 0.4.0 needs and cannot unseal are stored as they are. */
-bool sealing_is_complete(const struct gateway *gw);
-
 /* Return whether this node may start work that has to be stored: it needs no key, or its file is
  * usable. Otherwise it has raised ALARM_SECRETS_KEY. */
 bool sealing_is_available(const struct gateway *gw);
@@ -60,8 +56,8 @@ bool sealing_has_key(const struct gateway *gw);
 const struct keyring *sealing_keyring(const struct gateway *gw);
 
 enum seal_flag {
-	SEAL_COMPATIBLE = 1, /* use the text format at state version 1 */
-	SEAL_WITH_ID = 2,    /* keep the ID of a response readable for message_response_id() */
+	SEAL_MAY_BE_TEXT = 1, /* the stored message may have the text format */
+	SEAL_WITH_ID = 2,     /* keep the ID of a response readable for message_response_id() */
 };
 
 /* Append message to out, sealed for the session in which it will be stored. flags has bits of enum

@@ -56,10 +56,6 @@ enum peer_message_type {
  * and is valid only during the call. */
 typedef void (*peer_message_cb)(void *arg, uint64_t from, struct bytes_view message);
 
-/* Return the type of a message, which must not be empty. It may be one that this release does not
- * know. */
-enum peer_message_type peer_message_type_of(struct bytes_view message);
-
 /* Return the handler of a type, or PEER_HANDLER_NONE if the type is unknown. */
 enum peer_handler peer_message_handler(enum peer_message_type type);
 

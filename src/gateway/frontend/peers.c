@@ -143,7 +143,8 @@ static void update_routes(struct frontend_peers *peers, const struct ipc_reply *
 static void deliver_message(const struct frontend_service *service, uint64_t from,
                             struct bytes_view message)
 {
-	const enum peer_handler handler = peer_message_handler(peer_message_type_of(message));
+	const enum peer_handler handler =
+	    peer_message_handler((enum peer_message_type)message.at[0]);
 	struct cursor c = cursor_of(message.at + 1, message.len - 1);
 	uint64_t blocked_us;
 

@@ -35,7 +35,6 @@ struct quota_table {
 	struct queue buckets[TABLE_BUCKETS];
 	struct queue idle; /* least recently used first */
 	size_t n_idle;
-	size_t n;
 };
 
 static uint64_t larger(uint64_t a, uint64_t b)
@@ -121,11 +120,6 @@ void quota_table_free(struct quota_table *t)
 	free(t);
 }
 
-size_t quota_table_size(const struct quota_table *t)
-{
-	return t->n;
-}
-
 /* --- Accounts -------------------------------------------------------------------------------- */
 
 bool quota_open(struct quota_table *t, const char *principal, struct quota_account **ret)
@@ -155,7 +149,6 @@ bool quota_open(struct quota_table *t, const char *principal, struct quota_accou
 	memcpy(a->principal, principal, len + 1);
 	queue_init(&a->idle_link);
 	queue_push(bucket, &a->hash_link);
-	t->n++;
 	*ret = a;
 	return true;
 }
@@ -185,7 +178,6 @@ void quota_unref(struct quota_account *a)
 	queue_remove(&oldest->hash_link);
 	free(oldest);
 	t->n_idle--;
-	t->n--;
 }
 
 /* --- Usage ----------------------------------------------------------------------------------- */

@@ -53,8 +53,6 @@ enum quota_bucket {
 struct quota_table *quota_table_new(const struct quota_config *config);
 /* Free a table and all its accounts, which must not be used afterward. Accepts NULL. */
 void quota_table_free(struct quota_table *t);
-/* Return the number of accounts in the table. */
-size_t quota_table_size(const struct quota_table *t);
 /* Return the value of a limit for users, or 0 if there is none or this table does not enforce it.
  */
 uint64_t quota_user_limit(const struct quota_config *config, enum principal_limit limit);

@@ -23,8 +23,8 @@ enum notice_type {
 	NOTICE_MOVED = 'm',
 	NOTICE_SUBSCRIBE = 's',
 	NOTICE_UNSUBSCRIBE = 'u',
-	/* Subscribe to the URIs that the instance lacks. Only for instances with several clients,
-	 * which stay subscribed when 0.4.0 takes this for NOTICE_UNSUBSCRIBE. */
+	/* Subscribe to the URIs that the instance lacks. Only for instances with several clients.
+	 */
 	NOTICE_RESTORE = 'S',
 	NOTICE_ROOTS = 'r' /* for all of the session's own instances */
 };

@@ -11,11 +11,11 @@
 
 /* An advertisement is a header (the type byte, then 1 if the node accepts instances) followed by a
  * list with one entry per upstream: u8 enum upstream_capacity, u16 length and the name. The list
- * starts with an entry without a name. Release 0.4.0 takes a peer that omits it for 0.3.0, and then
- * stops sealing results (gateway/core/sealing.h). */
+ * starts with an entry without a name, for the built-in providers. */
 enum { HEADER_BYTES = 2, LIST_BYTES_MAX = 1 << 20 };
 
-/* The second entry of the list since release 0.6.0. No upstream can have this name. */
+/* The second entry of the list. A 0.6.0 node that misses it withholds notes (mcp/note.h). No
+ * upstream can have this name. */
 #define NOTES_ENTRY "/"
 
 enum { PEERS_MAX = 2 * MEMBERS_MAX }; /* leaves room for processes that have exited */
@@ -46,8 +46,7 @@ struct placement_policy {
 	struct buf next_list; /* being collected for the next tick */
 	uint64_t version;     /* incremented when accepting or list changes */
 	struct peer peers[PEERS_MAX];
-	int64_t old_peer_seen_us; /* when has_old_peer() was last true, or 0 */
-	size_t next_victim;       /* index of the next entry to consider for reuse */
+	size_t next_victim; /* index of the next entry to consider for reuse */
 };
 
 enum status placement_policy_new(struct frontend *f, struct placement_policy **ret)
@@ -171,23 +170,6 @@ static uint8_t *find_capacity(const struct buf *list, const char *name)
 	return NULL;
 }
 
-static bool has_old_peer(const struct placement_policy *policy)
-{
-	for (const struct peer *peer = policy->peers; peer < policy->peers + PEERS_MAX; peer++) {
-		if (peer->advertised && find_capacity(&peer->list, NOTES_ENTRY) == NULL &&
-		    is_serving(policy, peer->process))
-			return true;
-	}
-	return false;
-}
-
-bool placement_policy_saw_old_peer(const struct placement_policy *policy, int64_t within_us)
-{
-	return has_old_peer(policy) ||
-	       (policy->old_peer_seen_us != 0 &&
-	        frontend_now_us(policy->frontend) - policy->old_peer_seen_us < within_us);
-}
-
 void placement_policy_tick(struct placement_policy *policy)
 {
 	const struct buf next = policy->next_list;
@@ -200,8 +182,6 @@ void placement_policy_tick(struct placement_policy *policy)
 		policy->version++;
 	}
 	buf_reset(&policy->next_list);
-	if (has_old_peer(policy))
-		policy->old_peer_seen_us = frontend_now_us(policy->frontend);
 	update_peers(policy);
 }
 

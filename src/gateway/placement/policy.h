@@ -63,10 +63,6 @@ bool placement_policy_should_move(const struct placement_policy *policy,
 bool placement_policy_peer_never_started(const struct placement_policy *policy,
                                          const struct provider *provider);
 
-/* Return whether a peer of release 0.5.0 is serving, or was within the last within_us microseconds.
- * The tools that such a node lists leave no room for notes (mcp/note.h). */
-bool placement_policy_saw_old_peer(const struct placement_policy *policy, int64_t within_us);
-
 /* Return the best other process to take over an instance of provider, or 0 if all others are
  * draining, full or unable to start it. */
 uint64_t placement_policy_choose_other(const struct placement_policy *policy,

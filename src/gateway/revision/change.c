@@ -22,7 +22,6 @@
 #include "gateway/revision/inspect.h"
 #include "gateway/revision/lockout.h"
 #include "gateway/revision/preview.h"
-#include "gateway/revision/requirements.h"
 #include "lib/base/json_text.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
@@ -123,17 +122,6 @@ static void fail_check(struct check *check, enum revision_part part, const char 
 	               part == REVISION_RULES ? "rules: " : "", cause);
 }
 
-static bool meets_requirements(const struct gateway *gw, json_t *const parts[REVISION_PARTS],
-                               char error[REQUIREMENT_ERROR_MAX])
-{
-	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
-		if (!revision_requirements_met(part, parts[part],
-		                               frontend_state_version(gw->frontend), error))
-			return false;
-	}
-	return true;
-}
-
 static void start_check(struct gateway *gw, struct check *check,
                         json_t *const parts[REVISION_PARTS], bool with_trial)
 {
@@ -204,9 +192,6 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 {
 	json_t *const parts[] = {json_object_get(message, "servers"),
 	                         json_object_get(message, "rules")};
-	/* The coordinator has confirmed the state version, while this node may lag. However, one of
-	 * release 0.5.0 does not know the requirements. */
-	const bool requirements_met = json_get_bool(message, "requirements_met");
 	struct check *check = find_check(gw, from, id);
 
 	/* A node that lags would misjudge which upstreams have changed. */
@@ -224,8 +209,6 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 		    json_is_null(parts[REVISION_RULES]) && access_has_rules(gw))
 			fail_check(check, REVISION_RULES,
 			           "it would lose its own: add --rules FILE or --no-rules");
-		else if (!requirements_met && !meets_requirements(gw, parts, check->cause))
-			check->state = CHECK_FAILED;
 		else
 			start_check(gw, check, parts, true);
 	}
@@ -451,15 +434,6 @@ static bool plan_part(struct change *change, enum revision_part part, json_t *wa
 	return true;
 }
 
-/* Not even a forced change may contain a restriction that some member could ignore. */
-static bool check_requirements(struct change *change)
-{
-	char error[REQUIREMENT_ERROR_MAX];
-
-	return meets_requirements(change->gw, change->proposed, error) ||
-	       fail(change, CHANGE_UNSUPPORTED, "%s", error);
-}
-
 /* Base the change on the current revision. */
 static bool plan(struct change *change)
 {
@@ -480,7 +454,7 @@ static bool plan(struct change *change)
 		            "the members' rules differ: add --rules FILE or --no-rules");
 	change->is_planned = true;
 	if (change->proposed[REVISION_SERVERS] != NULL || change->proposed[REVISION_RULES] != NULL)
-		return check_requirements(change);
+		return true;
 	finish(change, CHANGE_IDENTICAL, "");
 	return false;
 }
@@ -654,6 +628,8 @@ static bool poll_members(struct change *change)
 		                 change->request.parts[REVISION_RULES] == NULL);
 		if (p->state == CHECK_MISSING && now_us >= p->resend_us) {
 			p->resend_us = now_us + RESEND_US;
+			/* Without this, a 0.6.0 member checks its own state version, which may lag.
+			 */
 			(void)json_object_set_new(poll, "requirements_met", json_true());
 			(void)json_object_set_new(poll, "check_all",
 			                          json_boolean(change->request.check_all));
@@ -707,10 +683,9 @@ static void on_confirmed(void *arg, enum status st, uint64_t number)
 	if (st != ST_OK)
 		fail_unavailable(change, st);
 	else if (!revision_is_supported(change->gw))
-		fail(
-		    change, CHANGE_UNSUPPORTED,
-		    "revisions need a cluster with state version 2: upgrade every member and unset "
-		    "state_version_max. Until then, and with `erlmcp serve`, edit the files");
+		fail(change, CHANGE_UNSUPPORTED,
+		     "revisions need a cluster that has agreed on a state version: try again or, "
+		     "with `erlmcp serve`, edit the files");
 	else if (plan(change) && !change->is_canceled)
 		advance_checks(change);
 }

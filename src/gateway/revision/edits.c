@@ -21,10 +21,7 @@
 enum {
 	ROLLOUT_GRACE_US =
 	    300000000, /* for a deployment tool to apply the files it has installed */
-	/* The formats have the same layout. Release 0.5.0 wrote the first, and must ignore the
-	 * second, because it would take an edit of an outdated file for one that it may apply. */
-	FORMAT_SELF_APPLYING = 1,
-	FORMAT_CURRENT = 2,
+	RECORDS_FORMAT = 2,
 	RECORDS_BYTES_MAX = 64,
 };
 
@@ -35,7 +32,6 @@ struct file_record {
 };
 
 struct records {
-	uint8_t format; /* 0 if there are no records */
 	struct file_record parts[REVISION_PARTS];
 	uint64_t cluster_id;
 };
@@ -69,25 +65,18 @@ static struct records load_records(const char *data_dir, char ret_path[PATH_MAX]
 	struct records records = {0};
 	const char *cause;
 	struct cursor c;
+	uint8_t format;
 	bool valid;
 
 	(void)snprintf(ret_path, PATH_MAX, "%s/config_files", data_dir);
 	valid = regular_file_read(ret_path, &b, &cause) == ST_OK;
 	c = cursor_of(b.base, b.len);
-	valid = valid && cursor_u8(&c, &records.format) == ST_OK &&
-	        (records.format == FORMAT_SELF_APPLYING || records.format == FORMAT_CURRENT);
+	valid = valid && cursor_u8(&c, &format) == ST_OK && format == RECORDS_FORMAT;
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++)
 		valid = valid && cursor_u64(&c, &records.parts[p].revision) == ST_OK &&
 		        cursor_u64(&c, &records.parts[p].digest) == ST_OK;
 	valid = valid && cursor_u64(&c, &records.cluster_id) == ST_OK;
 	return valid ? records : (struct records){0};
-}
-
-bool file_edits_were_applied(const char *data_dir)
-{
-	char path[PATH_MAX];
-
-	return load_records(data_dir, path).format == FORMAT_SELF_APPLYING;
 }
 
 /* Runs on the writer's thread. */
@@ -105,7 +94,7 @@ static void save_records(struct file_edits *edits)
 
 	if (!atomic_exchange(&edits->unsaved, false))
 		return;
-	buf_u8(&b, FORMAT_CURRENT);
+	buf_u8(&b, RECORDS_FORMAT);
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		buf_u64(&b, edits->records.parts[p].revision);
 		buf_u64(&b, edits->records.parts[p].digest);
@@ -312,7 +301,6 @@ struct file_edits *file_edits_new(struct gateway *gw)
 		return NULL;
 	edits->gw = gw;
 	edits->records = load_records(gw->config.data_dir, edits->records_path);
-	edits->unsaved = edits->records.format == FORMAT_SELF_APPLYING;
 	return edits;
 }
 

@@ -40,8 +40,4 @@ uint64_t file_edits_digest(const struct gateway *gw, json_t *document);
 void file_edits_check(struct file_edits *edits, uint64_t cluster_id,
                       const struct file_contents files[REVISION_PARTS], struct buf *status);
 
-/* Return whether data_dir belongs to a node of release 0.5.0 that applies edits of its files to the
- * cluster. Reads a file. Any thread may call it. */
-bool file_edits_were_applied(const char *data_dir);
-
 #endif

@@ -12,7 +12,6 @@
 #include "gateway/revision/agreement.h"
 #include "gateway/revision/change.h"
 #include "gateway/revision/edits.h"
-#include "gateway/revision/requirements.h"
 #include "lib/os/file_watch.h"
 #include "lib/os/regular_file.h"
 #include "upstream/config/pins.h"
@@ -28,7 +27,7 @@ enum {
 	SERVED_DIGEST_BYTES = 32,
 };
 
-/* Peer messages with the digest of what a node serves. Release 0.4.0 also sends them. */
+/* Peer messages with the digest of what a node serves. */
 static const uint8_t served_messages[REVISION_PARTS] = {FILES_SERVERS_DIGEST, FILES_RULES_DIGEST};
 
 struct watched_file {
@@ -150,38 +149,16 @@ static const uint8_t *served_digest(const struct gateway *gw, enum revision_part
 	return part == REVISION_RULES ? access_digest(gw) : upstream_config_digest(gw);
 }
 
-/* Return whether this node serves a setting that other members may ignore, and describe it in
- * error. It comes from the node's own file, or was applied through an older release. The node
- * enforces it nevertheless, because the alternative would allow more. */
-static bool serves_unmet_requirement(const struct gateway *gw, enum revision_part part,
-                                     char error[REQUIREMENT_ERROR_MAX])
-{
-	const uint32_t version = frontend_state_version(gw->frontend);
-	const json_t *document = NULL;
-
-	if (!revision_is_enabled(gw) || !revision_is_confirmed(gw) || version == STATE_VERSION_NONE)
-		return false;
-	/* No release commits rules with a key that it does not know. */
-	if (part == REVISION_RULES && revision_current(gw).number == 0)
-		document = served_document(gw, part);
-	else if (part == REVISION_SERVERS && gw->config.upstreams != NULL)
-		document = upstream_set_document(gw->config.upstreams);
-	return !revision_requirements_met(part, document, version, error);
-}
-
 static void compare_served(struct revision_files *files, enum revision_part part)
 {
 	const bool active = files->compared && revision_current(files->gw).number == 0;
 	const uint8_t *digest = served_digest(files->gw, part);
 	struct frontend *f = files->gw->frontend;
-	char unmet[REQUIREMENT_ERROR_MAX];
 	const char *alarm = NULL;
 
 	if (active && digest != NULL && files->polls % POLLS_PER_ROUND == 0)
 		broadcast(f, served_messages[part], digest, SERVED_DIGEST_BYTES);
-	if (serves_unmet_requirement(files->gw, part, unmet))
-		alarm = unmet;
-	else if (active && agreement_is_overdue(&files->agreement, part, files->polled_us))
+	if (active && agreement_is_overdue(&files->agreement, part, files->polled_us))
 		alarm = "what a client can use depends on the node that it reaches. Install "
 		        "the same file on all nodes, or run `erlmcp-admin apply`";
 	frontend_set_alarm(f, part == REVISION_RULES ? ALARM_RULES_DIFFER : ALARM_UPSTREAMS_DIFFER,
@@ -250,7 +227,7 @@ static void receive_digest(struct gateway *gw, uint64_t from, enum revision_part
 
 void revision_files_on_message(struct gateway *gw, uint64_t from, struct bytes_view message)
 {
-	const enum peer_message_type type = peer_message_type_of(message);
+	const enum peer_message_type type = (enum peer_message_type)message.at[0];
 
 	if (type == FILES_REPORT)
 		receive_report(gw, from, cursor_of(message.at + 1, message.len - 1));
@@ -288,21 +265,16 @@ static void adopt_files(struct revision_files *files, struct buf *status)
 	struct revision_change change = {.force = true}; /* every member already serves it */
 	const struct gateway *gw = files->gw;
 	struct files_report own = {0};
-	char unmet[REQUIREMENT_ERROR_MAX] = "";
 
 	buf_printf(status, ", which are not adopted as a revision yet");
 	if (!revision_is_supported(gw)) {
-		buf_printf(status,
-		           "; a member runs release 0.4.0, or the state version is still 1");
+		buf_printf(status, "; the members have not agreed on a state version");
 		return;
 	}
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		change.parts[p] = served_document(gw, p);
 		own.digests[p] = files->parts[p].digest;
-		/* FILE_INVALID also keeps a member of an older release from adopting the file. */
-		if (change.parts[p] == NULL || own.digests[p] == 0 ||
-		    !revision_requirements_met(p, change.parts[p],
-		                               frontend_state_version(gw->frontend), unmet))
+		if (change.parts[p] == NULL || own.digests[p] == 0)
 			own.states[p] = FILE_INVALID;
 		else if (p == REVISION_SERVERS && !sealing_is_available(gw))
 			own.states[p] = FILE_LACKS_KEY;
@@ -313,10 +285,8 @@ static void adopt_files(struct revision_files *files, struct buf *status)
 	if (!files->reported || files->polls % POLLS_PER_ROUND == 0)
 		send_report(files, &own);
 	files->reported = true;
-	if (unmet[0] != '\0')
-		buf_printf(status, "; %s", unmet);
-	else if (!agreement_can_adopt(&files->agreement, &files->members, &own, files->polled_us,
-	                              status))
+	if (!agreement_can_adopt(&files->agreement, &files->members, &own, files->polled_us,
+	                         status))
 		buf_printf(status, ". Correct that, or run `erlmcp-admin apply`");
 	else if (files->members.self == 0 && !start_adoption(files, &change) &&
 	         files->last_error[0] != '\0')

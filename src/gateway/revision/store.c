@@ -283,7 +283,7 @@ bool revision_is_enabled(const struct gateway *gw)
 bool revision_is_supported(const struct gateway *gw)
 {
 	return revision_is_enabled(gw) &&
-	       frontend_state_version(gw->frontend) >= STATE_VERSION_LIFETIMES;
+	       frontend_state_version(gw->frontend) >= STATE_VERSION_OLDEST;
 }
 
 bool revision_is_confirmed(const struct gateway *gw)

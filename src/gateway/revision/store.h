@@ -54,7 +54,7 @@ typedef void (*revision_done_cb)(void *arg, enum status st, uint64_t number);
 /* Return false for `erlmcp serve`, which never has revisions. */
 bool revision_is_enabled(const struct gateway *gw);
 
-/* Return whether revisions are enabled, and all members run a release that has them. */
+/* Return whether revisions are enabled, and the members have agreed on a state version. */
 bool revision_is_supported(const struct gateway *gw);
 
 /* Return whether this node has made a confirmed read since it started or was last fenced. Until
@@ -102,7 +102,7 @@ CHECKED enum status revision_read(const struct gateway *gw, uint64_t number,
 /* Return a new array of the recent revisions, newest first, or NULL if out of memory. Each is an
  * object with "number", "time_ms", "author", "via", and "servers" and "rules", which are the
  * numbers in struct revision's changed. "forced" and "rollback_to" are as in struct
- * revision_proposal, and absent if 0.5.0 made the revision. */
+ * revision_proposal, and may be absent. */
 json_t *revision_history(const struct gateway *gw);
 
 /* Make a confirmed read. With ST_OK, every revision committed before this call is in force here. */

@@ -41,7 +41,7 @@ enum {
 	UNAVAILABLE_RETRY_MS = 1000, /* reconnect delay while the cluster is unavailable */
 	RETAINED_EVENTS = 128,       /* most recent messages kept for resumption */
 	SMALL_MESSAGE_MAX = 4096,    /* bytes; every error that the gateway generates is smaller */
-	SEAL_FLAGS = SEAL_COMPATIBLE | SEAL_WITH_ID,
+	SEAL_FLAGS = SEAL_MAY_BE_TEXT | SEAL_WITH_ID,
 	APPEND_ATTEMPTS_MAX = 50 /* 100 ms apart, enough to outlast an election */
 };
 static const char endpoint_prefix[] = "/sse/"; /* POST endpoint; the session ID is appended */

@@ -16,7 +16,6 @@
 #include "gateway/placement/instance_record.h"
 #include "gateway/placement/outbox.h"
 #include "gateway/placement/placement.h"
-#include "gateway/placement/policy.h"
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
@@ -182,14 +181,13 @@ static void put_client_info(struct buf *b, json_t *info)
 }
 
 /* Serialize the capabilities in an initialize request for storage, with NOTE_CAPABILITY if it
- * applies and fits. */
+ * fits. */
 static void put_capabilities(struct buf *b, const struct mcp_request *request)
 {
 	json_t *declared = json_object_get(request->message.params, "capabilities");
 	json_auto_t *marked = json_copy(declared);
 
-	if (!placement_policy_saw_old_peer(placement_policy_of(request->gateway), 0))
-		(void)json_object_set_new(marked, NOTE_CAPABILITY, json_true());
+	(void)json_object_set_new(marked, NOTE_CAPABILITY, json_true());
 	rpc_put_value(b, marked);
 	if (b->len > SESSION_CAPABILITIES_MAX) {
 		buf_reset(b);

@@ -79,8 +79,8 @@ static struct flock whole_file_lock(void)
 	return (struct flock){.l_type = F_WRLCK, .l_whence = SEEK_SET};
 }
 
-/* Take both an OFD lock, which other processes can query, and the flock() that older releases
- * use. */
+/* Take both an OFD lock, which other processes can query, and an flock(), which flock(1) can wait
+ * for. */
 static bool try_lock(int fd)
 {
 	struct flock whole = whole_file_lock();

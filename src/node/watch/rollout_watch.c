@@ -15,36 +15,17 @@ enum {
 	PROBE_INTERVAL_US = 10000000,
 };
 
-static const struct {
-	const char *subject;
-	const char *alarm; /* words of the alarm by which release 0.4.0 shows that it is unmet */
-} descriptions[PREREQUISITES] = {
-    [PREREQUISITE_KEY_FILE] = {"the secrets key works", "wrong secrets key"},
-    [PREREQUISITE_ALL_KEYS] = {"the secrets key works", "wrong secrets key"},
-    [PREREQUISITE_REVISION] = {"the current revision loads", NULL},
-    [PREREQUISITE_RULES] = {"the access rules work", "all access is denied"},
-    [PREREQUISITE_ALLOW_LIST] = {"sign-in works", "all access is denied"},
-    [PREREQUISITE_SIGN_IN] = {"sign-in works", "sign-in is failing"},
-    [PREREQUISITE_SIGNING_KEYS] = {"access tokens work", "no access token can be verified"},
-    [PREREQUISITE_AUDIT_LOG] = {"the audit log works", "This node rejects mutating calls"},
-    [PREREQUISITE_AGREED_TIME] = {"credentials that expire work", NULL},
+static const char *const descriptions[PREREQUISITES] = {
+    [PREREQUISITE_KEY_FILE] = "the secrets key works",
+    [PREREQUISITE_ALL_KEYS] = "the secrets key works",
+    [PREREQUISITE_REVISION] = "the current revision loads",
+    [PREREQUISITE_RULES] = "the access rules work",
+    [PREREQUISITE_ALLOW_LIST] = "sign-in works",
+    [PREREQUISITE_SIGN_IN] = "sign-in works",
+    [PREREQUISITE_SIGNING_KEYS] = "access tokens work",
+    [PREREQUISITE_AUDIT_LOG] = "the audit log works",
+    [PREREQUISITE_AGREED_TIME] = "credentials that expire work",
 };
-
-static uint32_t find_met_prerequisites(const struct member_report *report)
-{
-	uint32_t met = UINT32_MAX;
-
-	if (report->n_settings > 0)
-		return report->working;
-	for (size_t k = 0; k < report_alarm_count(report); k++) {
-		for (size_t i = 0; i < PREREQUISITES; i++) {
-			if (descriptions[i].alarm != NULL &&
-			    strstr(report->alarms[k].text, descriptions[i].alarm) != NULL)
-				met &= ~(1U << i);
-		}
-	}
-	return met;
-}
 
 /* views is from service_view_poll(). Returns the number of entries written to ret. */
 static size_t collect_peers(const struct node *node, const json_t *views, bool may_wait,
@@ -73,7 +54,7 @@ static size_t collect_peers(const struct node *node, const json_t *views, bool m
 		    .reachable = member->reachable,
 		    .awaited = may_wait && member->reachable && !json_is_array(upstreams),
 		    .upstreams = upstreams,
-		    .met = latest == NULL ? 0 : find_met_prerequisites(&latest->report),
+		    .met = latest == NULL ? 0 : latest->report.working,
 		    .held = latest != NULL && latest->report.awaits_upstreams};
 	}
 	return n;
@@ -125,7 +106,7 @@ static void check_prerequisites(struct node *n, int64_t now_us)
 	if (watch->held)
 		(void)snprintf(watch->message, sizeof watch->message,
 		               "%.40s on %.80s, but not on this node: %.239s",
-		               descriptions[verdict.prerequisite].subject, verdict.peer,
+		               descriptions[verdict.prerequisite], verdict.peer,
 		               watch->prerequisites.problems[verdict.prerequisite]);
 	node_set_alarm(n, ALARM_HELD_BACK, watch->held ? watch->message : NULL);
 }

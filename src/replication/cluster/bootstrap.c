@@ -95,6 +95,12 @@ static void check_state_version(struct cluster *c, struct member *m, uint32_t pe
 		    "cannot admit %.100s: it supports state versions up to %u, but this cluster "
 		    "uses version %u; upgrade that node or unset ERLMCP_STATE_VERSION_MAX on it",
 		    m->name, m->max_state_version, ours);
+	else if (m->max_state_version != 0 && m->max_state_version < c->config.min_state_version)
+		alarm_raise(c, m, ALARM_VERSION,
+		            "cannot serve with %.100s: it supports state versions up to %u, but "
+		            "this node needs %u; upgrade that node one release at a time, and "
+		            "unset ERLMCP_STATE_VERSION_MAX on it",
+		            m->name, m->max_state_version, c->config.min_state_version);
 	else
 		alarm_clear(c, m, ALARM_VERSION);
 }

@@ -71,6 +71,7 @@ struct cluster_config {
 	/* a standby replaces a voter unreachable for this long; 0 disables */
 	int64_t standby_after_us;
 	enum join_mode join; /* if set, an empty node requests to join and never bootstraps */
+	uint32_t min_state_version; /* oldest state version at which this node serves */
 	uint32_t max_state_version; /* newest state version that this node supports */
 	/* corrupted data was discarded; wait to be readmitted and never bootstrap */
 	bool lost_disk;

@@ -12,8 +12,6 @@
  * The version also covers the rest of the data directory: a node refuses to start with any other
  * version.
  *
- * Release 0.5.0 rejects a file with a log conflict, so a downgrade cannot lift that fence.
- *
  * The checksum detects corruption and truncation, but not tampering. */
 #include "replication/cluster/identity.h"
 

@@ -114,7 +114,7 @@ struct wire_hello {
 	uint32_t promise_max_ms; /* the sender's configured maximum promise duration */
 	size_t n;                /* number of expected members, including the sender */
 	char names[MEMBERS_MAX][NODE_NAME_MAX];
-	uint32_t max_state_version; /* highest supported state version; 0 from early releases */
+	uint32_t max_state_version; /* highest supported state version; 0 if omitted */
 	uint32_t state_version; /* its cluster's current state version, or 0 if it has no state */
 	bool recovering;        /* its cluster was recovered and is not yet back to full size */
 	struct wire_conflict conflict; /* omitted if there is none */

@@ -1,6 +1,6 @@
 /* On-disk format of the commit checkpoint: magic, member ID, index, term and checksum. Each is a
  * 64-bit little-endian integer, as in libraft's files. The term history follows, as pairs of index
- * and term with a checksum of their own. Release 0.5.0 neither writes nor reads that part. */
+ * and term with a checksum of their own. That part may be missing. */
 #ifndef REPLICATION_CONSENSUS_COMMIT_CHECKPOINT_FORMAT_H
 #define REPLICATION_CONSENSUS_COMMIT_CHECKPOINT_FORMAT_H
 

@@ -94,6 +94,7 @@ struct consensus_config {
 	 * limit */
 	uint64_t snapshot_bytes;
 	struct log_budget log_budget;
+	uint32_t min_state_version; /* a stored log that ends below it fails to start */
 	/* applied command bytes that trigger a commit checkpoint before its interval ends */
 	uint64_t checkpoint_bytes;
 	uint32_t block_bytes; /* chunk bytes fetched per message; 0 means BLOCK_MAX */

@@ -5,7 +5,7 @@
  * The leader therefore writes each entry's index into the entry, and loading compares the two.
  *
  * The index is the last word of the entry, in little-endian order, and a flag in the second byte
- * announces it. Releases up to 0.5.0 ignore both. fsm.c describes the rest of the entry. */
+ * announces it. An entry without it is not checked. fsm.c describes the rest of the entry. */
 #ifndef REPLICATION_CONSENSUS_ENTRY_INDEX_H
 #define REPLICATION_CONSENSUS_ENTRY_INDEX_H
 

@@ -18,6 +18,7 @@
 #include "replication/consensus/entry_index.h"
 #include "replication/consensus/internal.h"
 #include "replication/consensus/segment.h"
+#include "replication/store/command.h"
 
 enum { BATCH_VERSION = 1, BATCH_FRAME = 4, BATCH_ALIGN = 8 };
 
@@ -150,6 +151,44 @@ void fsm_fail_unsupported_version(struct consensus *c)
 	         "the cluster's state has version %u, this node supports up to %u",
 	         store_unsupported_version(c->store), store_max_version(c->store));
 	consensus_fatal(c, reason);
+}
+
+/* Return the state version after a command entry, given the one before it. */
+static uint64_t state_version_after(const struct raft_buffer *entry, uint64_t version)
+{
+	struct cursor cur = cursor_of(entry->base, entry->len);
+	const uint8_t *bytes;
+	uint8_t format;
+	uint8_t flags;
+	uint32_t len;
+	uint16_t n;
+
+	if (cursor_u8(&cur, &format) != ST_OK || format != BATCH_VERSION ||
+	    cursor_u8(&cur, &flags) != ST_OK || cursor_u16(&cur, &n) != ST_OK)
+		return version;
+	for (uint16_t i = 0; i < n; i++) {
+		if (cursor_u32(&cur, &len) != ST_OK || cursor_bytes(&cur, len, &bytes) != ST_OK)
+			break;
+		if (command_upgrade_version(bytes, len) > version)
+			version = command_upgrade_version(bytes, len);
+	}
+	return version;
+}
+
+uint64_t fsm_loaded_state_version(const struct loaded_state *loaded)
+{
+	uint64_t version = STATE_VERSION_NONE;
+
+	if (loaded->snapshot != NULL) {
+		const struct raft_buffer *manifest = &loaded->snapshot->bufs[0];
+
+		version = manifest_state_version(manifest->base, manifest->len);
+	}
+	for (size_t i = 0; i < loaded->n; i++) {
+		if (loaded->entries[i].type == RAFT_COMMAND)
+			version = state_version_after(&loaded->entries[i].buf, version);
+	}
+	return version;
 }
 
 /* Apply one command of an entry. tag is non-NULL if a local proposal awaits the result. */

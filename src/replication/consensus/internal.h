@@ -426,6 +426,10 @@ struct loaded_state {
 	size_t n;
 };
 
+/* Return the state version after all of the stored entries, whether or not they are committed.
+ * Returns STATE_VERSION_NONE if they name none. */
+uint64_t fsm_loaded_state_version(const struct loaded_state *loaded);
+
 /* Check that the term, vote, snapshot and log loaded from disk are consistent. Returns ST_OK, or
  * ST_CORRUPT with a static description in *reason. */
 CHECKED enum status validate_loaded_state(const struct loaded_state *l, const char **reason);

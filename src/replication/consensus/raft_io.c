@@ -144,6 +144,19 @@ static int bump_term_if_sole_voter(struct consensus *c, const struct loaded_stat
 	return 0;
 }
 
+/* A log may begin below the minimum, but must not end there. The node tells this refusal from
+ * corruption by store_unsupported_version(), and leaves the log in place. */
+static bool accept_state_version(struct consensus *c, const struct loaded_state *loaded)
+{
+	const uint64_t version = fsm_loaded_state_version(loaded);
+
+	if (version == STATE_VERSION_NONE || version >= c->config.min_state_version)
+		return true;
+	store_reject_version(c->store, (uint32_t)version);
+	snprintf(c->disk->errmsg, sizeof c->disk->errmsg, "the log's state version is too old");
+	return false;
+}
+
 /* libraft asserts that loaded data is valid, but a corrupt directory must not abort the node.
  * libraft dictates the signature. NOLINTNEXTLINE(readability-function-size) */
 static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
@@ -170,7 +183,7 @@ static int shim_load(struct raft_io *io, raft_term *term, raft_id *vote,
 		rv = RAFT_CORRUPT;
 		goto err_loaded;
 	}
-	if (commit_checkpoint_verify(c, &loaded) != ST_OK) {
+	if (commit_checkpoint_verify(c, &loaded) != ST_OK || !accept_state_version(c, &loaded)) {
 		rv = RAFT_CORRUPT;
 		goto err_loaded;
 	}

@@ -201,6 +201,7 @@ enum status core_start_consensus(struct core *c, bool bootstrap, const char **re
 	    .log_budget = c->config.log_budget,
 	    .checkpoint_bytes = c->config.checkpoint_bytes,
 	    .block_bytes = c->config.block_bytes,
+	    .min_state_version = STATE_VERSION_OLDEST,
 	    .seed = c->ops.random(c->ops.arg),
 	};
 	const struct consensus_ops ops = {
@@ -266,6 +267,7 @@ enum status core_new(const struct core_config *config, const struct core_ops *op
 	store_set_watches(c->store, c->watches);
 	if (config->cluster.max_state_version != 0)
 		store_set_max_version(c->store, config->cluster.max_state_version);
+	c->config.cluster.min_state_version = STATE_VERSION_OLDEST;
 	c->config.cluster.max_state_version = store_max_version(c->store);
 	st = core_peers_open(c);
 	if (st != ST_OK)

@@ -236,12 +236,11 @@ void core_explain(const struct core *c, struct cluster_explanation *ret);
 struct core_report {
 	char name[NODE_NAME_MAX];
 	int64_t received_us; /* CLOCK_BOOTTIME */
-	uint64_t epoch;      /* of the link on which it arrived; 0 for this node's own report */
 	struct member_report report;
 };
 
 /* Return the named member's latest status report, valid until the next core_run(). Returns NULL if
- * it has sent none, because it runs an older release or was never reachable. */
+ * it has sent none, because it was never reachable. */
 const struct core_report *core_member_report(const struct core *c, const char *name);
 /* Send this node's updated status report to its peers in the next event loop iteration. */
 void core_schedule_report(struct core *c);
@@ -282,7 +281,7 @@ bool core_may_serve(const struct core *c);
  * at a limit do not count. */
 bool core_reads_are_failing(const struct core *c);
 /* Return true once the members have agreed on a format version for the replicated state. It is
- * false only in a new cluster, where writes wait until then. */
+ * false in a new cluster, and while the version is too old. Writes wait until then. */
 bool core_has_state_version(const struct core *c);
 /* Return true if client requests are currently rejected, with the status in *ret_reason. A brief
  * period without a leader does not cause rejection. */

@@ -202,14 +202,8 @@ void core_reports_step(struct core *c, int64_t now_us);
 /* Return when the next status report is due, or INT64_MAX if reporting is disabled. */
 int64_t core_reports_deadline_us(const struct core *c);
 
-/* Decode and store a peer's status report, which arrived on the link with the given epoch. Invalid
- * reports are ignored. Logs an error, once per link, if the peer's release is unsupported. */
-void core_handle_report(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
-                        size_t len);
-
-/* Return whether the peer has reported, on the link with the given epoch, that it runs a release
- * with which this one cannot share a cluster. A peer that has not reported yet is supported. */
-bool core_peer_is_unsupported(const struct core *c, const char *peer, uint64_t epoch);
+/* Decode and store a peer's status report. Invalid reports are ignored. */
+void core_handle_report(struct core *c, const char *peer, const uint8_t *bytes, size_t len);
 
 /* Allocate c->peers. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status core_peers_open(struct core *c);

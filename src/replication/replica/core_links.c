@@ -207,9 +207,6 @@ void core_receive(struct core *c, const char *peer, uint64_t epoch, const uint8_
 		log_bad_checksum(c, peer, len);
 		return;
 	}
-	/* Its reports are still read, so that the status shows its release. */
-	if (bytes[0] != CHANNEL_REPORT && core_peer_is_unsupported(c, peer, epoch))
-		return;
 	switch (bytes[0]) {
 	case CHANNEL_CLUSTER:
 		handle_cluster_message(c, peer, epoch, bytes + 1, len - 1);
@@ -231,7 +228,7 @@ void core_receive(struct core *c, const char *peer, uint64_t epoch, const uint8_
 		break;
 	case CHANNEL_REPORT:
 		/* Reports are also accepted from nodes that have not joined a cluster yet. */
-		core_handle_report(c, peer, epoch, bytes + 1, len - 1);
+		core_handle_report(c, peer, bytes + 1, len - 1);
 		break;
 	case CHANNEL_PEER:
 		core_handle_peer_frame(c, cluster_peer_id(c->cluster, peer),

@@ -28,8 +28,7 @@ static struct core_report *find_report_slot(struct core_reports *r, const char *
 	return ret;
 }
 
-static void save_report(struct core *c, const char *name, uint64_t epoch,
-                        const struct member_report *report)
+static void save_report(struct core *c, const char *name, const struct member_report *report)
 {
 	struct core_report *slot = find_report_slot(&c->reports, name);
 
@@ -37,44 +36,16 @@ static void save_report(struct core *c, const char *name, uint64_t epoch,
 		return; /* safe to drop: reports are periodic */
 	memcpy(slot->name, name, strlen(name) + 1);
 	slot->received_us = c->ops.now_us(c->ops.arg);
-	slot->epoch = epoch;
 	slot->report = *report;
 }
 
-/* Release 0.3.0 has the same state version and cluster messages as later ones, so only its reports
- * identify it. It cannot read sealed results, batches of changes or restart IDs. */
-bool core_peer_is_unsupported(const struct core *c, const char *peer, uint64_t epoch)
+void core_handle_report(struct core *c, const char *peer, const uint8_t *bytes, size_t len)
 {
-	const struct core_report *latest = core_member_report(c, peer);
-
-	return latest != NULL && latest->epoch == epoch &&
-	       strcmp(latest->report.software, "0.3.0") == 0;
-}
-
-static void log_unsupported_peer(struct core *c, const char *peer, const char *release)
-{
-	struct core_event ev = {.type = CORE_EV_TRACE, .level = 1, .peer = peer};
-
-	buf_reset(&c->event_text);
-	buf_printf(&c->event_text,
-	           "ignoring %s: it runs release %s, which cannot share a cluster with this "
-	           "release; upgrade every member to 0.4.0 first",
-	           peer, release);
-	ev.text = buf_text(&c->event_text);
-	core_emit(c, &ev);
-}
-
-void core_handle_report(struct core *c, const char *peer, uint64_t epoch, const uint8_t *bytes,
-                        size_t len)
-{
-	const bool logged = core_peer_is_unsupported(c, peer, epoch);
 	struct member_report report;
 
 	if (report_decode(bytes, len, &report) != ST_OK)
 		return;
-	save_report(c, peer, epoch, &report);
-	if (!logged && core_peer_is_unsupported(c, peer, epoch))
-		log_unsupported_peer(c, peer, report.software);
+	save_report(c, peer, &report);
 }
 
 /* Send the report to every connected peer, whether or not that peer is receiving our heartbeats. */
@@ -109,7 +80,7 @@ void core_reports_step(struct core *c, int64_t now_us)
 	report.state_ms = now_us > since_us ? (uint64_t)(now_us - since_us) / 1000 : 0;
 	report.sessions = store_client_session_count(c->store);
 	c->ops.fill_report(c->ops.arg, &report);
-	save_report(c, c->config.cluster.self, 0, &report);
+	save_report(c, c->config.cluster.self, &report);
 	broadcast_report(c, &report);
 }
 

@@ -38,8 +38,6 @@ enum status core_write(struct core *c, const uint8_t *bytes, size_t len, core_do
 	if (q->state == REQUEST_DONE)
 		return ST_OK;
 	command_stamp_origin(q->bytes, &origin);
-	if (store_version(c->store) < STATE_VERSION_LIFETIMES)
-		q->len = command_strip_lifetime(q->bytes, q->len);
 	return ST_OK;
 }
 
@@ -48,7 +46,7 @@ enum status core_read(struct core *c, core_done_cb cb, void *arg)
 	return submit_request(c, true, NULL, 0, cb, arg) == NULL ? ST_BUSY : ST_OK;
 }
 
-/* Client writes stay queued until the members of a new cluster have agreed on a state version. */
+/* Client writes stay queued until the members have agreed on a supported state version. */
 void core_send_writes(struct core *c, int64_t now_us)
 {
 	const bool has_version = core_has_state_version(c);
@@ -85,7 +83,7 @@ void core_send_reads(struct core *c, int64_t now_us)
 	struct forward_message f = {.type = FORWARD_READ};
 	struct read_batch *b;
 
-	if (leader == NULL)
+	if (leader == NULL || state_version_is_too_old(store_version(c->store)))
 		return;
 	/* A read request also confirms its recipient's leadership (see handle_read_request()), so
 	 * it must not reach another incarnation with the same name. */
@@ -108,7 +106,7 @@ void core_send_reads(struct core *c, int64_t now_us)
 
 bool core_has_state_version(const struct core *c)
 {
-	return store_version(c->store) != STATE_VERSION_NONE;
+	return store_version(c->store) >= STATE_VERSION_OLDEST;
 }
 
 bool core_rejects_requests(const struct core *c, enum status *ret_reason)

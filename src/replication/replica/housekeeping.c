@@ -211,7 +211,10 @@ static bool prepare_upgrade(struct housekeeping *h, const struct housekeeping_vi
 	 * unreachable member. */
 	if (h->target_version == STATE_VERSION_NONE && current == STATE_VERSION_NONE &&
 	    v->now_us - h->term_start_us >= HOUSEKEEPING_SETTLE_US)
-		h->target_version = STATE_VERSION_FIRST;
+		h->target_version = STATE_VERSION_OLDEST;
+	/* A new cluster rejects an outdated member instead of adopting its version. */
+	if (current == STATE_VERSION_NONE && state_version_is_too_old(h->target_version))
+		h->target_version = STATE_VERSION_OLDEST;
 	return h->target_version > current;
 }
 

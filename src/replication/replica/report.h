@@ -9,7 +9,7 @@
  *   min(n, 8) * {text16 label, text16 message, u64 ms since raised};
  *   u8 1 if the member is held back, u32 working capabilities, u8 m, m * u32 setting digest
  *
- * Release 0.4.0 sends at most the first byte of that last line.
+ * If m is 0, at most the first byte of that last line is sent.
  *
  * Later releases may append fields, which older releases ignore. */
 #ifndef REPLICATION_REPLICA_REPORT_H
@@ -60,7 +60,7 @@ struct member_report {
 	bool awaits_upstreams; /* it is held back, by an upstream or otherwise
 	                          (node/health/rollout.h) */
 	uint32_t working;      /* a bit for each enum capability that works on it */
-	uint8_t n_settings;    /* 0 from release 0.4.0, which does not report `working` either */
+	uint8_t n_settings;    /* if 0, `working` is not reported either */
 	uint32_t settings[REPORT_SETTINGS_MAX]; /* digests; see node/watch/settings_watch.h */
 };
 

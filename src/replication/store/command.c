@@ -313,23 +313,6 @@ enum status command_check(const uint8_t *bytes, size_t len, struct parse_error *
 	return command_decode(bytes, len, &cmd, fault);
 }
 
-/* The lifetime is the last field of the header. */
-size_t command_strip_lifetime(uint8_t *bytes, size_t len)
-{
-	enum { FLAGS_OFFSET = 2 + 4 * 8, LIFETIME_BYTES = 1 + 8 };
-	struct parse_error fault;
-	struct command cmd;
-	size_t body;
-
-	if (command_decode(bytes, len, &cmd, &fault) != ST_OK ||
-	    cmd.head.lifetime.kind == LIFETIME_NONE)
-		return len;
-	body = len - cmd.body.left;
-	memmove(bytes + body - LIFETIME_BYTES, bytes + body, cmd.body.left);
-	bytes[FLAGS_OFFSET] &= (uint8_t)~FLAG_LIFETIME;
-	return len - LIFETIME_BYTES;
-}
-
 bool command_is_deferrable(const uint8_t *bytes, size_t len)
 {
 	struct parse_error fault;

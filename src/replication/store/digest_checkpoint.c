@@ -57,17 +57,6 @@ const struct digest_checkpoint *store_find_checkpoint(const struct store *s, uin
 	return NULL;
 }
 
-const struct digest_checkpoint *store_last_checkpoint(const struct store *s)
-{
-	const struct digest_checkpoint *checkpoint;
-
-	if (s->checkpoints == NULL)
-		return NULL;
-	checkpoint = &s->checkpoints[(s->next_checkpoint + DIGEST_CHECKPOINTS_MAX - 1) %
-	                             DIGEST_CHECKPOINTS_MAX];
-	return checkpoint->index == 0 ? NULL : checkpoint;
-}
-
 static void sub_bucket_visit(const struct sub_bucket *sub_bucket, store_object_cb cb, void *arg)
 {
 	uint32_t i;
@@ -91,17 +80,4 @@ void store_bucket_visit(const struct store *s, unsigned bucket, store_object_cb 
 	assert(bucket < STORE_BUCKETS);
 	for (i = 0; i < SUB_BUCKETS; i++)
 		sub_bucket_visit(&s->buckets[bucket].sub_buckets[i], cb, arg);
-}
-
-static void add_recomputed(void *arg, const struct object_digests *object)
-{
-	*(uint64_t *)arg += object->recomputed;
-}
-
-uint64_t store_bucket_recompute_digest(const struct store *s, unsigned bucket)
-{
-	uint64_t sum = 0;
-
-	store_bucket_visit(s, bucket, add_recomputed, &sum);
-	return sum;
 }

@@ -22,9 +22,6 @@ struct digest_checkpoint {
  * result. Returns NULL if this replica recorded none at that index, or they are no longer among the
  * last DIGEST_CHECKPOINTS_MAX. */
 const struct digest_checkpoint *store_find_checkpoint(const struct store *s, uint64_t index);
-/* Return the store digests most recently recorded for comparing replicas, or NULL if there are
- * none. The store owns the result. */
-const struct digest_checkpoint *store_last_checkpoint(const struct store *s);
 
 /* The maintained and recomputed digests of one object, as reported by store_bucket_visit(). */
 struct object_digests {

@@ -8,7 +8,9 @@
 
 /* --- Records of state version 1 -------------------------------------------------------------- */
 
-/* A command that was sent just before the upgrade has no lifetime either, so these rules also apply
+/* A log can begin at state version 1, and every replica must replay it to the same state.
+ *
+ * A command that was sent just before the upgrade has no lifetime either, so these rules also apply
  * to later writes. They are part of STATE_VERSION_LIFETIMES. */
 enum {
 	ADOPTED_JOURNAL_MS = 3600 * 1000, /* the longest retention, that of a task */
@@ -28,7 +30,7 @@ static bool starts_with(struct bytes_view key, const char *prefix)
 
 /* A row that expires is named "/TABLE/KEY", and its value starts with a Unix time other than 0
  * (replication/table/layout.h). The leader's wall clock may be wrong, so the row gets the longest
- * lifetime that its table has in 0.4.0. */
+ * lifetime that its table has at that version. */
 static int64_t adopted_row_expiry_ms(const struct session_id *id, struct bytes_view key,
                                      struct bytes_view value, const struct command_header *head)
 {

@@ -144,9 +144,6 @@ void snapshot_load_abort(struct snapshot_loader *l);
 /* Return the cached digest of a bucket, which is updated on every change. */
 uint64_t store_bucket_digest(const struct store *s, unsigned bucket);
 
-/* Recompute a bucket's digest from its content. A mismatch with store_bucket_digest() indicates
- * memory corruption. */
-uint64_t store_bucket_recompute_digest(const struct store *s, unsigned bucket);
 /* Return the index of the bucket to which an object ID maps. */
 unsigned store_bucket_of(const struct session_id *id);
 

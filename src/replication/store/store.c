@@ -173,6 +173,11 @@ void store_observe_version(struct store *s, uint32_t version)
 		s->unsupported_version = version;
 }
 
+void store_reject_version(struct store *s, uint32_t version)
+{
+	s->unsupported_version = version;
+}
+
 uint32_t store_unsupported_version(const struct store *s)
 {
 	return s->unsupported_version;

@@ -1,13 +1,11 @@
-/* The stored form of the tables that release 0.3.0 had before there were tables.
- *
- * API keys, blocks and the digest secret stay where it stored them, and where 0.4.0 reads and
- * writes them. Nothing is migrated, so a node can be rolled back. */
+/* The tables whose rows have a fixed prefix instead of "/TABLE/": API keys, blocked users and the
+ * digest secret. The prefixes are part of the state format, so changing one loses those rows. */
 #ifndef REPLICATION_TABLE_COMPAT_H
 #define REPLICATION_TABLE_COMPAT_H
 
 #include "replication/table/table.h"
 
-/* Return the prefix that 0.3.0 gives to the keys of a table, or NULL if it does not know the table.
+/* Return the prefix of the keys of such a table, or NULL for any other table.
  * The values of such a table are stored without an expiry. */
 const char *compat_key_prefix(const struct table *table);
 

@@ -127,7 +127,7 @@ static bool check_limit(struct table_amount *amount, size_t reserved, size_t lim
 
 /* Refreshing a token can enlarge its row. Rejecting that would sign the user out, or lose the only
  * valid refresh token, so it may exceed the table's limit while the other tables have ample room.
- * Release 0.5.0 had higher limits, so a table can also be above its limit to begin with. */
+ */
 static size_t byte_limit_of_put(const struct operation *op, const struct table_row *stored,
                                 const struct session_view *session)
 {

@@ -142,7 +142,7 @@ static unsigned unknown_kinds(const json_t *lists)
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
 		kinds |= list_of(lists, kind) == NULL ? 1U << kind : 0;
-	/* Lists that release 0.3.0 stored have no skills. */
+	/* An upstream without the extension has no skills to list. */
 	if (capabilities_of(lists) != NULL && !skill_extension_is_declared(capabilities_of(lists)))
 		kinds &= ~(1U << CATALOG_SKILL);
 	return kinds;

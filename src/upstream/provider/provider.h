@@ -120,7 +120,7 @@ struct call {
 	/* The capabilities that this call's client declared; borrowed. In a session, they are known
 	 * only to upstreams. */
 	json_t *client_capabilities;
-	/* The client may have listed its tools at a node of release 0.5.0 (mcp/note.h). */
+	/* The session lacks NOTE_CAPABILITY, so its client may reject a note (mcp/note.h). */
 	bool may_have_old_schemas;
 	/* The span of this attempt, to be passed on with context.tracestate. Empty if tracing is
 	 * off. */

@@ -540,7 +540,7 @@ TEST(one_end_of_the_port_range_is_enough)
 
 enum { HEARTBEAT, DETECTION, IDLE, ELECTION, ELECTION_MAX, GUARD, TIMINGS, UNSET = -1 };
 
-/* The defaults and ranges of 0.4.0. */
+/* The defaults and ranges when each timeout is set on its own. */
 static const struct {
 	const char *name;
 	int initial;
@@ -553,7 +553,7 @@ static const struct {
                       {"election_max_ms", 1000, 50, 60000},
                       {"lease_guard_ms", 10, 0, 1000}};
 
-/* The rules of 0.4.0, which lease safety relies on. */
+/* The rules that lease safety relies on. */
 static bool timing_is_valid(const int t[TIMINGS])
 {
 	return 5 * t[HEARTBEAT] <= t[ELECTION] && 3 * t[HEARTBEAT] <= t[DETECTION] &&
@@ -612,7 +612,7 @@ TEST(one_timing_setting_derives_the_others)
 	} cases[] = {
 	    {ELECTION, {25, 2000, 6000, 2000, 2000, 10}},
 	    {ELECTION, {10, 100, 750, 100, 1000, 10}},
-	    {ELECTION, {25, 250, 750, 1000, 1000, 10}}, /* valid in 0.4.0 */
+	    {ELECTION, {25, 250, 750, 1000, 1000, 10}},
 	    {DETECTION, {25, 3000, 9000, 1000, 1000, 10}},
 	    {DETECTION, {5, 50, 750, 250, 1000, 10}}, /* the lease stays as long */
 	    {HEARTBEAT, {200, 1000, 3000, 1000, 1000, 10}},

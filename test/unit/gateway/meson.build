@@ -12,8 +12,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
     '-Wl,--wrap=frontend_state_version,--wrap=frontend_read_events,--wrap=frontend_cancel_request',
     '-Wl,--wrap=audit_log_has_file,--wrap=gateway_record_call,--wrap=gateway_call_duration_max_ms,--wrap=forward_attach',
     '-Wl,--wrap=journal_report_no_room,--wrap=journal_make_room,--wrap=journal_delete,--wrap=gateway_call_notify_status',
-    '-Wl,--wrap=gateway_create_internal_session,--wrap=append_begin,--wrap=append_retry'],
-  'sealed_messages': ['-Wl,--wrap=frontend_state_version']}
+    '-Wl,--wrap=gateway_create_internal_session,--wrap=append_begin,--wrap=append_retry']}
 foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 'revision_files': 'revision', 'eviction': 'call',
   'forwarded': 'call', 'journal': 'call', 'quorum_errors': 'call', 'quota': 'limits', 'retention': 'core', 'session': 'core',
   'auth_check': 'auth', 'authzen': 'call', 'journal_faults': 'call', 'sealed_messages': 'core'}

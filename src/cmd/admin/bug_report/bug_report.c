@@ -42,7 +42,7 @@ enum { SOURCE_DOCTOR, SOURCE_LOCAL_DISK, SOURCE_LOCAL_NODE };
 #define TOP_DIRECTORY "erlmcp-bug-report"
 #define DIAGNOSTICS   "diagnostics", "erlmcp_diagnostics", "read"
 
-/* The files of a member. Version 0.5.0 provides only the first two. */
+/* The files of a member. */
 static const struct part {
 	const char *file;
 	const char *command; /* for the local node's control socket */
@@ -249,7 +249,7 @@ static const char *describe_response(const struct source *member, bool local)
 	if (json_object_size(member->files) == N_PARTS)
 		return "complete";
 	if (json_object_size(member->files) > 0)
-		return "incomplete; it runs an older release, is starting or is slow";
+		return "incomplete; it is starting or slow";
 	return local ? "no response; collected from its data directory"
 	             : "no response; run this command on its host too";
 }

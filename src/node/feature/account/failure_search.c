@@ -6,8 +6,7 @@
 #include "telemetry/audit/line_filter.h"
 
 /* A peer message has its type, the search's u64 ID, and JSON: {"user": NAME} in FAILURES_QUERY, and
- * an array of records in FAILURES_REPLY. Release 0.5.0 ignores the query. It is not asked in its
- * own format, which it would also take for a report about files. */
+ * an array of records in FAILURES_REPLY. */
 enum {
 	MESSAGE_BYTES_MAX = 1 << 20,
 	SEARCH_TIMEOUT_US = 1000000,
@@ -114,7 +113,7 @@ static void add_reply(struct failure_search *search, uint64_t from, const json_t
 static void on_peer_message(void *arg, uint64_t from, struct bytes_view message)
 {
 	struct failure_searches *searches = arg;
-	const enum peer_message_type type = peer_message_type_of(message);
+	const enum peer_message_type type = (enum peer_message_type)message.at[0];
 	struct cursor c = cursor_of(message.at + 1, message.len - 1);
 	const char *user;
 	json_auto_t *body = NULL;

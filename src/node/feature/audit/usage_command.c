@@ -201,8 +201,7 @@ static int report_gaps(const json_t *report)
 
 	for (size_t i = 0; i < json_array_size(unreachable); i++)
 		(void)fprintf(stderr,
-		              "erlmcp-admin: %s did not respond or runs a release before 0.4.0, so "
-		              "its calls are missing\n",
+		              "erlmcp-admin: %s did not respond, so its calls are missing\n",
 		              json_string_value(json_array_get(unreachable, i)));
 	for (size_t i = 0; i < json_array_size(nodes); i++)
 		complete =

@@ -33,17 +33,15 @@ static json_t *call_nodes(const struct cli *c, const json_t *nodes, struct remot
 	call.timeout_ms = NODE_TIMEOUT_MS;
 	for (size_t i = 0; i < json_array_size(nodes); i++) {
 		AUTO_BUF text = buf_with_limit(SIZE_MAX);
-		const char *cause = "it did not respond";
 		enum status st;
 
 		call.node = json_string_value(json_array_get(nodes, i));
 		st = remote_call_once(c, &call, &text);
-		if (st == ST_UNSUPPORTED)
-			cause = "its release does not have this command; upgrade it";
 		if (st == ST_OK && buf_text(&text) != NULL)
 			(void)json_object_set_new(responses, call.node, json_text(buf_text(&text)));
 		else
-			(void)json_object_set_new(errors, call.node, json_string(cause));
+			(void)json_object_set_new(errors, call.node,
+			                          json_string("it did not respond"));
 	}
 	return responses;
 }

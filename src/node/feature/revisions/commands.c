@@ -18,7 +18,6 @@
 #include "node/cli/remote.h"
 #include "node/feature/revisions/display.h"
 #include "upstream/config/pins.h"
-#include "upstream/config/secret_mask.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 15000,
@@ -185,7 +184,7 @@ static enum status send_local(const struct command *command, const char *text, s
 	return st;
 }
 
-/* Replace *response with the node's. Returns ST_UNSUPPORTED if the node has an older release. */
+/* Replace *response with the node's. */
 static enum status send_request(const struct command *command, const char *text, json_t **response)
 {
 	AUTO_BUF b = buf_with_limit(CONTROL_REPLY_MAX);
@@ -225,21 +224,6 @@ static void send_and_wait(const struct command *command, const char *text, json_
 	}
 }
 
-/* Return why a node that runs 0.5.0 must not receive the request, or NULL if it may. */
-static const char *find_unsupported(const struct command *command)
-{
-	if (is_action(command, "show") || is_action(command, "diff"))
-		return "its release lacks this command: select an upgraded node with --node";
-	if (json_object_get(command->request, "if_revision") != NULL ||
-	    secret_mask_occurs(json_object_get(command->request, "servers")))
-		return "its release supports neither --if-revision nor masks: select an upgraded "
-		       "node with --node";
-	if (command->asks)
-		return "its release cannot confirm a change: select an upgraded node with --node, "
-		       "or use --dry-run and then --yes";
-	return NULL;
-}
-
 /* Send the request, wait for its result and return that. */
 static json_t *execute(const struct command *command, const char *text, bool is_change)
 {
@@ -250,20 +234,11 @@ static json_t *execute(const struct command *command, const char *text, bool is_
 		return failure(command, CHANGE_REJECTED, "the files exceed the limit of 1 MiB");
 	/* A poll comes first, because its failure leaves no doubt that nothing has changed. */
 	st = send_request(command, "", &response);
-	if (st == ST_UNSUPPORTED)
-		return failure(
-		    command, CHANGE_UNSUPPORTED,
-		    "its release has no revisions: upgrade it, or edit the nodes' files");
 	if (st != ST_OK)
 		return failure(command, CHANGE_UNAVAILABLE,
 		               command->is_remote
 		                   ? "no response: check the name, the cookie and that it runs"
 		                   : "no response: try again, or select another with --node");
-	if (json_get_int(response, "version") < REVISION_REQUEST_VERSION &&
-	    find_unsupported(command) != NULL) {
-		json_decref(response);
-		return failure(command, CHANGE_UNSUPPORTED, find_unsupported(command));
-	}
 	send_and_wait(command, text, &response);
 	if (json_object_get(response, "outcome") != NULL)
 		return response;

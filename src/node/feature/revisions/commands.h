@@ -10,8 +10,7 @@ extern const struct cli_command revision_commands[];
 /* Sent in place of the empty text that polls a change, to cancel it unless its commit has begun. */
 #define REVISION_REQUEST_CANCEL "cancel"
 
-/* The version of the requests that a node understands. 0.5.0 reports none: it lacks `show` and
- * `diff`, ignores conditions, and would store masks as values. */
+/* The version of the requests that a node understands. The erlmcp-admin of 0.6.0 requires it. */
 enum { REVISION_REQUEST_VERSION = 1 };
 
 #endif

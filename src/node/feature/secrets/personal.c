@@ -21,9 +21,6 @@ static struct {
 	bool changed;                        /* since the last scan */
 	bool has_old_rows;                   /* found by that scan */
 	char unknown_id[KEYRING_ID_LEN + 1]; /* likewise */
-	struct replica_request rebind;
-	json_t *wanted;  /* wanted_secrets() of the latest pass of rebind_rows() */
-	size_t next_row; /* of that pass, or SIZE_MAX after it */
 } secrets;
 
 static struct personal_secret_name name_in(const json_t *wanted, const char *user,
@@ -82,13 +79,6 @@ static bool on_row(struct table_mirror *mirror, const struct table_row *old,
 	if (keyring == NULL || secrets.has_old_rows || secrets.unknown_id[0] != '\0' ||
 	    has_other_key)
 		secrets.changed = true;
-	/* A deletion moves the rows that a pass has yet to reach. */
-	if (row == NULL
-	        ? secrets.next_row != SIZE_MAX
-	        : !personal_secret_has_proof(record) &&
-	              name_in(secrets.wanted, NULL, json_opt_str(record, "upstream")).unversioned !=
-	                  NULL)
-		secrets.next_row = 0;
 	return true;
 }
 
@@ -370,7 +360,7 @@ static size_t count_lost_secrets(const char *upstream, const struct upstream_set
 const struct user_credential_source personal_secret_source = {get_secret, cancel_secret,
                                                               count_lost_secrets};
 
-/* --- Rotation and package updates ------------------------------------------------------------ */
+/* --- Rotation -------------------------------------------------------------------------------- */
 
 static void on_resealed(struct replica_request *reseal, const struct ipc_reply *reply)
 {
@@ -401,56 +391,6 @@ static void reseal_row(const struct keyring *keyring, const struct table_row *ro
 
 	if (personal_secret_reseal(keyring, record, &value) == ST_OK)
 		replace_row(&secrets.reseal, row, &value);
-}
-
-/* Continue a pass that binds each row to this node's command. It gives the rows of release 0.4.0
- * their unversioned form, and lets that release read all rows after a package update. The writes of
- * a pass start no other, so nodes whose files differ do not keep undoing each other's work. */
-static void rebind_rows(void)
-{
-	enum status st = ST_NOT_FOUND;
-
-	while (st != ST_OK && secrets.next_row < secrets.mirror.n_rows) {
-		const struct table_row *row = &secrets.mirror.rows[secrets.next_row++];
-		const json_t *record = table_mirror_decoded(&secrets.mirror, row);
-		const struct personal_secret_name name = name_in(
-		    secrets.wanted, json_opt_str(record, "user"), json_opt_str(record, "upstream"));
-		AUTO_BUF value = buf_with_limit(SIZE_MAX);
-
-		st = personal_secret_rebind(secrets_keyring(), &name, record, &value);
-		if (st == ST_OK)
-			replace_row(&secrets.rebind, row, &value);
-	}
-	if (st != ST_OK)
-		secrets.next_row = SIZE_MAX;
-}
-
-/* After a failure, the next tick tries the row again, unless the table is full. */
-static void on_rebound(struct replica_request *rebind, const struct ipc_reply *reply)
-{
-	struct table_row row;
-	const enum status st = frontend_table_result(reply, &row);
-
-	(void)rebind;
-	if (st == ST_OK)
-		rebind_rows();
-	else if (st != ST_LIMIT && secrets.next_row > 0)
-		secrets.next_row--;
-}
-
-/* A pass ends with the commands that it began with, since rows without a proof match no others. */
-static void follow_configuration(void)
-{
-	if (secrets.next_row == SIZE_MAX || secrets.wanted == NULL) {
-		json_t *wanted = wanted_secrets(secrets.frontend);
-
-		if (json_equal(wanted, secrets.wanted) != 1)
-			secrets.next_row = 0;
-		json_decref(secrets.wanted);
-		secrets.wanted = wanted;
-	}
-	if (secrets.rebind.id == 0 && frontend_is_serving(secrets.frontend))
-		rebind_rows();
 }
 
 static void scan_rows(const struct keyring *keyring)
@@ -485,11 +425,8 @@ bool personal_secrets_need_older_key(void)
 const char *personal_secrets_tick(bool keys_changed)
 {
 	secrets.changed = secrets.changed || keys_changed;
-	if (keys_changed || secrets_keyring() == NULL)
-		secrets.next_row = 0;
 	if (secrets_keyring() == NULL)
 		return NULL;
-	follow_configuration();
 	if (secrets.changed && frontend_is_serving(secrets.frontend))
 		scan_rows(secrets_keyring());
 	return secrets.unknown_id[0] != '\0' ? secrets.unknown_id : NULL;
@@ -499,7 +436,6 @@ void personal_secrets_open(struct frontend *f)
 {
 	secrets.frontend = f;
 	secrets.reseal.on_reply = on_resealed;
-	secrets.rebind.on_reply = on_rebound;
 	secrets.mirror = (struct table_mirror){.table = &personal_secrets_table,
 	                                       .on_row = on_row,
 	                                       .decode = decode_row,
@@ -510,6 +446,4 @@ void personal_secrets_open(struct frontend *f)
 void personal_secrets_close(void)
 {
 	table_mirror_close(&secrets.mirror);
-	json_decref(secrets.wanted);
-	secrets.wanted = NULL;
 }

@@ -55,7 +55,7 @@ enum status sign_in_check_issuer(struct frontend *f, const char *user)
 {
 	const char *issuer = json_opt_str(auth_find_provider_user(gateway_of(f), user), "issuer");
 
-	if (issuer == NULL) /* release 0.4.0 stored none */
+	if (issuer == NULL) /* see provider_users_table */
 		issuer = sign_in_settings()->previous_issuer;
 	if (issuer[0] == '\0' || oauth_issuers_match(issuer, sign_in_settings()->issuer))
 		return ST_OK;

@@ -31,7 +31,6 @@ enum {
 	WAIT_MS = 30000,
 	REFRESH_TIMEOUT_MS = 60000, /* a late response may have the only valid refresh token */
 	REVOKE_TIMEOUT_MS = 5000,
-	BINDING_RETRY_MS = 1000,
 	MESSAGE_SIZE = 768,
 };
 
@@ -51,11 +50,6 @@ struct grants {
 	struct replica_request reseal;
 	char sealing_id[KEYRING_ID_LEN + 1]; /* of the last scan; emptied to repeat it */
 	bool has_old_rows;
-
-	/* By key, the grants that may lack GRANT_SETTINGS because release 0.5.0 made them. A value
-	 * is the settings under which this node first saw the grant, or null until then. Owned. */
-	json_t *unbound;
-	int64_t next_binding_ms;
 };
 
 /* Runs the state machine of a grant that is claimed, or that this node has tried to refresh. */
@@ -146,15 +140,11 @@ static bool find_login(const char *key, const struct grant_row *row, struct upst
 }
 
 /* Return whether an upstream, current or proposed, may use a row's decrypted grant. */
-static bool is_allowed(const char *key, const struct grant_row *row, const json_t *grant,
+static bool is_allowed(const struct grant_row *row, const json_t *grant,
                        const struct upstream_login *login)
 {
-	const json_t *settings = json_object_get(grant, GRANT_SETTINGS);
-
-	if (settings == NULL)
-		settings = json_object_get(state()->unbound, key);
-	return !json_is_object(settings) ||
-	       grant_settings_are_allowed(settings, row->issuer, login->url, login->options);
+	return grant == NULL || grant_settings_are_allowed(json_object_get(grant, GRANT_SETTINGS),
+	                                                   row->issuer, login->url, login->options);
 }
 
 /* Return whether a row counts as a connection to an upstream, current or proposed. */
@@ -163,7 +153,7 @@ static bool is_connected(const char *key, const struct grant_row *row,
 {
 	json_auto_t *grant = grant_unseal(secrets_keyring(), key, row);
 
-	return is_usable(row, login->url) && is_allowed(key, row, grant, login);
+	return is_usable(row, login->url) && is_allowed(row, grant, login);
 }
 
 /* Apply the current configuration to a row's decrypted grant. Returns as grant_configure(). */
@@ -383,21 +373,6 @@ static void refresher_free(struct refresher *refresher)
 	free(refresher);
 }
 
-/* Have bind_grants() examine a row that was written. Returns false if out of memory. */
-static bool schedule_binding(struct bytes_view key, const struct table_row *old,
-                             const struct grant_row *row)
-{
-	const char *name = (const char *)key.at;
-	struct grant_row former;
-	const bool is_reconnected = old != NULL && grant_row_decode(old->value, &former) &&
-	                            former.created_ms != row->created_ms;
-
-	state()->next_binding_ms = 0;
-	if (!is_reconnected && json_object_getn(state()->unbound, name, key.len) != NULL)
-		return true;
-	return json_object_setn_new_nocheck(state()->unbound, name, key.len, json_null()) == 0;
-}
-
 /* Start timing each claim at once, so that no call waits for one that was abandoned long ago. */
 static bool on_grant_row(struct table_mirror *mirror, const struct table_row *old,
                          const struct table_row *stored)
@@ -408,6 +383,7 @@ static bool on_grant_row(struct table_mirror *mirror, const struct table_row *ol
 	const bool exists = stored != NULL && grant_row_decode(stored->value, &row);
 
 	(void)mirror;
+	(void)old;
 	if (keyring == NULL || state()->has_old_rows ||
 	    (exists && keyring_find(keyring, sealed_of(&row)) != (int)keyring->sealing))
 		state()->sealing_id[0] = '\0';
@@ -415,7 +391,7 @@ static bool on_grant_row(struct table_mirror *mirror, const struct table_row *ol
 		refresher = get_refresher(stored->key);
 	if (refresher != NULL)
 		grant_refresh_observe(&refresher->machine, stored, monotonic_ms());
-	return !exists || schedule_binding(stored->key, old, &row);
+	return true;
 }
 
 static bool find_row(const char *key, struct grant_row *ret)
@@ -535,8 +511,7 @@ static void on_grant_read(struct replica_request *read, const struct ipc_reply *
 	grant = grant_unseal(secrets_keyring(), lookup->key, &row);
 	if (grant_access_token(grant) == NULL)
 		fail_lookup(lookup, ST_UNSUPPORTED);
-	else if (find_login(lookup->key, &row, &login) &&
-	         is_allowed(lookup->key, &row, grant, &login))
+	else if (find_login(lookup->key, &row, &login) && is_allowed(&row, grant, &login))
 		use_grant(lookup, &row, grant);
 	else
 		fail_lookup(lookup, ST_NOT_FOUND);
@@ -744,13 +719,9 @@ static void reseal_row(const struct keyring *keyring, const struct table_row *st
 	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
 	AUTO_BUF value = buf_with_limit(SIZE_MAX);
 	json_auto_t *grant = NULL;
-	json_t *settings;
 
 	(void)snprintf(key, sizeof key, "%.*s", (int)stored->key.len, (const char *)stored->key.at);
 	grant = grant_unseal(keyring, key, &row);
-	settings = json_object_get(state()->unbound, key);
-	if (json_is_object(settings) && json_object_get(grant, GRANT_SETTINGS) == NULL)
-		(void)json_object_set(grant, GRANT_SETTINGS, settings);
 	if (grant != NULL && grant_seal(keyring, key, &row, grant, &sealed) == ST_OK) {
 		row.sealed = buf_text(&sealed);
 		grant_row_encode(&value, &row);
@@ -800,52 +771,6 @@ static void advance_rotation(struct grants *grants, const struct keyring *keyrin
 		             "secrets_key_file: all connected accounts use the new key");
 }
 
-/* --- Grants of release 0.5.0 ----------------------------------------------------------------- */
-
-/* Advance one entry of grants->unbound. Returns true once it is no longer needed. */
-static bool bind_grant(struct grants *grants, const struct keyring *keyring, const char *key)
-{
-	const bool has_settings = json_is_object(json_object_get(grants->unbound, key));
-	json_auto_t *grant = NULL;
-	struct upstream_login login;
-	struct grant_row row;
-
-	if (!find_row(key, &row))
-		return true;
-	if (has_settings && grants->reseal.id != 0)
-		return false;
-	grant = grant_unseal(keyring, key, &row);
-	if (json_object_get(grant, GRANT_SETTINGS) != NULL)
-		return true;
-	if (grant == NULL || (!has_settings && !find_login(key, &row, &login)))
-		return false;
-	if (!has_settings)
-		(void)json_object_set_new(grants->unbound, key, grant_settings_new(login.options));
-	if (grants->reseal.id == 0)
-		reseal_row(keyring, table_mirror_find(&grants->mirror, key, 0), row);
-	return false;
-}
-
-/* Give the grants that have no settings those in force. All are noted at once, so that a change
- * also affects the ones that are still waiting to be written. */
-static void bind_grants(struct grants *grants, const struct keyring *keyring)
-{
-	const struct gateway *gw = gateway_of(grants->frontend);
-	const char *key;
-	json_t *unused;
-	void *next;
-
-	if (keyring == NULL || monotonic_ms() < grants->next_binding_ms ||
-	    !frontend_is_serving(grants->frontend) || upstream_set_is_held(gw->config.upstreams))
-		return;
-	grants->next_binding_ms = monotonic_ms() + BINDING_RETRY_MS;
-	json_object_foreach_safe(grants->unbound, next, key, unused)
-	{
-		if (bind_grant(grants, keyring, key))
-			(void)json_object_del(grants->unbound, key);
-	}
-}
-
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
 static enum status open_grants(void *arg, struct frontend *f, struct uv_loop_s *loop)
@@ -878,7 +803,6 @@ static void tick_grants(void *arg)
 	}
 	revoker_tick();
 	advance_rotation(grants, secrets_keyring());
-	bind_grants(grants, secrets_keyring());
 	/* The oldest is first. Failing it may cancel others. */
 	while ((first = QUEUE_FIRST(struct lookup, &grants->lookups, link)) != NULL &&
 	       first->started_ms + WAIT_MS <= monotonic_ms())
@@ -933,9 +857,6 @@ static enum status start_grants(struct feature_context *self)
 	queue_init(&grants->refreshers);
 	queue_init(&grants->lookups);
 	queue_init(&grants->changes);
-	grants->unbound = json_object();
-	if (grants->unbound == NULL)
-		return ST_NOMEM;
 	if (secrets_are_enabled()) {
 		self->host->gateway_config.user_credentials[USER_CREDENTIAL_TOKEN] = &source;
 		self->service = (struct frontend_service){&service, grants};
@@ -948,7 +869,6 @@ static void stop_grants(struct feature_context *self)
 	struct grants *grants = self->state;
 
 	table_mirror_close(&grants->mirror);
-	json_decref(grants->unbound);
 	revoker_free();
 }
 

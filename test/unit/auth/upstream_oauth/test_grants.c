@@ -1,5 +1,6 @@
 /* Token responses, the binding of sealed grants, and the steps of a refresh. */
 #include "auth/upstream_oauth/grant_refresh.h"
+#include "auth/upstream_oauth/grant_settings.h"
 #include "auth/vault/keyring.h"
 #include "lib/base/json_text.h"
 #include "testing.h"
@@ -242,9 +243,18 @@ static int reset(void **state)
 	return 0;
 }
 
+TEST(grant_without_settings_fits_no_scope)
+{
+	json_auto_t *options = json_pack("{s:s}", "scope", "read");
+
+	assert_true(grant_settings_are_allowed(NULL, "https://a", "https://a/mcp", NULL));
+	assert_false(grant_settings_are_allowed(NULL, "https://a", "https://a/mcp", options));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(grant_without_settings_fits_no_scope),
 	    cmocka_unit_test_teardown(configured_secret_goes_only_to_its_issuer, reset),
 	    cmocka_unit_test_teardown(late_tokens_are_stored_once_no_other_claim_is_live, reset),
 	    cmocka_unit_test_teardown(slow_request_extends_only_its_own_claim, reset),

@@ -199,8 +199,6 @@ static void test_personal_secrets(void **state)
 	assert_int_equal(open_as(&keyring, record, NAME("alice", "x", "a@1", "a")), ST_MALFORMED);
 	assert_int_equal(open_as(&keyring, record, NAME("alice", "web", "a", NULL)), ST_REFUSED);
 	assert_int_equal(open_as(&keyring, record, &other), ST_REFUSED);
-	assert_int_equal(personal_secret_rebind(&keyring, &other, record, &plain), ST_REFUSED);
-	assert_int_equal(personal_secret_rebind(&keyring, &other, forged, &plain), ST_NOT_FOUND);
 
 	assert_int_equal(json_object_set(forged, "sealed", json_object_get(record, "sealed")), 0);
 	assert_int_equal(open_as(&keyring, forged, &other), ST_MALFORMED);
@@ -214,6 +212,11 @@ static void test_personal_secrets(void **state)
 	record = rotate(record);
 	assert_int_equal(open_as(&newest, record, NAME("alice", "web", "a@1", "a")), ST_OK);
 	assert_int_equal(open_as(&newest, record, NAME("alice", "web", "a@2", "a")), ST_OK);
+	json_decref(record);
+
+	record = store_as(&keyring, NAME("alice", "web", "a@1", NULL)); /* a row without a proof */
+	assert_int_equal(open_as(&keyring, record, NAME("alice", "web", "a@1", "a")), ST_OK);
+	assert_int_equal(open_as(&keyring, record, NAME("alice", "web", "a@2", "a")), ST_REFUSED);
 	json_decref(record);
 }
 

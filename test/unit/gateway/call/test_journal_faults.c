@@ -101,7 +101,7 @@ WRAP(uint64_t, frontend_process_id, (UNUSED const struct frontend *f))
 
 WRAP(uint32_t, frontend_state_version, (UNUSED const struct frontend *f))
 {
-	return STATE_VERSION_FIRST + 1;
+	return STATE_VERSION_OLDEST;
 }
 
 WRAP(bool, audit_log_has_file, (UNUSED const struct audit_log *log))

@@ -13,22 +13,13 @@
 #define OTHER_KEY "BBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBBA"
 
 /* The flags that select the binary and the text format. */
-static const unsigned formats[] = {0, SEAL_COMPATIBLE};
+static const unsigned formats[] = {0, SEAL_MAY_BE_TEXT};
 enum { FORMATS = sizeof formats / sizeof formats[0] };
 
 static const char secret[] = "{\"token\":\"hush\"}";
 static const struct session_id session = {{1}};
 static struct keyring keyring;
 static bool has_key;
-
-/* The linker redirects the gateway here (--wrap). Only this version still uses the text format. */
-uint32_t __wrap_frontend_state_version(const struct frontend *f);
-
-uint32_t __wrap_frontend_state_version(const struct frontend *f)
-{
-	(void)f;
-	return STATE_VERSION_FIRST;
-}
 
 static struct sealing_keys get_keys(void)
 {
@@ -48,10 +39,32 @@ static void use_key(const char *key)
 		assert_int_equal(keyring_parse(text_view(key), &keyring, &cause), ST_OK);
 }
 
+/* Write the text format, as state version 1 did. */
+static void seal_as_text(struct bytes_view message, struct buf *out)
+{
+	char name[SESSION_ID_STR_SIZE];
+
+	session_id_format(&session, name);
+	buf_printf(out, "{\"erlmcp/sealed\":\"");
+	for (size_t at = 0; at < message.len; at += KEYRING_PLAIN_MAX) {
+		const size_t left = message.len - at;
+		const struct bytes_view part = {
+		    message.at + at, left < KEYRING_PLAIN_MAX ? left : KEYRING_PLAIN_MAX};
+
+		assert_int_equal(
+		    keyring_seal(&keyring, KEYRING_BINDING("message", name), part, out), ST_OK);
+		buf_u8(out, '.');
+	}
+	buf_printf(out, "\"}");
+}
+
 static void seal(unsigned format, struct bytes_view message, struct buf *stored)
 {
 	use_key(OWN_KEY);
-	assert_true(message_seal(&gateway, &session, format, message, stored));
+	if (format == SEAL_MAY_BE_TEXT)
+		seal_as_text(message, stored);
+	else
+		assert_true(message_seal(&gateway, &session, format, message, stored));
 	assert_true(message_is_sealed(buf_view(stored), format));
 }
 
@@ -83,7 +96,7 @@ TEST(message_is_bound_to_its_session_and_key)
 TEST(truncated_message_is_rejected)
 {
 	for (size_t i = 0; i < FORMATS; i++) {
-		const size_t ignored = formats[i] == SEAL_COMPATIBLE ? strlen("}") : 0;
+		const size_t ignored = formats[i] == SEAL_MAY_BE_TEXT ? strlen("}") : 0;
 		AUTO_BUF stored = buf_with_limit(SIZE_MAX);
 
 		seal(formats[i], text_view(secret), &stored);
@@ -104,7 +117,7 @@ TEST(malformed_framing_is_rejected)
 
 	use_key(OWN_KEY);
 	for (size_t i = 0; i < sizeof messages / sizeof messages[0]; i++) {
-		assert_true(message_is_sealed(text_view(messages[i]), SEAL_COMPATIBLE));
+		assert_true(message_is_sealed(text_view(messages[i]), SEAL_MAY_BE_TEXT));
 		assert_false(unseals(&session, text_view(messages[i])));
 	}
 }
@@ -115,7 +128,7 @@ TEST(damaged_last_part_withholds_the_earlier_ones)
 	AUTO_BUF stored = buf_with_limit(SIZE_MAX);
 	uint8_t *digit;
 
-	seal(SEAL_COMPATIBLE, (struct bytes_view){large, sizeof large}, &stored);
+	seal(SEAL_MAY_BE_TEXT, (struct bytes_view){large, sizeof large}, &stored);
 	assert_true(unseals(&session, buf_view(&stored)));
 	digit = &stored.base[stored.len - 50];
 	*digit = *digit == 'A' ? 'B' : 'A';

@@ -78,11 +78,17 @@ TEST(idle_accounts_are_bounded_and_active_ones_are_kept)
 	struct quota_account *active = open_account(t, "user:active");
 	char name[32];
 
+	/* Usage beyond any limit marks an account, until the table forgets it. */
 	for (unsigned i = 0; i < QUOTA_IDLE_ACCOUNTS_MAX + 100; i++) {
+		struct quota_account *account;
+
 		(void)snprintf(name, sizeof name, "user:%u", i);
-		quota_unref(open_account(t, name));
+		account = open_account(t, name);
+		quota_add(account, QUOTA_CALLS, INT32_MAX);
+		quota_unref(account);
 	}
-	assert_int_equal(quota_table_size(t), QUOTA_IDLE_ACCOUNTS_MAX + 1);
+	assert_true(quota_within(open_account(t, "user:99"), QUOTA_CALLS, 0));
+	assert_false(quota_within(open_account(t, "user:100"), QUOTA_CALLS, 0));
 	assert_ptr_equal(open_account(t, "user:active"), active);
 	quota_table_free(t);
 }

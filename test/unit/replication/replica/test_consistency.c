@@ -6,6 +6,7 @@
 
 #include "../store/steps.h"
 #include "replication/replica/scrub.h"
+#include "store_digests.h"
 #include "testing.h"
 
 enum { MEMBERS = 3, SESSIONS = 40, ROUND_ID = 7 };

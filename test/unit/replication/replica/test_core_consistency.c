@@ -6,6 +6,7 @@
 #include "core_fixture.h"
 #include "replication/replica/core_internal.h"
 #include "replication/store/command.h"
+#include "store_digests.h"
 #include "testing.h"
 
 enum { PAST_TIMEOUT_US = 31000 * MS };

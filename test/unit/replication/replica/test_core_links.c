@@ -183,47 +183,6 @@ TEST(truncated_or_extended_message_is_dropped)
 	test_node_close(&b);
 }
 
-static void receive_report(struct test_node *node, uint64_t epoch, const char *release)
-{
-	struct member_report report = {0};
-	struct buf message;
-
-	(void)snprintf(report.software, sizeof report.software, "%s", release);
-	buf_init(&message, MESSAGE_MAX);
-	buf_u8(&message, CHANNEL_REPORT);
-	report_encode(&report, &message);
-	buf_u32(&message, core_checksum(message.base, message.len));
-	core_receive(node->core, "erlmcp@a", epoch, message.base, message.len);
-	buf_close(&message);
-}
-
-TEST(only_a_peer_that_reports_0_3_0_on_this_link_is_ignored)
-{
-	static const struct {
-		const char *release;
-		uint64_t epoch;
-		unsigned errors;
-		unsigned member_up_events;
-	} cases[] = {{"0.3.0", 1, 1, 0}, {"0.3.0", 7, 1, 1}, {"0.4.0", 1, 0, 1}, {"", 1, 0, 1}};
-
-	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-		struct test_node a;
-		struct test_node b;
-
-		connect_nodes(&a, &b);
-		receive_report(&b, cases[i].epoch, cases[i].release);
-		receive_report(&b, cases[i].epoch, cases[i].release);
-		assert_int_equal(b.other_events, cases[i].errors);
-		for (size_t m = 0; m < a.n_sent; m++)
-			core_receive(b.core, "erlmcp@a", 1, a.sent[m].bytes, a.sent[m].len);
-		b.now_us += MS;
-		core_run(b.core);
-		assert_int_equal(b.member_up_events, cases[i].member_up_events);
-		test_node_close(&a);
-		test_node_close(&b);
-	}
-}
-
 TEST(intact_message_marks_peer_reachable)
 {
 	struct test_node a;
@@ -245,7 +204,6 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(message_with_flipped_bit_is_dropped_and_reported),
 	    cmocka_unit_test(truncated_or_extended_message_is_dropped),
-	    cmocka_unit_test(only_a_peer_that_reports_0_3_0_on_this_link_is_ignored),
 	    cmocka_unit_test(intact_message_marks_peer_reachable),
 	};
 

@@ -328,12 +328,12 @@ TEST(new_cluster_gets_version_once_all_members_report)
 
 	w->raft.term_committed = false;
 	assert_int_equal(run_once(w), 0);
-	receive_presence(w, OTHER, STATE_VERSION_FIRST);
-	receive_presence(w, THIRD, STATE_VERSION_FIRST);
+	receive_presence(w, OTHER, STATE_VERSION_OLDEST);
+	receive_presence(w, THIRD, STATE_VERSION_FIRST); /* too old to hold the cluster back */
 	assert_int_equal(run_once(w), 0);
 	w->raft.term_committed = true;
 	assert_int_equal(run_once(w), 1);
-	assert_int_equal(store_version(w->store), STATE_VERSION_FIRST);
+	assert_int_equal(store_version(w->store), STATE_VERSION_OLDEST);
 	fixture_free(w);
 }
 
@@ -343,7 +343,7 @@ TEST(new_cluster_stops_waiting_for_unreachable_member)
 
 	assert_int_equal(run_for(w, HOUSEKEEPING_SETTLE_US / SECOND_US, ORIGIN_BASE + OTHER, 0), 0);
 	assert_int_equal(run_for(w, 1, ORIGIN_BASE + OTHER, 0), 1);
-	assert_int_equal(store_version(w->store), STATE_VERSION_FIRST);
+	assert_int_equal(store_version(w->store), STATE_VERSION_OLDEST);
 	fixture_free(w);
 }
 

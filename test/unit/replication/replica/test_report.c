@@ -82,7 +82,7 @@ TEST(decoder_keeps_every_setting_and_rejects_a_partial_list)
 	assert_int_equal(report.n_settings, UINT8_MAX);
 	assert_int_equal(report.settings[report.n_settings - 1], UINT8_MAX);
 
-	/* A report from release 0.4.0 ends after the flag. */
+	/* A report without settings ends after the flag. */
 	assert_int_equal(report_decode(b.base, flag_at + 1, &report), ST_OK);
 	assert_true(report.awaits_upstreams);
 	assert_int_equal(report.n_settings, 0);

@@ -10,6 +10,7 @@
 #include "replication/store/command.h"
 #include "replication/store/limits.h"
 #include "replication/store/snapshot.h"
+#include "store_digests.h"
 #include "support/state.h"
 
 enum { SESSIONS = 10, BLOB_BYTES = 15 * 1024 * 1024, KEYS = 2 };

@@ -13,6 +13,7 @@
 #include "replication/store/expiry.h"
 #include "replication/store/limits.h"
 #include "replication/store/snapshot.h"
+#include "store_digests.h"
 #include "support/state.h"
 
 enum { SESSIONS = 1000000, INFO = 64, VALUE = 256, SAMPLES = 200000, COMMAND_CAPACITY = 4096 };

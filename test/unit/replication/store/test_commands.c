@@ -7,6 +7,7 @@
 #include "replication/store/limits.h"
 #include "replication/store/snapshot.h"
 #include "steps.h"
+#include "store_digests.h"
 #include "testing.h"
 
 static const struct session_attrs default_attrs;

@@ -5,6 +5,7 @@
 
 #include "replication/store/limits.h"
 #include "steps.h"
+#include "store_digests.h"
 #include "testing.h"
 
 static const struct session_attrs default_attrs;

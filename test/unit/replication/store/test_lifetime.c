@@ -189,18 +189,9 @@ TEST(internal_session_lasts_as_long_as_its_journal)
 
 TEST(version_1_takes_only_commands_without_a_lifetime)
 {
-	struct buf plain;
-	struct buf b;
-
 	create_for(1, "token", 0);
 	assert_int_equal(append(1, JOURNAL, 1, LIFETIME_FINAL, 1).result, RESULT_UNSUPPORTED);
-	encode_append(&b, 1, JOURNAL, 5, (struct lifetime){LIFETIME_FINAL, 1});
-	steps_seq--;
-	encode_append(&plain, 1, JOURNAL, 5, (struct lifetime){LIFETIME_NONE, 0});
-	assert_int_equal(command_strip_lifetime(b.base, b.len), plain.len);
-	assert_memory_equal(b.base, plain.base, plain.len);
-	buf_close(&b);
-	assert_int_equal(run(&plain).result, RESULT_OK);
+	assert_int_equal(append(1, JOURNAL, 1, LIFETIME_NONE, 0).result, RESULT_OK);
 	assert_int_equal(stream_of(1, JOURNAL).expires_ms, 0);
 }
 
@@ -325,7 +316,7 @@ TEST(large_request_goes_with_its_whole_stream)
 	reload();
 }
 
-/* Append an event of each type in types, as release 0.4.0 does. An END event is large. */
+/* Append an event of each type in types, as at state version 1. An END event is large. */
 static void add_old_journal(unsigned number, uint32_t stream, const char *types)
 {
 	for (; *types != '\0'; types++) {

@@ -8,6 +8,7 @@
 #include "replication/store/expiry.h"
 #include "replication/store/limits.h"
 #include "replication/store/snapshot.h"
+#include "store_digests.h"
 #include "support/state.h"
 #include "testing.h"
 

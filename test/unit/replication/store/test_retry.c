@@ -9,6 +9,7 @@
 #include "replication/store/limits.h"
 #include "replication/store/objects.h"
 #include "steps.h"
+#include "store_digests.h"
 #include "support/state.h"
 #include "testing.h"
 

@@ -10,6 +10,7 @@
 #include "replication/store/limits.h"
 #include "replication/store/snapshot.h"
 #include "steps.h"
+#include "store_digests.h"
 #include "support/state.h"
 #include "testing.h"
 

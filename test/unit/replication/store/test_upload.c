@@ -7,6 +7,7 @@
 #include "replication/store/objects.h"
 #include "replication/store/snapshot.h"
 #include "steps.h"
+#include "store_digests.h"
 #include "testing.h"
 
 enum {

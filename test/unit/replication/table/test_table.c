@@ -8,6 +8,7 @@
 #include "auth/identity/tables.h"
 #include "gateway/frontend/tables.h"
 #include "replication/cluster/internal.h"
+#include "replication/store/internal.h"
 #include "replication/store/table_changes.h"
 #include "replication/table/layout.h"
 #include "testing.h"
@@ -32,6 +33,7 @@ static int open_replica(void **state)
 {
 	(void)state;
 	(void)core_fixture_open(&replica);
+	assert_int_equal(upgrade(replica.core->store, STATE_VERSION_OLDEST).result, RESULT_OK);
 	replica.core->cluster->state = CLUSTER_SERVING;
 	replica.core->seq = steps_seq; /* the fixture has applied commands with the same origin */
 	assert_int_equal(state_new(replica.core, 1, &client), ST_OK);
@@ -269,12 +271,6 @@ static void sweep_at(int64_t log_ms)
 	buf_close(&command);
 }
 
-static void use_lifetimes(void)
-{
-	steps_seq = replica.core->seq + 100000; /* out of the way of the core's commands */
-	assert_int_equal(upgrade(replica.core->store, STATE_VERSION_LIFETIMES).result, RESULT_OK);
-}
-
 static int64_t deletion_ms(const char *name)
 {
 	const struct session_id id = tables_session();
@@ -291,7 +287,7 @@ TEST(only_the_log_clock_deletes_rows)
 	struct table_request rewrite = until(put(&codes, "a", "2"), 61000);
 	int64_t due_ms;
 
-	use_lifetimes();
+	steps_seq = replica.core->seq + 100000; /* out of the way of the core's commands */
 	assert_int_equal(run(until(put(&codes, "a", "1"), 61000)).st, ST_OK);
 	due_ms = deletion_ms("/codes/a");
 	assert_int_equal(due_ms, store_time_ms(replica.core->store) + 60000);
@@ -307,16 +303,31 @@ TEST(only_the_log_clock_deletes_rows)
 	assert_int_equal(tables_usage(&tables, &codes)->bytes.stored, 1);
 }
 
+/* Write a row with an expiry, but without a lifetime, as state version 1 did. */
+static void put_without_lifetime(const char *name)
+{
+	static const uint8_t value[sizeof(uint64_t)] = {1};
+	const struct command_header head = header_at(store_time_ms(replica.core->store));
+	const struct command_key key = {.bytes = (const uint8_t *)name, .len = strlen(name)};
+	const struct session_id id = tables_session();
+	AUTO_BUF command = buf_with_limit(COMMAND_MAX);
+
+	command_put(&command, &head, &id, &key, value, sizeof value);
+	assert_int_equal(apply(replica.core->store, &command).result, RESULT_OK);
+}
+
 TEST(upgrade_gives_rows_the_longest_lifetime_of_their_table)
 {
 	const int64_t hour_ms = 3600000;
 	int64_t upgraded_ms;
 
-	assert_int_equal(run(until(put(&codes, "past", ""), 1)).st, ST_OK);
+	replica.core->store->version = STATE_VERSION_FIRST;
 	assert_int_equal(run(put(&codes, "never", "")).st, ST_OK);
-	assert_int_equal(run(until(put(&browser_sessions_table, "ann", ""), INT64_MAX)).st, ST_OK);
+	steps_seq = replica.core->seq + 100000; /* out of the way of the core's commands */
+	put_without_lifetime("/codes/past");
+	put_without_lifetime("/browser_sessions/ann");
 	assert_int_equal(deletion_ms("/codes/past"), 0);
-	use_lifetimes();
+	assert_int_equal(upgrade(replica.core->store, STATE_VERSION_OLDEST).result, RESULT_OK);
 	upgraded_ms = deletion_ms("/browser_sessions/ann") - 8 * hour_ms;
 	assert_in_range(upgraded_ms, 0, store_time_ms(replica.core->store));
 	assert_int_equal(deletion_ms("/codes/past"), upgraded_ms + hour_ms * 24 * 30);
@@ -361,7 +372,7 @@ TEST(mirror_gets_changes_or_starts_over)
 	size_t first;
 	char key[16];
 
-	use_lifetimes();
+	steps_seq = replica.core->seq + 100000; /* out of the way of the core's commands */
 	assert_int_equal(run(put(&large, "gone", "")).st, ST_OK);
 	(void)update_mirror(&mirror, &position);
 	assert_int_equal(run(delete_of(&large, "gone")).st, ST_OK);
@@ -448,7 +459,7 @@ TEST(tokens_are_refreshed_in_an_overfull_table)
 
 	for (size_t i = 0; i < 2; i++) {
 		assert_int_equal(run(put(both[i], "a", "token")).st, ST_OK);
-		add_inherited_rows(both[i], both[i] == &logins_table ? 32 : 40); /* as in 0.5.0 */
+		add_inherited_rows(both[i], both[i] == &logins_table ? 32 : 40);
 		assert_string_equal(run(get(both[i], "a")).value, "token");
 		assert_int_equal(run(put(both[i], "a", "longer token")).st, ST_OK);
 		assert_int_equal(run(put(both[i], "new", "token")).st, ST_LIMIT);
@@ -511,7 +522,7 @@ static void assert_entry(const char *name, const char *value)
 	assert_memory_equal(entry.bytes, value, entry.len);
 }
 
-TEST(keys_and_blocks_are_stored_as_in_0_3_0)
+TEST(keys_and_blocks_keep_their_prefixes)
 {
 	assert_int_equal(run(put(&api_keys_table, "id", "{}")).st, ST_OK);
 	assert_int_equal(run(put(&blocked_users_table, "mallory", "[]")).st, ST_OK);
@@ -671,7 +682,7 @@ int main(void)
 	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(requests_fail_without_a_quorum, open_replica,
 	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(keys_and_blocks_are_stored_as_in_0_3_0, open_replica,
+	    cmocka_unit_test_setup_teardown(keys_and_blocks_keep_their_prefixes, open_replica,
 	                                    close_replica),
 	    cmocka_unit_test_setup_teardown(mirror_is_updated_before_the_reply, open_replica,
 	                                    close_replica),

@@ -1,4 +1,4 @@
-"""`erlmcp validate` reports what in a configuration of 0.4.0 stops working: doc/operations/upgrading.md."""
+"""`erlmcp validate` reports settings that do not mean what they seem to."""
 
 import json
 import pathlib
@@ -6,7 +6,7 @@ import pathlib
 import pytest
 
 from gateway import Gateway, rewrite
-from host import KERNEL_ABI, previous_release
+from host import KERNEL_ABI
 from http_upstream import HttpUpstream
 from oauth_servers import AuthorizationServer, ProtectedUpstream
 from sign_in_cluster import SignInCluster
@@ -18,8 +18,6 @@ CLIENT = {
     "clientSecret": "hush-hush",
 }
 ISSUER = {"issuer": "https://id.example.com"}
-
-pytestmark = pytest.mark.needs("old release")
 
 
 def oauth(**options):
@@ -112,8 +110,8 @@ ENTRIES = {
 }
 
 
-def problems(lab, *options, program="erlmcp", **settings):
-    output = lab.nodes[0].shell(program, "validate", "--json", *options, **settings).stdout
+def problems(lab, *options, **settings):
+    output = lab.nodes[0].shell("erlmcp", "validate", "--json", *options, **settings).stdout
     assert "hush" not in output
     return [
         "{severity}: {message}; {suggestion}".format(**problem)
@@ -121,25 +119,19 @@ def problems(lab, *options, program="erlmcp", **settings):
     ]
 
 
-@pytest.fixture(scope="module")
-def check_reported():
-    """A function which checks that 0.4.0 accepts a lab's configuration, and that this release has one new report."""
-    program = previous_release(version="0.4.0")
-
-    def check(lab, text, *options, **settings):
-        before = problems(lab, program=program, **settings)
-        assert not [problem for problem in before if problem.startswith("error")]
-        added = [
-            problem for problem in problems(lab, *options, **settings) if problem not in before
-        ]
-        assert len(added) == 1 and text in added[0], added
-
-    return check
+def check_reported(lab, text, *options, **settings):
+    """Check that the servers and settings cause exactly one report, which has the text."""
+    empty = pathlib.Path(lab.directory, "empty.json")
+    empty.write_text('{"mcpServers": {}}')
+    unrelated = problems(lab, ERLMCP_MCP_SERVERS_FILE=str(empty))
+    added = [problem for problem in problems(lab, *options, **settings) if problem not in unrelated]
+    assert len(added) == 1, added
+    assert text in added[0]
 
 
 @pytest.mark.parametrize("name", ENTRIES)
-def test_entries(check_reported, name):
-    """an entry whose meaning has changed is reported until it is fixed"""
+def test_entries(name):
+    """a misleading entry is reported until it is fixed"""
     with Gateway() as lab:
         entry, text, fix = json.loads(json.dumps(ENTRIES[name]).replace("DIR", lab.directory))
         if "sandbox" in entry and KERNEL_ABI < 1:
@@ -164,7 +156,7 @@ def test_entries(check_reported, name):
         assert problems(lab) == unrelated
 
 
-def test_settings(check_reported):
+def test_settings():
     """removed settings are reported, and so are literal values in a cluster without a secrets key"""
     with Gateway(3) as lab, SignInCluster(
         3, provider=False, server=per_user(TOKEN="hush-hush")
@@ -177,7 +169,7 @@ def test_settings(check_reported):
         assert "literal" not in str(problems(lab, TOKEN="hush-hush") + problems(encrypted))
 
 
-def test_authorization_servers(check_reported):
+def test_authorization_servers():
     """only --online contacts upstreams, and it gives the line to add for each endpoint on another host"""
     with ProtectedUpstream(
         host="127.0.0.2"
