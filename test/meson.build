@@ -78,14 +78,14 @@ parallel = true
 serial = false
 python_tests = [
   ['gateway', 'area-core', serial, ['gateway', 'mcp_failures']],
-  ['gateway', 'area-gateway', parallel, ['admin_tools', 'apply', 'apply_checks', 'apps', 'audit', 'audit_queries', 'calls',
+  ['gateway', 'area-gateway', parallel, ['apply', 'apply_checks', 'apps', 'audit', 'audit_queries', 'calls',
     'capabilities', 'catalog', 'deadlines', 'differential', 'drain', 'examples', 'file_edits', 'forwarding',
     'gateway_config', 'gateway_http', 'gateway_nodes', 'generations', 'hold_points', 'http_recovery',
     'http_requests', 'http_sessions', 'isolation', 'mcp', 'moves', 'notes', 'notices', 'pipeline', 'placement',
     'pins', 'policy_hook', 'resends',
     'principal_limits', 'prompts', 'random_faults', 'restart', 'retention', 'retries', 'stdio', 'tables', 'tasks',
     'telemetry', 'tool_sets', 'trials', 'upstream_logs', 'user_faults', 'user_tools', 'validate',
-    'keepalives', 'list_changes', 'revision_effects', 'show', 'validate_reports', 'withdrawal', 'busy', 'erlang', 'mcp_timing', 'tls']],
+    'keepalives', 'list_changes', 'revision_effects', 'show', 'validate_reports', 'withdrawal', 'busy', 'mcp_timing', 'tls']],
   ['auth', 'area-gateway', parallel, ['access_rules', 'account', 'argument_rules', 'authorization',
     'company_credentials',
     'connection_providers', 'connection_settings', 'connections', 'grants',

@@ -3,7 +3,7 @@
 #
 #   bin/      erlmcp erlmcp-admin epmd erl        etc/               vm.args sys.config
 #   scripts/  health check, runbooks              releases/VERSION/  links to the files in etc/
-#   skills/   the runbooks, for agents            log/ data/         written by the node
+#   share/    manual pages, completion            log/ data/         written by the node
 set -eu
 cd "$(dirname "$0")/.."
 build=$1
@@ -30,13 +30,6 @@ install -m 755 scripts/check-partition.sh scripts/make-certificates.sh scripts/s
 install -m 755 scripts/runbooks/*.sh "$root/scripts/runbooks/"
 install -m 755 scripts/lib/*.sh "$root/scripts/lib/"
 
-# The runbooks, and what they refer to, as a skill for agents.
-skill=$root/skills/erlmcp-runbooks
-for page in doc/RAFT_CONSENSUS.md doc/runbooks/*.md doc/reference/*.md doc/operations/*.md \
-	doc/concepts/*.md doc/guides/*.md doc/troubleshooting/*.md; do
-	install -D -m 644 "$page" "$skill/${page#doc/}"
-done
-install -m 644 deploy/skills/erlmcp-runbooks/SKILL.md "$skill/"
 
 # Never overwrite or drop settings.
 for file in vm.args sys.config; do

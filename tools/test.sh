@@ -62,7 +62,7 @@ plan() {
 		selected clang && echo "clang-sim clang $jobs background --suite=sim --suite=ci-long"
 		selected simulator && echo "simulator asan $jobs background --suite=area-simulator"
 		selected analysis && echo "analysis clang $jobs background --suite=area-analysis"
-		selected threads && echo "threads tsan $jobs foreground loop_thread load/events gateway/erlang"
+		selected threads && echo "threads tsan $jobs foreground loop_thread load/events gateway/examples"
 		selected fuzz && echo "fuzz fuzz $jobs background --suite=fuzz"
 		;;
 	release)

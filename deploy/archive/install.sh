@@ -33,7 +33,7 @@ install_programs() {
 	mkdir -p "$prefix"
 	staging=$(mktemp -d "$prefix/.new.XXXXXX")
 	trap 'rm -rf "$staging"' EXIT
-	parts="lib bin releases scripts share skills"
+	parts="lib bin releases scripts share"
 	for name in $parts; do
 		cp -RP "$name" "$staging/"
 	done

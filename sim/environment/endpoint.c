@@ -17,6 +17,7 @@
 #include "sim/environment/loop.h"
 #include "sim/environment/system.h"
 #include "sim/environment/upstreams.h"
+#include "sim/workloads/applier.h"
 #include "sim/workloads/key_holder.h"
 #include "sim/workloads/tool.h"
 #include "upstream/upstream.h"
@@ -113,12 +114,13 @@ void endpoint_open(struct node *node)
 	if (st == ST_OK)
 		tools_register(node, e->catalog);
 	if (st == ST_OK)
+		st = appliers_register_tool(e->catalog);
+	if (st == ST_OK)
 		st = gateway_new(
 		    &(struct gateway_config){
 		        .catalog = e->catalog,
 		        .upstreams = e->upstreams,
 		        .servers_file = e->upstreams == NULL ? NULL : "/servers.json",
-		        .admin_tools = true,
 		        .request_timeout_ms = node->config.request_timeout_us / 1000,
 		        .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
 		        .replay_bytes_max = (size_t)sim_budget_replay_bytes(&node->world->plan),

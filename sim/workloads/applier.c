@@ -6,11 +6,13 @@
 #include <string.h>
 
 #include "gateway/revision/store.h"
+#include "mcp/catalog.h"
 #include "sim/environment/endpoint.h"
 #include "sim/environment/process.h"
 #include "sim/workloads/denied_user.h"
 #include "sim/workloads/mcp_client.h"
 #include "upstream/provider/jsonc.h"
+#include "upstream/provider/provider.h"
 
 enum {
 	APPLIERS = 3,
@@ -22,7 +24,7 @@ enum {
 	PADDING_USERS = 700, /* make the rules longer than one chunk */
 };
 
-#define OPERATOR_TOOL "erlmcp_status"
+#define OPERATOR_TOOL "erlmcp_probe" /* the prefix reserves it for operators */
 
 struct commit {
 	struct appliers *all;
@@ -53,6 +55,27 @@ struct appliers {
 static bool grants_role(uint64_t revision)
 {
 	return revision % 2 == 1;
+}
+
+static void run_operator_tool(struct provider *provider, struct call *call)
+{
+	static const char result[] = "{\"content\":[]}";
+
+	(void)provider;
+	call_complete(call, (struct bytes_view){(const uint8_t *)result, sizeof result - 1});
+}
+
+enum status appliers_register_tool(struct catalog *catalog)
+{
+	static struct provider provider = {.start = run_operator_tool};
+	json_auto_t *definition =
+	    json_pack("{s:s, s:{s:s}, s:{s:b}}", "name", OPERATOR_TOOL, "inputSchema", "type",
+	              "object", "annotations", "readOnlyHint", true);
+	const struct catalog_entry_spec spec = {
+	    .kind = CATALOG_TOOL, .provider = &provider, .definition = definition};
+	char error[SCHEMA_REASON_MAX];
+
+	return catalog_add(catalog, &spec, error);
 }
 
 /* --- Clients --------------------------------------------------------------------------------- */

@@ -8,6 +8,11 @@
 
 #include "sim/world.h"
 
+struct catalog;
+
+/* Add a tool that needs the operator role to a node's catalog. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status appliers_register_tool(struct catalog *catalog);
+
 /* Create the appliers of a run. They are idle unless the plan enables revisions. */
 struct appliers *appliers_new(struct world *w);
 

@@ -333,7 +333,7 @@ enum status config_load(const struct config_input *in, struct config *ret)
 		config_snprintf(ret->values.upstream_home_dir, CONFIG_PATH_MAX, "%s/homes",
 		                ret->values.data_dir);
 	if (in->root != NULL)
-		config_snprintf(ret->values.runbooks_dir, CONFIG_PATH_MAX, "%s/skills", in->root);
+		config_snprintf(ret->values.root_dir, CONFIG_PATH_MAX, "%s", in->root);
 	check_dist_interface(in, ret);
 	resolve_listen_range(ret);
 	config_resolve_timing(ret);

@@ -95,7 +95,7 @@ struct node_config {
 	int64_t principal_state_bytes_max;
 	uint32_t principal_sessions_max; /* limit per principal; the leader's value applies */
 	char mcp_servers_file[CONFIG_PATH_MAX]; /* upstream definitions, or "" */
-	char runbooks_dir[CONFIG_PATH_MAX];     /* bundled skills, or "" outside a release */
+	char root_dir[CONFIG_PATH_MAX];         /* the installation, or "" outside a release */
 
 	uint32_t upstream_processes_max;           /* processes of stdio upstreams on this node */
 	uint32_t upstream_principal_processes_max; /* 0 gives a user half of the capacity */

@@ -87,14 +87,6 @@ const char *config_nearest_env(const char *word);
 /* Return the Erlang kernel parameter closest to a misspelled word, or NULL if none is similar. */
 const char *config_nearest_kernel(const char *word);
 
-/* Return whether name is the key or environment variable of a setting that is now ignored. */
-bool config_is_retired(const char *name);
-
-/* If name is the key or environment variable of a renamed or removed setting, add a diagnostic that
- * gives its replacement, and return true. value may be NULL. location says where name was used. */
-bool config_report_former_name(struct config *c, const char *name, const char *value,
-                               const char *location);
-
 /* Return the severity of an unknown key or variable name (without "ERLMCP_"). It is an error if it
  * resembles a setting that restricts access, because ignoring it would leave the node open. */
 enum config_severity config_unknown_severity(const char *word);

@@ -7,6 +7,7 @@
 
 #include "config/config_internal.h"
 #include "config/options.h"
+#include "config/removed.h"
 #include "erlang/eval/eval.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
@@ -124,7 +125,7 @@ static void parse_setting(struct sys_config_parser *s, const char *app, const st
 	append_value(term_element(pair, 1), &text);
 	k = kernel ? find_kernel_key(name) : config_find_key(name, strlen(name));
 	if (k < 0) {
-		if (kernel || !config_report_former_name(s->c, name, buf_text(&text), location))
+		if (kernel || !config_report_removed(s->c, name, location))
 			report_unknown_setting(s, app, name, kernel);
 	} else if (buf_status(&text) == ST_OK && buf_text(&text) != NULL) {
 		config_set(s->c, (size_t)k, SOURCE_SYS_CONFIG, location, buf_text(&text));
@@ -254,9 +255,9 @@ static void report_unknown_variable(struct config *c, const char *entry)
 	name[equals - entry] = '\0';
 	if (config_find_env(name) >= 0 || is_reserved_variable(name))
 		return;
-	if (equals[1] == '\0' && config_is_retired(name))
+	if (equals[1] == '\0' && config_is_removed(name))
 		return;
-	if (equals[1] != '\0' && config_report_former_name(c, name, equals + 1, "environment"))
+	if (config_report_removed(c, name, "environment"))
 		return;
 	suggestion = config_nearest_env(name);
 	config_report(c, config_unknown_severity(name + strlen("ERLMCP_")),
@@ -340,12 +341,12 @@ bool config_requires_http(const struct config *c)
 	return false;
 }
 
-static void report_unknown_option(struct config *c, const char *word, const char *value)
+static void report_unknown_option(struct config *c, const char *word)
 {
 	const char *nearest = config_nearest_key(word);
 	char spelling[64];
 
-	if (config_report_former_name(c, word, value, "command line"))
+	if (config_report_removed(c, word, "command line"))
 		return;
 	if (nearest == NULL)
 		nearest = spelling_nearest(word, short_option_name, N_SHORT_OPTIONS);
@@ -385,7 +386,7 @@ static void set_option(struct config *c, const char *name, size_t len, const cha
 	if (strcmp(word, "state") == 0) {
 		set_default_state(c, value);
 	} else if (k < 0) {
-		report_unknown_option(c, word, value);
+		report_unknown_option(c, word);
 	} else if (config_keys[k].no_option) {
 		config_report(
 		    c, DIAGNOSTIC_ERROR,

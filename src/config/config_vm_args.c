@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "config/config_internal.h"
+#include "config/removed.h"
 #include "config/vmargs.h"
 #include "lib/base/arena.h"
 #include "lib/base/spelling.h"
@@ -115,13 +116,13 @@ static void PRINTF(4, 5)
 	              word_at(r, pos)->column, text);
 }
 
-static bool report_former_name(struct reader *r, size_t pos)
+static bool report_removed(struct reader *r, size_t pos)
 {
 	const struct vmargs_word *word = word_at(r, pos);
 	char where[CONFIG_LOCATION_MAX];
 
 	config_snprintf(where, sizeof where, "%s:%u:%u", r->path, word->line, word->column);
-	return config_report_former_name(r->c, word->text, word_at(r, pos + 1)->text, where);
+	return config_report_removed(r->c, word->text, where);
 }
 
 static void set_key(struct reader *r, int k, size_t pos, const char *text)
@@ -215,7 +216,7 @@ static void handle_env(struct reader *r, size_t pos, size_t end)
 		return;
 	}
 	name = word_at(r, pos + 1)->text;
-	if (report_former_name(r, pos + 1))
+	if (report_removed(r, pos + 1))
 		return;
 	k = config_find_env(name);
 	if (k < 0) {
@@ -260,7 +261,7 @@ static void handle_erlmcp_param(struct reader *r, size_t pos)
 		set_key(r, k, pos + 1, word_at(r, pos + 1)->text);
 		return;
 	}
-	if (report_former_name(r, pos))
+	if (report_removed(r, pos))
 		return;
 	suggestion = config_nearest_key(name);
 	report_at(r, config_unknown_severity(name), pos, "-erlmcp %s is unknown%s%s%s", name,

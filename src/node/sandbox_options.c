@@ -21,7 +21,6 @@ static bool is_private_path(const struct config_key *key, const char *value)
 {
 	if (key->secret || value[0] == '\0' ||
 	    fnmatch("/dev/@(std*|null|fd/*)", value, FNM_EXTMATCH) == 0 ||
-	    strcmp(key->name, "mcp_skills") == 0 ||
 	    fnmatch("*_ca?(_*)", key->name, FNM_EXTMATCH) == 0)
 		return false;
 	return fnmatch("*_@(file|dir|log)", key->name, FNM_EXTMATCH) == 0 ||
@@ -41,24 +40,21 @@ static bool add_path(json_t *paths, const char *dir, const char *name)
 bool sandbox_options_init(const struct node_config *config, struct upstream_sandbox_options *ret)
 {
 	json_t *paths = json_array();
-	const char *skills = NULL;
 	/* The cookie and the token can be in any of the sources of settings. */
 	bool ok = add_path(paths, getenv("HOME"), "/.erlang.cookie") &&
 	          add_path(paths, "/etc/erlmcp", "/erlmcp.env") &&
 	          add_path(paths, getenv("CREDENTIALS_DIRECTORY"), "") &&
 	          add_path(paths, getenv("ERLMCP_VM_ARGS"), "") &&
 	          add_path(paths, getenv("ERLMCP_SYS_CONFIG"), "") &&
-	          add_path(paths, config->runbooks_dir, "/../etc/vm.args") &&
-	          add_path(paths, config->runbooks_dir, "/../etc/sys.config") &&
-	          add_path(paths, config->runbooks_dir, "/../releases");
+	          add_path(paths, config->root_dir, "/etc/vm.args") &&
+	          add_path(paths, config->root_dir, "/etc/sys.config") &&
+	          add_path(paths, config->root_dir, "/releases");
 
 	for (size_t i = 0; ok && i < config_n_keys; i++) {
 		const char *value = (const char *)config + config_keys[i].offset;
 
 		if (config_keys[i].type == CONFIG_STRING && is_private_path(&config_keys[i], value))
 			ok = add_path(paths, value, "");
-		else if (strcmp(config_keys[i].name, "mcp_skills") == 0 && value[0] != '\0')
-			skills = value;
 	}
 	*ret =
 	    (struct upstream_sandbox_options){.by_default = sandbox_is_default(config),
@@ -66,7 +62,6 @@ bool sandbox_options_init(const struct node_config *config, struct upstream_sand
 	                                      .node = config->node_name,
 	                                      .data_dir = config->data_dir,
 	                                      .homes = config->upstream_home_dir,
-	                                      .skills = skills,
 	                                      .protected_paths = paths};
 	ret->problem = sandbox_host_problem(ret->abi);
 	return ok;

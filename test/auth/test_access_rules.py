@@ -336,14 +336,13 @@ def test_rules_are_enforced_on_every_path(revisions):
                     "tools": {
                         "job": {**WAIT, "execution": {"taskSupport": "optional"}},
                         "hidden": WAIT,
+                        "erlmcp_status": {**WAIT, "command": ["echo", "members"]},
                         "peek": {**WAIT, "annotations": {"readOnlyHint": True}},
                     }
                 },
                 file,
             )
-        lab.settings.update(
-            team.SETTINGS, ERLMCP_MCP_TOOLS_FILE=tools, ERLMCP_MCP_ADMIN_TOOLS="true"
-        )
+        lab.settings.update(team.SETTINGS, ERLMCP_MCP_TOOLS_FILE=tools)
         first, second, third = lab.nodes
         for i, node in enumerate(lab.nodes):
             node.settings["ERLMCP_MCP_RULES_FILE"] = os.path.join(lab.directory, f"rules{i}.json")

@@ -273,7 +273,7 @@ def test_apply_rejects_constraints_without_effect(lab):
         ({**FREE, "arguments": DOCS}, 'under "properties"'),
         ({**FREE, "arguments": False}, "must be a JSON Schema"),
         ({"users": ["bob"], "upstreams": ["git"], "arguments": {}}, 'needs "tools"'),
-        ({**ONLY_DOCS, "tools": ["erlmcp_status"]}, "admin tools"),
+        ({**ONLY_DOCS, "tools": ["erlmcp_status"]}, "erlmcp_* tools"),
         ({**ONLY_DOCS, "prompts": ["*"]}, "rule of their own"),
     ]:
         done = lab.apply(rule)

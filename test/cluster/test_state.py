@@ -197,7 +197,7 @@ def test_bad_input(cluster):
 
 
 def test_real_erlang():
-    """a real Erlang node creates, claims and updates a session over RPC"""
+    """a real Erlang node creates and updates a session over RPC"""
     erl = "/usr/bin/erl"
     if not os.path.exists(erl):
         pytest.skip("Erlang is not installed")
@@ -207,8 +207,7 @@ def test_real_erlang():
         {ok, R1} = R(erlmcp_session, put, [S, k, {a, 1}, #{expected => 0}]),
         {error, {conflict, R1}} = R(erlmcp_session, put, [S, k, 2, #{expected => R1 + 1}]),
         {ok, {a, 1}, R1} = R(erlmcp_session, get, [S, k]),
-        {ok, E} = R(erlmcp_session, claim, [S]),
-        {error, {stale_epoch, E}} = R(erlmcp_session, put, [S, k, 3, #{epoch => E - 1}]),
+        {error, {stale_epoch, _}} = R(erlmcp_session, put, [S, k, 3, #{epoch => 1}]),
         {ok, #{capabilities := #{roots := true}}} = R(erlmcp_session, get, [S]),
         io:put_chars("all matched"), halt()."""
     with State() as c:

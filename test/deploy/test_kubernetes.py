@@ -28,7 +28,7 @@ EVERYTHING = {
     "secrets": {"env": ["tokens"], "files": ["keys"]},
     "auth": {"apiKeys": True, "tokenSecret": "token", "allowedHosts": ["mcp.example"], "rules": []},
     "tls": {"secretName": "certificate", "http": True, "cluster": True},
-    "settings": {"ERLMCP_STATE_BYTES_MAX": 100000000, "ERLMCP_MCP_ADMIN_TOOLS": True},
+    "settings": {"ERLMCP_STATE_BYTES_MAX": 100000000, "ERLMCP_MCP_PREFER_SESSIONS": True},
     "nodeSelector": {"pool": "a"},
     "tolerations": [{"operator": "Exists"}],
     "podAnnotations": {"a": "b"},

@@ -32,14 +32,14 @@ def listed():
 
 
 def name_of(path):
-    """/lib/libyaml-0.so.2 -> libyaml-0; also strips the architecture from the loader's name."""
+    """/lib/libpcre2-8.so.0 -> libpcre2-8; also strips the architecture from the loader's name."""
     return re.sub(r"^(ld-linux).*", r"\1", os.path.basename(path).split(".so")[0])
 
 
 def test_shared():
     """each shared library of our programs is listed"""
     linked = {name_of(path) for program in OURS for path in image.libraries(program)} - SANITIZERS
-    assert {"libuv", "libyaml-0"} <= linked and "libraft" not in linked, linked
+    assert {"libuv", "libpcre2-8"} <= linked and "libraft" not in linked, linked
     assert linked <= listed(), linked - listed()
 
 

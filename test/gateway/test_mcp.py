@@ -1,8 +1,5 @@
 """Official MCP clients against three nodes behind a load balancer. See also test_mcp_timing.py."""
 
-import contextlib
-import http.client
-import itertools
 import json
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
@@ -96,40 +93,6 @@ def test_batch(lab):
     assert (
         " 400 " in header_block.splitlines()[0] and "only in MCP 2025-03-26" in text
     ), header_block
-
-
-def test_concurrent_status_calls_are_fresh():
-    """concurrent status calls count all earlier sessions, even if some callers disconnect"""
-    status_request = {
-        "jsonrpc": "2.0",
-        "id": 1,
-        "method": "tools/call",
-        "params": {"name": "erlmcp_status"},
-    }
-    fields = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
-    created = itertools.count(1)
-
-    def count_sessions(number):
-        """Return the reported session count and a lower bound for it."""
-        with contextlib.closing(
-            http.client.HTTPConnection(address, PORT, timeout=30)
-        ) as connection:
-            connection.request("POST", "/mcp", INITIALIZE, fields)
-            response = connection.getresponse()
-            session = {"Mcp-Session-Id": response.getheader("Mcp-Session-Id")}
-            response.read()
-            minimum = next(created)
-            connection.request("POST", "/mcp", json.dumps(status_request), {**fields, **session})
-            if number % 4 == 0:
-                return minimum, minimum  # disconnect without reading the response
-            report = connection.getresponse().read().decode()
-            result = json.loads(report[report.index("{") :])["result"]  # plain JSON or an SSE event
-            return json.loads(result["content"][0]["text"])["store"]["sessions"], minimum
-
-    with Tools(ERLMCP_MCP_ADMIN_TOOLS="true") as lab, ThreadPoolExecutor(32) as agents:
-        address = lab.fabric.address(lab.nodes[0].host)
-        for reported, minimum in agents.map(count_sessions, range(400)):
-            assert reported >= minimum, f"{reported} sessions of {minimum}"
 
 
 def test_call_journals_are_not_reported_as_sessions(lab):

@@ -304,38 +304,27 @@ def problems_of(lab, **settings):
     ]
 
 
-@pytest.mark.needs("old release")
-def test_former_settings():
-    """one run names the replacement of every alias of release 0.3.0, wherever it is set"""
-    reference = (previous_tree(version="0.3.0") / "doc/reference/configuration.md").read_text()
-    aliases = dict(
-        re.findall(r"## (\w+)\n(?:(?!## ).*\n)*?- Deprecated aliases: `(\w+)`", reference)
-    )
+def test_removed_settings():
+    """validate and the log name a removed setting, which does not prevent the start"""
     with Gateway() as lab:
         problems = "\n".join(
             problems_of(
                 lab,
-                **{f"ERLMCP_{alias.upper()}": "1" for alias in aliases.values()},
-                ERLMCP_READS="lease",
-                ERLMCP_VM_ARGS=write(
-                    lab, "vm.args", "".join(f"-erlmcp {alias} 1\n" for alias in aliases.values())
-                ),
-                ERLMCP_SYS_CONFIG=write(
-                    lab,
-                    "sys.config",
-                    "[{erlmcp, [%s]}]." % ",".join(f"{{{alias}, 1}}" for alias in aliases.values()),
-                ),
+                ERLMCP_MCP_ADMIN_TOOLS="true",
+                ERLMCP_VM_ARGS=write(lab, "vm.args", "-erlmcp mcp_hosts a\n"),
+                ERLMCP_SYS_CONFIG=write(lab, "sys.config", '[{erlmcp, [{mcp_skills, "/a"}]}].'),
             )
         )
-        assert (
-            len(aliases) == reference.count("Deprecated aliases")
-            and "lease reads were replaced" in problems
-        )
-        for name in aliases:
-            assert (
-                len(re.findall(rf"rename it to (?:{name}|ERLMCP_{name.upper()})$", problems, re.M))
-                == 3
-            ), (name, problems)
+        assert re.search("ERLMCP_MCP_ADMIN_TOOLS .* is ignored", problems)
+        assert re.search("mcp_skills .* is ignored", problems)
+        assert re.search("mcp_hosts .* rename it to mcp_allowed_hosts", problems)
+        lab.settings["ERLMCP_MCP_ADMIN_TOOLS"] = "true"
+        lab.serve()
+        wait_until(lambda: lab.log.grep("ERLMCP_MCP_ADMIN_TOOLS .* is ignored"), 30, "the warning")
+
+
+def test_allowed_hosts_without_authentication():
+    with Gateway() as lab:
         assert (
             "even through a proxy"
             in problems_of(lab, ERLMCP_MCP_ALLOWED_HOSTS="mcp.example.com")[-1]

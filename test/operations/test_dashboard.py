@@ -86,7 +86,8 @@ def isolate_and_check(lab, node, browser):
 
 def test_live():
     """the dashboard shows a partition within a second, shows recovery, and stays accessible"""
-    with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_ADMIN_TOOLS="true") as lab:
+    tools = os.path.join(TOP, "examples", "mcp.json")
+    with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_TOOLS_FILE=tools) as lab:
         lab.start()
         lab.wait_fully_connected()
         node = lab.follower()
@@ -94,7 +95,7 @@ def test_live():
         browser.size(**DESKTOP)
         browser.open(URL)
         headline(browser, "All 3 nodes are serving")
-        browser.await_text("5 tools", "#catalog")
+        browser.await_text("3 tools", "#catalog")
         assert (
             node.name in browser.text("#identity") and browser.text("#connectivity").count("✓") == 6
         )

@@ -182,6 +182,20 @@ def test_settings_differ():
         wait_until(lambda: not alarm(first, "settings_differ"), WAIT_TIMEOUT_S, "the alarm clears")
 
 
+@pytest.mark.timing
+def test_settings_are_compared_with_the_previous_release():
+    """removed settings neither differ nor shift those that follow them in a report"""
+    with Cluster() as lab:
+        first, second, last = lab.nodes
+        first.release = second.release = previous_release()
+        last.settings["ERLMCP_PRINCIPAL_CALLS_MAX"] = "77"
+        for node in lab.ready().nodes:
+            text = wait_until(
+                lambda node=node: alarm(node, "settings_differ"), 60 + WAIT_TIMEOUT_S, "the alarm"
+            )
+            assert f": {last.name} differs in principal_calls_max. " in text
+
+
 def test_sign_in_list():
     """signIn replaces oidc_allow, at once and on every node, and a rollback restores the logins"""
     with Cluster() as lab:

@@ -1,16 +1,15 @@
-"""Skills for agents: an official client reads the runbooks from an installed release."""
+"""Skills for agents: an official client reads those of an upstream through the gateway."""
 
 import json
 import os
-import posixpath
 import re
 import subprocess
-import tempfile
 
 import pytest
 
-from lab import TOP, build_directory
-from mcp import CLIENTS, NODE, OFFER_SESSIONLESS, Tools
+from gateway import Gateway
+from lab import server_path
+from mcp import CLIENTS, NODE, OFFER_SESSIONLESS
 
 
 def skills(url, *version):
@@ -54,34 +53,24 @@ def conformance(url):
         yield re.search(r"Passed: .*|$", done.stdout).group(0) or done.stdout
 
 
-def test_runbooks():
-    """the admin tools include the runbooks as a skill, with valid links, with and without a session"""
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_skills_conform():
+    """an upstream's skills pass the official client's checks, with and without a session"""
     if not os.path.exists(NODE):
         pytest.skip("the official clients are not installed: tools/deps/node.sh")
-    with tempfile.TemporaryDirectory(prefix="erlmcp-skills-") as root:
-        subprocess.run(
-            [os.path.join(TOP, "tools", "install.sh"), build_directory(), root, "/opt"],
-            check=True,
-            stdout=subprocess.DEVNULL,
-        )
-        with Tools(
-            ERLMCP_MCP_ADMIN_TOOLS="true",
-            ERLMCP_ROOT=os.path.join(root, "opt"),
-            **OFFER_SESSIONLESS,
-        ) as lab:
-            found = skills(lab.url)
-            assert skills(lab.url, "2026-07-28") == found
-            assert list(conformance(lab.url)) == [
-                "Passed: 32/32, 0 failed, 0 warnings",
-                "Passed: 6/6, 0 failed, 0 warnings",
-            ]
-    assert list(found) == ["erlmcp-runbooks"], found
-    files = found["erlmcp-runbooks"]
-    followed = [uri for uri in files if "/runbooks/" in uri or uri.endswith("SKILL.md")]
-    assert len(followed) > 8, followed
-    for uri in followed:
-        for link in re.findall(r"\]\(([^):#]+\.md)", files[uri]):
-            path = posixpath.normpath(
-                posixpath.join(posixpath.dirname(uri[len("skill:/") :]), link)
-            )
-            assert f"skill:/{path}" in files, f"{uri} refers to {link}"
+    server = {
+        "command": "python3",
+        "args": ["-BS", server_path("capability_server.py"), "2026-07-28", "docs"],
+        "state": "shared",
+        "sandbox": False,
+    }
+    with Gateway(docs=server) as lab:
+        lab.settings.update(OFFER_SESSIONLESS)
+        lab.serve("docs")
+        found = skills(lab.url)
+        assert sorted(found) == ["common", "docs", "secret"]
+        assert skills(lab.url, "2026-07-28") == found
+        assert list(conformance(lab.url)) == [
+            "Passed: 32/32, 0 failed, 0 warnings",
+            "Passed: 6/6, 0 failed, 0 warnings",
+        ]

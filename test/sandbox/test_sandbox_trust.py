@@ -349,13 +349,8 @@ def test_links_of_users_grant_nothing():
     with Gateway() as lab:
         top, entry = sandboxed(lab)
         private, safe, work = top / "private", top / "safe", top / "work"
-        for path in private, safe, work / "public/skills/first":
+        for path in private, safe, work / "public/area":
             path.mkdir(parents=True)
-        (work / "public/skills/first/SKILL.md").write_text(
-            "---\nname: first\ndescription: A skill.\n---\n"
-        )
-        lab.settings["ERLMCP_MCP_SKILLS"] = str(work / "public/skills")
-        (work / "public/area").mkdir()
         for name in "file", "tool.py":
             (private / name).write_text("private")
         (private / "run").write_text(
@@ -377,9 +372,6 @@ def test_links_of_users_grant_nothing():
             == run(bob, "control", plant(safe))
             == "ok "
         )
-        assert run(
-            bob, "box", f"os.rename('{work}/public/skills', '{work}/public/old')"
-        ).startswith("denied")
         assert node.stop() == 0
         controls = {
             f"safe{name}": server
@@ -516,3 +508,20 @@ def test_cgroups_are_read_only_without_delegation():
                 for mode in (os.O_RDONLY, os.O_WRONLY)
             ]
             assert opened == [True, False], upstream
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_settings_of_the_installation_are_protected():
+    """a grant of the installation's directory excludes the files that can hold the cookie"""
+    with Gateway() as lab:
+        top, entry = sandboxed(lab)
+        etc = top / "work/etc"
+        etc.mkdir()
+        for name, text in ("vm.args", ""), ("sys.config", "[]."), ("other", ""):
+            (etc / name).write_text(text)
+        lab.settings["ERLMCP_ROOT"] = str(etc.parent)
+        rewrite(lab, box=entry(sandbox={"read": [str(etc.parent)]}))
+        bob = team.User(lab.serve("box").nodes[0], "bob").initialize()
+        assert run(bob, "box", f"open('{etc}/other')").startswith("ok")
+        for name in "vm.args", "sys.config":
+            assert run(bob, "box", f"open('{etc}/{name}')").startswith("denied"), name

@@ -366,9 +366,9 @@ def test_recover(cluster):
     """the last of three members recovers as a new cluster and rejects the old members"""
     first, second, third = cluster.nodes
     wait_until(
-        lambda: "{ok," in first.eval(f"erlmcp_session:claim({cluster.session})."),
+        lambda: first.eval(f"erlmcp_session:touch({cluster.session}).") == "ok",
         60,
-        "the state is upgraded",
+        "the first node serves the session",
     )
     cluster.wait_put(1, 7)
     fill(first, 100)

@@ -6,7 +6,6 @@
 #   ERLMCP_QUORUM_SIZE  total number of nodes (3)
 #   SHUTDOWN_DELAY      seconds that a minority waits before it stops (10)
 #   FORCE_SHUTDOWN      true: shut down nodes in a minority (false)
-#   ERLMCP_MCP_ADMIN_TOOLS true: expose cluster status and runbooks to MCP clients (false)
 #   ERLMCP_VERSION      tag of the image (latest)
 #
 # HTTP is published on loopback only, one port per node (8080 to 8082): /mcp, /health, /metrics.
@@ -39,7 +38,6 @@ x-environment: &environment
   FORCE_SHUTDOWN: ${FORCE_SHUTDOWN:-false}
   # Connections through a published port appear remote, even when they come from this host.
   ERLMCP_MCP_ALLOW_ANONYMOUS: "true"
-  ERLMCP_MCP_ADMIN_TOOLS: ${ERLMCP_MCP_ADMIN_TOOLS:-}
 
 services:
   erlmcp_node1:

@@ -47,9 +47,6 @@ enum {
 	/* First pid number used for calls in progress. */
 	DIST_PID_CALL_BASE = 1000,
 };
-/* First number of the local pids that receive messages from processes this node spawned on a
- * peer. */
-#define DIST_PID_SPAWN_BASE ((uint64_t)1 << 40)
 
 /* This node's Erlang identity as seen by one peer: the node name by which that peer knows it (which
  * may be a loopback alias), and the creation number, which distinguishes restarts of a node. */

@@ -7,7 +7,7 @@
  *
  * Incoming calls are returned as events and completed asynchronously. Pending calls are tracked per
  * peer and freed with the connection, so a crashed caller leaks nothing. This module also
- * recognizes replies to outgoing gen_calls and messages from processes spawned on the peer.
+ * recognizes replies to outgoing gen_calls.
  * Unknown messages are ignored, as in Erlang/OTP. */
 #ifndef ERLANG_DIST_SERVICES_H
 #define ERLANG_DIST_SERVICES_H
@@ -35,10 +35,6 @@ enum service_event {
 	SERVICE_NONE,
 	SERVICE_CALL,  /* run module:function(args), then call services_complete_call() */
 	SERVICE_REPLY, /* result is the reply to outgoing call id */
-	/* Events for process id, started with services_build_spawn(): */
-	SERVICE_SPAWNED, /* the process started; result is its pid */
-	SERVICE_MESSAGE, /* the process sent the term in result */
-	SERVICE_EXITED,  /* the process exited or failed to start; see outcome */
 };
 
 /* Outcome of an Erlang function call. value is the return value or the exception reason. */
@@ -55,11 +51,9 @@ struct service_result {
 	size_t n_out;
 	const char *module; /* set for SERVICE_CALL */
 	const char *function;
-	const struct term *args;         /* a proper list */
-	const struct term *group_leader; /* a pid or NULL */
+	const struct term *args;   /* a proper list */
 	uint64_t id;               /* call_id for SERVICE_CALL, else the outgoing request's ID */
-	const struct term *result; /* reply, spawned pid or process message */
-	struct service_outcome outcome; /* set for SERVICE_EXITED */
+	const struct term *result; /* set for SERVICE_REPLY */
 };
 
 /* Initialize the service state for one peer connection. self->node must outlive s. Set payload_exit
@@ -90,26 +84,5 @@ struct dist_message services_build_ping(const struct services *s, struct arena *
 struct dist_message services_build_rpc(const struct services *s, struct arena *a, uint64_t id,
                                        const char *module, const char *function,
                                        const struct term *args);
-
-/* The function to run in a process spawned on an Erlang peer. */
-struct service_function {
-	const char *module;
-	const char *function;
-	const struct term *args; /* a proper list */
-	/* pid on the peer that receives the process's output */
-	const struct term *group_leader;
-	bool pass_reply_pid; /* append a pid to args, for sending messages back to this node */
-};
-/* Build a request to run f in a new linked and monitored process on the peer, in the manner of
- * erpc:call/4. Events for the process carry this id. The message's control term is NULL if
- * allocation fails. */
-struct dist_message services_build_spawn(const struct services *s, struct arena *a, uint64_t id,
-                                         const struct service_function *f);
-
-/* Build an exit signal that kills the remote process pid. id must be the value that was passed to
- * services_build_spawn(). The message is allocated from a; its control term is NULL if allocation
- * fails. */
-struct dist_message services_build_kill(const struct services *s, struct arena *a, uint64_t id,
-                                        const struct term *pid);
 
 #endif

@@ -117,7 +117,7 @@ struct net_peer {
 	uint64_t prior_bytes_out; /* bytes sent on earlier links */
 };
 
-/* A pending outgoing request to an Erlang node: a ping, an RPC or a spawned remote process. */
+/* A pending outgoing request to an Erlang node: a ping or an RPC. */
 struct net_request {
 	struct queue queue; /* in net.requests */
 	uint64_t id;        /* embedded in the request's Erlang reference */
@@ -125,14 +125,10 @@ struct net_request {
 	bool sent; /* the request has been sent on conn */
 	struct net_conn *conn;
 	int64_t deadline_ms;
-	net_ping_cb ping_cb; /* ping_cb and rpc_cb are both NULL for a spawn */
+	net_ping_cb ping_cb; /* exactly one of ping_cb and rpc_cb is set */
 	net_rpc_cb rpc_cb;
 	void *arg;
-	struct net_process_ops process; /* spawn callbacks; zeroed on cancellation */
-	struct buf pid;                 /* encoded pid of the remote process; empty until known */
-	/* The encoded call: {Module, Function, Args} for an RPC, {Module, Function, Args,
-	 * GroupLeader, PassReplyPid} for a spawn, and empty for a ping. */
-	struct buf call;
+	struct buf call; /* the encoded {Module, Function, Args} of an RPC; empty for a ping */
 };
 
 /* A pending EPMD names query (net_adm:names/1). The host's addresses are tried in order. */
@@ -369,7 +365,7 @@ void liveness_conn_on_read(struct net_conn *c);
  * FIN instead. */
 void liveness_conn_close_socket(struct net_conn *c, uv_close_cb closed_cb);
 
-/* Send the ping, RPC and spawn requests that were waiting for the link to p to be established. */
+/* Send the ping and RPC requests that were waiting for the link to p to be established. */
 void net_requests_send_pending(struct net_peer *p);
 /* Fail the requests to p that were sent on conn, after that link is lost. If conn is NULL, fail the
  * unsent requests instead, after a failed connection attempt. */
@@ -385,36 +381,5 @@ int64_t net_requests_tick(struct net *n, int64_t now_ms);
 
 /* Fail all pending requests and EPMD queries at shutdown. */
 void net_requests_close(struct net *n);
-/* Allocate an outgoing ping, RPC or spawn request with the callback argument arg, or return NULL if
- * out of memory. The caller must free it with net_request_free() unless net_request_start()
- * succeeds. */
-struct net_request *net_request_new(struct net *n, void *arg);
-
-/* Free a request that is not queued, without invoking its callback. q may be NULL. */
-void net_request_free(struct net_request *q);
-/* Send the ping, RPC or spawn request q to an Erlang node, or queue it until the link is
- * established. The caller must have set its callback and q->call. Takes ownership of q only on
- * success. Errors include ST_CLOSED (shutting down), ST_LIMIT (too many requests or peers) and
- * ST_INVALID (malformed node name). */
-CHECKED enum status net_request_start(struct net *n, const char *node, int64_t timeout_ms,
-                                      struct net_request *q);
-/* Return the pending ping, RPC or spawn request with the given ID that was sent on c, or NULL. IDs
- * are predictable, so another node must not be able to use them. */
-struct net_request *net_request_find(const struct net_conn *c, uint64_t id);
-/* Invoke the request's callback with result, or with NULL and the failure reason, and free the
- * request. Kills its remote process if that is still running. */
-void net_request_finish(struct net *n, struct net_request *q, const struct term *result,
-                        const char *reason);
-
-/* Build the message that spawns the remote process of request q, allocating from a. call is the
- * decoded q->call. The message's control term is NULL if allocation fails. */
-struct dist_message net_process_spawn_message(const struct net_request *q, const struct net_conn *c,
-                                              struct arena *a, const struct term *call);
-/* Kill the remote process spawned by q. Does nothing if its pid is not known yet or the link is
- * down. */
-void net_process_kill(const struct net_request *q);
-/* Handle an event of a process started with net_spawn(): it was spawned, sent a message or
- * exited. */
-void net_process_on_event(const struct net_conn *c, const struct service_result *r);
 
 #endif

@@ -278,11 +278,9 @@ static void dispatch_call(struct net_conn *c, const struct service_result *r)
 {
 	struct net *n = c->net;
 	struct net_call call = {.from = c->peer->name,
-	                        .creation = c->handshake.peer_creation,
 	                        .module = r->module,
 	                        .function = r->function,
 	                        .args = r->args,
-	                        .group_leader = r->group_leader,
 	                        .id = r->id};
 
 	if (term_contains_big(call.args))
@@ -315,8 +313,6 @@ static enum status dispatch_to_services(struct net_conn *c, struct arena *a,
 		net_requests_on_reply(c, result.id, result.result);
 	else if (result.event == SERVICE_CALL)
 		dispatch_call(c, &result);
-	else if (result.event != SERVICE_NONE)
-		net_process_on_event(c, &result);
 	return ST_OK;
 }
 

@@ -1,5 +1,5 @@
 /* Outbound requests to Erlang nodes (pings, RPCs and EPMD name queries), and replies to inbound
- * calls. Remote processes are handled in process.c.
+ * calls.
  *
  * A request to a disconnected node waits for one connection attempt. It fails if that attempt
  * fails, if the link it was sent on closes, or if its deadline expires. */
@@ -12,7 +12,7 @@
 #include "lib/base/arena.h"
 #include "lib/net/resolver.h"
 
-struct net_request *net_request_new(struct net *n, void *arg)
+static struct net_request *net_request_new(struct net *n, void *arg)
 {
 	struct net_request *q = calloc(1, sizeof *q);
 
@@ -22,21 +22,19 @@ struct net_request *net_request_new(struct net *n, void *arg)
 	q->id = ++n->last_request_id;
 	q->arg = arg;
 	buf_init(&q->call, LINK_MESSAGE_MAX);
-	buf_init(&q->pid, LINK_CONTROL_MAX);
 	return q;
 }
 
-void net_request_free(struct net_request *q)
+static void net_request_free(struct net_request *q)
 {
 	if (q == NULL)
 		return;
 	buf_close(&q->call);
-	buf_close(&q->pid);
 	free(q);
 }
 
-void net_request_finish(struct net *n, struct net_request *q, const struct term *result,
-                        const char *reason)
+static void net_request_finish(struct net *n, struct net_request *q, const struct term *result,
+                               const char *reason)
 {
 	bool pong = result != NULL && term_is_atom(result, "yes");
 
@@ -44,13 +42,10 @@ void net_request_finish(struct net *n, struct net_request *q, const struct term 
 	n->n_requests--;
 	if (q->peer != NULL)
 		q->peer->n_requests--;
-	net_process_kill(q);
 	if (q->ping_cb != NULL)
 		q->ping_cb(q->arg, pong);
-	else if (q->rpc_cb != NULL)
+	else
 		q->rpc_cb(q->arg, result, reason);
-	else if (q->process.on_exit != NULL)
-		q->process.on_exit(q->process.arg, NULL, NULL, reason);
 	net_request_free(q);
 	net_wake_at(n, net_now(n));
 }
@@ -66,8 +61,6 @@ static struct dist_message build_request_message(const struct net_request *q, st
 		return services_build_ping(&c->services, a, q->id);
 	if (term_decode(a, q->call.base, q->call.len, &used, &call) != ST_OK)
 		return none;
-	if (q->rpc_cb == NULL)
-		return net_process_spawn_message(q, c, a, call);
 	return services_build_rpc(&c->services, a, q->id, term_atom_text(term_element(call, 0)),
 	                          term_atom_text(term_element(call, 1)), term_element(call, 2));
 }
@@ -121,7 +114,8 @@ void net_requests_fail(struct net_peer *p, const struct net_conn *conn, const ch
 		net_request_finish(n, q, NULL, reason);
 }
 
-struct net_request *net_request_find(const struct net_conn *c, uint64_t id)
+/* IDs are predictable, so only the connection that carried a request may answer it. */
+static struct net_request *net_request_find(const struct net_conn *c, uint64_t id)
 {
 	QUEUE_EACH (struct net_request, q, &c->net->requests, queue) {
 		if (q->id == id && q->conn == c)
@@ -134,7 +128,7 @@ void net_requests_on_reply(const struct net_conn *c, uint64_t id, const struct t
 {
 	struct net_request *q = net_request_find(c, id);
 
-	if (q != NULL && (q->ping_cb != NULL || q->rpc_cb != NULL))
+	if (q != NULL)
 		net_request_finish(c->net, q, result, NULL);
 }
 
@@ -248,8 +242,9 @@ void net_requests_close(struct net *n)
 		names_query_finish(query, NULL, 0, "closing");
 }
 
-enum status net_request_start(struct net *n, const char *node, int64_t timeout_ms,
-                              struct net_request *q)
+/* Send q, or queue it until the link is established. Takes ownership of q only on success. */
+static enum status net_request_start(struct net *n, const char *node, int64_t timeout_ms,
+                                     struct net_request *q)
 {
 	enum status st;
 

@@ -188,7 +188,7 @@ static bool compile_arguments(struct rule *rule, char error[ACCESS_ERROR_MAX])
 		if (text_starts_with(json_string_value(json_array_get(tools, i)), "erlmcp_") &&
 		    patterns_match(rule->values[KEY_UPSTREAMS], ACCESS_OWN_PROVIDERS))
 			return invalid(error,
-			               "\"arguments\" cannot restrict the admin tools, which the "
+			               "\"arguments\" cannot restrict erlmcp_* tools, which the "
 			               "operator role grants: remove them from \"tools\"");
 	}
 	if (!schema_lint(rule->arguments, NULL, reason) ||
@@ -577,12 +577,11 @@ static size_t find_constrained_grant(const struct access_rules *rules, const str
 	return rules->n;
 }
 
-/* Return whether the target is an admin tool or part of the skill that holds the runbooks. */
 static bool needs_operator(const struct access_target *t)
 {
-	const char *reserved = t->kind == CATALOG_TOOL ? "erlmcp_" : "skill://erlmcp-runbooks/";
+	const bool is_command_tool = t->kind == CATALOG_TOOL && t->upstream == NULL;
 
-	return t->upstream == NULL && t->name != NULL && text_starts_with(t->name, reserved);
+	return is_command_tool && t->name != NULL && text_starts_with(t->name, "erlmcp_");
 }
 
 static bool grants_operator_role(const struct rule *rule, const struct caller *caller)

@@ -65,7 +65,8 @@ bool access_rules_cover(const struct access_rules *rules, size_t index,
                         const struct access_target *target);
 
 /* In the following functions, rules is NULL if none are configured. Every caller may then use
- * everything but the admin tools, and the callers without an identity are operators. */
+ * everything but command tools named erlmcp_*, and the callers without an identity are
+ * operators. */
 
 /* Return a copy with only the rules for the caller, which makes many decisions about that caller
  * faster and is invalid for any other. It must not outlive rules. Returns NULL if rules is NULL or

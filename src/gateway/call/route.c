@@ -102,8 +102,7 @@ static bool lacks_key(const struct gateway_call *call)
 static bool prefers_node_with_key(const struct gateway_call *call)
 {
 	return lacks_key(call) ||
-	       (!sealing_is_available(call->gateway) && !sealing_has_key(call->gateway) &&
-	        !call->invocation.entry->provider->describes_node);
+	       (!sealing_is_available(call->gateway) && !sealing_has_key(call->gateway));
 }
 
 /* If no other node has seen the call, nothing is stored, so a retry can run elsewhere. */

@@ -33,7 +33,6 @@ struct gateway_config {
 	struct resource_server *oauth;  /* verifies OAuth access tokens, or NULL */
 	const char *account_url;        /* external base URL if sign-in is on, or NULL */
 	bool oauth_shares_names; /* access tokens have the issuer and user claim of sign-in */
-	bool admin_tools;        /* expose this node's status as MCP tools */
 	bool allow_anonymous;    /* accept remote clients even if no token is configured */
 	bool prefer_sessions;    /* decline server/discover, so that clients negotiate a session */
 	bool api_keys;           /* accept API keys, and require a credential */
@@ -43,8 +42,7 @@ struct gateway_config {
 	const char *secret;          /* secret shared by all nodes (the Erlang cookie) */
 	const char *previous_secret; /* the cookie that is being replaced, or NULL */
 	bool secret_is_guessable;    /* combine it with a random one; see digest_key.h */
-	const char *node;            /* this node's name; NULL disables Erlang providers */
-	uint16_t epmd_port;          /* EPMD port used to look up Erlang nodes */
+	const char *node;            /* this node's name, or NULL */
 	int64_t request_timeout_ms;  /* how long a request waits for a confirmed read */
 	int64_t partition_grace_ms;  /* how long a mutating call waits for an unreachable owner */
 	size_t replay_bytes_max;     /* largest response of a mutating call that is journaled */

@@ -12,13 +12,11 @@
 #include "mcp/resume_token.h"
 
 struct access;
-struct admin_tools;
 struct audit_log;
 struct auth_state;
 struct call_table;
 struct catalog_changes;
 struct digest_key_loader;
-struct erlang_registry;
 struct listeners;
 struct placement_table;
 struct provider;
@@ -79,8 +77,6 @@ struct gateway {
 	struct queue catalog_syncs;
 	struct catalog_changes *changes;
 	struct upstream_config_watch *upstream_config;
-	struct admin_tools *admin_tools;         /* NULL if disabled */
-	struct erlang_registry *erlang_registry; /* NULL if disabled */
 	struct revision_store *revisions;
 	struct revision_changes *revision_changes;
 	struct revision_files *revision_files;

@@ -43,10 +43,7 @@ enum node_request_type {
 	TO_NODE_OPENMETRICS,
 
 	/* Other queries, with their replies */
-	TO_NODE_STATUS,          /* the output of `erlmcp-admin cluster status --json` */
-	TO_NODE_EXPLAIN,         /* the output of `erlmcp-admin explain --json` */
-	TO_NODE_MEMBERS,         /* struct member_names */
-	TO_NODE_ERLANG_REGISTRY, /* the output of erlang_registry_to_json() */
+	TO_NODE_MEMBERS, /* struct member_names */
 	/* The data of the status page, as JSON. The payload is a uint64_t, the number of the first
 	 * flight recorder line to include, and the code is the number of the next line. */
 	TO_NODE_DASHBOARD,

@@ -82,14 +82,14 @@ static bool admit_instructions(const void *arg, const char *upstream)
 	return true;
 }
 
-/* Return whether the node, or an upstream that the caller may use, has skills. */
+/* Return whether an upstream that the caller may use has skills. */
 static bool has_skills(const struct mcp_request *request, enum mcp_version v)
 {
 	const struct gateway *gw = request->gateway;
 	const char *tool_set = request_tool_set(request);
 	const struct catalog_view view = catalog_open_view(
 	    gw, &(struct catalog_client){.tool_set = tool_set, .sessionless = v > MCP_2025_11_25});
-	bool found = tool_set == NULL && catalog_count(gw->config.catalog, CATALOG_SKILL) > 0;
+	bool found = false;
 
 	for (size_t i = 0; i < view.n && !found; i++)
 		found = view.sources[i].has_skills &&

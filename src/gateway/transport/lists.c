@@ -71,9 +71,7 @@ void lists_send(struct response *response, enum catalog_kind kind)
 	const char *cursor = json_opt_str(message->params, "cursor");
 	const bool has_session = response->version != MCP_2026_07_28;
 	struct catalog_view view = catalog_open_view(response->gateway, &client);
-	const bool is_private =
-	    client.user != NULL || access_has_rules(response->gateway) ||
-	    (response->gateway->config.admin_tools && caller_is_user(client.caller));
+	const bool is_private = client.user != NULL || access_has_rules(response->gateway);
 	AUTO_BUF result = buf_with_limit(SIZE_MAX);
 	enum status st;
 

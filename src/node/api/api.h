@@ -1,5 +1,5 @@
-/* Calls of the functions that a node exposes to operators, Erlang nodes (rpc, erpc, erl_call),
- * erlmcp-admin and the MCP admin tools.
+/* Calls of the functions that a node exposes to operators, Erlang nodes (rpc, erpc, erl_call) and
+ * erlmcp-admin.
  *
  * Each function is one table entry with its module, name, arity, help text and handler. A handler
  * replies exactly once, synchronously or later, on the event loop thread. */
@@ -60,11 +60,9 @@ struct api_entry {
 	const char *runbook; /* related runbook section, or NULL */
 };
 
-/* The Erlang node that made an API call. The creation number distinguishes restarts of a node with
- * the same name. */
+/* Who made an API call. */
 struct api_caller {
-	char node[NODE_NAME_MAX]; /* empty if the caller is not an Erlang node */
-	uint32_t creation;
+	char node[NODE_NAME_MAX];   /* empty if the caller is not an Erlang node */
 	char origin[NODE_NAME_MAX]; /* the node whose RPC the evaluator has turned into this call */
 	char operator_name[64];     /* who uses the control socket, or empty */
 };

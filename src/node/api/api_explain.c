@@ -19,7 +19,7 @@ static const struct term *explanation_term(struct api_call *call, const struct b
 	if (call->entry->arity == 1)
 		return term_binary(a, json->base, json->len);
 	j = json_parse(buf_view(json));
-	return term_from_json(a, j, TERM_JSON_ATOM_KEYS);
+	return term_from_json(a, j);
 }
 
 static void api_explain(struct api_host *host, struct api_call *call)

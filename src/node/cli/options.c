@@ -73,7 +73,7 @@ static bool is_relative_path(const char *option, const char *value)
 		return false;
 	if (strcmp(key->name, "audit_log") == 0)
 		return strcmp(value, "stdout") != 0;
-	return fnmatch("@(*_file|*_dir|mcp_skills)", key->name, FNM_EXTMATCH) == 0;
+	return fnmatch("@(*_file|*_dir)", key->name, FNM_EXTMATCH) == 0;
 }
 
 /* Append c's options to b in the file format. */

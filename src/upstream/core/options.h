@@ -32,9 +32,6 @@ struct upstream_sandbox_options {
 	const char *node;     /* its name, as nodes may share homes; borrowed */
 	const char *homes;    /* parent of the private home directories; borrowed */
 	const char *data_dir; /* which no other running node uses; borrowed; may be NULL */
-	/* The node serves what links below this directory lead to within it, so it must not become
-	 * a link itself. Borrowed; may be NULL. */
-	const char *skills;
 	int cluster_fd; /* see upstream/sandbox/cluster_file.h; borrowed; 0 if there is none */
 	json_t *protected_paths; /* the node's data and secrets; the set takes a reference */
 };

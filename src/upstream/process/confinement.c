@@ -192,8 +192,6 @@ static void add_paths(struct buf *policy, const struct upstream *up, struct inst
 	if (owner.package.executable != NULL)
 		add_item(policy, SANDBOX_PACKAGE_EXECUTABLE, owner.package.executable);
 	add_items(policy, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
-	if (set->options.sandbox.skills != NULL)
-		add_item(policy, SANDBOX_PIN, set->options.sandbox.skills);
 	hide_others(policy, up, set);
 	if (set->served != NULL)
 		hide_others(policy, up, set->served);

@@ -1,5 +1,5 @@
-/* Interface for providers, which execute MCP requests: commands, Erlang functions, admin tools and
- * upstream servers. See examples/provider.c for a short example.
+/* Interface for providers, which execute MCP requests: commands and upstream servers. See
+ * examples/provider.c for a short example.
  *
  * All functions and callbacks run on the HTTP thread and must not block. */
 #ifndef UPSTREAM_PROVIDER_PROVIDER_H
@@ -64,7 +64,6 @@ struct provider {
 	/* Return how long a call of the entry may run without progress, in milliseconds. The
 	 * provider enforces that itself. NULL means PROVIDER_TIMEOUT_DEFAULT_MS. */
 	int64_t (*timeout_ms)(const struct catalog_entry *entry);
-	bool describes_node; /* its results are about this node, so no other may run its calls */
 };
 
 /* Callback that receives the client's responses to call_request_input(), keyed by the names of the

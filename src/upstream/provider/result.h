@@ -1,4 +1,4 @@
-/* Converts the output of a command or Erlang function to an MCP result. Performs no I/O. */
+/* Converts the output of a command to an MCP result. Performs no I/O. */
 #ifndef UPSTREAM_PROVIDER_RESULT_H
 #define UPSTREAM_PROVIDER_RESULT_H
 
@@ -14,7 +14,7 @@ extern const char *const provider_result_keys[CATALOG_KINDS];
 
 struct call;
 
-/* Finish a call with the output of a command or Erlang function, converted to an MCP result or a
+/* Finish a call with the output of a command, converted to an MCP result or a
  * JSON-RPC error. failure is NULL on success, or an error message. A failed tool yields a result
  * with isError; any other failure yields a JSON-RPC error. */
 void provider_result_send(struct call *c, struct bytes_view output, const char *failure);

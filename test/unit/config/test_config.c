@@ -781,26 +781,33 @@ TEST(former_names_are_errors_in_every_source)
 	}
 }
 
-TEST(lease_reads_are_an_error_and_confirmed_reads_are_not)
+TEST(former_names_of_access_settings_prevent_a_start)
+{
+	struct config_fixture s = {.environment = {mutable_copy("ERLMCP_MCP_HOSTS=a"),
+	                                           mutable_copy("ERLMCP_MCP_OPEN=false")}};
+
+	assert_int_equal(load(&s), ST_INVALID);
+	assert_diagnostic(&s, "error: ERLMCP_MCP_HOSTS (environment)");
+	assert_diagnostic(&s, "error: ERLMCP_MCP_OPEN (environment)");
+	teardown(&s);
+}
+
+TEST(removed_settings_are_reported_by_name_in_every_source)
 {
 	struct config_fixture cases[] = {
-	    {.sys_config = "[{erlmcp,[{reads,lease}]}]."},
-	    {.sys_config = "[{erlmcp,[{reads,confirmed}]}]."},
-	    {.vm_args = "-erlmcp reads lease"},
-	    {.vm_args = "-erlmcp reads confirmed"},
+	    {.sys_config = "[{erlmcp,[{mcp_admin_tools,true}]}]."},
+	    {.vm_args = "-erlmcp mcp_skills /srv/skills"},
 	    {.vm_args = "-env ERLMCP_READS lease"},
-	    {.vm_args = "-env ERLMCP_READS confirmed"},
-	    {.environment = {mutable_copy("ERLMCP_READS=lease")}},
-	    {.environment = {mutable_copy("ERLMCP_READS=confirmed")}},
-	    {.options = {mutable_copy("--reads"), mutable_copy("lease")}},
-	    {.options = {mutable_copy("--reads"), mutable_copy("confirmed")}},
+	    {.environment = {mutable_copy("ERLMCP_MCP_ADMIN_TOOLS_WRITE=true")}},
+	    {.options = {mutable_copy("--mcp-operator"), mutable_copy("true")}},
 	};
+	static const char *const warnings[] = {
+	    "warning: mcp_admin_tools (", "warning: mcp_skills (", "warning: ERLMCP_READS (",
+	    "warning: ERLMCP_MCP_ADMIN_TOOLS_WRITE (", "warning: mcp-operator ("};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-		const bool lease = i % 2 == 0;
-
-		assert_int_equal(load(&cases[i]), lease ? ST_INVALID : ST_OK);
-		assert_diagnostic(&cases[i], lease ? "replaced by confirmed reads" : "is ignored");
+		assert_int_equal(load(&cases[i]), ST_OK);
+		assert_diagnostic(&cases[i], warnings[i]);
 		teardown(&cases[i]);
 	}
 }
@@ -826,11 +833,13 @@ TEST(settings_of_the_client_channel_are_ignored_with_a_warning)
 }
 
 /* Docker Compose passes the variables that are not set as empty ones. */
-TEST(empty_former_variable_is_not_an_error)
+TEST(empty_removed_variable_is_not_reported)
 {
-	struct config_fixture s = {.environment = {mutable_copy("ERLMCP_MCP_OPERATOR=")}};
+	struct config_fixture s = {.environment = {mutable_copy("ERLMCP_MCP_ADMIN_TOOLS=")}};
 
 	assert_int_equal(load(&s), ST_OK);
+	for (size_t i = 0; i < s.c.n_diagnostics; i++)
+		assert_null(strstr(s.c.diagnostics[i].text, "ERLMCP_MCP_ADMIN_TOOLS"));
 	teardown(&s);
 }
 
@@ -875,9 +884,10 @@ int main(void)
 	    cmocka_unit_test(reference_documentation_matches_settings_table),
 	    cmocka_unit_test(diagnostics_over_limit_are_counted),
 	    cmocka_unit_test(former_names_are_errors_in_every_source),
-	    cmocka_unit_test(lease_reads_are_an_error_and_confirmed_reads_are_not),
+	    cmocka_unit_test(former_names_of_access_settings_prevent_a_start),
+	    cmocka_unit_test(removed_settings_are_reported_by_name_in_every_source),
 	    cmocka_unit_test(settings_of_the_client_channel_are_ignored_with_a_warning),
-	    cmocka_unit_test(empty_former_variable_is_not_an_error),
+	    cmocka_unit_test(empty_removed_variable_is_not_reported),
 	    cmocka_unit_test(misspelled_host_restriction_is_an_error),
 	};
 

@@ -66,7 +66,7 @@ static void on_auth(struct feature_context *self, uint64_t id, const char *const
 	const struct api_entry *entry =
 	    n_args == 0 ? NULL : api_find("erlmcp_auth", args[0], arity);
 	struct auth_request *request = NULL;
-	struct api_caller caller = {.creation = 0};
+	struct api_caller caller = {.node = ""};
 	AUTO_ARENA arena = {0};
 	struct api_map_builder options = {.arena = &arena};
 	const struct term *terms[2] = {NULL, NULL};

@@ -281,7 +281,7 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 static void on_control(struct feature_context *self, uint64_t id, const char *const *args,
                        size_t n_args)
 {
-	struct api_caller caller = {.creation = 0};
+	struct api_caller caller = {.node = ""};
 	AUTO_BUF b = buf_with_limit(API_MEMORY_MAX);
 
 	control_get_operator(self->host->control, caller.operator_name,

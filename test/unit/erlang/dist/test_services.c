@@ -358,110 +358,6 @@ TEST(replies_are_matched_to_outgoing_calls)
 	fixture_close(&t);
 }
 
-/* --- Processes spawned on the peer ----------------------------------------------------------- */
-
-enum { SPAWN_ID = 3 };
-
-static const struct term *spawn_ref(struct fixture *t)
-{
-	return dist_make_ref(&t->arena, &self, SPAWN_ID);
-}
-
-static const struct term *parent_pid(struct fixture *t)
-{
-	return dist_make_pid(&t->arena, &self, DIST_PID_SPAWN_BASE + SPAWN_ID);
-}
-
-static void assert_equal_terms(const struct term *x, const struct term *y)
-{
-	assert_non_null(x);
-	assert_int_equal(term_compare(x, y, true), 0);
-}
-
-TEST(spawn_request_matches_erpc)
-{
-	struct fixture t;
-	struct service_function f = {.module = "m", .function = "f", .pass_reply_pid = true};
-	struct dist_message m;
-
-	fixture_open(&t);
-	f.args = LIST(&t, INT(&t, 1));
-	f.group_leader = t.pid;
-	m = services_build_spawn(&t.services, &t.arena, SPAWN_ID, &f);
-	assert_equal_terms(m.control,
-	                   TUPLE(&t, INT(&t, CONTROL_SPAWN_REQUEST), spawn_ref(&t), parent_pid(&t),
-	                         t.pid,
-	                         TUPLE(&t, atom(&t, "erpc"), atom(&t, "execute_call"), INT(&t, 4)),
-	                         LIST(&t, atom(&t, "link"), atom(&t, "monitor"))));
-	assert_equal_terms(m.payload, LIST(&t, spawn_ref(&t), atom(&t, "m"), atom(&t, "f"),
-	                                   LIST(&t, INT(&t, 1), parent_pid(&t))));
-	m = services_build_kill(&t.services, &t.arena, SPAWN_ID, t.pid);
-	assert_equal_terms(m.control,
-	                   TUPLE(&t, INT(&t, CONTROL_PAYLOAD_EXIT2), parent_pid(&t), t.pid));
-	assert_equal_terms(m.payload, atom(&t, "kill"));
-	fixture_close(&t);
-}
-
-/* Deliver a monitor exit with `reason`, and assert that it is reported with the given exception
- * class (NULL for a normal return) and value. */
-static void assert_ended(struct fixture *t, const struct term *reason, const char *klass,
-                         const struct term *value)
-{
-	const struct term *down =
-	    TUPLE(t, INT(t, CONTROL_PAYLOAD_MONITOR_P_EXIT), t->pid, parent_pid(t), spawn_ref(t));
-
-	assert_int_equal(deliver(t, down, reason, 1), ST_OK);
-	assert_int_equal(t->result.event, SERVICE_EXITED);
-	assert_int_equal(t->result.id, SPAWN_ID);
-	if (klass == NULL)
-		assert_null(t->result.outcome.klass);
-	else
-		assert_string_equal(t->result.outcome.klass, klass);
-	assert_equal_terms(t->result.outcome.value, value);
-}
-
-TEST(spawned_process_reports_pid_messages_and_exit)
-{
-	struct fixture t;
-
-	fixture_open(&t);
-	assert_int_equal(deliver(&t,
-	                         TUPLE(&t, INT(&t, CONTROL_SPAWN_REPLY), spawn_ref(&t),
-	                               parent_pid(&t), INT(&t, 3), t.pid),
-	                         NULL, 1),
-	                 ST_OK);
-	assert_int_equal(t.result.event, SERVICE_SPAWNED);
-	assert_equal_terms(t.result.result, t.pid);
-	assert_int_equal(deliver(&t, TUPLE(&t, INT(&t, CONTROL_SEND_SENDER), t.pid, parent_pid(&t)),
-	                         atom(&t, "half"), 1),
-	                 ST_OK);
-	assert_int_equal(t.result.event, SERVICE_MESSAGE);
-	assert_int_equal(t.result.id, SPAWN_ID);
-	assert_equal_terms(t.result.result, atom(&t, "half"));
-	assert_ended(&t, TUPLE(&t, spawn_ref(&t), atom(&t, "return"), INT(&t, 7)), NULL,
-	             INT(&t, 7));
-	assert_ended(&t,
-	             TUPLE(&t, spawn_ref(&t), atom(&t, "error"), atom(&t, "badarg"),
-	                   LIST(&t, atom(&t, "x"))),
-	             "error", atom(&t, "badarg"));
-	assert_ended(&t, atom(&t, "killed"), "exit", atom(&t, "killed"));
-	/* The spawn fails. */
-	assert_int_equal(deliver(&t,
-	                         TUPLE(&t, INT(&t, CONTROL_SPAWN_REPLY), spawn_ref(&t),
-	                               parent_pid(&t), INT(&t, 0), atom(&t, "system_limit")),
-	                         NULL, 1),
-	                 ST_OK);
-	assert_int_equal(t.result.event, SERVICE_EXITED);
-	/* A reply with another node's reference is ignored. */
-	assert_int_equal(deliver(&t,
-	                         TUPLE(&t, INT(&t, CONTROL_SPAWN_REPLY), t.ref, parent_pid(&t),
-	                               INT(&t, 3), t.pid),
-	                         NULL, 1),
-	                 ST_OK);
-	assert_int_equal(t.result.event, SERVICE_NONE);
-	fixture_close(&t);
-}
-
 TEST(invalid_messages_are_ignored_or_rejected)
 {
 	struct fixture t;
@@ -516,8 +412,6 @@ int main(void)
 	    cmocka_unit_test(monitoring_unknown_name_returns_noproc),
 	    cmocka_unit_test(link_requires_live_process_and_unlink_is_acknowledged),
 	    cmocka_unit_test(replies_are_matched_to_outgoing_calls),
-	    cmocka_unit_test(spawn_request_matches_erpc),
-	    cmocka_unit_test(spawned_process_reports_pid_messages_and_exit),
 	    cmocka_unit_test(invalid_messages_are_ignored_or_rejected),
 	    cmocka_unit_test(request_fails_atomically_when_out_of_memory),
 	};

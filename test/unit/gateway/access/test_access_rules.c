@@ -198,10 +198,11 @@ static void query_and_fragment_do_not_evade_patterns(void **state)
 		           (struct access_target){CATALOG_RESOURCE, "u", denied[i], "", NULL}));
 }
 
-static void admin_tools_need_the_operator_role(void **state)
+static void reserved_command_tools_need_the_operator_role(void **state)
 {
 	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL};
 	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL, NULL};
+	const struct access_target namesake = {CATALOG_TOOL, "u", "erlmcp_status", "", NULL};
 
 	(void)state;
 	assert_true(allows(NULL, "anonymous", status));
@@ -213,6 +214,9 @@ static void admin_tools_need_the_operator_role(void **state)
 	assert_true(allows("{'users': ['*'], 'upstreams': ['@node']}", alice, own));
 	assert_true(allows("{'groups': ['dev'], 'operator': true}", alice, status));
 	assert_false(allows("{'groups': ['dev'], 'operator': true}", alice, own));
+	assert_false(allows("{'groups': ['dev'], 'operator': true}", alice, namesake));
+	assert_false(allows("{'users': ['*'], 'upstreams': ['@node'], 'tools': ['erlmcp_status']}",
+	                    alice, namesake));
 }
 
 static void digest_depends_on_content_only(void **state)
@@ -447,7 +451,7 @@ int main(void)
 	    cmocka_unit_test(targets_are_matched),
 	    cmocka_unit_test(exclusion_limits_a_wildcard),
 	    cmocka_unit_test(query_and_fragment_do_not_evade_patterns),
-	    cmocka_unit_test(admin_tools_need_the_operator_role),
+	    cmocka_unit_test(reserved_command_tools_need_the_operator_role),
 	    cmocka_unit_test(arguments_must_satisfy_one_rule),
 	    cmocka_unit_test(digest_depends_on_content_only),
 	    cmocka_unit_test(invalid_files_are_explained),

@@ -1,4 +1,4 @@
-foreach name : ['context', 'erlang_result', 'exec_config', 'provider', 'skills']
+foreach name : ['context', 'exec_config', 'provider']
   exe = executable('test_' + name, 'test_' + name + '.c',
     dependencies: [provider_dep, eval_dep, cmocka_dep], include_directories: [src_inc, test_inc])
   test(name, exe, suite: ['unit', 'provider'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
