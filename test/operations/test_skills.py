@@ -61,6 +61,7 @@ def test_skills_conform():
     server = {
         "command": "python3",
         "args": ["-BS", server_path("capability_server.py"), "2026-07-28", "docs"],
+        "env": {"LIST_FILES": "1"},
         "state": "shared",
         "sandbox": False,
     }

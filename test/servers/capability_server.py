@@ -1,6 +1,7 @@
 """A stdio server that adapts to its client's capabilities: capability_server.py VERSION LABEL
 
-VERSION is 2025-11-25 or 2026-07-28. The server has an app and skills, whose files it does not list as resources.
+VERSION is 2025-11-25 or 2026-07-28. The server has an app and skills, whose files it lists as
+resources only if LIST_FILES is set.
 """
 
 import hashlib
@@ -17,6 +18,7 @@ FILES = {
     for name in ("common", LABEL, "secret")
     for file in ("SKILL.md", "notes.md")
 }
+MARKDOWN = {"mimeType": "text/markdown"}
 initialized_with = {}
 
 
@@ -106,10 +108,17 @@ def handle(method, params):
                 {"uri": "skill://broken/SKILL.md"},
             ]
         }
-    if method == "skills/get" and params["uri"] in FILES:
+    if method == "skills/get":
         return {"skill": skill(params["uri"].split("/")[2])}
+    if method == "resources/list" and "LIST_FILES" in os.environ:
+        return {
+            "resources": [
+                {"uri": uri, "name": uri.split("/")[2], "description": "d", **MARKDOWN}
+                for uri in FILES
+            ]
+        }
     if method == "resources/read" and params["uri"] in FILES:
-        return {"contents": [{"uri": params["uri"], "text": FILES[params["uri"]]}]}
+        return {"contents": [{"uri": params["uri"], "text": FILES[params["uri"]], **MARKDOWN}]}
     return None
 
 
@@ -135,6 +144,8 @@ for line in sys.stdin:
                 },
             },
         )
+    elif request["method"] == "skills/get" and request["params"]["uri"] not in FILES:
+        send(id=request["id"], error={"code": -32602, "message": "Unknown skill"})
     elif (SESSIONLESS and request["method"] == "initialize") or (
         result := handle(request["method"], request["params"])
     ) is None:
