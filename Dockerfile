@@ -17,10 +17,10 @@ RUN chmod -R +x tools && tools/deps/ensure.sh tools/deps/packages.txt tools/deps
 
 FROM toolchain AS build
 COPY tools/embed.py tools/
-COPY tools/deps/libraft.sh tools/deps/private-apt.sh tools/deps/
+COPY tools/deps/static-libraries.sh tools/deps/private-apt.sh tools/deps/
 COPY tools/release/target.py tools/release/
 COPY subprojects subprojects
-RUN chmod -R +x tools && tools/deps/libraft.sh
+RUN chmod -R +x tools && tools/deps/static-libraries.sh
 COPY meson.build meson_options.txt ./
 COPY doc/runbooks doc/runbooks
 COPY src src

@@ -70,7 +70,7 @@ ifdef CROSS_ROOT
 	@tools/deps/ensure.sh tools/deps/packages-$(ARCH).txt
 	@tools/deps/cross-root.sh $(ARCH) "$(CROSS_ROOT)"
 endif
-	@tools/deps/libraft.sh
+	@tools/deps/static-libraries.sh
 
 deps-test: deps ## also install those for `make test` and `make check`
 	@tools/deps/ensure.sh tools/deps/packages-test.txt

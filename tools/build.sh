@@ -85,7 +85,7 @@ show_progress() {
 }
 
 mkdir -p "$dir"
-tools/deps/libraft.sh
+tools/deps/static-libraries.sh
 if [ ! -e "$dir/build.ninja" ] || [ "$(cat "$dir/options" 2>/dev/null)" != "${options[*]}" ]; then
 	echo "build: configuring $dir"
 	configure >"$dir/setup.log" 2>&1 || {

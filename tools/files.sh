@@ -10,7 +10,8 @@ if git ls-files --error-unmatch meson.build >/dev/null 2>&1; then
 	exit 0
 fi
 find . -type f ! -path './build*' ! -path './.git/*' ! -path '*/node_modules/*' \
-	! -path './subprojects/raft-*' ! -path './subprojects/packagecache/*' | sed 's|^\./||' | sort |
+	! -path './subprojects/raft-*' ! -path './subprojects/llhttp-*' ! -path './subprojects/packagecache/*' |
+	sed 's|^\./||' | sort |
 	while IFS= read -r file; do
 		[ $# = 0 ] && echo "$file"
 		for pattern in "$@"; do

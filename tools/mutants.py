@@ -138,7 +138,7 @@ class Workspace:
     def prepare(self, targets):
         update_copy(self.tree)
         if not (self.build / "build.ninja").exists():
-            libraft = ROOT / os.environ.get("BUILD", "build") / "libraft"
+            libraries = ROOT / os.environ.get("BUILD", "build")
             subprocess.run(
                 [
                     "meson",
@@ -146,7 +146,7 @@ class Workspace:
                     str(self.build),
                     str(self.tree),
                     "--buildtype=release",
-                    f"-Dlibraft_dir={libraft}",
+                    f"-Dlibraries_dir={libraries}",
                 ],
                 check=True,
                 stdout=subprocess.DEVNULL,

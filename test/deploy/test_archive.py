@@ -388,11 +388,16 @@ def test_licenses_and_bill_of_materials(tarball):
             r"(?m)^(\S+?):\w+: ", subprocess.check_output(["dpkg", "-S", *patterns], text=True)
         )
     )
-    assert "libseccomp2" in packages and "raft" in purls
+    assert "libseccomp2" in packages
+    assert {"raft", "llhttp"} <= purls.keys()
     for package in packages:
         source = re.search(r"upstream=(.*)%40", purls[package]).group(1)
         assert f"apt-get source {source}=" in files["sources.txt"].decode()
-    for notice in ("libraft-license.txt", *(f"licenses/{package}.txt" for package in packages)):
+    for notice in (
+        "libraft-license.txt",
+        "llhttp-license.txt",
+        *(f"licenses/{package}.txt" for package in packages),
+    ):
         for cited in re.findall(r"/usr/share/(common-licenses/[\w.-]*\w)", files[notice].decode()):
             assert f"licenses/{cited}" in files, notice
 

@@ -258,6 +258,7 @@ def test_commands(create_system, release, kind):
     ), summary[-4000:]
     assert system.host_state() == before
     assert system.run("ldd build/demo/src/cmd/erlmcp").count("libraft") == 0
+    system.run("test -e build/llhttp/libllhttp.a")
     assert system.run("git status --short") == ""
     system.as_root("apt-get -qq update")
 
@@ -302,13 +303,11 @@ def test_other_distributions(create_system):
         mv raft_0.22.1.orig.tar.gz subprojects/packagecache/raft-0.22.1.tar.gz && rm -f raft_* &&
         sed -i s/bookworm/unknown/ /usr/lib/os-release"""
     )
-    assert "will download and compile" in system.run("tools/deps/libraft.sh")
+    assert "will download and compile" in system.run("tools/deps/static-libraries.sh")
 
     system.as_root("mv /usr/bin/apt-get /usr/bin/other-package-manager")
     missing = re.findall(r"^  (\S+) +\w+:", system.run("make run", code=2), re.MULTILINE)
-    assert {"meson", "libcjose-dev", "libhttp-parser-dev"} <= set(
-        missing
-    ) and "make" not in missing, missing
+    assert {"meson", "libcjose-dev", "libc6-dev"} <= set(missing) and "make" not in missing, missing
     system.as_root(f"other-package-manager -qq install --no-install-recommends {' '.join(missing)}")
     demo.check_output(system.run("make run"), partitions=True)
     assert system.run("git status --short") == ""

@@ -33,7 +33,7 @@ def packages():
         for name in ("", "-image", "-node", "-haproxy")
     )
     names = [name for path in lists for name in re.findall(r"(?m)^[a-z][^\s|]*", path.read_text())]
-    return [*names, "libraft-dev", "python3-pip", EXTRA_PACKAGE]
+    return [*names, "libraft-dev", "libllhttp-dev", "python3-pip", EXTRA_PACKAGE]
 
 
 def write_uv_wheel(directory):

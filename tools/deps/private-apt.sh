@@ -21,6 +21,10 @@ prepare_apt() {
 		APT::Architectures "$1";
 		APT::Sandbox::User "$(id -un)";
 		Acquire::Languages "none";
+		Acquire::AllowInsecureRepositories "false";
+		APT::Get::AllowUnauthenticated "false";
+		APT::Get::List-Cleanup "false";
+		#clear APT::Default-Release;
 		#clear APT::Update;
 	END
 }

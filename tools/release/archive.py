@@ -40,8 +40,10 @@ The libraries in {libraries} are unmodified files from the packages in packages.
 {system}. You may replace them with your own builds. Their licenses are in
 licenses/, which also has the texts that they refer to as /usr/share/common-licenses.
 
-libraft is linked statically (libraft-license.txt). Its source code is at
+libraft and llhttp are linked statically (libraft-license.txt, llhttp-license.txt). Their source
+code is at
 {raft}
+{llhttp}
 
 These commands download the source code of the other libraries. Debian's snapshot service keeps the
 versions that the mirrors no longer have.
@@ -135,7 +137,10 @@ def add_licenses(directory, packages):
     )
     (directory / "packages.txt").write_text(listing("${Package} ${Version}"))
     header = SOURCES.format(
-        libraries=LIBRARIES, system=os_release()["PRETTY_NAME"], raft=raft_wrap()["source_url"]
+        libraries=LIBRARIES,
+        system=os_release()["PRETTY_NAME"],
+        raft=read_wrap("raft")["source_url"],
+        llhttp=read_wrap("llhttp")["source_url"],
     )
     (directory / "sources.txt").write_text(
         header + listing("apt-get source ${source:Package}=${source:Version}")
@@ -150,8 +155,8 @@ def os_release():
     return read_assignments(target.locate("/etc/os-release"))
 
 
-def raft_wrap():
-    return read_assignments(os.path.join(TOP, "subprojects", "raft.wrap"))
+def read_wrap(name):
+    return read_assignments(os.path.join(TOP, "subprojects", f"{name}.wrap"))
 
 
 def write(tree, output):

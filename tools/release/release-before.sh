@@ -25,7 +25,7 @@ fail() {
 	exit 1
 }
 
-tools/deps/libraft.sh >&2
+tools/deps/static-libraries.sh >&2
 if [ ! -e "${BUILD:-build}/libraft/libraft.a" ]; then
 	echo "release ${release% *} needs Debian's package of libraft, which this system does not offer" >&2
 	exit 77

@@ -18,9 +18,14 @@ import uuid
 from urllib.parse import quote
 
 import target
-from archive import os_release, raft_wrap
+from archive import os_release, read_wrap
 from image import source_date
 
+# The owner on GitHub, the name of the wrap, and the license.
+STATIC_LIBRARIES = (
+    ("cowsql", "raft", "LGPL-3.0-only WITH LGPL-3.0-linking-exception"),
+    ("nodejs", "llhttp", "MIT"),
+)
 PACKAGE_LIST = re.compile(r".*/erlmcp/packages[\w-]*\.txt")
 NPM_MANIFEST = re.compile(r".*/(node_modules|share/nodejs)/(@[^/]+/)?[^/]+/package\.json")
 
@@ -31,12 +36,13 @@ def component(namespace, name, version, **qualifiers):
     return {"type": "library", "bom-ref": purl, "name": name, "version": version, "purl": purl}
 
 
-def libraft():
-    wrap = raft_wrap()
+def static_library(owner, name, license_expression):
+    wrap = read_wrap(name)
+    version = re.search(r"[\d.]+$", wrap["directory"])[0]
     return {
-        **component("github/cowsql", "raft", wrap["directory"].replace("raft-", "v")),
-        "description": "libraft, linked statically",
-        "licenses": [{"expression": "LGPL-3.0-only WITH LGPL-3.0-linking-exception"}],
+        **component(f"github/{owner}", name, f"v{version}"),
+        "description": f"lib{name}, linked statically",
+        "licenses": [{"expression": license_expression}],
         "externalReferences": [{"type": "distribution", "url": wrap["source_url"]}],
     }
 
@@ -89,7 +95,8 @@ def describe(artifact, version):
             found = list(contents(file))
             if not found:
                 sys.exit(f"sbom: {artifact} has no list of packages")
-    components = dict(sorted({one["purl"]: one for one in (libraft(), *found)}.items()))
+    found += [static_library(*library) for library in STATIC_LIBRARIES]
+    components = dict(sorted({one["purl"]: one for one in found}.items()))
     product = {
         "type": "container" if artifact.suffix == ".tar" else "application",
         "bom-ref": artifact.name,

@@ -1,7 +1,7 @@
 #include "lib/http/head.h"
 
 #include <assert.h>
-#include <http_parser.h>
+#include <llhttp.h>
 #include <string.h>
 #include <strings.h>
 
@@ -55,11 +55,113 @@ enum status http_head_length(const uint8_t *bytes, size_t len, size_t scanned, s
 	return scan_end < HTTP_HEAD_MAX ? ST_AGAIN : reject_oversized_head(bytes, scan_end, error);
 }
 
-/* --- http_parser adapter: the only section that uses the library ----------------------------- */
+/* --- The request target (RFC 9112, section 3.2) ---------------------------------------------- */
+
+#define DIGITS          "0123456789"
+#define IPV6_CHARACTERS DIGITS "abcdefABCDEF:."
+#define HOST_CHARACTERS DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-._"
+
+/* Parse a decimal number. Returns false unless it consists of 1 to 18 digits. */
+static bool parse_decimal(const struct http_text *t, uint64_t *ret)
+{
+	uint64_t n = 0;
+
+	for (size_t i = 0; i < t->len; i++) {
+		if (t->at[i] < '0' || t->at[i] > '9')
+			return false;
+		n = n * 10 + (uint64_t)(t->at[i] - '0');
+	}
+	*ret = n;
+	return t->len > 0 && t->len <= 18;
+}
+
+/* Remove the first len bytes from *rest, and return them. */
+static struct http_text take_bytes(struct http_text *rest, size_t len)
+{
+	const struct http_text taken = {rest->at, len};
+
+	rest->at += len;
+	rest->len -= len;
+	return taken;
+}
+
+static struct http_text take_while(struct http_text *rest, const char *allowed)
+{
+	size_t len = 0;
+
+	while (len < rest->len && memchr(allowed, rest->at[len], strlen(allowed)) != NULL)
+		len++;
+	return take_bytes(rest, len);
+}
+
+static struct http_text take_until(struct http_text *rest, char separator)
+{
+	const char *end = memchr(rest->at, separator, rest->len);
+
+	return take_bytes(rest, end == NULL ? rest->len : (size_t)(end - rest->at));
+}
+
+/* Remove a prefix from *rest, ignoring case. Returns false if *rest does not start with it. */
+static bool skip_prefix(struct http_text *rest, const char *prefix)
+{
+	const size_t len = strlen(prefix);
+
+	if (rest->len < len || strncasecmp(rest->at, prefix, len) != 0)
+		return false;
+	(void)take_bytes(rest, len);
+	return true;
+}
+
+static bool skip_host(struct http_text *rest)
+{
+	if (skip_prefix(rest, "["))
+		return take_while(rest, IPV6_CHARACTERS).len > 0 && skip_prefix(rest, "]");
+	return take_while(rest, HOST_CHARACTERS).len > 0;
+}
+
+/* Remove the scheme, host and port of a target in absolute form. Returns false if they are
+ * malformed. */
+static bool skip_origin(struct http_text *rest)
+{
+	struct http_text digits;
+	uint64_t port;
+
+	if (!skip_prefix(rest, "http://") && !skip_prefix(rest, "https://"))
+		return false;
+	if (!skip_host(rest))
+		return false;
+	if (!skip_prefix(rest, ":"))
+		return true;
+	digits = take_while(rest, DIGITS);
+	return parse_decimal(&digits, &port) && port <= UINT16_MAX;
+}
+
+static bool starts_with_slash(const struct http_text *t)
+{
+	return t->len > 0 && t->at[0] == '/';
+}
+
+/* Extract the path and query from a request target in origin or absolute form, whose characters
+ * llhttp has checked. Returns false if it is malformed. */
+static bool split_target(struct http_text target, struct http_head *h)
+{
+	struct http_text rest;
+
+	if (!starts_with_slash(&target) && !skip_origin(&target))
+		return false;
+	rest = take_until(&target, '#');
+	h->path = take_until(&rest, '?');
+	if (skip_prefix(&rest, "?"))
+		h->query = rest;
+	return starts_with_slash(&h->path);
+}
+
+/* --- llhttp adapter: the only section that uses the library ---------------------------------- */
 
 struct parse_context {
 	struct http_head *head;
 	struct http_text target;
+	bool is_http;  /* the request line names HTTP as its protocol */
 	bool in_value; /* the previous callback was for a header value */
 	bool too_many_headers;
 };
@@ -73,7 +175,14 @@ static void extend_text(struct http_text *t, const char *at, size_t len)
 	t->len = (size_t)(at + len - t->at);
 }
 
-static int on_url(http_parser *p, const char *at, size_t len)
+/* llhttp numbers the methods of HTTP/1.1 and its older extensions first. Those after SOURCE include
+ * RTSP's, and the PRI of HTTP/2's connection preface. */
+static int on_method_complete(llhttp_t *p)
+{
+	return p->method <= HTTP_SOURCE ? 0 : -1;
+}
+
+static int on_url(llhttp_t *p, const char *at, size_t len)
 {
 	struct parse_context *r = p->data;
 
@@ -81,7 +190,21 @@ static int on_url(http_parser *p, const char *at, size_t len)
 	return 0;
 }
 
-static int on_header_name(http_parser *p, const char *at, size_t len)
+/* llhttp also accepts RTSP/1.0 and ICE/1.0, and reports only the numbers. The protocol's name is
+ * between the target and those. */
+static int on_version(llhttp_t *p, const char *at, size_t len)
+{
+	struct parse_context *r = p->data;
+	const char *target_end = r->target.at + r->target.len;
+	struct http_text protocol = {target_end, (size_t)(at - target_end)};
+
+	(void)len;
+	(void)take_while(&protocol, " ");
+	r->is_http = http_text_equals(&protocol, "HTTP/");
+	return 0;
+}
+
+static int on_header_name(llhttp_t *p, const char *at, size_t len)
 {
 	struct parse_context *r = p->data;
 	struct http_head *h = r->head;
@@ -89,7 +212,7 @@ static int on_header_name(http_parser *p, const char *at, size_t len)
 	if (h->n_headers == 0 || r->in_value) {
 		r->too_many_headers = h->n_headers == HTTP_HEADERS_MAX;
 		if (r->too_many_headers)
-			return 1;
+			return HPE_USER;
 		h->headers[h->n_headers++] = (struct http_header){{NULL, 0}, {NULL, 0}};
 	}
 	r->in_value = false;
@@ -97,7 +220,7 @@ static int on_header_name(http_parser *p, const char *at, size_t len)
 	return 0;
 }
 
-static int on_header_value(http_parser *p, const char *at, size_t len)
+static int on_header_value(llhttp_t *p, const char *at, size_t len)
 {
 	struct parse_context *r = p->data;
 
@@ -107,10 +230,10 @@ static int on_header_value(http_parser *p, const char *at, size_t len)
 }
 
 /* Stop after the headers, so that the library parses neither the body nor the next request. */
-static int on_headers_complete(http_parser *p)
+static int on_headers_complete(llhttp_t *p)
 {
-	http_parser_pause(p, 1);
-	return 0;
+	(void)p;
+	return HPE_PAUSED;
 }
 
 static enum http_request_method method_from_name(const char *name)
@@ -125,12 +248,14 @@ static enum http_request_method method_from_name(const char *name)
 	return HTTP_METHOD_OTHER;
 }
 
-static enum status map_parser_error(enum http_errno parser_errno, const struct parse_context *r,
+static enum status map_parser_error(llhttp_errno_t parser_errno, const struct parse_context *r,
                                     struct http_error *error)
 {
 	switch (parser_errno) {
 	case HPE_INVALID_METHOD:
+	case HPE_CB_METHOD_COMPLETE:
 		return set_error(error, ST_MALFORMED, 501, "unknown request method");
+	case HPE_INVALID_CONSTANT: /* the protocol's name */
 	case HPE_INVALID_VERSION:
 		return set_error(error, ST_MALFORMED, 505,
 		                 "only HTTP/1.1 and HTTP/1.0 are supported");
@@ -143,52 +268,36 @@ static enum status map_parser_error(enum http_errno parser_errno, const struct p
 	}
 }
 
-/* Extract the path and query from a request target in origin or absolute form. Returns false if it
- * is malformed. */
-static bool split_target(const struct http_text *target, struct http_head *h)
-{
-	struct http_parser_url url;
-
-	http_parser_url_init(&url);
-	if (target->at == NULL || http_parser_parse_url(target->at, target->len, 0, &url) != 0 ||
-	    (url.field_set & 1U << UF_PATH) == 0)
-		return false;
-	h->path.at = target->at + url.field_data[UF_PATH].off;
-	h->path.len = url.field_data[UF_PATH].len;
-	if (url.field_set & 1U << UF_QUERY) {
-		h->query.at = target->at + url.field_data[UF_QUERY].off;
-		h->query.len = url.field_data[UF_QUERY].len;
-	}
-	return h->path.at[0] == '/';
-}
-
 /* Parse the method, target and headers into h, and store the HTTP minor version in *minor. */
 static enum status run_parser(const uint8_t *bytes, size_t len, struct http_head *h,
                               unsigned *minor, struct http_error *error)
 {
-	static const http_parser_settings settings = {
+	static const llhttp_settings_t settings = {
+	    .on_method_complete = on_method_complete,
 	    .on_url = on_url,
+	    .on_version = on_version,
 	    .on_header_field = on_header_name,
 	    .on_header_value = on_header_value,
 	    .on_headers_complete = on_headers_complete,
 	};
 	struct parse_context r = {.head = h};
-	http_parser p;
+	llhttp_errno_t result;
+	llhttp_t p;
 
-	http_parser_init(&p, HTTP_REQUEST);
+	llhttp_init(&p, HTTP_REQUEST, &settings);
 	p.data = &r;
-	(void)http_parser_execute(&p, &settings, (const char *)bytes, len);
-	if (HTTP_PARSER_ERRNO(&p) != HPE_PAUSED)
-		return map_parser_error(HTTP_PARSER_ERRNO(&p), &r, error);
-	if (p.http_major != 1 || p.http_minor > 1)
+	result = llhttp_execute(&p, (const char *)bytes, len);
+	if (result != HPE_PAUSED)
+		return map_parser_error(result, &r, error);
+	if (!r.is_http || p.http_major != 1 || p.http_minor > 1)
 		return set_error(error, ST_MALFORMED, 505,
 		                 "only HTTP/1.1 and HTTP/1.0 are supported");
-	h->method_name = http_method_str((enum http_method)p.method);
+	h->method_name = llhttp_method_name((llhttp_method_t)p.method);
 	h->method = method_from_name(h->method_name);
 	*minor = p.http_minor;
 	if (r.target.len > HTTP_TARGET_MAX)
 		return set_error(error, ST_LIMIT, 414, "the request target is too long");
-	if (!split_target(&r.target, h))
+	if (!split_target(r.target, h))
 		return set_error(error, ST_MALFORMED, 400, "the request target is malformed");
 	return ST_OK;
 }
@@ -270,20 +379,6 @@ bool http_text_is_token(const struct http_text *t)
 	return t->len > 0;
 }
 
-/* Parse a Content-Length value. Returns false unless it consists of 1 to 18 digits. */
-static bool parse_content_length(const struct http_text *t, uint64_t *ret)
-{
-	uint64_t n = 0;
-
-	for (size_t i = 0; i < t->len; i++) {
-		if (t->at[i] < '0' || t->at[i] > '9')
-			return false;
-		n = n * 10 + (uint64_t)(t->at[i] - '0');
-	}
-	*ret = n;
-	return t->len > 0 && t->len <= 18;
-}
-
 /* Determine how the body is framed. Ambiguous framing is rejected because it enables request
  * smuggling (RFC 9112, section 6). */
 static enum status determine_body_framing(struct http_head *h, unsigned minor,
@@ -299,16 +394,35 @@ static enum status determine_body_framing(struct http_head *h, unsigned minor,
 	if (coding != NULL && !http_text_iequals(coding, "chunked"))
 		return set_error(error, ST_MALFORMED, 501,
 		                 "only Transfer-Encoding: chunked is supported");
-	if (length != NULL && !parse_content_length(length, &h->content_length))
+	if (length != NULL && !parse_decimal(length, &h->content_length))
 		return set_error(error, ST_MALFORMED, 400, "Content-Length is not a valid number");
 	h->chunked = coding != NULL;
 	return ST_OK;
 }
 
+/* Connection and Expect are lists, which may span several header lines (RFC 9110, section 5.3). */
+static bool asks_to_close(const struct http_head *h)
+{
+	for (size_t i = 0; i < h->n_headers; i++) {
+		if (http_text_iequals(&h->headers[i].name, "connection") &&
+		    http_list_contains(&h->headers[i].value, "close"))
+			return true;
+	}
+	return false;
+}
+
+static bool has_unknown_expectation(const struct http_head *h)
+{
+	for (size_t i = 0; i < h->n_headers; i++) {
+		if (http_text_iequals(&h->headers[i].name, "expect") &&
+		    !http_text_iequals(&h->headers[i].value, "100-continue"))
+			return true;
+	}
+	return false;
+}
+
 static enum status check_headers(struct http_head *h, unsigned minor, struct http_error *error)
 {
-	const struct http_text *expect = http_header(h, "expect");
-	const struct http_text *connection = http_header(h, "connection");
 	const size_t hosts = count_headers(h, "host");
 
 	for (size_t i = 0; i < h->n_headers; i++) {
@@ -317,13 +431,12 @@ static enum status check_headers(struct http_head *h, unsigned minor, struct htt
 	}
 	if (hosts > 1 || (hosts == 0 && minor > 0))
 		return set_error(error, ST_MALFORMED, 400, "there must be one Host header");
-	if (expect != NULL && !http_text_iequals(expect, "100-continue"))
+	if (has_unknown_expectation(h))
 		return set_error(error, ST_MALFORMED, 417,
 		                 "only Expect: 100-continue is supported");
 	h->is_http10 = minor == 0;
-	h->expect_continue = expect != NULL && minor > 0;
-	h->keep_alive =
-	    minor > 0 && (connection == NULL || !http_list_contains(connection, "close"));
+	h->expect_continue = minor > 0 && http_header(h, "expect") != NULL;
+	h->keep_alive = minor > 0 && !asks_to_close(h);
 	return ST_OK;
 }
 

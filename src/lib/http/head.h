@@ -1,10 +1,9 @@
 /* Strict parser for the head (request line and headers) of an HTTP/1.1 request (RFC 9112).
  *
- * Only head.c includes http_parser.h, so that this unmaintained library could be replaced by
- * llhttp. Input that the library tolerates, or rejects only in strict builds, is rejected here:
- * bare CR or LF, folded headers, control characters, and whitespace in or after header names. Body
- * framing is also decided here: either one numeric Content-Length or "chunked" as the only transfer
- * coding, never both.
+ * llhttp splits the head, with none of its lenient options (decision 0045). Nothing that affects
+ * framing is left to it. Bare CR or LF, folded headers, control characters, and whitespace in or
+ * after header names are rejected here. Body framing is also decided here: either one numeric
+ * Content-Length or "chunked" as the only transfer coding, never both.
  *
  * This module does not read bodies (see conn.h) or interpret methods and headers beyond framing. */
 #ifndef LIB_HTTP_HEAD_H
