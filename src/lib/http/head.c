@@ -161,7 +161,6 @@ static bool split_target(struct http_text target, struct http_head *h)
 struct parse_context {
 	struct http_head *head;
 	struct http_text target;
-	bool is_http;  /* the request line names HTTP as its protocol */
 	bool in_value; /* the previous callback was for a header value */
 	bool too_many_headers;
 };
@@ -194,14 +193,13 @@ static int on_url(llhttp_t *p, const char *at, size_t len)
  * between the target and those. */
 static int on_version(llhttp_t *p, const char *at, size_t len)
 {
-	struct parse_context *r = p->data;
+	const struct parse_context *r = p->data;
 	const char *target_end = r->target.at + r->target.len;
 	struct http_text protocol = {target_end, (size_t)(at - target_end)};
 
 	(void)len;
 	(void)take_while(&protocol, " ");
-	r->is_http = http_text_equals(&protocol, "HTTP/");
-	return 0;
+	return http_text_equals(&protocol, "HTTP/") ? 0 : HPE_USER;
 }
 
 static int on_header_name(llhttp_t *p, const char *at, size_t len)
@@ -255,7 +253,6 @@ static enum status map_parser_error(llhttp_errno_t parser_errno, const struct pa
 	case HPE_INVALID_METHOD:
 	case HPE_CB_METHOD_COMPLETE:
 		return set_error(error, ST_MALFORMED, 501, "unknown request method");
-	case HPE_INVALID_CONSTANT: /* the protocol's name */
 	case HPE_INVALID_VERSION:
 		return set_error(error, ST_MALFORMED, 505,
 		                 "only HTTP/1.1 and HTTP/1.0 are supported");
@@ -289,7 +286,7 @@ static enum status run_parser(const uint8_t *bytes, size_t len, struct http_head
 	result = llhttp_execute(&p, (const char *)bytes, len);
 	if (result != HPE_PAUSED)
 		return map_parser_error(result, &r, error);
-	if (!r.is_http || p.http_major != 1 || p.http_minor > 1)
+	if (p.http_major != 1 || p.http_minor > 1)
 		return set_error(error, ST_MALFORMED, 505,
 		                 "only HTTP/1.1 and HTTP/1.0 are supported");
 	h->method_name = llhttp_method_name((llhttp_method_t)p.method);
@@ -379,6 +376,18 @@ bool http_text_is_token(const struct http_text *t)
 	return t->len > 0;
 }
 
+/* Some parsers take any header whose name starts with Transfer-Encoding for that header. */
+static bool may_have_transfer_coding(const struct http_head *h)
+{
+	for (size_t i = 0; i < h->n_headers; i++) {
+		struct http_text name = h->headers[i].name;
+
+		if (skip_prefix(&name, "transfer-encoding"))
+			return true;
+	}
+	return false;
+}
+
 /* Determine how the body is framed. Ambiguous framing is rejected because it enables request
  * smuggling (RFC 9112, section 6). */
 static enum status determine_body_framing(struct http_head *h, unsigned minor,
@@ -386,9 +395,12 @@ static enum status determine_body_framing(struct http_head *h, unsigned minor,
 {
 	const struct http_text *coding = http_header(h, "transfer-encoding");
 	const struct http_text *length = http_header(h, "content-length");
+	const bool is_repeated =
+	    count_headers(h, "transfer-encoding") > 1 || count_headers(h, "content-length") > 1;
+	const bool has_both = length != NULL && may_have_transfer_coding(h);
+	const bool is_coded_http10 = coding != NULL && minor == 0;
 
-	if (count_headers(h, "transfer-encoding") > 1 || count_headers(h, "content-length") > 1 ||
-	    (coding != NULL && (length != NULL || minor == 0)))
+	if (is_repeated || has_both || is_coded_http10)
 		return set_error(error, ST_MALFORMED, 400,
 		                 "conflicting Content-Length or Transfer-Encoding headers");
 	if (coding != NULL && !http_text_iequals(coding, "chunked"))
