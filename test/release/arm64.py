@@ -15,6 +15,7 @@ import tarfile
 import pytest
 
 import arm64_machine
+import hardening
 import stalls
 import target
 from lab import TOP, build_directory, server_path, wait_until
@@ -146,6 +147,12 @@ def test_binaries(unpacked):
             assert "AArch64" in headers and str(CROSS) not in headers.replace(str(file), ""), file
             for offset, address in re.findall(r"LOAD +(\w+) (\w+)", headers):
                 assert (int(address, 16) - int(offset, 16)) % PAGE_BYTES_MAX == 0, file
+
+
+@pytest.mark.parametrize("program", hardening.PROGRAMS)
+def test_hardening(program):
+    """the cross compiler also gets the hardening options"""
+    hardening.assert_hardened(BUILD / "src/cmd" / program)
 
 
 def test_dependencies(tmp_path):

@@ -19,7 +19,8 @@ import tarfile
 import tempfile
 
 import target
-from image import COMMON_LICENSES, TOP, source_date
+from image import COMMON_LICENSES, TOP
+from source_date import source_date
 
 GLIBC_BASELINE = "2.34"  # RHEL 9
 # Not lib itself, where the host's loader would find them after unpacking in /usr/local.

@@ -53,13 +53,6 @@ archive_image() { # TAG_SUFFIX STAGE LAYER...
 		"erlmcp:$version$suffix" "$@"
 }
 
-# A chart package is an archive of the chart's directory. appVersion is the default image tag.
-archive_chart() {
-	cp -r deploy/helm/erlmcp "$scratch/"
-	sed -i -e "s/^version: .*/version: $version/" -e "s/^appVersion: .*/appVersion: \"$version\"/" "$scratch/erlmcp/Chart.yaml"
-	tar -czf "$directory/erlmcp-$version.tgz" -C "$scratch" --sort=name --owner=0 --group=0 --numeric-owner erlmcp
-}
-
 version=${3:-$(default_version)}
 scratch=$directory/scratch
 rm -rf "$directory"
@@ -69,7 +62,7 @@ mv "$package" "$directory/"
 machine=$(tools/release/target.py architecture)
 python3 -B tools/release/archive.py "$build" "$directory" "$version" >/dev/null
 tools/release/symbols.sh "$build" "$directory" "$version" >/dev/null
-archive_chart
+tools/release/chart.sh "$directory" "$version" >/dev/null
 python3 -B tools/release/image.py "$build" "$scratch/base.tar"
 archive_image "" base "$scratch/base.tar"
 for variant in nodejs haproxy; do

@@ -10,13 +10,13 @@ archive, so root is not required. The output is reproducible.
 import glob
 import io
 import os
-import shutil
 import struct
 import subprocess
 import sys
 import tarfile
 import tempfile
 
+from source_date import source_date
 from target import (
     Missing,
     canonical,
@@ -249,18 +249,6 @@ def add_origins(root, name="packages.txt"):
         notice = f"/usr/share/doc/{package}/copyright"
         if os.path.exists(locate(notice)):
             root.foreign(notice, notice, 0o644)
-
-
-def source_date():
-    """Return the mtime for all files: SOURCE_DATE_EPOCH, else the commit time, else 0."""
-    if "SOURCE_DATE_EPOCH" in os.environ:
-        return int(os.environ["SOURCE_DATE_EPOCH"])
-    if not shutil.which("git"):
-        return 0
-    done = subprocess.run(
-        ["git", "-C", TOP, "log", "-1", "--format=%ct"], capture_output=True, text=True, check=False
-    )
-    return int(done.stdout) if done.returncode == 0 else 0
 
 
 def save(root, output, size_max):

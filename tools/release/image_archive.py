@@ -13,7 +13,8 @@ import re
 import sys
 import tarfile
 
-from image import TOP, source_date
+from image import TOP
+from source_date import source_date
 from target import architecture
 
 ARCHITECTURES = {"armhf": "arm", "i386": "386", "ppc64el": "ppc64le"}  # where Debian's name differs

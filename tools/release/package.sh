@@ -7,6 +7,7 @@ set -eu
 cd "$(dirname "$0")/../.."
 build=$1
 output=$2
+umask 022
 
 version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
 package_version=${3:-$version}
@@ -39,6 +40,7 @@ stage_files() {
 	install -m 644 LICENSE "$root/usr/share/doc/erlmcp/copyright"
 	install -m 644 deploy/systemd/erlmcp-*.conf "$root/usr/share/doc/erlmcp/"
 	cp -r doc/. CHANGELOG.md SECURITY.md THIRD_PARTY.md "$root/usr/share/doc/erlmcp/"
+	chmod -R u=rwX,go=rX "$root/usr/share" # the checkout has its owner's umask
 }
 
 # Print the library dependencies. dpkg requires a source package for this, so create an empty one.
@@ -50,9 +52,14 @@ depends() {
 	DEB_HOST_ARCH=$architecture dpkg-shlibdeps ${cross_root:+"-S$cross_root"} -O root/opt/erlmcp/bin/*
 }
 
+# Print the size in KiB as Debian Policy 5.6.20 defines it. That of du depends on the file system.
+installed_size() {
+	find "$root" -printf '%y %s\n' | awk '{ sum += $1 == "d" ? 1 : int(($2 + 1023) / 1024) } END { print sum }'
+}
+
 describe() {
 	sed -e "s/@VERSION@/$package_version/" -e "s/@ARCHITECTURE@/$architecture/" -e "s/@DEPENDS@/$1, passwd/" \
-		-e "s/@SIZE@/$(du -sk "$root" | cut -f 1)/" deploy/debian/control.in >"$root/DEBIAN/control"
+		-e "s/@SIZE@/$(installed_size)/" deploy/debian/control.in >"$root/DEBIAN/control"
 	# The project has no address. Whoever distributes a package sets Debian's usual variables.
 	printf 'Maintainer: %s\n' "${DEBFULLNAME:-none (local build)}${DEBEMAIL:+ <$DEBEMAIL>}" >>"$root/DEBIAN/control"
 	install -m 755 deploy/debian/preinst deploy/debian/postinst deploy/debian/prerm deploy/debian/postrm "$root/DEBIAN/"
@@ -64,6 +71,6 @@ mkdir -p "$output"
 stage_files
 libraries=$(depends)
 describe "${libraries#shlibs:Depends=}"
-dpkg-deb --root-owner-group -Zxz --build "$root" "$file" >/dev/null
+SOURCE_DATE_EPOCH=$(tools/release/source_date.py) dpkg-deb --root-owner-group -Zxz --build "$root" "$file" >/dev/null
 rm -rf "$root" "$output/debian"
 echo "$file"

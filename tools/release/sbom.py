@@ -19,7 +19,7 @@ from urllib.parse import quote
 
 import target
 from archive import os_release, read_wrap
-from image import source_date
+from source_date import source_date
 
 # The owner on GitHub, the name of the wrap, and the license.
 STATIC_LIBRARIES = (

@@ -23,5 +23,5 @@ for program in erlmcp erlmcp-admin epmd erl; do
 	ln -s ".build-id/$id.debug" "$staging/$name/$program.debug"
 done
 tar -cf "$2/$name.tar.xz" -I 'xz -1' -C "$staging" --sort=name --owner=0 --group=0 --numeric-owner \
-	--mode=u=rwX,go=rX "$name"
+	--mode=u=rwX,go=rX --mtime="@$(tools/release/source_date.py)" "$name"
 echo "$2/$name.tar.xz"
