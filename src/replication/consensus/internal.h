@@ -1,10 +1,10 @@
 /* Private declarations of the consensus module.
  *
  * This module reads the log, timer and configuration fields of libraft's public struct raft. It
- * writes to the struct in only six places: to set the randomized timeout, set the candidate's phase
- * and clear a dead leader (timer.c); to clear a membership request that libraft left behind
- * (change.c); to adjust this node's role during a vote request (receive.c); and to clear the
- * synthetic leader at startup (commit_checkpoint.c).
+ * writes to the struct in only seven places: to set the randomized timeout, set the candidate's
+ * phase and clear a dead leader (timer.c); to clear a membership request that libraft left behind
+ * (change.c); to adjust this node's role during a vote request (receive.c); to postpone a transfer
+ * (outbox.c); and to clear the synthetic leader at startup (commit_checkpoint.c).
  *
  * Every call into libraft is enclosed in libraft_enter() and libraft_leave(). After libraft
  * returns, process_state_changes() inspects its state and invokes the application's callbacks. */
