@@ -70,6 +70,8 @@ enum status http_chunked_decode(struct http_chunked *c, const uint8_t *bytes, si
 	size_t total = 0;
 
 	assert(c->state != CHUNK_DONE);
+	if (len == 0) /* bytes may be NULL */
+		st = ST_AGAIN;
 	while (st == ST_OK && c->state != CHUNK_DONE) {
 		size_t used = 0;
 
