@@ -12,9 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json.h"
 #include "upstream/core/ops.h"
 
 struct gateway;

@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Size of an error message buffer, including the NUL. */
 enum { AMBIGUITY_REASON_MAX = 512 };

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* The scheme of page URIs, with its separator. */
 #define APPS_PAGE_SCHEME "ui://"

@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 enum { CAPABILITIES_LINKS_MAX = 16 /* elicitations of one error that are examined */ };
 

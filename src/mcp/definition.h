@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Return the member that identifies a definition, such as "name" or "uri", borrowed from it.
  * Returns NULL unless it is a nonempty string without a NUL. definition may be NULL or of any type.

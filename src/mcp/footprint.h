@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Heap bytes that Jansson 2.14 needs on 64-bit glibc, without the contents of strings and keys. */
 enum { COST_OBJECT = 240, COST_ARRAY = 144, COST_STRING = 96, COST_NUMBER = 48, COST_MEMBER = 80 };

@@ -5,9 +5,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "mcp/jsonrpc.h"
 
 /* Return true if value can be sent in a header without encoding: it is printable ASCII, has no

@@ -11,10 +11,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "mcp/payload.h"
 

@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* The member of structuredContent that holds a note, as a string. */
 #define NOTE_MEMBER "erlmcpNote"

@@ -10,9 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 
 enum { RPC_OUTLINE_MEMBER_MAX = 512 }; /* bytes kept of one top-level member, such as "id":7 */
 

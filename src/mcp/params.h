@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Return new params for the upstream, or NULL if out of memory. params is borrowed from a message
  * of rpc_parse(). name is the upstream's name of the resolved tool or prompt, or NULL if the target

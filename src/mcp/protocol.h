@@ -5,9 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 
 #include "lib/base/buf.h"
 

@@ -9,8 +9,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 
 struct schema;

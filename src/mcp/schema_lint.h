@@ -4,8 +4,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "mcp/schema.h"
 
 /* Return whether the validator enforces every keyword of document, apart from title, description

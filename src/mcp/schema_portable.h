@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Return true if each keyword of schema has a value of the right type, each $ref is a JSON Pointer
  * to a subschema of the same document, and each pattern is a valid ECMA-262 regular expression in

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Location within the JSON value being validated, linked from child to parent. Used in error
  * messages. */

@@ -10,8 +10,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "mcp/catalog.h"
 
 /* Return the list of patterns that applies to entries of this kind, or NULL. */

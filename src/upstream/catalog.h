@@ -15,9 +15,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "mcp/catalog.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/conflicts.h"

@@ -5,8 +5,7 @@
 #ifndef UPSTREAM_FORWARD_HEADERS_H
 #define UPSTREAM_FORWARD_HEADERS_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "upstream/core/options.h"
 #include "upstream/upstream.h"

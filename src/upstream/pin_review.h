@@ -2,7 +2,7 @@
 #ifndef UPSTREAM_PIN_REVIEW_H
 #define UPSTREAM_PIN_REVIEW_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct provider;
 struct upstream_set;

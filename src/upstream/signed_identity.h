@@ -4,8 +4,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "upstream/core/identity_token.h"
 
 struct upstream_set;

@@ -2,8 +2,7 @@
 #ifndef UPSTREAM_STATS_H
 #define UPSTREAM_STATS_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "telemetry/metrics/upstream_stats.h"
 
 struct upstream;

@@ -25,9 +25,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "mcp/catalog.h"
 #include "telemetry/metrics/upstream_stats.h"

@@ -11,9 +11,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 enum {
 	CLIENT_ID_SIZE = 1024, /* buffer size, including the NUL */

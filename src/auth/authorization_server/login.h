@@ -7,11 +7,10 @@
 #ifndef AUTH_AUTHORIZATION_SERVER_LOGIN_H
 #define AUTH_AUTHORIZATION_SERVER_LOGIN_H
 
-#include <jansson.h>
-
 #include "auth/authorization_server/token.h"
 #include "auth/identity/caller.h"
 #include "auth/vault/keyring.h"
+#include "lib/base/json.h"
 #include "replication/table/list.h"
 
 enum {

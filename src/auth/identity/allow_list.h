@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Return a new array of the comma-separated items of text, or NULL if out of memory. */
 json_t *allow_list_split(const char *text);

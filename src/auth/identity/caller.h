@@ -4,9 +4,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "auth/identity/user.h"
+#include "lib/base/json.h"
 
 /* An authenticated caller: a user, the holders of the shared token, or anonymous clients. All
  * pointers are borrowed. A zeroed value is an unknown caller, whom no access rule matches. */

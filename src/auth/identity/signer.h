@@ -6,10 +6,10 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
 #include <openssl/types.h>
 
 #include "auth/vault/keyring.h"
+#include "lib/base/json.h"
 
 /* The "kid" of an identity token is this, followed by the ID of the keyring's key. */
 #define IDENTITY_KEY_ID_PREFIX "erlmcp-user-"

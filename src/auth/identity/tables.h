@@ -2,8 +2,7 @@
 #ifndef AUTH_IDENTITY_TABLES_H
 #define AUTH_IDENTITY_TABLES_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "replication/table/list.h"
 
 enum { IDENTITY_RECORD_MAX = 1024 }; /* bytes in the value of a row */

@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Buffer size for a user name, including the NUL. */
 enum { USER_NAME_MAX = 256 };

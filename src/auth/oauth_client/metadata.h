@@ -5,9 +5,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "mcp/server_url.h"
 
 #define OAUTH_GOOGLE_ISSUER "https://accounts.google.com"

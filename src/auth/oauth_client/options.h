@@ -7,8 +7,7 @@
 #ifndef AUTH_OAUTH_CLIENT_OPTIONS_H
 #define AUTH_OAUTH_CLIENT_OPTIONS_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 
 enum { OAUTH_OPTIONS_ERROR_SIZE = 256 };

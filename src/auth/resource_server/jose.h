@@ -6,9 +6,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 
 enum {

@@ -2,10 +2,9 @@
 #ifndef AUTH_SIGN_IN_SETTINGS_H
 #define AUTH_SIGN_IN_SETTINGS_H
 
-#include <jansson.h>
-
 #include "auth/oauth_client/options.h"
 #include "auth/resource_server/settings.h"
+#include "lib/base/json.h"
 
 enum { OIDC_ALLOW_MAX = 4096, OIDC_OPTIONS_MAX = 4096 }; /* buffer sizes, including the NUL */
 

@@ -8,10 +8,9 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "auth/upstream_oauth/grant.h"
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/http/conn.h"
 
 struct discovery;

@@ -10,9 +10,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "auth/oauth_client/metadata.h"
+#include "lib/base/json.h"
 
 enum {
 	DISCOVERY_ERROR_SIZE = 768,

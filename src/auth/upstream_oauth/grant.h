@@ -6,9 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "auth/oauth_client/token_request.h"
+#include "lib/base/json.h"
 #include "replication/table/list.h"
 
 struct keyring;

@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* The member of a grant that holds the result of grant_settings_new(). */
 #define GRANT_SETTINGS "settings"

@@ -5,9 +5,8 @@
 #ifndef AUTH_UPSTREAM_OAUTH_REGISTRATION_H
 #define AUTH_UPSTREAM_OAUTH_REGISTRATION_H
 
-#include <jansson.h>
-
 #include "auth/oauth_client/token_request.h"
+#include "lib/base/json.h"
 
 struct discovery;
 

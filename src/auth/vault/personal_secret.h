@@ -10,9 +10,8 @@
 #ifndef AUTH_VAULT_PERSONAL_SECRET_H
 #define AUTH_VAULT_PERSONAL_SECRET_H
 
-#include <jansson.h>
-
 #include "auth/vault/keyring.h"
+#include "lib/base/json.h"
 #include "replication/table/list.h"
 
 /* The name of ${user:secret}. */

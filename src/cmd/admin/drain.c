@@ -1,9 +1,9 @@
 #include "cmd/admin/drain.h"
 
-#include <jansson.h>
 #include <stdio.h>
 #include <time.h>
 
+#include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/feature/debugging/commands.h"

@@ -3,9 +3,8 @@
 #ifndef CMD_ADMIN_MAY_STOP_H
 #define CMD_ADMIN_MAY_STOP_H
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 struct cli;
 

@@ -1,10 +1,10 @@
 #include "cmd/admin/members.h"
 
-#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "lib/os/clock.h"
 #include "node/cli/cli.h"

@@ -1,11 +1,11 @@
 #include "cmd/admin/sync.h"
 
-#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"

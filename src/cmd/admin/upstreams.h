@@ -3,10 +3,10 @@
 #ifndef CMD_ADMIN_UPSTREAMS_H
 #define CMD_ADMIN_UPSTREAMS_H
 
-#include <jansson.h>
 #include <stdbool.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 struct cli;
 

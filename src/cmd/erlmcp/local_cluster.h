@@ -12,9 +12,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include <jansson.h>
-
 #include "lib/base/address.h"
+#include "lib/base/json.h"
 
 struct cli;
 

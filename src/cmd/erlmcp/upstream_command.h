@@ -2,7 +2,7 @@
 #ifndef CMD_ERLMCP_UPSTREAM_COMMAND_H
 #define CMD_ERLMCP_UPSTREAM_COMMAND_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct cli;
 

@@ -2,7 +2,7 @@
 #ifndef GATEWAY_ACCESS_ARGUMENT_WARNINGS_H
 #define GATEWAY_ACCESS_ARGUMENT_WARNINGS_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Append a string to the array warnings for each finding of schema_lint() in a rules document, and
  * for each rule with "arguments" that a rule without them overlaps. upstreams is an array of the

@@ -10,9 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/address_range.h"
+#include "lib/base/json.h"
 #include "telemetry/audit/call_record.h"
 
 struct audit_log;

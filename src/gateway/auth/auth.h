@@ -16,13 +16,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "auth/identity/api_key.h"
 #include "auth/identity/caller.h"
 #include "auth/resource_server/resource.h"
 #include "gateway/core/session.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json.h"
 
 struct auth_state;
 struct authentication;

@@ -3,10 +3,9 @@
 #ifndef GATEWAY_AUTH_LAST_USE_H
 #define GATEWAY_AUTH_LAST_USE_H
 
-#include <jansson.h>
-
 #include "auth/identity/user.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json.h"
 
 /* Zero it, and set the frontend and two empty objects, which the caller frees. */
 struct last_use {

@@ -19,8 +19,6 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/call/backlog.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/call/journal.h"
@@ -30,6 +28,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/placement.h"
+#include "lib/base/json.h"
 #include "lib/os/timer_queue.h"
 #include "mcp/catalog.h"
 #include "telemetry/audit/call_record.h"

@@ -13,10 +13,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/call/subscriber.h"
 #include "gateway/placement/placement.h"
+#include "lib/base/json.h"
 
 struct catalog_entry;
 struct call_table;

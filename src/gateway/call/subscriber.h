@@ -6,10 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/core/session.h"
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "lib/base/queue.h"
 #include "mcp/effect.h"
 

@@ -14,9 +14,8 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 
 #include "lib/base/status.h"
 

@@ -6,9 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/access/rules.h"
+#include "lib/base/json.h"
 #include "mcp/catalog_view.h"
 
 struct caller;

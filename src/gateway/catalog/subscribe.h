@@ -5,10 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/core/session.h"
 #include "gateway/placement/notice.h"
+#include "lib/base/json.h"
 
 struct catalog_client;
 struct gateway;

@@ -4,8 +4,7 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "upstream/provider/provider.h"
 
 struct gateway;

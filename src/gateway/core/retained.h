@@ -5,8 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "upstream/provider/limit_error.h"
 
 struct gateway;

@@ -5,8 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
 #include "replication/replica/ipc.h"

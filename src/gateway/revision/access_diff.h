@@ -2,7 +2,7 @@
 #ifndef GATEWAY_REVISION_ACCESS_DIFF_H
 #define GATEWAY_REVISION_ACCESS_DIFF_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct access_rules;
 struct buf;

@@ -10,10 +10,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/revision/store.h"
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 
 struct gateway;

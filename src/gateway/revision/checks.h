@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Return a new array of the names that a rule's "upstreams" can match: ACCESS_OWN_PROVIDERS and the
  * enabled entries of servers, which may be NULL. */

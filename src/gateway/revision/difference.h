@@ -2,9 +2,8 @@
 #ifndef GATEWAY_REVISION_DIFFERENCE_H
 #define GATEWAY_REVISION_DIFFERENCE_H
 
-#include <jansson.h>
-
 #include "gateway/revision/store.h"
+#include "lib/base/json.h"
 
 struct buf;
 

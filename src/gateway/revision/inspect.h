@@ -4,9 +4,8 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/revision/store.h"
+#include "lib/base/json.h"
 
 /* Return a new reference to a part of the configuration in force, with its secrets, or NULL if it
  * is unreadable. Before the first revision, that is what this node serves. */

@@ -3,9 +3,8 @@
 #ifndef GATEWAY_REVISION_LOCKOUT_H
 #define GATEWAY_REVISION_LOCKOUT_H
 
-#include <jansson.h>
-
 #include "gateway/revision/store.h"
+#include "lib/base/json.h"
 
 struct buf;
 struct gateway;

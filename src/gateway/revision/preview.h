@@ -3,7 +3,7 @@
 #ifndef GATEWAY_REVISION_PREVIEW_H
 #define GATEWAY_REVISION_PREVIEW_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct buf;
 struct gateway;

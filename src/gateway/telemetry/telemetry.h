@@ -10,8 +10,7 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "mcp/protocol.h"
 #include "telemetry/trace/context.h"
 

@@ -2,8 +2,7 @@
 #ifndef GATEWAY_TRANSPORT_HANDSHAKE_H
 #define GATEWAY_TRANSPORT_HANDSHAKE_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "mcp/protocol.h"
 
 struct mcp_request;

@@ -5,12 +5,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/catalog/changes.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/outbox.h"
 #include "gateway/transport/request.h"
+#include "lib/base/json.h"
 
 struct gateway;
 struct response;

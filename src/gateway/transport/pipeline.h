@@ -6,9 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/core/config.h"
+#include "lib/base/json.h"
 #include "lib/http/head.h"
 
 struct frontend;

@@ -12,9 +12,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/transport/request.h"
+#include "lib/base/json.h"
 
 /* Largest body that is read only to learn how to reject its request, in bytes. */
 enum { REJECTED_BODY_MAX = 64 << 10 };

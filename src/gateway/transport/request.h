@@ -13,8 +13,6 @@
 #include <stdint.h>
 #include <string.h>
 
-#include <jansson.h>
-
 #include "auth/identity/caller.h"
 #include "gateway/auth/auth.h"
 #include "gateway/catalog/resolve.h"
@@ -22,6 +20,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/restart.h"
+#include "lib/base/json.h"
 #include "mcp/effect.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/sse.h"

@@ -5,10 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/call/subscriber.h"
 #include "gateway/transport/request.h"
+#include "lib/base/json.h"
 #include "lib/os/timer_queue.h"
 
 struct gateway;

@@ -13,10 +13,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/core/session.h"
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "mcp/sse.h"
 
 struct http_head;

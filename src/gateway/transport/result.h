@@ -4,9 +4,8 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 
 struct buf;
 struct response;

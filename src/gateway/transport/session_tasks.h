@@ -5,10 +5,9 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "gateway/transport/response.h"
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 
 struct buf;
 

@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct journal_event;
 struct mcp_request;

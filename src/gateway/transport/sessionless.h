@@ -5,9 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "gateway/core/session.h"
+#include "lib/base/json.h"
 #include "mcp/resume_token.h"
 
 struct http_head;

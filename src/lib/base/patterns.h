@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Return whether a pattern is well-formed. fnmatch() takes an unclosed bracket literally and lets a
  * final backslash match nothing, which would silently disable an exclusion. */

@@ -18,9 +18,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "mcp/client/message.h"
 #include "mcp/protocol.h"

@@ -2,13 +2,13 @@
 
 #include <assert.h>
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "lib/base/prng.h"
 #include "lib/base/queue.h"

@@ -4,10 +4,9 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "mcp/client/http.h"
 
 /* The function of struct mcp_http_config that removes secrets, and its argument. */

@@ -6,9 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/base/prng.h"
 #include "lib/base/queue.h"
 #include "mcp/client/message.h"

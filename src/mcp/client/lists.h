@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Limits on list retrieval. A list that reaches a size limit is truncated. */
 enum {

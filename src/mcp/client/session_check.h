@@ -14,9 +14,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 
 enum { SESSION_CHECK_TIMEOUT_MS = 3000 /* per request; the session is kept if it expires */ };
 

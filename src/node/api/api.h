@@ -10,10 +10,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "replication/replica/state.h"
 #include "telemetry/metrics/metrics.h"

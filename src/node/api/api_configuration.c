@@ -1,7 +1,7 @@
 /* The status of this node's servers file. It is taken from the status JSON, so that all endpoints
  * agree. */
-#include <jansson.h>
 
+#include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/api/functions.h"

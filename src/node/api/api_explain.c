@@ -1,11 +1,11 @@
 /* Diagnostic API functions: the explanation of the node's state, flight recorder events and
  * upstream status. */
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "erlang/term/term_json.h"
+#include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/api/functions.h"

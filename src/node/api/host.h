@@ -5,12 +5,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "config/config.h"
 #include "config/log.h"
 #include "erlang/net/net.h"
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/os/loop.h"
 #include "replication/replica/core.h"
 #include "replication/table/request.h"

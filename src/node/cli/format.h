@@ -3,11 +3,11 @@
 #ifndef NODE_CLI_FORMAT_H
 #define NODE_CLI_FORMAT_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 enum { FORMAT_WIDTH = 80 };
 

@@ -5,9 +5,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 struct cli;
 

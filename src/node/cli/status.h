@@ -6,9 +6,8 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 /* Return true if output to stream should be colored: it is a terminal and NO_COLOR is not set. */
 bool cli_use_color(FILE *stream);

@@ -9,11 +9,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "config/config.h"
 #include "gateway/core/config.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json.h"
 
 struct api_entry;
 struct api_host;

@@ -9,8 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "node/feature/readiness/prerequisites.h"
 #include "telemetry/metrics/upstream_stats.h"
 

@@ -2,8 +2,7 @@
 
 #include <stdlib.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "node/feature/revisions/feature.h"
 #include "node/health/health.h"

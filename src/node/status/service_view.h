@@ -6,7 +6,7 @@
 #ifndef NODE_STATUS_SERVICE_VIEW_H
 #define NODE_STATUS_SERVICE_VIEW_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct cluster_status;
 struct node;

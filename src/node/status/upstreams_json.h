@@ -2,8 +2,7 @@
 #ifndef NODE_STATUS_UPSTREAMS_JSON_H
 #define NODE_STATUS_UPSTREAMS_JSON_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "telemetry/metrics/upstream_stats.h"
 
 /* Return a JSON array with the statistics of n upstreams, or NULL if out of memory. The caller owns

@@ -4,10 +4,9 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
 #include "lib/base/calendar.h"
+#include "lib/base/json.h"
 #include "telemetry/audit/call_record.h"
 
 enum { LINE_FILTER_MEMBERS = 6 };

@@ -2,9 +2,8 @@
 #ifndef TELEMETRY_AUDIT_RECENT_CALLS_H
 #define TELEMETRY_AUDIT_RECENT_CALLS_H
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/base/queue.h"
 
 /* Classes of records, which are buffered separately so that one cannot displace another. */

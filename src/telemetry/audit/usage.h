@@ -4,9 +4,8 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 /* The counts so far. Initialize with usage_init(). */
 struct usage {

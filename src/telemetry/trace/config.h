@@ -7,8 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "telemetry/trace/otlp.h"
 
 /* Where trace_config_load() gets variables and reports problems. */

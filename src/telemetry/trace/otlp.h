@@ -4,9 +4,8 @@
 #ifndef TELEMETRY_TRACE_OTLP_H
 #define TELEMETRY_TRACE_OTLP_H
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "telemetry/trace/span.h"
 
 /* The encodings of OTLP/HTTP. */

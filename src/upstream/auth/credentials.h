@@ -7,9 +7,8 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 
 struct credentials;

@@ -6,9 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
 #include "mcp/protocol.h"

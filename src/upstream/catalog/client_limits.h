@@ -3,7 +3,7 @@
 #ifndef UPSTREAM_CATALOG_CLIENT_LIMITS_H
 #define UPSTREAM_CATALOG_CLIENT_LIMITS_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct upstream_set;
 

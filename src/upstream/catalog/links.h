@@ -4,7 +4,7 @@
 #ifndef UPSTREAM_CATALOG_LINKS_H
 #define UPSTREAM_CATALOG_LINKS_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct call;
 struct upstream;

@@ -6,9 +6,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 
 /* Record a note about the named entry. is_defect is true if the upstream is at fault. Does nothing
  * if notes is NULL. */

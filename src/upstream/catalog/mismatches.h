@@ -5,8 +5,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "upstream/config/pins.h"
 
 struct upstream;

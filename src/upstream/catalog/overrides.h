@@ -4,9 +4,8 @@
 #ifndef UPSTREAM_CATALOG_OVERRIDES_H
 #define UPSTREAM_CATALOG_OVERRIDES_H
 
-#include <jansson.h>
-
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "mcp/catalog.h"
 
 struct cached_overrides;

@@ -2,7 +2,7 @@
 #ifndef UPSTREAM_CATALOG_TOOL_SET_STATUS_H
 #define UPSTREAM_CATALOG_TOOL_SET_STATUS_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct upstream_set;
 

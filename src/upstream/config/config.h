@@ -6,8 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/queue.h"
 #include "lib/base/status.h"
 #include "mcp/client/http.h"

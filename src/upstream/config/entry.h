@@ -5,8 +5,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 
 struct upstream_config;

@@ -5,8 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/queue.h"
 #include "lib/base/status.h"
 #include "upstream/core/options.h"

@@ -2,9 +2,8 @@
 #ifndef UPSTREAM_CONFIG_FORWARD_HEADERS_H
 #define UPSTREAM_CONFIG_FORWARD_HEADERS_H
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "upstream/core/options.h"
 

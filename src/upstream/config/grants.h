@@ -4,9 +4,10 @@
 #ifndef UPSTREAM_CONFIG_GRANTS_H
 #define UPSTREAM_CONFIG_GRANTS_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stddef.h>
+
+#include "lib/base/json.h"
 
 struct upstream_config;
 

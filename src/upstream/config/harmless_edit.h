@@ -3,7 +3,7 @@
 #ifndef UPSTREAM_CONFIG_HARMLESS_EDIT_H
 #define UPSTREAM_CONFIG_HARMLESS_EDIT_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* The versions of a value. Each is borrowed, need not be valid, and is NULL if it is absent. */
 struct edit {

@@ -2,8 +2,7 @@
 #ifndef UPSTREAM_CONFIG_HTTP_H
 #define UPSTREAM_CONFIG_HTTP_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 
 struct upstream_config;

@@ -3,8 +3,7 @@
 #ifndef UPSTREAM_CONFIG_LAYOUT_H
 #define UPSTREAM_CONFIG_LAYOUT_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "upstream/core/ops.h"
 #include "upstream/core/options.h"

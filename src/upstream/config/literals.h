@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Return whether a borrowed entry, which need not be valid, has such a value. */
 bool literals_occur(json_t *entry);

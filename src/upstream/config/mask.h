@@ -6,7 +6,7 @@
 #ifndef UPSTREAM_CONFIG_MASK_H
 #define UPSTREAM_CONFIG_MASK_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Return a copy of the entry without the values that look like secrets, or NULL if out of memory.
  */

@@ -3,8 +3,7 @@
 #ifndef UPSTREAM_CONFIG_SANDBOX_H
 #define UPSTREAM_CONFIG_SANDBOX_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 
 struct upstream_config;

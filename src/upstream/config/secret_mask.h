@@ -8,8 +8,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "upstream/config/secret_text.h"
 #include "upstream/core/options.h"

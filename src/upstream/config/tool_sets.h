@@ -3,8 +3,7 @@
 #ifndef UPSTREAM_CONFIG_TOOL_SETS_H
 #define UPSTREAM_CONFIG_TOOL_SETS_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "upstream/core/options.h"
 

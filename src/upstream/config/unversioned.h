@@ -2,7 +2,7 @@
 #ifndef UPSTREAM_CONFIG_UNVERSIONED_H
 #define UPSTREAM_CONFIG_UNVERSIONED_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Remove the registry versions of packages, or the tag and digest of an image, from words, an array
  * with a command and its arguments. People's secrets are bound to the result, so anything in doubt

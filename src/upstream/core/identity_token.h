@@ -2,7 +2,7 @@
 #ifndef UPSTREAM_CORE_IDENTITY_TOKEN_H
 #define UPSTREAM_CORE_IDENTITY_TOKEN_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct buf;
 

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Buffer size for an error message about an upstream, including the NUL. */
 enum { UPSTREAM_REASON_MAX = 1024 };

@@ -6,8 +6,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/queue.h"
 #include "upstream/core/backoff.h"
 #include "upstream/core/identity_token.h"

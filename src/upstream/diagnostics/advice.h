@@ -7,8 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "upstream/auth/secrets.h"
 
 struct upstream_config;

@@ -9,7 +9,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct instance;
 struct upstream;

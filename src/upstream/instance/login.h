@@ -13,8 +13,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "mcp/effect.h"
 
 struct call;

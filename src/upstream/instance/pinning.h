@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 struct catalog_entry;
 struct instance;

@@ -6,9 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/budget.h"
+#include "lib/base/json.h"
 #include "lib/base/queue.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/core/backoff.h"

@@ -8,8 +8,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "upstream/core/user_credential.h"
 
 struct instance;

@@ -3,7 +3,7 @@
 #ifndef UPSTREAM_PACKAGE_CONTENTS_H
 #define UPSTREAM_PACKAGE_CONTENTS_H
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Subdirectories of an installation. */
 #define PACKAGE_UV_TOOLS  "tools"

@@ -3,9 +3,9 @@
 #ifndef UPSTREAM_PROCESS_CONFINEMENT_H
 #define UPSTREAM_PROCESS_CONFINEMENT_H
 
-#include <jansson.h>
 #include <stdint.h>
 
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "lib/os/subprocess.h"
 #include "upstream/core/state.h"

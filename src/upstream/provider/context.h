@@ -9,9 +9,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "auth/identity/caller.h"
+#include "lib/base/json.h"
 
 #include "lib/base/status.h"
 #include "mcp/effect.h"

@@ -5,7 +5,7 @@
 
 #include <stddef.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 enum { JSONC_FILE_MAX = 16 << 20 /* bytes */ };
 

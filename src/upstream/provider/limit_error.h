@@ -5,9 +5,8 @@
 
 #include <stdint.h>
 
-#include <jansson.h>
-
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "mcp/effect.h"
 
 /* The limits that apply to each principal. */

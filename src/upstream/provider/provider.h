@@ -5,10 +5,10 @@
 #ifndef UPSTREAM_PROVIDER_PROVIDER_H
 #define UPSTREAM_PROVIDER_PROVIDER_H
 
-#include <jansson.h>
 #include <stdbool.h>
 
 #include "lib/base/cursor.h"
+#include "lib/base/json.h"
 #include "mcp/jsonrpc.h"
 #include "telemetry/trace/context.h"
 #include "upstream/provider/context.h"

@@ -3,8 +3,7 @@
 #ifndef UPSTREAM_TRANSPORT_HTTP_H
 #define UPSTREAM_TRANSPORT_HTTP_H
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "lib/base/status.h"
 #include "mcp/client/http.h"
 #include "upstream/auth/secrets.h"

@@ -9,8 +9,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
+#include "lib/base/json.h"
 #include "upstream/core/state.h"
 
 /* A transport can outlive the settings that it was opened with, so this owns copies of them. It is

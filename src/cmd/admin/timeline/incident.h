@@ -12,11 +12,11 @@
 #ifndef CMD_ADMIN_TIMELINE_INCIDENT_H
 #define CMD_ADMIN_TIMELINE_INCIDENT_H
 
-#include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/buf.h"
+#include "lib/base/json.h"
 #include "replication/cluster/limits.h"
 
 enum {

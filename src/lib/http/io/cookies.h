@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 enum { COOKIE_JAR_MAX = 50 /* further cookies are ignored; libcurl limits each to 4 KiB */ };
 

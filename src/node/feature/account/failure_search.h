@@ -3,9 +3,8 @@
 #ifndef NODE_FEATURE_ACCOUNT_FAILURE_SEARCH_H
 #define NODE_FEATURE_ACCOUNT_FAILURE_SEARCH_H
 
-#include <jansson.h>
-
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json.h"
 #include "replication/cluster/limits.h"
 
 enum { FAILURES_MAX = 10 }; /* records in a result */

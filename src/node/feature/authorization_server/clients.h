@@ -5,9 +5,8 @@
 #ifndef NODE_FEATURE_AUTHORIZATION_SERVER_CLIENTS_H
 #define NODE_FEATURE_AUTHORIZATION_SERVER_CLIENTS_H
 
-#include <jansson.h>
-
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json.h"
 #include "telemetry/audit/allowance.h"
 
 struct http_pool;

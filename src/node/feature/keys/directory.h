@@ -3,9 +3,8 @@
 #ifndef NODE_FEATURE_KEYS_DIRECTORY_H
 #define NODE_FEATURE_KEYS_DIRECTORY_H
 
-#include <jansson.h>
-
 #include "auth/identity/user.h"
+#include "lib/base/json.h"
 #include "replication/table/table.h"
 
 /* The format of the error for a name that matches nobody. */

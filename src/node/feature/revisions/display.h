@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
+#include "lib/base/json.h"
 
 /* Print the result of revision_history() as a table or as JSON. */
 void revisions_print_history(const json_t *history, bool as_json);

@@ -2,10 +2,9 @@
 #ifndef NODE_FEATURE_SECRETS_PERSONAL_H
 #define NODE_FEATURE_SECRETS_PERSONAL_H
 
-#include <jansson.h>
-
 #include "auth/vault/personal_secret.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json.h"
 #include "upstream/core/user_credential.h"
 
 /* Return a new array with an object for each upstream that asks for a secret or for which the user

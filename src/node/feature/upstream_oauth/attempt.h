@@ -5,9 +5,8 @@
 #ifndef NODE_FEATURE_UPSTREAM_OAUTH_ATTEMPT_H
 #define NODE_FEATURE_UPSTREAM_OAUTH_ATTEMPT_H
 
-#include <jansson.h>
-
 #include "gateway/frontend/frontend.h"
+#include "lib/base/json.h"
 
 struct browser_session;
 struct http_pool;

@@ -12,9 +12,8 @@
 
 #include <stdbool.h>
 
-#include <jansson.h>
-
 #include "auth/upstream_oauth/grant.h"
+#include "lib/base/json.h"
 
 /* Whose grant, and for what. The strings are borrowed. */
 struct grant_name {
