@@ -447,7 +447,7 @@ def test_forged_task_id():
             user.request("tools/call", name="job", _meta=TASKS)["result"]["taskId"]
             for user in (alice, mallory)
         )
-        team.admin(node, "backup", str(backup))
+        node.admin("backup", str(backup))
         for position, reason in (task.split(".")[0], "has expired"), ("", "not found"):
             forged = sign_task_id(backup.read_bytes(), mallory, own_task, position)
             for method in "tasks/get", "tasks/cancel":

@@ -557,8 +557,7 @@ def test_renamed_tools_and_continuations(lab):
         renamed = {
             "upstreams": {"git": {"tools": ["push"], "overrides": {"push": {"name": "log"}}}}
         }
-        team.admin(
-            lab.nodes[0],
+        lab.nodes[0].admin(
             "apply",
             "--force",
             "--servers",

@@ -38,7 +38,7 @@ class Cluster(SignInCluster):
             WAIT_TIMEOUT_S,
             "revisions are available",
         )
-        return team.admin(self.nodes[0], "apply", "--servers", str(path), *options)
+        return self.nodes[0].admin("apply", "--servers", str(path), *options).text
 
 
 class Person:
@@ -109,7 +109,7 @@ def test_scope_and_issuer():
         assert notes.grants[-1]["scope"] == "read"
         lab.configure(scope="read", issuer=notes.issuer + "/other")
         assert alice.must_connect()
-        team.admin(lab.nodes[0], "rollback")
+        lab.nodes[0].admin("rollback")
         alice.wait_connected()
 
 

@@ -158,7 +158,7 @@ def test_first_use(site):
     )
     assert alice.call("public_remember", word="a") == "a"
     assert not any(node.log.grep("HTTP 401") for node in lab.nodes)
-    assert "failed" not in team.admin(lab.nodes[0], "upstreams").replace(" 0% failed", "")
+    assert "failed" not in lab.nodes[0].admin("upstreams").text.replace(" 0% failed", "")
     listener = team.User(lab.nodes[2], "alice", key=alice.key).initialize(elicitation={"url": {}})
     stream = listener.send("GET")
     response = listener.post("tools/call", name="notes_connect")

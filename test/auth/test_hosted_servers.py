@@ -81,6 +81,6 @@ def test_recipe(imitation, tmp_path):
             assert user.call(f"{name}_whoami", owner="team") == "alice"
             assert vendor.counts["refresh_token"] == refreshes
             vendor.expire_access_tokens()
-        assert "OAuth:" not in team.admin(node, "upstreams") and not node.log.grep("unknown key")
+        assert "OAuth:" not in node.admin("upstreams").text and not node.log.grep("unknown key")
         vendor.revoke_user("alice")
         assert "then retry: " in user.call(f"{name}_whoami", owner="team")

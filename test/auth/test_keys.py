@@ -12,7 +12,7 @@ import team
 from gateway import Gateway, processes, python
 from lab import server_path, wait_until
 from mcp import PORT
-from team import User, admin, last_message
+from team import User, last_message
 
 TOKEN = "token-for-the-key-tests"
 
@@ -94,7 +94,7 @@ def test_keys_and_blocks():
         bob = User(node, "bob")
         key_id = alice.key.split("_")[1]
         assert re.fullmatch("erlmcp_[0-9a-f]{12}_[0-9a-f]{64}", alice.key)
-        assert re.search(f"{key_id} +alice +active +dev,ops", admin(node, "key", "list"))
+        assert re.search(f"{key_id} +alice +active +dev,ops", node.admin("key", "list").text)
         assert alice.call("remember", word="a") == "a"
         assert User(node, "shared", TOKEN).post("tools/list").status == 200
         for header, status in (
@@ -136,12 +136,12 @@ def test_keys_and_blocks():
         streams, legacy_path = open_streams(alice)
         requests = every_request(alice, legacy_path)
         running = set(processes("mcp_server", lab))
-        admin(node, "user", "block", "alice")
+        node.admin("user", "block", "alice")
         for stream in streams:
             stream.read()
         assert {send().status for send in requests.values()} == {403}
         assert (
-            json.loads(admin(node, "user", "list", "--json"))[0].items()
+            json.loads(node.admin("user", "list", "--json").text)[0].items()
             >= {"user": "alice", "blocked": True, "keys": [key_id]}.items()
         )
         wait_until(
@@ -149,7 +149,7 @@ def test_keys_and_blocks():
             30,
             "the block stops alice's instance",
         )
-        admin(node, "user", "unblock", "alice")
+        node.admin("user", "unblock", "alice")
         assert "restarted" in str(
             alice.request("tools/call", name="remember", arguments={"word": "b"})
         )
@@ -162,7 +162,7 @@ def test_keys_and_blocks():
                 "Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n".encode()
             )
             assert b" 100 " in upload.recv(100)
-            admin(node, "key", "revoke", key_id)
+            node.admin("key", "revoke", key_id)
             assert b"result" not in waiting.read()  # ends once the node has applied the revocation
             upload.sendall(b"{}")
             assert b" 401 " in upload.recv(100)
@@ -199,7 +199,7 @@ def test_revocation_ends_a_waiting_message():
             path = "/" + read_until(stream, b"data: sse/")[6:].decode().strip()
             call = user.message("tools/call", name="late_write", arguments={"tag": user.name})
             assert user.send("POST", call, path).status == 202
-        admin(node, "key", "revoke", alice.key)
+        node.admin("key", "revoke", alice.key)
         streams[alice].read()  # ends once the node has applied the revocation
         pathlib.Path(lab.directory, "open").touch()
         assert b'"text":"bob"' in read_until(streams[bob], b'"id"').replace(b" ", b"")
@@ -215,7 +215,7 @@ def test_public_endpoints_name_no_users():
             node, "stranger", "wrong"
         )
         assert user.call("remember", word="planted-word") == "planted-word"
-        admin(node, "user", "block", user.name)
+        node.admin("user", "block", user.name)
         assert user.post("tools/list").status == 403
         del stranger.headers["Authorization"]
         wait_until(
@@ -242,12 +242,12 @@ def test_revocation_during_a_partition():
         assert alice.call("remember", word="a") == "a"
         streams, legacy_path = open_streams(alice)
         requests = every_request(alice, legacy_path)
-        admin(
-            leader, "apply", "--servers", lab.file, "--rules", lab.settings["ERLMCP_MCP_RULES_FILE"]
+        leader.admin(
+            "apply", "--servers", lab.file, "--rules", lab.settings["ERLMCP_MCP_RULES_FILE"]
         )
         wait_until(lambda: stale.status().get("revision"), 30, "the rules are committed")
         lab.isolate(stale)
-        admin(leader, "key", "revoke", alice.key)
+        leader.admin("key", "revoke", alice.key)
         carol = User(stale, "carol", team.create_key(leader, "carol"))
         requests["unknown key"] = lambda: carol.post("tools/list")
         for name, send in requests.items():

@@ -13,7 +13,7 @@ from gateway import python
 from lab import wait_until
 from login_client import Client
 from sign_in_cluster import SignInCluster, new_key_line, write_private
-from team import admin, create_key
+from team import create_key
 
 
 class AuditedCluster(Audited, SignInCluster):
@@ -139,7 +139,7 @@ def test_revocation(lab, kind):
 def test_block(lab):
     """a blocked user gets no tokens"""
     client, pending = Client(lab, "frank").redeem(), Client(lab, "frank")
-    admin(lab.nodes[0], "user", "block", "frank@example.com")
+    lab.nodes[0].admin("user", "block", "frank@example.com")
     assert client.statuses() == {403}
     assert (
         error_of(client.try_refresh()) == error_of(pending.try_redeem()) == (400, "invalid_grant")
@@ -204,7 +204,7 @@ def test_key_rotation_and_restore():
         def sealing_keys():
             if os.path.exists(backup):
                 os.remove(backup)
-            admin(node, "backup", backup)
+            node.admin("backup", backup)
             with open(backup, "rb") as file:
                 return re.findall(rb"\0/mcp\0....(.{8})", file.read(), re.S)
 
@@ -226,7 +226,7 @@ def test_key_rotation_and_restore():
         node.wipe()
         assert re.search(
             r"logins of MCP clients \(1\), users' browser sessions \(1\)",
-            admin(node, "restore", backup),
+            node.admin("restore", backup).text,
         )
         node.start()
         lab.wait_serving()
@@ -257,7 +257,7 @@ def test_api_key_logins():
         clients = [Client(lab, "alice", key=key).redeem() for _ in range(33)]
         wait_until(lambda: clients[0].statuses() == {401}, 60, "the oldest login is revoked")
         assert clients[1].refresh().statuses() == bob.statuses() == {200}
-        admin(node, "key", "revoke", key)
+        node.admin("key", "revoke", key)
         assert clients[1].statuses() == {401} and error_of(clients[1].try_refresh()) == (
             400,
             "invalid_grant",

@@ -128,7 +128,7 @@ def test_login_flow():
         lab.wait_serving()
         assert [initialize(node, tokens["v1"]).status for node in lab.nodes] == [200] * 3
         provider.send(down=False)
-        team.admin(survivors[0], "user", "block", "v1")
+        survivors[0].admin("user", "block", "v1")
         assert [initialize(node, tokens["v1"]).status for node in lab.nodes] == [403] * 3
         assert "blocked" in clients["v1"].send(name="remember", arguments={"word": "a"})["error"]
         call(clients["v2"])

@@ -83,7 +83,7 @@ class Person:
 
 
 def show(node, user):
-    return json.loads(team.admin(node, "user", "show", "--json", user))
+    return json.loads(node.admin("user", "show", "--json", user).text)
 
 
 def processes_of(user, lab):
@@ -117,7 +117,7 @@ def test_remove():
         shown = show(third, alice.name.title())
         assert (shown["blocked"], shown["groups"]) == (False, ["dev", "sre"]), shown
         assert [len(shown[section]) for section in SECTIONS] == [1, 1, 1, 2], shown
-        text = team.admin(second, "user", "show", alice.name)
+        text = second.admin("user", "show", alice.name).text
         assert "Editor" in text and "notes" in text and "\x1b" not in text, text
         assert not any(
             secret in text + str(shown) for secret in (alice.key, "pasted-by", *notes.issued)
@@ -134,7 +134,7 @@ def test_remove():
                 "the user has four processes",
             )
             counts = "keys 1, clients 1, connections 1, secrets 2"
-            assert counts in team.admin(first, "user", "remove", alice.name.title())
+            assert counts in first.admin("user", "remove", alice.name.title()).text
         assert {session.post("tools/list").status for session in sessions} == {401}
         wait_until(
             lambda: not processes_of(alice.name, lab),
@@ -159,9 +159,9 @@ def test_remove():
         }
         assert counts in lab.wait_record(tool="erlmcp_auth:remove_user")["detail"]
         lab.wait_record(tool="erlmcp_auth:show_user", detail=alice.name)
-        assert "keys 0" in team.admin(third, "user", "remove", alice.name)
+        assert "keys 0" in third.admin("user", "remove", alice.name).text
 
-        team.admin(first, "user", "unblock", alice.name)  # revives nothing
+        first.admin("user", "unblock", alice.name)  # revives nothing
         assert {session.post("tools/list").status for session in sessions} == {401}
         assert (
             alice.post_token(
@@ -175,7 +175,7 @@ def test_remove():
         )
 
         backup = os.path.join(lab.directory, "backup")  # has the other user's grant
-        team.admin(first, "backup", backup)
+        first.admin("backup", backup)
         first.stop()
         first.wipe()
-        assert "for upstreams (1)" in team.admin(first, "restore", backup)
+        assert "for upstreams (1)" in first.admin("restore", backup).text

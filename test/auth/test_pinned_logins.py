@@ -5,7 +5,6 @@ import re
 
 import pytest
 
-import team
 from lab import wait_until
 from oauth_servers import ProtectedUpstream
 from test_connections import PUBLIC_URL, Cluster, Person, ProjectsHandler
@@ -25,7 +24,7 @@ def test_pins_cover_each_login(shares):
             wait_until(lambda: "web_connect" in alice.tools(), 30, "the connect tool is listed")
             alice.connect("web")
             assert alice.call("web_whoami") == "alice"
-            team.admin(node, "pin", "web", "--file", lab.file + ".pins")
+            node.admin("pin", "web", "--file", lab.file + ".pins")
             with open(lab.file + ".new", "w", encoding="utf-8") as file:
                 json.dump(
                     {
@@ -35,7 +34,7 @@ def test_pins_cover_each_login(shares):
                     },
                     file,
                 )
-            team.admin(node, "apply", "--servers", file.name)
+            node.admin("apply", "--servers", file.name)
             bob.connect("web")
             assert re.search(
                 "differs from its pins|Unknown tool",

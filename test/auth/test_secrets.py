@@ -127,7 +127,7 @@ def lab_fixture():
         for node in lab.nodes:
             node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(lab.directory, f"audit{node.host}")
         os.unlink(lab.key_file)
-        team.admin(lab.nodes[0], "secrets-key", "create", lab.key_file)
+        lab.nodes[0].admin("secrets-key", "create", lab.key_file)
         lab.start()
         lab.wait_serving()
         client = team.User(lab.nodes[0], "waiting")
@@ -239,7 +239,7 @@ def test_echoed_secret_is_not_stored(lab):
     stream.close()
 
     backup = pathlib.Path(lab.directory, "echoed.backup")
-    team.admin(lab.nodes[0], "backup", str(backup))
+    lab.nodes[0].admin("backup", str(backup))
     for path in (backup, *pathlib.Path(lab.nodes[0].data, "raft").iterdir()):
         assert not path.is_file() or secret.encode() not in path.read_bytes().lower(), path
 
@@ -266,7 +266,7 @@ def test_member_without_http_keeps_results_sealed():
         )
         assert erin.call("echo_remember", echo=1) == f"Bearer {secret}"
         backup = pathlib.Path(lab.directory, "echoed.backup")
-        team.admin(first, "backup", str(backup))
+        first.admin("backup", str(backup))
         assert b"erin" in backup.read_bytes() and secret.encode() not in backup.read_bytes()
 
 
@@ -321,7 +321,7 @@ def test_key_file(lab):
     old = file.read_text(encoding="ascii")
     assert file.stat().st_mode & 0o777 == 0o600
     assert "it exists" in first.run("erlmcp-admin", "secrets-key", "create", lab.key_file).stderr
-    key_id = team.admin(first, "secrets-key", "rotate", lab.key_file).split()[2].rstrip(".")
+    key_id = first.admin("secrets-key", "rotate", lab.key_file).text.split()[2].rstrip(".")
     wait_until(
         lambda: any(node.log.grep("all personal secrets use the new key") for node in lab.nodes),
         WAIT_TIMEOUT_S,
@@ -358,7 +358,7 @@ def test_cookies_follow_their_session(lab):
 
     def sealed_jars():
         backup.unlink(missing_ok=True)
-        team.admin(lab.nodes[0], "backup", str(backup))
+        lab.nodes[0].admin("backup", str(backup))
         return set(re.findall(rb'"cookies": ?"[^"]+"', backup.read_bytes()))
 
     earlier = sealed_jars()
@@ -426,7 +426,7 @@ def state_of(lab):
     """Return the bytes of a backup and of all Raft files."""
     backup = pathlib.Path(lab.directory, "state.backup")
     backup.unlink(missing_ok=True)
-    team.admin(lab.nodes[0], "backup", str(backup))
+    lab.nodes[0].admin("backup", str(backup))
     files = [
         path
         for node in lab.nodes
@@ -700,7 +700,7 @@ def test_node_without_key():
         for node in second, first:
             restart(node, "")
         lab.wait_serving()
-        team.admin(first, "apply", "--force", "--servers", lab.file)
+        first.admin("apply", "--force", "--servers", lab.file)
         wait_listed(user, lab, "own_write", "shared_write")
         wait_for_alarms(lab, "none", "none", "none")
         call_everywhere()

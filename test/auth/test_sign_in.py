@@ -294,8 +294,8 @@ def test_name_belongs_to_first_account(lab):
     assert (status_with_token("id-of-nina"), status_with_token("id-of-mallory")) == (200, 401)
     assert status_with_token("nina@example.com", uid="id-of-nina") == 200  # as Okta issues it
     assert status_with_token("id-of-nina", uid="id-of-mallory") == 401
-    team.admin(lab.nodes[0], "user", "remove", "nina@example.com")
-    team.admin(lab.nodes[0], "user", "unblock", "nina@example.com")
+    lab.nodes[0].admin("user", "remove", "nina@example.com")
+    lab.nodes[0].admin("user", "unblock", "nina@example.com")
     assert signed_in(attempt(lab, "successor", email="nina@example.com")[0]) and not signed_in(nina)
 
 
@@ -306,15 +306,15 @@ def test_renamed_account_stays_blocked(lab, commands):
     user = "-".join(commands)
     assert signed_in(attempt(lab, user)[0])
     for command in commands:
-        team.admin(lab.nodes[0], "user", command, user + "@example.com")
+        lab.nodes[0].admin("user", command, user + "@example.com")
     assert_rejected(*attempt(lab, user, email=f"new-{user}@example.com"), "blocked")
-    team.admin(lab.nodes[0], "user", "unblock", user + "@example.com")
+    lab.nodes[0].admin("user", "unblock", user + "@example.com")
     assert signed_in(attempt(lab, user, email=f"new-{user}@example.com")[0])
 
 
 def test_block_ignores_the_case_of_an_address(lab):
     browser = lab.sign_in("olga")
-    team.admin(lab.nodes[0], "user", "block", "Olga@Example.com")
+    lab.nodes[0].admin("user", "block", "Olga@Example.com")
     assert not signed_in(browser)
     assert_rejected(*attempt(lab, "olga"), "blocked")
 
@@ -332,10 +332,10 @@ def test_sessions_end(lab):
     laptop.cookies = cookies
     assert not signed_in(laptop) and signed_in(phone)
     lab.wait_record(tool="sign-out", user="sam@example.com", outcome="ok")
-    team.admin(lab.nodes[0], "user", "block", "sam@example.com")
+    lab.nodes[0].admin("user", "block", "sam@example.com")
     assert not signed_in(phone)
     assert_rejected(*attempt(lab, "sam"), "blocked")
-    team.admin(lab.nodes[0], "user", "unblock", "sam@example.com")
+    lab.nodes[0].admin("user", "unblock", "sam@example.com")
     assert not signed_in(phone)
 
 
@@ -377,7 +377,7 @@ def test_api_key():
             browser
         )
         stream = open_events(browser)
-        team.admin(node, "key", "revoke", key)
+        node.admin("key", "revoke", key)
         stream.read()
         assert not signed_in(browser) and key not in json.dumps(lab.records())
 

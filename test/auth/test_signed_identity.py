@@ -194,7 +194,7 @@ def test_failover_and_rotation(lab):
             assert (claims["sub"], claims["sessionId"]) == ("erin", first["sessionId"])
         return claims["kid"]
 
-    team.admin(lab.nodes[0], "secrets-key", "rotate", lab.key_file)
+    lab.nodes[0].admin("secrets-key", "rotate", lab.key_file)
     wait_until(
         lambda: all(len(published(node)) == 2 for node in lab.nodes),
         30,
@@ -209,7 +209,7 @@ def test_failover_and_rotation(lab):
         node.start()
         lab.wait_serving()
     wait_until(
-        lambda: "can delete the older keys" in team.admin(lab.nodes[0], "status"),
+        lambda: "can delete the older keys" in lab.nodes[0].admin("status").text,
         60,
         "the new key seals",
     )
@@ -255,11 +255,8 @@ def test_audience_has_no_credentials(lab):
         }
         servers = json.loads(pathlib.Path(lab.file).read_text(encoding="utf-8"))
         servers["mcpServers"]["web"] = entry
-        team.admin(
-            lab.nodes[0],
-            "apply",
-            "--servers",
-            write_private(lab.file + ".web", json.dumps(servers)),
+        lab.nodes[0].admin(
+            "apply", "--servers", write_private(lab.file + ".web", json.dumps(servers))
         )
         assert team.User(lab.nodes[0], "gina").initialize().call("web_remember", word="a") == "a"
         claims = [

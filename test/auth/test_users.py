@@ -38,16 +38,16 @@ class Cluster(Audited, SignInCluster):
         self.resources.enter_context(self.notes)
         self.enable_audit()
 
-    def admin(self, *arguments):
-        return team.admin(self.nodes[0], *arguments)
-
     def failure(self, *arguments):
         done = self.nodes[0].run("erlmcp-admin", *arguments)
         assert done.returncode == 1, done
         return done.stdout + done.stderr
 
     def users(self):
-        return {row["user"]: row for row in json.loads(self.admin("user", "list", "--json"))}
+        return {
+            row["user"]: row
+            for row in json.loads(self.nodes[0].admin("user", "list", "--json").text)
+        }
 
     def store_secrets(self, account):
         """Sign in, paste a token and connect `notes`. Returns the browser."""
@@ -142,7 +142,7 @@ def test_case_of_an_address(lab):
         lab.check_secrets(credential, "alice")
     assert status(lab, lab.jwt("mallory", email="aLice@example.com")) == 401
     wait_until(
-        lambda: "env" in lab.admin("calls", "--user", "alicE@example.com"),
+        lambda: "env" in lab.nodes[0].admin("calls", "--user", "alicE@example.com").text,
         WAIT_TIMEOUT_S,
         "the calls are found",
     )
@@ -155,14 +155,14 @@ def test_case_of_an_address(lab):
         assert (
             "tracker_env" in str(team.User(lab.nodes[0], name).request("tools/list"))
         ) == allowed, name
-        assert (lab.admin if allowed else lab.failure)("can-i", name, "tracker_env")
-    lab.admin("user", "block", "AlIcE@example.com")
+        assert lab.nodes[0].admin("can-i", name, "tracker_env", code=0 if allowed else 1).output
+    lab.nodes[0].admin("user", "block", "AlIcE@example.com")
     assert {status(lab, credential) for credential in credentials} == {403}
     assert "user unblock aLICE@example.com" in lab.failure(
         "key", "create", "--user", "aLICE@example.com"
     )
     assert "is blocked" in lab.failure("can-i", "Alice@example.com", "tracker_env")
-    lab.admin("user", "unblock", "alice@EXAMPLE.com")
+    lab.nodes[0].admin("user", "unblock", "alice@EXAMPLE.com")
     assert {status(lab, credential) for credential in credentials} == {200}
 
 
@@ -183,15 +183,15 @@ def test_list_and_unknown_names(lab):
     for command in ("show", "block", "remove"):
         assert "there is no user lisa" in lab.failure("user", command, "lisa")
     assert "lisa" not in lab.users() and list(lab.users()) == sorted(lab.users())
-    lab.admin("user", "block", "--in-advance", "Newcomer@example.com")
+    lab.nodes[0].admin("user", "block", "--in-advance", "Newcomer@example.com")
     assert "blocked" in lab.refusal("newcomer") and status(lab, "wrong") == 401
     lab.wait_record(tool="sign-in", user="newcomer@example.com")
     lab.wait_record(outcome="unauthenticated")
     assert all(
         row["user"] and row["tool"] != "sign-in"
-        for row in json.loads(lab.admin("usage", "--json"))["rows"]
+        for row in json.loads(lab.nodes[0].admin("usage", "--json").text)["rows"]
     )
-    assert "USER UPSTREAM TOOL CALLS" in " ".join(lab.admin("usage").split())
+    assert "USER UPSTREAM TOOL CALLS" in " ".join(lab.nodes[0].admin("usage").text.split())
     assert lab.wait_record(detail=f"key {key.split('_')[1]}, script, expires 90d")["operator"]
 
 
@@ -201,9 +201,9 @@ def test_all_names_of_an_account(lab):
     key, other = (team.create_key(lab.nodes[0], name) for name in ("rita@example.com", "rita"))
     lab.provider.claims["rita"]["email"] = "rita.smith@example.com"
     lab.store_secrets("rita")
-    assert "rita@example.com" in lab.admin("user", "show", "rita.smith@example.com")
+    assert "rita@example.com" in lab.nodes[0].admin("user", "show", "rita.smith@example.com").text
     for command, expected in (("block", 403), ("unblock", 200), ("remove", 401)):
-        output = lab.admin("user", command, "Rita.Smith@example.com")
+        output = lab.nodes[0].admin("user", command, "Rita.Smith@example.com").text
         assert "rita@example.com" in output and (status(lab, key), status(lab, other)) == (
             expected,
             200,
@@ -226,8 +226,8 @@ def test_many_users(lab):
 
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(create, range(0, 2000, 50)))
-    assert lab.admin("user", "list").count("@example.org") == 2000
-    assert "keys 1," in lab.admin("user", "remove", "user1234@example.org")
+    assert lab.nodes[0].admin("user", "list").text.count("@example.org") == 2000
+    assert "keys 1," in lab.nodes[0].admin("user", "remove", "user1234@example.org").text
 
 
 def test_revocations_are_retried(lab):
@@ -245,7 +245,7 @@ def test_revocations_are_retried(lab):
         node.log.grep("cannot revoke a deleted connection to notes: HTTP 503") for node in lab.nodes
     )
     lab.notes.down = False
-    lab.admin("user", "remove", "paul@example.com")
+    lab.nodes[0].admin("user", "remove", "paul@example.com")
     assert lab.is_revoked("paul") == [True]
 
     lab.notes.down = True
@@ -272,14 +272,17 @@ def test_capitalized_secrets(provider):
         lab.restart()
         lab.check_secrets(old_key, account)
         for key_id in lab.users()["ann@example.com"]["keys"]:
-            lab.admin("key", "revoke", key_id)
+            lab.nodes[0].admin("key", "revoke", key_id)
         lab.check_secrets(team.create_key(lab.nodes[0], "ann@example.com"), account)
         if provider:
             lab.provider.claims[account]["preferred_username"] = "ANN@example.com"
             lab.check_secrets(
                 Client(lab, account).redeem().refresh().tokens["access_token"], account
             )
-        assert "connections 1, secrets 1" in lab.admin("user", "remove", "ann@example.com")
+        assert (
+            "connections 1, secrets 1"
+            in lab.nodes[0].admin("user", "remove", "ann@example.com").text
+        )
         assert lab.is_revoked(account) == [True]
 
 
@@ -304,7 +307,7 @@ def test_change_of_issuer():
         for account in ("rita", "leaver"):
             lab.sign_in(account)
             old.claims[account]["email"] = f"new-{account}@example.com"
-        lab.admin("user", "block", "leaver@example.com")
+        lab.nodes[0].admin("user", "block", "leaver@example.com")
         old.claims["mallory"]["email"] = new.claims["mallory"]["email"] = "alice@example.com"
 
         old.issuer = old.metadata["issuer"] = old.issuer + "/"
@@ -326,4 +329,6 @@ def test_change_of_issuer():
             "rita"
         )
         lab.sign_in("new-rita")
-        assert " rita@example.com" in lab.admin("user", "remove", "new-rita@example.com")
+        assert (
+            " rita@example.com" in lab.nodes[0].admin("user", "remove", "new-rita@example.com").text
+        )

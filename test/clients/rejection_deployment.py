@@ -240,7 +240,7 @@ class Site(Deployment):
 
     def block_users(self):
         for user in self.agents:
-            team.admin(self.owner, "user", "block", user)
+            self.owner.admin("user", "block", user)
 
     @contextlib.contextmanager
     def dropping(self, match):

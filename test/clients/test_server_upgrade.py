@@ -38,16 +38,11 @@ def test_upgrade_is_caught():
     }
     pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"everything": entry}}))
 
-    def admin(*arguments, code=0):
-        done = lab.nodes[1].run("erlmcp-admin", *arguments)
-        assert done.returncode == code, (done.stdout, done.stderr)
-        return done.stdout
-
     def pin_and_apply():
-        admin("pin", "everything", "--file", str(pins))
+        lab.nodes[1].admin("pin", "everything", "--file", str(pins))
         entry["pins"] = {"file": pins.name, "enforce": True}
         pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"everything": entry}}))
-        admin("apply", "--servers", lab.file)
+        lab.nodes[1].admin("apply", "--servers", lab.file)
 
     def echo():
         return json.dumps(client.end(client.call("echo", message="hello")))
@@ -60,7 +55,10 @@ def test_upgrade_is_caught():
         assert (
             "trigger-elicitation-request" in pins.read_text()
         )  # only the client's own process lists it
-        assert "Echo: hello" in echo() and admin("pin", "everything", "--diff") == ""
+        assert (
+            "Echo: hello" in echo()
+            and lab.nodes[1].admin("pin", "everything", "--diff").stdout == ""
+        )
 
         installed.unlink()
         installed.symlink_to(MODULES / NEW)
@@ -81,7 +79,9 @@ def test_upgrade_is_caught():
             30,
             "the record",
         )
-        difference = admin("pin", "everything", "--diff", "--file", str(pins), code=1)
+        difference = (
+            lab.nodes[1].admin("pin", "everything", "--diff", "--file", str(pins), code=1).stdout
+        )
         assert "tools.echo: changed\n" in difference and '"readOnlyHint": true' in difference
 
         pin_and_apply()

@@ -60,12 +60,6 @@ def call_everywhere(nodes):
         list(pool.map(call, nodes, nodes[1:] + nodes[:1]))
 
 
-def admin(node, *arguments):
-    done = node.run("erlmcp-admin", *arguments)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
-
-
 def problems(node, check):
     """Return doctor's warnings and failures for one check."""
     findings = [
@@ -79,7 +73,7 @@ def problems(node, check):
 
 def make_leader(lab, node):
     if lab.leader() is not node:
-        admin(node, "cluster", "transfer-leader", node.name)
+        node.admin("cluster", "transfer-leader", node.name)
     wait_until(lambda: lab.leader() is node, WAIT_TIMEOUT_S, f"{node} leads")
     wait_ready(*lab.nodes)
 
@@ -109,11 +103,11 @@ def test_administration():
         lab.wait_fully_connected()
         node, leaving = lab.others(lab.leader())[:2]
         assert not problems(node, "timing") and not problems(node, "peers")
-        admin(node, "may-stop", leaving.name)
-        admin(node, "cluster", "sync")
-        admin(node, "apply", "--servers", lab.settings["ERLMCP_MCP_SERVERS_FILE"])
+        node.admin("may-stop", leaving.name)
+        node.admin("cluster", "sync")
+        node.admin("apply", "--servers", lab.settings["ERLMCP_MCP_SERVERS_FILE"])
         leaving.exit_expected = True
-        admin(node, "cluster", "leave", leaving.name)
+        node.admin("cluster", "leave", leaving.name)
         leaving.wait_exit()
 
 

@@ -68,14 +68,8 @@ class Cluster(Audited, Gateway):
         )
 
 
-def admin(node, *arguments, code=0):
-    done = node.run("erlmcp-admin", *arguments)
-    assert done.returncode == code, (arguments, done.stdout, done.stderr)
-    return done.stdout + done.stderr
-
-
 def history(node):
-    return [entry["number"] for entry in json.loads(admin(node, "history", "--json"))]
+    return [entry["number"] for entry in json.loads(node.admin("history", "--json").output)]
 
 
 def tools(user, node):
@@ -98,7 +92,7 @@ def check_rejections(lab):
             f"{odd.name}: upstream",
         ),
     ):
-        output = admin(node, "apply", *arguments, code=REJECTED)
+        output = node.admin("apply", *arguments, code=REJECTED).output
         assert expected in output and "Nothing was changed" in output and "hunter2" not in output
     wait_until(
         lambda: len(
@@ -107,14 +101,14 @@ def check_rejections(lab):
         == 6,
         30,
     )
-    assert "history" in admin(node, "rollback", "99", code=REJECTED)
+    assert "history" in node.admin("rollback", "99", code=REJECTED).output
     for arguments in (
         ("apply",),
         ("apply", "--no-rules", *typo),
         ("rollback", "0"),
         ("history", "--node"),
     ):
-        admin(node, *arguments, code=64)
+        node.admin(*arguments, code=64)
 
 
 def test_apply_and_rollback():
@@ -125,12 +119,12 @@ def test_apply_and_rollback():
     third.settings["ERLMCP_MCP_RULES_FILE"] = ""
     with lab.serve("notes"):
         ann, bob = team.User(first, "ann"), team.User(first, "bob")
-        assert "no revisions" in admin(first, "history")
+        assert "no revisions" in first.admin("history").output
         servers = lab.servers(wiki={**lab.notes, "env": {"KEY": "hunter2"}})
-        assert "add --rules" in admin(third, "apply", *servers, code=REJECTED)
-        assert "wiki" in admin(first, "apply", *servers, "--dry-run", "--force")
-        assert "wiki" in admin(first, "apply", *servers, "--dry-run") and history(first) == []
-        output = admin(first, "apply", *servers)
+        assert "add --rules" in third.admin("apply", *servers, code=REJECTED).output
+        assert "wiki" in first.admin("apply", *servers, "--dry-run", "--force").output
+        assert "wiki" in first.admin("apply", *servers, "--dry-run").output and history(first) == []
+        output = first.admin("apply", *servers).output
         assert (
             "revision 1 is in force" in output
             and "unencrypted" in output
@@ -140,7 +134,7 @@ def test_apply_and_rollback():
             tools(ann, node) == ["notes_t", "wiki_t"] and tools(bob, node) == []
             for node in lab.nodes
         )
-        assert "unchanged" in admin(second, "apply", *servers, *lab.rules("ann"))
+        assert "unchanged" in second.admin("apply", *servers, *lab.rules("ann")).output
         check_rejections(lab)
         assert history(third) == [1]
 
@@ -156,18 +150,19 @@ def test_apply_and_rollback():
         assert lab.wait_record(operator="deployer", detail="revision 2, rules")["via"].startswith(
             "Erlang node"
         )
-        admin(third, "can-i", "ann", "notes_t", code=1)
+        third.admin("can-i", "ann", "notes_t", code=1)
         assert (
-            "revision 3" in admin(third, "rollback")
+            "revision 3" in third.admin("rollback").output
             and tools(ann, first)
             and not tools(bob, second)
         )
-        assert "without rules" in admin(first, "apply", "--no-rules") and tools(bob, third)
-        assert "revision 5" in admin(first, "rollback", "2") and not tools(ann, third)
+        assert "without rules" in first.admin("apply", "--no-rules").output and tools(bob, third)
+        assert "revision 5" in first.admin("rollback", "2").output and not tools(ann, third)
         assert lab.wait_record(tool="rollback", detail="revision 5, back to 2, rules")["operator"]
         assert first.status()["revision"] == Metrics(first).value("erlmcp_config_revision") == 5
-        assert "revision 5" in first.run("erlmcp-admin", "status").stdout and "deployer" in admin(
-            first, "history"
+        assert (
+            "revision 5" in first.run("erlmcp-admin", "status").stdout
+            and "deployer" in first.admin("history").output
         )
         assert "hunter2" not in json.dumps(lab.records()) + "".join(
             node.log.text() for node in lab.nodes
@@ -178,18 +173,18 @@ def test_concurrent_changes():
     """the first change of a part wins, and one of the other part is kept"""
     with Cluster().serve("notes") as lab, concurrent.futures.ThreadPoolExecutor() as pool:
         first, second, third = lab.nodes
-        admin(first, "apply", *lab.servers())
-        both = pool.submit(admin, first, "apply", *lab.gated(), *lab.rules("ann"), code=CONFLICT)
-        servers = pool.submit(admin, second, "apply", *lab.gated())
+        first.admin("apply", *lab.servers())
+        both = pool.submit(first.admin, "apply", *lab.gated(), *lab.rules("ann"), code=CONFLICT)
+        servers = pool.submit(second.admin, "apply", *lab.gated())
         lab.wait_trials(6)
-        admin(first, "apply", "--force", *lab.rules("bob"))
-        assert "revision 2 has changed the rules" in both.result()
+        first.admin("apply", "--force", *lab.rules("bob"))
+        assert "revision 2 has changed the rules" in both.result().output
         lab.wait_trials(3)
         lab.gate.touch()
-        assert "revision 3" in servers.result()
-        admin(third, "can-i", "ann", "notes_t", code=1)
+        assert "revision 3" in servers.result().output
+        third.admin("can-i", "ann", "notes_t", code=1)
         assert "slow_t" in tools(team.User(first, "bob"), third)
-        list(pool.map(lambda node: admin(node, "apply", *lab.rules("eve")), lab.nodes))
+        list(pool.map(lambda node: node.admin("apply", *lab.rules("eve")).output, lab.nodes))
         assert history(first) == [4, 3, 2, 1]
 
 
@@ -205,10 +200,10 @@ def test_failures_during_a_change():
         lab.wait_trials(0)
         assert "interrupted" in lab.wait_record(tool="apply", via="control socket")["reason"]
         for end in first.kill9, first.stop:
-            change = pool.submit(admin, first, "apply", *lab.gated(), code=UNKNOWN)
+            change = pool.submit(first.admin, "apply", *lab.gated(), code=UNKNOWN)
             lab.wait_trials(3)
             end()
-            assert "outcome is unknown" in change.result()
+            assert "outcome is unknown" in change.result().output
             lab.wait_trials(0)
             first.start()
             lab.wait_serving()
@@ -216,17 +211,18 @@ def test_failures_during_a_change():
 
         victim = lab.follower()
         first, second = lab.others(victim)
-        change = pool.submit(admin, first, "apply", *lab.gated())
+        change = pool.submit(first.admin, "apply", *lab.gated())
         lab.wait_trials(3)
         victim.kill9()
         lab.wait_trials(2)
         lab.gate.touch()
-        assert f"not checked on {victim.name}" in change.result()
+        assert f"not checked on {victim.name}" in change.result().output
         second.kill9()
-        assert "Nothing was changed" in admin(
-            first, "apply", "--force", "--no-rules", code=UNAVAILABLE
+        assert (
+            "Nothing was changed"
+            in first.admin("apply", "--force", "--no-rules", code=UNAVAILABLE).output
         )
-        assert "no quorum" in admin(first, "can-i", "--token", "notes_t", code=UNAVAILABLE)
+        assert "no quorum" in first.admin("can-i", "--token", "notes_t", code=UNAVAILABLE).output
 
 
 def test_interrupted_command():
@@ -245,7 +241,7 @@ def test_interrupted_command():
                 assert "interrupted\nNothing was changed" in command.communicate(timeout=60)[1]
             lab.wait_trials(0)
         lab.gate.touch()
-        assert "applied: revision 1" in admin(node, "apply", *lab.gated())
+        assert "applied: revision 1" in node.admin("apply", *lab.gated()).output
 
 
 def test_unmatched_rules():
@@ -253,27 +249,37 @@ def test_unmatched_rules():
     with Cluster(1).serve("notes") as lab:
         node = lab.nodes[0]
         rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["wiki"]}]})
-        assert "matches nothing" not in admin(node, "apply", *rules, *lab.servers(wiki=lab.notes))
-        assert '"wiki" in "upstreams" matches nothing' in admin(
-            node, "apply", *lab.servers(wiky=lab.notes)
+        assert (
+            "matches nothing"
+            not in node.admin("apply", *rules, *lab.servers(wiki=lab.notes)).output
+        )
+        assert (
+            '"wiki" in "upstreams" matches nothing'
+            in node.admin("apply", *lab.servers(wiky=lab.notes)).output
         )
         rules = "--rules", lab.save(
             {"rules": [{"users": ["ann"], "upstreams": ["notes"], "tools": ["!tt"]}]}
         )
-        assert '"!tt" in "tools" matches nothing' in admin(node, "apply", "--force", *rules)
+        assert '"!tt" in "tools" matches nothing' in node.admin("apply", "--force", *rules).output
         rules = "--rules", lab.save({"rules": [{"users": ["ann"], "upstreams": ["ntoes"]}]})
-        assert "or apply with --force" in admin(node, "apply", "--dry-run", *rules, code=REJECTED)
-        assert 'no server matches "ntoes": write "notes"' in admin(
-            node, "apply", *rules, code=REJECTED
+        assert (
+            "or apply with --force"
+            in node.admin("apply", "--dry-run", *rules, code=REJECTED).output
         )
-        assert "applied" in admin(node, "apply", "--force", *rules)
+        assert (
+            'no server matches "ntoes": write "notes"'
+            in node.admin("apply", *rules, code=REJECTED).output
+        )
+        assert "applied" in node.admin("apply", "--force", *rules).output
 
 
 def test_large_dry_run():
     """a dry run, during which its node answers no client, limits its work even with few tools"""
     with Cluster(1).serve("notes") as lab:
-        output = admin(
-            lab.nodes[0], "apply", "--dry-run", *lab.rules(*(f"user{i}" for i in range(5000)))
+        output = (
+            lab.nodes[0]
+            .admin("apply", "--dry-run", *lab.rules(*(f"user{i}" for i in range(5000))))
+            .output
         )
         assert "user4999" in output and "gains notes_t" in output and "were not compared" in output
 
@@ -284,15 +290,15 @@ def test_repair_and_restore():
     lab.settings["ERLMCP_MCP_RULES_FILE"] = lab.save("{")
     with lab.serve():
         node, backup = lab.nodes[0], os.path.join(lab.directory, "backup")
-        assert "add --rules" in admin(node, "apply", "--force", *lab.servers(), code=REJECTED)
-        admin(node, "apply", "--force", *lab.rules("ann"), *lab.servers(down={"command": "false"}))
-        admin(node, "apply", *lab.servers(down={"command": "false"}, wiki=lab.notes))
-        admin(node, "backup", backup)
+        assert "add --rules" in node.admin("apply", "--force", *lab.servers(), code=REJECTED).output
+        node.admin("apply", "--force", *lab.rules("ann"), *lab.servers(down={"command": "false"}))
+        node.admin("apply", *lab.servers(down={"command": "false"}, wiki=lab.notes))
+        node.admin("backup", backup)
         node.stop()
         node.wipe()
-        assert "revision 2 " in admin(node, "restore", backup)
+        assert "revision 2 " in node.admin("restore", backup).output
         lab.serve()
-        assert "revision 3" in admin(node, "apply", *lab.servers(), *lab.rules("bob"))
+        assert "revision 3" in node.admin("apply", *lab.servers(), *lab.rules("bob")).output
 
 
 def test_lost_secrets_key():
@@ -302,26 +308,28 @@ def test_lost_secrets_key():
 
     def serve_with_new_key(name):
         path = os.path.join(lab.directory, name)
-        admin(node, "secrets-key", "create", path)
+        node.admin("secrets-key", "create", path)
         lab.settings["ERLMCP_SECRETS_KEY_FILE"] = path
         lab.serve()
 
     with lab:
         serve_with_new_key("old.key")
-        assert "warning" not in admin(node, "apply", *lab.servers())
+        assert "warning" not in node.admin("apply", *lab.servers()).output
         node.stop()
         serve_with_new_key("new.key")
-        admin(node, "apply", "--force", *lab.rules("bob"))
-        assert "--force" in admin(node, "apply", *lab.servers(), code=REJECTED)
-        assert "cannot encrypt" in admin(node, "apply", "--force", *lab.servers(), code=REJECTED)
+        node.admin("apply", "--force", *lab.rules("bob"))
+        assert "--force" in node.admin("apply", *lab.servers(), code=REJECTED).output
+        assert (
+            "cannot encrypt" in node.admin("apply", "--force", *lab.servers(), code=REJECTED).output
+        )
         with open(lab.settings["ERLMCP_SECRETS_KEY_FILE"], "a", encoding="utf-8") as file:
             print(
                 wait_until(lambda: re.search(r'"(lost [\w-]+)', node.log.text()), 30)[1], file=file
             )
         wait_until(lambda: len(node.log.grep("now encrypts with")) == 2, 30)
-        admin(node, "apply", "--force", *lab.servers())
+        node.admin("apply", "--force", *lab.servers())
         assert tools(team.User(node, "bob"), node) == ["notes_t"]
-        assert "secrets_key_file" in admin(node, "rollback", code=REJECTED)
+        assert "secrets_key_file" in node.admin("rollback", code=REJECTED).output
 
 
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="this kernel has no Landlock ABI 2")
@@ -335,8 +343,9 @@ def test_upstreams_cannot_apply():
                 "args": ["apply", "--force", "--no-rules", *route],
                 "env": {"ASAN_OPTIONS": "detect_leaks=0"},
             }  # LeakSanitizer cannot run in the sandbox
-            assert "sandbox: denied" in admin(
-                node, "apply", *lab.servers(hostile=hostile), code=REJECTED
+            assert (
+                "sandbox: denied"
+                in node.admin("apply", *lab.servers(hostile=hostile), code=REJECTED).output
             )
         assert history(node) == []
 
@@ -346,7 +355,7 @@ def test_edit_during_the_first_change():
     with concurrent.futures.ThreadPoolExecutor() as pool, Cluster(1) as lab:
         (node,) = lab.serve("notes").nodes
         ann = team.User(node, "ann")
-        change = pool.submit(admin, node, "apply", *lab.gated())
+        change = pool.submit(node.admin, "apply", *lab.gated())
         lab.wait_trials(1)
         os.replace(lab.save(allow("bob")), lab.settings["ERLMCP_MCP_RULES_FILE"])
         wait_until(lambda: not tools(ann, node), 45, "the edit is in force")

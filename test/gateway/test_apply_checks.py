@@ -23,17 +23,13 @@ def save(lab, document):
     return file.name
 
 
-def admin(lab, *arguments, code=0):
-    done = lab.nodes[-1].run("erlmcp-admin", *arguments)
-    assert done.returncode == code, (arguments, done.stdout, done.stderr)
-    return done.stdout + done.stderr
-
-
 def apply(lab, rules, *options, servers=None, code=0, **top_level):
     if servers is not None:
         options += "--servers", save(lab, {"mcpServers": servers})
-    return admin(
-        lab, "apply", "--rules", save(lab, {"rules": rules, **top_level}), *options, code=code
+    return (
+        lab.nodes[-1]
+        .admin("apply", "--rules", save(lab, {"rules": rules, **top_level}), *options, code=code)
+        .output
     )
 
 
@@ -82,8 +78,8 @@ def test_lockout_of_keys_and_jwts():
         assert "locks out 3 of 3" in apply(lab, only("z"), "--dry-run", "--force")
         assert "locks out 3 of 3" in apply(lab, only("z"), "--allow-lockout")
         assert "locks out" not in apply(lab, [DEV])
-        admin(lab, "user", "block", "a")
-        assert "warning: the change locks out 5 of 5" in admin(lab, "rollback")
+        lab.nodes[-1].admin("user", "block", "a")
+        assert "warning: the change locks out 5 of 5" in lab.nodes[-1].admin("rollback").output
 
 
 def test_lockout_of_sign_in():
@@ -191,7 +187,7 @@ def test_upstreams_after_apply():
                 "--force",
                 servers={"notes": {**upstream("notes"), "title": f"Notes {i}"}},
             )
-            assert "differs" not in admin(lab, "upstreams")
+            assert "differs" not in lab.nodes[-1].admin("upstreams").output
 
 
 def test_exclusion_before_its_server():

@@ -67,7 +67,7 @@ def check_changes(lab, bob):
         lab.wait_record(tool="erlmcp_auth:create_key", detail=f"key {key_id}, bob")["via"]
         == "control socket"
     )
-    team.admin(first, "key", "revoke", bob.key)
+    first.admin("key", "revoke", bob.key)
     assert (
         key_id
         in lab.wait_record(method="(ADMIN)", tool="erlmcp_auth:revoke_key", outcome="ok")["detail"]
@@ -103,7 +103,7 @@ def check_changes(lab, bob):
     lab.wait_record(
         tool="erlmcp_cluster_membership:leave", detail="erlmcp@nowhere", outcome="error"
     )
-    team.admin(second, "drain", "--cancel")
+    second.admin("drain", "--cancel")
     lab.wait_record(tool="cancel_drain", node=second.name)
     lab.wait_adopted()
     lab.write_rules(RULES + RULES)
@@ -272,7 +272,7 @@ def test_revoked_key_during_flood():
         node = lab.nodes[0]
         path = node.settings["ERLMCP_AUDIT_LOG"]
         bob = team.User(node, "bob")
-        team.admin(node, "key", "revoke", bob.key)
+        node.admin("key", "revoke", bob.key)
         forged = team.User(node, "mallory", key=bob.key[:-64] + "0" * 64)
 
         def flood_overflows():
@@ -289,10 +289,10 @@ def test_restore():
     """a backup, a stop and a restore are recorded"""
     with Team(1).serve() as lab:
         node, backup = lab.nodes[0], os.path.join(lab.directory, "backup")
-        team.admin(node, "backup", backup)
+        node.admin("backup", backup)
         assert node.stop() == 0
         shutil.rmtree(node.data)
-        team.admin(node, "restore", backup)
+        node.admin("restore", backup)
         node.start()
         assert "of cluster" in lab.wait_record(tool="restore", via="data directory")["detail"]
         assert lab.records(tool="erlmcp_backup:create", detail=backup) and lab.records(

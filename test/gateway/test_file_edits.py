@@ -49,7 +49,7 @@ def wait_alarm(node, text):
 
 
 def apply(node, part):
-    team.admin(node, "apply", f"--{part}", str(path(node, part)))
+    node.admin("apply", f"--{part}", str(path(node, part)))
 
 
 def allow_and_restart(node, user):
@@ -151,7 +151,7 @@ def test_edits():
         lab.expect(2, "bob", "a")
         wait_outdated(second, "rules")
 
-        team.admin(second, "rollback")
+        second.admin("rollback")
         wait_outdated(first, "rules")
         wait_until(
             lambda: "files" not in second.wait_status(), 60, "the second node's file agrees again"
@@ -217,7 +217,7 @@ def test_single_member_keeps_its_revision(command):
         first, second = lab.serve("a").nodes
         lab.expect(1, "alice", "a")
         backup = os.path.join(lab.directory, "backup")
-        team.admin(first, "backup", backup)
+        first.admin("backup", backup)
         second.kill9()
         wait_until(lambda: not first.serving(), 60, "the quorum is lost")
         allow(first, "bob")
@@ -225,9 +225,9 @@ def test_single_member_keeps_its_revision(command):
         first.kill9()
         if command == "restore":
             first.wipe()
-            assert "files may be older" in team.admin(first, "restore", backup)
+            assert "files may be older" in first.admin("restore", backup).text
         else:
-            assert "withdrawn permissions" in team.admin(first, "cluster", "recover", "--yes")
+            assert "withdrawn permissions" in first.admin("cluster", "recover", "--yes").text
         first.start()
         wait_alarm(first, "the rules file")
         lab.expect(1, "alice", "a")
@@ -242,8 +242,8 @@ def test_single_node():
         allow(node, "bob")
         define(node, "b")
         lab.expect(0, "bob", "b")
-        assert "this node follows its files" in team.admin(node, "status")
-        team.admin(node, "apply", "--no-servers")
+        assert "this node follows its files" in node.admin("status").text
+        node.admin("apply", "--no-servers")
         wait_outdated(node, "servers")
         allow_and_restart(node, "bob")
         wait_outdated(node, "servers")
@@ -255,14 +255,14 @@ def test_file_with_masks():
     """diff shows the edit that the alarm reports, and applying it ends the alarm even if the file has masks"""
     with Gateway(a=python("good", env={"PASSWORD": "hush"})) as lab:
         (node,) = lab.serve("a").nodes
-        shown = json.loads(team.admin(node, "show", "--servers"))
+        shown = json.loads(node.admin("show", "--servers").text)
         assert "hush" not in str(shown)
         shown["mcpServers"]["a"]["tools"] = ["greet"]
         pathlib.Path(lab.file).write_text(json.dumps(shown))
         wait_alarm(node, "erlmcp-admin diff")
         done = node.run("erlmcp-admin", "diff")
         assert done.returncode == 1 and "greet" in done.stdout, done
-        team.admin(node, "apply", "--servers", lab.file)
+        node.admin("apply", "--servers", lab.file)
         wait_until(lambda: "edit_not_applied" not in alarms(node), 60, "the alarm ends")
 
 
@@ -285,10 +285,10 @@ def test_rules_file_without_effect():
     """a rules file that is missing or was never applied raises the alarm while the revision has no rules"""
     with Site(1) as lab:
         (node,) = lab.serve("a").nodes
-        team.admin(node, "apply", "--no-rules")
+        node.admin("apply", "--no-rules")
         wait_alarm(node, "the revision has no rules")
-        team.admin(node, "apply", "--rules", str(path(node, "rules")))
+        node.admin("apply", "--rules", str(path(node, "rules")))
         lab.wait_agreed()
         path(node, "rules").unlink()
-        team.admin(node, "apply", "--no-rules")
+        node.admin("apply", "--no-rules")
         wait_alarm(node, "the revision has no rules")

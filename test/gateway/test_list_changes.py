@@ -11,7 +11,6 @@ from catalog import upstream
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
-from team import admin
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 SESSION = "2025-11-25"
@@ -88,12 +87,14 @@ def apply(lab, server, entries, **members):
             }
         )
     )
-    return admin(lab.nodes[0], "apply", "--servers", str(path))
+    return lab.nodes[0].admin("apply", "--servers", str(path)).text
 
 
 def report_with(lab, text):
-    wait_until(lambda: text in admin(lab.nodes[0], "upstreams"), 30, f"`upstreams` shows {text}")
-    return admin(lab.nodes[0], "upstreams")
+    wait_until(
+        lambda: text in lab.nodes[0].admin("upstreams").text, 30, f"`upstreams` shows {text}"
+    )
+    return lab.nodes[0].admin("upstreams").text
 
 
 def test_instructions_over_the_limit(server):

@@ -14,7 +14,7 @@ from diagnostics import alarms
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
-from test_apply import REJECTED, admin
+from test_apply import REJECTED
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 READ_ONLY = {"annotations": {"readOnlyHint": True}}
@@ -63,10 +63,14 @@ class Cluster(Audited, Gateway):
         path.write_text(
             json.dumps({"mcpServers": {"web": {"url": self.web.url, "state": "user", **entry}}})
         )
-        return admin(self.nodes[0], "apply", "--servers", str(path), code=code)
+        return self.nodes[0].admin("apply", "--servers", str(path), code=code).output
 
     def pin(self, *options, code=0):
-        return admin(self.nodes[1], "pin", "web", "--file", str(self.pin_file), *options, code=code)
+        return (
+            self.nodes[1]
+            .admin("pin", "web", "--file", str(self.pin_file), *options, code=code)
+            .output
+        )
 
     def user(self, session=True):
         user = team.User(self.nodes[2], "user" + os.urandom(4).hex())
@@ -258,11 +262,13 @@ def test_call_waits_for_lists(lab, state):
 def test_configuration(lab):
     """apply rejects invalid pins with the fix, and valid ones survive show and apply without their file"""
     assert "erlmcp-admin pin NAME" in lab.apply(pins=ENFORCED, code=REJECTED)
-    assert "erlmcp-admin upstreams" in admin(lab.nodes[0], "pin", "typo", code=1)
+    assert "erlmcp-admin upstreams" in lab.nodes[0].admin("pin", "typo", code=1).output
     assert "usage" in lab.pin("--add", "--diff", code=os.EX_USAGE).lower()
     assert "write the pin file" in lab.pin("--add", code=1)
     for unwritable in "/dev/full", lab.directory:
-        assert "cannot write" in admin(lab.nodes[0], "pin", "web", "--file", unwritable, code=1)
+        assert (
+            "cannot write" in lab.nodes[0].admin("pin", "web", "--file", unwritable, code=1).output
+        )
     lab.pin()
     assert "no pins in force" in lab.pin("--diff", code=2)
     for entry, fix in (
@@ -280,8 +286,9 @@ def test_configuration(lab):
     lab.pin_file.unlink()
     shown = pathlib.Path(lab.directory, "shown.json")
     shown.write_text(lab.nodes[0].run("erlmcp-admin", "show", "--servers").stdout)
-    assert "sha256:" in shown.read_text() and "unchanged" in admin(
-        lab.nodes[1], "apply", "--servers", str(shown)
+    assert (
+        "sha256:" in shown.read_text()
+        and "unchanged" in lab.nodes[1].admin("apply", "--servers", str(shown)).output
     )
 
 

@@ -145,7 +145,7 @@ def delete_session(user):
 
 
 def block(user):
-    team.admin(user.node, "user", "block", user.name)
+    user.node.admin("user", "block", user.name)
 
 
 def first_event_id(response):
@@ -302,9 +302,7 @@ def test_recent_change_of_rules():
     """without a mark, a denial warns while an attempt that the old rules admitted could still start"""
     with serve(1) as lab:
         call = Call(lab.user())
-        team.admin(
-            lab.nodes[0], "apply", "--force", "--rules", lab.write_rules("new.json", RULES[1:])
-        )
+        lab.nodes[0].admin("apply", "--force", "--rules", lab.write_rules("new.json", RULES[1:]))
         assert WARNING in call.send(None).text
         outcomes.check(call.send("first"), call.runs(), outcomes.DENIED)
 

@@ -48,7 +48,7 @@ def cluster(budget, timeout=300, **servers):
 def stored(lab, *texts):
     """Return those of the texts that a new backup contains."""
     backup = pathlib.Path(lab.directory, uuid.uuid4().hex)
-    team.admin(lab.nodes[-1], "backup", str(backup))
+    lab.nodes[-1].admin("backup", str(backup))
     content = backup.read_bytes()
     backup.unlink()
     return {text for text in texts if text.encode() in content}
@@ -151,17 +151,17 @@ def test_credentials_are_deleted(node):
     wait_until(
         lambda: any(
             user["user"] == "leaver" and user["last_used_ms"]
-            for user in json.loads(team.admin(node, "user", "list", "--json"))
+            for user in json.loads(node.admin("user", "list", "--json").text)
         ),
         WAIT_TIMEOUT_S,
         "the last use is recorded",
     )
     assert stored(node.lab, *keys, *hashes) == {*keys, *hashes}
-    team.admin(node, "key", "revoke", keys["revoked-group"])
+    node.admin("key", "revoke", keys["revoked-group"])
     assert stored(node.lab, *keys, *hashes) == {"removed-group", hashes[1]}
-    team.admin(node, "user", "remove", "leaver")
+    node.admin("user", "remove", "leaver")
     assert stored(node.lab, *keys, *hashes, "leaver") == {"leaver"}  # the block
-    team.admin(node, "user", "unblock", "leaver")
+    node.admin("user", "unblock", "leaver")
     assert not stored(node.lab, "leaver")
 
 
@@ -173,7 +173,7 @@ def test_old_revisions_are_deleted(node):
         path.write_text(
             json.dumps({"rules": [{"users": ["*", name], "upstreams": ["*"]}]}), encoding="utf-8"
         )
-        team.admin(node, "apply", "--force", "--rules", str(path))
+        node.admin("apply", "--force", "--rules", str(path))
 
     for name in "oldest-rule", "second-rule", *(f"rule{number}" for number in range(19)):
         apply(name)
@@ -250,7 +250,7 @@ def test_state_is_readable_only_by_its_user(snapshotting_node):
     node = snapshotting_node
     backup = pathlib.Path(node.lab.directory, "backup")
     take_snapshot(node)
-    team.admin(node, "backup", str(backup))
+    node.admin("backup", str(backup))
     assert node.stop() == 0
     files = [
         backup,

@@ -144,7 +144,7 @@ def test_key_rotation_status():
             install(node, old + new)
         for node in lab.nodes:
             wait_reported(node, "You can delete")
-        assert "Keys     all secrets use key" in team.admin(first, "status")
+        assert "Keys     all secrets use key" in first.admin("status").text
         install(first, new)
         wait_reported(first, "no rotation")
         first.restart()

@@ -14,7 +14,7 @@ import pytest
 
 from host import KERNEL_ABI, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
-from test_apply import CONFLICT, REJECTED, Cluster, admin, allow, history
+from test_apply import CONFLICT, REJECTED, Cluster, allow, history
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 MASK = "<masked>"
@@ -118,16 +118,19 @@ def test_masks():
         node = lab.nodes[0]
 
         def run(command, document, *options, code=0):
-            output = admin(node, command, "--servers", lab.save(document), *options, code=code)
+            output = node.admin(
+                command, "--servers", lab.save(document), *options, code=code
+            ).output
             assert "hush" not in output
             return output
 
         assert "+ mcpServers.oauth" in run("apply", DOCUMENT)
         shown = show(node, "--servers")
         assert (
-            "hush" not in admin(node, "show") and shown["mcpServers"]["env"]["env"]["PIN"] == MASK
+            "hush" not in node.admin("show").output
+            and shown["mcpServers"]["env"]["env"]["PIN"] == MASK
         )
-        assert "hush" not in admin(node, "diff", "--rules", lab.save(DOCUMENT), code=1)
+        assert "hush" not in node.admin("diff", "--rules", lab.save(DOCUMENT), code=1).output
         for name in PUBLIC:
             assert shown["mcpServers"][name] == DOCUMENT["mcpServers"][name]
         assert run("diff", shown) == "" and "unchanged" in run("apply", shown)
@@ -157,8 +160,8 @@ def test_masks():
         for output in (
             run("diff", rotated, code=1),
             run("apply", rotated),
-            admin(node, "diff", "2", code=1),
-            admin(node, "rollback"),
+            node.admin("diff", "2", code=1).output,
+            node.admin("rollback").output,
         ):
             assert (
                 "~ mcpServers.args0.args: a masked value changes" in output and "hush" not in output
@@ -185,15 +188,17 @@ def test_mask_in_seed_file():
     )[1]
     with lab.serve("notes"):
         assert node.log.grep(f"wiki: skipping this upstream: it contains {MASK}")
-        assert MASK in admin(
-            node,
-            "apply",
-            "--force",
-            "--servers",
-            node.settings["ERLMCP_MCP_SERVERS_FILE"],
-            code=REJECTED,
+        assert (
+            MASK
+            in node.admin(
+                "apply",
+                "--force",
+                "--servers",
+                node.settings["ERLMCP_MCP_SERVERS_FILE"],
+                code=REJECTED,
+            ).output
         )
-        assert MASK in admin(node, "apply", "--force", *lab.rules("bob"), code=REJECTED)
+        assert MASK in node.admin("apply", "--force", *lab.rules("bob"), code=REJECTED).output
 
 
 def test_secret_in_a_name():
@@ -223,8 +228,8 @@ def test_token_in_a_package_url():
         "args": ["--from", "git+https://hush-hush-hush-hush-hush@localhost:1/a/b", "x"],
     }
     with lab.serve("notes"):
-        output = admin(lab.nodes[0], "apply", "--dry-run", *lab.servers(private=entry))
-        admin(lab.nodes[0], "apply", "--force", *lab.servers(served=entry))
+        output = lab.nodes[0].admin("apply", "--dry-run", *lab.servers(private=entry)).output
+        lab.nodes[0].admin("apply", "--force", *lab.servers(served=entry))
         wait_until(
             lambda: lab.nodes[0].log.grep("served: .*install.*localhost"),
             WAIT_TIMEOUT_S,
@@ -237,43 +242,52 @@ def test_two_operators():
     """neither an older copy nor a second rollback restores a permission silently"""
     with Cluster().serve("notes") as lab:
         first, second, third = lab.nodes
-        assert admin(first, "diff") == "" and show(first, "--rules") == allow("ann")
-        admin(first, "apply", *lab.rules("ann", "carl"), "--if-revision", "0")
+        assert first.admin("diff").output == "" and show(first, "--rules") == allow("ann")
+        first.admin("apply", *lab.rules("ann", "carl"), "--if-revision", "0")
         outdated = "--rules", lab.save(show(second, "--rules"))
-        assert "loses" in admin(first, "apply", *lab.rules("ann"))
+        assert "loses" in first.admin("apply", *lab.rules("ann")).output
         assert (
-            "carl" in admin(second, "diff", *outdated, code=1)
-            and admin(second, "diff", "1", *outdated) == ""
+            "carl" in second.admin("diff", *outdated, code=1).output
+            and second.admin("diff", "1", *outdated).output == ""
         )
-        assert "revision 2 is in force" in admin(
-            second, "apply", *outdated, "--force", "--if-revision", "1", code=CONFLICT
+        assert (
+            "revision 2 is in force"
+            in second.admin(
+                "apply", *outdated, "--force", "--if-revision", "1", code=CONFLICT
+            ).output
         )
-        output = admin(second, "apply", *outdated, "--force")
+        output = second.admin("apply", *outdated, "--force").output
         assert "carl" in output and "gains" in output
-        assert "carl" in admin(third, "diff", code=1) and admin(third, "diff", "1", "3") == ""
+        assert (
+            "carl" in third.admin("diff", code=1).output
+            and third.admin("diff", "1", "3").output == ""
+        )
 
-        assert "loses" in admin(first, "rollback", "--if-revision", "3")
-        assert "already a rollback to 2" in admin(second, "rollback", "--force", code=REJECTED)
-        lines = admin(third, "history").splitlines()
+        assert "loses" in first.admin("rollback", "--if-revision", "3").output
+        assert (
+            "already a rollback to 2" in second.admin("rollback", "--force", code=REJECTED).output
+        )
+        lines = third.admin("history").output.splitlines()
         assert (
             lines[1].endswith("rollback to 2")
             and lines[2].endswith("forced")
             and lines[3].endswith("socket")
         )
-        assert "gains" in admin(second, "rollback", "3") and show(third, "2", "--rules") == allow(
-            "ann"
-        )
+        assert "gains" in second.admin("rollback", "3").output and show(
+            third, "2", "--rules"
+        ) == allow("ann")
 
-        assert "history" in admin(first, "show", "9", code=1) and "history" in admin(
-            first, "diff", "9", code=2
+        assert (
+            "history" in first.admin("show", "9", code=1).output
+            and "history" in first.admin("diff", "9", code=2).output
         )
-        assert "line 1" in admin(first, "diff", "--rules", lab.save("{"), code=2)
+        assert "line 1" in first.admin("diff", "--rules", lab.save("{"), code=2).output
         for arguments in (
             ("diff", "1", "2", *outdated),
             ("show", "1", "2"),
             ("rollback", "--if-revision", ""),
         ):
-            admin(first, *arguments, code=64)
+            first.admin(*arguments, code=64)
 
 
 @contextlib.contextmanager
@@ -321,7 +335,7 @@ def test_confirmation():
             pathlib.Path(rules[1]).write_text(json.dumps(allow("mallory")), encoding="utf-8")
         assert show(node, "--rules") == allow("bob")
         with on_terminal(node, "apply", *rules, "--force", code=CONFLICT):
-            admin(node, "apply", *lab.rules("ann"))
+            node.admin("apply", *lab.rules("ann"))
         with on_terminal(node, "rollback", "--yes", until="applied"):
             assert history(node) == [3, 2, 1]
 
@@ -332,12 +346,15 @@ def test_mixed_cluster():
     new, old, _ = lab.nodes
     old.release = previous_release()
     with lab.serve("notes"):
-        admin(new, "apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
+        new.admin("apply", "--force", *lab.servers(wiki={**lab.notes, "env": {"KEY": "hush"}}))
         masked = "--servers", lab.save(edited(show(new, "--servers"), "wiki", timeout=9))
-        assert "not checked" not in admin(new, "apply", *masked)
-        admin(new, "rollback")
-        admin(old, "apply", *lab.rules("bob"))
-        assert "rollback to 1" in admin(old, "history") and "forced" in admin(new, "history")
+        assert "not checked" not in new.admin("apply", *masked).output
+        new.admin("rollback")
+        old.admin("apply", *lab.rules("bob"))
+        assert (
+            "rollback to 1" in old.admin("history").output
+            and "forced" in new.admin("history").output
+        )
 
 
 def test_full_disk():

@@ -69,7 +69,7 @@ def test_clock_ahead_deletes_nothing(lab):
     ):  # up to the callback, which writes the row of alice's browser sessions although it looks expired
         url = other.open(url, node=lab.wrong, follow=False).location
     before = lab.rows("logins")
-    team.admin(lab.wrong, "user", "remove", "leaver@example.com")
+    lab.wrong.admin("user", "remove", "leaver@example.com")
     wait_until(
         lambda: lab.rows("logins") == before - 1,
         WAIT_TIMEOUT_S,

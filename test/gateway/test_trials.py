@@ -118,7 +118,7 @@ def test_package_versions_under_load():
                 assert "cannot install server@2.0.9" in apply(
                     lab, {"a": registry.entry("server@2.0.9", "get", state=state)}, status=1
                 )
-            assert seen == {"1.0.0"} and "2.0.9" not in team.admin(lab.nodes[0], "upstreams")
+            assert seen == {"1.0.0"} and "2.0.9" not in lab.nodes[0].admin("upstreams").text
             apply(lab, {"a": registry.entry("server@2.0.0", "get", "new", state="shared")})
             for user in users:
                 assert "a_new" in tools(user) and user.call("a_new").startswith("2.0.0")

@@ -12,7 +12,7 @@ from diagnostics import alarms
 from gateway import NO_REVISION, BridgedGateway, python
 from lab import wait_until
 from sign_in_cluster import new_key_line, write_private
-from team import User, admin
+from team import User
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 WAIT_TIMEOUT_S = 30
@@ -35,7 +35,7 @@ def apply(node, **parts):
             encoding="utf-8",
         )
         arguments += [f"--{part}", str(path)]
-    admin(node, "apply", "--force", *arguments)
+    node.admin("apply", "--force", *arguments)
 
 
 def serve(lab):
@@ -245,7 +245,7 @@ def test_keys_and_history():
         use_keys(new)
         wait_for_tool(lab.nodes, "s25_remember")
         assert first.run("erlmcp-admin", "rollback", "3").returncode != 0
-        admin(first, "rollback", "12")
+        first.admin("rollback", "12")
         wait_for_tool(lab.nodes, "s12_remember")
 
         use_keys(new_key_line(), restart=True)

@@ -164,6 +164,20 @@ def make_directory():
     return tempfile.mkdtemp(prefix=f"erlmcp-lab-{os.getpid()}-")
 
 
+class AdminResult(subprocess.CompletedProcess):
+    """What Node.admin() returns."""
+
+    @property
+    def text(self):
+        """The standard output, without surrounding white space."""
+        return self.stdout.strip()
+
+    @property
+    def output(self):
+        """The standard output, followed by the standard error."""
+        return self.stdout + self.stderr
+
+
 class Log:
     """A node's log output, across restarts."""
 
@@ -377,6 +391,17 @@ class Node:
             env=self.environment(),
             check=False,
         )
+
+    def admin(self, *arguments, code=0, timeout=WAIT_TIMEOUT_S):
+        """Run erlmcp-admin on this node's host. It must exit with `code`, unless that is None."""
+        done = self.run("erlmcp-admin", *arguments, timeout=timeout)
+        assert code in (None, done.returncode), (
+            arguments,
+            done.returncode,
+            done.stdout,
+            done.stderr,
+        )
+        return AdminResult(done.args, done.returncode, done.stdout, done.stderr)
 
     def shell(self, *words, timeout=WAIT_TIMEOUT_S, **settings):
         """Run any command on this node's host, with the erlmcp programs in PATH."""

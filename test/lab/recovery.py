@@ -6,18 +6,6 @@ import uuid
 from lab import wait_until
 
 
-def admin(node, *args, timeout=60):
-    """Run erlmcp-admin on the node's host. Return the exit code and output."""
-    result = node.run("erlmcp-admin", *args, timeout=timeout)
-    return result.returncode, result.stdout + result.stderr
-
-
-def admin_ok(node, *args):
-    code, output = admin(node, *args)
-    assert code == 0, f"{args}: {code}: {output}"
-    return output
-
-
 def sessions(node):
     return int(node.eval_with_retries("erlmcp_session:count()."))
 

@@ -18,23 +18,15 @@ SETTINGS = {"ERLMCP_MCP_API_KEYS": "true"}
 SESSIONLESS = "2026-07-28"
 
 
-def admin(node, *arguments):
-    """Run erlmcp-admin, which must succeed, and return its output."""
-    done = node.run("erlmcp-admin", *arguments)
-    assert done.returncode == 0, (arguments, done.stderr)
-    return done.stdout.strip()
-
-
 def create_key(node, user, **options):
     """Return a new key. The options are groups, scopes and expires."""
-    return admin(
-        node,
+    return node.admin(
         "key",
         "create",
         "--user",
         user,
         *(word for name, value in options.items() for word in (f"--{name}", value)),
-    )
+    ).text
 
 
 def last_message(response):

@@ -179,14 +179,14 @@ def session_deleted(caller):
 
 @contextlib.contextmanager
 def user_blocked(caller):
-    team.admin(caller.node, "user", "block", caller.name)
+    caller.node.admin("user", "block", caller.name)
     caller.wait_everywhere(lambda: caller.post("ping").status == 403)
     yield 403
 
 
 @contextlib.contextmanager
 def key_revoked(caller):
-    team.admin(caller.node, "key", "revoke", caller.key)
+    caller.node.admin("key", "revoke", caller.key)
     caller.wait_everywhere(lambda: caller.post("ping").status == 401)
     yield 401
 

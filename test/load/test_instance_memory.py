@@ -74,7 +74,7 @@ def test_large_catalogs_are_charged_and_released(alice):
         assert bob.call("item8_99") == "2"
     wait_until(lambda: budget(alice, "in_use") > 2 * MIB, 30, "the lists are charged")
     assert budget(alice, "refusals_total") == 0
-    team.admin(alice.node, "user", "block", "bob")
+    alice.node.admin("user", "block", "bob")
     wait_until(lambda: budget(alice, "in_use") == 0, 30, "the lists are released")
 
 

@@ -88,5 +88,5 @@ def test_task_of_a_user_who_has_lost_access():
         process = "/proc/" + bob.call("flood", count=0)
         assert "working" in call(bob, "task", size=1, status="working")
         assert os.path.exists(process)
-        team.admin(bob.node, "key", "revoke", bob.key)
+        bob.node.admin("key", "revoke", bob.key)
         wait_until(lambda: not os.path.exists(process), 40, "the instance stops")

@@ -125,7 +125,7 @@ def add_shared_tokens(reader, search):
     search.tokens.add("token-of-search")
     reader.edit("Using a shared token")
     node = reader.lab.nodes[0]
-    team.admin(node, "apply", "--servers", str(reader.directory / "new-servers.json"))
+    node.admin("apply", "--servers", str(reader.directory / "new-servers.json"))
     alice = team.User(node, "alice", groups="sre")
     wait_until(
         lambda: all(

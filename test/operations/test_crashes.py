@@ -18,7 +18,7 @@ from gateway import Gateway
 from host import previous_release
 from lab import COOKIE, Lab, build_directory, server_path, wait_until
 from mcp import PORT
-from team import User, admin
+from team import User
 
 TOP = pathlib.Path(__file__).parents[2]
 DEFECTIVE = "../../test/lab/erlmcp-defects"
@@ -69,7 +69,7 @@ def bug_report(node):
     """Return the texts in a new archive, by their paths below its top directory."""
     with tempfile.TemporaryDirectory(dir=node.lab.directory) as directory:
         path = directory + "/report.tar"
-        admin(node, "bug-report", path)
+        node.admin("bug-report", path)
         assert os.stat(path).st_mode & 0o777 == 0o600
         assert "File exists" in node.run("erlmcp-admin", "bug-report", path).stderr
         with tarfile.open(path) as archive:
@@ -166,12 +166,12 @@ def test_hang_and_watchdog(thread):
             30,
             "the alarm",
         )
-        assert 'erlmcp_alarm_active{alarm="crashed"} 1' in admin(node, "metrics")
+        assert 'erlmcp_alarm_active{alarm="crashed"} 1' in node.admin("metrics").text
 
         node.restart()
         node.lab.wait_serving()
-        assert 'erlmcp_alarm_active{alarm="crashed"} 0' in admin(node, "metrics")
-        assert admin(peer, "timeline").count("crash: SIGABRT") == 1
+        assert 'erlmcp_alarm_active{alarm="crashed"} 0' in node.admin("metrics").text
+        assert peer.admin("timeline").text.count("crash: SIGABRT") == 1
 
 
 def test_released_symbols(tmp_path):

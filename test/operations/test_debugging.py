@@ -35,11 +35,8 @@ class Cluster(Gateway):
         self.settings.update(team.SETTINGS)
         self.hold = pathlib.Path(self.directory, "hold")
 
-    def admin(self, *arguments):
-        return self.nodes[0].run("erlmcp-admin", *arguments)
-
     def in_flight(self):
-        return json.loads(self.admin("in-flight", "--json").stdout)
+        return json.loads(self.nodes[0].admin("in-flight", "--json", code=None).stdout)
 
     def wait_running(self, count):
         wait_until(
@@ -49,7 +46,9 @@ class Cluster(Gateway):
         )
 
     def levels(self):
-        levels = json.loads(self.admin("log-level", "--all", "--json").stdout)["levels"]
+        levels = json.loads(self.nodes[0].admin("log-level", "--all", "--json", code=None).stdout)[
+            "levels"
+        ]
         return [levels.get(node.name) for node in self.nodes]
 
 
@@ -73,16 +72,19 @@ def test_log_level():
     with Cluster().serve("busy") as lab:
         alice = team.User(lab.nodes[0], "alice").initialize()
         before = finish_call(start_call(alice, lab.nodes[0], "write"))
-        assert lab.admin("log-level").stdout.split() == [lab.nodes[0].name, "info"]
-        assert lab.admin("log-level", "error").returncode == 0
-        assert lab.admin("log-level", "notice", "--node", lab.nodes[2].name).returncode == 0
+        assert lab.nodes[0].admin("log-level", code=None).stdout.split() == [
+            lab.nodes[0].name,
+            "info",
+        ]
+        lab.nodes[0].admin("log-level", "error")
+        lab.nodes[0].admin("log-level", "notice", "--node", lab.nodes[2].name)
         for arguments in (
             ["loud"],
             ["debug", "info"],
             ["debug", "--node"],
             ["debug", "--all", "--node", "x"],
         ):
-            assert lab.admin("log-level", *arguments).returncode == 64, arguments
+            lab.nodes[0].admin("log-level", *arguments, code=64)
         for level in ("loud", "1"):
             assert (
                 lab.nodes[0].run("erlmcp", "eval", f"erlmcp_log:set_level({level}).").returncode
@@ -90,7 +92,7 @@ def test_log_level():
             )
         assert lab.levels() == ["error", "info", "notice"]
 
-        assert lab.admin("log-level", "debug", "--all").returncode == 0
+        lab.nodes[0].admin("log-level", "debug", "--all")
         entry_states = set()
         for entry in lab.nodes:
             traced = finish_call(start_call(alice, entry, "write"))
@@ -110,9 +112,9 @@ def test_log_level():
             entry_states.update(transitions(entry, traced))
         assert "forwarded" in entry_states
 
-        assert lab.admin("log-level", "info", "--all").returncode == 0
+        lab.nodes[0].admin("log-level", "info", "--all")
         after = finish_call(start_call(alice, lab.nodes[0], "write"))
-        assert lab.admin("log-level", "error", "--all").returncode == 0
+        lab.nodes[0].admin("log-level", "error", "--all")
         for node in lab.nodes:
             wait_until(
                 lambda: re.search(
@@ -123,14 +125,14 @@ def test_log_level():
             )
             for text in (before, after, ARGUMENT, alice.key, alice.headers["Mcp-Session-Id"]):
                 assert text not in node.log.text()
-        assert "erlmcp_log:set_level" in lab.admin("calls", "--admin").stdout
+        assert "erlmcp_log:set_level" in lab.nodes[0].admin("calls", "--admin", code=None).stdout
 
 
 def test_calls_in_flight():
     """the calls of two users are listed at their entry nodes and owners, until they end"""
     with Cluster().serve("busy") as lab:
         alice, bob = (team.User(lab.nodes[0], name).initialize() for name in ("alice", "bob"))
-        assert lab.admin("in-flight").stdout == "No calls are in flight.\n"
+        assert lab.nodes[0].admin("in-flight", code=None).stdout == "No calls are in flight.\n"
         lab.hold.touch()
         started = [
             (user, node, tool, start_call(user, node, tool))
@@ -138,7 +140,7 @@ def test_calls_in_flight():
             for node in lab.nodes
         ]
         lab.wait_running(6)
-        listing, table = lab.in_flight(), lab.admin("in-flight")
+        listing, table = lab.in_flight(), lab.nodes[0].admin("in-flight", code=None)
         assert listing["errors"] == {} and table.returncode == 0
         for user, entry, tool, response in started:
             request_id = response.getheader("X-Request-Id")
@@ -178,9 +180,10 @@ def test_terminal_controls():
         response = start_call(alice, lab.nodes[0], listed)
         lab.wait_running(1)
         assert name in [call["tool"] for call in lab.in_flight()["calls"]]
-        outputs = [lab.admin("in-flight").stdout]
+        outputs = [lab.nodes[0].admin("in-flight", code=None).stdout]
         outputs += [
-            lab.admin(command, "--json").stdout for command in ("in-flight", "status", "upstreams")
+            lab.nodes[0].admin(command, "--json", code=None).stdout
+            for command in ("in-flight", "status", "upstreams")
         ]
         assert not [output for output in outputs if re.search("[\u009b\u202e]", output)]
         lab.hold.unlink()
@@ -195,7 +198,7 @@ def test_call_that_waits_for_input():
         assert calls[1].next_message()["method"] == "elicitation/create"
         assert re.search(
             r"running +\d.* block\n.*running \(input\) .* ask$",
-            team.admin(lab.nodes[0], "in-flight"),
+            lab.nodes[0].admin("in-flight").text,
         )
 
 
@@ -205,17 +208,17 @@ def test_failed_members():
         first, second, third = lab.nodes
         with frozen(lab, http_thread(second)):
             assert lab.in_flight()["errors"] == {second.name: "its HTTP thread is not responding"}
-            assert lab.admin("log-level", "notice", "--all").returncode == 0
+            lab.nodes[0].admin("log-level", "notice", "--all")
         assert lab.in_flight()["errors"] == {}
         first.kill9()
         third.kill9()
         wait_until(lambda: not second.serving(), 30, "the quorum is lost")
         for arguments in (["in-flight"], ["log-level", "debug", "--all"]):
-            done = lab.admin(*arguments)
+            done = lab.nodes[0].admin(*arguments, code=None)
             assert done.returncode == 1
             assert set(re.findall(r"(\S+): it did not respond", done.stderr)) == {
                 first.name,
                 third.name,
             }
         assert lab.levels() == [None, "debug", None]
-        assert lab.admin("log-level", "debug").returncode == 2
+        lab.nodes[0].admin("log-level", "debug", code=2)

@@ -13,10 +13,9 @@ PAUSE_S = 0.5
 ERROR_MAX_US = 10000  # clock error bound, below the safety margin of a lease
 
 
-def admin(node, *arguments, code=0):
+def screen(node, *arguments, code=0):
     """Run erlmcp-admin on the node, check the exit code and line width, and return the output."""
-    done = node.run("erlmcp-admin", *arguments)
-    assert done.returncode == code, (arguments, done.returncode, done.stdout, done.stderr)
+    done = node.admin(*arguments, code=code)
     for line in done.stdout.splitlines():
         assert "--json" in arguments or len(line) <= WIDTH, f"too wide: {line}"
     return done.stdout
@@ -24,7 +23,7 @@ def admin(node, *arguments, code=0):
 
 def admin_json(node, *arguments):
     """Run erlmcp-admin with --json and return the parsed output."""
-    return json.loads(admin(node, *arguments, "--json"))
+    return json.loads(screen(node, *arguments, "--json"))
 
 
 def wait_healthy_leader(lab):
@@ -68,14 +67,14 @@ def test_explain_a_fence(lab):
     assert report["decision"]["state"] == "fenced", report
     assert report["decision"]["from"] in ("degraded", "serving"), report
     assert True in [vote["in_sight"] for vote in report["decision"]["votes"]], report
-    text = admin(leader, "explain")
+    text = screen(leader, "explain")
     assert "RB-008, Step 1: Verify Partition Status" in text, text
     # Remote nodes are queried over Erlang distribution, which fails for an isolated node.
     other, third = lab.others(leader)
     lab.wait_serving(other, third, timeout=60)
     assert admin_json(other, "explain", third.name)["node"] == third.name
     assert admin_json(other, "explain", third.name.split("@")[1])["node"] == third.name
-    admin(other, "explain", leader.name, code=2)
+    screen(other, "explain", leader.name, code=2)
     lab.wait_until(
         lambda: "some_away" in other.eval("erlmcp_split_brain_detector:explain()."),
         60,
@@ -173,7 +172,7 @@ def test_timeline_of_a_partition(lab):
         downtime["downtime_us"] >= healed_us - report["events"][fence[0]]["record"]["boot_us"]
     ), downtime
     assert not downtime["downtime_ongoing"], downtime
-    events, _, totals = admin(others[0], "timeline").partition("\nDowntime\n")
+    events, _, totals = screen(others[0], "timeline").partition("\nDowntime\n")
     assert (
         f"CANNOT REACH {leader.name}" in " ".join(events.split()) and "was paused for" in events
     ), events
@@ -200,7 +199,7 @@ def test_timeline_of_a_partition(lab):
     assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[
         leader.name
     ] == "file"
-    last = admin(leader, "explain", code=2)
+    last = screen(leader, "explain", code=2)
     assert "SIGTERM" in last and "before the node stopped" in last, last
 
 
@@ -219,7 +218,7 @@ def test_timeline_arguments():
         done = node.run("erlmcp-admin", "timeline", "--node", "nobody")
         assert done.returncode == 64 and node.name in done.stderr, done.stderr
         assert admin_json(node, "timeline", "--since", "2100-01-01T00:00:00")["events"] == []
-        assert "starts" in admin(node, "timeline", "--since", "1h", "--node", node.name)
+        assert "starts" in screen(node, "timeline", "--since", "1h", "--node", node.name)
 
 
 def doctor(target, code, settings=None, **wanted):

@@ -119,7 +119,7 @@ def test_log_that_began_at_version_1(tmp_path):
         for node in lab.nodes:
             node.kill9()
         first.wipe()
-        team.admin(first, "restore", str(backup))
+        first.admin("restore", str(backup))
         first.start()
         wait_ready(first)
         check(first)
@@ -175,7 +175,7 @@ def test_old_data_is_refused(tmp_path, version, snapshot):
         previous_admin(node, "backup", new_backup)
         node.stop()
         node.wipe()
-        team.admin(node, "restore", new_backup)
+        node.admin("restore", new_backup)
         start(node, "erlmcp")
         wait_ready(node)
         assert status_of(node, key) == 200

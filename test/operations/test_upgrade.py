@@ -177,10 +177,10 @@ def change_credentials(creator, changer, tag):
     revoked, blocked, unblocked = (
         team.create_key(creator, f"{name}{tag}") for name in ("revoked", "blocked", "unblocked")
     )
-    team.admin(changer, "key", "revoke", revoked)
-    team.admin(changer, "user", "block", f"blocked{tag}")
-    team.admin(creator, "user", "block", f"unblocked{tag}")
-    team.admin(changer, "user", "unblock", f"unblocked{tag}")
+    changer.admin("key", "revoke", revoked)
+    changer.admin("user", "block", f"blocked{tag}")
+    creator.admin("user", "block", f"unblocked{tag}")
+    changer.admin("user", "unblock", f"unblocked{tag}")
     return {revoked: 401, blocked: 403, unblocked: 200}
 
 
@@ -191,13 +191,13 @@ def check_keys(lab, statuses):
             "initialize", protocolVersion="2025-11-25", capabilities={}
         )
         assert response.status == status, (node, status)
-    assert len({team.admin(node, "key", "list", "--json") for node in lab.nodes}) == 1
+    assert len({node.admin("key", "list", "--json").text for node in lab.nodes}) == 1
     assert (
         len(
             {
                 frozenset(
                     row["user"]
-                    for row in json.loads(team.admin(node, "user", "list", "--json"))
+                    for row in json.loads(node.admin("user", "list", "--json").text)
                     if row["blocked"]
                 )
                 for node in lab.nodes

@@ -73,7 +73,7 @@ def start_previous(lab, *upstreams):
 
 def install(node, release):
     """The rolling upgrade of doc/operations/upgrading.md, for one node."""
-    team.admin(node, "may-stop", "--wait", "60")
+    node.admin("may-stop", "--wait", "60")
     assert node.stop() == 0
     node.release = release
     node.start()
@@ -161,8 +161,8 @@ def test_under_load(pytestconfig, leader_first, tls):
                 ("dave", "dev"),
             )
         )
-        team.admin(lab.nodes[0], "user", "block", "carol")
-        team.admin(lab.nodes[0], "key", "revoke", revoked)
+        lab.nodes[0].admin("user", "block", "carol")
+        lab.nodes[0].admin("key", "revoke", revoked)
 
         folder = previous_haproxy(lab, relaxed)
         with balanced(lab, folder=folder) as url, OfficialClients(

@@ -302,7 +302,7 @@ def test_missing_grants_are_explained():
         )
         wait_until(
             lambda: f'"last_denial": "access to {docs}/new'
-            in team.admin(node, "upstreams", "--json"),
+            in node.admin("upstreams", "--json").text,
             30,
             "the status names it",
         )

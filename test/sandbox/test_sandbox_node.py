@@ -139,7 +139,7 @@ def test_streams_and_copies():
         )
         run(bob, "os.write(2, b'EACCES /x\\x1b[2Jy\\n')")
         wait_until(
-            lambda: "/x?[2Jy" in team.admin(node, "upstreams"),
+            lambda: "/x?[2Jy" in node.admin("upstreams").text,
             30,
             "a denial is shown without control characters",
         )
@@ -181,11 +181,11 @@ def test_unknown_calls():
                 run(bob, f"result = error_of(libc.syscall({call}, 0, 0, 0, 0, 0))") == "ok ENOSYS"
             ), call
         run(bob, "os.write(2, b'the end\\n')")
-        wait_until(lambda: "the end" in team.admin(node, "logs", "a"), 30, "the log is complete")
-        log = team.admin(node, "logs", "a")
+        wait_until(lambda: "the end" in node.admin("logs", "a").text, 30, "the log is complete")
+        log = node.admin("logs", "a").text
         for name, call in calls.items():
             assert log.count(f"system call {call} ({name}) is not available") == 1, log
-        assert "system call" not in team.admin(node, "upstreams")
+        assert "system call" not in node.admin("upstreams").text
 
 
 def test_process_groups():
@@ -336,7 +336,7 @@ def test_no_epoll_watches_left():
             run(team.User(node, "bob").initialize(), "result = 'x' * 900000")
             == "ok " + "x" * 900000
         )
-        assert "blocked" in team.admin(node, "user", "block", "bob")
+        assert "blocked" in node.admin("user", "block", "bob").text
         wait_until(
             lambda: "fs.epoll.max_user_watches is exhausted"
             in alarms(node).get("kernel_limit", ""),

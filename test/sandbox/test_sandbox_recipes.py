@@ -27,7 +27,7 @@ def cluster(n_nodes, **servers):
 
 
 def report(node):
-    return " ".join(team.admin(node, "upstreams").split())
+    return " ".join(node.admin("upstreams").text.split())
 
 
 def test_process_pools():

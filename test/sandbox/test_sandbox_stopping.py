@@ -62,7 +62,7 @@ def test_keys_on_every_node():
         revoked = [start(first, carol), start(first, dave)]
         team.create_key(first, "alice", groups="dev")
         team.create_key(first, "dave", groups="sales")
-        team.admin(first, "key", "revoke", alice)
+        first.admin("key", "revoke", alice)
         set_rules(
             lab,
             {"groups": ["dev"], "users": ["!bob"], "upstreams": ["*"]},
@@ -73,7 +73,7 @@ def test_keys_on_every_node():
         lab.isolate(isolated)
         wait_until(lambda: not isolated.serving(), WAIT_TIMEOUT_S, "the node is fenced")
         for key in carol, dave:
-            team.admin(first, "key", "revoke", key)
+            first.admin("key", "revoke", key)
         expect(revoked, spared)
         lab.heal()
         expect([behind], spared)

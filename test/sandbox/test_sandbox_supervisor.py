@@ -306,7 +306,7 @@ def test_network_grants():
             lambda: lab.log.grep(f"listed: .*sandbox: denied {advice}"), 30, "the denial is logged"
         )
         wait_until(
-            lambda: json.dumps(advice) in team.admin(lab.nodes[0], "upstreams", "--json"),
+            lambda: json.dumps(advice) in lab.nodes[0].admin("upstreams", "--json").text,
             30,
             "the status has it",
         )

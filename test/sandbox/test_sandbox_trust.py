@@ -425,7 +425,7 @@ def test_block_stops_processes():
         run(alice, "box", STUBBORN.format("spared"))
         assert len(processes("of-bob", lab)) == 3
         lab.isolate(isolated)
-        team.admin(first, "user", "block", "bob")
+        first.admin("user", "block", "bob")
         wait_until(
             lambda: len(processes("of-bob", lab)) <= 1,
             WAIT_TIMEOUT_S,
@@ -441,7 +441,7 @@ def test_block_stops_processes():
             "the other node stops them too",
         )
         assert len(processes("spared", lab)) == 2
-        team.admin(first, "user", "unblock", "bob")
+        first.admin("user", "unblock", "bob")
         assert run(team.User(first, "bob", key).initialize(), "box", "open('kept')") == "ok "
 
 
@@ -476,7 +476,7 @@ def test_block_stops_an_instance_without_calls():
                 WAIT_TIMEOUT_S,
                 "an instance starts",
             )
-            team.admin(node, "user", "block", name)
+            node.admin("user", "block", name)
             wait_until(
                 lambda: not processes("mcp_server", lab),
                 WAIT_TIMEOUT_S,

@@ -18,10 +18,9 @@ SETTINGS = {
 VALIDATE = "erlmcp_session_ha:validate_consistency()."
 
 
-def admin(node, *arguments):
-    """Return the exit code of erlmcp-admin, and its output on one line."""
-    done = node.run("erlmcp-admin", *arguments)
-    return done.returncode, " ".join((done.stdout + done.stderr).split())
+def unwrapped(node, *arguments):
+    """Return the output of erlmcp-admin on one line."""
+    return " ".join(node.admin(*arguments, code=None).output.split())
 
 
 def alarms(node):
@@ -52,8 +51,8 @@ def assert_one_remedy(node, command, runbook):
     remedy = node.wait_status()["health"]["remedy"]
     assert command in remedy and runbook in remedy, remedy
     for output in ("status", "explain", "doctor"):
-        assert remedy in admin(node, output)[1], output
-    rule = json.loads(admin(node, "explain", "--json")[1])["rule"]
+        assert remedy in unwrapped(node, output), output
+    rule = json.loads(unwrapped(node, "explain", "--json"))["rule"]
     assert (rule["remedy"], rule["runbook"]) == (remedy, runbook)
     assert runbook in [alarm["runbook"] for alarm in node.wait_status()["alarms"]]
 
@@ -118,18 +117,18 @@ def test_readmit():
         for node in c.nodes:
             assert "{error,{log_conflict," in "".join(node.eval(VALIDATE).split())
             for flags in ([], ["--full"], ["--watch"]):
-                code, output = admin(node, "cluster", "sync", *flags)
-                assert code == 1 and "conflict" in output, output
+                output = node.admin("cluster", "sync", *flags, code=1).output
+                assert "conflict" in output, output
         for node in (witness, healthy):
             assert_one_remedy(node, "cluster readmit", "RB-009, Conflicting logs")
             wait_until(
-                lambda: "2 of 3 votes count;" in admin(node, "explain")[1],
+                lambda: "2 of 3 votes count;" in unwrapped(node, "explain"),
                 WAIT_TIMEOUT_S,
                 "the fenced node does not count",
             )
-            assert ("neither votes nor serves" in admin(node, "explain")[1]) == (node is witness)
-        assert admin(healthy, "may-stop")[0] == 1
-        assert "not fenced by a log conflict" in admin(healthy, "cluster", "readmit")[1]
+            assert ("neither votes nor serves" in unwrapped(node, "explain")) == (node is witness)
+        healthy.admin("may-stop", code=1)
+        assert "not fenced by a log conflict" in unwrapped(healthy, "cluster", "readmit")
 
         c.isolate(witness)
         witness.restart()
@@ -140,13 +139,15 @@ def test_readmit():
             None,
             stored,
         )
-        assert "no reachable member is serving" in admin(witness, "cluster", "readmit")[1]
+        assert "no reachable member is serving" in unwrapped(witness, "cluster", "readmit")
         c.heal()
         healthy.restart()
         wait_alarm(c.nodes, "log_conflict")
 
         wait_until(
-            lambda: admin(witness, "cluster", "readmit")[0] == 0, 60, "the node is readmitted"
+            lambda: witness.admin("cluster", "readmit", code=None).returncode == 0,
+            60,
+            "the node is readmitted",
         )
         c.assert_value_on_all_nodes(4)
         assert list(pathlib.Path(witness.data).glob("raft.aside-*/0*"))
@@ -179,8 +180,7 @@ def test_intact_disks():
 def recover(c, survivor):
     for node in c.nodes:
         assert node.stop() == 0
-    code, output = admin(survivor, "cluster", "recover", "--yes")
-    assert code == 0, output
+    survivor.admin("cluster", "recover", "--yes")
     survivor.start()
     c.wait_serving(survivor)
 
@@ -200,6 +200,6 @@ def test_majority_of_disks_lost():
         wait_alarm(c.nodes, "majority_of_disks_lost")
         for node in c.nodes[:2]:
             assert_one_remedy(node, "cluster recover", "RB-007, Recovering from quorum loss")
-        assert "on disk, not yet applied" in admin(survivor, "status")[1]
+        assert "on disk, not yet applied" in unwrapped(survivor, "status")
         recover(c, survivor)
         assert c.read(survivor) == 7

@@ -14,15 +14,15 @@ import pytest
 
 from disks import SmallDisks
 from lab import TOP, wait_until
-from recovery import admin, admin_ok, files_of, fill, sessions
+from recovery import files_of, fill, sessions
 from store import Cluster, with_request_id
 
 CHECK = os.path.join(TOP, "scripts", "check-partition.sh")
 
 
 def expect_rejection(node, reason, *args):
-    code, output = admin(node, *args)
-    assert code == 1 and reason in output, f"{args}: {code}: {output}"
+    output = node.admin(*args, code=1).output
+    assert reason in output, f"{args}: {output}"
     return output
 
 
@@ -38,7 +38,8 @@ def join_node(first, node):
     last = []
 
     def try_join():
-        last[:] = admin(first, "cluster", "join", node.name)
+        done = first.admin("cluster", "join", node.name, code=None)
+        last[:] = done.returncode, done.output
         return last[0] == 0
 
     try:
@@ -49,14 +50,14 @@ def join_node(first, node):
 
 def confirmed_backup(node, file):
     """Create a backup confirmed by a quorum and return the command's output."""
-    output = [admin_ok(node, "backup", file)]
+    output = [node.admin("backup", file).output]
 
     def confirmed():
         if "no majority confirmed" not in output[0]:
             return True
         os.remove(file)  # a busy machine can briefly leave the cluster without a leader
         node.eval_with_retries("erlmcp_session:count().")
-        output[0] = admin_ok(node, "backup", file)
+        output[0] = node.admin("backup", file).output
         return False
 
     wait_until(confirmed, 90, f"a majority confirms the backup of {node}")
@@ -116,7 +117,7 @@ def test_backup_and_restore(cluster):
         cluster.nodes[2], "already exists", "backup", file
     )
     assert sessions(cluster.nodes[0]) == 301
-    assert "301 sessions" in admin_ok(cluster.nodes[0], "backup", "verify", file)
+    assert "301 sessions" in cluster.nodes[0].admin("backup", "verify", file).output
     expect_rejection(cluster.nodes[0], "a node is running in", "restore", file)
     for node in cluster.nodes:
         node.stop(timeout=60)
@@ -128,9 +129,9 @@ def test_backup_and_restore(cluster):
     )
     first, *others = cluster.nodes
     first.wipe()
-    assert "Nothing was changed" in admin_ok(first, "restore", file, "--dry-run")
+    assert "Nothing was changed" in first.admin("restore", file, "--dry-run").output
     assert not os.path.exists(os.path.join(first.data, "identity"))
-    output = admin_ok(first, "restore", file)
+    output = first.admin("restore", file).output
     assert "can revive revoked API keys" in output, output
     assert "it will serve alone" in output and "ERLMCP_QUORUM_SIZE is ignored" in output, output
     first.start()
@@ -153,12 +154,13 @@ def test_fetch_and_salvage(cluster):
     expected = f"{sessions(survivor)} sessions"
     file = os.path.join(cluster.directory, "fetched")
     wait_until(
-        lambda: admin(others[0], "backup", "fetch", file, survivor.name)[0] == 0,
+        lambda: others[0].admin("backup", "fetch", file, survivor.name, code=None).returncode == 0,
         60,
         "the backup is fetched",
     )
     assert (
-        expected in admin_ok(survivor, "backup", "verify", file) and os.path.getsize(file) > 400000
+        expected in survivor.admin("backup", "verify", file).output
+        and os.path.getsize(file) > 400000
     )
     assert not files_of(survivor, prefix="export")
     expect_rejection(others[0], "already exists", "backup", "fetch", file, survivor.name)
@@ -178,8 +180,8 @@ def test_fetch_and_salvage(cluster):
         others[0], "did not send a backup", "backup", "fetch", file + "2", survivor.name
     )
     assert not [name for name in os.listdir(cluster.directory) if name.startswith("fetched2")]
-    assert f": {expected}" not in admin_ok(survivor, "backup", file + "3")
-    salvaged = admin_ok(survivor, "backup", "salvage", file + "4")
+    assert f": {expected}" not in survivor.admin("backup", file + "3").output
+    salvaged = survivor.admin("backup", "salvage", file + "4").output
     assert expected in salvaged and 2 <= int(
         re.search(r"up to index \d+ in term (\d+)", salvaged)[1]
     ), salvaged
@@ -206,7 +208,7 @@ def test_backup_while_writing(cluster):
             after = 201 + 5 * (len(counts) + 1)
             got = int(
                 re.search(
-                    r"(\d+) sessions", admin_ok(cluster.nodes[2], "backup", "verify", file)
+                    r"(\d+) sessions", cluster.nodes[2].admin("backup", "verify", file).output
                 ).group(1)
             )
             assert before <= got <= after, f"{before} <= {got} <= {after}"
@@ -236,8 +238,8 @@ def test_log_compaction_on_small_disks():
         victim = c.follower()
         c.fill(victim)
         file = os.path.join(victim.data, "backup")
-        code, output = admin(victim, "backup", file)
-        assert code == 1 and "No space left" in output, output
+        output = victim.admin("backup", file, code=1).output
+        assert "No space left" in output, output
         assert not files_of(victim, prefix="backup"), "the failed backup left a file"
         c.free_space(victim)
         c.wait_put(2, 6)
@@ -259,7 +261,7 @@ def test_bad_backups():
         fill(node, 50)
         file = os.path.join(c.directory, "backup")
         other = os.path.join(c.directory, "other")
-        admin_ok(node, "backup", file)
+        node.admin("backup", file)
         size = os.path.getsize(file)
         for args in (("backup", "verify", other), ("restore", other)):
             expect_rejection(node, "No such file", *args)
@@ -290,7 +292,7 @@ def test_data_directory_of_another_user():
     with Cluster(1) as c:
         node = c.nodes[0]
         file = os.path.join(c.directory, "backup")
-        admin_ok(node, "backup", file)
+        node.admin("backup", file)
         node.stop(timeout=60)
         subprocess.run(["chown", "-R", str(NOBODY), node.data], check=True)
         for args in (
@@ -380,12 +382,12 @@ def test_recover(cluster):
     assert "2 of 3" in output or "3 of 3" in output, output
     second.kill9()
     third.kill9()
-    output = admin_ok(first, "cluster", "recover")
+    output = first.admin("cluster", "recover").output
     assert (
         "Nothing was changed" in output and output.count("NOT RESPONDING: presumed lost") == 2
     ), output
     assert "1 of 3 voters are available, quorum is 2" in output and "101 sessions" in output, output
-    output = admin_ok(first, "cluster", "recover", "--yes")
+    output = first.admin("cluster", "recover", "--yes").output
     aside = re.search(r"kept in (\S+raft\.aside-\d+)", output)
     assert aside and os.path.isdir(aside.group(1)), output
     first.start()
@@ -437,7 +439,8 @@ def run_resolve(first, *args):
     last = []
 
     def poll():
-        last[:] = admin(first, *args)
+        done = first.admin(*args, code=None)
+        last[:] = done.returncode, done.output
         return last[0] == 0 or not re.search("is not responding|did not respond within", last[1])
 
     wait_until(poll, 60, f"{args} is answered")
@@ -463,7 +466,7 @@ def resolve(c, first, second, third):
     expect_rejection(
         first, "there is nothing to resolve", "cluster", "resolve", first.name, "--keep", "THIS"
     )
-    assert admin(first, "cluster", "resolve", second.name)[0] == 64
+    first.admin("cluster", "resolve", second.name, code=64)
     output = run_resolve(first, *args, "--yes")
     assert output.count("is moving its data aside") == 2, output
     for node in (second, third):
@@ -496,7 +499,7 @@ def test_quorum_size_after_recovery(cluster):
     cluster.wait_put(1, 7)
     for node in cluster.nodes:
         node.kill9()
-    admin_ok(first, "cluster", "recover", "--yes")
+    first.admin("cluster", "recover", "--yes")
     first.start()
     cluster.wait_serving(first)
     first.restart()
@@ -626,10 +629,10 @@ def test_all_damaged(cluster):
     for node in cluster.nodes:
         state = wait_until(node.state, 60, f"{node} responds")
         assert state == "forming", f"{node}: {state}"
-        code, output = admin(
-            node, "cluster", "bootstrap", "--members", ",".join(n.name for n in cluster.nodes)
-        )
-        assert code == 1 and "after log corruption" in output, output
+        output = node.admin(
+            "cluster", "bootstrap", "--members", ",".join(n.name for n in cluster.nodes), code=1
+        ).output
+        assert "after log corruption" in output, output
 
 
 def test_scheduled_backup_needs_quorum(cluster, tmp_path):

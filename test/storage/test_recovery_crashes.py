@@ -20,7 +20,7 @@ import pytest
 
 from host import needs_strace
 from lab import THOROUGH, WAIT_TIMEOUT_S, wait_until
-from recovery import admin_ok, fill, sessions
+from recovery import fill, sessions
 from store import Cluster
 
 # The commit happens within the first few calls to rename, fsync, mkdir and rmdir. strace counts
@@ -119,7 +119,7 @@ def sweep(node, args, before, check_result, in_place):
                 node.kill9()
                 starts += 1
             else:
-                output = admin_ok(node, *args) if now == old or is_committed(node) else ""
+                output = node.admin(*args).output if now == old or is_committed(node) else ""
                 assert now != old or is_committed(node) or output or not in_place, output
             assert cluster_of(node.data) not in (None, old), f"{call} {occurrence}: no new cluster"
             assert not is_committed(node) and not os.path.exists(
@@ -170,7 +170,7 @@ def test_restore_killed():
         node.settings["ERLMCP_QUORUM_SIZE"] = "3"
         fill(node, 2)
         file = os.path.join(c.directory, "backup")
-        admin_ok(node, "backup", file)
+        node.admin("backup", file)
         node.kill9()
         before = os.path.join(c.directory, "before")
         os.mkdir(before)
