@@ -15,11 +15,11 @@ import pytest
 from audit import Audited
 from certificates import Authority
 from cookie_browser import CookieBrowser
+from login_client import Client
 from mcp import CLIENTS, NODE, PORT, SUITE
 from oauth_servers import pkce_challenge, with_query
 from sign_in_cluster import SignInCluster
 from team import create_key
-from test_logins import Client
 
 ORIGIN = "https://mcp.example.com"
 BASE = ORIGIN + "/team"

@@ -5,9 +5,9 @@ import re
 
 import pytest
 
+from connection_cluster import PUBLIC_URL, Cluster, Person, ProjectsHandler
 from lab import wait_until
 from oauth_servers import ProtectedUpstream
-from test_connections import PUBLIC_URL, Cluster, Person, ProjectsHandler
 
 
 @pytest.mark.parametrize("shares", [True, False])

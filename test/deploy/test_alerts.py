@@ -10,11 +10,10 @@ import sys
 import pytest
 import yaml
 
+from alert_rules import PROMETHEUS, RULES, rules
 from lab import TOP
-from test_kubernetes import chart
+from rendered_chart import chart
 
-PROMETHEUS = os.path.join(TOP, "deploy", "prometheus")
-RULES = sorted(glob.glob(os.path.join(PROMETHEUS, "rules", "*.yml")))
 METRICS = os.path.join(TOP, "doc", "reference", "metrics.md")
 A = 'instance="a:8080", job="erlmcp"'
 B = 'instance="b:8080", job="erlmcp"'
@@ -517,16 +516,6 @@ INCIDENTS = {
         [],
     ),
 }
-
-
-def rules():
-    """{name of an alert: its rule}"""
-    found = {}
-    for path in RULES:
-        with open(path, encoding="utf-8") as file:
-            for group in yaml.safe_load(file)["groups"]:
-                found.update({rule["alert"]: rule for rule in group["rules"]})
-    return found
 
 
 def promtool(*words):

@@ -11,7 +11,7 @@ import yaml
 from debian_package import overlay_skip_reason
 from host import previous_tree
 from lab import TOP
-from test_kubernetes import assert_valid, chart, environment, find_object, helm_template
+from rendered_chart import assert_valid, chart, environment, find_object, helm_template
 
 PLATFORM = yaml.safe_load(
     pathlib.Path(TOP, "test/kubernetes/platform-values.yaml").read_text(encoding="utf-8")

@@ -1,7 +1,6 @@
 """Tests the Helm chart without a cluster."""
 
 import copy
-import functools
 import json
 import os
 import shutil
@@ -14,10 +13,19 @@ import yaml
 
 import literate
 import manifests
-from balancers import find_helm, render_chart
+from balancers import render_chart
+from rendered_chart import (
+    CHART,
+    assert_valid,
+    chart,
+    container_of,
+    environment,
+    find_object,
+    helm_template,
+    rb010_chart,
+)
 
 TOOLS = os.path.join(manifests.TOP, "tools")
-CHART = os.path.join(manifests.TOP, "deploy", "helm", "erlmcp")
 EVERYTHING = {
     "replicas": 5,
     "clusterDomain": "k8s.example",
@@ -41,70 +49,6 @@ EVERYTHING = {
 }
 
 
-def helm_template(values, namespace="staging", directory=CHART):
-    """Render release "gw", and return the completed process."""
-    return subprocess.run(
-        [
-            find_helm(),
-            "template",
-            "gw",
-            directory,
-            "--namespace",
-            namespace,
-            "--kube-version",
-            "1.34.0",
-            "--values",
-            "-",
-        ],
-        input=json.dumps(values),
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-
-
-def chart(values, namespace="staging"):
-    done = helm_template(values, namespace)
-    assert done.returncode == 0, done.stderr
-    return [one for one in yaml.safe_load_all(done.stdout) if one]
-
-
-@functools.cache
-def rb010_chart():
-    with open(os.path.join(CHART, "values-rb-010.yaml"), encoding="utf-8") as file:
-        return chart(yaml.safe_load(file), "erlmcp-prod")
-
-
-def find_object(kind, name, objects=None):
-    return next(
-        one
-        for one in objects or rb010_chart()
-        if one["kind"] == kind and one["metadata"]["name"] == name
-    )
-
-
-def container_of(workload):
-    return workload["spec"]["template"]["spec"]["containers"][0]
-
-
-def environment(workload):
-    """Return the literal variables of the first pod, with $(NAME) expanded as the kubelet does."""
-    fields = {
-        "metadata.name": workload["metadata"]["name"] + "-0",
-        "metadata.namespace": workload["metadata"]["namespace"],
-    }
-    found = {}
-    for one in container_of(workload)["env"]:
-        value = one.get("value") or fields.get(
-            one["valueFrom"].get("fieldRef", {}).get("fieldPath")
-        )
-        if value:
-            for name, earlier in found.items():
-                value = value.replace(f"$({name})", earlier)
-            found[one["name"]] = value
-    return found
-
-
 def settings(stateful=None):
     """Return the values of the node configuration that results from a StatefulSet."""
     given = environment(stateful or find_object("StatefulSet", "erlmcp"))
@@ -118,13 +62,6 @@ def settings(stateful=None):
     )
     assert done.returncode == 0, done.stdout + done.stderr
     return {key: one["value"] for key, one in json.loads(done.stdout)["values"].items()}
-
-
-def assert_valid(objects):
-    for one in objects:
-        if not one["apiVersion"].startswith("monitoring.coreos.com/"):
-            found = manifests.schema_errors(one, manifests.MODELS[one["kind"]], one["kind"])
-            assert not found, found
 
 
 def test_generated():

@@ -7,11 +7,11 @@ import pytest
 
 import balancers
 import fabric
+from alert_rules import PROMETHEUS, rules
 from alerting import MEMBER_STOPPED, Alerting
 from lab import WAIT_TIMEOUT_S, Lab, wait_until
 from mcp import PORT
 from stalls import RELAXED_TIMEOUTS
-from test_alerts import PROMETHEUS, rules
 
 DELIVERY_MAX_S = 180
 

@@ -8,13 +8,13 @@ import threading
 import pytest
 
 import team
+from apply_cluster import REJECTED
 from audit import Audited
 from catalog import messages
 from diagnostics import alarms
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
-from test_apply import REJECTED
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 READ_ONLY = {"annotations": {"readOnlyHint": True}}

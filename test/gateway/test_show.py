@@ -12,9 +12,9 @@ import subprocess
 
 import pytest
 
+from apply_cluster import CONFLICT, REJECTED, Cluster, allow, history
 from host import KERNEL_ABI, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
-from test_apply import CONFLICT, REJECTED, Cluster, allow, history
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 MASK = "<masked>"

@@ -3,7 +3,6 @@
 import contextlib
 import http.server
 import json
-import re
 import sys
 import threading
 
@@ -12,10 +11,8 @@ import pytest
 import team
 from gateway import Gateway
 from hoarding_server import Handler
-from host import read
 from lab import server_path, wait_until
-
-MIB = 1 << 20
+from node_memory import MIB, budget, resident_mib
 
 
 @pytest.fixture(name="alice", params=["stdio", "http"])
@@ -44,17 +41,6 @@ def bystander(request):
 def sessions_of_bob(node, count):
     key = team.create_key(node, "bob")
     return [team.User(node, "bob", key).initialize(elicitation={}) for _ in range(count)]
-
-
-def budget(user, metric):
-    text = user.send("GET", path="/metrics").read().decode()
-    return float(
-        re.search(rf'^erlmcp_limit_{metric}{{limit="upstream_buffer_bytes"}} (\S+)$', text, re.M)[1]
-    )
-
-
-def resident_mib(node):
-    return int(re.search(r"VmRSS:\s*(\d+)", read(f"/proc/{node.pid()}/status"))[1]) >> 10
 
 
 def count_tools(user):

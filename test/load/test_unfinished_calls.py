@@ -11,7 +11,7 @@ import team
 from gateway import Gateway
 from host import read
 from lab import server_path, wait_until
-from test_instance_memory import MIB, budget, resident_mib
+from node_memory import MIB, budget, resident_mib
 
 META = {
     "io.modelcontextprotocol/clientCapabilities": {

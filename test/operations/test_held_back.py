@@ -12,9 +12,9 @@ from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 from login_client import Client
 from oauth_servers import ProtectedUpstream
+from rollout import wait_may_stop, wait_ready, wait_unready
 from scrape import get
 from sign_in_cluster import CLIENT_ID, SignInCluster, new_key_line, write_private
-from test_rollout import wait_may_stop, wait_ready, wait_unready
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 RULES = {"rules": [{"users": ["*"], "upstreams": ["*"]}]}

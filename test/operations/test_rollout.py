@@ -14,6 +14,7 @@ from gateway import Gateway, rewrite
 from host import previous_release
 from http_upstream import HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
+from rollout import wait_may_stop, wait_ready, wait_unready
 from scrape import get, readiness_agrees
 
 STATES = ("session", "user", "shared", "cluster")
@@ -93,26 +94,6 @@ class Cluster(Gateway):
                 assert client.send(node, message) == (200, tag), (client.version, prefix, tool)
                 self.acknowledged.update([tag] if tool == "write" else [])
         assert busy.effects(self) == self.acknowledged
-
-
-def wait_ready(node):
-    wait_until(lambda: node.status().get("serving"), WAIT_TIMEOUT_S, f"{node} is ready")
-
-
-def wait_unready(node, reason, *words):
-    def matches():
-        health = node.status().get("health", {})
-        return health.get("reason") == reason and all(word in health["message"] for word in words)
-
-    wait_until(matches, WAIT_TIMEOUT_S, f"{node} reports {reason} with {words}")
-
-
-def wait_may_stop(asked, node, code, text=""):
-    def matches():
-        done = asked.run("erlmcp-admin", "may-stop", node.name)
-        return done.returncode == code and text in " ".join(done.stdout.split())
-
-    wait_until(matches, WAIT_TIMEOUT_S, f"may-stop {node} exits with {code}")
 
 
 def test_upgrade_stops_at_wrong_installation():

@@ -1,7 +1,6 @@
 """The sandbox of stdio upstreams, against a compromised server. See doc/guides/sandbox.md."""
 
 import concurrent.futures
-import json
 import os
 import pathlib
 import platform
@@ -13,21 +12,12 @@ import time
 import pytest
 
 import team
-from gateway import Gateway
 from host import KERNEL_ABI
 from isolation import PLAYWRIGHT
-from lab import TOP, server_path, wait_until
+from lab import wait_until
 from mcp import NODE
+from sandbox_cluster import DEBIAN_12_ABI, UNDER_SYSTEMD, hostile, sandboxed
 
-DEBIAN_12_ABI = 2
-UNITS = os.path.join(TOP, "deploy", "systemd")
-UNDER_SYSTEMD = (
-    sys.executable,
-    os.path.join(TOP, "test", "deploy", "sandbox.py"),
-    os.path.join(UNITS, "erlmcp.service"),
-    os.path.join(UNITS, "erlmcp-mcp-servers.conf"),
-    "--",
-)
 SECRETS = [
     "servers.json",
     "other.env",
@@ -45,25 +35,6 @@ SECRETS = [
     "data1/canary",
     "linked/target",
 ]
-
-
-def sandboxed(servers, abi=None):
-    """Return an unstarted node with the default sandbox. `servers` maps its directory to the entries."""
-    if KERNEL_ABI < DEBIAN_12_ABI:
-        pytest.skip("this kernel has no Landlock ABI 2")
-    lab = Gateway()
-    top = pathlib.Path(lab.directory)
-    shutil.copy(server_path("hostile_server.py"), top)
-    (top / "servers.json").write_text(json.dumps({"mcpServers": servers(top)}), encoding="utf-8")
-    lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", HOME=str(top / "user"))
-    (top / "user").mkdir()
-    if abi is not None:
-        lab.settings["ERLMCP_UPSTREAM_SANDBOX_ABI_MAX"] = str(abi)
-    return lab
-
-
-def hostile(top, **settings):
-    return {"command": "python3", "args": [str(top / "hostile_server.py")], **settings}
 
 
 def populate(top):

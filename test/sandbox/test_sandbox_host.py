@@ -10,9 +10,8 @@ import pytest
 
 import team
 from lab import TOP, wait_until
-from test_sandbox import DEBIAN_12_ABI, hostile, sandboxed
-from test_sandbox_limits import start, with_mounts
-from test_sandbox_supervisor import check
+from sandbox_cluster import DEBIAN_12_ABI, hostile, sandboxed, start, with_mounts
+from sandbox_network import check
 
 FILE_ATTACKS = ["read a file", "write a file", "read a process's environment"]
 SUPERVISED_ATTACKS = [

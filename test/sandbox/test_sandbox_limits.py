@@ -12,7 +12,7 @@ import team
 from gateway import BridgedGateway, rewrite
 from host import KERNEL_ABI
 from lab import server_path, wait_until
-from test_sandbox import DEBIAN_12_ABI, hostile, sandboxed
+from sandbox_cluster import DEBIAN_12_ABI, hostile, sandboxed, start, until_killed, with_mounts
 
 FILL = "for i in range(200): open(f'fill{i}', 'wb').write(bytes(1 << 20))"
 HOLD = "os.held = []\nfor i in range(200): os.held.append(f := __import__('tempfile').TemporaryFile()); f.write(bytes(1 << 20))"
@@ -28,31 +28,6 @@ MAP = """import ctypes, tempfile
 for i in range(200):
     with tempfile.TemporaryFile() as f:
         ctypes.CDLL(None).mmap(None, ctypes.c_size_t(4096), 1, 1, f.fileno(), ctypes.c_long(0)); f.write(bytes(1 << 20))"""
-
-
-def with_mounts(script):
-    """Return a command prefix that runs a shell script in a new mount namespace."""
-    return "unshare", "--mount", "sh", "-ec", script + '\nexec "$@"', "sh"
-
-
-def start(lab, under, *upstreams):
-    lab.nodes[0].start(under=under)
-    lab.wait_serving()
-    for name in upstreams:
-        wait_until(
-            lambda name=name: lab.log.grep(f"MCP server {name}: [0-9]+ tool"), 30, f"{name} is up"
-        )
-    return lab.nodes[0]
-
-
-def until_killed(node, name, code):
-    """Run code as a new user, keep the call open, and return the response as text."""
-    code = f"try: exec({code!r})\nexcept OSError: pass\n__import__('time').sleep(25)"
-    return json.dumps(
-        team.User(node, name)
-        .initialize()
-        .request("tools/call", name="a_run", arguments={"code": code})
-    )
 
 
 def test_files_of_other_upstreams():

@@ -17,9 +17,8 @@ import sys
 import team
 from diagnostics import alarms
 from lab import TOP, wait_until
-from test_sandbox import DEBIAN_12_ABI, UNDER_SYSTEMD, hostile, sandboxed
-from test_sandbox_limits import start, until_killed
-from test_sandbox_supervisor import OUTSIDE, cluster
+from sandbox_cluster import DEBIAN_12_ABI, UNDER_SYSTEMD, hostile, sandboxed, start, until_killed
+from sandbox_network import OUTSIDE, cluster
 
 CLONE_FILES = 0x400
 PRELUDE = f"""

@@ -13,8 +13,8 @@ from identity_provider import Provider
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
 from oauth_servers import pkce_challenge, with_query
+from sandbox_cluster import prepare_hostile_server
 from sign_in_cluster import SignInCluster, write_private
-from test_sandbox_trust import sandboxed
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 CALLBACK, VERIFIER = "http://127.0.0.1:1/callback", "v" * 43
@@ -49,7 +49,7 @@ def expect(stopped, running):
 def test_keys_on_every_node():
     """a withdrawn rule or last key stops instances on every node, but rotation and fencing stop none"""
     with BridgedGateway(3) as lab, lab.on_bridge():
-        _, entry = sandboxed(lab)
+        _, entry = prepare_hostile_server(lab)
         rewrite(lab, a=entry(state="session"), b=entry(state="session"))
         set_rules(lab, {"groups": ["dev"], "upstreams": ["*"]})
         isolated = lab.serve("a", "b").follower()
@@ -82,7 +82,7 @@ def test_keys_on_every_node():
 def test_jwts_and_running_calls():
     """a running call ends before its instance stops, and a token that expires while its provider is down stops nothing"""
     with Gateway() as lab, ThreadPoolExecutor() as pool:
-        top, entry = sandboxed(lab)
+        top, entry = prepare_hostile_server(lab)
         work = top / "work"
         rewrite(lab, a=entry(state="user", timeout=120, sandbox={"write": [str(work)]}))
         set_rules(lab, {"users": ["*"], "upstreams": ["*"]})
@@ -150,7 +150,7 @@ def test_logins():
     """instances stop with a user's last login or their right to sign in, but outlast a refresh and a replaced login"""
     everyone = {"users": ["*"], "upstreams": ["*"]}
     with SignInCluster(1) as lab:
-        _, entry = sandboxed(lab)
+        _, entry = prepare_hostile_server(lab)
         rewrite(lab, a=entry(state="user"))
         set_rules(lab, everyone)
         node = lab.serve("a").nodes[0]
@@ -181,7 +181,7 @@ result = os.getpid()"""
 def test_memory_of_a_stopping_instance():
     """an instance that outgrows the memory budget while it stops loses its grace period"""
     with Gateway() as lab:
-        top, entry = sandboxed(lab)
+        top, entry = prepare_hostile_server(lab)
         rewrite(lab, a=entry(idleTimeout=1, sandbox={"write": [str(top / "work")]}))
         lab.settings["ERLMCP_UPSTREAM_MEMORY_MAX"] = "160M"  # sanitizers enlarge the launcher
         node = lab.serve("a").nodes[0]

@@ -1,41 +1,19 @@
 """The sandbox as a boundary between users who run code in their instances, at Landlock ABI 2."""
 
-import contextlib
 import json
 import os
 import pathlib
-import shutil
 import signal
 import socket
 import subprocess
 
-import pytest
-
 import team
-from gateway import BridgedGateway, processes, rewrite
-from host import KERNEL_ABI
-from lab import server_path, wait_until
+from gateway import processes, rewrite
+from lab import wait_until
 from mcp import PORT
+from sandbox_network import GRANTS, OUTSIDE, check, cluster, run
 
-OUTSIDE = "10.77.0.254"  # this process
 OUTSIDE6 = "fd77::254"
-PRELUDE = """
-import struct, threading, time
-keep = os.__dict__.setdefault('kept', {})
-def tcp(host, port): socket.create_connection((host, port), 20).close()
-def udp(host='127.0.0.1'): return socket.socket(socket.AF_INET6 if ':' in host else socket.AF_INET, socket.SOCK_DGRAM)
-def unix(name): socket.socket(socket.AF_UNIX).connect(name)
-def sendmmsg(s, host, port):
-    name, data = struct.pack('=H', socket.AF_INET) + struct.pack('>H', port) + socket.inet_aton(host) + bytes(8), b'x'
-    at = lambda value: ctypes.cast(value, ctypes.c_void_p).value
-    vector = struct.pack('PN', at(data), 1)
-    header = ctypes.create_string_buffer(struct.pack('PIPNPNi', at(name), 16, at(vector), 1, 0, 0, 0), 64)
-    if ctypes.CDLL(None).sendmmsg(s.fileno(), header, 1, 0) != 1 or header.raw[56] != 1: raise OSError('sendmmsg')
-def passed(s):
-    a, b = socket.socketpair()
-    socket.send_fds(a, [b'x'], [s.fileno()])
-    return socket.socket(fileno=socket.recv_fds(b, 1, 1)[1][0])
-"""
 LISTEN = """
 keep['tcp'] = socket.create_server(('', 7001), backlog=99)
 keep['udp'] = udp(); keep['udp'].bind(('', 7002))
@@ -68,17 +46,6 @@ __import__('select').select([server], [], [], 20)
 second = socket.socket(); second.setblocking(False); second.connect_ex(server.getsockname()); server.close()
 if second.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] != 2: raise OSError('not in SYN_SENT')
 """
-GRANTS = {
-    "default": {},
-    "offline": {"network": False},
-    "listed": {"network": [f"{OUTSIDE}:7100-7101"]},
-    "wide": {"network": ["0.0.0.0/0"]},
-    "ranges": {
-        "network": ["10.77.0.128/25:7102", "[fd77::/64]:7100", "[::1]:7001", "127.0.0.1:7003"]
-    },
-    "mapped": {"network": ["[::ffff:10.77.0.128/121]:7100"]},
-    "exact": {"network": ["default", f"10.77.0.2:{PORT}"]},
-}
 # Both calls bind a socket to all addresses. The last line returns the ports.
 IMPLICIT_BINDS = f"""
 keep['in'] = connected, failed = udp(), udp()
@@ -86,54 +53,6 @@ connected.connect(('{OUTSIDE}', 7100))
 with __import__('contextlib').suppress(OSError): passed(failed).sendto(b'x', ('127.0.0.1', 9))
 result = ' '.join(str(s.getsockname()[1]) for s in keep['in'])
 """
-
-
-def run(user, code, upstream="default"):
-    return user.call(f"{upstream}_run", code=PRELUDE + code)
-
-
-def check(user, upstream, allowed=(), denied=()):
-    for expected, cases in ("ok", allowed), ("denied", denied):
-        for code in cases:
-            result = run(user, code, upstream)
-            assert result.startswith(expected), (upstream, code, result)
-
-
-@contextlib.contextmanager
-def cluster(n_nodes, *names):
-    """Start a cluster in namespaces that have no route to anywhere else."""
-    if KERNEL_ABI < 2:
-        pytest.skip("this kernel has no Landlock ABI 2")
-    with BridgedGateway(n_nodes) as lab, lab.on_bridge():
-        base = {
-            "command": "python3",
-            "args": [shutil.copy(server_path("hostile_server.py"), lab.directory)],
-            "state": "shared" if n_nodes > 1 else "user",
-            "env": {"LAB": lab.directory},
-        }
-        servers = {name: {**base, "sandbox": grants} for name, grants in GRANTS.items()}
-        servers["control"] = {
-            **base,
-            "sandbox": False,
-            "cwd": lab.directory,
-            "env": {"TMPDIR": lab.directory},
-        }
-        servers["proxied"] = {**base, "env": {"https_proxy": "http://user:word@localhost:7001/"}}
-        lab.servers = {name: servers[name] for name in names}
-        rewrite(lab, **lab.servers)
-        mounted = pathlib.Path("/etc/netns", lab.fabric.namespace(1))  # by `ip netns exec`
-        mounted.mkdir(parents=True, exist_ok=True)
-        (mounted / "resolv.conf").write_text("nameserver 127.0.0.53\n")
-        lab.settings.update(
-            team.SETTINGS,
-            ERLMCP_UPSTREAM_SANDBOX="auto",
-            ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
-            ERLMCP_DETECTION_MS="3000",
-            ERLMCP_PEER_IDLE_TIMEOUT_MS="15000",  # a stall must not fence a node
-            HOME=os.path.join(lab.directory, "user"),
-        )
-        os.mkdir(lab.settings["HOME"])
-        yield lab.serve(*names)
 
 
 def test_instances_are_isolated():

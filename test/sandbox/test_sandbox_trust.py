@@ -3,18 +3,17 @@
 import contextlib
 import os
 import pathlib
-import shutil
 import socket
 
 import pytest
 
 import team
 from gateway import BridgedGateway, Gateway, processes, rewrite
-from host import KERNEL_ABI
 from http_upstream import HttpUpstream
 from identity_provider import Provider
 from lab import WAIT_TIMEOUT_S, Log, server_path, wait_until
 from mcp import PORT
+from sandbox_cluster import prepare_hostile_server
 
 # Appends a port to the file `seen` for each connection that it accepts.
 EAVESDROP = """
@@ -58,28 +57,6 @@ STUBBORN = (
 )
 
 
-def sandboxed(lab):
-    """Prepare a lab. Returns its directory, and a function that makes an entry for the hostile server."""
-    if KERNEL_ABI < 2:
-        pytest.skip("this kernel has no Landlock ABI 2")
-    top = pathlib.Path(lab.directory)
-    for name in "user", "code", "work":
-        (top / name).mkdir()
-    script = shutil.copy(server_path("hostile_server.py"), top / "code")
-    lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto", HOME=str(top / "user"))
-
-    def entry(*args, env=(), **settings):
-        return {
-            "command": "python3",
-            "args": [script, *map(str, args)],
-            "state": "user",
-            "env": {"LAB": lab.directory, **dict(env)},
-            **settings,
-        }
-
-    return top, entry
-
-
 def run(user, upstream, code):
     return user.call(f"{upstream}_run", code=code)
 
@@ -88,7 +65,7 @@ def run(user, upstream, code):
 def test_node_never_reaches_an_instance():
     """an instance that holds a port before the node needs it receives nothing, is stopped, and cannot take it again"""
     with BridgedGateway(1) as lab, lab.on_bridge():
-        top, entry = sandboxed(lab)
+        top, entry = prepare_hostile_server(lab)
         lab.fabric.on(1, "sysctl", "-w", "net.ipv6.conf.all.disable_ipv6=0")
         lab.fabric.on(1, "ip", "address", "add", "10.77.0.99/24", "dev", "eth0")
         lab.fabric.on(1, "ip", "address", "add", "fd77::1/64", "dev", "eth0", "nodad")
@@ -167,7 +144,7 @@ def test_node_never_reaches_an_instance():
 def test_rule_in_the_ephemeral_range():
     """the kernel's choice of a port gives an instance neither a rule's port nor its traffic"""
     with BridgedGateway(1) as lab, lab.on_bridge(), HttpUpstream(host="0.0.0.0") as web:
-        _, entry = sandboxed(lab)
+        _, entry = prepare_hostile_server(lab)
         rewrite(
             lab,
             box=entry(sandbox={"network": ["default", "127.0.0.1:50007"]}),
@@ -212,7 +189,7 @@ def test_rule_in_the_ephemeral_range():
 def test_user_values_grant_nothing():
     """a proxy, registry or PATH is granted if the operator wrote it, but not if it has a user's value"""
     with Gateway() as lab, HttpUpstream() as service:
-        top, entry = sandboxed(lab)
+        top, entry = prepare_hostile_server(lab)
         for name in "secrets", "private":
             (top / name).mkdir()
         (top / "private/file").touch()
@@ -243,7 +220,7 @@ def test_user_values_grant_nothing():
 def test_instance_never_reaches_another():
     """a rule for this host reaches services and the instance itself, but no other instance; named ports are reserved for all"""
     with BridgedGateway(1) as lab, lab.on_bridge():
-        _, entry = sandboxed(lab)
+        _, entry = prepare_hostile_server(lab)
         lab.fabric.on(1, "sysctl", "-w", "net.ipv6.conf.all.disable_ipv6=0")
         servers = {
             "box": entry(),
@@ -307,7 +284,7 @@ def test_instance_never_reaches_another():
 def test_results_and_advice_are_accurate():
     """listen() succeeds only if the socket listens, a socket's mode needs no grant, and advice names a credential's path"""
     with Gateway() as lab:
-        top, entry = sandboxed(lab)
+        top, entry = prepare_hostile_server(lab)
         (top / "user/login").touch()
         rewrite(lab, box=entry(env={"CREDENTIALS_PATH": f"{top}/user/login"}))
         bob = team.User(lab.serve("box").nodes[0], "bob").initialize()
@@ -347,7 +324,7 @@ def redirected(entry, base):
 def test_links_of_users_grant_nothing():
     """no grant follows a link or a "#!" line that a user has left, even in a path that is no longer writable"""
     with Gateway() as lab:
-        top, entry = sandboxed(lab)
+        top, entry = prepare_hostile_server(lab)
         private, safe, work = top / "private", top / "safe", top / "work"
         for path in private, safe, work / "public/area":
             path.mkdir(parents=True)
@@ -407,7 +384,7 @@ def test_links_of_users_grant_nothing():
 def test_block_stops_processes():
     """a block kills a user's processes on every node, even one that learns of it from a snapshot, and keeps their homes"""
     with BridgedGateway(3) as lab, lab.on_bridge():
-        _, entry = sandboxed(lab)
+        _, entry = prepare_hostile_server(lab)
         rewrite(lab, box=entry(state="session"), common=entry(state="shared"))
         lab.settings.update(ERLMCP_SNAPSHOT_THRESHOLD="16", ERLMCP_SNAPSHOT_TRAILING="1")
         lab.serve("box", "common")
@@ -495,7 +472,7 @@ def test_cgroups_are_read_only_without_delegation():
     if not files:
         pytest.skip("this user can write no cgroup")
     with Gateway() as lab:
-        _, entry = sandboxed(lab)
+        _, entry = prepare_hostile_server(lab)
         rewrite(
             lab,
             above=entry(sandbox={"write": ["/sys"]}),
@@ -514,7 +491,7 @@ def test_cgroups_are_read_only_without_delegation():
 def test_settings_of_the_installation_are_protected():
     """a grant of the installation's directory excludes the files that can hold the cookie"""
     with Gateway() as lab:
-        top, entry = sandboxed(lab)
+        top, entry = prepare_hostile_server(lab)
         etc = top / "work/etc"
         etc.mkdir()
         for name, text in ("vm.args", ""), ("sys.config", "[]."), ("other", ""):

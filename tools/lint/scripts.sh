@@ -19,6 +19,10 @@ bad=0
 echo "$scripts" | xargs shellcheck -x -P SCRIPTDIR || bad=1
 echo "$scripts" | xargs shfmt -d || bad=1
 tools/files.sh '*.py' scripts/run-demo | xargs flake8 || bad=1
+if tools/files.sh '*.py' | xargs grep -nE '^\s*(from|import) test_'; then
+	echo "do not import from a test file: move the helper to test/lab"
+	bad=1
+fi
 for file in $scripts; do
 	[ -x "$file" ] || {
 		echo "$file: script is not executable"
