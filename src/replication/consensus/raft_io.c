@@ -106,24 +106,30 @@ static bool is_sole_voter(const struct raft_configuration *conf, raft_id id)
 	return self != NULL && self->role == RAFT_VOTER && configuration_voter_count(conf) == 1;
 }
 
-/* Return true if this node is the only voter in the newest loaded configuration. */
-static bool loaded_as_sole_voter(const struct consensus *c, const struct loaded_state *l)
+static bool is_member(const struct raft_configuration *conf, raft_id id)
+{
+	return configuration_find(conf, id) != NULL;
+}
+
+/* Return true if this node has a role in the newest loaded configuration. */
+static bool loaded_as(const struct consensus *c, const struct loaded_state *l,
+                      bool (*has_role)(const struct raft_configuration *conf, raft_id id))
 {
 	struct raft_configuration conf;
-	bool alone;
+	bool found;
 	size_t i = l->n;
 
 	while (i > 0 && l->entries[i - 1].type != RAFT_CHANGE)
 		i--;
 	if (i == 0)
 		return l->snapshot != NULL &&
-		       is_sole_voter(&l->snapshot->configuration, c->config.raft_id);
+		       has_role(&l->snapshot->configuration, c->config.raft_id);
 	raft_configuration_init(&conf);
 	if (raft_configuration_decode(&l->entries[i - 1].buf, &conf) != 0)
 		return false;
-	alone = is_sole_voter(&conf, c->config.raft_id);
+	found = has_role(&conf, c->config.raft_id);
 	raft_configuration_close(&conf);
-	return alone;
+	return found;
 }
 
 /* libraft makes a sole voter leader immediately, in its previous term. Entries that it sent to
@@ -134,7 +140,7 @@ static int bump_term_if_sole_voter(struct consensus *c, const struct loaded_stat
 {
 	int rv;
 
-	if (l->term == 0 || !loaded_as_sole_voter(c, l))
+	if (l->term == 0 || !loaded_as(c, l, is_sole_voter))
 		return 0;
 	rv = c->disk->set_term(c->disk, l->term + 1);
 	if (rv != 0)
@@ -151,6 +157,9 @@ static bool accept_state_version(struct consensus *c, const struct loaded_state 
 	const uint64_t version = fsm_loaded_state_version(loaded);
 
 	if (version == STATE_VERSION_NONE || version >= c->config.min_state_version)
+		return true;
+	/* A node that stopped while it was joining has only the beginning of the cluster's log. */
+	if (!loaded_as(c, loaded, is_member))
 		return true;
 	store_reject_version(c->store, (uint32_t)version);
 	snprintf(c->disk->errmsg, sizeof c->disk->errmsg, "the log's state version is too old");

@@ -1,5 +1,5 @@
 raft_cluster_src = files('../../../support/raft_cluster.c')
-foreach name : ['change', 'commit_index', 'consensus', 'dispute', 'commit_checkpoint', 'snapshots', 'promise', 'validate', 'wire']
+foreach name : ['change', 'commit_index', 'consensus', 'dispute', 'commit_checkpoint', 'old_log', 'snapshots', 'promise', 'validate', 'wire']
   test(name, executable('test_' + name, 'test_' + name + '.c', raft_cluster_src, dependencies: [disk_dep, consensus_dep, cmocka_dep],
     include_directories: [src_inc, test_inc]),
     suite: ['unit', 'consensus'] + (name in ['promise', 'validate'] ? long_suites : []), protocol: 'tap',
