@@ -30,7 +30,6 @@ install -m 755 scripts/check-partition.sh scripts/make-certificates.sh scripts/s
 install -m 755 scripts/runbooks/*.sh "$root/scripts/runbooks/"
 install -m 755 scripts/lib/*.sh "$root/scripts/lib/"
 
-
 # Never overwrite or drop settings.
 for file in vm.args sys.config; do
 	target=$root/etc/$file

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "config/config.h"
 #include "gateway/access/rules.h"
@@ -20,6 +21,8 @@ enum { REQUEST_TIMEOUT_MS = 15000 };
 
 /* --- Fetching the revision: each function returns NULL, or the cause of its failure ----------- */
 
+static const char release_too_old[] = "the node's release is too old to upgrade from";
+
 static const char *fetch_export(const char *data_dir, struct buf *ret)
 {
 	const struct control_request request = {data_dir, "export-revision", NULL, 0,
@@ -28,9 +31,11 @@ static const char *fetch_export(const char *data_dir, struct buf *ret)
 
 	if (control_call(&request, &result) != ST_OK)
 		return "the node is not running, or runs as another user";
+	if (buf_text(&result.err) != NULL &&
+	    strstr(buf_text(&result.err), "does not support this command") != NULL)
+		return release_too_old;
 	if (result.exit_code != 0)
-		return "the node cannot export it; if its release is older than 0.6.0, upgrade to "
-		       "that first";
+		return "the node cannot export it";
 	buf_bytes(ret, result.out.base, result.out.len);
 	return NULL;
 }
@@ -88,14 +93,12 @@ static void check_rules(json_t *list, const struct node_config *config, const ch
 		                    json_string_value(json_array_get(warnings, i)));
 }
 
-static void check_state_version(json_t *list, uint32_t state_version)
+static void report_too_old(json_t *list, const char *message)
 {
 	const struct config_problems problems = {.list = list,
 	                                         .suggestion = STATE_VERSION_TOO_OLD_FIX};
 
-	if (state_version_is_too_old(state_version))
-		config_problems_add(&problems, PROBLEM_ERROR, 0,
-		                    "the cluster's state version is too old for this release");
+	config_problems_add(&problems, PROBLEM_ERROR, 0, message);
 }
 
 static bool may_be_member(const char *data_dir)
@@ -119,8 +122,11 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 	const bool servers_differ = !json_equal(parts[REVISION_SERVERS], files[REVISION_SERVERS]);
 	char text[CONFIG_MESSAGE_MAX];
 
-	check_state_version(list, state_version);
-	if (cause != NULL) {
+	if (state_version_is_too_old(state_version))
+		report_too_old(list, "the cluster's state version is too old for this release");
+	if (cause == release_too_old) {
+		report_too_old(list, cause);
+	} else if (cause != NULL) {
 		(void)snprintf(text, sizeof text, "cannot check the revision in force: %s", cause);
 		config_problems_add(&problems, PROBLEM_WARNING, 0, text);
 	} else if (number > 0) {

@@ -2,6 +2,7 @@
 
 #include "lib/base/json_text.h"
 #include "replication/cluster/remedies.h"
+#include "replication/store/store.h"
 
 static bool is_draining(const struct health_inputs *v)
 {
@@ -240,8 +241,8 @@ static const struct {
     {is_minority, false, "no_majority", NULL, NULL},
     {is_unconfirmed, false, "no_leader", NULL, NULL},
     {is_negotiating_version, false, "bootstrapping",
-     "the members of this new cluster are negotiating the state version",
-     "Wait; this is normally brief, but takes two seconds if a member is unreachable."},
+     "the members have not agreed on a state version that this release supports",
+     "In a new cluster, wait two seconds. Otherwise, " STATE_VERSION_TOO_OLD_FIX "."},
     {cannot_catch_up, false, "left_behind",
      "this node cannot write to its disk and is missing log entries, so it cannot serve reads",
      "Free space in the data directory or check for a stalled disk; use other nodes meanwhile."},

@@ -15,7 +15,7 @@
 	/* The maximum lease promise exceeds the cluster's limit. */                  \
 	X(PROMISE, "promise_bound", "lease promise exceeds the limit")                \
 	/* A node does not support the cluster's state version. */                    \
-	X(VERSION, "state_version", "state version too new")                          \
+	X(VERSION, "state_version", "state version mismatch")                         \
 	/* Removing a lost incarnation would lose the quorum. */                      \
 	X(LOST_INCARNATION, "lost_incarnation", "lost incarnation cannot be removed") \
 	/* A peer's disk is older than it previously reported. */                     \

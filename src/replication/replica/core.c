@@ -436,7 +436,8 @@ static void run_iteration(struct core *c)
 		core_refresh_view(c);
 		/* A read index refers to the leader's log. This node's log is known to match it
 		 * only once an entry of that leader's term is committed here. */
-		if (c->view.commit_term == c->view.term)
+		if (c->view.commit_term == c->view.term &&
+		    !state_version_is_too_old(store_version(c->store)))
 			requests_finish_reads(&c->requests, c->view.last_applied);
 	}
 	core_reports_step(c, now_us);

@@ -58,7 +58,7 @@ TEST(alarm_clears_when_nonmember_expires)
 	a = fixture_action(&r, CLUSTER_ALARM, 0);
 	assert_non_null(a);
 	assert_true(a->up);
-	assert_non_null(strstr(a->text, "state version too new"));
+	assert_non_null(strstr(a->text, "state version mismatch"));
 	deliver_nonmember_event(&r, CLUSTER_LINK_DOWN, NULL);
 	assert_null(fixture_action(&r, CLUSTER_ALARM, 0));
 	r.now_us += NONMEMBER_TTL_US;
@@ -67,7 +67,7 @@ TEST(alarm_clears_when_nonmember_expires)
 	assert_non_null(a);
 	assert_false(a->up);
 	assert_string_equal(a->peer, "erlmcp@x");
-	assert_string_equal(a->text, "state version too new");
+	assert_string_equal(a->text, "state version mismatch");
 	assert_non_null(fixture_action(&r, CLUSTER_DISCONNECT, 0));
 	fixture_close(&r);
 }
