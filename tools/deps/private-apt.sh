@@ -35,12 +35,15 @@ private_apt() {
 	"$program" -c "$scratch/apt.conf" "$@"
 }
 
+# Removes the options, in either format, with which a source is exempt from the check of signatures.
+require_signatures='/^(trusted|allow-[a-z-]+):/Id; s/\b(trusted|allow-[a-z-]+)=[a-z0-9]+//Ig'
+
 # use_sources SED_SCRIPT makes an edited copy of the machine's sources the only ones.
 use_sources() {
 	rm -rf "$scratch/sources"
 	mkdir "$scratch/sources"
 	for file in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do
-		[ ! -r "$file" ] || sed -E "$1" "$file" >"$scratch/sources/$(echo "$file" | tr / _)"
+		[ ! -r "$file" ] || sed -E -e "$1" -e "$require_signatures" "$file" >"$scratch/sources/$(echo "$file" | tr / _)"
 	done
 	# Sources that are unreachable, or that lack the suite or the architecture, do not matter.
 	private_apt apt-get -q update >>"$scratch/log" 2>&1 || :
