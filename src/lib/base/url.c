@@ -112,7 +112,19 @@ static bool has_plain_authority(const struct url_parts *parts)
 /* Only older versions of libcurl read these as part of an IPv4 address. */
 static bool has_uppercase_hex_prefix(struct url_span host)
 {
-	return text_starts_with(host.at, "0X") || memmem(host.at, host.len, ".0X", 3) != NULL;
+	const char *end = host.at + host.len;
+
+	for (const char *at = host.at; at < end;) {
+		const struct url_span label = span_until(at, end, ".");
+		size_t number_len = strspn(at, "0123456789");
+
+		if (strncasecmp(at, "0x", 2) == 0)
+			number_len = 2 + strspn(at + 2, "0123456789abcdefABCDEF");
+		if (number_len != label.len)
+			return false;
+		at += label.len + 1;
+	}
+	return memchr(host.at, 'X', host.len) != NULL;
 }
 
 /* Only newer versions of libcurl remove these from a path. */

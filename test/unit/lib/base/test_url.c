@@ -23,6 +23,8 @@ TEST(valid_urls_are_normalized)
 	    {"http://u:p%40@my_host:81/a/../b?c=/d@e#f", "my_host", 81, "/b"},
 	    {"http://a:?@b", "a", 80, "/"},
 	    {"http://0x7f.1/%2ex", "127.0.0.1", 80, "/%2ex"},
+	    {"https://0Xproject.com/", "0xproject.com", 443, "/"},
+	    {"http://a.0Xab.de", "a.0xab.de", 80, "/"},
 	    {"http://[0:0::1]:1", "[::1]", 1, "/"},
 	    {"http://[fe80::1%25eth0]/", "[fe80::1]", 80, "/"},
 	};
