@@ -44,6 +44,7 @@ bool url_resolve_same_origin(const char *base, const char *reference, char ret[S
 {
 	const size_t origin = url_origin_length(base);
 	const size_t len = strlen(reference);
+	char resolved[SERVER_URL_MAX];
 	size_t prefix_len;
 
 	if (origin == 0 || !is_valid_url_text(reference) || strncmp(reference, "//", 2) == 0)
@@ -58,9 +59,12 @@ bool url_resolve_same_origin(const char *base, const char *reference, char ret[S
 	prefix_len = base_prefix_length(base, reference);
 	if (prefix_len + len + 2 > SERVER_URL_MAX)
 		return false;
-	memmove(ret, base, prefix_len);
+	memcpy(resolved, base, prefix_len);
 	if (prefix_len == origin && reference[0] != '/')
-		ret[prefix_len++] = '/';
-	memcpy(ret + prefix_len, reference, len + 1);
+		resolved[prefix_len++] = '/';
+	memcpy(resolved + prefix_len, reference, len + 1);
+	if (url_origin_length(resolved) != origin)
+		return false;
+	memcpy(ret, resolved, prefix_len + len + 1);
 	return true;
 }

@@ -49,6 +49,8 @@ TEST(only_same_origin_urls_are_resolved)
 	    {"http://a/mcp", "file:///etc/passwd", NULL},
 	    {"http://a/mcp", "/a\r\nb", NULL},
 	    {"http://a/mcp", "", NULL},
+	    {"http://a/mcp", "/%2e/mcp", NULL},
+	    {"http://a/mcp", "%2e%2e", NULL},
 	};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

@@ -209,6 +209,8 @@ static const char *failure_text(struct http_transfer *t)
 {
 	if (t->result == CURLE_OK)
 		return NULL;
+	if (t->result == CURLE_URL_MALFORMAT)
+		return "the URL is invalid";
 	if (t->address_refused && !t->socket_opened)
 		return "the host has an internal address; to allow it, add it to "
 		       "fetch_allowed_networks";
@@ -563,15 +565,14 @@ static bool is_in_no_proxy(const char *host)
 	return found;
 }
 
-/* Return true if the host of url is a loopback host or is listed in NO_PROXY. An invalid URL
- * may name such a host too, and a proxy would hide its address from the guard. */
+/* Return true if the host of url is a loopback host or is listed in NO_PROXY. */
 static bool bypasses_proxy(const char *url)
 {
 	union address address;
 	struct url parsed;
 
 	if (!url_parse(url, &parsed))
-		return true;
+		return false;
 	if (strcmp(parsed.host, "localhost") == 0 || strcmp(parsed.host, "[::1]") == 0)
 		return true;
 	if (address_parse(parsed.host, 0, &address) && address_is_loopback(&address))
@@ -771,11 +772,14 @@ static bool set_header_options(struct http_transfer *t, const struct http_client
 static void set_request_options(struct http_transfer *t, const struct http_client_request *q)
 {
 	CURL *e = t->easy;
+	struct url parsed;
 
+	/* Without a URL, the transfer fails with CURLE_URL_MALFORMAT before it connects. */
+	if (url_parse(q->url, &parsed))
+		(void)curl_easy_setopt(e, CURLOPT_URL, q->url);
 	/* These calls can only fail for lack of memory, which then shows up as a failed request. */
 	(void)curl_easy_setopt(e, CURLOPT_PRIVATE, t);
 	(void)curl_easy_setopt(e, CURLOPT_ERRORBUFFER, t->error);
-	(void)curl_easy_setopt(e, CURLOPT_URL, q->url);
 	(void)curl_easy_setopt(e, CURLOPT_ACCEPT_ENCODING, "identity");
 	(void)curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header);
 	(void)curl_easy_setopt(e, CURLOPT_HEADERDATA, t);

@@ -374,6 +374,24 @@ TEST(host_name_starting_with_127_uses_the_proxy)
 	assert_int_equal(proxy.requests, 1);
 }
 
+TEST(invalid_url_is_not_requested)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server server;
+	struct fixture s;
+	char url[128];
+
+	start_server(&server, responses);
+	(void)snprintf(url, sizeof url, "%s%%2e/mcp", server.url);
+	fixture_open(&s, false);
+	send_get(&s, 1, url, false);
+	run_until_completed(&s, 1);
+	fixture_close(&s);
+	stop_server(&server);
+	assert_int_equal(server.requests, 0);
+	assert_string_equal(s.trace, "\n1: never sent\n");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -386,6 +404,7 @@ int main(void)
 	    cmocka_unit_test(failure_reports_whether_the_request_was_sent),
 	    cmocka_unit_test(large_response_waits_while_paused),
 	    cmocka_unit_test(host_name_starting_with_127_uses_the_proxy),
+	    cmocka_unit_test(invalid_url_is_not_requested),
 	};
 
 	return RUN_TESTS(tests);
