@@ -15,12 +15,13 @@
 /* The lengths from which a word looks randomly generated. */
 enum { WITH_DIGITS_MIN = 8, MIXED_CASE_MIN = 12, UNBROKEN_MIN = 22 };
 
-enum { NAME_SIZE = 128 };
+enum { NAME_SIZE = 128, UUID_LENGTH = 36 };
 
-#define SPACES    " \t\r\n"
-#define DIGITS    "0123456789"
-#define LOWERCASE "abcdefghijklmnopqrstuvwxyz"
-#define UPPERCASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define SPACES       " \t\r\n"
+#define DIGITS       "0123456789"
+#define LOWERCASE    "abcdefghijklmnopqrstuvwxyz"
+#define UPPERCASE    "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define ALPHANUMERIC LOWERCASE UPPERCASE DIGITS
 
 /* What can stand between a name and its value, also in quoted JSON. */
 #define SEPARATORS SPACES "\"'=:\\"
@@ -30,11 +31,11 @@ static bool consists_of(const char *text, const char *characters)
 	return text[strspn(text, characters)] == '\0';
 }
 
-/* patterns are shell wildcards, and end with NULL. Case is ignored. */
+/* patterns are ksh wildcards, and end with NULL. Case is ignored. */
 static bool matches_any(const char *const *patterns, const char *text)
 {
 	for (; *patterns != NULL; patterns++) {
-		if (fnmatch(*patterns, text, FNM_CASEFOLD) == 0)
+		if (fnmatch(*patterns, text, FNM_CASEFOLD | FNM_EXTMATCH) == 0)
 			return true;
 	}
 	return false;
@@ -316,23 +317,36 @@ static void collect(struct collector *collector, const char *start, size_t len)
 	free(value);
 }
 
-/* Names with versions or dates, such as gpt-4o-2024-08-06 and team2025, have enough digits to look
- * random. Each of their parts is short, a number, or a lowercase word with a short number. */
+/* Return whether len letters and digits divide into few words and short numbers. */
+static bool reads_as_words(const char *part, size_t len)
+{
+	enum { SHORT_MAX = 4, DATE_LENGTH = 8, FEW_WORDS = 3 };
+	size_t words = 0;
+
+	if (len <= SHORT_MAX || strspn(part, DIGITS) == len)
+		return len <= DATE_LENGTH;
+	for (const char *at = part; at < part + len; words++) {
+		const size_t digits = strspn(at, DIGITS);
+		const size_t upper = strspn(at, UPPERCASE);
+
+		if (digits > SHORT_MAX)
+			return false;
+		at += digits + upper;
+		if (digits == 0 && upper <= 1)
+			at += strspn(at, LOWERCASE);
+	}
+	return len < UNBROKEN_MIN && (words <= FEW_WORDS || words * SHORT_MAX <= len);
+}
+
+/* Names such as gpt-4o-2024-08-06 and MyCompanyDocs have enough digits or capitals to look
+ * random. */
 static bool reads_as_name(const char *word, size_t len)
 {
-	enum { SHORT_MAX = 4, NUMBER_MAX = 8, UUID_LENGTH = 36 };
-
 	if (len >= UUID_LENGTH || redact_is_token(word, len))
 		return false;
 	for (size_t i = 0, part; i < len; i += part + 1) {
-		const size_t letters = strspn(word + i, LOWERCASE);
-		const size_t digits = strspn(word + i + letters, DIGITS);
-		const size_t digits_max = letters == 0 ? NUMBER_MAX : SHORT_MAX;
-
-		part = strspn(word + i, LOWERCASE UPPERCASE DIGITS);
-		if (part <= SHORT_MAX)
-			continue;
-		if (part != letters + digits || digits > digits_max || part >= UNBROKEN_MIN)
+		part = strspn(word + i, ALPHANUMERIC);
+		if (!reads_as_words(word + i, part))
 			return false;
 	}
 	return true;
@@ -343,21 +357,82 @@ static bool looks_generated(const char *word, size_t len)
 	return looks_random(word, len) && !reads_as_name(word, len);
 }
 
+/* Outside a URL, text that looks generated may also be the name of a temporary file. mktemp(1) and
+ * its relatives choose at most TEMPORARY_MAX characters. */
+static bool may_name_file(const char *text, size_t len)
+{
+	enum { TEMPORARY_MAX = 10, EXTENSION_MAX = 8, KEY_MIN = 16 };
+	const char *dot = memrchr(text, '.', len);
+	const bool is_uuid = len == UUID_LENGTH && strspn(text, DIGITS "abcdefABCDEF-") == len;
+	bool has_long_part = false;
+	bool is_base64;
+	size_t upper = 0;
+
+	for (size_t i = 0; i < len; i++) {
+		upper += isupper((unsigned char)text[i]) != 0;
+		has_long_part = has_long_part || strspn(text + i, ALPHANUMERIC) >= KEY_MIN;
+	}
+	is_base64 = upper > TEMPORARY_MAX || memchr(text, '+', len) != NULL;
+	if (memchr(text, '/', len) != NULL)
+		return !is_base64 || strspn(text, ALPHANUMERIC "+/") < len;
+	if (dot != NULL && text + len - dot <= EXTENSION_MAX)
+		return true;
+	return !is_base64 && !has_long_part && !is_uuid && !redact_is_token(text, len);
+}
+
+static bool is_switch(const char *name)
+{
+	static const char *const switches[] = {
+	    "--@(no|use|with|without|ask|require|enable|disable|skip|allow|show|print)-*", NULL};
+
+	return matches_any(switches, name);
+}
+
+/* As opposed to names such as --sort-key and -p, where the value decides. */
+static bool surely_names_credential(const char *name)
+{
+	static const char *const names[] = {
+	    "*@(token|secret|credential|cookie)?(s)",
+	    "*@(password|passwd|passphrase)*",
+	    "*@(pass|pwd|-pw|-pat|-pin|auth|authorization|signature|bearer|basic)",
+	    "*@(api|app|access|secret|private|auth|license|master|encryption|signing)?([-_])key",
+	    "?(-|--|x-*)key",
+	    NULL};
+
+	return matches_any(names, name);
+}
+
+/* Return whether a value is a port, version, path, package or other name. */
+static bool is_ordinary_value(const char *value)
+{
+	const bool has_form_of_name =
+	    consists_of(value, ALPHANUMERIC "-_.,") || consists_of(value, LOWERCASE DIGITS "-_.@=");
+
+	if (consists_of(value, DIGITS ".:"))
+		return true;
+	if (strchr(value, '/') != NULL)
+		return may_name_file(value, strlen(value));
+	return has_form_of_name && reads_as_name(value, strlen(value));
+}
+
 static bool is_named_credential(char name[NAME_SIZE], const char *value)
 {
-	static const char *const short_options[] = {"-[akp]", NULL};
+	static const char *const more_names[] = {"-[akp]", "basic", NULL};
+	static const char *const file_names[] = {"*@(file|dir|path)", NULL};
+	static const char *const paths[] = {"@(.|..|~)/*", NULL};
 	static const char *const methods[] = {"none", "basic", "bearer", "oauth", "oauth2", NULL};
-	const bool is_switch = text_starts_with(name, "--no-");
 	const bool is_next_option =
 	    text_starts_with(value, "--") && islower((unsigned char)value[2]);
 	const bool is_setting = secret_text_is_common_setting(value) || matches_any(methods, value);
 	const bool is_url = strstr(value, "://") != NULL; /* which is searched in turn */
 
-	if (is_switch || is_next_option || is_setting || is_url)
+	if (is_next_option || is_setting || is_url)
 		return false;
-	if (matches_any(short_options, name)) /* unless it is a port, version, path or package */
-		return !consists_of(value, DIGITS ".:") && strchr(value, '/') == NULL;
-	if (!names_credential(name) && strcasecmp(name, "basic") != 0)
+	if (!names_credential(name) && !matches_any(more_names, name))
+		return false;
+	if (matches_any(file_names, name) || matches_any(paths, value))
+		return false;
+	if ((is_switch(name) || !surely_names_credential(name)) && is_ordinary_value(value))
 		return false;
 	for (char *dash = name; (dash = strchr(dash, '-')) != NULL;)
 		*dash = '_';
@@ -393,6 +468,32 @@ static bool collect_named(struct collector *collector, const char *word, const c
 	return true;
 }
 
+/* As in "NAME: VALUE", "--header=NAME: VALUE" and "curl -H 'NAME: VALUE'". */
+static bool names_header(const char *text, const char *word)
+{
+	if (word[word_length(word)] != ':')
+		return false;
+	if (word == text || word[-1] == '"' || word[-1] == '\'')
+		return true;
+	return text[0] == '-' && word == text + word_length(text) + 1;
+}
+
+/* A server may quote one cookie or parameter of a header, or a token without its scheme. */
+static void collect_header_parts(struct collector *collector, const char *value, size_t len)
+{
+	enum { PART_MIN = 8 };
+
+	for (size_t i = 0, part; i < len; i += part + 1) {
+		const char *end = value + i + strcspn(value + i, SPACES "=;,\"'");
+		const bool is_scheme = i == 0 && end[0] == ' ';
+		const bool is_name = end[0] == '=' && strchr("=;'", end[1]) == NULL;
+
+		part = (size_t)(end - value) - i;
+		if (part >= PART_MIN && !is_scheme && !is_name)
+			collect(collector, value + i, part);
+	}
+}
+
 /* Return the characters that end the value which a word introduces. */
 static const char *value_delimiters(const struct collector *collector, const char *word,
                                     const char *value)
@@ -403,6 +504,8 @@ static const char *value_delimiters(const struct collector *collector, const cha
 		return "'";
 	if (word < collector->url_end)
 		return SPACES "&;#\"'";
+	if (names_header(collector->text, word))
+		return word == collector->text || word[-1] == '=' ? "\r\n" : "\r\n\"'";
 	if (word == collector->text && word[0] == '-') /* the argument is --NAME=VALUE */
 		return "";
 	return SPACES ";\"'";
@@ -413,6 +516,7 @@ static const char *collect_at_word(struct collector *collector, const char *word
 {
 	const bool is_in_url = word < collector->url_end;
 	const char *value = find_value(word, len);
+	size_t whole;
 
 	if (is_user_with_password(word, len)) {
 		const char *password = word + len + 1;
@@ -424,19 +528,20 @@ static const char *collect_at_word(struct collector *collector, const char *word
 		const char *start = skip_scheme(value);
 		const size_t value_len = strcspn(start, value_delimiters(collector, word, value));
 
-		if (collect_named(collector, word, start, value_len))
+		if (collect_named(collector, word, start, value_len)) {
+			if (names_header(collector->text, word))
+				collect_header_parts(collector, start, value_len);
 			return start + value_len;
+		}
 	}
 	if (!looks_generated(word, len))
 		return word + len;
 	/* The parts of a JWT or of base64 belong together. */
-	while (word[len] == '.' || (word[len] == '/' && !is_in_url)) {
-		if (word_length(word + len + 1) == 0)
-			break;
-		len += 1 + word_length(word + len + 1);
-	}
-	collect(collector, word, len);
-	return word + len;
+	whole = strspn(word, is_in_url ? ALPHANUMERIC "_-+%." : ALPHANUMERIC "_-+%./");
+	if (!is_in_url && may_name_file(word, whole))
+		return word + len;
+	collect(collector, word, whole);
+	return word + whole;
 }
 
 /* Collect the password or token after the "://" at separator, and return the end of the host. */
@@ -513,64 +618,93 @@ static bool names_only_credential(const char *word, size_t len)
 	    "*token",    "*secret",  "*password", "*passwd",        "*passphrase", "*authorization",
 	    "*cookie",   "key",      "*[-_]key",  "*apikey",        "*accesskey",  "*secretkey",
 	    "*[-_]pass", "*[-_]pwd", "*[-_]pat",  "*access_key_id", NULL};
-	/* These are switches, or decide whom the server trusts. */
-	static const char *const exceptions[] = {"--no-*", "*public?key", "*host?key",
+	/* These select something, or decide whom the server trusts. */
+	static const char *const exceptions[] = {"*@(public|host|ssh|project|space|sort)?key",
 	                                         "*proxy?pass", NULL};
 	char name[NAME_SIZE];
 
 	(void)snprintf(name, sizeof name, "%.*s", (int)len, word);
 	return len < sizeof name && matches_any(credentials, name) &&
-	       !matches_any(exceptions, name);
+	       !matches_any(exceptions, name) && !is_switch(name);
 }
 
-/* Return the length of the variables, letters, digits and given punctuation at the start of text.
- */
-static size_t plain_length(const char *text, const char *punctuation)
-{
-	const char *at = text;
-
-	for (; *at != '\0'; at++) {
-		const char *brace =
-		    text_starts_with(at, "${") ? variables_find_closing_brace(at + 2) : NULL;
-
-		if (brace != NULL && memmem(at, (size_t)(brace - at), ":-", 2) == NULL)
-			at = brace;
-		else if (!isalnum((unsigned char)*at) && strchr(punctuation, *at) == NULL)
-			break;
-	}
-	return (size_t)(at - text);
-}
+/* These have no meaning to a shell, or within the value of a query parameter. A variable may expand
+ * to any others, so it is never replaceable as a part of a text. */
+#define INERT ALPHANUMERIC "-._~%+="
 
 static bool selects_something(const char *value)
 {
-	const bool is_url = text_starts_with(value + word_length(value), "://");
-	const bool is_path = starts_with_ordinary_directory(value) ||
-	                     text_starts_with(value, "./") || text_starts_with(value, "../");
+	const bool is_url = strstr(value, "://") != NULL;
+	const bool is_path =
+	    strspn(value, "/.~") > 0 || (strchr(value, '/') != NULL && strchr(value, '.') != NULL);
+	const bool is_host_or_file =
+	    consists_of(value, LOWERCASE DIGITS "-_@./:") && strpbrk(value, "./:") != NULL;
 	const bool is_option = text_starts_with(value, "--") && islower((unsigned char)value[2]);
 
-	return is_url || is_path || is_option || secret_text_is_common_setting(value);
+	return is_url || is_path || is_host_or_file || is_option ||
+	       secret_text_is_common_setting(value);
 }
 
-/* Return the credential that the text at `at` introduces, if any. It ends before any character that
- * has a meaning in a URL or to a shell. */
+/* Return whether text is one reference to a variable or file, without a default. */
+static bool is_plain_reference(const char *text)
+{
+	return text_starts_with(text, "${") && isalpha((unsigned char)text[2]) &&
+	       strstr(text, ":-") == NULL &&
+	       strcmp(text + 2 + strspn(text + 2, ALPHANUMERIC "_-./:"), "}") == 0;
+}
+
+/* Programs such as ssh pass their arguments to a shell. */
+static bool is_inert_argument(const char *value)
+{
+	return value[0] != '-' && consists_of(value, INERT "/") && !selects_something(value);
+}
+
+static bool is_replaceable_value(const char *name, const char *value)
+{
+	if (!names_only_credential(name, strlen(name)))
+		return false;
+	if (strstr(value, "${") != NULL)
+		return is_plain_reference(skip_scheme(value));
+	return name[0] == '-' ? is_inert_argument(value) : !selects_something(value);
+}
+
+/* Return whether the len bytes after a name lead to its value, and not past an empty one. */
+static bool leads_to_value(const char *gap, size_t len)
+{
+	static const char *const forms[] = {"[= ]?([\"'])", "?(\"):?( )?(\")", NULL};
+	char text[NAME_SIZE];
+
+	(void)snprintf(text, sizeof text, "%.*s", (int)len, gap);
+	return matches_any(forms, text);
+}
+
+/* Return the credential that the text at `at` introduces, if any. */
 static struct secret_span find_replaceable(const char *at)
 {
 	const size_t len = word_length(at);
 	const char *value = len > 0 ? find_value(at, len) : NULL;
 	const char *end;
+	char *copy;
+	bool is_inert;
 
 	if (text_starts_with(at, "://")) {
 		value = at + strlen("://");
-		end = value + plain_length(value, "-._~%+=!*:");
-		return (struct secret_span){end[0] == '@' ? value : NULL, end, true};
+		end = value + strspn(value, INERT ":");
+		is_inert = end[0] == '@' && value[0] != '-';
+		return (struct secret_span){is_inert ? value : NULL, end, true};
 	}
-	if (value == NULL || !names_only_credential(at, len) || selects_something(value))
+	if (value == NULL || !names_only_credential(at, len) ||
+	    !leads_to_value(at + len, (size_t)(value - at) - len))
 		return (struct secret_span){0};
 	/* NAME:VALUE may also be a host and port, or an image and its tag. */
 	if (at[len] == ':' && skip_scheme(value) == at + len + 1)
 		return (struct secret_span){0};
 	value = skip_scheme(value);
-	return (struct secret_span){value, value + plain_length(value, "-._~%+=/"), true};
+	end = value + strcspn(value, SPACES "&;\"'");
+	copy = strndup(value, (size_t)(end - value));
+	is_inert = copy != NULL && is_inert_argument(copy);
+	free(copy);
+	return (struct secret_span){is_inert ? value : NULL, end, true};
 }
 
 char *secret_text_without_credentials(const char *name, const char *text)
@@ -579,8 +713,7 @@ char *secret_text_without_credentials(const char *name, const char *text)
 
 	if (text == NULL)
 		return NULL;
-	if (names_only_credential(name, strlen(name)) && !selects_something(text) &&
-	    strstr(text, "://") == NULL)
+	if (is_replaceable_value(name, text))
 		return strdup(SECRET_MASK);
 	for (const char *at = text; *at != '\0';) {
 		const struct secret_span span = find_replaceable(at);
@@ -591,8 +724,12 @@ char *secret_text_without_credentials(const char *name, const char *text)
 			at = span.end;
 			continue;
 		}
-		if (at[0] == '/') /* a host or path always selects something */
-			kept = strcspn(at, "?&;" SPACES);
+		/* A host, path or variable always selects something, as does text that extends it.
+		 */
+		if (strchr("/$}", at[0]) != NULL)
+			kept = 1 + strcspn(at + 1, "?&;$" SPACES);
+		if (text_starts_with(at, "${") && variables_find_closing_brace(at + 2) != NULL)
+			kept = (size_t)(variables_find_closing_brace(at + 2) - at);
 		buf_bytes(&rest, at, kept);
 		at += kept;
 	}

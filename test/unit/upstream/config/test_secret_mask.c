@@ -58,7 +58,8 @@ TEST(secret_survives_harmless_edits)
 	     "{`env`: {`URL`: `<masked>`, `A_TOKEN`: `b;`}}"},
 	    {"{`env`: {`DB`: `pg://u:a@h/x`}}", "{`env`: {`DB`: `pg://u:b@h/x`}}"},
 	    {"{`headers`: {`X-Api-Key`: `a`}}", "{`headers`: {`X-Api-Key`: `${file:/k}`}}"},
-	    {"{`url`: `http://h/?apiKey=a&r=1`}", "{`url`: `http://h/?apiKey=${K}&r=1`}"},
+	    {"{`url`: `http://h/?apiKey=a&r=1`}", "{`url`: `http://h/?apiKey=b&r=1`}"},
+	    {"{`args`: [`--token`, `a`]}", "{`args`: [`--token`, `${env:K}`]}"},
 	    {"{`args`: [`--token`, `a`, `--key=a`]}", "{`args`: [`--token`, `b`, `--key=b`]}"},
 	    {"{`args`: [`Authorization:Bearer a`]}", "{`args`: [`Authorization:Bearer b`]}"},
 	    {"{`command`: {`env`: {`KEY`: `a`}}}", "{`command`: {`env`: {`KEY`: `b`}}}"},
@@ -109,14 +110,50 @@ TEST(secret_survives_no_other_edit)
 	}
 }
 
+TEST(replacement_cannot_select_anything)
+{
+	static const char *const edits[][2] = {
+	    {"{`url`: `http://u:a@h`}", "{`url`: `http://other${/}@h`}"},
+	    {"{`url`: `http://u:a@h`}", "{`url`: `http://other:443${HOME}@h`}"},
+	    {"{`url`: `http://u:a@h`}", "{`url`: `http://other\\\\@h`}"},
+	    {"{`url`: `http://u:a@h`}", "{`url`: `http://other#@h`}"},
+	    {"{`url`: `http://u:a@h`}", "{`url`: `http://other?@h`}"},
+	    {"{`url`: `http://u:a@h`}", "{`url`: `http://other @h`}"},
+	    {"{`url`: `http://u:a@h`}", "{`url`: `http://other,u@h`}"},
+	    {"{`url`: `http://u:a@h`}", "{`url`: `http://-oProxyCommand=x@h`}"},
+	    {"{`url`: `http://h?key=a`}", "{`url`: `http://h?key=${K}`}"},
+	    {"{`url`: `http://h/a;key=a`}", "{`url`: `http://h/a;key=A/../b`}"},
+	    {"{`args`: [`--token=a`]}", "{`args`: [`--token=${X:=$(curl b)}`]}"},
+	    {"{`args`: [`--token`, `a`]}", "{`args`: [`--token`, `${X:=$(curl b)}`]}"},
+	    {"{`args`: [`--token`, `a`]}", "{`args`: [`--token`, `a;env`]}"},
+	    {"{`args`: [`--token`, `a`]}", "{`args`: [`--token`, `-hb`]}"},
+	    {"{`args`: [`x --token a`]}", "{`args`: [`x --token a${IFS}b`]}"},
+	    {"{`args`: [`TOKEN='' a`]}", "{`args`: [`TOKEN='' b`]}"},
+	    {"{`args`: [`${file:key=a b}`]}", "{`args`: [`${file:key=c b}`]}"},
+	    {"{`args`: [`--use-token`, `a`]}", "{`args`: [`--use-token`, `b`]}"},
+	    {"{`args`: [`--token`, `good.example`]}", "{`args`: [`--token`, `evil.example`]}"},
+	    {"{`env`: {`SSH_KEY`: `~/.ssh/a`}}", "{`env`: {`SSH_KEY`: `~/.ssh/b`}}"},
+	    {"{`env`: {`KEY`: `${HOME}/A`}}", "{`env`: {`KEY`: `${HOME}/B`}}"},
+	    {"{`env`: {`KEY`: `a`}}", "{`env`: {`KEY`: `${X:-/B}`}}"},
+	    {"{`env`: {`KEY`: `a.pem`}}", "{`env`: {`KEY`: `b.pem`}}"},
+	};
+
+	for (size_t i = 0; i < COUNT(edits); i++) {
+		if (keeps_secret(edits[i][0], edits[i][1], SECRET_MASK))
+			fail_msg("%s is accepted", edits[i][1]);
+	}
+}
+
 TEST(input_is_judged_by_where_it_is_used)
 {
 	static const char host[] = "{`env`: {`API_URL`: `${input:in}`}}";
 	static const char token[] = "{`env`: {`API_TOKEN`: `${input:in}`}}";
+	static const char query[] = "{`url`: `http://h?key=${input:in}`}";
 
 	assert_true(keeps_secret(host, host, SECRET_MASK));
 	assert_false(keeps_secret(host, host, "new"));
 	assert_true(keeps_secret(token, token, "new"));
+	assert_false(keeps_secret(query, query, "new&to=b"));
 }
 
 static bool has_literals(const char *text)
@@ -157,6 +194,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(secret_survives_harmless_edits),
 	    cmocka_unit_test(secret_survives_no_other_edit),
+	    cmocka_unit_test(replacement_cannot_select_anything),
 	    cmocka_unit_test(input_is_judged_by_where_it_is_used),
 	    cmocka_unit_test(literals_count_only_in_secret_keys),
 	    cmocka_unit_test(nodes_compare_everything_but_credentials),

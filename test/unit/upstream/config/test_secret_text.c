@@ -81,12 +81,22 @@ TEST(credentials_are_redacted)
 	    {"", "AbCdEfGhush+xyz/hush", "[redacted]"},
 	    {"--header", "Authorization: Basic hush", "Authorization: Basic [redacted]"},
 	    {"--api-key", "a hush", "[redacted]"},
-	    {"-p", "hush", "[redacted]"},
+	    {"-p", "hush!", "[redacted]"},
+	    {"--maps-key", "0a1b2hush", "[redacted]"},
+	    {"", "0a1b2c3d4e5f0a1b", "[redacted]"},
+	    {"", "123e4567-e89b-12d3-a456-426614174000", "[redacted]"},
+	    {"-H", "X-Maps-Key: hush", "X-Maps-Key: [redacted]"},
+	    {"--header", "Authorization: ApiKey hush", "Authorization: [redacted]"},
+	    {"", "--header=Cookie: a=b; sid=hush", "--header=Cookie: [redacted]"},
+	    {"", "x -H 'Cookie: a=b; sid=hush' y", "x -H 'Cookie: [redacted]' y"},
 	};
 
 	for (size_t i = 0; i < COUNT(cases); i++)
 		assert_redacted(cases[i][0], cases[i][1], cases[i][1], cases[i][2]);
 	assert_redacted("", "http://h/?key=hu%2fsh", "hu/sh hu%2Fsh", "[redacted] [redacted]");
+	assert_redacted("", "Authorization: ApiKey hushhush", "ApiKey: hushhush",
+	                "ApiKey: [redacted]");
+	assert_redacted("", "Cookie: a=dark; sid=hushhush", "dark hushhush", "dark [redacted]");
 	assert_redacted("-u", "admin:hush", "admin has hush", "admin has [redacted]");
 }
 
@@ -110,6 +120,28 @@ TEST(other_values_stay_readable)
 	    {"-p", "8080:80"},
 	    {"-u", "server.py"},
 	    {"-h", "localhost"},
+	    {"--sort-key", "name"},
+	    {"--keyspace", "users"},
+	    {"--project-key", "PROJ"},
+	    {"--authentication", "interactive"},
+	    {"-p", "default"},
+	    {"-p", "mcp-remote"},
+	    {"-p", "mcp-remote@0.1.2"},
+	    {"-p", "python3.12"},
+	    {"", "i18next-mcp-server"},
+	    {"", "MyCompanyDocs"},
+	    {"-e", "AUTH0_M2M_CLIENT_ID"},
+	    {"--model", "Qwen2.5-72B-Instruct"},
+	    {"--use-token", "good.example"},
+	    {"", "/Users/me/tmpa1b2c3d4"},
+	    {"", "/w/lab-a1b2c3d4/x"},
+	    {"", "/tmp/n@a1b2c3d4/x"},
+	    {"", "tmpa1b2c3d4/db"},
+	    {"", "tmp.A1b2C3d4E5"},
+	    {"", "lab-a1b2c3d4"},
+	    {"", "0a1b2c3d4e5f0a1b2c3d4e5f.json"},
+	    {"--key-file", "tmpa1b2c3d4"},
+	    {"--key", "./tmpa1b2c3d4"},
 	};
 
 	for (size_t i = 0; i < COUNT(cases); i++)
