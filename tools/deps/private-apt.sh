@@ -36,7 +36,7 @@ private_apt() {
 }
 
 # Removes the options, in either format, with which a source is exempt from the check of signatures.
-require_signatures='/^(trusted|allow-[a-z-]+):/Id; s/\b(trusted|allow-[a-z-]+)=[a-z0-9]+//Ig'
+require_signatures='/^(trusted|allow-[a-z-]+):/Id; s/\b(trusted|allow-[a-z-]+)=[^][:space:]]+//Ig'
 
 # use_sources SED_SCRIPT makes an edited copy of the machine's sources the only ones.
 use_sources() {
