@@ -363,7 +363,8 @@ static bool may_name_file(const char *text, size_t len)
 {
 	enum { TEMPORARY_MAX = 10, EXTENSION_MAX = 8, KEY_MIN = 16 };
 	const char *dot = memrchr(text, '.', len);
-	const bool is_uuid = len == UUID_LENGTH && strspn(text, DIGITS "abcdefABCDEF-") == len;
+	const bool ends_in_uuid = len >= UUID_LENGTH && strspn(text + len - UUID_LENGTH, DIGITS
+	                                                       "abcdefABCDEF-") >= UUID_LENGTH;
 	bool has_long_part = false;
 	bool is_base64;
 	size_t upper = 0;
@@ -373,11 +374,13 @@ static bool may_name_file(const char *text, size_t len)
 		has_long_part = has_long_part || strspn(text + i, ALPHANUMERIC) >= KEY_MIN;
 	}
 	is_base64 = upper > TEMPORARY_MAX || memchr(text, '+', len) != NULL;
+	if (redact_is_token(text, word_length(text)))
+		return false;
 	if (memchr(text, '/', len) != NULL)
-		return !is_base64 || strspn(text, ALPHANUMERIC "+/") < len;
+		return !is_base64 || strspn(text, ALPHANUMERIC "+/=") < len;
 	if (dot != NULL && text + len - dot <= EXTENSION_MAX)
 		return true;
-	return !is_base64 && !has_long_part && !is_uuid && !redact_is_token(text, len);
+	return !is_base64 && !has_long_part && !ends_in_uuid;
 }
 
 static bool is_switch(const char *name)
@@ -396,6 +399,7 @@ static bool surely_names_credential(const char *name)
 	    "*@(password|passwd|passphrase)*",
 	    "*@(pass|pwd|-pw|-pat|-pin|auth|authorization|signature|bearer|basic)",
 	    "*@(api|app|access|secret|private|auth|license|master|encryption|signing)?([-_])key",
+	    "*@(account|storage|subscription|refresh)?([-_])key",
 	    "?(-|--|x-*)key",
 	    NULL};
 
@@ -632,6 +636,34 @@ static bool names_only_credential(const char *word, size_t len)
  * to any others, so it is never replaceable as a part of a text. */
 #define INERT ALPHANUMERIC "-._~%+="
 
+/* Keys in base64 or hexadecimal can have slashes and colons too, but no dots. */
+static bool is_long_key(const char *value)
+{
+	enum { KEY_MIN = 30 };
+	size_t upper = 0;
+	size_t digits = 0;
+
+	for (const char *at = value; *at != '\0'; at++) {
+		upper += isupper((unsigned char)*at) != 0;
+		digits += isdigit((unsigned char)*at) != 0;
+	}
+	if (strlen(value) < KEY_MIN)
+		return false;
+	if (consists_of(value, DIGITS "abcdef-/:"))
+		return strspn(value + strlen(value) - KEY_MIN, DIGITS "abcdef") == KEY_MIN;
+	return consists_of(value, ALPHANUMERIC "+/=") && 3 * (upper + digits) >= strlen(value);
+}
+
+/* The last part of a JWT is much longer than a top-level domain or a file's extension. */
+static bool ends_like_host(const char *value)
+{
+	enum { LABEL_MAX = 12 };
+	const char *dot = strrchr(value, '.');
+
+	return dot != NULL && strlen(dot + 1) <= LABEL_MAX &&
+	       consists_of(dot + 1, LOWERCASE UPPERCASE);
+}
+
 static bool selects_something(const char *value)
 {
 	const bool is_url = strstr(value, "://") != NULL;
@@ -641,7 +673,9 @@ static bool selects_something(const char *value)
 	    consists_of(value, LOWERCASE DIGITS "-_@./:") && strpbrk(value, "./:") != NULL;
 	const bool is_option = text_starts_with(value, "--") && islower((unsigned char)value[2]);
 
-	return is_url || is_path || is_host_or_file || is_option ||
+	if (is_long_key(value))
+		return false;
+	return is_url || is_path || is_host_or_file || ends_like_host(value) || is_option ||
 	       secret_text_is_common_setting(value);
 }
 

@@ -2,6 +2,7 @@
 #include "upstream/config/secret_text.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "upstream/auth/secrets.h"
@@ -82,6 +83,10 @@ TEST(credentials_are_redacted)
 	    {"--header", "Authorization: Basic hush", "Authorization: Basic [redacted]"},
 	    {"--api-key", "a hush", "[redacted]"},
 	    {"-p", "hush!", "[redacted]"},
+	    {"--maps-key", "HU/SH0hushHUSH1hushHUSH2hushHUSH3hush==", "[redacted]"},
+	    {"", "Name=a;AccountKey=HU/SH0hush==;X=y", "Name=a;AccountKey=[redacted];X=y"},
+	    {"", "http://h/?subscription-key=Hush2024", "http://h/?subscription-key=[redacted]"},
+	    {"", "key-123e4567-e89b-12d3-a456-426614174000", "[redacted]"},
 	    {"--maps-key", "0a1b2hush", "[redacted]"},
 	    {"", "0a1b2c3d4e5f0a1b", "[redacted]"},
 	    {"", "123e4567-e89b-12d3-a456-426614174000", "[redacted]"},
@@ -148,6 +153,24 @@ TEST(other_values_stay_readable)
 		assert_redacted(cases[i][0], cases[i][1], cases[i][1], cases[i][1]);
 }
 
+static bool is_replaceable(const char *name, const char *value)
+{
+	char *rest = secret_text_without_credentials(name, value);
+	const bool differs = strcmp(rest, value) != 0;
+
+	free(rest);
+	return differs;
+}
+
+TEST(keys_are_not_mistaken_for_paths_or_hosts)
+{
+	assert_true(is_replaceable("SECRET_KEY", "/HushHUSHhush0/HUSH1hush+HUSH2hushHUSH"));
+	assert_true(is_replaceable("TOKEN", "2/1201234/1205678:0a1b2c3d4e5f0a1b2c3d4e5f0a1b2c3d"));
+	assert_false(is_replaceable("SECRET_KEY", "/Users/Alice/Documents/Keys/production"));
+	assert_false(is_replaceable("TOKEN", "2001:0db8:0000:0000:0000:0000:0000:0001"));
+	assert_false(is_replaceable("--token", "Other.Example"));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -155,6 +178,7 @@ int main(void)
 	    cmocka_unit_test(references_have_no_literal_text),
 	    cmocka_unit_test(credentials_are_redacted),
 	    cmocka_unit_test(other_values_stay_readable),
+	    cmocka_unit_test(keys_are_not_mistaken_for_paths_or_hosts),
 	};
 
 	return RUN_TESTS(tests);
