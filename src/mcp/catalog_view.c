@@ -463,8 +463,11 @@ static struct catalog_route find_skill(struct catalog_view *view, const char *ur
 	if (route.source == NULL)
 		return route;
 	route.entry = source_find(route.source, CATALOG_SKILL, route.name);
-	if (route.entry == NULL && !route.source->has_skills)
-		route.source = NULL;
+	if (route.entry != NULL || route.source->has_skills)
+		return route;
+	/* A source that is starting may yet declare the extension. */
+	route.provisional |= source_is_starting(route.source, 1U << CATALOG_SKILL);
+	route.source = NULL;
 	return route;
 }
 

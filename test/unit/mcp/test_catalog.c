@@ -131,6 +131,27 @@ TEST(names_belong_to_the_longest_prefix_then_the_first_source)
 	catalog_free(empty);
 }
 
+TEST(qualified_skill_waits_for_its_upstream_to_start)
+{
+	const char *uri = "erlmcp://s/skill://a/SKILL.md";
+	struct catalog *empty = catalog_of(CATALOG_SKILL, "");
+	struct catalog_source source = {.name = "s",
+	                                .prefix = "s_",
+	                                .uri_prefix = "erlmcp://s/",
+	                                .catalog = empty,
+	                                .unknown_kinds = 1U << CATALOG_SKILL};
+	struct catalog_view view = {.sources = &source, .n = 1, .budget = CATALOG_MESSAGE_BUDGET};
+
+	assert_false(catalog_view_find(&view, CATALOG_SKILL, uri).provisional);
+	source.starting = true;
+	assert_true(catalog_view_find(&view, CATALOG_SKILL, uri).provisional);
+	assert_string_equal(owner_of(&view, CATALOG_SKILL, uri), "none");
+	source.has_skills = true;
+	assert_false(catalog_view_find(&view, CATALOG_SKILL, uri).provisional);
+	assert_string_equal(owner_of(&view, CATALOG_SKILL, uri), "s");
+	catalog_free(empty);
+}
+
 TEST(overlapping_templates_are_qualified)
 {
 	struct catalog *one = catalog_of(CATALOG_TEMPLATE, "a://{x} b://v/{x}");
@@ -361,6 +382,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(lists_are_sorted_and_paginated_by_size),
 	    cmocka_unit_test(names_belong_to_the_longest_prefix_then_the_first_source),
+	    cmocka_unit_test(qualified_skill_waits_for_its_upstream_to_start),
 	    cmocka_unit_test(overlapping_templates_are_qualified),
 	    cmocka_unit_test(apps_wait_for_upstreams_that_are_starting),
 	    cmocka_unit_test(invalid_members_are_removed),
