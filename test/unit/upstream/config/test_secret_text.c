@@ -44,7 +44,7 @@ TEST(references_have_no_literal_text)
 	assert_true(secret_text_has_only_references("Bearer ${A:-${B}}"));
 	assert_true(secret_text_has_only_references("${A}:${B:-}"));
 	assert_true(secret_text_has_only_references("$TOKEN"));
-	assert_false(secret_text_has_only_references("$ecret"));
+	assert_false(secret_text_has_only_references("$hush"));
 	assert_false(secret_text_has_only_references("${A:-hush}"));
 	assert_false(secret_text_has_only_references("${A}hush"));
 }
