@@ -14,6 +14,7 @@ from host import previous_tree
 
 CHART = os.path.join("deploy", "helm", "erlmcp")
 CREDENTIAL = {"auth": {"apiKeys": True}}
+FORMER_DEFAULTS = {"drainTimeoutSeconds": 30}  # which this release has changed
 
 pytestmark = pytest.mark.needs("third-party program")
 
@@ -57,9 +58,9 @@ def test_reused_values(tmp_path):
     current = os.path.join(manifests.TOP, CHART)
     shutil.copytree(current, tmp_path / "chart")
     shutil.copy(previous_tree() / CHART / "values.yaml", tmp_path / "chart")
-    reused, expected, previous = (
-        render(chart) for chart in (tmp_path / "chart", current, previous_tree() / CHART)
-    )
+    reused, previous = render(tmp_path / "chart"), render(previous_tree() / CHART)
+    (tmp_path / "changed.yaml").write_text(json.dumps(FORMER_DEFAULTS))
+    expected = render(current, tmp_path / "changed.yaml")
     for key in ("StatefulSet", "erlmcp"), ("Service", "erlmcp"), ("Service", "erlmcp-direct"):
         assert reused[key] == expected[key]
     assert {key for key in previous if key[0] != "Job"} <= reused.keys()
