@@ -36,6 +36,7 @@ import signal
 import socket
 import subprocess
 import sys
+import time
 from unittest import SkipTest
 
 NET = "10.77.0."
@@ -547,17 +548,36 @@ class Loopback(Fabric):
     """No namespaces: addresses 127.0.NET.N on this host, one name each, and no faults.
 
     `reason` says why there are no namespaces, or is None if the test asked for loopback addresses.
+    `epmd` is the path of that program.
     """
 
     can_partition = False
 
-    def __init__(self, n_hosts, reason):
+    def __init__(self, n_hosts, reason, epmd):
         self.n_hosts = n_hosts
         self.closed = False
         self.net, self.taken = self.reserve_subnet()
         self.reason = reason
-        # The first node to start runs an EPMD for the whole host, which would go away with its lab.
         self.settings = {"ERL_EPMD_PORT": str(4370 + self.net)}
+        self.epmd = self.start_epmd(epmd) if n_hosts > 1 else None
+
+    def start_epmd(self, program):
+        """Start the lab's EPMD, and return the process once it listens.
+
+        Otherwise, the first node would serve the others' names. Killing or pausing it would hide
+        them for a while, which cannot happen to nodes on separate hosts.
+        """
+        port = self.settings["ERL_EPMD_PORT"]
+        process = subprocess.Popen([program, "-port", port], preexec_fn=die_with_parent)
+        for _ in range(9000):
+            with socket.socket() as probe:
+                if probe.connect_ex(("127.0.0.1", int(port))) == 0:
+                    return process
+            if process.poll() is not None:
+                break
+            time.sleep(0.01)
+        process.kill()
+        raise RuntimeError(f"{program} does not listen on port {port}")
 
     @staticmethod
     def reserve_subnet():
@@ -591,4 +611,7 @@ class Loopback(Fabric):
 
     def close(self):
         self.closed = True
+        if self.epmd:
+            self.epmd.kill()
+            self.epmd.wait()
         self.taken.close()

@@ -527,9 +527,9 @@ class Lab:
 
     def make_fabric(self, n_nodes, mode, seed):
         if mode == "loopback":
-            return fabric.Loopback(n_nodes, None)
+            return fabric.Loopback(n_nodes, None, self.program("epmd"))
         if reason := fabric.why_no_namespaces():
-            return fabric.Loopback(n_nodes, reason)
+            return fabric.Loopback(n_nodes, reason, self.program("epmd"))
         if mode == "wire":
             return fabric.Wire(n_nodes, os.path.join(self.build, "test", "lab", "wire"), seed)
         assert mode == "bridge", f"no such mode: {mode}"
