@@ -1,15 +1,18 @@
 #include "gateway/access/access.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "auth/identity/caller.h"
 #include "gateway/access/rules.h"
+#include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "mcp/catalog_view.h"
 #include "upstream/catalog.h"
 
-enum { LOAD_ERROR_MAX = 512 };
+enum { LOAD_ERROR_MAX = 512, VERDICTS_MAX = 4096 };
 
 struct access {
 	struct access_rules *rules;    /* owned; NULL only if no file is configured */
@@ -19,6 +22,7 @@ struct access {
 	char error[LOAD_ERROR_MAX]; /* why the last load failed, or empty */
 	bool error_changed;         /* since the last report */
 	bool rules_changed;
+	json_t *verdicts; /* under these rules: a boolean for each digest of a question; owned */
 };
 
 /* --- Loading --------------------------------------------------------------------------------- */
@@ -37,6 +41,7 @@ static void replace_rules(struct access *a, struct access_rules *rules)
 	if (a->rules != a->deny_all)
 		access_rules_free(a->rules);
 	a->rules = rules;
+	(void)json_object_clear(a->verdicts);
 	a->loaded = rules != a->deny_all;
 }
 
@@ -93,6 +98,7 @@ enum status access_open(struct gateway *gw)
 	gw->access = calloc(1, sizeof *gw->access);
 	if (gw->access == NULL)
 		return ST_NOMEM;
+	gw->access->verdicts = json_object();
 	empty = json_pack("{s:[]}", "rules");
 	st = access_rules_parse(empty, &gw->access->deny_all, error);
 	if (gw->config.rules_file != NULL && gw->config.rules_file[0] != '\0')
@@ -106,6 +112,7 @@ void access_free(struct access *access)
 		return;
 	replace_rules(access, NULL);
 	access_rules_free(access->deny_all);
+	json_decref(access->verdicts);
 	free(access);
 }
 
@@ -153,10 +160,38 @@ static const char *find_prefix(const struct gateway *gw, const char *upstream)
 	return p == NULL ? NULL : upstream_prefix(p);
 }
 
+/* Return a digest of all that a verdict depends on besides the rules, or 0 if there is none. */
+static uint64_t digest_question(const struct gateway *gw, const struct caller *caller,
+                                const struct access_target *target)
+{
+	json_auto_t *question = NULL;
+
+	if (target->arguments_digest == 0 || !access_has_rules(gw))
+		return 0;
+	question = json_pack("[s?, O?, i, s?, s?, s?, I]", caller->principal, caller->encoded,
+	                     (int)target->kind, target->upstream, find_prefix(gw, target->upstream),
+	                     target->name, (json_int_t)target->arguments_digest);
+	return question == NULL ? 0 : gateway_name_digest(gw, question);
+}
+
 bool access_allows(const struct gateway *gw, const struct caller *caller,
                    const struct access_target *target)
 {
-	return access_check(gw, caller, target, NULL);
+	const uint64_t question = digest_question(gw, caller, target);
+	json_t *verdicts = gw->access->verdicts;
+	char key[2 * sizeof question + 1];
+	bool allowed;
+
+	if (question == 0)
+		return access_check(gw, caller, target, NULL);
+	(void)snprintf(key, sizeof key, "%" PRIx64, question);
+	if (json_object_get(verdicts, key) != NULL)
+		return json_is_true(json_object_get(verdicts, key));
+	allowed = access_check(gw, caller, target, NULL);
+	if (json_object_size(verdicts) == VERDICTS_MAX)
+		(void)json_object_clear(verdicts);
+	(void)json_object_set_new(verdicts, key, json_boolean(allowed));
+	return allowed;
 }
 
 bool access_check(const struct gateway *gw, const struct caller *caller,

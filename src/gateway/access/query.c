@@ -20,9 +20,12 @@ static bool explain_route(const struct gateway *gw, const struct caller *caller,
 	        ? NULL
 	        : payload_new((struct bytes_view){(const uint8_t *)arguments, strlen(arguments)});
 	const struct access_target target = {
-	    kind, route->source->name, route->name,
+	    kind,
+	    route->source->name,
+	    route->name,
 	    route->source->provider == NULL ? "" : upstream_prefix(route->source->provider),
-	    opaque};
+	    opaque,
+	    0};
 
 	if (arguments != NULL && opaque == NULL) {
 		buf_printf(b, "  the arguments are not valid JSON\n");

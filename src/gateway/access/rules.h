@@ -38,6 +38,9 @@ struct access_target {
 	 * checks the tool alone, as for a list or a call whose arguments are no longer available.
 	 */
 	const json_t *arguments;
+	/* Their gateway_name_digest(), if access_allows() should remember its verdict, or else 0.
+	 */
+	uint64_t arguments_digest;
 };
 
 /* Validate a parsed rules file and add a reference to it. Returns ST_INVALID with the rule, the

@@ -6,18 +6,32 @@
 #include "gateway/call/listeners.h"
 #include "gateway/call/subscriber.h"
 #include "gateway/catalog/resolve.h"
+#include "gateway/core/digest.h"
 #include "lib/base/json_text.h"
+#include "mcp/payload.h"
+
+enum { REMEMBERED_BYTES_MIN = 1024 }; /* smaller arguments are simply checked again */
+
+/* A poll is a small request, so it must not cause another check of large arguments. */
+static uint64_t digest_large_arguments(struct gateway_call *call)
+{
+	json_t *arguments = json_object_get(json_object_get(call->request, "params"), "arguments");
+
+	if (call->arguments_digest == 0 && payload_bytes(arguments).len >= REMEMBERED_BYTES_MIN)
+		call->arguments_digest = gateway_name_digest(call->gateway, arguments);
+	return call->arguments_digest;
+}
 
 /* Store the call's target in *ret, which may point into *ret_record. The journal of a mutating call
  * has only its record, in which a long name is cut off. Returns false if the target is unknown. */
-static bool find_target(const struct gateway_call *call, struct access_target *ret,
-                        json_t **ret_record)
+static bool find_target(struct gateway_call *call, struct access_target *ret, json_t **ret_record)
 {
 	const struct buf *text = &call->audit.begin_record;
 	struct call_record record;
 
 	if (call->request != NULL) {
 		*ret = catalog_access_target(call->request);
+		ret->arguments_digest = digest_large_arguments(call);
 		return true;
 	}
 	if (text->len > 0)
@@ -34,7 +48,7 @@ static bool find_target(const struct gateway_call *call, struct access_target *r
 
 bool gateway_call_authorize(struct subscriber *s)
 {
-	const struct gateway_call *call = s->call;
+	struct gateway_call *call = s->call;
 	struct access_target target = {.kind = CATALOG_METHOD};
 	json_auto_t *record = NULL;
 	bool allowed;

@@ -201,6 +201,7 @@ void gateway_call_set_request(struct gateway_call *call, json_t *request)
 {
 	release_request(call);
 	call->request = json_incref(request);
+	call->arguments_digest = 0;
 	call->id = json_object_get(request, "id");
 	retained_charge(&call->retained, call->gateway, request);
 	charge_principal(call);

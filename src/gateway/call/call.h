@@ -130,11 +130,12 @@ struct gateway_call {
 	/* The request */
 	struct mcp_session session;
 	struct client_traits client;
-	uint64_t principal;       /* gateway_principal_digest() of the caller */
-	uint8_t group;            /* principal_group() of the caller */
-	json_t *request;          /* JSON-RPC request; owned; NULL if not available here */
-	json_t *id;               /* borrowed from request, or owned if request is NULL */
-	struct retained retained; /* the memory of `request` */
+	uint64_t principal;        /* gateway_principal_digest() of the caller */
+	uint8_t group;             /* principal_group() of the caller */
+	json_t *request;           /* JSON-RPC request; owned; NULL if not available here */
+	json_t *id;                /* borrowed from request, or owned if request is NULL */
+	struct retained retained;  /* the memory of `request` */
+	uint64_t arguments_digest; /* for struct access_target; 0 until it is needed */
 	int64_t received_us;
 	bool retryable;          /* has no side effects, so it may be executed again */
 	bool may_be_task;        /* the client supports tasks */

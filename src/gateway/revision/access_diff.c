@@ -309,7 +309,7 @@ static bool side_allows(struct side *side, const struct caller *caller,
 		side->selected = access_rules_select(side->input.rules, caller);
 	return access_rules_allow(
 	    side->selected != NULL ? side->selected : side->input.rules, caller,
-	    &(struct access_target){kind, source->name, name, source->prefix, NULL});
+	    &(struct access_target){kind, source->name, name, source->prefix, NULL, 0});
 }
 
 /* A server can have resources that it does not list, and other lists for each connected user. */
@@ -390,8 +390,8 @@ static json_t *list_entries(struct side *side, const struct caller *caller, cons
 		const struct catalog_entry *entry;
 
 		for (size_t i = 0; (entry = catalog_at(source->catalog, kind, i)) != NULL; i++) {
-			const struct access_target target = {kind, source->name, entry->name,
-			                                     source->prefix, NULL};
+			const struct access_target target = {
+			    kind, source->name, entry->name, source->prefix, NULL, 0};
 			json_auto_t *label = NULL;
 
 			*work += WORK_PER_ENTRY + side->n_own;

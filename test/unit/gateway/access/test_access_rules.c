@@ -111,9 +111,10 @@ static void callers_are_matched(void **state)
 	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)snprintf(rule, sizeof rule, "{%s, 'upstreams': ['*']}", cases[i].keys);
-		assert_int_equal(allows(rule, cases[i].who,
-		                        (struct access_target){CATALOG_TOOL, "u", "t", "", NULL}),
-		                 cases[i].allowed);
+		assert_int_equal(
+		    allows(rule, cases[i].who,
+		           (struct access_target){CATALOG_TOOL, "u", "t", "", NULL, 0}),
+		    cases[i].allowed);
 	}
 }
 
@@ -131,31 +132,31 @@ static void targets_are_matched(void **state)
 
 	(void)state;
 	assert_true(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "ls", "u_", NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "ls", "u_", NULL, 0}));
 	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "v", "ls", "v_", NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "v", "ls", "v_", NULL, 0}));
 	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, NULL, "ls", NULL, NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, NULL, "ls", NULL, NULL, 0}));
 	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "rm", "u_", NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "rm", "u_", NULL, 0}));
 	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "mv", "u_", NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "mv", "u_", NULL, 0}));
 	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", NULL, "u_", NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", NULL, "u_", NULL, 0}));
 	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_PROMPT, "u", "p", "u_", NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_PROMPT, "u", "p", "u_", NULL, 0}));
 	assert_false(
-	    allows(rule, alice, (struct access_target){CATALOG_METHOD, "u", "x/y", "u_", NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_METHOD, "u", "x/y", "u_", NULL, 0}));
 	assert_false(
 	    allows(rule, alice,
-	           (struct access_target){CATALOG_TEMPLATE, "u", "file:///pub/{x}", "", NULL}));
-	assert_true(
-	    allows(rule, alice,
-	           (struct access_target){CATALOG_RESOURCE, "u", "file:///pub/a%20b", "", NULL}));
+	           (struct access_target){CATALOG_TEMPLATE, "u", "file:///pub/{x}", "", NULL, 0}));
+	assert_true(allows(
+	    rule, alice,
+	    (struct access_target){CATALOG_RESOURCE, "u", "file:///pub/a%20b", "", NULL, 0}));
 	for (size_t i = 0; i < sizeof denied_uris / sizeof denied_uris[0]; i++)
 		assert_false(allows(
 		    rule, alice,
-		    (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i], "", NULL}));
+		    (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i], "", NULL, 0}));
 }
 
 static void exclusion_limits_a_wildcard(void **state)
@@ -163,14 +164,14 @@ static void exclusion_limits_a_wildcard(void **state)
 	static const char rule[] = "{'users': ['*'], 'upstreams': ['u'], 'prompts': ['*'], "
 	                           "'tools': ['*', '!force_push'], 'resources': ['*']}";
 	static const struct access_target denied[] = {
-	    {CATALOG_TOOL, "u", "force_push", "u_", NULL},
-	    {CATALOG_TOOL, "u", NULL, "u_", NULL}, /* an unlisted spelling */
-	    {CATALOG_METHOD, "u", "git/force_push", "u_", NULL},
+	    {CATALOG_TOOL, "u", "force_push", "u_", NULL, 0},
+	    {CATALOG_TOOL, "u", NULL, "u_", NULL, 0}, /* an unlisted spelling */
+	    {CATALOG_METHOD, "u", "git/force_push", "u_", NULL, 0},
 	};
 
 	(void)state;
 	assert_true(
-	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "push", "u_", NULL}));
+	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "push", "u_", NULL, 0}));
 	for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++)
 		assert_false(allows(rule, alice, denied[i]));
 }
@@ -191,18 +192,18 @@ static void query_and_fragment_do_not_evade_patterns(void **state)
 	for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++)
 		assert_true(
 		    allows(rule, alice,
-		           (struct access_target){CATALOG_RESOURCE, "u", allowed[i], "", NULL}));
+		           (struct access_target){CATALOG_RESOURCE, "u", allowed[i], "", NULL, 0}));
 	for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++)
 		assert_false(
 		    allows(rule, alice,
-		           (struct access_target){CATALOG_RESOURCE, "u", denied[i], "", NULL}));
+		           (struct access_target){CATALOG_RESOURCE, "u", denied[i], "", NULL, 0}));
 }
 
 static void reserved_command_tools_need_the_operator_role(void **state)
 {
-	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL};
-	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL, NULL};
-	const struct access_target namesake = {CATALOG_TOOL, "u", "erlmcp_status", "", NULL};
+	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL, 0};
+	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL, NULL, 0};
+	const struct access_target namesake = {CATALOG_TOOL, "u", "erlmcp_status", "", NULL, 0};
 
 	(void)state;
 	assert_true(allows(NULL, "anonymous", status));
@@ -285,8 +286,8 @@ static void arguments_must_satisfy_one_rule(void **state)
 	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		json_auto_t *arguments = load("", cases[i].arguments);
-		const struct access_target target = {CATALOG_TOOL, "u", cases[i].tool, "",
-		                                     arguments};
+		const struct access_target target = {CATALOG_TOOL, "u",       cases[i].tool,
+		                                     "",           arguments, 0};
 
 		assert_int_equal(allows(rules, alice, target), cases[i].allowed);
 	}
@@ -351,8 +352,8 @@ static void unknown_caller_is_denied(void **state)
 
 	(void)state;
 	assert_non_null(rules);
-	assert_false(access_rules_allow(rules, &unknown,
-	                                &(struct access_target){CATALOG_TOOL, "u", "t", "", NULL}));
+	assert_false(access_rules_allow(
+	    rules, &unknown, &(struct access_target){CATALOG_TOOL, "u", "t", "", NULL, 0}));
 	assert_false(access_rules_is_operator(rules, &unknown));
 	assert_false(access_rules_is_operator(NULL, &unknown));
 	access_rules_free(rules);
@@ -369,7 +370,7 @@ static void other_methods_need_every_kind(void **state)
 	    {"'tools': ['*'], 'prompts': ['*']", false},
 	    {"'tools': ['*'], 'resources': ['*']", false},
 	};
-	const struct access_target method = {CATALOG_METHOD, "u", "x/y", "", NULL};
+	const struct access_target method = {CATALOG_METHOD, "u", "x/y", "", NULL, 0};
 	char rule[256];
 
 	(void)state;
@@ -386,11 +387,11 @@ static void denials_are_explained(void **state)
 		struct access_target target;
 		const char *expected;
 	} cases[] = {
-	    {{CATALOG_TOOL, "v", "t", "", NULL}, "rule 1 requires a scope"},
-	    {{CATALOG_TOOL, NULL, "t", NULL, NULL}, "rule 2 does not cover \"@node\""},
-	    {{CATALOG_PROMPT, "u", "p", "", NULL}, "rule 2 grants no prompts"},
-	    {{CATALOG_TOOL, "u", "rm", "u_", NULL}, "without the upstream's prefix"},
-	    {{CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL}, "needs the operator role"},
+	    {{CATALOG_TOOL, "v", "t", "", NULL, 0}, "rule 1 requires a scope"},
+	    {{CATALOG_TOOL, NULL, "t", NULL, NULL, 0}, "rule 2 does not cover \"@node\""},
+	    {{CATALOG_PROMPT, "u", "p", "", NULL, 0}, "rule 2 grants no prompts"},
+	    {{CATALOG_TOOL, "u", "rm", "u_", NULL, 0}, "without the upstream's prefix"},
+	    {{CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL, 0}, "needs the operator role"},
 	};
 	char error[ACCESS_ERROR_MAX];
 	struct access_rules *rules =
@@ -412,7 +413,7 @@ static void denials_are_explained(void **state)
 
 static bool token_is_allowed(const struct gateway *gateway)
 {
-	const struct access_target target = {CATALOG_TOOL, "u", "t", NULL, NULL};
+	const struct access_target target = {CATALOG_TOOL, "u", "t", NULL, NULL, 0};
 	const struct caller caller = caller_of("token", NULL);
 	const bool allowed = access_allows(gateway, &caller, &target);
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
@@ -442,6 +443,41 @@ static void committed_rules_that_cannot_be_loaded_deny_everything(void **state)
 	access_free(gateway.access);
 }
 
+/* The test gives different arguments the same digest, to see whether they are checked. */
+static void verdicts_are_remembered_for_one_question(void **state)
+{
+	struct gateway gateway = {.config.rules_file = "rules.json"};
+	json_auto_t *rules =
+	    load("rules", "{'groups': ['dev'], 'upstreams': ['u'], 'tools': ['t'], "
+	                  "'arguments': {'required': ['a']}}");
+	json_auto_t *none = load("rules", "");
+	json_auto_t *arguments = load("", "{'a': 1}");
+	json_auto_t *member = load("", alice);
+	json_auto_t *former_member =
+	    load("", "{'user': 'alice', 'groups': [], 'scopes': ['read']}");
+	const struct caller caller = caller_of("user:alice", member);
+	const struct caller later = caller_of("user:alice", former_member);
+	const struct access_target asked = {CATALOG_TOOL, "u", "t", NULL, arguments, 7};
+	const struct access_target others[] = {{CATALOG_TOOL, "u", "t", NULL, arguments, 0},
+	                                       {CATALOG_TOOL, "u", "t", NULL, arguments, 8},
+	                                       {CATALOG_TOOL, "u", "x", NULL, arguments, 7},
+	                                       {CATALOG_TOOL, "x", "t", NULL, arguments, 7},
+	                                       {CATALOG_PROMPT, "u", "t", NULL, arguments, 7}};
+
+	(void)state;
+	assert_int_equal(access_open(&gateway), ST_OK);
+	assert_true(access_apply(&gateway, rules, "file", false));
+	assert_true(access_allows(&gateway, &caller, &asked));
+	assert_false(access_allows(&gateway, &later, &asked));
+	(void)json_object_clear(arguments);
+	assert_true(access_allows(&gateway, &caller, &asked));
+	for (size_t i = 0; i < sizeof others / sizeof others[0]; i++)
+		assert_false(access_allows(&gateway, &caller, &others[i]));
+	assert_true(access_apply(&gateway, none, "file", false));
+	assert_false(access_allows(&gateway, &caller, &asked));
+	access_free(gateway.access);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -459,6 +495,7 @@ int main(void)
 	    cmocka_unit_test(unknown_caller_is_denied),
 	    cmocka_unit_test(other_methods_need_every_kind),
 	    cmocka_unit_test(denials_are_explained),
+	    cmocka_unit_test(verdicts_are_remembered_for_one_question),
 	    cmocka_unit_test(committed_rules_that_cannot_be_loaded_deny_everything),
 	};
 
