@@ -11,6 +11,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/utf8.h"
 #include "mcp/case_fold.h"
+#include "mcp/footprint.h"
 #include "mcp/payload.h"
 #include "mcp/schema.h"
 #include "mcp/schema_rules.h"
@@ -19,12 +20,14 @@
 #define SAFE_INTEGER_MAX 9007199254740991.0
 
 enum { NAME_WORK_MAX = 16 << 20, WORK_PER_STEP = 32 }; /* in bytes scanned */
+enum { KEY_BYTES_MAX = 256 << 10 }; /* of all keys together, because folding their case is slow */
 
 struct checker {
 	char *reason;
 	struct buf scratch;
 	json_t *document; /* the schema in which $ref is resolved */
 	size_t work;
+	size_t key_bytes;
 };
 
 __attribute__((format(printf, 2, 3))) static bool reject(struct checker *c, const char *format, ...)
@@ -120,7 +123,7 @@ static bool check_number(struct checker *c, struct bytes_view text)
 	              number);
 }
 
-/* NOLINTBEGIN(misc-no-recursion): payload_decode() has limited the depth */
+/* NOLINTBEGIN(misc-no-recursion): decoding has limited the depth */
 /* Check what decoding hides: the strings and numbers of the next value, as they were written. */
 static bool check_scalars(struct checker *c, struct json_scanner *s)
 {
@@ -155,8 +158,13 @@ static bool check_keys(struct checker *c, json_t *value)
 			return false;
 	}
 	json_object_foreach (value, key, child) {
-		const char *folded = fold_key(c, key, false);
+		const char *folded;
 
+		c->key_bytes += strlen(key);
+		if (c->key_bytes > KEY_BYTES_MAX)
+			return reject(c,
+			              "the keys are too long to check: send long texts as values");
+		folded = fold_key(c, key, false);
 		/* In JavaScript, Object.assign() makes its members appear as those of the copy. */
 		if (strcmp(key, "__proto__") == 0)
 			return reject(c, "the key \"__proto__\" can hide other keys: remove it");
@@ -193,7 +201,7 @@ json_t *ambiguity_decode(const json_t *arguments, char reason[AMBIGUITY_REASON_M
 		payload_write(&text, arguments);
 		scanner = json_scanner_of(buf_view(&text));
 	}
-	decoded = payload_decode(arguments, reason);
+	decoded = footprint_decode_arguments(arguments, reason);
 	ok = decoded != NULL && check_scalars(&c, &scanner);
 	if (ok && !json_scan_finish(&scanner))
 		ok = reject(&c, "invalid JSON");
@@ -211,7 +219,7 @@ static bool charge(struct checker *c, size_t bytes)
 	       reject(c, "checking the keys exceeded its work limit: send fewer values");
 }
 
-/* NOLINTBEGIN(misc-no-recursion): limited by SCHEMA_DEPTH_MAX and by payload_decode() */
+/* NOLINTBEGIN(misc-no-recursion): limited by SCHEMA_DEPTH_MAX and by PAYLOAD_DEPTH_MAX */
 /* Append to ret a schema, or an array of them, and all that they may apply to the same value. */
 static bool collect_schemas(struct checker *c, json_t *schema, unsigned depth, json_t *ret)
 {

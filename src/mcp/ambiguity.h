@@ -15,8 +15,9 @@ enum { AMBIGUITY_REASON_MAX = 512 };
 
 /* Decode the "arguments" of a request, which may be opaque (mcp/payload.h), into ordinary values.
  * NULL and JSON null become an empty object. Returns a new reference, or NULL with a message for
- * the client in reason if the value is not an object, exceeds the limits of payload_decode(), or
- * has any of these at any depth (compare RFC 7493, 2):
+ * the client in reason if the value is not an object, exceeds the limits of
+ * footprint_decode_arguments(), has over 256 KiB of keys, or has any of these at any depth (compare
+ * RFC 7493, 2):
  *
  * - keys of one object that are equal, or differ only in case
  * - the key "__proto__"

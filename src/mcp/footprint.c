@@ -1,11 +1,10 @@
 #include "mcp/footprint.h"
 
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
-#include "mcp/payload.h"
-
-enum { SMALL_TREE_BYTES_MAX = 1 << 20 };
+enum { SMALL_TREE_BYTES_MAX = 1 << 20, ARGUMENTS_TREE_BYTES_MAX = 512 << 10 };
 
 /* NOLINTNEXTLINE(misc-no-recursion): the depth of every decoded tree is limited */
 size_t footprint_of(json_t *value)
@@ -49,4 +48,25 @@ json_t *footprint_expand_small(json_t *value, unsigned levels)
 	if (!payload_is_opaque(value))
 		return json_incref(value);
 	return payload_parse(payload_bytes(value), &shape, SMALL_TREE_BYTES_MAX, NULL);
+}
+
+json_t *footprint_decode_arguments(const json_t *arguments, char reason[PAYLOAD_REASON_MAX])
+{
+	static const struct payload_shape plain = {.mode = PAYLOAD_PLAIN};
+	struct bytes_view text = payload_bytes(arguments);
+	AUTO_BUF written = buf_with_limit(SIZE_MAX);
+	json_t *decoded;
+
+	if (arguments == NULL)
+		return json_object();
+	if (!payload_is_opaque(arguments)) {
+		payload_write(&written, arguments);
+		json_require_memory(&written);
+		text = buf_view(&written);
+	}
+	decoded = payload_parse(text, &plain, ARGUMENTS_TREE_BYTES_MAX, reason);
+	if (decoded == NULL && strcmp(reason, PAYLOAD_TOO_COMPLEX) == 0)
+		(void)snprintf(reason, PAYLOAD_REASON_MAX,
+		               "too many JSON values to check: split them among several calls");
+	return decoded;
 }

@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "lib/base/json.h"
+#include "mcp/payload.h"
 
 /* Heap bytes that Jansson 2.14 needs on 64-bit glibc, without the contents of strings and keys. */
 enum { COST_OBJECT = 240, COST_ARRAY = 144, COST_STRING = 96, COST_NUMBER = 48, COST_MEMBER = 80 };
@@ -21,5 +22,10 @@ json_t *footprint_compact(const json_t *value);
 /* Like payload_expand(), for a value that is kept decoded and has no reason to be complex, such as
  * a handshake. Returns NULL if its tree needs more than 1 MiB, not counting strings. */
 json_t *footprint_expand_small(json_t *value, unsigned levels);
+
+/* Like payload_decode(), for a client's arguments that are decoded in order to check them. A value
+ * costs far more to decode than to forward, so their tree may need only 512 KiB: about 10,000
+ * numbers or 5,000 strings, of any length. reason is a message for the client. */
+json_t *footprint_decode_arguments(const json_t *arguments, char reason[PAYLOAD_REASON_MAX]);
 
 #endif

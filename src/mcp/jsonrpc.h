@@ -25,7 +25,7 @@ enum {
 	RPC_REASON_MAX = PAYLOAD_REASON_MAX, /* size of an error message buffer */
 	/* Memory for the decoded top level of a message, and again for its params. The contents of
 	 * strings and opaque values do not count. */
-	RPC_ENVELOPE_BYTES_MAX = 4 << 20,
+	RPC_ENVELOPE_BYTES_MAX = 512 << 10,
 	RPC_REPAIRED_BYTES_MAX = 12 << 20, /* size of a message after replacing invalid UTF-8 */
 };
 

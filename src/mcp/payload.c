@@ -253,6 +253,14 @@ static json_t *decode_string(struct decoder *d, struct bytes_view text, bool exa
 	return lossless || !exact ? charge(d, value, COST_STRING) : keep_opaque(d, text);
 }
 
+/* A decoder's budget also bounds its time, and extreme magnitudes are slow to read and to write. */
+static size_t cost_of_real(double real)
+{
+	const bool is_ordinary = real == 0 || (fabs(real) > 1e-30 && fabs(real) < 1e30);
+
+	return is_ordinary ? COST_NUMBER : 8 * COST_NUMBER;
+}
+
 static json_t *decode_number(struct decoder *d, struct bytes_view text, bool exact)
 {
 	char canonical[NUMBER_TEXT_MAX];
@@ -279,7 +287,7 @@ static json_t *decode_number(struct decoder *d, struct bytes_view text, bool exa
 		if (strcmp(canonical, digits) != 0)
 			return keep_opaque(d, text);
 	}
-	return charge(d, json_real(real), COST_NUMBER);
+	return charge(d, json_real(real), cost_of_real(real));
 }
 
 /* Decode a scalar, or keep a value of any type opaque. */

@@ -8,6 +8,7 @@
 #include "gateway/call/subscriber.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/core/digest.h"
+#include "mcp/footprint.h"
 
 enum {
 	FAILURE_TEXT_MAX = 1024, /* bytes; longer errors are left to tasks/result */
@@ -53,7 +54,7 @@ uint32_t task_id_parse(const struct gateway *gw, const struct session_id *sessio
 static json_t *describe_failure(const json_t *response)
 {
 	json_auto_t *opaque = payload_member(json_object_get(response, "result"), "content");
-	json_auto_t *content = payload_expand(opaque, 1);
+	json_auto_t *content = footprint_expand_small(opaque, 1);
 	json_t *text = content != NULL
 	                   ? payload_member(json_array_get(content, 0), "text")
 	                   : payload_member(json_object_get(response, "error"), "message");

@@ -9,6 +9,7 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "lib/base/json_text.h"
+#include "mcp/footprint.h"
 #include "upstream/core/state.h"
 #include "upstream/forward_headers.h"
 
@@ -39,7 +40,7 @@ static bool arguments_are_valid(const struct catalog_entry *entry, const json_t 
                                 char reason[SCHEMA_REASON_MAX])
 {
 	char decode_error[PAYLOAD_REASON_MAX];
-	json_auto_t *arguments = payload_decode(opaque, decode_error);
+	json_auto_t *arguments = footprint_decode_arguments(opaque, decode_error);
 	const char *missing = find_missing_argument(entry, arguments);
 	bool valid = false;
 

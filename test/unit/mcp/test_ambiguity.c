@@ -78,10 +78,34 @@ static void other_spellings_of_a_property_are_rejected(void **state)
 	expect("{'$ref':'#'}", "{}", "work limit");
 }
 
+static void expect_repeated(const char *before, const char *item, size_t count, const char *after,
+                            const char *problem)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&text, "%s", before);
+	for (size_t i = 0; i < count; i++)
+		buf_bytes(&text, item, strlen(item));
+	buf_printf(&text, "%s", after);
+	expect("{}", buf_text(&text), problem);
+}
+
+static void values_are_limited_in_number_but_not_in_length(void **state)
+{
+	(void)state;
+	expect_repeated("{'a':'", "0123456789", 200000, "'}", NULL);
+	expect_repeated("{'a':[", "1,", 10000, "1]}", NULL);
+	expect_repeated("{'a':[", "'',", 5000, "1]}", NULL);
+	expect_repeated("{'a':[", "1,", 11000, "1]}", "too many JSON values to check");
+	expect_repeated("{'a':[", "1e-300,", 2000, "1]}", "too many JSON values to check");
+	expect_repeated("{'", "0123456789", 30000, "':1}", "keys are too long");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(ordinary_arguments_pass),
+	    cmocka_unit_test(values_are_limited_in_number_but_not_in_length),
 	    cmocka_unit_test(values_that_decoders_disagree_on_are_rejected),
 	    cmocka_unit_test(other_spellings_of_a_property_are_rejected),
 	};

@@ -88,7 +88,7 @@ TEST(only_the_envelope_counts_against_the_memory_limit)
 	for (int nested = 0; nested < 2; nested++) {
 		buf_init(&b, SIZE_MAX);
 		buf_printf(&b, "{\"method\":\"m\",\"params\":{%s", nested ? "\"arguments\":{" : "");
-		for (int i = 0; i < 50000; i++)
+		for (int i = 0; i < 5000; i++)
 			buf_printf(&b, "\"%d\":{},", i);
 		buf_printf(&b, "\"z\":0%s}}", nested ? "}" : "");
 		value = rpc_parse(b.base, b.len, reason);
