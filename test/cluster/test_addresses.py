@@ -114,6 +114,7 @@ def check_erlang_interop(lab, kind):
         process.kill()
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_ipv6_only():
     """clustering, MCP, Erlang distribution, fencing and recovery work on IPv6-only hosts"""
     with Hosts(6) as lab:

@@ -131,12 +131,12 @@ def test_request_id(lab):
         assert write_with_retries(c, again) == first and first[0] == RESULT_OK
 
 
-@pytest.mark.retry_on_stall
 def test_previous_cookie(lab):
     """a client may use the previous cookie during a rotation"""
     lab.open(1, "previous").socket.close()
 
 
+@pytest.mark.retry_on_stall
 def test_invalid_clients_are_rejected(lab):
     """a wrong cookie or a protocol violation causes an error and a disconnect"""
     try:

@@ -102,8 +102,10 @@ def test_administration():
         lab.start()
         lab.wait_fully_connected()
         node, leaving = lab.others(lab.leader())[:2]
-        assert not problems(node, "timing") and not problems(node, "peers")
-        node.admin("may-stop", leaving.name)
+        assert not problems(node, "timing")
+        # At this distance, a brief stall uses up the rest of doctor's time for a handshake.
+        wait_until(lambda: not problems(node, "peers"), WAIT_TIMEOUT_S, "doctor reaches all peers")
+        node.admin("may-stop", leaving.name, "--wait", "60")
         node.admin("cluster", "sync")
         node.admin("apply", "--servers", lab.settings["ERLMCP_MCP_SERVERS_FILE"])
         leaving.exit_expected = True

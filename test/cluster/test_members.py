@@ -74,7 +74,7 @@ def test_leave(cluster):
     cluster.wait_healthy(*rest)
     for node in rest:
         cluster.wait_alarm(node, "two voters")
-        assert node.log.grep("ALARM: two voters")
+        wait_until(lambda: node.log.grep("ALARM: two voters"), WAIT_TIMEOUT_S, "it is logged")
     cluster.wait_put(rest[0], 3)
     # Neither its old data nor its presence in the seed lists restores its membership.
     departed.start()

@@ -65,11 +65,14 @@ def test_wall_clocks():
                     f"{node}: the session with a 1 ms TTL expires",
                 )
             assert int(c.evaluate(leader, "erlmcp_session:count()")) == count, f"{seconds} s"
-        for node in c.nodes:
-            pattern = rf"ALARM.*wall clock: the clock of {leader.name} is [0-9.]+ s ahead of the cluster median"
-            wait_until(
-                lambda n=node, w=pattern: n.log.grep(w), 60, f"{node} reports which clock is wrong"
-            )
+            # The nodes must notice the first step before the second one ends it.
+            for node in c.nodes:
+                pattern = rf"ALARM.*wall clock: the clock of {leader.name} is [0-9.]+ s ahead of the cluster median"
+                wait_until(
+                    lambda n=node, w=pattern: n.log.grep(w),
+                    60,
+                    f"{node} reports which clock is wrong",
+                )
         # Give the next leader a permanently wrong clock.
         for node in c.others(leader):
             c.set_clock(node, 86400)

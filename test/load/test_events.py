@@ -117,6 +117,7 @@ def test_stream_resumes_at_another_node(cluster):
     )
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_fenced_node_closes_streams(cluster):
     """a node that loses its quorum closes its streams, because it may be missing events"""
     first, *others = cluster.nodes

@@ -70,7 +70,7 @@ def test_lists_are_not_kept_decoded(alice):
     for bob, (shape, endless) in zip(sessions_of_bob(alice.node, len(cases)), cases):
         bob.call("list", shape=shape, pages=1, count=1, endless=endless)
     assert resident_mib(alice.node) - before < 150
-    assert alice.node.log.grep("16 MiB when decoded")
+    wait_until(lambda: alice.node.log.grep("16 MiB when decoded"), 30, "the warning")
 
 
 def test_unfinished_lists_are_discarded(alice):

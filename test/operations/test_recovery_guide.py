@@ -29,7 +29,7 @@ ssh() (
 sudo() { if [ "$1" = -u ]; then shift 2; fi; "$@"; }
 systemctl() { if [ "${!#}" = erlmcp ]; then erlmcp "$1" >/dev/null; fi; }
 await() {
-  for i in $(seq 300); do ssh "$1" erlmcp-admin status | grep "$2" >/dev/null && return; sleep 0.2; done
+  for i in $(seq 300); do ssh "$1" erlmcp-admin status "${@:3}" | grep "$2" >/dev/null && return; sleep 0.2; done
   echo "$1 does not show: $2"; ssh "$1" erlmcp-admin status; return 1
 }
 """
@@ -48,10 +48,14 @@ await node1 'node1: fenced'
 for host in node2 node3; do ssh $host systemctl start erlmcp; done
 await node1 'ALARM majority of disks lost'
 """
-# node2 joins by itself, as under the playbook. node3 needs the command.
+# node2 joins by itself, as under the playbook. node3 needs the command, which is rejected until
+# that change has ended.
 WAITS = {
     "ssh node1 sudo erlmcp-admin key list": "await node1 'node1: serving'\n",
-    "ssh node1 sudo erlmcp-admin cluster join": "await node1 '2 voters, quorum'; await node1 'node3 is reachable but'\n",
+    "ssh node1 sudo erlmcp-admin cluster join": (
+        "await node1 '2 voters, quorum'; await node1 'node3 is reachable but'\n"
+        """await node1 '"change": *null' --json\n"""
+    ),
 }
 VARIABLE = [
     (r"\S+/raft\.aside-\d+", "OLD-LOG"),

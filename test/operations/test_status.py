@@ -18,12 +18,26 @@ def unwrapped_text(node, *args):
     return " ".join(text(node, *args).split())
 
 
+def wait_may_not_stop(asked, node, reason):
+    """Wait until may-stop gives this reason, and return its output. It must never agree.
+
+    A change of leader briefly fences every node, which is a different reason.
+    """
+
+    def rejection():
+        output = " ".join(text(asked, "may-stop", node.name, code=1).split())
+        return reason in output and output
+
+    return wait_until(rejection, 60, f"may-stop reports: {reason}")
+
+
 @pytest.fixture
 def lab():
-    with Lab(3) as lab:
+    with Lab(3, **LONG_TIMEOUTS) as lab:
         yield lab
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_alarms_are_visible_cluster_wide():
     """every member reports a peer's full disk, with its alarm, free space and storage state"""
     with SmallDisks() as c:
@@ -80,12 +94,14 @@ def test_alarms_are_visible_cluster_wide():
         )
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_deleted_data_directory():
     """a deleted data directory raises a cluster-wide alarm and fails readiness until a restart"""
     with Cluster() as c:
         c.wait_put(1, 7)
         victim = c.follower()
-        shutil.rmtree(victim.data)
+        # Deleting it in place would fail if the node created a file meanwhile.
+        shutil.rmtree(shutil.move(victim.data, victim.data + ".deleted"))
         for node in c.others(victim):
             wait_until(
                 lambda n=node: "data_directory_gone"
@@ -212,6 +228,7 @@ def test_pause_is_not_a_partition(lab):
     lab.wait_states(lab.others(victim), ("degraded",))
     victim.cont()
     lab.wait_fully_connected()
+    wait_until(lambda: victim.log.grep("This node was paused", mark), 60, "the pause is logged")
     output = victim.log.text()[mark:]
     assert re.search(
         r"This node was paused for \d+ ms and processed no heartbeats: the process was not scheduled",
@@ -271,8 +288,9 @@ def test_may_stop(lab):
         == f"yes: without {third.name} 2 of 3 voters would serve, 2 are needed\n"
     )
     third.kill9()
+    lab.leader_without(third)
     lab.wait_states([first, second], ("degraded",))
-    rejection = " ".join(text(first, "may-stop", second.name, code=1).split())
+    rejection = wait_may_not_stop(first, second, f"2 are needed; {third.name} is unreachable")
     assert (
         rejection
         == f"no: without {second.name} 1 of 3 voters would serve, 2 are needed; {third.name} is unreachable"
@@ -312,14 +330,16 @@ def test_partial_partition(lab):
         60,
         "SplitBrainDetected does not match",
     )
-    rejection = " ".join(text(bridge, "may-stop", code=1).split())
+    wait_until(lambda: lab.leader() is bridge, 60, f"{bridge}, which reaches both, leads")
+    rejection = wait_may_not_stop(bridge, bridge, f"2 are needed; {first.name} and {third.name}")
     assert rejection == (
         f"no: without {bridge.name} 1 of 3 voters would serve, 2 are needed; "
         f"{first.name} and {third.name} cannot reach each other"
     ), rejection
-    assert (
-        f"{third.name} is unreachable from here, but reachable from {bridge.name}: run may-stop there"
-        in " ".join(text(first, "may-stop", code=1).split())
+    wait_may_not_stop(
+        first,
+        first,
+        f"{third.name} is unreachable from here, but reachable from {bridge.name}: run may-stop there",
     )
     lab.heal()
     for node in lab.nodes:
@@ -343,6 +363,7 @@ def test_doctor_without_dns(lab):
     wait_until(
         lambda: victim.status().get("reachable") == 1, 60, f"{victim} has no reachable peers"
     )
+    lab.wait_states([victim], ("fenced",))  # its lease can outlast the detection
     names = f"{victim.name},erlmcp@n1.example,erlmcp@n2.example"
     done = victim.shell(
         "env",

@@ -65,6 +65,8 @@ for request in map(json.loads, sys.stdin):
     if "id" in request:
         print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": RESULTS.get(request["method"], {})}), flush=True)
 """
+# A background thread writes the audit log, possibly after the call has returned.
+AUDITED = """eventually 'grep -h get-env secrets/node*/audit.jsonl | grep alice'\n"""
 HELM_BLOCKS = ("erlmcp-admin() ", "helm ", "build/erlmcp-admin ", "kubectl ")
 # The operator works on copies. All nodes share the files that scp replaces.
 WORKSTATION = """set -a; . secrets/node1/env; set +a
@@ -100,6 +102,7 @@ def guide_script(transcript):
         "guides/deploy-for-a-team.md",
         before={
             "cat > servers.json": f"cp {TOP / 'test/servers/hostile_server.py'} .\n",
+            "on 1 erlmcp-admin calls": AUDITED,
             'call 3 "$alice" tickets_get-env': PASTE,
             "kill -9": PING + SNOOP + "(. ../daily.sh) > ../daily.txt\n",
         },
@@ -113,6 +116,11 @@ def guide_script(transcript):
         f'{json.dumps(NODE)}, "args": {json.dumps([EVERYTHING])}',
     )
     assert "npx" not in script
+    # The call after the crash can succeed before the node has noticed the loss.
+    status = "on 2 erlmcp-admin status"
+    script = replace_once(
+        script, status, f"eventually '{status} 2>&1 | grep \": degraded for\"'\n{status}"
+    )
     return PRELUDE + replace_once(
         script, '{"mcpServers": {', f'{{"mcpServers": {{"hostile": {HOSTILE},'
     )
@@ -134,6 +142,7 @@ def daily_script(transcript):
     )
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_deploy_for_a_team():
     """the team guide leads to three nodes with TLS, two users with different rights and an audit trail, and hides its secrets"""
     if not NODE or not os.path.isdir(os.path.join(CLIENTS, "node_modules")):

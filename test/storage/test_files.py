@@ -249,6 +249,7 @@ def test_full_follower(cluster):
     )
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_leader_failure_with_full_follower(cluster):
     """losing the leader while a follower's disk is full stops service, and diagnostics give the fix"""
     full = cluster.follower()

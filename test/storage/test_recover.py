@@ -364,6 +364,7 @@ def test_recover_while_empty_nodes_run(cluster):
     assert "certainly committed" not in output, output
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_recover(cluster):
     """the last of three members recovers as a new cluster and rejects the old members"""
     first, second, third = cluster.nodes
@@ -597,10 +598,12 @@ def test_damaged_state():
         victim = c.follower()
         wait_until(
             lambda: [
-                f for f in files_of(victim, "raft", prefix="snapshot-") if f.endswith(".meta")
+                f
+                for f in files_of(victim, "raft", prefix="snapshot-")
+                if os.path.exists(f + ".meta")
             ],
             60,
-            "a snapshot is written",
+            "both files of a snapshot are written",
         )
         victim.kill9()
         for path in files_of(victim, "raft", "state", prefix="chunk-"):

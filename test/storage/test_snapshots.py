@@ -60,7 +60,11 @@ class LaggingFollower(State):
     def assert_catches_up(self, damaged_snapshots):
         self.receiver.start()
         assert self.read(self.receiver, MARKER) == 7
-        assert self.receiver.log.grep("snapshot at index .* was received")
+        wait_until(
+            lambda: self.receiver.log.grep("snapshot at index .* was received"),
+            WAIT_TIMEOUT_S,
+            "the transfer is logged",
+        )
         assert len(self.receiver.log.grep("was not received completely")) <= 2
         assert (
             len(self.sender.log.grep(r"\[warning\] Snapshot damaged: raft/state/chunk-"))
