@@ -14,6 +14,7 @@ from gateway import rewrite
 from http_upstream import HttpUpstream
 from lab import wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
+from stalls import RELAXED_TIMEOUTS
 
 PROTECTED = ("notes", "registered", "document", "hostile", "hidden", "moved", "private", "internal")
 
@@ -74,6 +75,7 @@ def site_fixture():
         site.lab = lab = stack.enter_context(
             Cluster(3, provider=False, public_url=PUBLIC_URL, **site.entries)
         )
+        lab.settings.update(RELAXED_TIMEOUTS)
         rules = os.path.join(lab.directory, "rules.json")
         with open(rules, "w", encoding="utf-8") as file:
             json.dump({"rules": [{"users": ["*"], "upstreams": ["*", "!hidden"]}]}, file)

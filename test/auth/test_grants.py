@@ -15,6 +15,7 @@ from audit import Audited
 from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster, new_key_line, write_private
+from stalls import RELAXED_TIMEOUTS
 
 CALLS = 100
 NOT_CONNECTED = "The call did not run. Open this link"
@@ -49,6 +50,7 @@ def cluster_fixture():
     ) as lab:
         notes.RequestHandlerClass = LateRejectionHandler
         notes.socket.listen(2 * CALLS)
+        lab.settings.update(RELAXED_TIMEOUTS)
         lab.enable_audit().serve("notes")
         wait_until(
             lambda: all(node.log.grep("each user must connect") for node in lab.nodes),

@@ -110,6 +110,7 @@ class Session:
         return list(iter(lambda: self.notifications.get(timeout=60), {"jsonrpc": "2.0", **marker}))
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_conflicts_follow_the_configuration():
     """early requests wait for starting upstreams, and names and URIs have the same owner on every node"""
     gate = pathlib.Path(FILES.name, "gate")

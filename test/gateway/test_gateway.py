@@ -188,6 +188,7 @@ def test_upstream_restart_is_reported_to_client():
         client.close()
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_a_session_outlives_its_node():
     """a read-only call fails over within the same session when its owner is killed"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:

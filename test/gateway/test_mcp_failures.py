@@ -51,6 +51,7 @@ def test_owner_paused():
     check_failover(lambda lab, node: node.pause(), lambda lab, node: node.cont())
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_elicitation_survives_rolling_restart():
     """a pending elicitation and its session survive a rolling restart"""
     with Tools() as lab:

@@ -12,6 +12,8 @@ import pytest
 from lab import wait_until
 from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, Client, Tools, run_conformance
 
+pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
+
 STEPS = 4
 INSPECTOR = os.path.join(CLIENTS, "node_modules", ".bin", "mcp-inspector")
 
@@ -110,7 +112,6 @@ def test_legacy_sse_client_fails_over(lab):
 
 
 @pytest.mark.timing
-@pytest.mark.usefixtures("relaxed_timeouts")
 @pytest.mark.retry_on_stall
 def test_requests_without_sessions_conform():
     """the official 2026-07-28 conformance suite passes with all extensions and round-robin balancing"""

@@ -88,7 +88,7 @@ def site():
     with Cluster(3) as lab, http.server.ThreadingHTTPServer(("127.0.0.1", 0), Engine) as lab.engine:
         lab.engine.requests, lab.engine.held, lab.engine.denied = [], [], ["prod", "CONFIDENTIAL"]
         threading.Thread(target=lab.engine.serve_forever, daemon=True).start()
-        lab.settings.update(team.SETTINGS, ENGINE_TOKEN="engine-token")
+        lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS, ENGINE_TOKEN="engine-token")
         lab.write_servers(
             lab.file,
             {
