@@ -49,7 +49,9 @@ def test_login_flow():
         web = stack.enter_context(HttpUpstream())
         lab = stack.enter_context(Gateway(3, web={"url": web.url, "prefix": "", "state": "user"}))
         balancer = Balancer(
-            "127.0.0.1:0", [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes]
+            "127.0.0.1:0",
+            [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes],
+            relaxed=True,
         ).start()
         url = f"http://127.0.0.1:{balancer.port}/mcp"
         urls = {"v1": url, "v2": f"{url}/web", "negotiating": url}

@@ -42,7 +42,9 @@ def lab_fixture():
         lab.serve("good")
         lab.port = free_port()
         balancer = Balancer(
-            "127.0.0.1:0", [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes], None
+            "127.0.0.1:0",
+            [f"{lab.fabric.address(node.host)}:{PORT}" for node in lab.nodes],
+            relaxed=True,
         ).start()
         wait_until(lambda: all(server.up for server in balancer.servers), 30, "all nodes are ready")
         with running(

@@ -16,6 +16,7 @@ import threading
 
 CHECK_S = 0.2
 CHECK_TIMEOUT_S = 0.5  # a slower health check fails
+RELAXED_CHECK_TIMEOUT_S = 3  # outlasts a stall of a busy machine
 CHUNK = 1 << 16
 # During an election no node is ready, but all queue their requests, so keep them in rotation.
 IN_ROTATION = re.compile(rb"^(ready|not ready: (no_leader|syncing))", re.MULTILINE)
@@ -25,7 +26,8 @@ DRAINING = b"not ready: draining"  # receives no new connections but keeps exist
 class Server:
     """A backend server."""
 
-    def __init__(self, address):
+    def __init__(self, address, check_timeout_s):
+        self.check_timeout_s = check_timeout_s
         host, port = address.rsplit(":", 1)
         self.host, self.port = host, int(port)
         self.up = False
@@ -48,7 +50,7 @@ class Server:
     async def watch(self):
         while True:
             try:
-                response = await asyncio.wait_for(self.check(), CHECK_TIMEOUT_S)
+                response = await asyncio.wait_for(self.check(), self.check_timeout_s)
             except (OSError, asyncio.TimeoutError):
                 response = b""
             self.up = IN_ROTATION.search(response) is not None
@@ -75,13 +77,15 @@ class Balancer:
     """Runs in its own thread. start() returns once it is listening.
 
     `inside` names the servers' network namespace. The listener stays in the caller's.
+    `relaxed` suits nodes with relaxed timeouts: a brief stall then drops no connections.
     """
 
-    def __init__(self, address, servers, inside=None):
+    def __init__(self, address, servers, inside=None, relaxed=False):
+        check_timeout_s = RELAXED_CHECK_TIMEOUT_S if relaxed else CHECK_TIMEOUT_S
         self.inside = inside
         self.host, port = address.rsplit(":", 1)
         self.port = int(port)
-        self.servers = [Server(server) for server in servers]
+        self.servers = [Server(server, check_timeout_s) for server in servers]
         self.turn = 0
         self.loop = asyncio.new_event_loop()
         self.tasks = set()

@@ -186,11 +186,12 @@ class Tools(Lab):
 
     def serve(self):
         self.start()
-        self.wait_serving()
+        self.wait_fully_connected()  # so that the followers can replace a killed leader
         self.balancer = Balancer(
             "127.0.0.1:0",
             [f"{self.fabric.address(node.host)}:{PORT}" for node in self.nodes],
             self.fabric.namespace(0) if self.fabric.can_partition else None,
+            relaxed="ERLMCP_DETECTION_MS" in self.nodes[0].environment(),
         ).start()
         wait_until(
             lambda: all(server.up for server in self.balancer.servers), 30, "all nodes are ready"
