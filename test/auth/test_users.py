@@ -241,9 +241,8 @@ def test_revocations_are_retried(lab):
         0,
         1,
     ]
-    assert any(
-        node.log.grep("cannot revoke a deleted connection to notes: HTTP 503") for node in lab.nodes
-    )
+    failure = "cannot revoke a deleted connection to notes: HTTP 503"
+    wait_until(lambda: any(node.log.grep(failure) for node in lab.nodes), WAIT_TIMEOUT_S, failure)
     lab.notes.down = False
     lab.nodes[0].admin("user", "remove", "paul@example.com")
     assert lab.is_revoked("paul") == [True]

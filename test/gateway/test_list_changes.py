@@ -222,6 +222,7 @@ def test_truncated_list_is_reported(server):
     server.tools = lambda _: [tool(f"t{i:05}") for i in range(16385)]
     with gateway(server, "a") as lab:
         report_with(lab, "tools/list is truncated")
+        wait_until(lambda: lab.log.grep("tools/list is truncated"), 30, "it is logged")
         assert pathlib.Path(lab.log.path).read_text().count("tools/list is truncated") == 1
 
 

@@ -252,6 +252,8 @@ def test_unanswered_prompt_is_not_a_failure():
     }
     with AuditedGateway(**servers).enable_audit().serve(*servers) as lab:
         node, client = lab.nodes[0], Client(lab.url, SESSION)
+        for server in servers:  # starting them must not use up the first prompt's timeout
+            wait_until(lambda: client.call(f"{server}_runs") == "", 60, f"{server} has started")
         prompts = [Prompt(client, f"{server}_write", "a") for server in servers]
         queued = client.request("tools/call", name="serial_sleep", arguments={"seconds": 3})
         assert Prompt(client, "concurrent_write", "b", wait=1).outcome() == "gave up"
@@ -316,6 +318,8 @@ def test_prompt_of_an_upstream_task():
     with Gateway(tasks=entry) as lab:
         lab.settings["ERLMCP_MCP_PARTITION_GRACE"] = "1"
         client = Client(lab.serve("tasks").url, SESSION)
+        # The short timeout also applies to the handshake.
+        wait_until(lambda: client.call("log", name="a") == "", 60, "the instance has started")
         stream = client.request("tools/call", name="job", arguments={"name": "a", "ask": 1})
         assert (message := next_message(stream)).get("method") == "elicitation/create", message
         assert "the server asked the user for input and got no answer" in text_of(

@@ -61,7 +61,12 @@ def test_input_default():
         for entry, tool in (old, "notes_old"), (new, "notes_new"):
             apply(lab, servers, inputs=[{"id": "catalog", "default": entry["args"][-1]}])
             wait_until(lambda tool=tool: tools(ann) == {tool, "other_t"}, WAIT_TIMEOUT_S, tool)
-        assert len(ann.node.log.grep("configuration changed; restarting")) == 1
+        restarts = wait_until(
+            lambda: ann.node.log.grep("configuration changed; restarting"),
+            WAIT_TIMEOUT_S,
+            "the restart is logged",
+        )
+        assert len(restarts) == 1
         apply(lab, servers, inputs=[{"id": "catalog", "default": "/nonexistent"}], code=1)
         assert "has no value" in apply(lab, servers, code=1)
 
