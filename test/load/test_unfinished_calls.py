@@ -59,12 +59,12 @@ def test_ids_of_canceled_tasks():
 @pytest.mark.parametrize("args", [[], ["--sessions"]])
 def test_capabilities_of_canceled_tasks(args):
     meta = {
-        key: {**declared, "experimental": {"padding": [{}] * 10000}}
+        key: {**declared, "experimental": {"padding": [{}] * 2000}}
         for key, declared in META.items()
     }
     with hostile_user(*args) as bob:
         before = resident_mib(bob.node)
-        for _ in range(80):
+        for _ in range(400):
             response = bob.request(
                 "tools/call", name="task", arguments={"size": 1, "status": "invalid"}, _meta=meta
             )
