@@ -173,6 +173,7 @@ def test_evasions_are_denied(lab):
         ({"REPO": "prod"}, 'read as "repo"'),
         ({"\u017fkipChecks": True}, 'read as "skip_checks"'),
         ({"path": "a\0"}, "NUL"),
+        ({"rows": [1] * 20000}, "too many JSON values to check"),
         ({"a" + "\xe9" * 99: 1, "A" + "\xe9" * 99: 2}, "only in case"),
     ]:
         assert reason in bob.call("git_push", **arguments), arguments
@@ -227,9 +228,9 @@ def test_current_rules_govern_earlier_calls(lab):
     undelivered = bob.message("tools/call", name="job", arguments=DOCS, _meta={"progressToken": 2})
     with bob.send("POST", undelivered) as response:
         assert next(messages(response))["method"] == "notifications/progress"
-    task = sessionless.request("tools/call", name="peek", arguments=DOCS, _meta=TASKS)["result"][
-        "taskId"
-    ]
+    large = {**DOCS, "text": "x" * 2000}  # so that the node remembers its verdict
+    started = sessionless.request("tools/call", name="peek", arguments=large, _meta=TASKS)
+    task = started["result"]["taskId"]
     events = []
     for padding in 0, 2000:  # with and without room for a restart ID
         with bob.post(
