@@ -62,11 +62,11 @@ def test_exit_codes():
 
 
 def test_start_limit():
-    """the start limit stops a crash loop, but not restarts caused by a full disk"""
+    """systemd never gives up, and delays a restart only if the disk is full or failing"""
     unit = text_of(UNIT)
     seconds = {
         word: int(re.search(rf"^{word}=(\d+)$", unit, re.M).group(1))
-        for word in ("StartLimitIntervalSec", "StartLimitBurst", "RestartSec", "TimeoutStopSec")
+        for word in ("StartLimitIntervalSec", "TimeoutStopSec")
     }
     after = re.search(r"^ExecStopPost=/bin/sh -c '(.*)'$", unit, re.M).group(1).replace("$$", "$")
     # Stub out sleep so that it prints the duration.
@@ -78,13 +78,12 @@ def test_start_limit():
             env={**os.environ, "EXIT_STATUS": code},
             capture_output=True,
         ).stdout
-        for code in ("0", "70", "74", "ABRT")
+        for code in ("0", "70", "74", "76", "ABRT")
     }
-    assert slept["0"] == slept["74"] == slept["ABRT"] == "", slept
-    pause = int(slept["70"])
-    assert pause < seconds["TimeoutStopSec"]
-    assert pause * seconds["StartLimitBurst"] > seconds["StartLimitIntervalSec"]
-    assert seconds["RestartSec"] * seconds["StartLimitBurst"] < seconds["StartLimitIntervalSec"]
+    assert slept["0"] == slept["76"] == slept["ABRT"] == "", slept
+    assert 0 < int(slept["70"]) < seconds["TimeoutStopSec"]
+    assert 0 < int(slept["74"]) < seconds["TimeoutStopSec"]
+    assert seconds["StartLimitIntervalSec"] == 0
 
 
 def serve_sandboxed(directory, *units):
