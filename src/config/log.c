@@ -308,28 +308,20 @@ static void emit_message(struct log *l, enum log_level level, const char *text)
 	l->dropped += st != ST_OK;
 }
 
-/* Keep the message for bug reports. Does not consume args. */
-PRINTF(3, 0)
-static void keep_public_form(struct log *l, enum log_level level, const char *fmt, va_list args)
+static void keep_public_form(struct log *l, enum log_level level, const char *public_text)
 {
 	struct timespec now;
 
-	/* Relayed text has no public part, and a flood of it would displace the other lines. */
-	if (level < LOG_WARNING && strcmp(fmt, "%s") == 0)
-		return;
 	clock_gettime(CLOCK_REALTIME, &now);
 	buf_reset(&l->line);
 	format_timestamp(&l->line, &now);
-	buf_printf(&l->line, " [%s] ", level_names[level]);
-	public_vprintf(&l->line, fmt, args);
+	buf_printf(&l->line, " [%s] %s", level_names[level], public_text);
 	if (buf_status(&l->line) == ST_OK)
 		public_log_add(l->line.base, l->line.len);
 }
 
-void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args)
+void log_forms(struct log *l, enum log_level level, const char *text, const char *public_text)
 {
-	/* Leave room for the timestamp, so that the line is one atomic write to a pipe. */
-	char text[LOG_LINE_MAX - 512];
 	const uint64_t dropped = l->dropped;
 	char notice[64];
 
@@ -344,9 +336,24 @@ void log_vline(struct log *l, enum log_level level, const char *fmt, va_list arg
 		if (l->dropped > 0)
 			l->dropped = dropped; /* the report itself was dropped */
 	}
-	keep_public_form(l, level, fmt, args);
-	(void)vsnprintf(text, sizeof text, fmt, args);
+	if (public_text[0] != '\0')
+		keep_public_form(l, level, public_text);
 	emit_message(l, level, text);
+}
+
+void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args)
+{
+	/* Leave room for the timestamp, so that the line is one atomic write to a pipe. */
+	char text[LOG_LINE_MAX - 512];
+	AUTO_BUF public_text = buf_with_limit(SIZE_MAX);
+
+	if (!log_enabled(l, level))
+		return;
+	/* Relayed text has no public part, and a flood of it would displace the other lines. */
+	if (level >= LOG_WARNING || strcmp(fmt, "%s") != 0)
+		public_vprintf(&public_text, fmt, args);
+	(void)vsnprintf(text, sizeof text, fmt, args);
+	log_forms(l, level, text, buf_text(&public_text) == NULL ? "" : buf_text(&public_text));
 }
 
 void log_line(struct log *l, enum log_level level, const char *fmt, ...)

@@ -69,6 +69,10 @@ void log_line(struct log *l, enum log_level level, const char *fmt, ...) PRINTF(
  * messages are truncated. If the output is full, the message is dropped instead of blocking. */
 void log_vline(struct log *l, enum log_level level, const char *fmt, va_list args) PRINTF(3, 0);
 
+/* Log a message that is already formatted, if its level is enabled. Bug reports get public_text
+ * instead (lib/os/public_log.h), or nothing if it is empty. */
+void log_forms(struct log *l, enum log_level level, const char *text, const char *public_text);
+
 /* Append one log line to b, as text or JSON, including the trailing newline. Performs no I/O. */
 void log_format(struct buf *b, bool json, const char *node, const struct timespec *timestamp,
                 enum log_level level, const char *text);

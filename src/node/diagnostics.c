@@ -8,11 +8,13 @@
 #include <sys/utsname.h>
 
 #include "config/settings.h"
+#include "lib/os/clock.h"
 #include "lib/os/crash_report.h"
 #include "lib/os/hang_watch.h"
 #include "lib/os/modules.h"
 #include "lib/os/public_log.h"
 #include "lib/os/regular_file.h"
+#include "node/feature/quarantine/feature.h"
 #include "node/metrics/node_metrics.h"
 #include "node/node_internal.h"
 #include "node/status/status_json.h"
@@ -67,6 +69,7 @@ void diagnostics_announce_crash(struct node *n)
 	char cause[200] = "the report is incomplete";
 	char time[32] = "an unknown time";
 	char detail[ALARM_TEXT_MAX];
+	AUTO_BUF suspect = buf_with_limit(ALARM_TEXT_MAX);
 
 	if (report == NULL)
 		return;
@@ -76,14 +79,43 @@ void diagnostics_announce_crash(struct node *n)
 	               number_after(report, "wall_ms", node_wall_ms(NULL)));
 	recorder_add_string(n->recorder, "why", cause);
 	recorder_end(n->recorder);
-	(void)snprintf(detail, sizeof detail,
-	               "%.100s at %s (%s). Run `erlmcp-admin bug-report FILE` and report the crash",
-	               n->config->node_name, time, cause);
+	quarantine_describe_crash(quarantine_of_node(), number_after(report, "wall_ms", 0),
+	                          &suspect);
+	(void)snprintf(
+	    detail, sizeof detail,
+	    "%.100s at %s (%.120s). %.500sRun `erlmcp-admin bug-report FILE` and report the crash",
+	    n->config->node_name, time, cause,
+	    buf_text(&suspect) == NULL ? "" : buf_text(&suspect));
 	node_set_alarm(n, ALARM_CRASHED, detail);
 }
 
-void diagnostics_expire_alarm(struct node *n)
+static void update_quarantine(struct node *n)
 {
+	const int64_t boot_ms = clock_ms(CLOCK_BOOTTIME);
+	struct quarantine *quarantine = quarantine_of_node();
+	AUTO_BUF sources = buf_with_limit(SIZE_MAX);
+	char detail[ALARM_TEXT_MAX];
+
+	quarantine_expire(quarantine, boot_ms);
+	quarantine_describe(quarantine, boot_ms, &sources);
+	if (sources.len == 0 || buf_text(&sources) == NULL) {
+		node_set_alarm(n, ALARM_QUARANTINE, NULL);
+		return;
+	}
+	(void)snprintf(detail, sizeof detail,
+	               "after two crashes, this node refuses %.330s. To end that early, run "
+	               "`erlmcp-admin lift-quarantine NAME`",
+	               buf_text(&sources));
+	node_set_alarm(n, ALARM_QUARANTINE, detail);
+}
+
+void diagnostics_update_alarms(struct node *n)
+{
+	update_quarantine(n);
+	if (quarantine_of_node()->upstreams_disabled)
+		node_set_alarm(n, ALARM_UPSTREAMS_DISABLED,
+		               "this node serves no upstreams. Correct them with `erlmcp-admin "
+		               "apply`, and restart it without upstreams_disabled");
 	if ((node_now_us(NULL) - n->started_us) / 1000 > ALARM_DURATION_MS)
 		node_set_alarm(n, ALARM_CRASHED, NULL);
 }

@@ -22,8 +22,9 @@ void diagnostics_install(const struct node_config *config, struct log *log);
  * ALARM_CRASHED. Call it before this process records any event. */
 void diagnostics_announce_crash(struct node *n);
 
-/* Clear ALARM_CRASHED once it is a day old. Call it periodically. */
-void diagnostics_expire_alarm(struct node *n);
+/* End the quarantines whose time is up, raise or clear the alarms about what the node refuses, and
+ * clear ALARM_CRASHED once it is a day old. Call it periodically. */
+void diagnostics_update_alarms(struct node *n);
 
 /* Append the report files of a kind, "crash" or "hang", to b, newest first. Blocks on the disk. */
 void diagnostics_read_reports(const char *data_dir, const char *kind, struct buf *b);

@@ -5,6 +5,7 @@
 #include "gateway/gateway.h"
 #include "lib/net/socket.h"
 #include "lib/os/host_limits.h"
+#include "node/feature/quarantine/feature.h"
 #include "node/memory_budgets.h"
 #include "node/node_internal.h"
 #include "node/sandbox_cluster.h"
@@ -30,6 +31,7 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 	    .local = c->local,
 	    .temporary = c->local && c->quorum_size == 1,
 	    .optional = c->upstreams_optional,
+	    .quarantine = quarantine_of_node(),
 	    .default_state = c->default_state,
 	    .idle_timeout_ms = c->upstream_idle_timeout_ms,
 	    .log_lines_max = c->upstream_log_lines_max,

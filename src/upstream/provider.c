@@ -105,6 +105,7 @@ static void start_with_credential(struct upstream *up, struct call *call, const 
 	char reason[UPSTREAM_REASON_MAX];
 	char text[UPSTREAM_REASON_MAX];
 	struct instance *inst;
+	INPUT_SCOPE(call_context_source(&call->context, call->method));
 
 	if (login_is_connect_call(up, call)) {
 		confirm_connection(up, call);

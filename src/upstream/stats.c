@@ -143,6 +143,9 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 		                                                   : oauth->request_problem);
 	}
 	output_history_report(up->output, stats);
+	if (up->is_refused)
+		(void)snprintf(stats->last_error, sizeof stats->last_error, "%.255s",
+		               up->backoff.reason);
 	process_pool_get_stats(up, stats);
 	package_get_stats(up->package, stats);
 	stats->state = derive_state(up, stats, count_instances(up, stats));

@@ -251,6 +251,8 @@ static const char *find_exemption(const struct upstream *up)
 	const struct upstream_config *config = up->config;
 	const struct upstream *old = find_served(up->set, config->name);
 
+	if (upstream_refusal(up) != NULL)
+		return upstream_refusal(up);
 	if (upstream_is_listed(up->set->options.optional, config->name))
 		return "it is optional";
 	if (upstream_config_runs_once(config) ||

@@ -299,6 +299,18 @@ CASES = {
         "1m",
         {"instance": "a:8080", "alarm": "crashed"},
     ),
+    "ErlmcpUpstreamsDisabled": (
+        {f'erlmcp_alarm_active{{{A}, alarm="upstreams_disabled"}}': "0 1x20"},
+        "30s",
+        "1m",
+        {"instance": "a:8080", "alarm": "upstreams_disabled"},
+    ),
+    "ErlmcpQuarantine": (
+        {f'erlmcp_alarm_active{{{A}, alarm="quarantine"}}': "0 1x20"},
+        "30s",
+        "1m",
+        {"instance": "a:8080", "alarm": "quarantine"},
+    ),
     "ErlmcpKernelLimitReached": (
         {f'erlmcp_alarm_active{{{A}, alarm="kernel_limit"}}': "0 1x20"},
         "2m",

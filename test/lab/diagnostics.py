@@ -1,6 +1,9 @@
 """Run the diagnostic commands of erlmcp-admin and parse their output."""
 
 import json
+import os
+import tarfile
+import tempfile
 
 from stalls import RELAXED_TIMEOUTS
 
@@ -65,3 +68,17 @@ def alarms_of(asked, node):
 
 def alarms(node):
     return {alarm["word"]: alarm["text"] for alarm in node.status()["alarms"]}
+
+
+def bug_report(node):
+    """Return the texts in a new archive, by their paths below its top directory."""
+    with tempfile.TemporaryDirectory(dir=node.lab.directory) as directory:
+        path = directory + "/report.tar"
+        node.admin("bug-report", path)
+        assert os.stat(path).st_mode & 0o777 == 0o600
+        assert "File exists" in node.run("erlmcp-admin", "bug-report", path).stderr
+        with tarfile.open(path) as archive:
+            return {
+                entry.name.split("/", 1)[1]: archive.extractfile(entry).read().decode()
+                for entry in archive
+            }

@@ -48,9 +48,12 @@ class User:
         }
         self.ids = itertools.count(1)
 
+    def connect(self):
+        return self.node.lab.connect(self.node.lab.fabric.address(self.node.host), PORT)
+
     def send(self, verb, body=None, path="/mcp", headers=None):
         """Send an HTTP request and return the response, whose body has not been read."""
-        connection = self.node.lab.connect(self.node.lab.fabric.address(self.node.host), PORT)
+        connection = self.connect()
         connection.request(
             verb,
             path,

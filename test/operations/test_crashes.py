@@ -8,12 +8,11 @@ import re
 import signal
 import socket
 import subprocess
-import tarfile
-import tempfile
 
 import pytest
 
 import team
+from diagnostics import bug_report
 from gateway import Gateway
 from host import previous_release
 from lab import COOKIE, Lab, build_directory, server_path, wait_until
@@ -63,20 +62,6 @@ def assert_locates(node, report, defect):
     (line,) = (number for number, text in enumerate(source, 1) if text.endswith(f"/* {defect} */"))
     resolved = symbolize("".join(report.splitlines(True)[:11]), node.lab.program(DEFECTIVE))
     assert f"defects.c:{line}\n" in resolved.stdout, resolved
-
-
-def bug_report(node):
-    """Return the texts in a new archive, by their paths below its top directory."""
-    with tempfile.TemporaryDirectory(dir=node.lab.directory) as directory:
-        path = directory + "/report.tar"
-        node.admin("bug-report", path)
-        assert os.stat(path).st_mode & 0o777 == 0o600
-        assert "File exists" in node.run("erlmcp-admin", "bug-report", path).stderr
-        with tarfile.open(path) as archive:
-            return {
-                entry.name.split("/", 1)[1]: archive.extractfile(entry).read().decode()
-                for entry in archive
-            }
 
 
 @pytest.mark.parametrize("thread", ["main", "http"])
@@ -270,6 +255,9 @@ def test_archive_omits_private_values():
 
         live = bug_report(peer)
         assert live["summary.txt"].count(": complete") == 3, live["summary.txt"]
+        logs = "".join(live[f"{one}/log.txt"] for one in lab.nodes)
+        assert re.search(r"MCP server tickets: failed: exited with status 1\n", logs)
+        assert re.search(r"MCP request id=[0-9a-f]+-\d+ method=tools/call", logs)
         node.signal(signal.SIGABRT)
         node.wait_exit()
         wait_report(node, "crash-report.0")

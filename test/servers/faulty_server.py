@@ -1,5 +1,6 @@
 """A stdio MCP server for test_upstream_logs.py. The file `fault` in the directory $LAB makes it crash at
-startup ("crash"), fail every call ("error") or ignore them ("hang")."""
+startup ("crash"), fail every call ("error") or ignore them ("hang"). With "poison", its tool list
+triggers a defect of test/lab/programs/defects.c."""
 
 import json
 import os
@@ -19,6 +20,8 @@ def call(request):
     arguments = request["params"]["arguments"]
     sys.stderr.write(arguments.get("say", "") * arguments.get("times", 1))
     sys.stderr.flush()
+    if "notify" in arguments:  # reversed, so that the request does not contain the method
+        print(json.dumps({"jsonrpc": "2.0", "method": arguments["notify"][::-1]}), flush=True)
     if "crash" in arguments:
         raise ValueError(arguments["crash"])
     if fault() == "error":
@@ -43,7 +46,9 @@ for message in map(json.loads, sys.stdin):
             },
         )
     elif message.get("method") == "tools/list":
-        respond(message, result={"tools": [{"name": "work", "inputSchema": {"type": "object"}}]})
+        names = ["work", "POISON"] if fault() == "poison" else ["work"]
+        tools = [{"name": name, "inputSchema": {"type": "object"}} for name in names]
+        respond(message, result={"tools": tools})
     elif message.get("method") == "tools/call":
         call(message)
     elif "id" in message:

@@ -753,6 +753,28 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#crashes
           escalation: next working day
 
+      - alert: ErlmcpQuarantine
+        expr: erlmcp_alarm_active{alarm="quarantine"} == 1
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node refuses a user or upstream after two crashes"
+          description: "{{ $labels.instance }} has a suspect in quarantine. `erlmcp-admin status` names it."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#quarantine
+          escalation: next working day
+
+      - alert: ErlmcpUpstreamsDisabled
+        expr: erlmcp_alarm_active{alarm="upstreams_disabled"} == 1
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node runs without upstreams"
+          description: "{{ $labels.instance }} was started with upstreams_disabled. Restart it without that setting."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#starting-without-upstreams
+          escalation: next working day
+
       - alert: ErlmcpManyDenials
         expr: sum by (job, reason) (rate(erlmcp_denials_total[5m])) > 1
         for: 10m

@@ -83,8 +83,8 @@ static void report_changes(struct gateway *gw)
 		                   a->error[0] == '\0' ? NULL : text);
 	}
 	if (a->rules_changed && a->loaded) {
-		(void)snprintf(text, sizeof text, "Loaded the access rules from %s", a->source);
-		frontend_log(gw->frontend, LOG_NOTICE, text);
+		frontend_log(gw->frontend, LOG_NOTICE, "Loaded the access rules from %s",
+		             a->source);
 	}
 	a->error_changed = a->rules_changed = false;
 }

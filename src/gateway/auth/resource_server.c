@@ -246,7 +246,6 @@ enum status resource_server_open(struct resource_server *server, struct frontend
 
 void resource_server_tick(struct resource_server *server)
 {
-	char text[FRONTEND_LOG_MAX];
 	int error;
 
 	if (server == NULL || server->pool == NULL)
@@ -256,11 +255,10 @@ void resource_server_tick(struct resource_server *server)
 	if (error == 0)
 		return;
 	server->saved_version = 0; /* try again after the next refresh */
-	(void)snprintf(text, sizeof text,
-	               "Cannot save the OAuth signing keys to %.1024s: %s. After a restart, this "
-	               "node needs the identity provider to verify tokens",
-	               server->keys_path, strerror(error));
-	frontend_log(server->frontend, LOG_WARNING, text);
+	frontend_log(server->frontend, LOG_WARNING,
+	             "Cannot save the OAuth signing keys to %.1024s: %s. After a restart, this "
+	             "node needs the identity provider to verify tokens",
+	             server->keys_path, strerror(error));
 }
 
 void resource_server_close(struct resource_server *server)

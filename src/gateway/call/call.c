@@ -15,6 +15,7 @@
 #include "gateway/frontend/internal.h"
 #include "gateway/limits/quota.h"
 #include "gateway/telemetry/telemetry.h"
+#include "lib/base/quarantine.h"
 
 /* --- State machine --------------------------------------------------------------------------- */
 
@@ -49,6 +50,40 @@ enum call_effect gateway_call_effect(const struct gateway_call *call)
 	if (call->replication == CALL_JOURNALED)
 		return EFFECT_NONE;
 	return effect_of_rejected_attempt(call_context_attempt(call->request));
+}
+
+static bool has_shared_instance(const struct provider *provider)
+{
+	return provider->affinity == NULL || provider->affinity->cluster_wide;
+}
+
+struct input_source gateway_call_output_source(const struct gateway_call *call)
+{
+	const struct catalog_entry *entry = call->invocation.entry;
+	struct input_source source = call_request_source(call->request);
+
+	source.upstream = call_route_get(call->request).upstream;
+	if (source.upstream != NULL && entry != NULL && has_shared_instance(entry->provider))
+		source.user = NULL;
+	return source;
+}
+
+struct input_source gateway_call_source(const struct gateway_call *call)
+{
+	if (call->response.len > 0 || call->journal.ended || call->journal.completed)
+		return gateway_call_output_source(call);
+	return call_request_source(call->request);
+}
+
+const char *gateway_call_refusal(const struct gateway_call *call)
+{
+	const struct quarantine *quarantine = call->gateway->config.quarantine;
+	const char *user = call_request_source(call->request).user;
+	const char *refusal = quarantine_check_user(quarantine, user);
+
+	if (refusal != NULL)
+		return refusal;
+	return quarantine_check_upstream(quarantine, call_route_get(call->request).upstream, user);
 }
 
 bool gateway_call_is_executor(const struct gateway_call *call)

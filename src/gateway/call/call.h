@@ -232,6 +232,18 @@ static inline struct gateway_call *gateway_call_of(struct call *c)
 	return CONTAINER_OF(c, struct gateway_call, invocation);
 }
 
+/* Return the source of a call's notifications and response, for INPUT_SCOPE(): its upstream, or its
+ * user's instance of it. For the node's own providers, it is the caller. */
+struct input_source gateway_call_output_source(const struct gateway_call *call);
+
+/* Return whose input a call is working on, for INPUT_SCOPE(): the caller's until it has a response,
+ * and then that of gateway_call_output_source(). */
+struct input_source gateway_call_source(const struct gateway_call *call);
+
+/* Return why this node's quarantine applies to a call, as a static message, or NULL. Its entry node
+ * may never have crashed. The request of such a call must not be resolved or executed here. */
+const char *gateway_call_refusal(const struct gateway_call *call);
+
 /* Take a reference to a call. Enclose every use of a call in gateway_call_ref() and
  * gateway_call_unref(). */
 static inline void gateway_call_ref(struct gateway_call *call)

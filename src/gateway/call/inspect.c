@@ -34,7 +34,7 @@ void gateway_call_log_transition(const struct gateway_call *call, enum call_stat
 	(void)snprintf(line, sizeof line, "MCP call id=%.256s from=%s to=%s age_us=%" PRId64,
 	               request_id == NULL ? "-" : request_id, state_names[call->state],
 	               state_names[next], call_age_us(call));
-	frontend_log(call->gateway->frontend, LOG_DEBUG, line);
+	frontend_log_forms(call->gateway->frontend, LOG_DEBUG, line, line);
 }
 
 static void put_string_member(struct buf *b, const char *name, const char *value)
@@ -89,14 +89,14 @@ static void log_awaited_call(const struct gateway_call *call)
 	json_auto_t *stored = NULL;
 	const struct call_record record = gateway_call_describe(call, &stored);
 	const char *name = record.tool != NULL ? record.tool : record.method;
-	AUTO_BUF line = buf_with_limit(SIZE_MAX);
+	AUTO_BUF quoted = buf_with_limit(SIZE_MAX);
 
-	buf_printf(&line, "Draining: call %.64s has been running for %" PRId64 " s: ",
-	           record.request_id == NULL ? "-" : record.request_id,
-	           call_age_us(call) / 1000000);
-	call_record_put_string(&line, name == NULL ? "-" : name);
-	if (buf_text(&line) != NULL)
-		frontend_log(call->gateway->frontend, LOG_INFO, buf_text(&line));
+	call_record_put_string(&quoted, name == NULL ? "-" : name);
+	if (buf_text(&quoted) != NULL)
+		frontend_log(call->gateway->frontend, LOG_INFO,
+		             "Draining: call %.64s has been running for %" PRId64 " s: %s",
+		             record.request_id == NULL ? "-" : record.request_id,
+		             call_age_us(call) / 1000000, buf_text(&quoted));
 }
 
 void gateway_call_log_awaited(struct gateway *gw)

@@ -35,6 +35,7 @@ static void load_request(struct gateway_call *call, const struct journal_event *
 	    e->retryable ? rpc_parse_trusted(e->payload.at, e->payload.len, NULL) : NULL;
 	struct rpc_message message;
 	const char *reason;
+	INPUT_SCOPE(call_request_source(request));
 
 	if (request == NULL) {
 		json_decref(call->id);
@@ -193,11 +194,20 @@ static void apply_later_event(struct gateway_call *call, struct journal_event e,
 	apply_event(call, &e, call->cursor.after);
 }
 
+static struct input_source source_of_event(const struct gateway_call *call,
+                                           const struct journal_event *event)
+{
+	if (event->type == JOURNAL_INPUT_REQUEST || event->type == JOURNAL_TASK)
+		return gateway_call_output_source(call);
+	return gateway_call_source(call);
+}
+
 static void unseal_and_apply(struct gateway_call *call, struct journal_event e,
                              uint64_t request_id_floor)
 {
 	bool unsealed = true;
 	struct buf plain;
+	INPUT_SCOPE(source_of_event(call, &e));
 
 	buf_init(&plain, SIZE_MAX);
 	if (e.type != JOURNAL_BEGIN || call->request == NULL)
@@ -485,6 +495,7 @@ static void on_session_missing(struct gateway_call *call, bool confirmed)
 static void on_journal_reply(struct replica_request *a, const struct ipc_reply *reply)
 {
 	struct gateway_call *call = CONTAINER_OF(a, struct gateway_call, follow);
+	INPUT_SCOPE(gateway_call_source(call));
 
 	gateway_call_ref(call);
 	call->cursor.confirm = call->cursor.confirm && reply->outcome == IPC_REJECTED;
@@ -600,6 +611,8 @@ void gateway_call_follow_journal(struct gateway_call *call)
 
 void gateway_call_continue(struct gateway_call *call)
 {
+	INPUT_SCOPE(gateway_call_source(call));
+
 	gateway_call_send_open_inputs(call);
 	if (call->journal_deleted && call->journal.ended && !call->journal.completed)
 		reconcile(call);

@@ -128,6 +128,7 @@ static void on_request(struct gateway *gw, uint64_t from, const struct forwarded
 	struct gateway_call *call = NULL;
 	struct rpc_message message;
 	const char *reason;
+	INPUT_SCOPE(call_request_source(root));
 
 	gw->process = frontend_process_id(gw->frontend);
 	if (rpc_decode(root, &message, &reason) == ST_OK && message.kind == RPC_REQUEST &&
@@ -236,6 +237,9 @@ static void on_gone(struct gateway_call *call)
 
 static void on_owner_message(struct gateway_call *call, const struct forwarded_message *f)
 {
+	INPUT_SCOPE(f->payload.len > 0 ? gateway_call_output_source(call)
+	                               : gateway_call_source(call));
+
 	switch (f->type) {
 	case FORWARD_SLOW:
 		if (call->late_journal && call->replication == CALL_LOCAL)

@@ -90,6 +90,8 @@ void policy_hook_tick(struct gateway *gw, int64_t now_us)
 static void report_decision(struct gateway_call *call, policy_decision_cb on_decision,
                             const char *denial)
 {
+	INPUT_SCOPE(gateway_call_source(call));
+
 	gateway_call_ref(call);
 	policy_query_cancel(&call->policy_query);
 	on_decision(call, denial);

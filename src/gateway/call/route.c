@@ -52,6 +52,7 @@ static void reject_unaudited(struct gateway_call *call)
 static void on_written_ahead(void *arg, bool may_run)
 {
 	struct gateway_call *call = arg;
+	INPUT_SCOPE(call_request_source(call->request));
 
 	gateway_call_ref(call);
 	if (!may_run)
@@ -226,6 +227,7 @@ static void find_owner(struct gateway_call *call);
 static void on_owner_found(struct placement_lookup *p, uint64_t process, enum status st)
 {
 	struct gateway_call *call = CONTAINER_OF(p, struct gateway_call, lookup);
+	INPUT_SCOPE(call_request_source(call->request));
 
 	gateway_call_ref(call);
 	call->owner = (struct placement_owner){process, p->epoch};
@@ -266,6 +268,8 @@ static void reject(struct gateway_call *call, int code, const char *message)
 
 void gateway_call_route(struct gateway_call *call)
 {
+	INPUT_SCOPE(call_request_source(call->request));
+
 	gateway_call_enter(call, CALL_ROUTING);
 	if (gateway_call_routing_is_overdue(call))
 		reject(call, RPC_REJECTED,
@@ -362,11 +366,17 @@ bool gateway_call_admit(struct gateway_call *call)
 
 bool gateway_call_resolve(struct gateway_call *call)
 {
+	const char *refusal = gateway_call_refusal(call);
 	const struct catalog_entry *entry = NULL;
 	const char *reason = "";
 	int code = 0;
 	bool denied;
+	INPUT_SCOPE(call_request_source(call->request));
 
+	if (refusal != NULL) {
+		reject(call, RPC_REJECTED, refusal);
+		return false;
+	}
 	if (!retained_fits(&call->retained)) {
 		reject(call, RPC_REJECTED, MCP_OVERLOADED);
 		return false;

@@ -32,8 +32,9 @@ static int64_t timeout_us(const struct gateway_call *call)
 	const struct catalog_entry *entry = call->invocation.entry;
 	const char *reason;
 	int code;
+	INPUT_SCOPE(call_request_source(call->request));
 
-	if (entry == NULL && call->request != NULL)
+	if (entry == NULL && call->request != NULL && gateway_call_refusal(call) == NULL)
 		entry = catalog_resolve(call->gateway, call->request, &code, &reason);
 	if (entry == NULL || entry->provider->timeout_ms == NULL)
 		return (int64_t)PROVIDER_TIMEOUT_DEFAULT_MS * 1000;

@@ -10,6 +10,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "lib/base/json_text.h"
+#include "lib/base/quarantine.h"
 #include "mcp/capabilities.h"
 #include "mcp/params.h"
 #include "mcp/protocol.h"
@@ -22,7 +23,18 @@
 
 /* --- Views ----------------------------------------------------------------------------------- */
 
-static void apply_overrides(struct catalog_view *view, const struct ipc_session *stored)
+static void apply_instance_overrides(const struct gateway *gw, const struct caller *caller,
+                                     struct catalog_source *source, struct bytes_view text)
+{
+	const char *user = caller == NULL ? NULL : caller->identity.user;
+	INPUT_SCOPE((struct input_source){.user = user, .upstream = source->name});
+
+	if (quarantine_check_upstream(gw->config.quarantine, source->name, user) == NULL)
+		upstream_apply_overrides(source, text);
+}
+
+static void apply_overrides(const struct gateway *gw, const struct caller *caller,
+                            struct catalog_view *view, const struct ipc_session *stored)
 {
 	const size_t skip = sizeof MCP_KEY_LISTS - 1;
 	struct ipc_session session;
@@ -41,7 +53,7 @@ static void apply_overrides(struct catalog_view *view, const struct ipc_session 
 				continue;
 			if (s->name != NULL && strlen(s->name) == key.name.len - skip &&
 			    memcmp(s->name, key.name.at + skip, key.name.len - skip) == 0)
-				upstream_apply_overrides(s, key.value);
+				apply_instance_overrides(gw, caller, s, key.value);
 		}
 	}
 }
@@ -58,8 +70,8 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 
 	if (client->sessionless)
 		upstream_view_select_sessionless(&view, true);
-	apply_overrides(&view, client->session);
-	apply_overrides(&view, client->user);
+	apply_overrides(gw, client->caller, &view, client->session);
+	apply_overrides(gw, client->caller, &view, client->user);
 	if (client->caller != NULL)
 		access_apply_to_view(gw, client->caller, &view.access);
 	return view;

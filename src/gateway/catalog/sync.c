@@ -17,11 +17,16 @@
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
 #include "lib/base/json_text.h"
+#include "lib/base/quarantine.h"
 #include "upstream/catalog.h"
 
 /* Interval between reads that keep an upstream's session from expiring
  * (INTERNAL_SESSION_TTL_MS). */
 enum { SESSION_REFRESH_US = 600000000 };
+
+/* After a quarantine, the upstream has this long to replace the stored catalog, which may be what
+ * crashed the node. */
+enum { REPLACEMENT_WAIT_US = 30000000 };
 
 struct catalog_sync {
 	struct queue link;
@@ -39,6 +44,8 @@ struct catalog_sync {
 	json_t *next_update;            /* to publish after that one; owned; may be NULL */
 	json_t *unannounced;            /* changes by the name of their list; owned; may be NULL */
 	int64_t active_us;              /* when an update was last requested or published */
+	uint64_t skipped;               /* event that was ignored during a quarantine, or 0 */
+	int64_t refused_us;             /* when that quarantine was last seen */
 };
 
 static struct catalog_sync *find_sync(struct gateway *gw, const struct provider *p)
@@ -74,16 +81,46 @@ static void find_owner(struct catalog_sync *cs, struct failed_owner failed);
 static void follow_catalog(struct catalog_sync *cs);
 static void publish_next(struct catalog_sync *cs);
 
+static bool is_refused(const struct catalog_sync *cs)
+{
+	return quarantine_check_upstream(cs->gateway->config.quarantine,
+	                                 upstream_name(cs->provider), NULL) != NULL;
+}
+
+static void import_catalog(struct catalog_sync *cs, struct bytes_view text)
+{
+	INPUT_SCOPE((struct input_source){.upstream = upstream_name(cs->provider)});
+	json_auto_t *lists = rpc_load(text.at, text.len);
+
+	upstream_import_lists(cs->provider, lists);
+}
+
 static void apply_catalog_events(struct catalog_sync *cs, const struct ipc_reply *reply)
 {
 	struct cursor events = cursor_of(reply->bytes, reply->len);
 	struct bytes_view event;
 
 	while (ipc_next_event(&events, &cs->cursor.after, &event)) {
-		json_auto_t *lists = rpc_load(event.at, event.len);
-
-		upstream_import_lists(cs->provider, lists);
+		if (is_refused(cs))
+			cs->skipped = cs->cursor.after;
+		else
+			import_catalog(cs, event);
 	}
+}
+
+/* Read a skipped catalog after all if nothing has replaced it, as when only another node runs the
+ * upstream. */
+static void revisit_skipped_catalog(struct catalog_sync *cs, int64_t now_us)
+{
+	if (is_refused(cs))
+		cs->refused_us = now_us;
+	if (cs->skipped == 0 || now_us - cs->refused_us < REPLACEMENT_WAIT_US)
+		return;
+	if (cs->skipped == cs->cursor.after && !cs->publishing) {
+		frontend_cancel_request(cs->gateway->frontend, &cs->follow);
+		cs->cursor.after--;
+	}
+	cs->skipped = 0;
 }
 
 /* Handle a read of the catalog stream. catalog_sync_poll() retries failed reads on a later tick. */
@@ -159,7 +196,7 @@ static void on_session_read(struct replica_request *a, const struct ipc_reply *r
 		while (ipc_next_stream(&session, &stream))
 			published = published || stream.id == MCP_STREAM_CATALOG;
 	}
-	if (!published)
+	if (!published || is_refused(cs))
 		upstream_import_lists(cs->provider, NULL);
 	if (!is_cluster_scoped(cs))
 		follow_catalog(cs);
@@ -189,6 +226,7 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 
 	if (cs == NULL || !find_session(cs))
 		return;
+	revisit_skipped_catalog(cs, now_us);
 	if (cs->read.id == 0 && (cs->read_us == 0 || now_us - cs->read_us >= SESSION_REFRESH_US)) {
 		cs->read_us = now_us;
 		cs->read.on_reply = on_session_read;

@@ -14,6 +14,7 @@ struct catalog;
 struct exec_provider;
 struct gateway;
 struct keyring;
+struct quarantine;
 struct resource_server;
 struct resource_server_settings;
 struct sealing_keys;
@@ -66,6 +67,7 @@ struct gateway_config {
 	bool needs_sign_in_list; /* there is an identity provider, but no oidc_allow */
 	/* By kind; NULL if its feature is off. */
 	const struct user_credential_source *user_credentials[USER_CREDENTIAL_KINDS];
+	const struct quarantine *quarantine; /* what the node refuses after crashes, or NULL */
 };
 
 enum { MCP_BODY_MAX = 16 << 20 }; /* maximum request body size in bytes */

@@ -14,11 +14,8 @@ struct gateway *gateway_of(const struct frontend *f)
 void gateway_log_warning(const struct gateway *gw, const struct provider *upstream,
                          const char *problem, const char *cause)
 {
-	char text[UPSTREAM_REASON_MAX];
-
-	(void)snprintf(text, sizeof text, "MCP server %.64s: %s: %s", upstream_name(upstream),
-	               problem, cause);
-	frontend_log(gw->frontend, LOG_WARNING, text);
+	frontend_log(gw->frontend, LOG_WARNING, "MCP server %.64s: %s: %s", upstream_name(upstream),
+	             problem, cause);
 }
 
 bool gateway_catalog_ready(const void *arg)

@@ -253,7 +253,8 @@ static void report_file(struct file_edits *edits, enum revision_part part,
 	               "then `erlmcp-admin apply --%s %.512s` or undo the edit",
 	               name, problem, name, file->path);
 	if (!last->logged)
-		frontend_log(edits->gw->frontend, LOG_WARNING, text);
+		frontend_log_forms(edits->gw->frontend, LOG_WARNING, text,
+		                   "an edited servers or rules file is not in force");
 	last->logged = true;
 	if (last->alarm_due_us == 0)
 		last->alarm_due_us =

@@ -32,10 +32,8 @@ static int64_t now_us(void *arg)
 static void log_warning(void *arg, const char *text)
 {
 	const struct gateway *gw = arg;
-	char line[FRONTEND_LOG_MAX];
 
-	(void)snprintf(line, sizeof line, "Tracing: %s", text);
-	frontend_log(gw->frontend, LOG_WARNING, line);
+	frontend_log(gw->frontend, LOG_WARNING, "Tracing: %s", text);
 }
 
 static enum status open_tracer(struct gateway *gw, struct uv_loop_s *loop, struct tracer **ret)

@@ -21,6 +21,7 @@ static void on_stream_events(struct replica_request *follow, const struct ipc_re
 	struct cursor events = cursor_of(reply->bytes, reply->len);
 	struct sse_event_id position = {0, listener->cursor.after, -1};
 	struct bytes_view event;
+	INPUT_SCOPE(request_source(response->request));
 
 	if (reply->outcome == IPC_EVENTS) {
 		while (ipc_next_event(&events, &position.number, &event)) {
@@ -151,6 +152,7 @@ static void on_session_lookup(struct replica_request *lookup, const struct ipc_r
 	struct mcp_request *request = CONTAINER_OF(lookup, struct mcp_request, lookup);
 	const struct session_id id = request->session.id;
 	struct ipc_session stored;
+	INPUT_SCOPE(request_source(request));
 
 	if (reply->outcome == IPC_REJECTED || !revision_on_confirmed_read(request->gateway)) {
 		send_reconnect(request);

@@ -422,6 +422,7 @@ static void on_session_created(struct state_write *write, enum status st,
 {
 	struct pending_open *pending = CONTAINER_OF(write, struct pending_open, write);
 	struct mcp_request *request = pending->request;
+	INPUT_SCOPE(request_source(request));
 
 	if (request != NULL) {
 		request->cleanup = NULL;

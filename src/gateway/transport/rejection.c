@@ -8,6 +8,7 @@
 #include "gateway/core/sealing.h"
 #include "gateway/transport/attempt.h"
 #include "lib/base/json_text.h"
+#include "lib/base/quarantine.h"
 
 /* --- What the client is told ----------------------------------------------------------------- */
 
@@ -186,6 +187,10 @@ static bool needs_body(const struct mcp_request *request, const struct rejection
 	const struct http_head *head = request->head;
 
 	if (request->phase > PHASE_READ_BODY || head->method != HTTP_METHOD_POST)
+		return false;
+	/* Parsing it may be what crashes the node. */
+	if (quarantine_check_user(request->gateway->config.quarantine,
+	                          request->caller->identity.user) != NULL)
 		return false;
 	if (request->http != NULL && request->http->body_len > REJECTED_BODY_MAX)
 		return false;

@@ -9,6 +9,17 @@
 #include "gateway/revision/store.h"
 #include "gateway/telemetry/telemetry.h"
 
+struct input_source request_source(const struct mcp_request *request)
+{
+	if (request == NULL)
+		return (struct input_source){.user = NULL};
+	return (struct input_source){.user = request->caller->identity.user,
+	                             .address = request->address,
+	                             .request_id = request->id,
+	                             .method =
+	                                 request->method == NULL ? NULL : request->method->name};
+}
+
 /* --- Responses ------------------------------------------------------------------------------- */
 
 const struct http_field request_default_headers[] = {

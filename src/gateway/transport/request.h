@@ -20,6 +20,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/restart.h"
+#include "lib/base/input_source.h"
 #include "lib/base/json.h"
 #include "mcp/effect.h"
 #include "mcp/jsonrpc.h"
@@ -288,6 +289,9 @@ static inline const char *request_endpoint_name(const struct mcp_request *reques
 {
 	return request->endpoint != NULL ? request->endpoint : request_tool_set(request);
 }
+
+/* Return the sender of a request, as far as it is known, for INPUT_SCOPE(). request may be NULL. */
+struct input_source request_source(const struct mcp_request *request);
 
 /* Return what determines the client's view of the catalog. Valid until the request waits. */
 static inline struct catalog_client request_catalog_client(const struct mcp_request *request)

@@ -119,6 +119,7 @@ static void on_written(struct state_write *c, enum status st, const struct store
 	struct session_write *w = CONTAINER_OF(c, struct session_write, call);
 	const bool succeeded =
 	    st == ST_OK && (a->result == RESULT_OK || a->result == RESULT_NO_KEY);
+	INPUT_SCOPE(request_source(w->request));
 
 	if (w->request != NULL && w->targets != NULL && succeeded) {
 		send_subscription(w);
@@ -274,6 +275,7 @@ static void on_read_for_delete(struct replica_request *read, const struct ipc_re
 {
 	struct session_write *w = CONTAINER_OF(read, struct session_write, read);
 	struct ipc_session session;
+	INPUT_SCOPE(request_source(w->request));
 
 	if (reply->outcome == IPC_REJECTED) {
 		on_written(&w->call, reply->st, &(struct store_reply){.result = RESULT_OK});

@@ -301,6 +301,7 @@ static void on_resume_lookup(struct replica_request *a, const struct ipc_reply *
 	struct response *response = pending->response;
 	struct ipc_stream s = {.next = 0};
 	struct ipc_session session;
+	INPUT_SCOPE(request_source(response->request));
 
 	response->source = NULL;
 	/* The token does not prove ownership, because every backup has the key that signs it. */

@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/base/input_source.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/clock.h"
 #include "lib/os/modules.h"
@@ -60,6 +61,8 @@ struct report {
 	atomic_size_t n_threads;
 	char path[PATH_MAX];
 	char time[32];
+	int64_t wall_ms;
+	const struct suspect *suspect; /* NULL if there is none */
 	struct text output[SINKS];
 	char storage[SINKS][CRASH_REPORT_BYTES_MAX];
 };
@@ -76,11 +79,14 @@ static struct {
 	bool log_is_stderr;
 	char dir[PATH_MAX - 32];
 	char log_path[PATH_MAX];
+	char suspects_path[PATH_MAX];
+	char boot_id[sizeof "01234567-0123-0123-0123-0123456789ab"];
 	char json_node[TEXT_LINE_MAX];
 } setup;
 
 static struct report crash;
 static struct report hang;
+static char suspect_line[4096]; /* for CRASH_SUSPECTS_PATH, or empty */
 static atomic_int fatal_signal; /* the first one, or 0 */
 static _Thread_local struct failed_assertion assertion;
 
@@ -196,6 +202,54 @@ static void format_thread(struct report *report, const struct thread_record *thr
 	}
 }
 
+/* Both values are checked, because they are published, and memory may be damaged. */
+static void format_request(struct report *report, struct text *line)
+{
+	const char *id = report->suspect->request_id;
+	const char *method = report->suspect->method;
+	uintptr_t offset;
+
+	if (id[0] == '\0' || id[strspn(id, "0123456789abcdef-.")] != '\0')
+		return;
+	add_text(line, "request ");
+	add_text(line, id);
+	add_text(line, " method ");
+	add_text(line, modules_find((uintptr_t)method, &offset) == NULL ? "unknown" : method);
+	finish_line(report, line);
+}
+
+static void add_json_member(struct text *text, const char *key, const char *value)
+{
+	add_text(text, ",\"");
+	add_text(text, key);
+	add_text(text, "\":\"");
+	for (; *value != '\0'; value++) {
+		if ((unsigned char)*value < ' ' || *value == '"' || *value == '\\') {
+			add_text(text, "\\u");
+			add_digits(text, (unsigned char)*value, 16, 4);
+		} else {
+			add_text(text, (const char[]){*value, '\0'});
+		}
+	}
+	add_text(text, "\"");
+}
+
+/* The first newline ends any incomplete line in the file. */
+static void format_suspect(const struct suspect *suspect)
+{
+	struct text line = TEXT_IN(suspect_line);
+
+	if (suspect->user[0] == '\0' && suspect->upstream[0] == '\0' && suspect->address[0] == '\0')
+		return;
+	add_number(&line, "\n{\"wall_ms\":", crash.wall_ms, 1);
+	add_number(&line, ",\"boot_ms\":", clock_ms(CLOCK_BOOTTIME), 1);
+	add_json_member(&line, "boot_id", setup.boot_id);
+	add_json_member(&line, "user", suspect->user);
+	add_json_member(&line, "upstream", suspect->upstream);
+	add_json_member(&line, "address", suspect->address);
+	add_text(&line, suspect->is_trial ? ",\"trial\":true}\n" : "}\n");
+}
+
 /* line has the headline, and is then reused. */
 static void format_report(struct report *report, struct text *line)
 {
@@ -203,6 +257,7 @@ static void format_report(struct report *report, struct text *line)
 
 	for (size_t i = 0; i < SINKS; i++)
 		report->output[i] = TEXT_IN(report->storage[i]);
+	report->wall_ms = wall_ms;
 	add_timestamp(&TEXT_IN(report->time), wall_ms);
 	finish_line(report, line);
 	add_text(line, "time ");
@@ -213,6 +268,8 @@ static void format_report(struct report *report, struct text *line)
 	add_text(line, "version " ERLMCP_VERSION " build ID ");
 	add_text(line, modules_build_id());
 	finish_line(report, line);
+	if (report->suspect != NULL)
+		format_request(report, line);
 	for (size_t i = 0; i < report->n_threads; i++)
 		format_thread(report, &report->threads[i], line);
 	add_text(line, "end of report; see doc/troubleshooting/diagnosing.md");
@@ -229,6 +286,11 @@ static void add_recent_log(struct text *file)
 	}
 }
 
+static bool is_from_other_process(const siginfo_t *info)
+{
+	return info->si_code <= 0 && info->si_pid != setup.pid;
+}
+
 static void describe_signal(struct text *line, const siginfo_t *info)
 {
 	add_text(line, "erlmcp crashed: SIG");
@@ -239,7 +301,7 @@ static void describe_signal(struct text *line, const siginfo_t *info)
 		add_number(line, ":", assertion.line, 1);
 		add_text(line, ": ");
 		add_text(line, assertion.expression);
-	} else if (info->si_code <= 0 && info->si_pid != setup.pid) {
+	} else if (is_from_other_process(info)) {
 		add_text(line, ", sent by another process, such as a watchdog");
 	} else if (info->si_signo == SIGSEGV && info->si_code == SEGV_MAPERR &&
 	           (uintptr_t)info->si_addr < NULL_PAGE_BYTES) {
@@ -257,12 +319,24 @@ static int standard_stream_of(enum sink sink)
 	return sink == SINK_LOG && setup.log_path[0] == '\0' ? STDOUT_FILENO : -1;
 }
 
+static void append_suspect(void)
+{
+	const int fd = open(setup.suspects_path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+
+	if (fd < 0)
+		return;
+	(void)!file_write_all(fd, suspect_line, strlen(suspect_line));
+	(void)close(fd);
+}
+
 static void write_to_sink(const struct report *report, enum sink sink)
 {
 	const int flags = O_WRONLY | O_CREAT | O_CLOEXEC;
 	const int stream = standard_stream_of(sink);
 	int fd = stream;
 
+	if (report == &crash && sink == SINK_FILE && suspect_line[0] != '\0')
+		append_suspect();
 	if (stream < 0)
 		fd = sink == SINK_FILE ? open(report->path, flags | O_TRUNC, 0640)
 		                       : open(setup.log_path, flags | O_APPEND, 0640);
@@ -417,7 +491,7 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context)
 
 	if (getpid() != setup.pid)
 		die_of_signal(number);
-	if (info->si_code > 0 || info->si_pid == setup.pid)
+	if (!is_from_other_process(info))
 		stack_trace_recover();
 	if (!atomic_compare_exchange_strong(&fatal_signal, &none, number))
 		park_thread();
@@ -426,7 +500,12 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context)
 	capture_own_stack(&crash, info, context);
 	wait_for_stacks(&crash, CAPTURE_WAIT_MS);
 	describe_signal(&line, info);
+	/* A kill or a watchdog interrupts whatever the thread happens to be doing. */
+	if (!is_from_other_process(info))
+		crash.suspect = input_scope_suspect();
 	format_report(&crash, &line);
+	if (crash.suspect != NULL)
+		format_suspect(crash.suspect);
 	add_recent_log(&crash.output[SINK_FILE]);
 	write_crash_report();
 	die_of_signal(number);
@@ -478,6 +557,21 @@ static void report_path(const char *kind, int number, char ret[PATH_MAX])
 	(void)snprintf(ret, PATH_MAX, CRASH_REPORT_PATH, setup.dir, kind, number);
 }
 
+static void read_boot_id(void)
+{
+	const int fd = open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
+
+	if (fd < 0)
+		return;
+	(void)!read(fd, setup.boot_id, sizeof setup.boot_id - 1);
+	(void)close(fd);
+}
+
+const char *crash_report_boot_id(void)
+{
+	return setup.boot_id;
+}
+
 void crash_report_install(const struct crash_report_config *config)
 {
 	static char signal_stack[THREAD_SIGNAL_STACK_BYTES];
@@ -487,6 +581,9 @@ void crash_report_install(const struct crash_report_config *config)
 	add_text(&TEXT_IN(setup.json_node), config->json_node == NULL ? "" : config->json_node);
 	report_path("crash", 0, crash.path);
 	report_path("hang", 0, hang.path);
+	(void)snprintf(setup.suspects_path, sizeof setup.suspects_path, CRASH_SUSPECTS_PATH,
+	               config->dir);
+	read_boot_id();
 	setup.log_is_stderr = config->log_path == NULL && is_stdout_also_stderr();
 	setup.tasks_fd = open("/proc/self/task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	setup.pid = getpid();

@@ -6,6 +6,7 @@
  *   erlmcp crashed: CAUSE
  *   time 2026-11-21T20:51:59.123Z wall_ms 1795294319123 boot_us 5300123456
  *   version 0.6.0 build ID HEX
+ *   request ID method METHOD   (if the thread was handling one)
  *
  * doc/internals/decisions/0032-crash-reports.md has the design. */
 #ifndef LIB_OS_CRASH_REPORT_H
@@ -19,6 +20,10 @@
  * crash_report_rotate() makes it number 1, the newest of those that are kept. */
 #define CRASH_REPORT_PATH "%s/%s-report.%d"
 enum { CRASH_REPORTS_KEPT = 3, CRASH_REPORT_BYTES_MAX = 256 << 10 };
+
+/* Reports are public, so the suspect of a crash (lib/base/input_source.h) is appended to this file
+ * in the same directory instead, for lib/base/quarantine.h. */
+#define CRASH_SUSPECTS_PATH "%s/crash-suspects"
 
 /* Where reports are written. The strings are copied. */
 struct crash_report_config {
@@ -38,5 +43,8 @@ void crash_report_hang(const pid_t *threads, size_t n);
 
 /* Renumber the report files of a kind, "crash" or "hang", if there is a new one. */
 void crash_report_rotate(const char *kind);
+
+/* Return the kernel's boot ID as crash_report_install() has read it, or "". */
+const char *crash_report_boot_id(void);
 
 #endif

@@ -18,6 +18,7 @@
 	X(authorization_server) \
 	X(access)               \
 	X(limits)               \
+	X(quarantine)           \
 	X(telemetry)            \
 	X(account)              \
 	X(dashboard)            \

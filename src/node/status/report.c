@@ -62,7 +62,7 @@ void node_build_report(void *arg, struct member_report *ret)
 	http_watch_check(n);
 	kernel_watch_check(n);
 	tls_watch_check(n);
-	diagnostics_expire_alarm(n);
+	diagnostics_update_alarms(n);
 	fill_disk_usage(n, ret, now_us);
 	fill_alarms(n, ret);
 }

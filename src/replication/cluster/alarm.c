@@ -56,6 +56,8 @@ static const char *const runbooks[ALARM_COUNT] = {
     [ALARM_SIGN_IN] = "RB-001, Sign-in failures",
     [ALARM_KERNEL_LIMIT] = "RB-001, Kernel limits",
     [ALARM_CRASHED] = "RB-001, Crashes",
+    [ALARM_QUARANTINE] = "RB-001, Quarantine",
+    [ALARM_UPSTREAMS_DISABLED] = "RB-001, Starting without upstreams",
     [ALARM_LOG_CONFLICT] = "RB-009, Conflicting logs",
 };
 

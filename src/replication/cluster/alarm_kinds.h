@@ -105,7 +105,11 @@
 	/* A kernel limit of the host or the user is exhausted. */                    \
 	X(KERNEL_LIMIT, "kernel_limit", "kernel limit reached")                       \
 	/* The previous process of this node left a crash report. */                  \
-	X(CRASHED, "crashed", "node crashed")
+	X(CRASHED, "crashed", "node crashed")                                         \
+	/* This node refuses a user or upstream after repeated crashes. */            \
+	X(QUARANTINE, "quarantine", "quarantine")                                     \
+	/* This node was started with upstreams_disabled. */                          \
+	X(UPSTREAMS_DISABLED, "upstreams_disabled", "upstreams disabled")
 
 /* Conditions that a node reports as needing an operator's attention. ALARM_MAP lists and describes
  * them. */

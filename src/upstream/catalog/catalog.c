@@ -382,6 +382,7 @@ void upstream_rebuild_catalog(struct upstream *up)
 	(void)json_object_clear(up->mismatches);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = list_of(up->catalog->lists, kind);
+		INPUT_SCOPE(upstream_source(up));
 
 		/* A removed upstream keeps a publication as it was received. */
 		if (json_is_true(list_of(upstream_sessionless_lists(up), kind)))
@@ -753,6 +754,7 @@ json_t *upstream_describe_lists(const struct upstream *up)
 {
 	const json_t *instructions = json_object_get(up->config->entry, "instructions");
 	json_t *lines = json_object();
+	INPUT_SCOPE(upstream_source(up));
 
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		for (size_t sessionless = 0; sessionless < 2; sessionless++) {

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/quarantine.h"
+#include "lib/os/public_log.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/file.h"
@@ -122,18 +124,46 @@ void upstream_redact(const struct upstream_config *config, char *text, size_t ca
 	               text, cap);
 }
 
+PRINTF(4, 0)
+static void log_both_forms(const struct upstream_config *config, enum upstream_log_level level,
+                           const char *public_text, const char *fmt, va_list args)
+{
+	const struct upstream_set_ops *ops = &config->file->set->ops;
+	char text[2 * UPSTREAM_REASON_MAX];
+	char public_line[PUBLIC_LOG_LINE_MAX] = "";
+	const size_t len = (size_t)snprintf(text, sizeof text, "%.64s: ", config->name);
+
+	(void)vsnprintf(text + len, sizeof text - len, fmt, args);
+	upstream_redact(config, text + len, sizeof text - len);
+	if (public_text != NULL)
+		(void)snprintf(public_line, sizeof public_line, "%.64s: %.180s", config->name,
+		               public_text);
+	if (ops->log_forms != NULL)
+		ops->log_forms(ops->arg, level, text, public_line);
+	else
+		ops->log(ops->arg, level, text);
+}
+
 void upstream_log(const struct upstream_config *config, enum upstream_log_level level,
                   const char *fmt, ...)
 {
-	char text[2 * UPSTREAM_REASON_MAX];
-	const size_t len = (size_t)snprintf(text, sizeof text, "%.64s: ", config->name);
+	AUTO_BUF public_text = buf_with_limit(SIZE_MAX);
 	va_list args;
 
 	va_start(args, fmt);
-	(void)vsnprintf(text + len, sizeof text - len, fmt, args);
+	public_vprintf(&public_text, fmt, args);
+	log_both_forms(config, level, buf_text(&public_text), fmt, args);
 	va_end(args);
-	upstream_redact(config, text + len, sizeof text - len);
-	config->file->set->ops.log(config->file->set->ops.arg, level, text);
+}
+
+void upstream_log_private(const struct upstream_config *config, enum upstream_log_level level,
+                          const char *public_text, const char *fmt, ...)
+{
+	va_list args;
+
+	va_start(args, fmt);
+	log_both_forms(config, level, public_text, fmt, args);
+	va_end(args);
 }
 
 void upstream_discard_log(void *arg, enum upstream_log_level level, const char *text)
@@ -157,4 +187,15 @@ bool upstream_may_log_output(struct upstream_config *config)
 		             "log rate limit reached (upstream_log_lines_max); suppressing further "
 		             "upstream output. `erlmcp-admin logs` still shows stderr");
 	return config->log_lines <= limit;
+}
+
+struct input_source upstream_source(const struct upstream *up)
+{
+	return (struct input_source){.upstream = up->config->name,
+	                             .is_trial = up->set->served != NULL};
+}
+
+const char *upstream_refusal(const struct upstream *up)
+{
+	return quarantine_check_upstream(up->set->options.quarantine, up->config->name, NULL);
 }

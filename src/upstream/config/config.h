@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/base/input_source.h"
 #include "lib/base/json.h"
 #include "lib/base/queue.h"
 #include "lib/base/status.h"
@@ -13,6 +14,7 @@
 #include "upstream/core/ops.h"
 
 struct credentials;
+struct upstream;
 struct upstream_file;
 struct upstream_policy;
 
@@ -103,9 +105,20 @@ void upstream_redact(const struct upstream_config *config, char *text, size_t ca
 /* Log a printf-style message, redacted and prefixed with the upstream's name. */
 void upstream_log(const struct upstream_config *config, enum upstream_log_level level,
                   const char *fmt, ...) PRINTF(3, 4);
+/* Like upstream_log(), but a bug report has public_text in place of the message, or nothing if it
+ * is NULL. */
+void upstream_log_private(const struct upstream_config *config, enum upstream_log_level level,
+                          const char *public_text, const char *fmt, ...) PRINTF(4, 5);
 /* An upstream_set_ops.log that does nothing. */
 void upstream_discard_log(void *arg, enum upstream_log_level level, const char *text);
 /* Count a line toward the upstream's log rate limit. Returns false if it must be suppressed. */
 bool upstream_may_log_output(struct upstream_config *config);
+
+/* Return an upstream as a source of input, for INPUT_SCOPE(). */
+struct input_source upstream_source(const struct upstream *up);
+
+/* Return why this node must not run an upstream at all (lib/base/quarantine.h), as a static
+ * message, or NULL. */
+const char *upstream_refusal(const struct upstream *up);
 
 #endif

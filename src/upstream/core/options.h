@@ -7,6 +7,8 @@
 
 #include "lib/base/json.h"
 
+struct quarantine;
+
 /* Buffer size for an error message about an upstream, including the NUL. */
 enum { UPSTREAM_REASON_MAX = 1024 };
 
@@ -45,6 +47,8 @@ struct upstream_set_options {
 	const char *optional;    /* upstreams_optional; borrowed; may be NULL */
 	int64_t idle_timeout_ms; /* for entries without "idleTimeout"; 0 means never */
 	uint32_t log_lines_max;  /* lines of output logged per upstream in 10 s */
+	/* Which upstreams and instances must not start; borrowed; may be NULL. */
+	const struct quarantine *quarantine;
 	struct upstream_limits limits;
 	struct upstream_sandbox_options sandbox;
 };

@@ -88,6 +88,7 @@ struct upstream {
 	bool removed;           /* no longer in the configuration file */
 	bool added_later;       /* added by a reload, while clients may be using the others */
 	bool under_test;        /* its trial is waiting for it */
+	bool is_refused;        /* at the last tick; see upstream_refusal() */
 	bool installing;        /* its processes have to wait for its package */
 	bool stateless_http;    /* its last handshake over HTTP created no session */
 	bool discover_is_fatal; /* its process exited or hung when sent server/discover */

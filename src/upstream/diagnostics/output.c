@@ -128,8 +128,8 @@ void process_output_line(struct process_output *output, struct upstream *up,
 	}
 	process_log_add(output->log, OUTPUT_STDERR, clock_ms(CLOCK_REALTIME), text);
 	if (upstream_may_log_output(up->config))
-		upstream_log(up->config, UPSTREAM_LOG_INFO, "stderr of process %d: %.255s",
-		             (int)output->pid, text);
+		upstream_log_private(up->config, UPSTREAM_LOG_INFO, NULL,
+		                     "stderr of process %d: %.255s", (int)output->pid, text);
 }
 
 bool process_output_has_socket_denial(const struct process_output *output)
@@ -203,7 +203,8 @@ static void log_excerpt(struct upstream *up, const char *const *lines, size_t n,
 	up->output->excerpt_hash = hash;
 	first = cause < first ? cause : first;
 	for (size_t i = first; i < n && i < first + EXCERPT_LINES_MAX; i++)
-		upstream_log(up->config, UPSTREAM_LOG_WARNING, "  | %.255s", lines[i]);
+		upstream_log_private(up->config, UPSTREAM_LOG_WARNING, NULL, "  | %.255s",
+		                     lines[i]);
 }
 
 static void append_printable(char *text, size_t cap, const char *separator, const char *more)
@@ -214,6 +215,22 @@ static void append_printable(char *text, size_t cap, const char *separator, cons
 	printable_text(&b, more);
 	if (b.len > 0 && buf_text(&b) != NULL)
 		(void)snprintf(text + len, cap - len, "%s%s", separator, buf_text(&b));
+}
+
+/* The report can quote the upstream, so a bug report gets only how its process ended. */
+static void log_failure(const struct upstream *up, bool was_ready, const char *report)
+{
+	static const char *const endings[] = {"exited with status ", "terminated by signal "};
+	AUTO_BUF public_text = buf_with_limit(SIZE_MAX);
+
+	buf_printf(&public_text, "%s", was_ready ? "failed" : "failed to start");
+	for (size_t i = 0; i < sizeof endings / sizeof endings[0]; i++) {
+		if (text_starts_with(report, endings[i]))
+			buf_printf(&public_text, ": %s%ld", endings[i],
+			           strtol(report + strlen(endings[i]), NULL, 10));
+	}
+	upstream_log_private(up->config, UPSTREAM_LOG_WARNING, buf_text(&public_text), "%s",
+	                     report);
 }
 
 void process_output_fail(struct process_output *output, struct upstream *up,
@@ -234,7 +251,7 @@ void process_output_fail(struct process_output *output, struct upstream *up,
 		append_printable(report, sizeof report, " ",
 		                 "(while listing its tools without a user's credentials; set them "
 		                 "in \"discovery\")");
-	upstream_log(up->config, UPSTREAM_LOG_WARNING, "%s", report);
+	log_failure(up, was_ready, report);
 	(void)snprintf(up->output->last_error, sizeof up->output->last_error, "%.255s", report);
 	if (n > 1)
 		log_excerpt(up, lines, n, cause);

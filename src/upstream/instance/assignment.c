@@ -449,7 +449,7 @@ static void discover(struct upstream *up, int64_t now_ms)
 		up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
 	if (up->set->held || !package_is_ready(up->package) || now_ms < up->backoff.retry_at_ms)
 		return;
-	if (!needs_instance_here(up, lists_stale, must_start))
+	if (up->is_refused || !needs_instance_here(up, lists_stale, must_start))
 		return;
 	QUEUE_EACH (struct instance, instance, &up->instances, link) {
 		inst = instance;
@@ -526,6 +526,18 @@ static void stop_if_access_is_lost(struct instance *inst, int64_t now_ms)
 	instance_interrupt(inst, "stopped because its user has lost access");
 }
 
+/* A refused upstream counts as failing, so that its instances are placed on other nodes. */
+static void track_refusal(struct upstream *up, int64_t now_ms)
+{
+	const char *refusal = upstream_refusal(up);
+
+	if (refusal != NULL && up->backoff.failures == 0)
+		upstream_backoff_record_failure(&up->backoff, now_ms, refusal);
+	if (refusal == NULL && up->is_refused)
+		upstream_backoff_reset(&up->backoff);
+	up->is_refused = refusal != NULL;
+}
+
 void upstream_tick(struct upstream *up, int64_t now_ms)
 {
 	char ignored[UPSTREAM_REASON_MAX];
@@ -533,6 +545,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	/* A cluster-wide upstream starts only on its owner. */
 	if (up->first_tick_ms == 0 && up->config->scope != UPSTREAM_SCOPE_CLUSTER && !up->set->held)
 		up->first_tick_ms = now_ms;
+	track_refusal(up, now_ms);
 	if (package_take_change(up->package))
 		rediscover(up);
 	discover(up, now_ms);

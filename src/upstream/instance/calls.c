@@ -595,6 +595,7 @@ bool upstream_call_send(struct upstream_call *pending)
 	struct mcp_http *http = transport_http_state(pending->instance->transport);
 	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
 	json_auto_t *definition = NULL;
+	INPUT_SCOPE(call_context_source(&pending->call->context, pending->call->method));
 
 	pending->request_id = 0;
 	pending->is_task = false;

@@ -7,6 +7,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/principal.h"
+#include "lib/base/quarantine.h"
 #include "lib/os/subprocess_watchdog.h"
 #include "mcp/client/client.h"
 #include "mcp/params.h"
@@ -401,6 +402,7 @@ static void reset_output_budget(struct instance *inst)
 static void on_message(void *arg, const struct mcp_incoming *message)
 {
 	struct instance *inst = arg;
+	INPUT_SCOPE(instance_source(inst));
 
 	/* A stateless HTTP upstream was replaced by one with sessions. Stop before the handshake
 	 * completes and releases the queued calls. */
@@ -424,7 +426,8 @@ static void on_message(void *arg, const struct mcp_incoming *message)
 static void log_output(struct upstream *up, const char *prefix, const char *line, size_t len)
 {
 	if (upstream_may_log_output(up->config))
-		upstream_log(up->config, UPSTREAM_LOG_INFO, "%s%.*s", prefix, (int)len, line);
+		upstream_log_private(up->config, UPSTREAM_LOG_INFO, NULL, "%s%.*s", prefix,
+		                     (int)len, line);
 }
 
 /* The explanation is recorded like the supervisor's messages. */
@@ -467,6 +470,7 @@ static void explain_response(struct instance *inst, const json_t *value, bool is
 static void on_stderr(void *arg, const char *line, size_t len)
 {
 	struct instance *inst = arg;
+	INPUT_SCOPE(instance_source(inst));
 
 	process_output_line(&inst->output, inst->upstream, instance_get_owner(inst), line, len);
 	explain_denial(inst, (struct bytes_view){(const uint8_t *)line, len}, false);
@@ -497,6 +501,11 @@ static bool is_shared(void *arg)
 		return false;
 	return inst->principal == NULL ||
 	       !principal_is_user(inst->principal, strlen(inst->principal));
+}
+
+static struct input_source get_source(void *arg)
+{
+	return instance_source(arg);
 }
 
 static void on_token_rejected(void *arg)
@@ -546,6 +555,7 @@ static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
 	struct upstream_call *pending =
 	    unexecuted_id == 0 ? NULL : instance_find_call(inst, unexecuted_id);
 	const bool expired_earlier = remote_session_on_close(inst);
+	INPUT_SCOPE(instance_source(inst));
 
 	inst->transport = NULL;
 	if (pending != NULL)
@@ -560,6 +570,12 @@ static void on_close(void *arg, const char *reason, uint64_t unexecuted_id)
 
 static const char *start_blocked_reason(const struct instance *inst, int64_t now_ms)
 {
+	const struct input_source source = instance_source(inst);
+	const char *refusal = quarantine_check_upstream(inst->upstream->set->options.quarantine,
+	                                                source.upstream, source.user);
+
+	if (refusal != NULL)
+		return refusal;
 	if (instance_is_blocked(inst))
 		return INSTANCE_BLOCKED_REASON;
 	if (inst->upstream->set->held)
@@ -610,6 +626,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	                                  .on_stderr = on_stderr,
 	                                  .request_group = request_group,
 	                                  .is_shared = is_shared,
+	                                  .source = get_source,
 	                                  .on_challenge = on_challenge,
 	                                  .on_token_rejected = on_token_rejected,
 	                                  .on_request_failed = on_request_failed,
@@ -776,6 +793,8 @@ static bool is_restart_due(const struct instance *inst)
 
 void instance_tick(struct instance *inst, int64_t now_ms)
 {
+	INPUT_SCOPE(instance_source(inst));
+
 	remote_session_tick(inst, now_ms);
 	assert(invariant_holds(inst));
 	/* The calls move to another node if the probe has failed, and otherwise fail. */
@@ -900,10 +919,23 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	             upstream_set_now_ms(inst->upstream->set) - inst->started_ms);
 }
 
+static struct input_source source_of_response(const struct upstream_call *pending)
+{
+	const struct input_source caller =
+	    call_context_source(&pending->call->context, pending->call->method);
+	struct input_source source = instance_source(pending->instance);
+
+	source.request_id = caller.request_id;
+	source.method = caller.method;
+	return source;
+}
+
 /* Deliver progress, a result or an error to a call. uc is NULL if the call has already finished. */
 static void handle_call_event(struct upstream_call *pending, const struct mcp_client_event *event)
 {
 	json_auto_t *value = NULL;
+	INPUT_SCOPE(pending == NULL ? (struct input_source){.user = NULL}
+	                            : source_of_response(pending));
 
 	if (pending == NULL)
 		return;
@@ -981,11 +1013,26 @@ static void handle_definitions(struct instance *inst, const struct mcp_client_ev
 		handle_lists(inst, &redacted);
 }
 
+/* A call that has waited for the handshake is sent while the upstream's output is being handled. */
+static void send_message(struct instance *inst, const struct mcp_outgoing *message)
+{
+	const struct upstream_call *pending =
+	    message->request_id == 0 ? NULL : instance_find_call(inst, message->request_id);
+
+	if (pending == NULL) {
+		transport_send(inst->transport, message);
+	} else {
+		INPUT_SCOPE(call_context_source(&pending->call->context, pending->call->method));
+
+		transport_send(inst->transport, message);
+	}
+}
+
 static void handle_event(struct instance *inst, const struct mcp_client_event *event)
 {
 	switch (event->type) {
 	case CLIENT_EV_SEND:
-		transport_send(inst->transport, event->message);
+		send_message(inst, event->message);
 		break;
 	case CLIENT_EV_READY:
 	case CLIENT_EV_LISTS:

@@ -2,6 +2,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/principal.h"
+#include "lib/base/text.h"
 #include "upstream/config/config.h"
 #include "upstream/transport/http.h"
 
@@ -55,4 +56,26 @@ bool instance_is_blocked(const struct instance *inst)
 	user = json_opt_str(set->user_names, inst->principal);
 	return set->ops.is_blocked(set->ops.arg, inst->principal,
 	                           user != NULL ? user : inst->output.user);
+}
+
+/* Until its first call on this node, an instance may know only the principal of its user. */
+static const char *find_user_name(const struct instance *inst)
+{
+	const char *user = json_opt_str(inst->identity, "user");
+
+	if (instance_is_lister(inst))
+		return inst->renewal.user;
+	if (user != NULL || principal_group(inst->principal) == 0)
+		return user;
+	if (text_starts_with(inst->principal, "user:"))
+		return inst->principal + strlen("user:");
+	return inst->principal;
+}
+
+struct input_source instance_source(const struct instance *inst)
+{
+	struct input_source source = upstream_source(inst->upstream);
+
+	source.user = find_user_name(inst);
+	return source;
 }

@@ -243,4 +243,8 @@ struct secret_set instance_secrets(const struct instance *inst);
 /* Return the in-flight call with this upstream JSON-RPC request ID, or NULL. */
 struct upstream_call *instance_find_call(struct instance *inst, uint64_t request_id);
 
+/* Return an instance as a source of input, for INPUT_SCOPE(). Unless it belongs to one user, that
+ * is its upstream. */
+struct input_source instance_source(const struct instance *inst);
+
 #endif

@@ -45,6 +45,38 @@ struct call_context call_context_get(const json_t *request)
 	};
 }
 
+/* Clients can make up other methods, which must not appear in a bug report. */
+static const char *constant_method_name(const char *method)
+{
+	static const char *const known[] = {"tools/call", "prompts/get", "resources/read",
+	                                    "completion/complete", "skills/get"};
+
+	for (size_t i = 0; method != NULL && i < sizeof known / sizeof known[0]; i++) {
+		if (strcmp(method, known[i]) == 0)
+			return known[i];
+	}
+	return NULL;
+}
+
+struct input_source call_context_source(const struct call_context *context, const char *method)
+{
+	return (struct input_source){.user = context->caller.identity.user,
+	                             .address = context->address,
+	                             .request_id = context->request_id,
+	                             .method = constant_method_name(method)};
+}
+
+struct input_source call_request_source(const json_t *request)
+{
+	const json_t *member = json_object_get(request, GATEWAY_CONTEXT_KEY);
+	const struct call_context context = {
+	    .caller.identity.user = json_opt_str(json_object_get(member, "identity"), "user"),
+	    .address = json_opt_str(member, "address"),
+	    .request_id = json_opt_str(member, "request_id")};
+
+	return call_context_source(&context, json_opt_str(request, "method"));
+}
+
 bool call_context_set_trace(json_t *request, const char *traceparent, json_t *tracestate)
 {
 	json_t *member = json_object_get(request, GATEWAY_CONTEXT_KEY);

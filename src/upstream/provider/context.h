@@ -12,6 +12,7 @@
 #include "auth/identity/caller.h"
 #include "lib/base/json.h"
 
+#include "lib/base/input_source.h"
 #include "lib/base/status.h"
 #include "mcp/effect.h"
 
@@ -38,6 +39,13 @@ CHECKED bool call_context_attach(json_t *request, const struct call_context *con
 /* Return the context of a request. The result points into request, and all its fields are NULL if
  * request is NULL or has no context. */
 struct call_context call_context_get(const json_t *request);
+
+/* Return the sender of a call with this context and method, for INPUT_SCOPE(). method may be NULL.
+ * The result borrows the context's strings. */
+struct input_source call_context_source(const struct call_context *context, const char *method);
+
+/* Return the same for a request with a context, without decoding all of it. request may be NULL. */
+struct input_source call_request_source(const json_t *request);
 
 /* Replace the trace context in the context of a request. tracestate is a JSON string, which gets
  * another reference, or NULL. Returns false if there is no context or memory runs out. */

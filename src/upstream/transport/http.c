@@ -74,6 +74,13 @@ static void remember_secrets(struct http_transport *http)
 
 /* --- HTTP pool callbacks --------------------------------------------------------------------- */
 
+static struct input_source output_source(const struct http_transport *http)
+{
+	if (http->closed)
+		return (struct input_source){.user = NULL};
+	return http->ops.source(http->ops.arg);
+}
+
 static void on_headers(struct http_pool_user *user, uint64_t request_id,
                        const struct http_client_head *head)
 {
@@ -84,6 +91,7 @@ static void on_headers(struct http_pool_user *user, uint64_t request_id,
 	    .session_id = head->session,
 	    .location = head->location,
 	    .names_login = strstr(head->challenge, "resource_metadata") != NULL};
+	INPUT_SCOPE(output_source(http));
 
 	if (head->code >= 300 || json_object_size(http->cookies) > 0)
 		remember_secrets(http);
@@ -111,6 +119,7 @@ static void charge_memory(struct http_transport *http)
 static void on_body(struct http_pool_user *user, uint64_t request_id, const void *bytes, size_t len)
 {
 	struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
+	INPUT_SCOPE(output_source(http));
 
 	mcp_http_on_body(http->protocol, now_ms(http), request_id, bytes, len);
 	charge_memory(http);
@@ -120,6 +129,7 @@ static void on_complete(struct http_pool_user *user, uint64_t request_id, const 
                         bool sent)
 {
 	const struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
+	INPUT_SCOPE(output_source(http));
 
 	mcp_http_on_complete(http->protocol, now_ms(http), request_id, failure, sent);
 }
@@ -302,7 +312,10 @@ static void process_actions(struct http_transport *http)
 
 static void on_process(struct http_pool_user *user)
 {
-	process_actions(CONTAINER_OF(user, struct http_transport, user));
+	struct http_transport *http = CONTAINER_OF(user, struct http_transport, user);
+	INPUT_SCOPE(output_source(http));
+
+	process_actions(http);
 }
 
 /* --- Transport methods ----------------------------------------------------------------------- */

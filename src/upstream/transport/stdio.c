@@ -58,6 +58,7 @@ static void on_stdout_overflow(void *arg, struct bytes_view part, bool last)
 {
 	struct stdio_transport *stdio = arg;
 	struct rpc_outline outline;
+	INPUT_SCOPE(stdio->ops.source(stdio->ops.arg));
 
 	rpc_outline_feed(&stdio->oversized, part);
 	if (!last)

@@ -7,6 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "lib/base/input_source.h"
+
 struct mcp_incoming;
 struct mcp_outgoing;
 struct transport;
@@ -31,6 +33,8 @@ struct transport_ops {
 	/* Return the principal_group() of a request's caller or, if request is 0, of the principal
 	 * that has the instance to itself. Must not close the transport. */
 	uint8_t (*request_group)(void *arg, uint64_t request);
+	/* Return whose output the transport receives, for INPUT_SCOPE(). */
+	struct input_source (*source)(void *arg);
 	/* HTTP only: return whether calls of different users may be sent on this transport. */
 	bool (*is_shared)(void *arg);
 	/* HTTP only: a response has the status 401 or 403, and this WWW-Authenticate header or "".

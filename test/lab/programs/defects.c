@@ -3,11 +3,15 @@
  * the expected lines by their comments. */
 #include <assert.h>
 #include <limits.h>
+#include <pthread.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
+
+#include "lib/base/json_text.h"
 
 #define DEFECT __attribute__((noinline, no_sanitize("address", "undefined"))) static void
 
@@ -89,5 +93,54 @@ void __wrap_hang_watch_progress(void)
 		if (strcmp(name, defects[i].name) == 0)
 			defects[i].run();
 	}
+}
+
+/* Defects that input triggers, for test_quarantine.py. */
+void *__real_json_stringn_nocheck(const char *text, size_t len);
+void *__wrap_json_stringn_nocheck(const char *text, size_t len);
+void *__real_catalog_resolve(void *gateway, void *request, int *code, const char **reason);
+void *__wrap_catalog_resolve(void *gateway, void *request, int *code, const char **reason);
+
+static void *crash_in_thread(void *arg)
+{
+	write_null();
+	return arg;
+}
+
+/* A watchdog's signal can reach the thread that hangs. */
+static void hang_until_aborted(void)
+{
+	const pid_t thread = gettid();
+
+	if (fork() == 0)
+		_exit(tgkill(getppid(), thread, SIGABRT));
+	block_forever();
+}
+
+static bool is_word(const char *text, size_t len, const char *word)
+{
+	return len == strlen(word) && memcmp(text, word, len) == 0;
+}
+
+void *__wrap_json_stringn_nocheck(const char *text, size_t len)
+{
+	pthread_t thread;
+
+	if (is_word(text, len, "POISON"))
+		write_null();
+	if (is_word(text, len, "OTHER-THREAD") &&
+	    pthread_create(&thread, NULL, crash_in_thread, NULL) == 0)
+		block_forever();
+	if (is_word(text, len, "WATCHDOG"))
+		hang_until_aborted();
+	return __real_json_stringn_nocheck(text, len);
+}
+
+/* Only a node that receives a forwarded call, or takes one over, calls this. */
+void *__wrap_catalog_resolve(void *gateway, void *request, int *code, const char **reason)
+{
+	if (json_get_int(request, "id") == 666)
+		write_null();
+	return __real_catalog_resolve(gateway, request, code, reason);
 }
 /* NOLINTEND */

@@ -5,6 +5,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/input_source.h"
 #include "lib/base/queue.h"
 #include "lib/http/io/socket.h"
 #include "lib/net/handshake_pacer.h"
@@ -36,6 +37,7 @@ struct client {
 	bool shed;          /* evicted from the budget for the memory of its TLS stream */
 	bool closing;
 	union address peer;
+	char peer_text[ADDRESS_TEXT_MAX];
 };
 
 struct http_server {
@@ -202,6 +204,7 @@ static void continue_handshake(struct client *c, int64_t now_us)
 {
 	struct http_server *s = c->server;
 	enum status st;
+	INPUT_SCOPE((struct input_source){.address = c->peer_text});
 
 	/* The time limit starts with the first step, since until then the client was waiting. */
 	if (c->socket.tls == NULL)
@@ -257,6 +260,7 @@ static void on_socket_event(uv_poll_t *poll, int status, int events)
 {
 	struct client *c = poll->data;
 	struct http_server *s = c->server;
+	INPUT_SCOPE((struct input_source){.address = c->peer_text});
 
 	if (c->handshaking && status == 0 && (events & UV_DISCONNECT) == 0) {
 		queue_handshake(c);
@@ -335,6 +339,7 @@ static void serve_client(struct client *c)
 {
 	struct http_server *s = c->server;
 	size_t unsent;
+	INPUT_SCOPE((struct input_source){.address = c->peer_text});
 
 	/* Only a timeout or an eviction schedules a client during its handshake. */
 	if (c->handshaking || c->shed ||
@@ -560,6 +565,7 @@ static enum status on_accept(void *arg, int fd, const union address *from)
 	queue_init(&c->timeout_link);
 	http_conn_init(&c->conn, now_us);
 	c->peer = *from;
+	address_text(from, c->peer_text);
 	s->open_handles++;
 	conn_limiter_add(s->limiter, &c->slot, address_network(from), now_us / 1000);
 	/* Poll for the first bytes, which are those of the handshake with TLS. */

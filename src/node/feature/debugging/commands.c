@@ -116,17 +116,17 @@ static json_t *select_nodes(struct cli *c, const struct level_options *options)
 	return json_pack("[o]", json_text(name));
 }
 
-static void format_levels(json_t *levels, struct buf *b)
+static void format_responses(json_t *responses, struct buf *b)
 {
 	json_auto_t *table = json_array();
 	const char *node;
-	json_t *level;
+	json_t *text;
 
-	json_object_foreach (levels, node, level) {
+	json_object_foreach (responses, node, text) {
 		json_t *row = json_array();
 
 		query_add_cell(row, node);
-		query_add_cell(row, json_string_value(level));
+		query_add_cell(row, json_string_value(text));
 		(void)json_array_append_new(table, row);
 	}
 	query_format_table(table, b);
@@ -149,7 +149,7 @@ static int show_or_set_levels(struct cli *c, const struct level_options *options
 	if (options->as_json)
 		json_write_line(&out, json_pack("{s:O, s:O}", "levels", levels, "errors", errors));
 	else
-		format_levels(levels, &out);
+		format_responses(levels, &out);
 	return print_outcome(&out, sets ? "set the log level" : "get the log level", levels,
 	                     errors);
 }
@@ -164,6 +164,40 @@ static int run_log_level(struct cli *c, int argc, char **argv)
 	code = cli_load_config(c, CLI_LOAD_CONNECT);
 	if (code == CLI_OK)
 		code = show_or_set_levels(c, &options);
+	config_close(&c->config);
+	return code;
+}
+
+/* --- lift-quarantine -------------------------------------------------------------------------- */
+
+static int lift_on_all_members(struct cli *c, const struct term *name)
+{
+	const struct remote_call call = {
+	    .module = "erlmcp_quarantine", .function = "lift", .args = &name, .n_args = 1};
+	json_auto_t *nodes = list_members(c);
+	json_auto_t *errors = json_object();
+	json_auto_t *responses = call_nodes(c, nodes, call, errors);
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
+
+	format_responses(responses, &out);
+	return print_outcome(&out, "lift the quarantine", responses, errors);
+}
+
+static int run_lift_quarantine(struct cli *c, int argc, char **argv)
+{
+	AUTO_ARENA arena = arena_with_limit(SIZE_MAX);
+	const struct term *name = argc == 1 ? term_atom(&arena, argv[0]) : NULL;
+	int code;
+
+	if (name == NULL) {
+		(void)fprintf(
+		    stderr,
+		    "erlmcp-admin: lift-quarantine: expected the name of a user or upstream\n");
+		return CLI_USAGE;
+	}
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = lift_on_all_members(c, name);
 	config_close(&c->config);
 	return code;
 }
@@ -314,5 +348,15 @@ const struct cli_command debugging_commands[] = {
      .max_args = 2,
      .flags = log_level_flags,
      .run = run_log_level},
+    {.name = "lift-quarantine",
+     .group = CLI_GROUP_DIAGNOSE,
+     .args = "NAME",
+     .summary = "Stop refusing a suspect of crashes",
+     .details = "A node refuses a user or upstream for ten minutes after two crashes on its input. "
+                "This ends that on all members, and needs no quorum. Exits with 1 if only some of "
+                "them respond.",
+     .example = "alice",
+     .max_args = 1,
+     .run = run_lift_quarantine},
     {0},
 };

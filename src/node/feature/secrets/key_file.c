@@ -143,7 +143,6 @@ static bool all_nodes_have(const char *id)
 
 static void on_written(struct replica_request *write, const struct ipc_reply *reply)
 {
-	char text[128];
 	struct table_row row;
 	const enum status st = frontend_table_result(reply, &row);
 
@@ -155,10 +154,9 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 		    frontend_now_us(keys.frontend) + (int64_t)REPORT_LIFETIME_MS * 1000 / 4;
 	if (st != ST_OK || row.expires_ms != 0 || keys.path == NULL)
 		return;
-	(void)snprintf(text, sizeof text,
-	               "secrets_key_file: the cluster now encrypts with key %.*s",
-	               (int)row.value.len, (const char *)row.value.at);
-	frontend_log(keys.frontend, LOG_NOTICE, text);
+	frontend_log(keys.frontend, LOG_NOTICE,
+	             "secrets_key_file: the cluster now encrypts with key %.*s", (int)row.value.len,
+	             (const char *)row.value.at);
 }
 
 /* Report this node's newest key, and have it seal once every node has reported it. */

@@ -50,7 +50,8 @@ static void log_failure(const char *what, unsigned kind, const char *problem)
 
 	if (allowance_take(&monitor.log_lines, allowance_key(what, kind), 1,
 	                   frontend_now_us(monitor.frontend)))
-		frontend_log(monitor.frontend, LOG_WARNING, idp_describe(what, problem, text));
+		frontend_log_forms(monitor.frontend, LOG_WARNING, idp_describe(what, problem, text),
+		                   "a sign-in or a request to the identity provider failed");
 }
 
 void idp_monitor_log_callback(const struct oauth_error *error)

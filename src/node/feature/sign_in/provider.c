@@ -172,17 +172,13 @@ static void advance_calls(void)
 
 static void log_discovery(const struct key_refresh *discovery)
 {
-	char text[FRONTEND_LOG_MAX];
-
 	if (idp.failing == (discovery->failures > 0))
 		return;
 	idp.failing = !idp.failing;
-	(void)snprintf(text, sizeof text, "%s%s",
-	               idp.failing
-	                   ? "Cannot fetch the OpenID Connect provider's metadata and keys: "
-	                   : "The OpenID Connect provider is reachable again",
-	               idp.failing ? discovery->error : "");
-	frontend_log(idp.frontend, LOG_WARNING, text);
+	frontend_log(idp.frontend, LOG_WARNING, "%s%s",
+	             idp.failing ? "Cannot fetch the OpenID Connect provider's metadata and keys: "
+	                         : "The OpenID Connect provider is reachable again",
+	             idp.failing ? discovery->error : "");
 }
 
 static void on_discovery_response(struct http_fetch *fetch)

@@ -10,6 +10,7 @@
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/json_text.h"
+#include "lib/base/quarantine.h"
 #include "node/feature/sign_in/config.h"
 #include "node/feature/sign_in/provider.h"
 
@@ -154,6 +155,17 @@ static struct browser_request *attach_request(struct frontend *f, uint64_t conne
 	return request;
 }
 
+static bool admit_unless_quarantined(struct frontend *f, uint64_t connection, const char *user)
+{
+	if (quarantine_check_user(gateway_of(f)->config.quarantine, user) == NULL)
+		return true;
+	frontend_send_error_page(
+	    f, connection, 429, "Temporarily refused",
+	    "Your account is in quarantine for up to 10 minutes, because the gateway crashed twice "
+	    "while handling its requests. Try again later, or ask an operator.");
+	return false;
+}
+
 bool browser_session_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
 	struct browser_request *request = find_request(f, connection);
@@ -174,6 +186,8 @@ bool browser_session_admit(struct frontend *f, uint64_t connection, const struct
 		    f, connection, 503, "Temporarily unavailable",
 		    "The gateway cannot confirm your session, because this node "
 		    "has no quorum, is overloaded or is unsure of the time. Try again shortly.");
+	if (result == AUTH_VALID_USER)
+		return admit_unless_quarantined(f, connection, request->auth.caller.identity.user);
 	return result != AUTH_UNAVAILABLE && result != AUTH_PENDING;
 }
 
@@ -184,6 +198,7 @@ const struct browser_session *browser_session_of(struct frontend *f, uint64_t co
 	if (request == NULL || !browser_session_is_live(&request->auth, request->session.id))
 		return NULL;
 	request->session.caller = request->auth.caller;
+	input_scope_set_user(request->auth.caller.identity.user);
 	return &request->session;
 }
 

@@ -255,7 +255,6 @@ static const char *describe_consequence(enum oauth_outcome failure)
 static void report_outcome(const struct refresher *refresher, const struct oauth_error *error)
 {
 	const enum oauth_outcome outcome = refresher->outcome;
-	char line[FRONTEND_LOG_MAX];
 	struct upstream_login login;
 
 	if (outcome != OAUTH_REFUSED && find_login(refresher->key, &refresher->machine.row, &login))
@@ -264,9 +263,8 @@ static void report_outcome(const struct refresher *refresher, const struct oauth
 		    outcome == OAUTH_ISSUED ? "" : "the latest refresh failed: ", error->detail);
 	if (outcome == OAUTH_ISSUED)
 		return;
-	(void)snprintf(line, sizeof line, "cannot refresh the login of %s: %s; %s",
-	               refresher->subject, error->detail, describe_consequence(outcome));
-	frontend_log(state()->frontend, LOG_WARNING, line);
+	frontend_log(state()->frontend, LOG_WARNING, "cannot refresh the login of %s: %s; %s",
+	             refresher->subject, error->detail, describe_consequence(outcome));
 }
 
 static void on_response(struct http_fetch *fetch)

@@ -50,14 +50,11 @@ static void on_deleted(struct replica_request *write, const struct ipc_reply *re
 /* failure is NULL if the grant is no longer valid. */
 static void conclude(struct revocation *revocation, const char *failure, bool retry)
 {
-	char line[FRONTEND_LOG_MAX];
-
 	if (failure != NULL) {
-		(void)snprintf(line, sizeof line,
-		               "cannot revoke a deleted connection to %s: %s; %s",
-		               revocation->grant_key + GRANT_DIGEST_SIZE, failure,
-		               retry ? "it will be retried" : "revoke it at the provider");
-		frontend_log(revoker.frontend, LOG_WARNING, line);
+		frontend_log(revoker.frontend, LOG_WARNING,
+		             "cannot revoke a deleted connection to %s: %s; %s",
+		             revocation->grant_key + GRANT_DIGEST_SIZE, failure,
+		             retry ? "it will be retried" : "revoke it at the provider");
 	}
 	revocation->write.on_reply = on_deleted;
 	if (retry)
