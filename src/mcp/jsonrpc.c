@@ -10,6 +10,7 @@
 #include "mcp/protocol.h"
 
 enum { RPC_BATCH_ELEMENT_BYTES_MIN = 4096 };
+enum { SERVER_ENVELOPE_BYTES_MAX = 4 << 20 }; /* a server's batch can be much longer */
 
 /* --- Parsing --------------------------------------------------------------------------------- */
 
@@ -143,14 +144,15 @@ json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_M
 
 json_t *rpc_parse_from_server(const void *text, size_t len, char reason[RPC_REASON_MAX])
 {
-	json_t *value = rpc_parse(text, len, reason);
+	json_t *value =
+	    parse_within((struct bytes_view){text, len}, SERVER_ENVELOPE_BYTES_MAX, reason);
 	AUTO_BUF repaired = buf_with_limit(RPC_REPAIRED_BYTES_MAX);
 
 	if (value != NULL || strstr(reason, json_scan_invalid_utf8) == NULL)
 		return value;
 	utf8_append_sanitized(&repaired, (struct bytes_view){text, len});
 	if (buf_status(&repaired) == ST_OK)
-		value = rpc_parse(repaired.base, repaired.len, reason);
+		value = parse_within(buf_view(&repaired), SERVER_ENVELOPE_BYTES_MAX, reason);
 	return value;
 }
 

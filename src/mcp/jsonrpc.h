@@ -76,7 +76,7 @@ struct rpc_message {
  * exceeds RPC_ENVELOPE_BYTES_MAX. */
 json_t *rpc_parse(const void *text, size_t len, char reason[RPC_REASON_MAX]);
 /* Like rpc_parse(), but replace invalid UTF-8 with U+FFFD, as the official clients do when they
- * read from a server. */
+ * read from a server. The envelope may need 4 MiB. */
 json_t *rpc_parse_from_server(const void *text, size_t len, char reason[RPC_REASON_MAX]);
 /* Like rpc_parse(), but without a memory limit, and reason may be NULL. Use it only for messages
  * that a node generated, and in the stdio bridge, which leaves the limit to the node. */
