@@ -103,6 +103,9 @@ enum upstream_check upstream_check_installation(struct upstream *up, struct upst
 
 static enum upstream_check derive_check(struct upstream *up, struct upstream_stats *stats)
 {
+	/* Holding the node back would also take it away from the users of other upstreams. */
+	if (upstream_refusal(up) != NULL)
+		return UPSTREAM_CHECK_SKIPPED;
 	/* A second process of a cluster-wide upstream must never start. */
 	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER && !up->placed_here)
 		return upstream_check_installation(up, stats);

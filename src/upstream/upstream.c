@@ -355,6 +355,8 @@ void upstream_recheck(struct provider *provider)
  * own attempt had finished. */
 static bool is_failing_to_start(const struct upstream *up)
 {
+	if (upstream_refusal(up) != NULL)
+		return true;
 	if (up->backoff.failures == 0)
 		return false;
 	return up->config->scope != UPSTREAM_SCOPE_CLUSTER ||

@@ -262,3 +262,15 @@ def test_upstreams_disabled():
         pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"other": lab.entry}}), "utf-8")
         assert "not tested" in node.admin("apply", "--servers", lab.file).output
         assert lab.crashes == 0
+
+
+def test_refusal_on_one_node():
+    """a node that refuses an upstream becomes ready, although the upstream works on its peers"""
+    with Cluster(3) as lab:
+        node = lab.start_serving()
+        carol = User(node, "carol")
+        node.settings["ERLMCP_UPSTREAMS_DISABLED"] = "true"
+        node.restart()
+        lab.wait_alarm(node, "upstreams_disabled", "erlmcp-admin apply")
+        lab.wait(lambda: "(upstreams_disabled)" in attempt(carol), "refusal")
+        lab.wait(lambda: carol.send("GET", path="/readyz").status == 200, "the node is ready")

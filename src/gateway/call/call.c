@@ -70,7 +70,11 @@ struct input_source gateway_call_output_source(const struct gateway_call *call)
 
 struct input_source gateway_call_source(const struct gateway_call *call)
 {
-	if (call->response.len > 0 || call->journal.ended || call->journal.completed)
+	const bool has_outcome =
+	    call->response.len > 0 || call->journal.ended || call->journal.completed;
+	const bool never_left = call->undispatched && call->forward.target == 0;
+
+	if (has_outcome && !never_left)
 		return gateway_call_output_source(call);
 	return call_request_source(call->request);
 }
