@@ -7,12 +7,12 @@ import json
 import pathlib
 import signal
 import socket
-import subprocess
 import sys
 import threading
 
 import pytest
 
+from freezer import frozen, http_thread
 from lab import server_path, wait_until
 from template_server import upstream_reply
 from token_cluster import Cluster, next_event
@@ -246,19 +246,8 @@ def test_sse_has_the_same_limits(cluster):
     assert cluster.post("ping", {"capabilities": [{}] * 600000}, path).status == 413
 
 
-@contextlib.contextmanager
 def frozen_http_thread(c):
-    """Suspend the first node's HTTP thread, which is the parent of its upstream processes."""
-    (thread,) = (
-        task.name
-        for task in pathlib.Path(f"/proc/{c.first.pid()}/task").iterdir()
-        if task.name != str(c.first.pid()) and (task / "children").read_bytes()
-    )
-    with subprocess.Popen(
-        [c.program("../../test/lab/freeze"), thread], stdin=subprocess.PIPE, stdout=subprocess.PIPE
-    ) as freezer:
-        assert freezer.stdout.readline() == b"frozen\n"
-        yield
+    return frozen(c, http_thread(c.first))
 
 
 def watchdog_messages(manager):

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "lib/os/path_io.h"
 #include "lib/os/worker_pool.h"
 
 /* The stat fields that identify a version of a file. All are zero if the file is missing. */
@@ -37,10 +38,15 @@ static void watch_free(struct file_watch *w)
 static void stat_file(void *arg)
 {
 	struct file_watch *w = arg;
+	struct path_io_mark mark;
 	struct stat st;
+	bool exists;
 
 	memset(&w->current, 0, sizeof w->current);
-	if (stat(w->path, &st) != 0)
+	path_io_enter(&mark, w->path);
+	exists = stat(w->path, &st) == 0;
+	path_io_leave(&mark);
+	if (!exists)
 		return;
 	w->current.device = st.st_dev;
 	w->current.inode = st.st_ino;

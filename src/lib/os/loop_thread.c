@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include "lib/os/hang_watch.h"
+#include "lib/os/path_io.h"
 #include "lib/os/thread.h"
 
 /* Wakes an event loop from another thread. uv_async_t is avoided because in libuv 1.44 the woken
@@ -132,6 +133,7 @@ static void *thread_main(void *arg)
 {
 	struct loop_thread *t = arg;
 
+	path_io_set_patience(PATH_IO_LOOP_PATIENCE_MS);
 	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
 	hang_watch_leave();
 	return NULL;

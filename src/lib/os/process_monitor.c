@@ -37,6 +37,7 @@ enum {
 enum {
 	STAT_PPID = 4,
 	STAT_PGRP,
+	STAT_FLAGS = 9,
 	STAT_UTIME = 14,
 	STAT_STIME,
 	STAT_THREADS = 20,
@@ -58,6 +59,7 @@ struct entry {
 	uint64_t shared_memory;
 	struct descriptor_usage descriptors;
 	int64_t scanned_ms; /* when its descriptors were last read */
+	bool awaits_exec;   /* our child, which still shares our memory (subprocess_spawn.h) */
 	char state;         /* of its main thread */
 	bool is_new;        /* first seen in this pass */
 	/* For a child, its process group as far as the pass after this one has listed it. */
@@ -134,6 +136,7 @@ static bool is_runnable(pid_t pid, pid_t thread)
 
 static bool read_stat(struct entry *e)
 {
+	enum { FORKED_WITHOUT_EXEC = 0x40 }; /* PF_FORKNOEXEC */
 	uint64_t fields[STAT_STARTTIME + 1];
 	char text[PROC_FILE_MAX];
 	char *at = read_stat_fields(e->sample.pid, 0, text);
@@ -146,6 +149,8 @@ static bool read_stat(struct entry *e)
 		fields[i] = strtoull(at, &at, 10);
 	e->parent = (pid_t)fields[STAT_PPID];
 	e->group = (pid_t)fields[STAT_PGRP];
+	e->awaits_exec = (fields[STAT_FLAGS] & FORKED_WITHOUT_EXEC) != 0 &&
+	                 e->group == e->sample.pid && e->parent == getpid();
 	e->cpu_ticks = fields[STAT_UTIME] + fields[STAT_STIME];
 	e->sample.resources.of[RESOURCE_TASKS] = fields[STAT_THREADS];
 	e->start_time = fields[STAT_STARTTIME];
@@ -216,7 +221,7 @@ static void read_usage(struct entry *e, struct descriptor_scan *scan)
 {
 	static const char *const keys[] = {"\nRssAnon:", "\nVmSwap:", "\nVmPTE:"};
 	char text[PROC_FILE_MAX];
-	const int fd = open_live_thread(e, text);
+	const int fd = e->awaits_exec ? -1 : open_live_thread(e, text);
 	uint64_t waits;
 
 	if (fd < 0) {

@@ -8,57 +8,74 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-static const char *check_type(const struct stat *info)
+#include "lib/os/path_io.h"
+
+/* Returns 0 or an errno value. ENXIO is also how opening a socket, or a device without a driver,
+ * fails. */
+static int check_type(const struct stat *info)
 {
 	const bool is_null_device = S_ISCHR(info->st_mode) && info->st_rdev == makedev(1, 3);
 
 	if (S_ISREG(info->st_mode) || is_null_device)
+		return 0;
+	return S_ISDIR(info->st_mode) ? EISDIR : ENXIO;
+}
+
+static const char *describe_error(int error)
+{
+	if (error == 0)
 		return NULL;
-	return S_ISDIR(info->st_mode) ? strerror(EISDIR) : REGULAR_FILE_WRONG_TYPE;
+	return error == ENXIO ? REGULAR_FILE_WRONG_TYPE : path_io_strerror(error);
 }
 
 const char *regular_file_check(const char *path)
 {
 	struct stat info;
+	const int error = path_io_stat(path, &info);
 
-	return stat(path, &info) == 0 ? check_type(&info) : strerror(errno);
+	return describe_error(error == 0 ? check_type(&info) : error);
 }
 
-static enum status fail_with_errno(int error, const char **ret_cause)
-{
-	/* Opening a socket, or a device without a driver, fails with ENXIO. */
-	*ret_cause = error == ENXIO ? REGULAR_FILE_WRONG_TYPE : strerror(error);
-	return error == ENOENT || error == ENOTDIR ? ST_NOT_FOUND : ST_IO;
-}
-
-static enum status read_contents(int fd, struct buf *b, const char **ret_cause)
+static int read_contents(int fd, struct buf *b)
 {
 	char chunk[4096];
 	struct stat info;
 	ssize_t n = 0;
 
 	if (fstat(fd, &info) != 0)
-		return fail_with_errno(errno, ret_cause);
-	*ret_cause = check_type(&info);
-	if (*ret_cause != NULL)
-		return ST_IO;
+		return errno;
+	if (check_type(&info) != 0)
+		return check_type(&info);
+	/* Updating the access time can wait for a busy journal. Only the owner may skip that. */
+	(void)fcntl(fd, F_SETFL, O_NONBLOCK | O_NOATIME);
 	while (buf_status(b) == ST_OK && (n = read(fd, chunk, sizeof chunk)) > 0)
 		buf_bytes(b, chunk, (size_t)n);
-	if (n < 0)
-		return fail_with_errno(errno, ret_cause);
-	if (buf_status(b) != ST_OK)
-		*ret_cause = strerror(buf_status(b) == ST_LIMIT ? EFBIG : ENOMEM);
-	return buf_status(b);
+	return n < 0 ? errno : 0;
+}
+
+static int blocking_read(const char *path, int option, struct buf *b)
+{
+	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+	int error;
+
+	(void)option;
+	if (fd < 0)
+		return errno;
+	error = read_contents(fd, b);
+	(void)close(fd);
+	return error;
 }
 
 enum status regular_file_read(const char *path, struct buf *b, const char **ret_cause)
 {
-	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
-	enum status st;
+	const int error = path_io_run(blocking_read, path, 0, b);
 
-	if (fd < 0)
-		return fail_with_errno(errno, ret_cause);
-	st = read_contents(fd, b, ret_cause);
-	(void)close(fd);
-	return st;
+	*ret_cause = describe_error(error);
+	if (error == ETIMEDOUT)
+		return ST_TIMEOUT;
+	if (error != 0)
+		return error == ENOENT || error == ENOTDIR ? ST_NOT_FOUND : ST_IO;
+	if (buf_status(b) != ST_OK)
+		*ret_cause = strerror(buf_status(b) == ST_LIMIT ? EFBIG : ENOMEM);
+	return buf_status(b);
 }

@@ -2,7 +2,7 @@
  *
  * Opening or reading a FIFO, terminal or other device can block indefinitely, which would stall an
  * event loop. These functions therefore accept only regular files, and /dev/null as an empty one.
- * They follow symbolic links, and still block on disk I/O. */
+ * They follow symbolic links, and wait for the file system as lib/os/path_io.h describes. */
 #ifndef LIB_OS_REGULAR_FILE_H
 #define LIB_OS_REGULAR_FILE_H
 
@@ -17,7 +17,8 @@
 const char *regular_file_check(const char *path);
 
 /* Append the contents of a file to b. Returns ST_OK, ST_NOT_FOUND, ST_LIMIT if it does not fit in
- * b, ST_NOMEM or ST_IO. *ret_cause is a static description of the failure, or NULL on success. */
+ * b, ST_TIMEOUT, ST_NOMEM or ST_IO. *ret_cause is a static description of the failure, or NULL on
+ * success. */
 CHECKED enum status regular_file_read(const char *path, struct buf *b, const char **ret_cause);
 
 #endif

@@ -3,12 +3,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/ioctl.h>
-#include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -17,9 +14,10 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/queue.h"
+#include "lib/os/subprocess_spawn.h"
 #include "lib/os/subprocess_watchdog.h"
 
-enum { STDIO_FDS = 3, READ_BYTES = 64 * 1024 };
+enum { READ_BYTES = 64 * 1024 };
 
 /* Pacing of lossy stderr. A rest after each read batches small writes, yet lets a burst through at
  * up to READ_BYTES per millisecond. Only a sustained flood is slowed down. */
@@ -544,101 +542,6 @@ static enum status spawn_error_to_status(int error)
 	}
 }
 
-/* Returns true if this process has no controlling terminal afterwards. Its standard files and
- * Ctrl-C keep working. A session leader stays attached, because it would hang up the session. */
-static bool detach_from_terminal(void)
-{
-	const int fd = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-	bool detached;
-
-	if (fd < 0)
-		return errno == ENXIO;
-	detached = getsid(0) != getpid() && ioctl(fd, TIOCNOTTY) == 0;
-	(void)close(fd);
-	return detached;
-}
-
-/* With autogroup scheduling, each session gets an equal share of the CPU regardless of nice values
- * (sched(7)), so a few dozen busy children in their own sessions starve the Raft thread. A child
- * gets a new session only if that is the only way to keep it off the terminal. */
-static short spawn_flags(void)
-{
-	return (short)(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK |
-	               (detach_from_terminal() ? POSIX_SPAWN_SETPGROUP : POSIX_SPAWN_SETSID));
-}
-
-/* Spawn the child with child_fds as descriptors 0 to 2, all others closed, and default signal
- * handling. Returns 0 or an errno value. */
-static int spawn(const struct subprocess_config *config, const int child_fds[STDIO_FDS], pid_t *ret)
-{
-	posix_spawn_file_actions_t actions;
-	posix_spawnattr_t attr;
-	sigset_t signals;
-	int error;
-
-	if (posix_spawn_file_actions_init(&actions) != 0)
-		return ENOMEM;
-	if (posix_spawnattr_init(&attr) != 0) {
-		(void)posix_spawn_file_actions_destroy(&actions);
-		return ENOMEM;
-	}
-	(void)sigfillset(&signals);
-	(void)posix_spawnattr_setsigdefault(&attr, &signals);
-	(void)sigemptyset(&signals);
-	(void)posix_spawnattr_setsigmask(&attr, &signals);
-	(void)posix_spawnattr_setflags(&attr, spawn_flags());
-	error =
-	    config->dir == NULL ? 0 : posix_spawn_file_actions_addchdir_np(&actions, config->dir);
-	for (int i = 0; error == 0 && i < STDIO_FDS; i++)
-		error = posix_spawn_file_actions_adddup2(&actions, child_fds[i], i);
-	if (error == 0 && config->extra_fd != 0)
-		error = posix_spawn_file_actions_adddup2(&actions, config->extra_fd,
-		                                         SUBPROCESS_EXTRA_FD);
-	if (error == 0)
-		error = posix_spawn_file_actions_addclosefrom_np(
-		    &actions, STDIO_FDS + (config->extra_fd != 0));
-	if (error == 0)
-		error =
-		    posix_spawnp(ret, config->program != NULL ? config->program : config->argv[0],
-		                 &actions, &attr, config->argv, config->env);
-	(void)posix_spawnattr_destroy(&attr);
-	(void)posix_spawn_file_actions_destroy(&actions);
-	return error;
-}
-
-/* Make the OOM killer prefer the child to this process, on which other clients and nodes depend.
- * Only the maximum is sure to be higher: Kubernetes gives burstable pods up to 999. */
-static void raise_oom_score(pid_t pid)
-{
-	static const char score[] = "1000";
-	char path[64];
-	int fd;
-
-	(void)snprintf(path, sizeof path, "/proc/%ld/oom_score_adj", (long)pid);
-	fd = open(path, O_WRONLY | O_CLOEXEC);
-	if (fd < 0)
-		return;
-	(void)!write(fd, score, sizeof score - 1);
-	(void)close(fd);
-}
-
-/* Set the child's resource limits and priority. Memory is limited with RLIMIT_DATA rather than
- * RLIMIT_AS because Node.js reserves terabytes of address space that it never uses. */
-static void apply_limits(const struct subprocess *c)
-{
-	const struct rlimit memory = {c->config.memory_max, c->config.memory_max};
-	const struct rlimit core = {0, 0};
-
-	(void)prlimit(c->pid, RLIMIT_CORE, &core, NULL);
-	if (c->config.memory_max > 0)
-		(void)prlimit(c->pid, RLIMIT_DATA, &memory, NULL);
-	if (!c->config.untrusted)
-		raise_oom_score(c->pid);
-	/* Heartbeats must not wait for CPU-heavy startups. PRIO_PGRP includes any threads and
-	 * processes that the child has already created. */
-	(void)setpriority(PRIO_PGRP, (id_t)c->pid, getpriority(PRIO_PROCESS, 0) + SUBPROCESS_NICE);
-}
-
 /* Create the pipes for the child's standard streams. Descriptors 0 to 2 are already open in this
  * process, so no pipe gets one of those numbers. */
 static bool open_pipes(bool as_sockets, int parent_fds[STDIO_FDS], int child_fds[STDIO_FDS])
@@ -691,23 +594,6 @@ static void init_handles(struct subprocess *c, struct uv_loop_s *loop,
 		(void)uv_timer_start(&c->timer, on_timer, (uint64_t)c->config.timeout_ms, 0);
 }
 
-/* posix_spawnp() reports a failed chdir() and a failed exec with the same error numbers. */
-static void describe_spawn_error(const struct subprocess_config *config, int error, char *errmsg)
-{
-	if (config->dir != NULL && access(config->dir, X_OK) != 0)
-		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
-		               "cannot enter the working directory: %s", strerror(errno));
-	else if (error == ENOENT && strchr(config->argv[0], '/') == NULL)
-		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
-		               "no such program in this node's PATH");
-	else if (error == ENOENT)
-		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX,
-		               "the program or its interpreter does not exist");
-	else
-		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX, "cannot execute: %s",
-		               strerror(error));
-}
-
 static enum status report_errno(const char *operation, char *errmsg)
 {
 	const int error = errno;
@@ -734,18 +620,13 @@ enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_con
 	buf_init(&c->stderr_held, SIZE_MAX);
 	buf_init(&c->stderr_line, SUBPROCESS_LINE_MAX);
 	if (open_pipes(config->untrusted, parent_fds, child_fds)) {
-		const int error = spawn(config, child_fds, &c->pid);
-
-		if (error != 0)
-			describe_spawn_error(config, error, errmsg);
-		st = spawn_error_to_status(error);
+		st = spawn_error_to_status(subprocess_spawn(config, child_fds, &c->pid, errmsg));
 	} else {
 		st = report_errno("cannot create pipes", errmsg);
 	}
 	close_fds(child_fds);
 	if (st == ST_OK) {
 		subprocess_watchdog_add(config->watchdog, c->pid, config->kill_on_stall);
-		apply_limits(c);
 		c->pidfd = (int)syscall(SYS_pidfd_open, c->pid, 0);
 		if (c->pidfd < 0) {
 			st = report_errno("cannot monitor the process: pidfd_open", errmsg);

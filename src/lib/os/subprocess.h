@@ -3,7 +3,7 @@
  *
  * No shell is involved. A child gets only its three standard streams and the environment that the
  * caller supplies. It runs in its own process group, which is killed when the child exits, times
- * out, exceeds its output limit or is canceled, so that no descendants remain. posix_spawn(3)
+ * out, exceeds its output limit or is canceled, so that no descendants remain. vfork(2)
  * avoids copying this process's memory, however large it is.
  *
  * Children run at a lower CPU priority and have no controlling terminal. To that end, starting one
@@ -98,7 +98,8 @@ struct subprocess_ops {
  * in *ret is freed automatically after on_exit().
  *
  * Returns ST_NOT_FOUND if the program does not exist, ST_REFUSED if it cannot be executed, ST_NOMEM
- * or ST_IO. On failure, errmsg names the operation and the cause. */
+ * or ST_IO. On failure, errmsg names the operation and the cause. A program that hangs while it is
+ * loaded counts as started; see subprocess_spawn.h. */
 CHECKED enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_config *config,
                                      const struct subprocess_ops *ops, struct bytes_view input,
                                      struct subprocess **ret, char errmsg[SUBPROCESS_ERRMSG_MAX]);

@@ -1,6 +1,7 @@
 /* What the background threads have in common. Choose one by the job:
  *
  *   lib/os/worker_pool.h   blocking work whose result an event loop needs
+ *   lib/os/path_io.h       reads of an operator's files, for code that cannot wait for a callback
  *   lib/os/async_writer.h  ordered writes that may be dropped when the disk hangs
  *   lib/os/line_writer.h   lines that must become durable
  *   lib/os/loop_thread.h   a second event loop

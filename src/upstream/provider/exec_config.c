@@ -80,7 +80,7 @@ static enum status parse_command(struct exec_entry *p, const json_t *command, ch
 		if (i == 0 && strstr(arg, "{{") != NULL)
 			return validation_error(
 			    error, "the executable name must not contain a {{placeholder}}");
-		/* Drop const: posix_spawn() takes char * but never modifies the strings. */
+		/* Drop const: execve() takes char * but never modifies the strings. */
 		memcpy(&p->argv[i], &arg, sizeof arg);
 	}
 	return ST_OK;
