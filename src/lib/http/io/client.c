@@ -1,6 +1,8 @@
 #include "lib/http/io/client.h"
 
+#include <errno.h>
 #include <fnmatch.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,9 +16,11 @@
 #include "lib/base/buf.h"
 #include "lib/base/queue.h"
 #include "lib/base/url.h"
+#include "lib/http/io/ca_cache.h"
 #include "lib/net/outgoing.h"
 #include "lib/net/socket.h"
 #include "lib/net/tls.h"
+#include "lib/os/path_io.h"
 
 /* Node.js, Uvicorn and Apache close a connection after five idle seconds. If that crosses a request
  * that cannot be resent, its outcome is unknown. libcurl may round the idle time down. */
@@ -26,9 +30,11 @@ struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
 	char *ca_file;            /* owned copy that config.ca_file points to */
-	const char *host_ca_file; /* the host's trust store; each of these three may be NULL */
+	const char *host_ca_file; /* the host's trust store; each of these two may be NULL */
 	const char *host_ca_directories;
-	const char *proxy_ca_file;
+	bool has_custom_ca_file; /* the environment names it */
+	bool has_custom_ca_directories;
+	struct queue ca_files; /* see ca_cache.h */
 	struct uv_loop_s *loop;
 	CURLM *multi;
 	uv_timer_t timer; /* drives libcurl's timeouts */
@@ -72,9 +78,11 @@ struct http_transfer {
 	bool finished;
 	CURLcode result;
 	char error[CURL_ERROR_SIZE];
-	char *ca_file;                /* owned; NULL unless the request uses TLS with a CA file */
-	char ca_error[TLS_ERROR_MAX]; /* why ca_file cannot be used, or empty */
-	bool has_certificate;         /* a TLS client certificate is configured */
+	json_t *ca_pem; /* references to what libcurl borrows, or NULL */
+	json_t *proxy_ca_pem;
+	const struct ca_file *ca_file; /* NULL unless it uses TLS with an operator's CA file */
+	char ca_error[TLS_ERROR_MAX];  /* why ca_file cannot be used, or empty */
+	bool has_certificate;          /* a TLS client certificate is configured */
 	/* What this transfer has seen of the server's client authentication. */
 	enum { CERT_NOT_REQUESTED, CERT_REQUESTED, CERT_TOLERATED, CERT_REFUSED } certificate;
 };
@@ -99,7 +107,8 @@ static void transfer_free(struct http_transfer *t)
 	buf_close(&t->body);
 	json_decref(t->cookies);
 	json_decref(t->loaded_cookies);
-	free(t->ca_file);
+	json_decref(t->ca_pem);
+	json_decref(t->proxy_ca_pem);
 	free(t);
 }
 
@@ -214,6 +223,9 @@ static const char *failure_text(struct http_transfer *t)
 	if (t->address_refused && !t->socket_opened)
 		return "the host has an internal address; to allow it, add it to "
 		       "fetch_allowed_networks";
+	if (t->result == CURLE_SSL_CACERT_BADFILE && t->ca_file != NULL)
+		(void)snprintf(t->ca_error, sizeof t->ca_error,
+		               "%.200s is not a PEM file of CA certificates", t->ca_file->path);
 	if (t->ca_error[0] != '\0')
 		return t->ca_error;
 	if (certificate_failure_text(t) != NULL)
@@ -630,9 +642,11 @@ static int on_socket_created(void *arg, curl_socket_t fd, curlsocktype purpose)
 	/* After either host has changed its address, the kernel would retransmit for a quarter of
 	 * an hour, while libcurl keeps sending requests on a shared connection. */
 	net_socket_tune_clients(fd);
-	/* libcurl reads the CA file on the event loop, for each new connection. */
-	return t->ca_file == NULL || tls_check_file(t->ca_file, t->ca_error) ? CURL_SOCKOPT_OK
-	                                                                     : CURL_SOCKOPT_ERROR;
+	if (t->ca_file == NULL || t->ca_file->cause == NULL)
+		return CURL_SOCKOPT_OK;
+	(void)snprintf(t->ca_error, sizeof t->ca_error, "%.200s cannot be read (%s)",
+	               t->ca_file->path, t->ca_file->cause);
+	return CURL_SOCKOPT_ERROR;
 }
 
 /* libcurl knows only where the distribution that built it keeps the CA certificates. */
@@ -647,35 +661,86 @@ static void find_trust_store(struct http_client *c)
 	};
 	const char *file = getenv("SSL_CERT_FILE");
 	const char *list = getenv("SSL_CERT_DIR");
-	char error[TLS_ERROR_MAX];
 
-	c->host_ca_directories = list != NULL && list[0] != '\0' ? list : defaults->capath;
-	c->host_ca_file = file != NULL && file[0] != '\0' ? file : NULL;
+	c->has_custom_ca_directories = list != NULL && list[0] != '\0';
+	c->has_custom_ca_file = file != NULL && file[0] != '\0';
+	c->host_ca_directories = c->has_custom_ca_directories ? list : defaults->capath;
+	c->host_ca_file = c->has_custom_ca_file ? file : NULL;
 	for (size_t i = 0; c->host_ca_file == NULL && i < sizeof bundles / sizeof bundles[0]; i++) {
 		if (bundles[i] != NULL && access(bundles[i], F_OK) == 0)
 			c->host_ca_file = bundles[i];
 	}
-	/* on_socket_created() cannot check this file, because only libcurl knows the proxy. */
-	if (c->host_ca_file != NULL && tls_check_file(c->host_ca_file, error))
-		c->proxy_ca_file = c->host_ca_file;
+}
+
+/* Give libcurl a copy of a CA file, which takes precedence over the path. *ret_pem keeps it alive.
+ */
+static void set_ca_copy(CURL *easy, CURLoption option, const struct ca_file *file, json_t **ret_pem)
+{
+	const char *text = file->pem == NULL ? "\n" : json_string_value(file->pem);
+	struct curl_blob blob = {.len = file->pem == NULL ? 1 : json_string_length(file->pem),
+	                         .flags = CURL_BLOB_NOCOPY};
+
+	*ret_pem = json_incref(file->pem);
+	memcpy((void *)&blob.data, (const void *)&text, sizeof blob.data); /* drops const */
+	(void)curl_easy_setopt(easy, option, &blob);
+}
+
+/* OpenSSL searches these directories during a handshake, so they are left out while one hangs. */
+static const char *responsive_ca_directories(const struct http_client *c)
+{
+	char path[PATH_MAX];
+	size_t len;
+
+	if (!c->has_custom_ca_directories)
+		return c->host_ca_directories;
+	for (const char *at = c->host_ca_directories; *at != '\0'; at += len + (at[len] == ':')) {
+		len = strcspn(at, ":");
+		(void)snprintf(path, sizeof path, "%.*s", (int)len, at);
+		if (path_io_access(path, X_OK) == ETIMEDOUT)
+			return NULL;
+	}
+	return c->host_ca_directories;
+}
+
+/* Only libcurl knows whether there is a proxy with TLS. Returns false if out of memory. */
+static bool set_proxy_ca_options(struct http_transfer *t, const char *directories)
+{
+	struct http_client *c = t->client;
+	const struct ca_file *file;
+
+	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAPATH, directories);
+	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAINFO,
+	                       c->has_custom_ca_file ? NULL : c->host_ca_file);
+	if (!c->has_custom_ca_file)
+		return true;
+	file = ca_cache_get(&c->ca_files, c->host_ca_file, uv_now(c->loop));
+	if (file != NULL && file->cause == NULL)
+		set_ca_copy(t->easy, CURLOPT_PROXY_CAINFO_BLOB, file, &t->proxy_ca_pem);
+	return file != NULL;
 }
 
 /* Returns false if out of memory. */
 static bool set_ca_options(struct http_transfer *t, const struct http_client_request *q)
 {
-	const struct http_client *c = t->client;
+	struct http_client *c = t->client;
 	const char *path = q->ca_file != NULL ? q->ca_file : c->config.ca_file;
+	const bool may_use_proxy = !bypasses_proxy(q->url);
+	const char *directories;
 
-	if (path == NULL)
+	if (!url_is_https(q->url) && !may_use_proxy)
+		return true;
+	directories = responsive_ca_directories(c);
+	if (may_use_proxy && !set_proxy_ca_options(t, directories))
+		return false;
+	if (path == NULL && c->has_custom_ca_file)
 		path = c->host_ca_file;
-	(void)curl_easy_setopt(t->easy, CURLOPT_CAINFO, path);
-	(void)curl_easy_setopt(t->easy, CURLOPT_CAPATH,
-	                       q->ca_file == NULL ? c->host_ca_directories : NULL);
-	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAINFO, c->proxy_ca_file);
-	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAPATH, c->host_ca_directories);
+	(void)curl_easy_setopt(t->easy, CURLOPT_CAINFO, path != NULL ? path : c->host_ca_file);
+	(void)curl_easy_setopt(t->easy, CURLOPT_CAPATH, q->ca_file == NULL ? directories : NULL);
 	if (path == NULL || !url_is_https(q->url))
 		return true;
-	t->ca_file = strdup(path);
+	t->ca_file = ca_cache_get(&c->ca_files, path, uv_now(c->loop));
+	if (t->ca_file != NULL)
+		set_ca_copy(t->easy, CURLOPT_CAINFO_BLOB, t->ca_file, &t->ca_pem);
 	return t->ca_file != NULL;
 }
 
@@ -864,6 +929,7 @@ void http_client_pause(struct http_client *c, const void *arg, bool pause)
 
 static void client_free(struct http_client *c)
 {
+	ca_cache_clear(&c->ca_files);
 	free(c->ca_file);
 	free(c);
 }
@@ -876,6 +942,7 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 	if (c == NULL)
 		return ST_NOMEM;
 	c->config = *config;
+	queue_init(&c->ca_files);
 	if (config->ca_file != NULL) {
 		c->ca_file = strdup(config->ca_file);
 		c->config.ca_file = c->ca_file;
