@@ -82,7 +82,7 @@ python_tests = [
     'capabilities', 'catalog', 'deadlines', 'differential', 'drain', 'examples', 'file_edits', 'forwarding',
     'gateway_config', 'gateway_http', 'gateway_nodes', 'generations', 'hold_points', 'http_recovery',
     'http_requests', 'http_sessions', 'isolation', 'mcp', 'moves', 'notes', 'notices', 'pipeline', 'placement',
-    'pins', 'policy_hook', 'resends',
+    'hung_files', 'pins', 'policy_hook', 'resends',
     'principal_limits', 'prompts', 'random_faults', 'restart', 'retention', 'retries', 'stdio', 'tables', 'tasks',
     'telemetry', 'tool_sets', 'trials', 'upstream_logs', 'user_faults', 'user_tools', 'validate',
     'keepalives', 'list_changes', 'revision_effects', 'show', 'validate_reports', 'withdrawal', 'busy', 'mcp_timing', 'tls']],

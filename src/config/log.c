@@ -16,6 +16,7 @@
 #include "config/limits.h"
 #include "lib/base/printable.h"
 #include "lib/os/async_writer.h"
+#include "lib/os/path_io.h"
 #include "lib/os/public_log.h"
 
 enum {
@@ -126,7 +127,17 @@ static enum status open_in_directory(struct log *l, const char *dir, char *error
 	return ST_OK;
 }
 
-static void write_line(void *arg, const void *line, size_t len);
+static void write_line(struct log *l, const void *line, size_t len);
+
+static void write_queued_line(void *arg, const void *line, size_t len)
+{
+	struct log *l = arg;
+	struct path_io_mark mark;
+
+	path_io_enter(&mark, l->is_file ? l->path : "the file of standard output");
+	write_line(l, line, len);
+	path_io_leave(&mark);
+}
 
 enum status log_open(const struct log_config *config, struct log **ret, char *error,
                      size_t error_cap)
@@ -149,7 +160,8 @@ enum status log_open(const struct log_config *config, struct log **ret, char *er
 		open_stdout(l);
 	else
 		st = open_in_directory(l, config->dir, error, error_cap);
-	if (st == ST_OK && !l->may_block && async_writer_new(write_line, l, &l->writer) != ST_OK) {
+	if (st == ST_OK && !l->may_block &&
+	    async_writer_new(write_queued_line, l, &l->writer) != ST_OK) {
 		(void)snprintf(error, error_cap,
 		               "cannot start the log writer thread: check ulimit -u");
 		st = ST_NOMEM;
@@ -263,9 +275,8 @@ static size_t write_some(const struct log *l, const uint8_t *bytes, size_t len)
 	return written;
 }
 
-static void write_line(void *arg, const void *line, size_t len)
+static void write_line(struct log *l, const void *line, size_t len)
 {
-	struct log *l = arg;
 	size_t written;
 
 	if (l->is_file && l->fd < 0 && open_file(l) != ST_OK) {

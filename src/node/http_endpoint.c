@@ -6,6 +6,7 @@
 #include "lib/net/socket.h"
 #include "lib/os/host_limits.h"
 #include "node/feature/quarantine/feature.h"
+#include "lib/os/path_io.h"
 #include "node/memory_budgets.h"
 #include "node/node_internal.h"
 #include "node/sandbox_cluster.h"
@@ -13,6 +14,9 @@
 #include "node/status/service_view.h"
 #include "node/thread_requests.h"
 #include "upstream/upstream.h"
+
+/* For files that hang. No client waits yet, and nothing may be cached. */
+enum { STARTUP_PATIENCE_MS = 10000 };
 
 /* Log a message about an upstream during startup. The gateway logs later ones. */
 static void log_upstream_message(void *arg, enum upstream_log_level level, const char *text)
@@ -73,6 +77,7 @@ static bool start_features(struct node *n, const struct memory_budgets *budgets)
 		gateway->servers_file = n->config->mcp_servers_file;
 		gateway->request_bytes_max = budgets->requests;
 		gateway->upstream_buffer_bytes_max = budgets->upstream_buffers;
+		path_io_set_patience(STARTUP_PATIENCE_MS); /* upstreams may have used it up */
 		st = features_start();
 	} else {
 		log_line(n->log, LOG_ERROR, "Cannot load the MCP catalog: %s", error);
@@ -110,7 +115,7 @@ static bool report_listen_failure(struct node *n, enum status st)
 	return tolerated;
 }
 
-bool node_open_http(struct node *n)
+static bool open_http(struct node *n)
 {
 	const struct frontend_ops ops = {.arg = n,
 	                                 .on_request = node_on_request,
@@ -148,4 +153,14 @@ bool node_open_http(struct node *n)
 	st = frontend_open(loop_uv(n->loop), &config, &ops, n->state, &n->frontend);
 	n->features.frontend = n->frontend;
 	return st == ST_OK || report_listen_failure(n, st);
+}
+
+bool node_open_http(struct node *n)
+{
+	bool opened;
+
+	path_io_set_patience(STARTUP_PATIENCE_MS);
+	opened = open_http(n);
+	path_io_set_patience(0);
+	return opened;
 }

@@ -21,6 +21,7 @@
 #include "lib/os/hang_watch.h"
 #include "lib/os/host_limits.h"
 #include "lib/os/lockfile.h"
+#include "lib/os/path_io.h"
 #include "node/changes.h"
 #include "node/diagnostics.h"
 #include "node/feature/revisions/feature.h"
@@ -572,6 +573,8 @@ static int run_once(const struct node_config *config, bool http_required, struct
 	hang_watch_leave();
 	node_free(n);
 	code = n->exit_code;
+	if (n->reset)
+		path_io_exit_on_hang(-1);
 	*restart = n->reset && move_data_aside(n);
 	loop_free(n->loop);
 	free(n);

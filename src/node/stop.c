@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/os/path_io.h"
 #include "node/node_internal.h"
 
 enum {
@@ -55,6 +56,7 @@ static void close_all(struct node *n)
 		return;
 	n->closed = true;
 	n->api.closed = true;
+	path_io_exit_on_hang(n->reset ? EXIT_FAILURE : n->exit_code);
 	if (n->exit_code == EXIT_DISK) {
 		(void)signal(SIGALRM, on_close_timeout);
 		(void)alarm(CLOSE_TIMEOUT_S);

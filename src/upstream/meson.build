@@ -17,7 +17,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'instance/credential.c', 'instance/instance.c', 'instance/isolation.c', 'instance/lists.c',
   'instance/memory.c', 'instance/remote_session.c',
   'instance/state.c', 'instance/subscriptions.c', 'process/confinement.c', 'process/pool.c',
-  'process/eviction.c', 'process/quotas.c',
+  'process/eviction.c', 'process/hung_paths.c', 'process/quotas.c',
   'package/command.c', 'package/contents.c', 'package/package.c', 'package/recipe.c',
   'package/store.c', 'catalog/tool_set_status.c', 'config/tool_sets.c',
   'document.c', 'trial.c', 'config/literals.c', 'login.c', 'instance/login.c', 'instance/token.c',

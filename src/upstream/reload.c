@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/os/path_io.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/catalog/conflicts.h"
@@ -27,12 +28,17 @@
 		(other) = kept;               \
 	} while (0)
 
+/* Intervals between attempts to read entries whose files were not responding. */
+enum { RETRY_MIN_MS = 1000, RETRY_MAX_MS = 60000 };
+
 struct upstream_reload {
 	bool unloaded;                         /* see upstream_set_is_unloaded() */
 	char file_error[UPSTREAM_REASON_MAX];  /* why the last load failed, or "" */
 	char entry_error[UPSTREAM_REASON_MAX]; /* the first invalid entry of the file, or "" */
 	json_t *definitions;    /* entries in force by name, without secrets; owned */
 	char *definitions_text; /* see upstream_set_definitions(); owned */
+	bool awaits_files;      /* an entry needs a file that was not responding */
+	unsigned recoveries;    /* path_io_recoveries() before the entries were read */
 };
 
 struct upstream_reload *upstream_reload_new(void)
@@ -99,6 +105,11 @@ static void serialize_definitions(struct upstream_reload *reload)
 		(void)json_dumpb(reload->definitions, reload->definitions_text, len, flags);
 }
 
+static bool is_skipped_for_hang(const json_t *skip)
+{
+	return skip != NULL && strstr(skipped_reason(skip), PATH_IO_NOT_RESPONDING) != NULL;
+}
+
 /* Update the definitions and the entry error for a parsed file that is being applied. */
 static void record_definitions(struct upstream_reload *reload, const struct upstream_file *parsed)
 {
@@ -107,10 +118,13 @@ static void record_definitions(struct upstream_reload *reload, const struct upst
 	json_t *entry;
 
 	reload->entry_error[0] = '\0';
+	reload->awaits_files = false;
 	json_object_foreach (upstream_config_entries(parsed->json), name, entry) {
 		const json_t *skip = json_object_get(parsed->skipped, name);
 		const enum status st = skip == NULL ? ST_OK : skipped_status(skip);
 
+		if (is_skipped_for_hang(skip))
+			reload->awaits_files = true;
 		if (st == ST_INVALID && reload->entry_error[0] == '\0')
 			(void)snprintf(reload->entry_error, sizeof reload->entry_error,
 			               "%.256s: %.64s: %.512s", parsed->label, name,
@@ -267,11 +281,12 @@ static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
 static bool keep_despite_error(const struct upstream *up, struct upstream_file *parsed)
 {
 	const json_t *skip = json_object_get(parsed->skipped, up->config->name);
-	const enum status tolerated = up->set->committed ? ST_NOT_FOUND : ST_INVALID;
+	const bool must_be_unchanged = up->set->committed || is_skipped_for_hang(skip);
+	const enum status tolerated = must_be_unchanged ? ST_NOT_FOUND : ST_INVALID;
 
 	if (skipped_status(skip) != tolerated)
 		return false;
-	if (up->set->committed &&
+	if (must_be_unchanged &&
 	    json_equal(up->config->entry, json_object_get(upstream_config_entries(parsed->json),
 	                                                  up->config->name)) != 1)
 		return false;
@@ -470,6 +485,7 @@ static enum status apply_document(struct upstream_set *set, json_t *document,
 	enum status st = ST_NOMEM;
 
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
+	set->reload->recoveries = path_io_recoveries();
 	if (parsed != NULL && upstream_file_assign(parsed, document)) {
 		if (!set->committed)
 			parsed->label = parsed->path;
@@ -477,6 +493,18 @@ static enum status apply_document(struct upstream_set *set, json_t *document,
 	}
 	upstream_file_free(parsed);
 	return st;
+}
+
+void upstream_set_retry_files(struct upstream_set *set)
+{
+	char unused[UPSTREAM_REASON_MAX];
+	int64_t delay_ms;
+
+	if (!set->reload->awaits_files || set->file->json == NULL)
+		return;
+	delay_ms = set->reload->recoveries == path_io_recoveries() ? RETRY_MAX_MS : RETRY_MIN_MS;
+	if (upstream_set_now_ms(set) - set->file->skipped_ms >= delay_ms)
+		(void)apply_document(set, set->file->json, unused);
 }
 
 /* This allocates nothing that it depends on, because memory may have run out. */

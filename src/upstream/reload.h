@@ -59,6 +59,9 @@ bool upstream_set_find_config_error(const struct upstream_set *set, char ret[UPS
  * with different credentials have the same text. It may still contain other secrets. */
 const char *upstream_set_definitions(const struct upstream_set *set);
 
+/* Read all entries again if one needed a file that was not responding, and may be now. */
+void upstream_set_retry_files(struct upstream_set *set);
+
 /* Read the entries of the upstreams again that have begun or ceased to need a login
  * (instance/login.h), and restart them. */
 void upstream_set_apply_logins(struct upstream_set *set);

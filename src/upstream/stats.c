@@ -1,11 +1,13 @@
 #include "upstream/stats.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/os/path_io.h"
 #include "mcp/catalog.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
@@ -49,6 +51,13 @@ static bool count_instances(const struct upstream *up, struct upstream_stats *st
 	return any_ready;
 }
 
+static bool may_be_executable(const char *path)
+{
+	const int error = path_io_access(path, X_OK);
+
+	return error == 0 || error == ETIMEDOUT;
+}
+
 static bool is_in_path(const char *program, const char *search_path)
 {
 	char path[PATH_MAX];
@@ -57,7 +66,7 @@ static bool is_in_path(const char *program, const char *search_path)
 		const size_t len = strcspn(at, ":");
 
 		(void)snprintf(path, sizeof path, "%.*s/%s", (int)len, at, program);
-		if (access(path, X_OK) == 0)
+		if (may_be_executable(path))
 			return true;
 		at += len;
 	}
@@ -72,7 +81,7 @@ static bool may_have_program(const struct upstream_config *config)
 	if (config->url != NULL)
 		return true;
 	if (strchr(program, '/') != NULL)
-		return program[0] != '/' || access(program, X_OK) == 0;
+		return program[0] != '/' || may_be_executable(program);
 	for (char *const *variable = config->env; *variable != NULL; variable++) {
 		if (strncmp(*variable, "PATH=", 5) == 0 && is_in_path(program, *variable + 5))
 			return true;

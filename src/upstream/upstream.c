@@ -116,6 +116,7 @@ void upstream_set_tick(struct upstream_set *set)
 	const int64_t now_ms = upstream_set_now_ms(set);
 
 	set->last_tick_ms = now_ms;
+	upstream_set_retry_files(set);
 	upstream_set_apply_logins(set);
 	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		if (up->placed_here)

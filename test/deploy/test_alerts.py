@@ -317,6 +317,12 @@ CASES = {
         "3m",
         {"instance": "a:8080", "alarm": "kernel_limit"},
     ),
+    "ErlmcpFileHangs": (
+        {f'erlmcp_alarm_active{{{A}, alarm="file_hangs"}}': "0 1x20"},
+        "2m",
+        "3m",
+        {"instance": "a:8080", "alarm": "file_hangs"},
+    ),
     "ErlmcpManyDenials": (
         {
             f'erlmcp_denials_total{{{A}, reason="forbidden"}}': "0+300x60",

@@ -356,7 +356,8 @@ static void warn_about_alarms(struct cli *c, const char *node)
 		const char *name = json_get_str(alarm, "word");
 
 		if (strcmp(name, "upstreams_invalid") == 0 || strcmp(name, "rules_invalid") == 0 ||
-		    strcmp(name, "certificate_reload_failed") == 0)
+		    strcmp(name, "certificate_reload_failed") == 0 ||
+		    strcmp(name, "file_hangs") == 0)
 			(void)printf("warning: %s would lose its last valid configuration in a "
 			             "restart: alarm %s is active\n",
 			             node, name);

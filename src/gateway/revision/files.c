@@ -13,6 +13,7 @@
 #include "gateway/revision/change.h"
 #include "gateway/revision/edits.h"
 #include "lib/os/file_watch.h"
+#include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
 #include "upstream/config/pins.h"
 #include "upstream/document.h"
@@ -36,6 +37,7 @@ struct watched_file {
 	json_t *document; /* owned; NULL if it cannot be read or parsed */
 	uint64_t digest;  /* of document; 0 if there is none, or until it is computed */
 	bool missing;
+	bool may_be_outdated;  /* the last read was overdue */
 	bool served;           /* document was put in force as the node's own */
 	bool followed;         /* it was served while the cluster was known to have no revision */
 	char error[ERROR_MAX]; /* why there is no document */
@@ -65,18 +67,27 @@ struct revision_files {
 
 /* --- Reading the files ----------------------------------------------------------------------- */
 
-static void read_file(struct watched_file *file)
+/* Returns false if the file is not responding, and the previous document was kept. */
+static bool read_file(struct watched_file *file)
 {
-	json_auto_t *previous = file->document;
+	const struct path_io_history before = *path_io_history();
+	char error[ERROR_MAX] = "";
+	json_t *document = pins_load_servers_file(file->path, error, sizeof error);
+	const bool hangs = document == NULL && path_io_history()->timeouts != before.timeouts;
 	const char *cause;
 	AUTO_BUF probe = buf_with_limit(1);
 
-	file->error[0] = '\0';
+	file->may_be_outdated = path_io_history()->delays != before.delays;
+	if (hangs && file->document != NULL && !json_is_null(file->document))
+		return false;
+	memcpy(file->error, error, sizeof error);
 	file->digest = 0;
-	file->document = pins_load_servers_file(file->path, file->error, sizeof file->error);
-	file->followed = file->followed && upstream_document_equal(previous, file->document);
-	file->missing =
-	    file->document == NULL && regular_file_read(file->path, &probe, &cause) == ST_NOT_FOUND;
+	file->followed = file->followed && upstream_document_equal(file->document, document);
+	json_decref(file->document);
+	file->document = document;
+	file->missing = document == NULL && !hangs &&
+	                regular_file_read(file->path, &probe, &cause) == ST_NOT_FOUND;
+	return true;
 }
 
 static void serve_file(struct gateway *gw, enum revision_part part)
@@ -98,12 +109,12 @@ static void poll_file(struct revision_files *files, enum revision_part part)
 {
 	struct watched_file *file = &files->parts[part];
 	const bool changed = file->watch != NULL && file_watch_poll(file->watch);
+	const bool is_current = file->document != NULL && !file->may_be_outdated;
 
 	/* A failed read is repeated, because the watch does not notice a change of permissions. */
-	if (!changed && (file->document != NULL || files->polls % POLLS_PER_ROUND != 0))
+	if (!changed && (is_current || files->polls % POLLS_PER_ROUND != 0))
 		return;
-	read_file(file);
-	if (revision_current(files->gw).number == 0)
+	if (read_file(file) && revision_current(files->gw).number == 0)
 		serve_file(files->gw, part);
 	if (!changed)
 		return;
@@ -401,7 +412,7 @@ enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop)
 			return ST_NOMEM;
 		files->compared = true;
 		file->path = paths[p];
-		read_file(file);
+		(void)read_file(file);
 		if (p == REVISION_RULES) /* the node has already loaded the servers */
 			serve_file(gw, p);
 	}

@@ -151,7 +151,7 @@ static struct helper *find_idle_helper(void)
 	*added = (struct helper){.assigned = PTHREAD_COND_INITIALIZER};
 	if (thread_start(&thread, helper_main, added) != 0)
 		return NULL;
-	(void)pthread_setname_np(thread, "erlmcp-path");
+	(void)pthread_setname_np(thread, PATH_IO_THREAD_NAME);
 	(void)pthread_detach(thread);
 	shared.n_helpers++;
 	return added;

@@ -21,6 +21,9 @@
 /* The cause that is reported for an overdue operation. */
 #define PATH_IO_NOT_RESPONDING "the file system is not responding"
 
+/* The name of the helper threads, which their children have too until they execute a program. */
+#define PATH_IO_THREAD_NAME "erlmcp-path"
+
 enum {
 	PATH_IO_LOOP_PATIENCE_MS = 600, /* well below SUBPROCESS_WATCHDOG_STALL_MS */
 	PATH_IO_LATE_RESULT_MS = 5000,

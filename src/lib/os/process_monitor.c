@@ -15,6 +15,7 @@
 
 #include "lib/os/clock.h"
 #include "lib/os/descriptor_scan.h"
+#include "lib/os/path_io.h"
 #include "lib/os/thread.h"
 
 enum {
@@ -150,7 +151,7 @@ static bool read_stat(struct entry *e)
 	e->parent = (pid_t)fields[STAT_PPID];
 	e->group = (pid_t)fields[STAT_PGRP];
 	e->awaits_exec = (fields[STAT_FLAGS] & FORKED_WITHOUT_EXEC) != 0 &&
-	                 e->group == e->sample.pid && e->parent == getpid();
+	                 strstr(text, "(" PATH_IO_THREAD_NAME ")") != NULL && e->parent == getpid();
 	e->cpu_ticks = fields[STAT_UTIME] + fields[STAT_STIME];
 	e->sample.resources.of[RESOURCE_TASKS] = fields[STAT_THREADS];
 	e->start_time = fields[STAT_STARTTIME];

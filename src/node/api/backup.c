@@ -16,11 +16,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "lib/os/atomic_file.h"
+#include "lib/os/path_io.h"
 #include "node/api/api.h"
 #include "node/api/functions.h"
 #include "node/api/host.h"
@@ -55,42 +55,62 @@ struct backup {
 	int fd;           /* -1 if not open */
 	enum status st;   /* result of the worker's last write */
 	int error;        /* errno of that write */
+	char outcome[BACKUP_TEXT_MAX];
 };
 
-/* Free the backup and remove any incomplete file. */
 static void backup_free(struct backup *b)
 {
 	if (b->snapshot != NULL)
 		snapshot_end(b->snapshot);
-	if (b->fd >= 0) {
+	if (b->fd >= 0) /* only if no worker could be started for it */
 		(void)close(b->fd);
-		(void)unlink(b->temp_path);
-	}
 	buf_close(&b->bytes);
 	b->host->backing_up = false;
 	free(b);
 }
 
-/* Log the result, free the backup and complete its call. */
-PRINTF(3, 4)
-static void backup_finish(struct backup *b, enum status st, const char *fmt, ...)
+/* Log the outcome, free the backup and complete its call. */
+static void report_outcome(void *arg)
 {
+	struct backup *b = arg;
 	struct api_call *call = b->call;
 	struct arena *a = &call->arena;
-	char text[BACKUP_TEXT_MAX];
-	const struct term *message;
-	va_list args;
+	const bool succeeded = b->st == ST_OK;
+	const struct term *message = term_binary(a, b->outcome, strlen(b->outcome));
 
-	va_start(args, fmt);
-	(void)vsnprintf(text, sizeof text, fmt, args);
-	va_end(args);
-	log_line(b->host->log, st == ST_OK ? LOG_INFO : LOG_WARNING, "Backup: %s", text);
+	log_line(b->host->log, succeeded ? LOG_INFO : LOG_WARNING, "Backup: %s", b->outcome);
 	backup_free(b);
-	message = term_binary(a, text, strlen(text));
-	if (st == ST_OK)
+	if (succeeded)
 		api_reply(call, term_tuple2(a, term_atom(a, "ok"), message));
 	else
 		api_error(call, term_tuple2(a, term_atom(a, "failed"), message));
+}
+
+/* Close the file, and remove it if it is incomplete. Runs on a worker thread. */
+static void close_work(void *arg)
+{
+	struct backup *b = arg;
+	struct path_io_mark mark;
+
+	path_io_enter(&mark, b->path);
+	(void)close(b->fd);
+	b->fd = -1;
+	if (b->st != ST_OK)
+		(void)unlink(b->temp_path);
+	path_io_leave(&mark);
+}
+
+PRINTF(3, 4)
+static void backup_finish(struct backup *b, enum status st, const char *fmt, ...)
+{
+	va_list args;
+
+	va_start(args, fmt);
+	(void)vsnprintf(b->outcome, sizeof b->outcome, fmt, args);
+	va_end(args);
+	b->st = st;
+	if (b->fd < 0 || loop_queue_work(b->host->loop, close_work, report_outcome, b) != ST_OK)
+		report_outcome(b);
 }
 
 /* Sync the file, rename it to its final name and sync the directory. */
@@ -119,11 +139,12 @@ static void throttle_writeback(struct backup *b)
 	                      SYNC_FILE_RANGE_WAIT_BEFORE);
 }
 
-/* Write the encoded data to the file. Runs on a worker thread. */
-static void write_work(void *arg)
+static void write_encoded_data(struct backup *b)
 {
-	struct backup *b = arg;
-
+	if (b->fd < 0 && !b->is_export && access(b->path, F_OK) == 0) {
+		b->st = ST_EXISTS;
+		return;
+	}
 	/* Create the file here, because even open() can block on a busy disk. */
 	if (b->fd < 0)
 		b->fd = open(b->temp_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
@@ -135,6 +156,17 @@ static void write_work(void *arg)
 	b->error = errno;
 }
 
+/* Runs on a worker thread. */
+static void write_work(void *arg)
+{
+	struct backup *b = arg;
+	struct path_io_mark mark;
+
+	path_io_enter(&mark, b->path);
+	write_encoded_data(b);
+	path_io_leave(&mark);
+}
+
 static void backup_step(struct backup *b);
 
 static void write_done(void *arg)
@@ -143,6 +175,11 @@ static void write_done(void *arg)
 
 	b->written += b->bytes.len;
 	buf_reset(&b->bytes);
+	if (b->st == ST_EXISTS) {
+		backup_finish(b, ST_EXISTS, "%.300s already exists and will not be overwritten",
+		              b->path);
+		return;
+	}
 	if (b->st != ST_OK) {
 		backup_finish(b, ST_IO, "%.300s cannot be %s: %s%s",
 		              b->fd < 0 ? b->temp_path : b->path, b->fd < 0 ? "created" : "written",
@@ -154,8 +191,6 @@ static void write_done(void *arg)
 		backup_step(b);
 		return;
 	}
-	(void)close(b->fd);
-	b->fd = -1;
 	backup_finish(
 	    b, ST_OK,
 	    "%.300s: %" PRIu64 " sessions and call journals at index %" PRIu64
@@ -244,15 +279,8 @@ static enum status begin_snapshot(struct backup *b)
 
 static void backup_start(struct backup *b)
 {
-	struct stat info;
-	enum status st;
+	const enum status st = begin_snapshot(b);
 
-	if (!b->is_export && stat(b->path, &info) == 0) {
-		backup_finish(b, ST_EXISTS, "%.300s already exists and will not be overwritten",
-		              b->path);
-		return;
-	}
-	st = begin_snapshot(b);
 	if (st == ST_OK)
 		backup_step(b);
 	else

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/os/path_io.h"
 #include "node/diagnostics.h"
 #include "node/node_internal.h"
 
@@ -37,6 +38,22 @@ static void fill_alarms(const struct node *n, struct member_report *r)
 	}
 }
 
+static void check_for_hanging_file(struct node *n)
+{
+	char path[PATH_IO_NAME_MAX];
+	char detail[ALARM_TEXT_MAX];
+
+	if (!path_io_find_hang(path)) {
+		node_set_alarm(n, ALARM_FILE_HANGS, NULL);
+		return;
+	}
+	(void)snprintf(
+	    detail, sizeof detail,
+	    "%.100s is waiting for %s. Repair its file system; the node needs no restart",
+	    n->config->node_name, path);
+	node_set_alarm(n, ALARM_FILE_HANGS, detail);
+}
+
 void node_build_report(void *arg, struct member_report *ret)
 {
 	struct node *n = arg;
@@ -61,6 +78,7 @@ void node_build_report(void *arg, struct member_report *ret)
 	path_watch_poll(n, now_us);
 	http_watch_check(n);
 	kernel_watch_check(n);
+	check_for_hanging_file(n);
 	tls_watch_check(n);
 	diagnostics_update_alarms(n);
 	fill_disk_usage(n, ret, now_us);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "lib/os/path_io.h"
 #include "node/node_internal.h"
 
 enum {
@@ -122,9 +123,17 @@ static void reload_on_worker(void *arg)
 
 	for (enum tls_port i = 0; i < TLS_PORT_COUNT; i++) {
 		struct tls_watch_port *p = &n->tls.ports[i];
+		char name[PATH_IO_NAME_MAX];
+		struct path_io_mark mark;
 
-		if (p->context != NULL)
-			p->result = tls_context_reload(p->context, p->error);
+		if (p->context == NULL)
+			continue;
+		(void)snprintf(name, sizeof name, "%.200s or its key or CA file",
+		               i == TLS_PORT_HTTP ? n->config->http_tls_cert_file
+		                                  : n->config->dist_tls_cert_file);
+		path_io_enter(&mark, name);
+		p->result = tls_context_reload(p->context, p->error);
+		path_io_leave(&mark);
 	}
 }
 

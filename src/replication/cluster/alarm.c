@@ -54,6 +54,7 @@ static const char *const runbooks[ALARM_COUNT] = {
     [ALARM_UPSTREAM_MISSING] = "RB-011, Crash at startup",
     [ALARM_ACCESS_DENIED] = "RB-007, All access is denied",
     [ALARM_SIGN_IN] = "RB-001, Sign-in failures",
+    [ALARM_FILE_HANGS] = "RB-001, A file hangs",
     [ALARM_KERNEL_LIMIT] = "RB-001, Kernel limits",
     [ALARM_CRASHED] = "RB-001, Crashes",
     [ALARM_QUARANTINE] = "RB-001, Quarantine",

@@ -102,6 +102,8 @@
 	X(DIVERGENCE, "state_divergence", "state divergence")                         \
 	/* This node's in-memory state is corrupted. */                               \
 	X(MEMORY, "memory_corruption", "memory corruption")                           \
+	/* A file or program that an operator has named is not responding. */         \
+	X(FILE_HANGS, "file_hangs", "file not responding")                            \
 	/* A kernel limit of the host or the user is exhausted. */                    \
 	X(KERNEL_LIMIT, "kernel_limit", "kernel limit reached")                       \
 	/* The previous process of this node left a crash report. */                  \

@@ -9,7 +9,7 @@
  * from *pem, which may be NULL, replace that heap string with their concatenation.
  *
  * Returns false and keeps *pem if a file cannot be read, the key does not match or the certificate
- * is not currently valid. The cause is then in error, which has cap bytes. Blocks on disk I/O. */
+ * is not currently valid. The cause is then in error, which has cap bytes. */
 bool client_certificate_load(const char *cert_file, const char *key_file, char **pem, char *error,
                              size_t cap);
 

@@ -1,6 +1,5 @@
 #include "upstream/auth/credentials.h"
 
-#include <errno.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +9,7 @@
 #include "auth/oauth_client/token_request.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
+#include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
 #include "mcp/headers.h"
 #include "upstream/auth/client_certificate.h"
@@ -61,19 +61,23 @@ static void set_token(struct credentials *credentials, int64_t now_ms, const cha
 }
 
 /* Reload the token file if it changed: Kubernetes and secret agents rotate tokens before they
- * expire. A blocking read is acceptable because such files are small and normally memory-backed. */
+ * expire. While the file hangs, the last token stays in use. */
 static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 {
 	const char *path = credentials->config.token_file;
 	const char *cause = NULL;
 	AUTO_BUF text = buf_with_limit(CREDENTIALS_TOKEN_MAX);
+	const uint64_t timeouts = path_io_history()->timeouts;
+	const uint64_t delays = path_io_history()->delays;
 	struct stat st;
+	int error;
 
 	if (credentials->polled_ms != 0 && now_ms - credentials->polled_ms < CREDENTIALS_POLL_MS)
 		return;
 	credentials->polled_ms = now_ms;
-	if (stat(path, &st) != 0) {
-		cause = strerror(errno);
+	error = path_io_stat(path, &st);
+	if (error != 0) {
+		cause = path_io_strerror(error);
 	} else if (credentials->token.len == 0 || credentials->error[0] != '\0' ||
 	           st.st_ino != credentials->inode ||
 	           memcmp(&st.st_mtim, &credentials->mtime, sizeof credentials->mtime) != 0) {
@@ -82,6 +86,10 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 		if (regular_file_read(path, &text, &cause) == ST_OK)
 			set_token(credentials, now_ms, (const char *)text.base, text.len);
 	}
+	if (path_io_history()->delays != delays) /* the token may be older than st */
+		credentials->inode = 0;
+	if (path_io_history()->timeouts != timeouts && credentials->token.len > 0)
+		return;
 	if (cause != NULL)
 		(void)snprintf(credentials->error, sizeof credentials->error, "%s: %s", path,
 		               cause);

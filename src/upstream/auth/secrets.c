@@ -12,6 +12,7 @@
 #include "lib/base/buf.h"
 #include "lib/base/text.h"
 #include "lib/base/url.h"
+#include "lib/os/path_io.h"
 #include "mcp/payload.h"
 #include "mcp/protocol.h"
 #include "telemetry/audit/redact.h"
@@ -105,7 +106,7 @@ static bool has_top_directory(const char *path)
 	char directory[NAME_MAX + 2];
 
 	(void)snprintf(directory, sizeof directory, "/%.*s", (int)strcspn(first, "/"), first);
-	return access(directory, F_OK) == 0;
+	return path_io_access(directory, F_OK) == 0;
 }
 
 /* One base64 value in 64 starts with a slash. Unlike a path such as /Users/me, it does not start

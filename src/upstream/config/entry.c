@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
@@ -413,6 +414,7 @@ static void redact_pasted_names(json_t *object, char reason[UPSTREAM_REASON_MAX]
 enum status upstream_config_parse(const struct upstream_file *file, const char *name, json_t *entry,
                                   struct upstream_config **ret, char *reason)
 {
+	const uint64_t timeouts = path_io_history()->timeouts;
 	struct upstream_config *config = calloc(1, sizeof *config);
 	enum status st;
 
@@ -426,6 +428,12 @@ enum status upstream_config_parse(const struct upstream_file *file, const char *
 	st = config->name == NULL || config->entry == NULL ? ST_NOMEM : read_entry(config, reason);
 	if (st == ST_OK)
 		st = collect_credentials(config);
+	/* A file that hangs must not pass for a missing one, which can select a default. */
+	if (st == ST_OK && path_io_history()->timeouts != timeouts) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %s: %s",
+		               path_io_history()->path, PATH_IO_NOT_RESPONDING);
+		st = ST_NOT_FOUND;
+	}
 	if (st == ST_INVALID || st == ST_NOT_FOUND) {
 		redact_pasted_names(json_object_get(entry, "headers"), reason);
 		redact_pasted_names(json_object_get(entry, "env"), reason);

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
@@ -55,9 +56,17 @@ void upstream_file_free(struct upstream_file *file)
 
 bool upstream_file_assign(struct upstream_file *file, json_t *document)
 {
+	const uint64_t timeouts = path_io_history()->timeouts;
+	const struct upstream_file *current = file->set->file;
+
 	file->json = json_incref(document);
 	file->label = "servers";
 	file->workspace = variables_find_workspace(file->path, &file->is_project);
+	if (path_io_history()->timeouts != timeouts && current != NULL &&
+	    current->workspace != NULL) {
+		file->workspace = strdup(current->workspace);
+		file->is_project = current->is_project;
+	}
 	/* A missing directory affects only the entries that use it. */
 	if (file->workspace == NULL && strchr(file->path, '/') != NULL)
 		file->workspace =
@@ -78,7 +87,7 @@ enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_
 	if (file->workspace != NULL)
 		return ST_OK;
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s: cannot resolve its directory: %s",
-	               file->path, strerror(errno));
+	               file->path, path_io_strerror(errno));
 	return ST_INVALID;
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "lib/os/path_io.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
@@ -59,7 +60,7 @@ static bool needs_grant(const char *path, bool is_whole_argument)
 {
 	struct stat st;
 
-	return stat(path, &st) == 0 && !S_ISSOCK(st.st_mode) &&
+	return path_io_stat(path, &st) == 0 && !S_ISSOCK(st.st_mode) &&
 	       !(is_whole_argument && S_ISREG(st.st_mode)) &&
 	       !(is_within(path, "/etc", strlen("/etc")) && (st.st_mode & S_IROTH) != 0);
 }
@@ -146,7 +147,7 @@ static void check_path(const struct upstream_config *config, const char *text, b
 	while (path != NULL && path[1] == '/') /* as in unix:///run/app.sock */
 		path++;
 	if (path == NULL || (path != text && strchr("=:/", path[-1]) == NULL) ||
-	    stat(path, &st) != 0)
+	    path_io_stat(path, &st) != 0)
 		return;
 	if (S_ISSOCK(st.st_mode) && !is_listed(config, "write", path))
 		upstream_log(
@@ -244,7 +245,7 @@ void grants_check_replaceable(const struct upstream_config *config,
 		    writer->name);
 	(void)snprintf(path, sizeof path, "%s", config->cwd == NULL ? "" : config->cwd);
 	for (char *slash; (slash = strrchr(path, '/')) != NULL;) {
-		const bool is_link = lstat(path, &st) == 0 && S_ISLNK(st.st_mode);
+		const bool is_link = path_io_lstat(path, &st) == 0 && S_ISLNK(st.st_mode);
 
 		*slash = '\0';
 		if (is_link && is_listed(writer, "write", path))

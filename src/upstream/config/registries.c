@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "lib/base/url.h"
+#include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
 #include "upstream/config/config.h"
 #include "upstream/config/variables.h"
@@ -59,7 +60,7 @@ static bool chooses_registry(const struct upstream_config *config, const struct 
 	}
 	for (size_t i = 0; config->cwd != NULL && i < 2; i++) {
 		(void)snprintf(path, sizeof path, "%s/%s", config->cwd, language->project_files[i]);
-		if (access(path, F_OK) == 0)
+		if (path_io_access(path, F_OK) == 0)
 			return true;
 	}
 	return find_value(config->env, language->registries) != NULL ||

@@ -1,10 +1,12 @@
 #include "upstream/config/sandbox.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/os/path_io.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
@@ -148,6 +150,13 @@ static bool add_secret_path(json_t *paths, const struct upstream_file *file, con
 	return json_object_set_new_nocheck(paths, json_string_value(absolute), json_true()) == 0;
 }
 
+static bool may_exist(const char *path)
+{
+	const int error = path_io_access(path, F_OK);
+
+	return error == 0 || error == ETIMEDOUT;
+}
+
 /* A path whose variables cannot be expanded names no file on this node. */
 static bool protect_path(json_t *paths, struct upstream_config *scratch, const json_t *value)
 {
@@ -162,7 +171,7 @@ static bool protect_path(json_t *paths, struct upstream_config *scratch, const j
 		ok = add_secret_path(paths, scratch->file, path);
 	/* A relative "tokenFile" starts at the node's working directory. */
 	if (ok && st == ST_OK && value == json_object_get(scratch->entry, "tokenFile") &&
-	    access(path, F_OK) == 0)
+	    path[0] != '/' && may_exist(path))
 		ok = json_object_set_new_nocheck(paths, path, json_true()) == 0;
 	free(path);
 	return ok;

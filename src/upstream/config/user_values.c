@@ -6,7 +6,7 @@
 #include "upstream/config/user_values.h"
 
 #include <ctype.h>
-#include <dirent.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +16,7 @@
 #include "auth/identity/signer.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
+#include "lib/os/path_io.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
 #include "upstream/auth/credentials.h"
@@ -339,27 +340,38 @@ static void append_file_name(struct buf *b, const char *user)
 	}
 }
 
+static bool is_listed(const struct buf *names, const char *name)
+{
+	const char *all = (const char *)names->base;
+
+	for (size_t at = 0; at < names->len; at += strlen(all + at) + 1) {
+		if (strcmp(all + at, name) == 0)
+			return true;
+	}
+	return false;
+}
+
 static void check_file_names(const struct upstream_config *config, const char *path)
 {
-	DIR *dir = path == NULL ? NULL : opendir(path);
+	AUTO_BUF names = buf_with_limit(SIZE_MAX);
 	char lowercase[NAME_MAX + 1];
 
-	if (dir == NULL)
+	if (path == NULL || path_io_list(path, &names) != 0)
 		return;
-	for (const struct dirent *file; (file = readdir(dir)) != NULL;) {
-		const char *name = file->d_name;
+	for (size_t offset = 0; offset < names.len;) {
+		const char *name = (const char *)names.base + offset;
 
+		offset += strlen(name) + 1;
 		if (user_name_fold(name, lowercase, sizeof lowercase) == name)
 			continue;
 		for (const char *at = name; (at = strchr(at, '%')) != NULL; at++)
 			memcpy(lowercase + (at - name), at, strnlen(at, strlen("%XX")));
-		if (strcmp(name, lowercase) != 0 && faccessat(dirfd(dir), lowercase, F_OK, 0) != 0)
+		if (strcmp(name, lowercase) != 0 && !is_listed(&names, lowercase))
 			upstream_log(config, UPSTREAM_LOG_WARNING,
 			             "addresses are normally lowercase, so %.150s/%s may not be "
 			             "found; copy it to %s",
 			             path, name, lowercase);
 	}
-	(void)closedir(dir);
 }
 
 void user_values_check_files(const struct upstream_config *config)
@@ -432,6 +444,7 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
                              const json_t *stored, json_t **secrets, char *reason)
 {
 	json_t *parts = json_object_get(config->user_templates, name);
+	const uint64_t timeouts = path_io_history()->timeouts;
 	json_t *value = NULL;
 	bool found = true;
 	json_t *part;
@@ -458,7 +471,11 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 		else
 			buf_printf(&b, "%s", json_is_true(part) ? user : json_string_value(part));
 	}
-	if (!found)
+	if (path_io_history()->timeouts != timeouts)
+		(void)snprintf(reason, UPSTREAM_REASON_MAX,
+		               "cannot read the secret of user \"%s\": %s; retry later", user,
+		               PATH_IO_NOT_RESPONDING);
+	else if (!found)
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
 		               "access denied: there is no secret for user \"%s\"; ask an operator "
 		               "to add the file for %.128s",

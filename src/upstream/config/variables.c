@@ -8,6 +8,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
+#include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
@@ -71,7 +72,7 @@ char *variables_find_workspace(const char *path, bool *ret_is_project)
 	const char *slash = strrchr(path, '/');
 	/* The file itself is not resolved: it may be a link into a Kubernetes volume's snapshot. */
 	char *relative = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
-	char *dir = relative == NULL ? NULL : realpath(relative, NULL);
+	char *dir = relative == NULL ? NULL : path_io_realpath(relative);
 	char *last = dir == NULL ? NULL : strrchr(dir, '/');
 
 	free(relative);
@@ -94,8 +95,8 @@ static enum status read_file(const struct upstream_config *config, const char *p
 	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX - 1);
 	enum status st;
 
-	(void)snprintf(absolute, sizeof absolute, "%s/%s", path[0] == '/' ? "" : base,
-	               in_home != NULL ? in_home : path);
+	(void)snprintf(absolute, sizeof absolute, "%s%s%s", path[0] == '/' ? "" : base,
+	               path[0] == '/' ? "" : "/", in_home != NULL ? in_home : path);
 	st = regular_file_read(absolute, &text, &cause);
 	buf_bytes(b, text.base, text.len);
 	if (st == ST_OK)

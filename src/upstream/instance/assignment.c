@@ -7,6 +7,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/principal.h"
+#include "lib/os/path_io.h"
 #include "mcp/client/client.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
@@ -251,6 +252,7 @@ struct instance *instance_update_user_values(struct instance *inst, const char *
 {
 	struct upstream *up = inst->upstream;
 	const int64_t now_ms = upstream_set_now_ms(up->set);
+	const uint64_t timeouts = path_io_history()->timeouts;
 	json_t *values;
 
 	if (up->config->user_templates == NULL)
@@ -274,6 +276,9 @@ struct instance *instance_update_user_values(struct instance *inst, const char *
 	    now_ms - inst->user_values_ms < RECHECK_MS)
 		return inst;
 	values = user_values_compute(up->config, user, credential, &inst->secrets, reason);
+	/* The secret may have been revoked, so the call fails, but the process keeps its state. */
+	if (values == NULL && path_io_history()->timeouts != timeouts)
+		return NULL;
 	if (json_equal(values, inst->user_values) != 1) {
 		upstream_backoff_reset(&inst->backoff);
 		if (instance_is_running(inst))

@@ -20,6 +20,7 @@
 #include "upstream/process/cgroup_tree.h"
 #include "upstream/process/container.h"
 #include "upstream/process/disk_quota.h"
+#include "upstream/process/hung_paths.h"
 #include "upstream/process/pool.h"
 #include "upstream/sandbox/cgroup.h"
 #include "upstream/sandbox/sandbox.h"
@@ -39,6 +40,7 @@ struct confinement {
 	int64_t next_sweep_ms;
 	bool is_sweep_requested; /* even if no upstream in service has a sandbox */
 	struct disk_quota disk_quota;
+	struct hung_paths hung_paths;
 };
 
 struct confinement *confinement_new(void)
@@ -48,8 +50,10 @@ struct confinement *confinement_new(void)
 
 void confinement_free(struct confinement *confinement)
 {
-	if (confinement != NULL)
-		json_decref(confinement->secret_paths);
+	if (confinement == NULL)
+		return;
+	json_decref(confinement->secret_paths);
+	hung_paths_close(&confinement->hung_paths);
 	free(confinement);
 }
 
@@ -162,6 +166,24 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 		            (struct bytes_view){owner.key->id, sizeof owner.key->id});
 }
 
+static void exclude_path(struct buf *policy, const struct upstream_set *set, enum sandbox_item item,
+                         const char *path)
+{
+	struct confinement *confinement =
+	    set->served != NULL ? set->served->confinement : set->confinement;
+	const bool hangs =
+	    hung_paths_check(&confinement->hung_paths, path, upstream_set_now_ms(set));
+
+	add_item(policy, hangs ? SANDBOX_HUNG : item, path);
+}
+
+static void exclude_paths(struct buf *policy, const struct upstream_set *set,
+                          enum sandbox_item item, const json_t *paths)
+{
+	for (size_t i = 0; i < json_array_size(paths); i++)
+		exclude_path(policy, set, item, json_string_value(json_array_get(paths, i)));
+}
+
 static void hide_others(struct buf *policy, const struct upstream *up,
                         const struct upstream_set *set)
 {
@@ -169,13 +191,15 @@ static void hide_others(struct buf *policy, const struct upstream *up,
 	json_t *value;
 
 	json_object_foreach (set->confinement->secret_paths, path, value)
-		add_item(policy, SANDBOX_PROTECT, path);
+		exclude_path(policy, set, SANDBOX_PROTECT, path);
 	QUEUE_EACH (const struct upstream, other, &set->upstreams, link) {
 		if (other == up ||
 		    (set != up->set && strcmp(other->config->name, up->config->name) == 0))
 			continue;
-		add_items(policy, SANDBOX_HIDE, json_object_get(other->config->sandbox, "write"));
-		add_items(policy, SANDBOX_FOREIGN, json_object_get(other->config->sandbox, "read"));
+		exclude_paths(policy, set, SANDBOX_HIDE,
+		              json_object_get(other->config->sandbox, "write"));
+		exclude_paths(policy, set, SANDBOX_FOREIGN,
+		              json_object_get(other->config->sandbox, "read"));
 	}
 }
 
@@ -191,7 +215,7 @@ static void add_paths(struct buf *policy, const struct upstream *up, struct inst
 		add_item(policy, SANDBOX_PACKAGE, owner.package.directory);
 	if (owner.package.executable != NULL)
 		add_item(policy, SANDBOX_PACKAGE_EXECUTABLE, owner.package.executable);
-	add_items(policy, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
+	exclude_paths(policy, set, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
 	hide_others(policy, up, set);
 	if (set->served != NULL)
 		hide_others(policy, up, set->served);

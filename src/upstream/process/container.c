@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "lib/base/buf.h"
+#include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
 #include "upstream/sandbox/sandbox.h"
 
@@ -65,7 +66,7 @@ static void write_node_label(char *ret, size_t cap, const char *data_dir, uint64
 	AUTO_BUF boot = buf_with_limit(cap);
 	struct stat st;
 
-	if (data_dir != NULL && stat(data_dir, &st) == 0 &&
+	if (data_dir != NULL && path_io_stat(data_dir, &st) == 0 &&
 	    regular_file_read("/proc/sys/kernel/random/boot_id", &boot, &cause) == ST_OK &&
 	    buf_text(&boot) != NULL)
 		(void)snprintf(ret, cap, "--label=erlmcp.node=%.36s-%" PRIx64 "-%" PRIx64,

@@ -57,6 +57,7 @@ enum sandbox_item {
 	SANDBOX_READ = 'r',    /* path that can be read and executed; repeatable */
 	SANDBOX_WRITE = 'w',   /* path that can also be modified; repeatable */
 	SANDBOX_PROTECT = 'p', /* path that no grant includes; repeatable */
+	SANDBOX_HUNG = 'H', /* likewise, but canonical and not responding; repeatable */
 	SANDBOX_HIDE = 'x',    /* path that only an explicit grant includes; repeatable */
 	SANDBOX_FOREIGN = 'f', /* path that another upstream can read; repeatable */
 	SANDBOX_PIN = 'P',     /* directory that no grant allows to be replaced; repeatable */

@@ -7,6 +7,7 @@
 
 #include "gateway/audit/audit.h"
 #include "lib/base/json_text.h"
+#include "lib/os/path_io.h"
 #include "lib/os/reverse_lines.h"
 #include "lib/os/thread.h"
 #include "telemetry/audit/call_record.h"
@@ -101,12 +102,15 @@ static void search_files(struct search *search, const struct search_request *req
 	search->deadline_us = thread_now_us() + (int64_t)SEARCH_TIME_MAX_MS * 1000;
 	for (size_t i = 0;
 	     i < sizeof suffixes / sizeof suffixes[0] && search->incomplete[0] == '\0'; i++) {
+		struct path_io_mark mark;
 		int error;
 
 		search->wanted = limit;
 		search->early_lines = 0;
 		(void)snprintf(path, sizeof path, "%s%s", request->path, suffixes[i]);
+		path_io_enter(&mark, path);
 		error = reverse_lines_read(path, request->old_files, on_line, search);
+		path_io_leave(&mark);
 		if (error != 0 && error != ECANCELED)
 			(void)snprintf(search->incomplete, sizeof search->incomplete,
 			               "cannot read %.140s or its rotated files: %s", path,

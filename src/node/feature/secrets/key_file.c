@@ -6,6 +6,7 @@
 
 #include "gateway/frontend/tables.h"
 #include "lib/os/file_watch.h"
+#include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
 #include "replication/table/list.h"
 #include "upstream/core/ops.h"
@@ -28,6 +29,7 @@ static struct {
 	struct keyring keyring;
 	struct keyring previous; /* the last usable one, while it has the key that seals */
 	const char *cause;       /* why the file is unusable, or NULL */
+	bool may_be_outdated;    /* the last read was overdue */
 	bool wrong;              /* it lacks the key that seals */
 	bool changed;            /* since the last tick */
 	struct table_mirror mirror;
@@ -114,14 +116,25 @@ static void select_key(struct table_mirror *mirror)
 		OPENSSL_cleanse(&keys.previous, sizeof keys.previous);
 }
 
+/* While the file hangs, the last keys stay in use. */
 static void reload(void)
 {
+	const uint64_t delays = path_io_history()->delays;
+	const bool is_first = keys.watch == NULL;
+	struct keyring keyring = {0};
+	const char *cause;
 	struct buf text;
+	const enum status st = key_file_read(keys.path, &text, &keyring, &cause);
 
-	if (key_file_read(keys.path, &text, &keys.keyring, &keys.cause) != ST_OK)
-		OPENSSL_cleanse(&keys.keyring, sizeof keys.keyring);
-	key_file_wipe(&text, NULL);
-	select_key(&keys.mirror);
+	keys.may_be_outdated = path_io_history()->delays != delays;
+	if (st != ST_OK)
+		OPENSSL_cleanse(&keyring, sizeof keyring);
+	if (st != ST_TIMEOUT || is_first) {
+		keys.keyring = keyring;
+		keys.cause = cause;
+		select_key(&keys.mirror);
+	}
+	key_file_wipe(&text, &keyring);
 }
 
 static bool has_id(const struct table_row *row, const char *id)
@@ -197,7 +210,7 @@ bool key_file_tick(void)
 {
 	bool changed;
 
-	if (keys.path != NULL && file_watch_poll(keys.watch))
+	if (keys.path != NULL && (file_watch_poll(keys.watch) || keys.may_be_outdated))
 		reload();
 	if (keys.write.id == 0 && frontend_is_serving(keys.frontend) && !keys.mirror.lost &&
 	    frontend_now_us(keys.frontend) >= keys.retry_us)

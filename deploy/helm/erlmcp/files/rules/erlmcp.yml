@@ -635,6 +635,16 @@ groups:
           description: "{{ $labels.instance }} rejects mutating calls or drops audit records. See the node's alarm for details."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: engineering lead, 15 minutes
+      - alert: ErlmcpFileHangs
+        expr: erlmcp_alarm_active{alarm="file_hangs"} == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A file or program is not responding"
+          description: "Calls that need it may fail on {{ $labels.instance }}. The node's alarm names the file."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#a-file-hangs
+          escalation: next working day
       - alert: ErlmcpKernelLimitReached
         expr: erlmcp_alarm_active{alarm="kernel_limit"} == 1
         for: 2m
