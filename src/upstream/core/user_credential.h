@@ -32,7 +32,8 @@ struct user_credential_request {
 	 *
 	 *   ST_OK      text is the credential.
 	 *   ST_CLOSED  the source finishes the call itself, right afterward. text is NULL.
-	 *   others     the call fails without running. text says why and what to do. */
+	 *   others     the call fails without running. text says why and what to do. For a
+	 *              token, ST_IO means that the upstream's login provider has failed. */
 	void (*done)(struct user_credential_request *request, enum status st, const char *text);
 	void *source_data; /* for the source */
 };

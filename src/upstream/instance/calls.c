@@ -166,11 +166,13 @@ static void upstream_call_free(struct upstream_call *pending)
 
 /* A process that never received the call says nothing about how the upstream handles calls: it
  * could not start, which is reported separately, or a limit was reached. Nor does an HTTP upstream
- * that rejects one user's credentials. */
+ * that rejects one user's credentials, unless its login provider then fails to renew them. */
 static bool is_upstream_at_fault(const struct upstream_call *pending)
 {
 	const struct upstream *up = pending->instance->upstream;
 
+	if (pending->instance->renewal.is_outage)
+		return true;
 	return !pending->not_executed ||
 	       (up->config->url != NULL && up->config->user_templates == NULL);
 }

@@ -7,6 +7,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
+#include "upstream/diagnostics/health.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
@@ -75,6 +76,8 @@ static void on_done(struct user_credential_request *request, enum status st, con
 	/* An instance must not keep a credential that its user has deleted. */
 	if (st == ST_NOT_FOUND && inst != NULL && inst->role == INSTANCE_ASSIGNED)
 		instance_drop_user_values(inst);
+	if (st == ST_IO && wait->kind == USER_CREDENTIAL_TOKEN)
+		upstream_count_failure(up, call, text, true);
 	wait_free(wait);
 	if (st == ST_OK && current)
 		on_ready(up, call, text);

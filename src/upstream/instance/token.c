@@ -20,6 +20,7 @@ static void set_failure(struct token_renewal *renewal, enum status st, const cha
 	json_decref(renewal->failure);
 	renewal->failure = st == ST_OK ? NULL : json_string(text);
 	renewal->needs_login = st == ST_NOT_FOUND;
+	renewal->is_outage = st == ST_IO;
 }
 
 bool instance_set_token(struct instance *inst, const char *user, const char *token)

@@ -21,6 +21,7 @@ struct token_renewal {
 	bool is_unlisted; /* the token has changed since the last call */
 	json_t *failure;  /* why the current token was not replaced, or NULL; owned */
 	bool needs_login; /* that is because the user must connect again */
+	bool is_outage;   /* that is because the login provider has failed */
 };
 
 /* Send token in all further requests. Both strings are copied, and user may be NULL. Returns false
