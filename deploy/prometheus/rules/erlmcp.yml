@@ -385,7 +385,7 @@ groups:
           severity: warning
         annotations:
           summary: "A host's clock jumped or is skewed"
-          description: "{{ $labels.instance }}: a wall clock moved by more than half a second, or differs from the other members'. Correctness is not affected."
+          description: "{{ $labels.instance }}: a wall clock moved by more than half a second, or differs from the other members'. If most clocks are wrong, credentials expire at the wrong time."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: next working day
 

@@ -8,6 +8,9 @@
 
 enum { SPLIT_TOLERANCE_US = 30000000 }; /* for the first agreed time; half a refresh's grace */
 
+static const int64_t shift_max_us = 3600 * 1000000LL; /* the lifetime of an access token */
+static const int64_t shift_alarm_us = 86400 * 1000000LL;
+
 static int64_t abs_i64(int64_t v)
 {
 	return v < 0 ? -v : v;
@@ -100,10 +103,40 @@ static bool jumped_recently(const struct cluster *c, const struct member *m)
 	       c->now_us - c->wall_jumped_us < CLOCK_JUMP_ALARM_US;
 }
 
+static bool agreed_time_is_shifted(const struct cluster *c)
+{
+	return abs_i64(c->agreed_shift_us) > shift_max_us;
+}
+
+/* Jumps are added up, so that setting the clocks back ends the alarm. */
+static void set_agreed_offset(struct cluster *c, int64_t offset_us)
+{
+	const int64_t jump_us = offset_us - c->agreed_wall_offset_us;
+	const bool was_shifted = agreed_time_is_shifted(c);
+
+	if (c->now_us - c->agreed_shifted_us > shift_alarm_us)
+		c->agreed_shift_us = 0;
+	if (c->agreed_wall_offset_us != 0 && abs_i64(jump_us) > CLOCK_SKEW_MAX_US) {
+		c->agreed_shift_us += jump_us;
+		c->agreed_shifted_us = c->now_us;
+	}
+	c->agreed_wall_offset_us = offset_us;
+	if (was_shifted != agreed_time_is_shifted(c))
+		alarm_clear(c, cluster_self(c), ALARM_CLOCK); /* its text is outdated */
+}
+
 static void check_member_clock(struct cluster *c, struct member *m, int64_t median_us)
 {
 	int64_t ahead_us;
 
+	if (is_self(c, m) && agreed_time_is_shifted(c)) {
+		alarm_raise(c, m, ALARM_CLOCK,
+		            "the cluster's time jumped by %.1f hours. If it is now wrong, logins, "
+		            "API keys and certificates expire at the wrong time; check NTP on all "
+		            "hosts. Otherwise, this alarm ends after a day or a restart",
+		            (double)c->agreed_shift_us / 3600e6);
+		return;
+	}
 	if (!get_precise_offset(c, m, &ahead_us))
 		return; /* leave the alarm unchanged */
 	ahead_us -= median_us;
@@ -135,8 +168,8 @@ void clocks_advance(struct cluster *c)
 	detect_local_jump(c);
 	n_clocks = median_offset(c, &median_us, &split_us);
 	if (c->raft->n_voters > 0 && n_clocks > c->raft->n_voters / 2 && split_us <= tolerance_us)
-		c->agreed_wall_offset_us =
-		    c->wall_offset_us + (abs_i64(median_us) > CLOCK_SKEW_MAX_US ? median_us : 0);
+		set_agreed_offset(c, c->wall_offset_us +
+		                         (abs_i64(median_us) > CLOCK_SKEW_MAX_US ? median_us : 0));
 	if (split_us > CLOCK_SKEW_MAX_US) {
 		check_split_clocks(c);
 		return;

@@ -4,7 +4,8 @@
  * a wrong clock is often the first sign of a faulty host. Heartbeats therefore carry the sender's
  * wall clock, and each node raises an alarm for members that deviate from the median. If the clocks
  * are evenly split, it reports those that differ from its own. A node also raises a temporary alarm
- * when its own clock jumps, which works even without peers. */
+ * when its own clock jumps, which works even without peers. If the median jumps by more than an
+ * hour, no correct clock may be left to compare with, so that alarm lasts for a day. */
 #ifndef REPLICATION_CLUSTER_CLOCKS_H
 #define REPLICATION_CLUSTER_CLOCKS_H
 

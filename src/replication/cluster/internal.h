@@ -192,6 +192,8 @@ struct cluster {
 	int64_t agreed_wall_offset_us; /* see clocks_agreed_wall_offset_us() */
 	int64_t wall_jump_us;          /* size of the last wall clock jump */
 	int64_t wall_jumped_us;        /* when that jump occurred, or 0 */
+	int64_t agreed_shift_us;       /* sum of the recent jumps of the agreed time */
+	int64_t agreed_shifted_us;     /* when the last of them occurred */
 	uint64_t random;               /* random value supplied for the current step */
 	uint64_t term;                 /* Raft term in the latest sample */
 	bool has_initial_stored;       /* Raft has started, so initial_stored is valid */

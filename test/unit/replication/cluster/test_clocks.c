@@ -95,6 +95,39 @@ TEST(single_node_reports_clock_jump_temporarily)
 	sim_free(s);
 }
 
+static unsigned count_active_alarms(struct sim *s)
+{
+	return count_occurrences(sim_trace(s), "wall clock: the ") -
+	       count_occurrences(sim_trace(s), "alarm cleared: wall clock");
+}
+
+TEST(jump_of_all_clocks_is_reported_until_undone)
+{
+	for (int64_t hours = -48; hours <= 48; hours += 96) {
+		struct sim *s = start_with_wall_clocks(3);
+
+		for (const char *name = "abc"; *name != '\0'; name++)
+			step_clock(s, *name, hours * HOUR_S);
+		sim_run_ms(s, 2 * MINUTE_MS);
+		assert_int_equal(count_active_alarms(s), 3);
+		assert_int_equal(count_occurrences(sim_trace(s), "48.0 hours"), 3);
+		for (const char *name = "abc"; *name != '\0'; name++)
+			step_clock(s, *name, -hours * HOUR_S);
+		sim_run_ms(s, MINUTE_MS);
+		assert_int_equal(count_active_alarms(s), 0);
+		sim_free(s);
+	}
+}
+
+TEST(jump_of_one_clock_does_not_shift_the_cluster)
+{
+	struct sim *s = start_with_wall_clocks(3);
+
+	step_clock(s, 'a', (int64_t)48 * HOUR_S);
+	assert_null(strstr(sim_trace(s), "the cluster's time"));
+	sim_free(s);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -102,6 +135,8 @@ int main(void)
 	    cmocka_unit_test(skew_between_two_nodes_blames_neither),
 	    cmocka_unit_test(small_skew_raises_no_alarm),
 	    cmocka_unit_test(single_node_reports_clock_jump_temporarily),
+	    cmocka_unit_test(jump_of_all_clocks_is_reported_until_undone),
+	    cmocka_unit_test(jump_of_one_clock_does_not_shift_the_cluster),
 	};
 
 	return RUN_TESTS(tests);
