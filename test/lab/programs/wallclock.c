@@ -1,5 +1,6 @@
-/* Preload library that offsets a node's wall clock by the number of seconds stored in a file. The
- * file may change at any time. Other clocks are not affected.
+/* Preload library that offsets a node's wall clock by the number of seconds stored in a file, or
+ * stops it at the Unix time that follows an "@". The file may change at any time. Other clocks are
+ * not affected.
  *
  *     LD_PRELOAD=libwallclock.so WALLCLOCK=FILE erlmcp foreground */
 #include <fcntl.h>
@@ -8,18 +9,21 @@
 #include <time.h>
 #include <unistd.h>
 
-static long offset_s(void)
+static void adjust(struct timespec *now)
 {
 	const char *path = getenv("WALLCLOCK");
 	char text[32] = "";
 	int fd = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
 
 	if (fd < 0)
-		return 0;
+		return;
 	if (read(fd, text, sizeof text - 1) < 0)
 		text[0] = '\0';
 	(void)close(fd);
-	return strtol(text, NULL, 10);
+	if (text[0] == '@')
+		*now = (struct timespec){.tv_sec = strtol(text + 1, NULL, 10)};
+	else
+		now->tv_sec += strtol(text, NULL, 10);
 }
 
 int clock_gettime(clockid_t which, struct timespec *ret)
@@ -27,6 +31,17 @@ int clock_gettime(clockid_t which, struct timespec *ret)
 	const int rv = (int)syscall(SYS_clock_gettime, which, ret);
 
 	if (rv == 0 && which == CLOCK_REALTIME)
-		ret->tv_sec += offset_s();
+		adjust(ret);
 	return rv;
+}
+
+/* OpenSSL checks certificates with this. */
+time_t time(time_t *ret)
+{
+	struct timespec now = {0};
+
+	(void)clock_gettime(CLOCK_REALTIME, &now);
+	if (ret != NULL)
+		*ret = now.tv_sec;
+	return now.tv_sec;
 }
