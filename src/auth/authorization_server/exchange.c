@@ -223,12 +223,13 @@ static const char *find_mismatch(const struct login *login, const struct token_r
 static enum exchange_action claim_provider_token(struct exchange *exchange,
                                                  const struct table_row *row, int64_t now_ms)
 {
+	enum { CLAIM_AHEAD_MAX_MS = 3600 * 1000 }; /* beyond this, the clocks were set back since */
 	struct login *login = &exchange->login;
 
 	if (exchange->has_claimed || now_ms - exchange->started_ms >= EXCHANGE_WAIT_MS)
 		return finish(exchange, OUTCOME_UNAVAILABLE,
 		              "another refresh of this login is waiting for the identity provider");
-	if (now_ms < login->claim_ends_ms)
+	if (now_ms < login->claim_ends_ms && login->claim_ends_ms - now_ms <= CLAIM_AHEAD_MAX_MS)
 		return EXCHANGE_WAIT;
 	login->claim_id = exchange->claim_id;
 	login->claim_ends_ms = now_ms + EXCHANGE_CLAIM_MS;
