@@ -16,6 +16,7 @@
 #include "node/feature/signed_identity/issuer.h"
 #include "node/identity_file.h"
 #include "node/sandbox_options.h"
+#include "node/watch/tls_watch.h"
 #include "upstream/check.h"
 #include "upstream/config/pins.h"
 #include "upstream/document.h"
@@ -320,10 +321,10 @@ json_t *config_check_files(const struct node_config *values, bool online)
 	json_t *list = json_array();
 
 	check_tls(list, "http_tls_cert_file", TLS_HTTP_SERVER,
-	          &(struct tls_files){c->http_tls_cert_file, c->http_tls_key_file, NULL});
-	check_tls(
-	    list, "dist_tls_cert_file", TLS_PEER,
-	    &(struct tls_files){c->dist_tls_cert_file, c->dist_tls_key_file, c->dist_tls_ca_file});
+	          &(struct tls_files){c->http_tls_cert_file, c->http_tls_key_file, NULL, NULL});
+	check_tls(list, "dist_tls_cert_file", TLS_PEER,
+	          &(struct tls_files){c->dist_tls_cert_file, c->dist_tls_key_file,
+	                              c->dist_tls_ca_file, tls_watch_peer_host(c)});
 	if (c->http_port == 0) /* the node then reads none of the others */
 		return list;
 	if (c->mcp_servers_file[0] != '\0')

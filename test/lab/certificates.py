@@ -26,6 +26,18 @@ class Authority:
         )
         return tuple(os.path.join(self.directory, names[0] + suffix) for suffix in (".pem", ".key"))
 
+    def delegate(self, name):
+        """Return a new intermediate authority below this one."""
+        child = Authority(os.path.join(self.directory, name))
+        os.mkdir(child.directory)
+        command = (
+            "openssl req -x509 -config /dev/null -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc"
+            f" -CA ../ca.pem -CAkey ../ca.key -keyout ca.key -out ca.pem -days 3650 -subj /CN={name}"
+            " -addext subjectKeyIdentifier=hash -addext basicConstraints=critical,CA:TRUE"
+        )
+        subprocess.run(command.split(), cwd=child.directory, check=True, capture_output=True)
+        return child
+
     def settings(self, cert, key):
         """Return the environment of a node that uses this certificate for HTTPS and its peers."""
         return {

@@ -311,7 +311,7 @@ static int run_erl(const struct erl_options *e)
 {
 	struct config *c = calloc(1, sizeof *c);
 	struct erl_host h = {.distributed = e->name != NULL,
-	                     .tls = {e->tls.cert, e->tls.key, e->tls.ca}};
+	                     .tls = {e->tls.cert, e->tls.key, e->tls.ca, NULL}};
 	char error[512];
 	int code = ERL_FAILED;
 

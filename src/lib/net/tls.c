@@ -24,6 +24,7 @@ enum {
 	RECEIVE_QUOTA = 64 * 1024,
 	RECORD_BUFFER_BYTES = 17 * 1024,
 	HANDSHAKE_BYTES = 40 * 1024,
+	HANDSHAKE_TURNS_MAX = 32, /* of check_handshake(); each passes up to one full record */
 	/* OpenSSL allocates up to 171 KiB for a ClientHello as soon as its header arrives. */
 	CLIENT_HELLO_BYTES = 224 * 1024,
 };
@@ -185,6 +186,62 @@ static bool check_certificate(const struct tls_context *context, SSL_CTX *ctx,
 	                 X509_verify_cert_error_string(result));
 }
 
+static bool expect_host(SSL *ssl, const char *host)
+{
+	union address address;
+	char name[256];
+
+	if (address_parse(host, 0, &address))
+		return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1;
+	(void)snprintf(name, sizeof name, "%s", host);
+	return SSL_set1_host(ssl, host) == 1 && SSL_set_tlsext_host_name(ssl, name) == 1;
+}
+
+/* Run a handshake between two connected ends. Returns NULL or the reason for its failure. */
+static const char *run_handshake(SSL *client, SSL *server)
+{
+	SSL_set_connect_state(client);
+	SSL_set_accept_state(server);
+	for (unsigned turn = 0; turn < HANDSHAKE_TURNS_MAX; turn++) {
+		SSL *side = turn % 2 == 0 ? client : server;
+		const int code = SSL_get_error(side, SSL_do_handshake(side));
+
+		if (SSL_get_verify_result(side) != X509_V_OK)
+			return X509_verify_cert_error_string(SSL_get_verify_result(side));
+		if (code == SSL_ERROR_SSL)
+			break;
+		if (SSL_is_init_finished(client) && SSL_is_init_finished(server))
+			return NULL;
+	}
+	return take_library_error();
+}
+
+/* Connect to ourselves in memory. That applies every check that a peer does, including those of the
+ * name, the strength of keys and signatures, and the size of the chain. */
+static bool check_handshake(SSL_CTX *ctx, const struct tls_files *files, char error[TLS_ERROR_MAX])
+{
+	const char *cause = "cannot set up TLS for this host name";
+	SSL *client = SSL_new(ctx);
+	SSL *server = SSL_new(ctx);
+	BIO *client_end;
+	BIO *server_end;
+
+	if (client != NULL && server != NULL && expect_host(client, files->host) &&
+	    BIO_new_bio_pair(&client_end, 0, &server_end, 0) == 1) {
+		SSL_set_bio(client, client_end, client_end);
+		SSL_set_bio(server, server_end, server_end);
+		cause = run_handshake(client, server);
+	}
+	SSL_free(client);
+	SSL_free(server);
+	ERR_clear_error();
+	if (cause != NULL)
+		(void)snprintf(error, TLS_ERROR_MAX,
+		               "%.160s would be rejected by peers that connect to %.100s (%.80s)",
+		               files->cert, files->host, cause);
+	return cause == NULL;
+}
+
 static SSL_CTX *new_library_context(enum tls_role role)
 {
 	SSL_CTX *ctx = SSL_CTX_new(TLS_method());
@@ -209,6 +266,8 @@ static SSL_CTX *new_library_context(enum tls_role role)
 	/* Without resumption, every connection is verified against the current CA. */
 	(void)SSL_CTX_set_options(ctx, SSL_OP_NO_TICKET);
 	SSL_CTX_set_verify(ctx, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+	/* Trusting the root of an intermediate CA would admit everything else below that root. */
+	(void)X509_STORE_set_flags(SSL_CTX_get_cert_store(ctx), X509_V_FLAG_PARTIAL_CHAIN);
 	return ctx;
 }
 
@@ -243,7 +302,8 @@ enum status tls_context_reload(struct tls_context *context, char error[TLS_ERROR
 		return ST_NOMEM;
 	}
 	if (!load_files(ctx, &context->files, error) ||
-	    !check_certificate(context, ctx, &expiry_s, error)) {
+	    !check_certificate(context, ctx, &expiry_s, error) ||
+	    (context->role == TLS_PEER && !check_handshake(ctx, &context->files, error))) {
 		SSL_CTX_free(ctx);
 		return ST_INVALID;
 	}
@@ -401,17 +461,6 @@ static struct tls_stream *stream_new(struct tls_context *context, int fd, struct
 struct tls_stream *tls_stream_on_socket(struct tls_context *context, int fd)
 {
 	return stream_new(context, fd, NULL);
-}
-
-static bool expect_host(SSL *ssl, const char *host)
-{
-	union address address;
-	char name[256];
-
-	if (address_parse(host, 0, &address))
-		return X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), host) == 1;
-	(void)snprintf(name, sizeof name, "%s", host);
-	return SSL_set1_host(ssl, host) == 1 && SSL_set_tlsext_host_name(ssl, name) == 1;
 }
 
 struct tls_stream *tls_stream_on_buffers(struct tls_context *context, const char *host,

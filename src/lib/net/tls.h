@@ -36,16 +36,18 @@ enum tls_role {
 	TLS_CLIENT,      /* only opens them */
 };
 
-/* Paths of PEM files. */
+/* Paths of PEM files, and the name that the certificate must list. */
 struct tls_files {
 	const char *cert; /* the certificate, followed by any intermediate certificates */
 	const char *key;  /* its unencrypted private key */
 	const char *ca;   /* trusted CA certificates; NULL for TLS_HTTP_SERVER */
+	const char *host; /* TLS_PEER only: the host name or address that peers connect to */
 };
 
 /* Load the files, whose paths are borrowed. Returns ST_NOMEM, or ST_INVALID with a message in error
  * if a file cannot be read, the key does not match, or the certificate is not currently valid or
- * was not issued by the CA. */
+ * was not issued by the CA. A TLS_PEER must also complete a handshake with itself as files->host.
+ * Every certificate in the CA file is a trust anchor, even if it is an intermediate. */
 CHECKED enum status tls_context_open(enum tls_role role, const struct tls_files *files,
                                      struct tls_context **ret, char error[TLS_ERROR_MAX]);
 /* Free a context, which may be NULL. Its streams remain usable. */

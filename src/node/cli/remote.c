@@ -23,7 +23,7 @@ enum status remote_open_named(const struct node_config *v, const char *name,
 	    .cookie = v->cookie,
 	    .previous_cookie = v->previous_cookie,
 	    .epmd_port = (uint16_t)v->epmd_port,
-	    .tls = {v->dist_tls_cert_file, v->dist_tls_key_file, v->dist_tls_ca_file},
+	    .tls = {v->dist_tls_cert_file, v->dist_tls_key_file, v->dist_tls_ca_file, NULL},
 	    .node_port = (uint16_t)v->dist_listen_min};
 
 	return dist_client_open(&config, ret, error, error_cap);

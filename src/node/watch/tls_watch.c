@@ -2,6 +2,7 @@
 
 #include <math.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 
 #include "lib/os/path_io.h"
@@ -43,12 +44,20 @@ static void log_loaded(const struct node *n, enum tls_port port, const char *ver
 	         date);
 }
 
+const char *tls_watch_peer_host(const struct node_config *c)
+{
+	const char *at = strchr(c->node_name, '@');
+
+	return at == NULL ? c->node_name : at + 1;
+}
+
 bool tls_watch_open(struct node *n)
 {
 	const struct node_config *c = n->config;
 	const struct tls_files files[TLS_PORT_COUNT] = {
-	    [TLS_PORT_HTTP] = {c->http_tls_cert_file, c->http_tls_key_file, NULL},
-	    [TLS_PORT_DIST] = {c->dist_tls_cert_file, c->dist_tls_key_file, c->dist_tls_ca_file}};
+	    [TLS_PORT_HTTP] = {c->http_tls_cert_file, c->http_tls_key_file, NULL, NULL},
+	    [TLS_PORT_DIST] = {c->dist_tls_cert_file, c->dist_tls_key_file, c->dist_tls_ca_file,
+	                       tls_watch_peer_host(c)}};
 
 	for (enum tls_port i = 0; i < TLS_PORT_COUNT; i++) {
 		struct tls_watch_port *p = &n->tls.ports[i];

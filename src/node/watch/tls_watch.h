@@ -8,6 +8,7 @@
 #include "lib/net/tls.h"
 
 struct node;
+struct node_config;
 
 /* The ports that can use TLS, each with its own certificate. */
 enum tls_port { TLS_PORT_HTTP, TLS_PORT_DIST, TLS_PORT_COUNT };
@@ -38,5 +39,8 @@ void tls_watch_check(struct node *n);
 double tls_watch_expiry(const struct node *n, enum tls_port port);
 /* Free the certificates after the node's loop has ended. */
 void tls_watch_close(struct node *n);
+
+/* Return the host in the node's name, which peers expect in its certificate. It points into c. */
+const char *tls_watch_peer_host(const struct node_config *c);
 
 #endif

@@ -204,6 +204,10 @@ static void run_task(void *arg, int fd)
 
 	d.findings = json_array();
 	d.check = t->check->name;
+	/* EPMD has no TLS, so its check must not fail for the certificate. Each task has its own
+	 * process. */
+	if (strcmp(d.check, "epmd") == 0)
+		d.cli->config.values.dist_tls_cert_file[0] = '\0';
 	if (t->check->scope == EACH_MEMBER || strcmp(d.check, "epmd") == 0)
 		d.client = remote_open(d.cli);
 	d.target_node = t->target_node;

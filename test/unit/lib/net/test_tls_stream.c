@@ -76,9 +76,10 @@ static int connect_streams(void **state)
 	int fds[2];
 
 	write_certificate(mkstemp(path));
-	assert_int_equal(
-	    tls_context_open(TLS_PEER, &(struct tls_files){path, path, path}, &context, error),
-	    ST_OK);
+	assert_int_equal(tls_context_open(TLS_PEER,
+	                                  &(struct tls_files){path, path, path, "localhost"},
+	                                  &context, error),
+	                 ST_OK);
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
 	f->server_fd = fds[0];
