@@ -113,6 +113,18 @@ static unsigned vote_timeout_ms(struct consensus *c)
 	return own_write_ms + (own_write_ms < max ? own_write_ms : max) + election_backoff_ms(c);
 }
 
+/* Return how long a follower without a leader waits. libraft restarts the timer before it stores a
+ * vote. On a slow disk, the wait would be over before the vote is sent, and the voters would
+ * campaign against the leader that they have just elected. */
+static unsigned leaderless_timeout_ms(struct consensus *c)
+{
+	const int64_t write_ms = consensus_now_ms(c) - (int64_t)c->raft.election_timer_start;
+
+	if (c->raft.voted_for != 0 && write_ms > c->raft.election_timeout / 4)
+		return (unsigned)write_ms + election_backoff_ms(c);
+	return election_backoff_ms(c);
+}
+
 static unsigned choose_timeout_ms(struct consensus *c)
 {
 	unsigned election = c->raft.election_timeout;
@@ -124,7 +136,7 @@ static unsigned choose_timeout_ms(struct consensus *c)
 		return ranked_timeout_ms(c, election, election,
 		                         c->raft.follower_state.current_leader.id);
 	if (c->raft.state == RAFT_FOLLOWER)
-		return election_backoff_ms(c);
+		return leaderless_timeout_ms(c);
 	if (!c->raft.candidate_state.in_pre_vote)
 		return vote_timeout_ms(c);
 	if (retry < PRE_VOTE_RETRY_MIN_MS)
