@@ -40,6 +40,19 @@ static void on_countdown_changed(struct node *node, bool running)
 	watch->countdown_to_us = clock_read(node, process_now(node));
 }
 
+/* An extension moves the latest permitted expiry, by no more than a new countdown would. */
+static void on_countdown_extended(struct node *node, int64_t left_us)
+{
+	struct node_watch *watch = &node->world->checks->watches[node->index];
+	const int64_t elapsed_us = node->config.cluster.shutdown_delay_us - left_us;
+
+	if (!node->countdown || elapsed_us < 0)
+		world_fail(node->world, CHECK_SHUTDOWN,
+		           "%s wrongly extended its countdown by %" PRId64 " us", node->name,
+		           left_us);
+	watch->countdown_to_us = clock_read(node, process_now(node)) - elapsed_us;
+}
+
 static void on_countdown_expired(struct node *node, const struct core_event *ev)
 {
 	struct world *w = node->world;
@@ -97,6 +110,8 @@ void check_event(struct node *node, const struct core_event *ev)
 	release_check_rejection(node, ev);
 	if (ev->type == CORE_EV_COUNTDOWN)
 		on_countdown_changed(node, ev->up);
+	if (ev->type == CORE_EV_POSTPONED)
+		on_countdown_extended(node, ev->span_us);
 	if (ev->type == CORE_EV_ALARM && ev->alarm == ALARM_ROLLED_BACK &&
 	    check_last_data_loss_us(node->world) < 0)
 		world_fail(node->world, CHECK_LOST_LOG, "no disk lost data, but %s reports: %s",

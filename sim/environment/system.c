@@ -70,6 +70,18 @@ static void ops_keep(void *arg, const char *peer, bool keep)
 	network_keep_link(arg, peer, keep);
 }
 
+static void trace_countdown(struct node *node, const struct core_event *ev)
+{
+	struct world *w = node->world;
+
+	if (ev->type == CORE_EV_COUNTDOWN)
+		world_trace(w, node, "countdown", "%s: %s", ev->up ? "began" : "aborted", ev->text);
+	else if (ev->type == CORE_EV_POSTPONED)
+		world_trace(w, node, "countdown", "extended: %s", ev->text);
+	else
+		world_trace(w, node, "shutdown", "%s", ev->force ? "forced" : "dry run");
+}
+
 static void trace_event(struct node *node, const struct core_event *ev)
 {
 	struct world *w = node->world;
@@ -93,10 +105,9 @@ static void trace_event(struct node *node, const struct core_event *ev)
 		            (unsigned long long)ev->term);
 		break;
 	case CORE_EV_COUNTDOWN:
-		world_trace(w, node, "countdown", "%s: %s", ev->up ? "began" : "aborted", ev->text);
-		break;
+	case CORE_EV_POSTPONED:
 	case CORE_EV_SHUTDOWN:
-		world_trace(w, node, "shutdown", "%s", ev->force ? "forced" : "dry run");
+		trace_countdown(node, ev);
 		break;
 	case CORE_EV_ALARM:
 		world_trace(w, node, "alarm", "%s: %s", ev->up ? "raised" : "over", ev->text);

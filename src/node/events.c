@@ -134,6 +134,8 @@ static void on_member_reachability(struct node *n, const struct core_event *ev)
 /* Return the most likely cause of an event loop stall, as a static string. */
 static const char *pause_reason(const struct node *n, const struct core_event *ev)
 {
+	if (storage_blocked_us(n->storage, ev->span_us) >= ev->span_us / 2)
+		return "blocked on disk I/O while storing its term or vote";
 	if (ev->work_us >= ev->span_us / 2)
 		return "blocked on disk I/O";
 	return node_cpu_us() - n->cpu_us >= ev->span_us / 2
@@ -188,6 +190,12 @@ static void on_countdown(struct node *n, const struct core_event *ev)
 		         remaining, delay, start_period_note);
 	n->countdown_expired = false;
 	record_event(n, "countdown", ev);
+}
+
+static void on_postponed(struct node *n, const struct core_event *ev)
+{
+	log_line(n->log, LOG_INFO, "Minority countdown extended by %lld ms: %s",
+	         (long long)(ev->span_us / 1000), ev->text);
 }
 
 static void on_shutdown(struct node *n, const struct core_event *ev)
@@ -339,6 +347,7 @@ void node_on_peer_unreachable(void *arg, const char *peer, const char *reason)
 	                                "ERLMCP_SEED_NODES, or add it to DNS or /etc/hosts"},
 	    {NET_REASON_DNS_TIMEOUT, ". Check that the DNS server is running and reachable, or add "
 	                             "the members to /etc/hosts"},
+	    {NET_REASON_STALLED, ". Check its disk and processors"},
 	    {NET_REASON_NOT_REGISTERED, ". Start the node on that host"},
 	    {NET_REASON_EPMD_TIMEOUT,
 	     ". Is its host up? Are ports 4369 and 9100-9105 open between the members?"},
@@ -413,6 +422,7 @@ void node_on_core_event(void *arg, const struct core_event *ev)
 	    [CORE_EV_QUORUM] = log_majority,
 	    [CORE_EV_STALLED] = on_paused,
 	    [CORE_EV_COUNTDOWN] = on_countdown,
+	    [CORE_EV_POSTPONED] = on_postponed,
 	    [CORE_EV_SHUTDOWN] = on_shutdown,
 	    [CORE_EV_ALARM] = on_alarm,
 	    [CORE_EV_BOOTSTRAPPED] = on_bootstrapped,

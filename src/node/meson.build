@@ -10,6 +10,7 @@ node_src = files(
   'status/report.c', 'status/service_view.c', 'status/status.c', 'status/status_json.c',
   'status/sync_json.c', 'status/timing_advice.c', 'status/upstreams_json.c',
   'watch/commit_watch.c', 'watch/data_watch.c', 'watch/http_watch.c', 'watch/kernel_watch.c',
+  'watch/link_watch.c',
   'watch/path_watch.c', 'watch/rollout_watch.c', 'watch/settings_watch.c', 'watch/tls_watch.c',
   'watch/upstream_watch.c',
 )

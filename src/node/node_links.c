@@ -44,6 +44,16 @@ static void on_link_rejected(void *arg, const char *peer, enum node_refusal reas
 	core_link_rejected(n->core, peer, reason);
 }
 
+/* A voter sends nothing while it stores its vote, and closing its link would lose that vote. A node
+ * that serves does not need the stalled member. */
+static bool on_member_stalled(void *arg, const char *peer)
+{
+	struct node *n = arg;
+
+	core_link_stalled(n->core, peer);
+	return core_state(n->core) != CLUSTER_SERVING && core_state(n->core) != CLUSTER_DEGRADED;
+}
+
 static void on_message(void *arg, const char *peer, uint64_t epoch, const uint8_t *bytes,
                        size_t len)
 {
@@ -131,6 +141,7 @@ bool node_open_net(struct node *n)
 	    .on_trace = on_net_trace,
 	    .on_mtu_blackhole = path_watch_on_loss,
 	    .on_member_rejected = on_link_rejected,
+	    .on_member_stalled = on_member_stalled,
 	    .on_connect_status = node_on_peer_unreachable,
 	    .on_listener_moved = on_listener_moved,
 	};

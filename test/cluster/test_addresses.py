@@ -236,6 +236,46 @@ def test_new_addresses(interface):
         wait_doctor(first, f"the node listens on {fabric.NET}101, port 9100")
 
 
+def wait_link_error(node, peer, error):
+    for command in ("status", "explain"):
+        wait_until(
+            lambda: f"{peer}: {error}" in " ".join(node.admin(command, code=None).stdout.split()),
+            WAIT_TIMEOUT_S,
+            f"{command} shows {error}",
+        )
+
+
+def test_names_stop_resolving():
+    """nodes use the last known addresses, and do not mistake another node there for the member"""
+    with MovingHosts(None) as lab:
+        first, second, third = lab.nodes
+        addresses, lab.published = lab.published, {}
+        lab.publish()
+        lab.isolate(third)
+        wait_link_error(first, third, "host name does not resolve; at its last known address")
+        wait_link_error(second, third, "host name does not resolve")
+        lab.heal()
+        lab.wait_fully_connected()
+
+        third.kill9()
+        third.wipe()
+        third.settings.update(
+            ERLMCP_NODE_NAME="erlmcp@other.lab", ERLMCP_SEED_NODES="erlmcp@other.lab"
+        )
+        third.start()
+        wait_link_error(
+            first, third, "host name does not resolve; at its last known address: another node"
+        )
+
+        third.kill9()
+        third.wipe()
+        third.settings.clear()
+        lab.published = addresses
+        lab.move(third)
+        third.start()
+        lab.wait_fully_connected()
+
+
 def test_start_while_disconnected():
     """a node that starts without an address or a name that resolves keeps its name, listens only on loopback, and rejoins"""
     with MovingHosts(ELSEWHERE) as lab:

@@ -227,6 +227,35 @@ def test_force_shutdown():
         c.wait_fully_connected()
 
 
+def test_force_shutdown_on_starved_hosts():
+    """only the minority stops if the nodes run in turns, or if one of the majority does not run"""
+    with Cluster(FORCE_SHUTDOWN="true", SHUTDOWN_DELAY="4") as c:
+        victim, survivor, stalled = c.nodes
+        c.isolate(victim)
+
+        def exits_while_starved():
+            for node in c.nodes:
+                node.pause()
+            for node in c.nodes:
+                node.cont()
+                c.pass_time(0.3 if node is victim else 0.05)
+                node.pause()
+            return not victim.running()
+
+        wait_until(exits_while_starved, WAIT_TIMEOUT_S, "the minority stops")
+        assert victim.wait_exit() == 76
+        mark = survivor.log.mark()
+        survivor.cont()
+        wait_until(
+            lambda: len(survivor.log.grep("countdown extended .* quorum was connected", mark)) >= 2,
+            WAIT_TIMEOUT_S,
+            "the survivor waits for its stalled peer",
+        )
+        wait_until(lambda: survivor.status().get("quorum_stalled"), WAIT_TIMEOUT_S, "it says so")
+        stalled.cont()
+        c.wait_put(survivor, 1)
+
+
 def test_countdown_aborted():
     """a heal during the countdown aborts the shutdown"""
     with Cluster(FORCE_SHUTDOWN="true", SHUTDOWN_DELAY="30") as c:

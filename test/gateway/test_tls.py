@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import pathlib
 import resource
 import selectors
 import shutil
@@ -17,6 +18,7 @@ import pytest
 
 import certificates
 import scrape
+from diagnostics import examine
 from forwarding import SERVER
 from gateway import ERLMCP, Gateway
 from lab import COOKIE, THOROUGH, WAIT_TIMEOUT_S, Lab, wait_until
@@ -229,6 +231,11 @@ def test_cluster():
             "the exit is detected through a liveness connection",
         )
         three.settings.update(lab.authority.settings(*lab.authority.issue("elsewhere.example")))
+        three.wipe()
+        three.settings.update(
+            ERLMCP_NODE_NAME="erlmcp@elsewhere.example",
+            ERLMCP_SEED_NODES="erlmcp@elsewhere.example",
+        )
         three.start()
         wait_until(
             lambda: "address mismatch"
@@ -245,6 +252,68 @@ def test_cluster():
             WAIT_TIMEOUT_S,
             "the host name is verified",
         )
+        wait_until(
+            lambda: "address mismatch" in str(one.status().get("link_errors")),
+            WAIT_TIMEOUT_S,
+            "the status has the cause",
+        )
+
+
+def test_certificate_without_node_name():
+    """a certificate that peers would reject is refused on reload, by validate and at startup"""
+    with Lab(2, mode="loopback", tls=True) as lab:
+        peer, node = lab.nodes
+        lab.start()
+        lab.wait_fully_connected()
+        for new, kind in zip(lab.authority.issue("mcp.example.com"), ("CERT", "KEY")):
+            os.rename(new, node.settings[f"ERLMCP_DIST_TLS_{kind}_FILE"])
+        refusal = f"would be rejected by peers that connect to {address(node)}"
+        logs(node, "ALARM: certificate reload failed: the distribution")
+        assert refusal in " ".join(node.run("erlmcp", "validate").stdout.split())
+        wait_until(
+            lambda: peer.admin("explain", node.name, code=None).stdout.startswith(node.name),
+            WAIT_TIMEOUT_S,
+            "a new connection gets the old certificate",
+        )
+        wait_until(
+            lambda: examine(node, ERLMCP_DIST_TLS_KEY_FILE="/dev/null")[1]["epmd"] == {"ok"},
+            WAIT_TIMEOUT_S,
+            "doctor reaches EPMD without a certificate",
+        )
+        node.kill9()
+        node.start()
+        assert node.wait_exit() == os.EX_CONFIG
+        assert node.log.grep(f"Cannot load the distribution certificate: .*{refusal}")
+
+
+def test_intermediate_authority():
+    """an intermediate can be the cluster's CA, which admits neither its siblings nor its root"""
+    with Lab(1, mode="loopback", tls=True) as lab:
+        node, root = lab.nodes[0], lab.authority
+        own, sibling = root.delegate("own"), root.delegate("sibling")
+        node.settings.update(own.settings(*own.issue(address(node))))
+        node.start()
+        lab.wait_serving()
+
+        def is_admitted(authority):
+            cert, key = authority.issue("client")
+            with open(cert, "a", encoding="ascii") as chain:
+                chain.write(pathlib.Path(authority.ca_file).read_text())
+            # This client trusts the root, so only the node can refuse.
+            done = node.shell(
+                "erlmcp-admin",
+                "explain",
+                node.name,
+                ERLMCP_NODE_NAME=f"client@{address(node)}",
+                ERLMCP_DIST_TLS_CERT_FILE=cert,
+                ERLMCP_DIST_TLS_KEY_FILE=key,
+                ERLMCP_DIST_TLS_CA_FILE=root.ca_file,
+            )
+            return done.stdout.startswith(node.name)
+
+        wait_until(lambda: is_admitted(own), WAIT_TIMEOUT_S, "the cluster's client is admitted")
+        assert not is_admitted(sibling)
+        assert not is_admitted(root)
 
 
 def test_certificate_files():

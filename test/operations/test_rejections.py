@@ -135,6 +135,9 @@ def test_duplicate_name():
         assert "another running node named" in wait_alarm(duplicate, "duplicate_name")
         assert json.loads(http_get(duplicate, "/health"))["reason"] == "duplicate_name"
         lab.wait_states((first, second, third), ("serving",))
+        alarm = wait_alarm(first, "duplicate_name")
+        assert f"two running nodes are named {third}" in alarm
+        assert f"at {lab.fabric.address(duplicate.host)} is" in alarm
 
 
 def test_connection_limit_alarm():

@@ -96,6 +96,23 @@ def test_election_with_slow_fsync():
         assert c.read(c.others(leader)[1]) == 9
 
 
+def test_all_disks_slow():
+    """with 200 ms per fsync, the cluster survives a paused and a killed leader, and blames the disk"""
+    with Cluster(mode="loopback", FORCE_SHUTDOWN="true", **slow_fsync(200)) as c:
+        leader = c.leader()
+        leader.pause()
+        successor = c.leader_without(leader)
+        leader.cont()
+        c.wait_put(leader, 8)
+        assert successor.log.grep("was paused .* blocked on disk I/O while storing")
+        leader = c.leader()
+        leader.kill9()
+        first, second = c.others(leader)
+        c.wait_put(first, 9)
+        assert c.read(second) == 9
+        wait_until(lambda: "slow_disk" in alarms_of(first, second), WAIT_TIMEOUT_S, "the alarm")
+
+
 def test_election_with_one_slow_voter():
     """the only node that can win an election waits for a voter whose disk is much slower than its own"""
     with Cluster(mode="loopback") as c:

@@ -420,7 +420,7 @@ groups:
           severity: warning
         annotations:
           summary: "Disk write latency is high"
-          description: "{{ $labels.instance }}: p99 durable write latency exceeds 250 ms, or the node gave up leadership because its disk is slower than its peers'."
+          description: "{{ $labels.instance }}: p99 durable write latency exceeds 250 ms, or the node has raised the alarm `slow disk`."
           runbook: doc/runbooks/RB-009-store-failover.md#transferring-leadership
           escalation: next working day
 

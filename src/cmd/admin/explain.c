@@ -44,6 +44,7 @@ static void print_summary(const struct formatter *p)
 	const json_t *timing = field(p->status, "timing");
 	const char *state = json_get_str(p->status, "state");
 	const json_t *alarm;
+	const json_t *link;
 	char age[32];
 	size_t i;
 
@@ -62,6 +63,13 @@ static void print_summary(const struct formatter *p)
 	}
 	json_array_foreach (field(p->status, "alarms"), i, alarm)
 		print_field(p, "Alarm", json_get_str(alarm, "text"));
+	json_array_foreach (field(p->status, "link_errors"), i, link) {
+		char line[1024];
+
+		(void)snprintf(line, sizeof line, "%s: %s", json_get_str(link, "node"),
+		               json_get_str(link, "error"));
+		print_field(p, "Link", line);
+	}
 }
 
 static const char *yes_or_no(const json_t *j, const char *key)

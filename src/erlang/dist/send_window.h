@@ -22,6 +22,8 @@ struct link_tcp_stats {
 	/* Size on the wire of a full packet that is repeatedly lost while later, smaller packets
 	 * arrive (a path MTU black hole), or 0 if there is no such packet. */
 	unsigned blackhole_size;
+	/* No acknowledgment is overdue. A kernel sends them even while its process is stalled. */
+	bool acknowledging;
 };
 
 /* Send window of one distribution link. Limits the unacknowledged bytes so that bulk data in

@@ -6,6 +6,7 @@
  *
  * The protocol itself is handled in handshake.c and link.c. */
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "erlang/net/internal.h"
@@ -86,6 +87,7 @@ static void handle_link_down(struct net_conn *c, const char *reason)
 	struct net *n = c->net;
 
 	p->link = NULL;
+	(void)snprintf(p->error, sizeof p->error, "%s", reason);
 	p->prior_bytes_in += c->bytes_in;
 	p->prior_bytes_out += c->bytes_out;
 	net_trace(n, "link to %s (epoch %llu) is down: %s", p->name, (unsigned long long)c->epoch,
@@ -201,6 +203,7 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 	}
 	c->last_read_ms = net_now(c->net);
 	c->idle_expired = false;
+	c->stalled = false;
 	if (c->net->config.tls != NULL)
 		secure_read(c, bytes, (size_t)n);
 	else if (c->bytes_in > 0 || !secure_reject_unexpected(c, bytes))
@@ -301,10 +304,26 @@ void conn_on_reject(void *arg, const union address *from)
 	net_report_rejection(arg, "", address, "too many unauthenticated connections");
 }
 
+bool conn_is_acknowledged(const struct net_conn *c)
+{
+	struct link_tcp_stats path;
+	uv_os_fd_t fd;
+
+	if (uv_fileno((const uv_handle_t *)&c->tcp, &fd) != 0)
+		return false;
+	net_socket_path_stats(fd, &path);
+	return path.acknowledging;
+}
+
 static void conn_on_timeout(struct net_conn *c)
 {
 	if (c->state == CONN_CONNECTING) {
 		conn_close(c, "connection timed out");
+		return;
+	}
+	if (c->outgoing && c->peer->member && conn_is_acknowledged(c)) {
+		conn_close(c, NET_REASON_STALLED);
+		(void)peer_report_stall(c->peer);
 		return;
 	}
 	if (!c->outgoing)

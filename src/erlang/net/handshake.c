@@ -17,6 +17,13 @@
 /* The largest handshake write consists of two packets: a status and a challenge. */
 enum { HANDSHAKE_WRITE_MAX = 2 * HANDSHAKE_PACKET_MAX };
 
+enum {
+	/* The last messages of a process can arrive after its successor has connected. Two
+	 * processes are running only if the same link keeps winning for this long. */
+	DUPLICATE_CONFIRM_MS = 3000,
+	DUPLICATE_REPORT_MS = 10000, /* a duplicate tries again much sooner */
+};
+
 /* Return how long to wait for traffic on a member's existing link before a new connection with the
  * same node name replaces it. */
 static int64_t name_conflict_wait_ms(const struct net *n)
@@ -335,11 +342,26 @@ static void reject_duplicate_name(struct net_conn *c)
 	(void)write_packets(c, &out); /* best effort: the connection is about to close */
 }
 
+static void record_duplicate(const struct net_conn *rejected, int64_t now_ms)
+{
+	struct net_peer *p = rejected->peer;
+
+	if (p->link->contested_since_ms == 0)
+		p->link->contested_since_ms = now_ms;
+	if (rejected->since_ms - p->link->contested_since_ms < DUPLICATE_CONFIRM_MS)
+		return;
+	memcpy(p->duplicate.node, p->name, sizeof p->name);
+	memcpy(p->duplicate.linked_address, p->link->address, ADDRESS_TEXT_MAX);
+	memcpy(p->duplicate.rejected_address, rejected->address, ADDRESS_TEXT_MAX);
+	p->duplicate_until_ms = now_ms + DUPLICATE_REPORT_MS;
+}
+
 int64_t conn_name_conflict_tick(struct net_conn *c, int64_t now_ms)
 {
 	const struct net_conn *old = c->peer->link;
 
 	if (old != NULL && old->last_read_ms > c->since_ms) {
+		record_duplicate(c, now_ms);
 		net_report_rejection(
 		    c->net, c->peer->name, c->address,
 		    "duplicate node name: a node of this name is connected and alive");

@@ -61,6 +61,7 @@ struct net_conn {
 	bool is_liveness;  /* outgoing only: opened as a liveness connection */
 	bool writing;      /* an asynchronous write is in progress */
 	bool idle_expired; /* idle timeout expired; poll once more before closing */
+	bool stalled;      /* kept beyond the idle timeout; see net_ops.on_member_stalled */
 	uv_tcp_t tcp;
 	uv_connect_t connect;
 	uv_write_t write;
@@ -82,6 +83,8 @@ struct net_conn {
 	uint64_t epoch;           /* epoch of the link; a liveness connection shares it */
 	int64_t since_ms;    /* time of creation, or of entering CONN_NAME_CONFLICT or CONN_UP */
 	int64_t deadline_ms; /* deadline of the current state */
+	/* when a connection with the same name was first rejected in favor of this link, or 0 */
+	int64_t contested_since_ms;
 	int64_t last_read_ms;
 	int64_t last_write_ms;
 	uint64_t bytes_in;
@@ -109,9 +112,13 @@ struct net_peer {
 	unsigned address_index;        /* index of the address being tried */
 	bool uses_previous_cookie;     /* the peer rejected the current one in this attempt */
 	bool dns_error_reported;       /* NET_REASON_HOST_NOT_FOUND has been reported */
+	bool dns_failed;               /* the last lookup failed, so `addresses` may be outdated */
+	char error[NET_ERROR_MAX];     /* why the last link or attempt failed, or "" */
 	int64_t connect_ms;            /* duration of the last TCP connect, or -1 if unknown */
 	struct dial_backoff backoff;
-	size_t n_requests; /* pending outgoing requests that need this peer */
+	struct net_duplicate duplicate;
+	int64_t duplicate_until_ms; /* `duplicate` is reported until then */
+	size_t n_requests;          /* pending outgoing requests that need this peer */
 	uint64_t n_connects;
 	uint64_t prior_bytes_in;  /* bytes received on earlier links */
 	uint64_t prior_bytes_out; /* bytes sent on earlier links */
@@ -212,6 +219,9 @@ void peer_free(struct net_peer *p);
 /* Look up p's host without connecting. An incoming link reveals only one of its addresses, and
  * net_each_member_address() must list them all. */
 void peer_refresh_addresses(struct net_peer *p);
+/* Pass p to net_ops.on_member_stalled if it is a member, and return whether to keep its link. The
+ * callback may close any connection. */
+bool peer_report_stall(struct net_peer *p);
 /* Cancel the outgoing connection attempt to p, if there is one. */
 void peer_attempt_cancel(struct net_peer *p);
 /* End a failed connection attempt and schedule a retry with backoff. If the peer has no link, its
@@ -264,6 +274,9 @@ void conn_close(struct net_conn *c, const char *reason);
 /* Change the state of c, asserting that the transition is valid, and update its connection limiter
  * slot. */
 void conn_set_state(struct net_conn *c, enum conn_state next);
+
+/* Return true if the remote host acknowledges what is sent on the open connection c. */
+bool conn_is_acknowledged(const struct net_conn *c);
 
 /* Process the timeouts and keepalives of c, which may close it. Returns the next deadline in
  * milliseconds, or INT64_MAX if there is none. */

@@ -11,6 +11,10 @@
 #include "lib/base/arena.h"
 #include "lib/net/socket.h"
 
+/* How long a link to a stalled member can outlast its idle timeout. The acknowledgments might come
+ * from a proxy whose own connection is broken. */
+enum { STALL_GRACE_MS = 3000 };
+
 /* Return the keep-alive interval: a quarter of the idle timeout for a member (at least 10 ms), or a
  * quarter of net_ticktime for other nodes. */
 static int64_t keepalive_interval_ms(const struct net_conn *c)
@@ -394,6 +398,15 @@ static void check_mtu_blackhole(struct net_conn *c)
 		ops->on_mtu_blackhole(ops->arg, c->peer->name, path.blackhole_size);
 }
 
+/* Decide on a link whose idle timeout has expired. Returns false if it has been closed. */
+static bool keep_idle_link(struct net_conn *c, int64_t overdue_ms)
+{
+	c->stalled = conn_is_acknowledged(c) && peer_report_stall(c->peer);
+	if (!c->stalled || overdue_ms >= STALL_GRACE_MS)
+		conn_close(c, c->peer->member ? "idle timeout" : "net_tick_timeout");
+	return c->state == CONN_UP;
+}
+
 int64_t link_tick(struct net_conn *c, int64_t now_ms)
 {
 	int64_t idle_deadline = c->last_read_ms + idle_timeout_ms(c);
@@ -407,8 +420,9 @@ int64_t link_tick(struct net_conn *c, int64_t now_ms)
 		return now_ms + 1;
 	}
 	if (now_ms >= idle_deadline) {
-		conn_close(c, c->peer->member ? "idle timeout" : "net_tick_timeout");
-		return INT64_MAX;
+		if (!keep_idle_link(c, now_ms - idle_deadline))
+			return INT64_MAX;
+		idle_deadline = now_ms + keepalive_interval_ms(c);
 	}
 	if (c->window_blocked) {
 		link_flush(c);

@@ -451,6 +451,28 @@ size_t net_list_foreign_nodes(const struct net *n, char ret[][NET_NAME_MAX], siz
 	return count;
 }
 
+void net_each_link_error(struct net *n,
+                         void (*visit)(void *arg, const char *node, const char *error), void *arg)
+{
+	QUEUE_EACH (const struct net_peer, peer, &n->peers, queue) {
+		if (!peer->member)
+			continue;
+		if (peer->link == NULL && peer->error[0] != '\0')
+			visit(arg, peer->name, peer->error);
+		else if (peer->link != NULL && peer->link->stalled)
+			visit(arg, peer->name, NET_REASON_STALLED);
+	}
+}
+
+const struct net_duplicate *net_find_duplicate(struct net *n)
+{
+	QUEUE_EACH (const struct net_peer, peer, &n->peers, queue) {
+		if (net_now(n) < peer->duplicate_until_ms)
+			return &peer->duplicate;
+	}
+	return NULL;
+}
+
 static void get_link_status(const struct net_peer *p, struct net_link_status *ret)
 {
 	memset(ret, 0, sizeof *ret);

@@ -4,6 +4,8 @@
  *
  * Each step has its own short timeout. After a failure, the attempt backs off
  * (erlang/dist/backoff.h) and restarts from name resolution, because the address may have changed.
+ * If the name does not resolve, the last known addresses are tried. Another node may have taken one
+ * over, but the handshake checks its name, and only an established link can prove an exit.
  * Cluster members are retried indefinitely, other nodes only while requests to them are pending. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -103,10 +105,28 @@ static bool should_report_failure(unsigned failures)
 	       (failures > 0 && failures % 4096 == 0);
 }
 
+bool peer_report_stall(struct net_peer *p)
+{
+	const struct net_ops *ops = &p->net->ops;
+
+	if (!p->member || ops->on_member_stalled == NULL)
+		return false;
+	if (p->link == NULL && p->dns_failed)
+		return false; /* the address may belong to another host by now */
+	return ops->on_member_stalled(ops->arg, p->name);
+}
+
 void peer_attempt_failed(struct net_peer *p, const char *reason)
 {
 	struct net *n = p->net;
 
+	if (p->dns_failed && p->addresses.n > 0) {
+		(void)snprintf(p->error, sizeof p->error,
+		               NET_REASON_HOST_NOT_FOUND "; at its last known address: %s", reason);
+		reason = NET_REASON_HOST_NOT_FOUND;
+	} else {
+		(void)snprintf(p->error, sizeof p->error, "%s", reason);
+	}
 	p->conn = NULL;
 	peer_attempt_cancel(p);
 	if (p->link == NULL)
@@ -259,12 +279,13 @@ static void on_host_resolved(void *arg, const struct address_list *found)
 	struct net_peer *p = arg;
 
 	p->resolving = NULL;
+	p->dns_failed = found == NULL;
 	if (found != NULL)
 		update_addresses(p, found);
 	report_dns_recovery(p, found != NULL);
 	if (p->stage != ATTEMPT_RESOLVE)
 		return; /* late result; the next attempt can use the addresses */
-	if (found != NULL)
+	if (p->addresses.n > 0)
 		attempt_query_epmd(p);
 	else
 		peer_attempt_failed(p, NET_REASON_HOST_NOT_FOUND);
@@ -299,7 +320,7 @@ static void attempt_start(struct net_peer *p)
 	set_stage(p, ATTEMPT_RESOLVE, DIAL_TIMEOUT_MAX_MS);
 	if (p->resolving == NULL &&
 	    net_resolve_start(p->net->loop, host, on_host_resolved, p, &p->resolving) != ST_OK)
-		peer_attempt_failed(p, "its host name cannot be resolved");
+		on_host_resolved(p, NULL);
 }
 
 /* Handle a timeout in name resolution or in the EPMD query. A partition may affect the resolver
@@ -314,6 +335,10 @@ static void handle_attempt_timeout(struct net_peer *p)
 	} else if (epmd_connected && !p->deadline_extended) {
 		p->deadline_extended = true;
 		p->stage_deadline_ms += DIAL_TIMEOUT_DISTANT_MS;
+	} else if (epmd_connected && p->member) {
+		/* A member is usually its host's EPMD. */
+		peer_try_next_address(p, NET_REASON_STALLED);
+		(void)peer_report_stall(p);
 	} else {
 		peer_try_next_address(p, p->stage == ATTEMPT_RESOLVE ? NET_REASON_DNS_TIMEOUT
 		                                                     : NET_REASON_EPMD_TIMEOUT);

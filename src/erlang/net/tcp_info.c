@@ -38,6 +38,9 @@ void net_socket_path_stats(int fd, struct link_tcp_stats *ret)
 		ret->unacked_bytes = (size_t)queued_bytes;
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
 		return;
+	/* Probes replace retransmissions if this host cannot send at all, as without a route. */
+	ret->acknowledging =
+	    info.tcpi_bytes_acked > 0 && info.tcpi_retransmits == 0 && info.tcpi_probes == 0;
 	ret->blackhole_size =
 	    detect_mtu_blackhole(&info, ret->unacked_bytes - info.tcpi_notsent_bytes);
 	if (info.tcpi_min_rtt == UINT32_MAX)

@@ -34,7 +34,10 @@ static void render_countdown(const struct formatter *p, double left_ms)
 	char left[32];
 
 	(void)format_duration_ms(left_ms, left, sizeof left);
-	if (left_ms > 0 && json_get_bool(p->status, "force_shutdown"))
+	if (json_get_bool(p->status, "quorum_stalled"))
+		buf_printf(p->out,
+		           "  a quorum is connected but slow: check disks and processors\n");
+	else if (left_ms > 0 && json_get_bool(p->status, "force_shutdown"))
 		buf_printf(p->out, "  node shuts down in %s unless the partition heals\n", left);
 	else
 		buf_printf(p->out,
@@ -342,6 +345,22 @@ static void render_connectivity(const struct formatter *p)
 	render_link_failures(p);
 }
 
+static void render_link_errors(const struct formatter *p)
+{
+	const json_t *list = json_object_get(p->status, "link_errors");
+	const json_t *item;
+	char line[LINE_MAX_BYTES];
+	size_t i;
+
+	if (json_array_size(list) > 0)
+		buf_printf(p->out, "\nConnection errors\n");
+	json_array_foreach (list, i, item) {
+		(void)snprintf(line, sizeof line, "%s: %s", json_get_str(item, "node"),
+		               json_get_str(item, "error"));
+		format_wrapped(p, line, 3, 0);
+	}
+}
+
 /* Render the inconsistencies that the node found between its sources of cluster information. */
 static void render_inconsistencies(const struct formatter *p)
 {
@@ -410,6 +429,7 @@ enum status cli_status_render(const struct buf *json, bool color, bool detailed,
 		render_inconsistencies(&p);
 		render_limits(&p);
 	}
+	render_link_errors(&p);
 	return buf_status(b);
 }
 

@@ -11,6 +11,7 @@
 #include "node/health/health_inputs.h"
 #include "node/node_internal.h"
 #include "node/status/explain_json.h"
+#include "node/watch/link_watch.h"
 #include "replication/replica/core_consistency.h"
 
 /* Temporary inputs for explain_json(), allocated on the heap because of their size. */
@@ -41,6 +42,7 @@ void node_save_transition(struct node *n, const struct core_event *ev)
 void node_explain_json(struct node *n, struct buf *b)
 {
 	struct explain_scratch *s = calloc(1, sizeof *s);
+	json_auto_t *link_errors = link_watch_errors(n);
 	struct explain_context ctx = {
 	    .node = n->config->node_name,
 	    .now_us = node_now_us(NULL),
@@ -49,6 +51,7 @@ void node_explain_json(struct node *n, struct buf *b)
 	    .disk_free_bytes = -1,
 	    .disk_total_bytes = -1,
 	    .disk = core_disk_space(n->core),
+	    .link_errors = link_errors,
 	    .last_transition = n->decision,
 	    .pod.checksum = getenv("POD_TEMPLATE_CHECKSUM"),
 	    .pod.empty = core_identity(n->core)->cluster_id == 0,

@@ -206,6 +206,8 @@ void explain_json(const struct explain_context *ctx, const struct cluster_explan
 		    json_pack("{s:I, s:s, s:s, s:b}", "rtt_us", (json_int_t)e->longest_rtt_us,
 		              "text", ctx->timing.finding, "remedy", ctx->timing.remedy,
 		              "reads_failing", ctx->reads_failing));
+	if (ctx->link_errors != NULL)
+		(void)json_object_set(root, "link_errors", ctx->link_errors);
 	if (ctx->pod.checksum != NULL)
 		(void)json_object_set_new(root, "pod",
 		                          json_pack("{s:o, s:b, s:b, s:o}", "checksum",

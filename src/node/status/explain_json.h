@@ -41,7 +41,8 @@ struct explain_context {
 	const struct explain_transition *last_transition;
 	const struct status_alarm *alarms; /* alarms active on this node */
 	size_t n_alarms;
-	bool reads_failing; /* result of core_reads_are_failing() */
+	json_t *link_errors; /* see link_watch_errors(); may be NULL */
+	bool reads_failing;  /* result of core_reads_are_failing() */
 	struct timing_advice timing;
 	struct {
 		unsigned max_fds;          /* open file limit of the process */

@@ -5,6 +5,7 @@
 #include "lib/os/path_io.h"
 #include "node/diagnostics.h"
 #include "node/node_internal.h"
+#include "node/watch/link_watch.h"
 
 static uint64_t elapsed_ms(int64_t then_ms, int64_t now_ms)
 {
@@ -79,6 +80,7 @@ void node_build_report(void *arg, struct member_report *ret)
 	http_watch_check(n);
 	kernel_watch_check(n);
 	check_for_hanging_file(n);
+	link_watch_check(n);
 	tls_watch_check(n);
 	diagnostics_update_alarms(n);
 	fill_disk_usage(n, ret, now_us);

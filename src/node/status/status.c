@@ -9,6 +9,7 @@
 #include "node/node_internal.h"
 #include "node/status/node_limits.h"
 #include "node/status/status_json.h"
+#include "node/watch/link_watch.h"
 #include "replication/replica/core_consistency.h"
 #include "replication/store/store.h"
 
@@ -52,8 +53,10 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 	return true;
 }
 
-static void sample_alarms(const struct node *n, struct status_sample *s)
+static void sample_alarms(const struct node *n, struct status_sample *s, struct status_extra *extra)
 {
+	extra->alarms = s->alarms;
+	extra->n_alarms = n->n_alarms;
 	for (size_t i = 0; i < n->n_alarms; i++)
 		s->alarms[i] = (struct status_alarm){alarm_label(n->alarms[i].alarm),
 		                                     n->alarms[i].text, n->alarms[i].since_ms};
@@ -68,6 +71,7 @@ void node_status_json(struct node *n, struct buf *b)
 	struct cluster_config settings;
 	struct health_inputs inputs;
 	char warning[512];
+	json_auto_t *link_errors = link_watch_errors(n);
 	struct status_extra extra = {
 	    .config = &settings,
 	    .node = n->config->node_name,
@@ -81,12 +85,12 @@ void node_status_json(struct node *n, struct buf *b)
 	    .revision = revisions_in_force(),
 	    .consistency = &totals,
 	    .sync = &sync,
-	    .n_alarms = n->n_alarms,
 	    .upstreams = n->upstream_stats,
 	    .n_upstreams = n->n_upstreams,
 	    .files = n->files_status,
 	    .upstream_config = &n->upstream_config,
 	    .key_rotation = n->rollout.prerequisites.key_rotation,
+	    .link_errors = link_errors,
 	    .catalog_status = n->catalog_status,
 	    .drain = n->drain.phase == DRAIN_OFF ? NULL : &n->drain.status,
 	    .drain_deadline_us = n->drain.deadline_us,
@@ -102,8 +106,7 @@ void node_status_json(struct node *n, struct buf *b)
 		b->st = ST_NOMEM;
 		return;
 	}
-	sample_alarms(n, s);
-	extra.alarms = s->alarms;
+	sample_alarms(n, s, &extra);
 	extra.limits = s->limits;
 	extra.n_limits = node_collect_limits(n, s->limits);
 	extra.uptime_ms = (extra.now_us - n->started_us) / 1000;

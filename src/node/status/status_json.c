@@ -388,6 +388,10 @@ void status_json(const struct status_extra *x, const struct cluster_status *c,
 		(void)json_object_set_new(
 		    root, "listener",
 		    json_pack("{s:s, s:i}", "address", x->dist_address, "port", (int)x->dist_port));
+	if (x->link_errors != NULL)
+		(void)json_object_set(root, "link_errors", x->link_errors);
+	if (c->quorum_stalled)
+		(void)json_object_set_new(root, "quorum_stalled", json_true());
 	if (x->http_port_busy)
 		(void)json_object_set_new(root, "http_port_busy", json_true());
 	(void)json_object_set_new(

@@ -63,6 +63,7 @@ struct status_extra {
 	const char *files; /* why the node's files are not the revision; may be NULL */
 	const struct upstream_config_report *upstream_config; /* may be NULL */
 	const char *key_rotation; /* when older secrets keys can be deleted; may be NULL */
+	json_t *link_errors;      /* see link_watch_errors(); may be NULL */
 	json_t *catalog_status;   /* see upstream_set_catalog_status(); may be NULL */
 	/* Latest report from each member, or NULL, in the same order as in the cluster status. */
 	const struct core_report *reports[MEMBERS_MAX];

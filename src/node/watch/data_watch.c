@@ -18,6 +18,11 @@ enum {
 	TICK_GAP_MAX_US = 200000,         /* a longer gap may mean that the process was paused */
 	STALL_THRESHOLD_US = 1000000,     /* beyond healthy latency: stop waiting for the disk */
 	STALL_ALARM_US = 3000000,         /* no longer transient: raise the alarm */
+	SLOW_WRITE_US = 150000,
+	/* Healthy disks stall now and then, so the alarm needs an unbroken series of slow writes.
+	 */
+	SLOW_ALARM_WRITES = 8,
+	SLOW_ALARM_US = 10000000,
 };
 
 /* Force a harmless disk write by updating the directory's timestamps. Errors are ignored, because
@@ -40,11 +45,37 @@ static void probe_data_dir(void *arg)
 	struct node *n = arg;
 	char path[CONFIG_PATH_MAX + 16];
 	struct stat st;
+	const int64_t start_us = node_now_us(NULL);
 
 	(void)snprintf(path, sizeof path, "%s/identity", n->config->data_dir);
 	n->data_watch.probe_missing = stat(path, &st) != 0 && (errno == ENOENT || errno == ENOTDIR);
 	if (n->data_watch.probe_writes && !n->data_watch.probe_missing)
 		touch_directory(n->config->data_dir);
+	n->data_watch.probe_us = node_now_us(NULL) - start_us;
+}
+
+/* Only test writes count, because the latency of a log write includes that of a busy event loop. */
+static void update_slow_disk_alarm(struct node *n)
+{
+	struct data_watch *w = &n->data_watch;
+	const int64_t now_us = node_now_us(NULL);
+	char detail[ALARM_TEXT_MAX];
+
+	if (w->probe_us < SLOW_WRITE_US) {
+		w->slow_writes = 0;
+		node_set_alarm(n, ALARM_SLOW_DISK, NULL);
+		return;
+	}
+	if (w->slow_writes++ == 0)
+		w->slow_since_us = now_us;
+	if (w->slow_writes < SLOW_ALARM_WRITES || now_us - w->slow_since_us < SLOW_ALARM_US)
+		return;
+	(void)snprintf(
+	    detail, sizeof detail,
+	    "a durable write by %.100s to %.140s takes %lld ms, which delays calls and elections. "
+	    "Check the disk's throttling and other processes that write to it",
+	    n->config->node_name, n->config->data_dir, (long long)(w->probe_us / 1000));
+	node_set_alarm(n, ALARM_SLOW_DISK, detail);
 }
 
 static void on_probe_done(void *arg)
@@ -55,6 +86,8 @@ static void on_probe_done(void *arg)
 
 	n->data_watch.probing = false;
 	n->data_watch.test_writes += n->data_watch.probe_writes;
+	if (n->data_watch.probe_writes && !n->stopping)
+		update_slow_disk_alarm(n);
 	/* A node that is stopping may be about to move its own data aside. */
 	if (n->stopping || n->data_watch.probe_missing == n->data_watch.dir_missing)
 		return;
@@ -82,6 +115,8 @@ void data_watch_probe(struct node *n)
 		return;
 	w->probe_writes =
 	    log_writes == w->log_writes && now_us - w->last_write_us >= TEST_WRITE_INTERVAL_US;
+	if (storage_take_slowest_us(n->storage) >= SLOW_WRITE_US || w->slow_writes > 0)
+		w->probe_writes = true;
 	if (w->probe_writes || log_writes != w->log_writes)
 		w->last_write_us = now_us;
 	w->log_writes = log_writes;

@@ -36,13 +36,13 @@
 	X(MTU, "large_packets_lost", "large packets lost")                            \
 	/* The Erlang cookies of two nodes differ; see refused.h. */                  \
 	X(COOKIE, "wrong_cookie", "wrong cookie")                                     \
-	/* Another node linked to the peers has this node's name. */                  \
+	/* Two running nodes have the same name. */                                   \
 	X(NAME, "duplicate_name", "duplicate node name")                              \
 	/* Too many voters have lost their disks to form a quorum. */                 \
 	X(DISKS, "majority_of_disks_lost", "majority of disks lost")                  \
 	/* A recovered cluster still has too few voters. */                           \
 	X(RECOVERING, "degraded_after_recovery", "recovered with too few voters")     \
-	/* This node was leader with a slower disk than its peers. */                 \
+	/* This node's disk is slow, or as leader it lagged its peers'. */            \
 	X(SLOW_DISK, "slow_disk", "slow disk")                                        \
 	/* The cluster has two voters and tolerates no failure. */                    \
 	X(TWO_VOTERS, "two_voters", "two voters")                                     \

@@ -322,6 +322,7 @@ static void detect_pause(struct cluster *c, int64_t now_us)
 		return;
 	c->paused_us = now_us - c->now_us;
 	c->resumed_us = now_us;
+	c->countdown_paused_us += c->paused_us - PAUSE_THRESHOLD_US;
 	action = outbox_add(&c->out, CLUSTER_PAUSED);
 	action->span_us = c->paused_us;
 }
@@ -360,6 +361,11 @@ static void handle_link_event(struct cluster *c, struct member *m, const struct 
 		break;
 	case CLUSTER_LIVENESS_UP:
 		crash_detector_on_connect(c, m, ev->epoch, &ev->ends);
+		return;
+	case CLUSTER_PEER_STALLED:
+		/* A proxy responds during a partition too. */
+		if (!crash_detector_is_proxied(m))
+			m->connected_us = c->now_us;
 		return;
 	case CLUSTER_PEER_EXITED:
 		crash_detector_on_close(c, m, ev->epoch);

@@ -91,6 +91,7 @@ enum cluster_event_type {
 	CLUSTER_LINK_DOWN,    /* a link was closed (peer, epoch) */
 	CLUSTER_LIVENESS_UP,  /* a liveness connection was established (peer, epoch, ends) */
 	CLUSTER_PEER_EXITED,  /* the peer's kernel closed the liveness connection (peer, epoch) */
+	CLUSTER_PEER_STALLED, /* the peer's host responds, but its process does not (peer) */
 	CLUSTER_REFUSED,      /* either side rejected the handshake (peer, refusal) */
 	CLUSTER_MESSAGE,      /* a cluster message arrived (peer, epoch, bytes) */
 	CLUSTER_UNKNOWN_PEER, /* a non-member contacted this node as a cluster peer (peer) */
@@ -143,6 +144,7 @@ enum cluster_action_type {
 	 * canceled (!up). It requires reachable < needed, since an election can also fence a
 	 * node */
 	CLUSTER_COUNTDOWN,
+	CLUSTER_POSTPONED, /* the countdown runs for another span_us; text is the reason */
 	/* the countdown expired: exit if force is set, otherwise only log; once per countdown */
 	CLUSTER_SHUTDOWN,
 	CLUSTER_ALARM, /* an alarm was raised (up) or cleared (!up); text describes it */
@@ -240,8 +242,9 @@ struct cluster_status {
 	/* remaining leader lease or follower confirmation; <= 0 if none */
 	int64_t lease_left_us;
 	int64_t state_since_us;
-	int64_t countdown_left_us;    /* time until minority shutdown; -1 if not counting down */
-	bool served;                  /* has been serving at some point since the process started */
+	int64_t countdown_left_us; /* time until minority shutdown; -1 if not counting down */
+	bool quorum_stalled;       /* counting down, but a quorum seems slow rather than cut off */
+	bool served;               /* has been serving at some point since the process started */
 	char change[CHANGE_TEXT_MAX]; /* membership change in progress, or "" */
 	uint64_t view_hash;           /* hash of the set of reachable members */
 	size_t n_members;

@@ -132,3 +132,8 @@ void crash_detector_advance(struct cluster *c)
 		c->leader_dead = true;
 	}
 }
+
+bool crash_detector_is_proxied(const struct member *m)
+{
+	return m->endpoints.local != 0 && m->peer_endpoints.local != 0 && !is_direct(m);
+}

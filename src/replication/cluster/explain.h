@@ -110,7 +110,7 @@
 	  "The members reject this node because they are connected to another running "        \
 	  "node with the same name.",                                                          \
 	  "RB-001, Rejected nodes",                                                            \
-	  "Give this node a unique name (ERLMCP_NODE_NAME), or stop the other one.")           \
+	  "Stop whichever is the copy, or give it a unique name (ERLMCP_NODE_NAME).")          \
 	X(LOG_CONFLICT, "log_conflict",                                                        \
 	  "A member that has committed entries which the leader lacks must not serve.",        \
 	  "RB-009, Conflicting logs", REMEDY_LOG_CONFLICT)                                     \

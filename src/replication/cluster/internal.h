@@ -85,7 +85,10 @@ struct member {
 	                 */
 	bool alive;     /* heard from within the failure detection timeout */
 	int64_t last_contact_us; /* latest local time at which it was certainly alive, or -1 */
-	int64_t arrived_us;      /* when its latest heartbeat arrived */
+	/* latest time at which the network is known to have worked to its host and back, however
+	 * late the evidence arrived, or 0 */
+	int64_t connected_us;
+	int64_t arrived_us; /* when its latest heartbeat arrived */
 	/* that heartbeat's send timestamp, to be echoed; 0 if none on this link */
 	int64_t sent_us;
 	int64_t rtt_us;            /* smoothed round-trip time, or -1 if unknown */
@@ -228,8 +231,10 @@ struct cluster {
 	bool served;         /* the node has served at some point since startup */
 	/* in DEGRADED: when to report being in the majority; -1 if not pending */
 	int64_t majority_report_us;
-	int64_t countdown_since_us; /* start of the minority shutdown countdown, or -1 */
-	bool shutdown_emitted;      /* CLUSTER_SHUTDOWN was emitted in this countdown */
+	int64_t countdown_since_us;  /* start of the minority shutdown countdown, or -1 */
+	int64_t postponed_until_us;  /* the countdown does not expire before this time */
+	int64_t countdown_paused_us; /* pauses that the countdown has yet to make up for */
+	bool shutdown_emitted;       /* CLUSTER_SHUTDOWN was emitted in this countdown */
 
 	int64_t next_change_us;   /* earliest time for the next membership change */
 	int64_t next_transfer_us; /* earliest time for the next leadership transfer */

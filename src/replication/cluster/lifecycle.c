@@ -3,14 +3,18 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "replication/cluster/conflict.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"
+#include "replication/cluster/quorum.h"
 #include "replication/cluster/state_reason.h"
 #include "replication/cluster/view.h"
 
 #define BIT(state) (1U << (state))
+
+enum { STALL_EVIDENCE_US = 5000000 }; /* outlasts several connection attempts */
 
 static const unsigned next_states[CLUSTER_STATE_COUNT] = {
     [CLUSTER_FORMING] = BIT(CLUSTER_SYNCING) | BIT(CLUSTER_STOPPED),
@@ -150,7 +154,57 @@ int64_t lifecycle_countdown_end_us(const struct cluster *c)
 		return -1;
 	if (!c->served && from < c->started_us + c->config.start_period_us)
 		from = c->started_us + c->config.start_period_us;
-	return from + c->config.shutdown_delay_us;
+	return MAX(from + c->config.shutdown_delay_us, c->postponed_until_us);
+}
+
+/* Return the latest time since which the network has connected this node to a quorum, or 0. */
+static int64_t quorum_connected_us(const struct cluster *c, const struct raft_view *raft)
+{
+	int64_t times[MEMBERS_MAX];
+	size_t n = 0;
+
+	for (size_t i = 0; i < c->n_members; i++) {
+		const struct member *m = &c->members[i];
+
+		if (view_is_voter(c, raft, m))
+			times[n++] = is_self(c, m) ? c->now_us : m->connected_us;
+	}
+	return quorum_value(times, n, view_current_quorum(c, raft), 0);
+}
+
+bool lifecycle_quorum_is_stalled(const struct cluster *c, const struct raft_view *raft,
+                                 int64_t now_us)
+{
+	return c->countdown_since_us >= 0 &&
+	       quorum_connected_us(c, raft) >
+	           MAX(c->countdown_since_us, now_us - STALL_EVIDENCE_US);
+}
+
+/* Extend an expired countdown unless this node has observed a partition for the whole delay.
+ *
+ * Late heartbeats suffice for fencing, which ends by itself. A shutdown does not, and on starved
+ * processors or slow disks, the heartbeats within a majority are late too (decision 0050). */
+static void postpone_countdown(struct cluster *c)
+{
+	const int64_t delay_us = c->config.shutdown_delay_us;
+	const int64_t end_us = lifecycle_countdown_end_us(c);
+	struct cluster_action *action;
+	int64_t cut_off_end_us;
+	int64_t until_us;
+
+	if (end_us < 0 || c->now_us < end_us || c->shutdown_emitted)
+		return;
+	cut_off_end_us = quorum_connected_us(c, c->raft) + delay_us;
+	until_us = MIN(MAX(end_us, cut_off_end_us) + c->countdown_paused_us, c->now_us + delay_us);
+	c->countdown_paused_us = 0;
+	if (until_us <= c->now_us)
+		return;
+	c->postponed_until_us = until_us;
+	action = outbox_add(&c->out, CLUSTER_POSTPONED);
+	action->span_us = until_us - c->now_us;
+	action->text = cut_off_end_us > end_us
+	                   ? "a quorum was connected, but did not respond in time"
+	                   : "this node was paused";
 }
 
 static struct cluster_action *emit_countdown(struct cluster *c, enum cluster_action_type type,
@@ -176,9 +230,11 @@ static void update_countdown(struct cluster *c)
 
 	if (minority != (c->countdown_since_us >= 0)) {
 		c->countdown_since_us = minority ? c->now_us : -1;
+		c->countdown_paused_us = 0;
 		c->shutdown_emitted = false;
 		(void)emit_countdown(c, CLUSTER_COUNTDOWN, minority);
 	}
+	postpone_countdown(c);
 	if (!minority || c->shutdown_emitted || c->now_us < lifecycle_countdown_end_us(c))
 		return;
 	c->shutdown_emitted = true;

@@ -31,4 +31,9 @@ int64_t lifecycle_deadline_us(const struct cluster *c);
  * minority partition expires, or -1 if it is not running. */
 int64_t lifecycle_countdown_end_us(const struct cluster *c);
 
+/* Return true if the shutdown countdown is running, although the network has recently connected
+ * this node to a quorum. Its members are then slow rather than cut off. */
+bool lifecycle_quorum_is_stalled(const struct cluster *c, const struct raft_view *raft,
+                                 int64_t now_us);
+
 #endif

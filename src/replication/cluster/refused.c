@@ -157,11 +157,12 @@ static void update_name_alarm(struct cluster *c)
 	if (rejected_by == NULL)
 		alarm_clear(c, self, ALARM_NAME);
 	else
-		alarm_raise(c, self, ALARM_NAME,
-		            "%.100s rejects this node because it is connected to another running "
-		            "node named %.100s. Give this node a unique name (ERLMCP_NODE_NAME), "
-		            "or stop the other one",
-		            rejected_by->name, self->name);
+		alarm_raise(
+		    c, self, ALARM_NAME,
+		    "%.100s rejects this node because it is connected to another running "
+		    "node named %.100s. Stop whichever is the copy. To add it to the cluster, give "
+		    "it a unique name (ERLMCP_NODE_NAME) and an empty data directory",
+		    rejected_by->name, self->name);
 }
 
 void refused_update_alarms(struct cluster *c)

@@ -174,6 +174,7 @@ void cluster_status(const struct cluster *c, const struct raft_view *raft, int64
 	ret->lease_left_us =
 	    lease_left > c->config.promise_max_us ? c->config.promise_max_us : lease_left;
 	ret->state_since_us = c->state_since_us;
+	ret->quorum_stalled = lifecycle_quorum_is_stalled(c, raft, now_us);
 	ret->countdown_left_us = countdown_end < 0 ? -1 : 0;
 	if (countdown_end > now_us)
 		ret->countdown_left_us = countdown_end - now_us;

@@ -326,6 +326,8 @@ void view_on_heartbeat(struct cluster *c, struct member *m, const struct wire_he
 	assert(!is_self(c, m));
 	if (sent_us > m->last_contact_us)
 		m->last_contact_us = sent_us;
+	if (heartbeat->echo_us > m->connected_us)
+		m->connected_us = heartbeat->echo_us;
 	m->arrived_us = c->now_us;
 	m->sent_us = heartbeat->sent_us;
 	m->reply_due |= heartbeat->reply_requested;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -23,6 +24,7 @@
 enum {
 	DISK_RETRY_MS = 250,   /* retry interval when the disk is full */
 	NEVER_MS = 0x7FFFFFFF, /* retry delay that effectively disables retries */
+	SERIES_GAP_US = 50000, /* synchronous writes this close together form one series */
 	DIR_NAME_MAX = 900,    /* libraft allows 1024 bytes, including the file name */
 };
 
@@ -41,7 +43,10 @@ struct storage {
 	void (*failed_cb)(void *arg, const char *errmsg);
 	void *failed_arg;
 	bool failure_reported;
-	int64_t write_start_us;                    /* start time of the write in flight */
+	int64_t write_start_us;  /* start time of the write in flight */
+	int64_t slowest_us;      /* see storage_take_slowest_us() */
+	int64_t blocked_from_us; /* see storage_blocked_us() */
+	int64_t blocked_until_us;
 	uint64_t writes;                           /* completed log writes */
 	void (*written_cb)(void *arg, int64_t us); /* optional */
 	void *written_arg;
@@ -157,6 +162,8 @@ static void on_write(void *arg, bool durable)
 	struct storage *s = arg;
 
 	s->writes += durable;
+	if (durable)
+		s->slowest_us = MAX(s->slowest_us, now_us() - s->write_start_us);
 	if (!durable)
 		s->write_start_us = now_us();
 	else if (s->written_cb != NULL)
@@ -184,14 +191,26 @@ static int checksum_metadata(struct storage *s, const struct metadata *stored, i
 	return 0;
 }
 
+static void record_blocking_write(struct storage *s, int64_t start_us)
+{
+	if (start_us - s->blocked_until_us > SERIES_GAP_US)
+		s->blocked_from_us = start_us;
+	s->blocked_until_us = now_us();
+	s->slowest_us = MAX(s->slowest_us, s->blocked_until_us - start_us);
+}
+
 static int io_set_term(struct raft_io *io, raft_term term)
 {
 	struct storage *s = storage_from_io(io);
 	const struct metadata next = {.version = s->metadata.version + 1, .term = term};
+	const int64_t start_us = now_us();
+	int rv;
 
 	if (log_writer_has_failed(&s->log))
 		return RAFT_IOERR;
-	return checksum_metadata(s, &next, s->log.backend.set_term(io, term));
+	rv = checksum_metadata(s, &next, s->log.backend.set_term(io, term));
+	record_blocking_write(s, start_us);
+	return rv;
 }
 
 static int io_set_vote(struct raft_io *io, raft_id id)
@@ -199,10 +218,14 @@ static int io_set_vote(struct raft_io *io, raft_id id)
 	struct storage *s = storage_from_io(io);
 	const struct metadata next = {
 	    .version = s->metadata.version + 1, .term = s->metadata.term, .vote = id};
+	const int64_t start_us = now_us();
+	int rv;
 
 	if (log_writer_has_failed(&s->log))
 		return RAFT_IOERR;
-	return checksum_metadata(s, &next, s->log.backend.set_vote(io, id));
+	rv = checksum_metadata(s, &next, s->log.backend.set_vote(io, id));
+	record_blocking_write(s, start_us);
+	return rv;
 }
 
 /* libraft's bootstrap also stores term 1, as metadata version 1. */
@@ -370,6 +393,22 @@ uint64_t storage_write_count(const struct storage *s, bool *ret_busy)
 {
 	*ret_busy = s->log.write != NULL;
 	return s->writes;
+}
+
+int64_t storage_take_slowest_us(struct storage *s)
+{
+	const int64_t slowest_us = s->slowest_us;
+
+	s->slowest_us = 0;
+	return slowest_us;
+}
+
+int64_t storage_blocked_us(const struct storage *s, int64_t span_us)
+{
+	const int64_t span_start_us = now_us() - span_us;
+	const int64_t from_us = MAX(s->blocked_from_us, span_start_us);
+
+	return MAX(s->blocked_until_us - from_us, 0);
 }
 
 struct raft_io *storage_io(struct storage *s)

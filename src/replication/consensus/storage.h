@@ -34,6 +34,14 @@ void storage_on_written(struct storage *s, void (*written_cb)(void *arg, int64_t
  * a write is in flight. */
 uint64_t storage_write_count(const struct storage *s, bool *ret_busy);
 
+/* Return the duration in microseconds of the slowest write of the log, term or vote since the
+ * previous call. */
+int64_t storage_take_slowest_us(struct storage *s);
+
+/* Return how much of the last span_us microseconds the event loop spent on the latest series of
+ * writes of the term and vote, which are synchronous. */
+int64_t storage_blocked_us(const struct storage *s, int64_t span_us);
+
 /* Return the raft_io disk backend to pass to consensus_new(). It is owned by s. */
 struct raft_io *storage_io(struct storage *s);
 

@@ -35,6 +35,7 @@ enum core_event_type {
 	CORE_EV_QUORUM,       /* a quorum confirmed the leader after a member became unreachable */
 	CORE_EV_STALLED,      /* this process stalled, causing the events that follow (span_us) */
 	CORE_EV_COUNTDOWN,    /* minority shutdown countdown started or was canceled (up) */
+	CORE_EV_POSTPONED,    /* the countdown runs for another span_us; text is the reason */
 	CORE_EV_SHUTDOWN,     /* the countdown expired; the node stops if force is set */
 	CORE_EV_ALARM,        /* an alarm was raised or cleared (alarm, up, text) */
 	CORE_EV_BOOTSTRAPPED, /* the node's identity changed (text) */
@@ -153,6 +154,9 @@ void core_link_dead(struct core *c, const char *peer, uint64_t epoch);
 /* Notify the replica that peer was reached, but one of the two nodes rejected the connection for
  * the given reason. */
 void core_link_rejected(struct core *c, const char *peer, enum node_refusal reason);
+/* Report that a peer's host responds while its process does not. That postpones a minority
+ * shutdown, and has no effect on fencing. */
+void core_link_stalled(struct core *c, const char *peer);
 
 /* Process a Raft, cluster or other inter-member message from peer. epoch identifies the connection
  * on which it arrived, as passed to core_link_up(). */

@@ -204,6 +204,8 @@ static enum core_event_type event_type_for_action(enum cluster_action_type type)
 		return CORE_EV_STALLED;
 	case CLUSTER_COUNTDOWN:
 		return CORE_EV_COUNTDOWN;
+	case CLUSTER_POSTPONED:
+		return CORE_EV_POSTPONED;
 	case CLUSTER_SHUTDOWN:
 		return CORE_EV_SHUTDOWN;
 	case CLUSTER_ALARM:
@@ -236,6 +238,7 @@ static bool execute_action(struct core *c, const struct cluster_action *a)
 	case CLUSTER_MAJORITY:
 	case CLUSTER_PAUSED:
 	case CLUSTER_COUNTDOWN:
+	case CLUSTER_POSTPONED:
 	case CLUSTER_SHUTDOWN:
 	case CLUSTER_ALARM:
 		emit_action_event(c, event_type_for_action(a->type), a);

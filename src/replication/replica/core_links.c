@@ -53,6 +53,13 @@ void core_link_rejected(struct core *c, const char *peer, enum node_refusal reas
 	core_step(c, &ev);
 }
 
+void core_link_stalled(struct core *c, const char *peer)
+{
+	const struct cluster_event ev = make_peer_event(c, CLUSTER_PEER_STALLED, peer);
+
+	core_step(c, &ev);
+}
+
 void core_link_up(struct core *c, const char *peer, uint64_t epoch)
 {
 	dispatch_link_event(c, CLUSTER_LINK_UP, peer, epoch);

@@ -186,6 +186,8 @@ static void duplicate_member_name_is_rejected(void **state)
 	assert_int_equal(w->nodes[0].down, 0);
 	assert_int_equal(w->nodes[2].up, 0);
 	AWAIT(w, w->nodes[2].refusal == REFUSAL_DUPLICATE_NAME);
+	/* A restart can cause one rejection too. */
+	assert_null(net_find_duplicate(w->nodes[0].net));
 }
 
 struct raw_client {

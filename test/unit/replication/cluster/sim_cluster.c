@@ -241,6 +241,9 @@ static bool execute_action(struct sim_node *node, const struct cluster_action *a
 	case CLUSTER_ALARM:
 		trace(node, "alarm %s: %s", a->up ? "raised" : "cleared", a->text);
 		break;
+	case CLUSTER_POSTPONED:
+		trace(node, "countdown extended: %s", a->text);
+		break;
 	case CLUSTER_SHUTDOWN:
 		trace(node, "shutdown%s", a->force ? "" : " (dry run)");
 		break;

@@ -138,6 +138,32 @@ TEST(close_through_proxy_does_not_prove_exit)
 	}
 }
 
+/* Deliver an event about peer 'b' for two minutes. Returns true if the countdown expired. */
+static bool shuts_down_during(struct node_fixture *r, enum cluster_event_type type)
+{
+	for (unsigned i = 0; i < 1200; i++) {
+		r->now_us += 100000;
+		fixture_link_event(r, type, 'b', 2);
+		if (fixture_action(r, CLUSTER_SHUTDOWN, 0) != NULL)
+			return true;
+	}
+	return false;
+}
+
+TEST(stalled_peer_postpones_shutdown_unless_proxied)
+{
+	const struct wire_endpoints relayed = {0x20002, 0x30003};
+	struct node_fixture r;
+
+	open_link(&r, &peer_endpoints);
+	assert_false(shuts_down_during(&r, CLUSTER_PEER_STALLED));
+	assert_true(shuts_down_during(&r, CLUSTER_TICK));
+	fixture_close(&r);
+	open_link(&r, &relayed);
+	assert_true(shuts_down_during(&r, CLUSTER_PEER_STALLED));
+	fixture_close(&r);
+}
+
 TEST(close_of_unidentified_link_does_not_prove_exit)
 {
 	struct node_fixture r;
@@ -211,6 +237,7 @@ int main(void)
 	    cmocka_unit_test(liveness_close_releases_followers_and_is_broadcast),
 	    cmocka_unit_test(link_close_alone_does_not_prove_exit),
 	    cmocka_unit_test(close_through_proxy_does_not_prove_exit),
+	    cmocka_unit_test(stalled_peer_postpones_shutdown_unless_proxied),
 	    cmocka_unit_test(close_of_unidentified_link_does_not_prove_exit),
 	    cmocka_unit_test(exit_report_applies_only_to_matching_run_id),
 	    cmocka_unit_test(restarted_peer_is_not_considered_dead),

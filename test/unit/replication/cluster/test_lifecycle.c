@@ -268,6 +268,48 @@ TEST(healing_aborts_and_resets_countdown)
 	sim_free(s);
 }
 
+/* The two never run at the same time, so each heartbeat is too old when it is read. */
+TEST(starved_majority_outlives_the_minority)
+{
+	const struct sim_options options = {.force_shutdown = true, .seed = 1};
+	struct sim *s = sim_new_serving(3, &options);
+
+	sim_partition(s, "a|bc");
+	sim_pause(s, 'b');
+	sim_pause(s, 'c');
+	for (unsigned turn = 0; turn < 200; turn++) {
+		const char node = turn % 2 == 0 ? 'b' : 'c';
+
+		sim_resume(s, node);
+		sim_run_ms(s, 20);
+		sim_pause(s, node);
+		sim_run_ms(s, 280);
+		sim_trace_clear(s);
+	}
+	assert_int_equal(sim_state(s, 'a'), CLUSTER_STOPPED);
+	sim_resume(s, 'b');
+	sim_resume(s, 'c');
+	sim_await(s, "bc", CLUSTER_DEGRADED, 5000);
+	sim_free(s);
+}
+
+TEST(own_pause_does_not_count_toward_shutdown)
+{
+	const struct sim_options options = {.force_shutdown = true, .seed = 1};
+	struct sim *s = sim_new_serving(3, &options);
+
+	sim_partition(s, "a|bc");
+	sim_run_ms(s, 5000);
+	sim_pause(s, 'a');
+	sim_run_ms(s, 20000);
+	sim_resume(s, 'a');
+	sim_run_ms(s, 4000);
+	assert_int_equal(sim_state(s, 'a'), CLUSTER_FENCED);
+	sim_run_ms(s, 2000);
+	assert_int_equal(sim_state(s, 'a'), CLUSTER_STOPPED);
+	sim_free(s);
+}
+
 /* After a total outage, the first node to start must not shut down before the others have had time
  * to start. */
 TEST(cold_start_delays_countdown_by_start_period)
@@ -332,6 +374,8 @@ int main(void)
 	    cmocka_unit_test(fenced_to_stopped_when_countdown_expires),
 	    cmocka_unit_test(dry_run_shutdown_is_reported_once_and_node_keeps_running),
 	    cmocka_unit_test(healing_aborts_and_resets_countdown),
+	    cmocka_unit_test(starved_majority_outlives_the_minority),
+	    cmocka_unit_test(own_pause_does_not_count_toward_shutdown),
 	    cmocka_unit_test(cold_start_delays_countdown_by_start_period),
 	    cmocka_unit_test(cold_start_serves_if_quorum_forms_just_before_shutdown),
 	};
