@@ -27,27 +27,38 @@ node_field() { # json, key
 		sed 's/.*: *"\{0,1\}//'
 }
 
+# Set node_json to the output of erlmcp-admin. Fails and sets node_error only if it times out.
+node_fetch() { # command that runs erlmcp-admin
+	node_json=$(timeout "$node_timeout_s" "$@" cluster status --json 2>&1)
+	case $?:$node_json in
+	124:* | [1-9]*'it is suspended or overloaded'*)
+		node_timed_out=true
+		node_error="the query of the node $node_location timed out: the node may be running on an overloaded host"
+		return 1
+		;;
+	esac
+}
+
 # Set node_where (local, container or pod), node_name, node_location, node_state, node_side, node_reachable, node_needed.
-# Fails and sets node_error if no node responds.
+# Fails and sets node_error if no node responds; node_timed_out tells whether that was a timeout.
 node_query() { # installation root
 	node_where=local
 	node_location="on this host"
 	node_error="no node responded on this host or in a container named $node_container"
 	node_json=
+	node_timed_out=false
 	if [ -n "${ERLMCP_POD:-}" ]; then
 		node_where=pod
 		node_location="in pod $node_namespace/$ERLMCP_POD"
 		node_error="no node responded $node_location"
-		node_json=$(timeout "$node_timeout_s" kubectl exec -n "$node_namespace" "$ERLMCP_POD" -- \
-			erlmcp-admin cluster status --json 2>/dev/null)
+		node_fetch kubectl exec -n "$node_namespace" "$ERLMCP_POD" -- erlmcp-admin || return 1
 	elif node_admin=$(node_program erlmcp-admin "$1"); then
-		node_json=$(timeout "$node_timeout_s" "$node_admin" cluster status --json 2>/dev/null)
+		node_fetch "$node_admin" || return 1
 	fi
 	if [ "$node_where" = local ] && [ -z "$(node_field "$node_json" state)" ] && command -v docker >/dev/null; then
 		node_where=container
 		node_location="in container $node_container"
-		node_json=$(timeout "$node_timeout_s" docker exec "$node_container" \
-			/opt/erlmcp/bin/erlmcp-admin cluster status --json 2>/dev/null)
+		node_fetch docker exec "$node_container" /opt/erlmcp/bin/erlmcp-admin || return 1
 	fi
 	node_name=$(node_field "$node_json" node)
 	node_state=$(node_field "$node_json" state)

@@ -54,6 +54,16 @@ wait_for_healing() {
 	done
 }
 
+# Exit the script if the last query leaves doubt that the node is cut off.
+require_partition() {
+	if [ "$node_timed_out" = true ]; then
+		unknown "$node_error. Not stopping it"
+	fi
+	if [ "$node_side" = unknown ] || [ "$(node_field "$node_json" quorum_stalled)" = true ]; then
+		unknown "the node is $node_state, but may be connected to a quorum. Not stopping it; see erlmcp-admin cluster status"
+	fi
+}
+
 case ${1:-} in
 '') ;;
 -h | --help)
@@ -69,7 +79,10 @@ case $delay in
 '' | *[!0-9]*) unknown "SHUTDOWN_DELAY must be a number of seconds, not '$delay'" ;;
 esac
 
-node_query "$tree" || unknown "$node_error. On Kubernetes, ERLMCP_POD and ERLMCP_NAMESPACE must name a running pod"
+if ! node_query "$tree"; then
+	[ "$node_timed_out" = false ] || unknown "$node_error"
+	unknown "$node_error. On Kubernetes, ERLMCP_POD and ERLMCP_NAMESPACE must name a running pod"
+fi
 echo "Queried: $node_name, $node_location" >&2
 case $node_side in
 majority) majority ;;
@@ -94,6 +107,7 @@ if [ "$node_where" = pod ]; then
 	exit 1
 fi
 wait_for_healing
+require_partition
 echo "Shutting down minority partition..."
 node_stop "$tree" || unknown "the node could not be stopped"
 exit 1

@@ -51,6 +51,7 @@ class FakeHost:
     def __init__(self, *answers, indent=None, local=True, docker=True):
         self.directory = tempfile.TemporaryDirectory(prefix="erlmcp-scripts-")
         self.path = self.directory.name
+        self.errors = ""
         os.mkdir(os.path.join(self.path, "bin"))
         os.mkdir(os.path.join(self.path, "path"))
         for number, answer in enumerate(answers):
@@ -92,6 +93,7 @@ class FakeHost:
                 **environment,
             },
         )
+        self.errors = done.stderr
         return done.returncode, done.stdout
 
     def calls(self):
@@ -144,6 +146,27 @@ def test_detect_unknown():
     equal(FakeHost(FORMING).run(DETECT), (2, ""))
     equal(FakeHost(local=False, docker=False).run(DETECT), (2, ""))
     equal(FakeHost(MINORITY).run(DETECT, SHUTDOWN_DELAY="soon")[0], 2)
+
+
+def test_detect_timeout():
+    """a query that times out is reported as such, and is no reason to stop the node"""
+    for timeout in ("exit 124", "echo it is suspended or overloaded >&2; exit 2"):
+        world = FakeHost(MINORITY)
+        world.program(
+            "bin/erlmcp-admin", f'mkdir "$0.once" && exec cat {world.path}/answer0\n{timeout}'
+        )
+        for output in (DETECTED, ""):
+            equal(world.run(DETECT, SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="true"), (2, output))
+            assert "on this host timed out" in world.errors
+        equal(world.calls(), "")
+
+
+def test_detect_slow_quorum():
+    """the script does not stop a node whose quorum is slow or is holding an election"""
+    for change in ({"quorum_stalled": True}, {"side": "unknown", "reachable": 2}):
+        world = FakeHost(MINORITY, {**MINORITY, **change})
+        equal(world.run(DETECT, SHUTDOWN_DELAY="1", FORCE_SHUTDOWN="true"), (2, DETECTED))
+        equal(world.calls(), "")
 
 
 def test_detect_container():
