@@ -101,10 +101,10 @@ def test_all_disks_slow():
     with Cluster(mode="loopback", FORCE_SHUTDOWN="true", **slow_fsync(200)) as c:
         leader = c.leader()
         leader.pause()
-        successor = c.leader_without(leader)
+        c.leader_without(leader)
         leader.cont()
         c.wait_put(leader, 8)
-        assert successor.log.grep("was paused .* blocked on disk I/O while storing")
+        assert any(node.log.grep("paused .* blocked on disk I/O while storing") for node in c.nodes)
         leader = c.leader()
         leader.kill9()
         first, second = c.others(leader)

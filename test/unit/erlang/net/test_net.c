@@ -183,11 +183,11 @@ static void duplicate_member_name_is_rejected(void **state)
 	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
 	node_start(w, 2, 'b', "a", "cookie");
 	AWAIT(w, strstr(w->nodes[0].refused, "b@127.0.0.1 duplicate node name") != NULL);
+	/* A restart can cause one rejection too. */
+	assert_null(net_find_duplicate(w->nodes[0].net));
 	assert_int_equal(w->nodes[0].down, 0);
 	assert_int_equal(w->nodes[2].up, 0);
 	AWAIT(w, w->nodes[2].refusal == REFUSAL_DUPLICATE_NAME);
-	/* A restart can cause one rejection too. */
-	assert_null(net_find_duplicate(w->nodes[0].net));
 }
 
 struct raw_client {
