@@ -169,6 +169,7 @@ def secured_settings(directory):
         **team.SETTINGS,
         "ERLMCP_MCP_RULES_FILE": rules,
         "ERLMCP_PRINCIPAL_RATE_MAX": "1000000",
+        "ERLMCP_PRINCIPAL_CALLS_MAX": "1000000",
     }
 
 

@@ -51,6 +51,7 @@ def cluster_fixture():
         notes.RequestHandlerClass = LateRejectionHandler
         notes.socket.listen(2 * CALLS)
         lab.settings.update(RELAXED_TIMEOUTS)
+        lab.settings["ERLMCP_PRINCIPAL_CALLS_MAX"] = str(2 * CALLS)
         lab.enable_audit().serve("notes")
         wait_until(
             lambda: all(node.log.grep("each user must connect") for node in lab.nodes),

@@ -300,6 +300,7 @@ def test_undelivered_results():
     """results that nobody has collected are kept; when they fill the budget, there is an alarm and a truthful error"""
     with cluster("32M") as lab:
         lab.settings["ERLMCP_PRINCIPAL_STATE_BYTES_MAX"] = "64M"
+        lab.settings["ERLMCP_PRINCIPAL_CALLS_MAX"] = "256"
         first, second, _ = lab.serve("busy").nodes
         client = Caller(first, VERSION, key=team.create_key(first, "alice"))
         hold = pathlib.Path(lab.directory, "hold")

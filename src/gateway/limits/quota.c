@@ -58,7 +58,7 @@ uint64_t quota_user_limit(const struct quota_config *config, enum principal_limi
 	case PRINCIPAL_LIMIT_RATE:
 		return configured_or(config->rate, QUOTA_USER_RATE);
 	case PRINCIPAL_LIMIT_UPLOAD_RATE:
-		return larger(config->rate, QUOTA_USER_RATE) * QUOTA_UPLOAD_UNIT;
+		return larger(config->rate, QUOTA_AUXILIARY_RATE_MIN) * QUOTA_UPLOAD_UNIT;
 	case PRINCIPAL_LIMIT_CALLS:
 		return configured_or(config->calls, QUOTA_USER_CALLS);
 	case PRINCIPAL_LIMIT_CONNECTIONS:
@@ -79,7 +79,7 @@ static void set_bucket(struct quota_limits *l, enum quota_bucket bucket, uint64_
 
 static void set_rate(struct quota_limits *l, uint64_t rate, uint64_t burst)
 {
-	const uint64_t generous = larger(rate, QUOTA_USER_RATE);
+	const uint64_t generous = larger(rate, QUOTA_AUXILIARY_RATE_MIN);
 	const uint64_t all_calls = larger(larger(burst, 2 * generous), l->held[QUOTA_CALLS]);
 
 	set_bucket(l, QUOTA_BUCKET_WORK, rate, configured_or(burst, 2 * rate));

@@ -13,9 +13,12 @@ struct quota_account;
 struct quota_table;
 
 enum {
-	QUOTA_USER_RATE = 500,  /* default requests per second of a user */
-	QUOTA_USER_CALLS = 256, /* default concurrent calls of a user */
-	QUOTA_USER_SHARE = 4,   /* a user may fill 1/4 of the connections and request memory */
+	/* A user's default requests per second and concurrent calls. Even a single node admits 32
+	 * parallel calls of 150 ms, which are 213 per second. */
+	QUOTA_USER_RATE = 250,
+	QUOTA_USER_CALLS = 64,
+	QUOTA_AUXILIARY_RATE_MIN = 500, /* tokens per second; see enum quota_bucket */
+	QUOTA_USER_SHARE = 4, /* a user may fill 1/4 of the connections and request memory */
 	/* Accounts that are kept only for their token buckets. The oldest are forgotten. */
 	QUOTA_IDLE_ACCOUNTS_MAX = 16384,
 	QUOTA_UPLOAD_UNIT = 64 << 10, /* bytes per token of QUOTA_BUCKET_UPLOAD */
@@ -40,7 +43,7 @@ enum quota_resource {
 	QUOTA_RESOURCES,
 };
 
-/* Token buckets. Only the first can be stricter than a user's default rate. */
+/* Token buckets. Only the first can be stricter than QUOTA_AUXILIARY_RATE_MIN. */
 enum quota_bucket {
 	QUOTA_BUCKET_WORK,    /* messages that start something */
 	QUOTA_BUCKET_CONTROL, /* messages that continue or end what has been started */

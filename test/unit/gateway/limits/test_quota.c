@@ -43,6 +43,20 @@ TEST(only_users_have_default_limits)
 	quota_table_free(t);
 }
 
+TEST(defaults_admit_32_parallel_calls_of_150_ms)
+{
+	struct quota_table *t = quota_table_new(&(struct quota_config){0});
+	struct quota_account *a = open_account(t, "user:a");
+
+	quota_add(a, QUOTA_CALLS, 32);
+	assert_true(quota_within(a, QUOTA_CALLS, 1));
+	for (int64_t round = 0; round < 1000; round++) {
+		for (unsigned i = 0; i < 32; i++)
+			assert_int_equal(quota_take(a, QUOTA_BUCKET_WORK, 1, round * 150000), 0);
+	}
+	quota_table_free(t);
+}
+
 TEST(retry_delay_is_exact_and_buckets_are_independent)
 {
 	struct quota_table *t = quota_table_new(&(struct quota_config){.rate = 4, .burst = 3});
@@ -54,7 +68,7 @@ TEST(retry_delay_is_exact_and_buckets_are_independent)
 	assert_int_equal(quota_take(a, QUOTA_BUCKET_WORK, 1, SECOND_US), 250);
 	assert_int_equal(quota_take(a, QUOTA_BUCKET_WORK, 1, SECOND_US + 249999), 1);
 	assert_int_equal(drain(a, QUOTA_BUCKET_WORK, SECOND_US + 250000), 1);
-	assert_int_equal(drain(a, QUOTA_BUCKET_CONTROL, SECOND_US), 2 * QUOTA_USER_RATE);
+	assert_int_equal(drain(a, QUOTA_BUCKET_CONTROL, SECOND_US), 2 * QUOTA_AUXILIARY_RATE_MIN);
 	assert_int_equal(drain(open_account(t, "user:b"), QUOTA_BUCKET_WORK, SECOND_US), 3);
 	assert_int_equal(drain(a, QUOTA_BUCKET_WORK, (int64_t)100 * SECOND_US), 3);
 	quota_table_free(t);
@@ -119,6 +133,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(only_users_have_default_limits),
+	    cmocka_unit_test(defaults_admit_32_parallel_calls_of_150_ms),
 	    cmocka_unit_test(retry_delay_is_exact_and_buckets_are_independent),
 	    cmocka_unit_test(one_request_may_exceed_the_share_of_memory),
 	    cmocka_unit_test(idle_accounts_are_bounded_and_active_ones_are_kept),
