@@ -71,6 +71,23 @@ void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
 	loop_wake(t->loop);
 }
 
+/* The simulated threads are never behind, so urgent messages have nothing to overtake. */
+void loop_thread_send_urgent(struct loop_thread *t, struct mailbox_message *msg)
+{
+	loop_thread_send(t, msg);
+}
+
+void loop_thread_send_urgent_to_parent(struct loop_thread *t, struct mailbox_message *msg)
+{
+	loop_thread_send_to_parent(t, msg);
+}
+
+uint32_t loop_thread_queue_delay_ms(const struct loop_thread *t)
+{
+	(void)t;
+	return 0;
+}
+
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
 {
 	(void)mailbox_push(&t->out, msg);
@@ -366,6 +383,12 @@ void http_server_disconnect_all(struct http_server *s)
 {
 	http_server_stop_accepting(s);
 	s->closed = true; /* the clients notice when the process exits */
+}
+
+int64_t http_server_queue_delay_us(const struct http_server *s)
+{
+	(void)s;
+	return 0;
 }
 
 void http_server_get_stats(const struct http_server *s, struct http_server_stats *ret)

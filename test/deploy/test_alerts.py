@@ -134,6 +134,12 @@ CASES = {
         "1m",
         {"instance": "a:8080", "alarm": "http_connection_limit"},
     ),
+    "ErlmcpRequestsQueuing": (
+        {f'erlmcp_alarm_active{{{A}, alarm="requests_queuing"}}': "0 1x20"},
+        "30s",
+        "1m",
+        {"instance": "a:8080", "alarm": "requests_queuing"},
+    ),
     "ErlmcpNoLeader": (
         {f"erlmcp_raft_is_leader{{{A}}}": "1 0x20", f"erlmcp_raft_is_leader{{{B}}}": "0 1 0x20"},
         "15s",

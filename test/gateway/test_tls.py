@@ -5,6 +5,7 @@ import json
 import os
 import pathlib
 import resource
+import select
 import selectors
 import shutil
 import signal
@@ -477,3 +478,46 @@ def test_clients():
         if shutil.which("erl") is None:
             pytest.skip("Erlang/OTP is not installed")
         check_erlang(lab.nodes[0])
+
+
+def client_hello(lab, protocols):
+    context, output = lab.authority.client_context(), ssl.MemoryBIO()
+    context.set_alpn_protocols(protocols)
+    with contextlib.suppress(ssl.SSLWantReadError):
+        context.wrap_bio(ssl.MemoryBIO(), output, server_hostname="localhost").do_handshake()
+    return output.read()
+
+
+def is_stopped(node):
+    try:
+        threads = pathlib.Path(f"/proc/{node.pid()}/task").iterdir()
+        return all("(stopped)" in (thread / "status").read_text() for thread in threads)
+    except OSError:  # a thread has just ended
+        return False
+
+
+def test_health_check_passes_waiting_handshakes():
+    """the handshake of a balancer's check goes before those of its calls, which arrived earlier"""
+    with Lab(1, tls=True) as lab, contextlib.ExitStack() as stack:
+        lab.start()
+        (node,) = lab.nodes
+        lab.wait_serving(node)
+        stack.enter_context(lab.on_bridge())
+        responses = stack.enter_context(select.epoll())  # reports them in the order of arrival
+        hellos = [client_hello(lab, ["http/1.1"])] * 100
+        hellos.append(client_hello(lab, ["erlmcp-check", "http/1.1"]))
+        node.pause()
+        wait_until(lambda: is_stopped(node), WAIT_TIMEOUT_S, "all threads have stopped")
+        sockets = [stack.enter_context(dial(node)) for _ in hellos]
+        for sock, hello in zip(sockets, hellos):
+            responses.register(sock, select.EPOLLIN | select.EPOLLONESHOT)
+            sock.sendall(hello)
+        node.cont()
+        order = []
+
+        def all_have_responded():
+            order.extend(fd for fd, _ in responses.poll(0))
+            return len(order) == len(sockets)
+
+        wait_until(all_have_responded, WAIT_TIMEOUT_S, "all handshakes have begun")
+        assert order.index(sockets[-1].fileno()) < len(sockets) / 2

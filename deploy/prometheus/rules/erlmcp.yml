@@ -141,6 +141,17 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#connection-limit
           escalation: network engineer, 15 minutes
 
+      - alert: ErlmcpRequestsQueuing
+        expr: erlmcp_alarm_active{alarm="requests_queuing"} == 1
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A node is overloaded"
+          description: "{{ $labels.instance }} receives more requests than it can serve, so calls are slow."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#overload
+          escalation: network engineer, 1 hour
+
       - alert: ErlmcpNodeNotReady
         expr: >-
           erlmcp_serving == 0

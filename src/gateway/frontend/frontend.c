@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "gateway/frontend/internal.h"
+#include "gateway/frontend/probes.h"
 #include "gateway/frontend/router.h"
 #include "lib/os/loop_thread.h"
 
@@ -193,6 +194,7 @@ static enum status on_thread_open(void *arg, struct uv_loop_s *loop)
 	                                    .on_disconnect = on_disconnect,
 	                                    .on_abort = on_disconnect,
 	                                    .on_drain = on_drain,
+	                                    .is_probe = probe_starts_input,
 	                                    .now_us = f->ops.now_us};
 	enum status st = open_services(f, loop);
 
@@ -212,6 +214,21 @@ static bool is_standalone(void *arg, uint64_t connection)
 	return c != NULL && c->standalone;
 }
 
+static void watch_queues(struct frontend *f)
+{
+	static const char detail[] =
+	    "this node receives more requests than it can serve, so calls are slow. Look for a "
+	    "runaway client (`erlmcp-admin in-flight`), or give the nodes more CPU";
+	int64_t delay_us = http_server_queue_delay_us(f->http);
+	bool queuing;
+
+	/* Messages also wait for a loop that is blocked, which is not overload. */
+	if (frontend_replica_stall_us(f) == 0)
+		delay_us += (int64_t)loop_thread_queue_delay_ms(f->thread) * 1000;
+	queuing = queue_watch_sample(&f->queue_watch, frontend_now_us(f), delay_us);
+	frontend_set_alarm(f, ALARM_QUEUING, queuing ? detail : NULL);
+}
+
 static void on_tick(void *arg)
 {
 	struct frontend *f = arg;
@@ -227,8 +244,10 @@ static void on_tick(void *arg)
 	    f->stalled_ticks > CATCH_UP_TICKS)
 		http_server_close_long_running(f->http, is_standalone, f);
 	atomic_fetch_add_explicit(&f->ticks, 1, memory_order_relaxed);
-	if (!frontend_is_loading(f))
+	if (!frontend_is_loading(f)) {
 		replica_client_send_stats(f);
+		watch_queues(f);
+	}
 	replica_client_expire_queries(f);
 	replica_client_retry_reads(f);
 	frontend_peers_resume(f);
@@ -264,6 +283,9 @@ static void on_thread_close(void *arg)
 
 static void execute_ipc_request(struct frontend *f, struct ipc_request *request)
 {
+	if (request->type == IPC_QUERY &&
+	    probe_sends_query((enum node_request_type)request->stream))
+		f->probe_ticket = request->ticket;
 	if (request->type == IPC_TABLE)
 		frontend_tables_execute(f, request);
 	else

@@ -3,6 +3,7 @@
 #define GATEWAY_FRONTEND_INTERNAL_H
 
 #include "gateway/frontend/frontend.h"
+#include "gateway/frontend/queue_watch.h"
 #include "replication/replica/peer_channel.h"
 #include "replication/table/list.h"
 #include "replication/table/mirror.h"
@@ -85,9 +86,11 @@ struct frontend {
 	struct frontend_mirrors mirrors;
 	struct frontend_watchdog watchdog; /* used on the replica's loop */
 	struct frontend_queries queries;   /* likewise */
+	uint64_t probe_ticket;             /* of the latest query for a probe; likewise */
 	/* this and the following fields are for the HTTP thread only */
 	struct http_server *http;
 	struct frontend_drain drain;
+	struct queue_watch queue_watch;
 	struct queue open_requests;              /* from the node, awaiting frontend_reply() */
 	struct state *state;                     /* forwards writes to the replica */
 	struct queue requests[FRONTEND_BUCKETS]; /* pending requests, hashed by ID */

@@ -9,11 +9,13 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /* Intrusive list link. Embed it as the first member of each message sent through a mailbox. */
 struct mailbox_message {
 	struct mailbox_message *next;
-	unsigned kind; /* lets a consumer of several structs tell which one this is */
+	unsigned kind;    /* lets a consumer of several structs tell which one this is */
+	uint32_t sent_ms; /* lets a consumer tell how long it has waited; wraps around */
 };
 
 /* A lock-free multi-producer, single-consumer message queue. */

@@ -16,12 +16,12 @@ void handshake_pacer_init(struct handshake_pacer *p, unsigned divisor)
 }
 
 void handshake_pacer_push(struct handshake_pacer *p, struct queue *link, uint64_t network,
-                          bool started)
+                          bool urgent)
 {
 	const uint64_t hash = (network ^ network >> 32) * UINT64_C(0x9e3779b97f4a7c15) >> 32;
 	struct queue *q = &p->queues[hash % HANDSHAKE_PACER_QUEUES];
 
-	queue_push(started ? q->next : q, link);
+	queue_push(urgent ? q->next : q, link);
 }
 
 struct queue *handshake_pacer_pop(struct handshake_pacer *p, int64_t now_us)

@@ -23,10 +23,11 @@ struct handshake_pacer {
 
 /* Initialize an empty pacer that gives handshakes 1/divisor of the time. */
 void handshake_pacer_init(struct handshake_pacer *p, unsigned divisor);
-/* Queue a connection from `network`, an address_network() value. A handshake that has started goes
- * first, because it holds memory. Cancel with queue_remove(link). */
+/* Queue a connection from `network`, an address_network() value. An urgent one, such as a handshake
+ * that has started and holds memory, goes before the others of its network. Cancel with
+ * queue_remove(link). */
 void handshake_pacer_push(struct handshake_pacer *p, struct queue *link, uint64_t network,
-                          bool started);
+                          bool urgent);
 /* Remove and return the next connection, or NULL if there is none or it must wait. */
 struct queue *handshake_pacer_pop(struct handshake_pacer *p, int64_t now_us);
 /* Record a handshake step that ran between these monotonic times. */

@@ -77,8 +77,9 @@ static int64_t listener_now_ms(const struct listener *l)
 	return l->ops.now_ms != NULL ? l->ops.now_ms(l->ops.arg) : (int64_t)uv_now(l->poll.loop);
 }
 
-/* Pass an accepted connection to on_accept, evicting another one if necessary, or reject it. */
-static void admit_connection(struct listener *l, int fd, const struct sockaddr *peer_addr)
+/* Pass an accepted connection to on_accept, evicting another one if necessary, or reject it.
+ * Returns true if a slot was free. */
+static bool admit_connection(struct listener *l, int fd, const struct sockaddr *peer_addr)
 {
 	const union address from = address_from_sockaddr(peer_addr);
 	struct conn_slot *victim;
@@ -88,12 +89,13 @@ static void admit_connection(struct listener *l, int fd, const struct sockaddr *
 		close(fd);
 		if (l->ops.on_reject != NULL)
 			l->ops.on_reject(l->ops.arg, &from);
-		return;
+		return false;
 	}
 	if (victim != NULL)
 		l->ops.evict(l->ops.arg, victim);
 	if (l->ops.on_accept(l->ops.arg, fd, &from) != ST_OK)
 		close(fd);
+	return victim == NULL;
 }
 
 /* Return true if an accept(2) error affects only the pending connection, so that accepting can
@@ -144,10 +146,11 @@ static void arm_timer(struct listener *l)
 static void on_readable(uv_poll_t *poll, int status, int events)
 {
 	struct listener *l = poll->data;
+	unsigned batch = CONN_ACCEPT_BATCH_MAX;
 
 	(void)events;
 	l->paused = status != 0;
-	for (unsigned i = 0; i < CONN_ACCEPT_BATCH_MAX && !l->paused && l->closed_cb == NULL; i++) {
+	for (unsigned i = 0; i < batch && !l->paused && l->closed_cb == NULL; i++) {
 		union address from = {.v6 = {0}};
 		socklen_t len = sizeof from;
 		const int fd = accept4(l->fd, &from.any, &len, SOCK_NONBLOCK | SOCK_CLOEXEC);
@@ -156,8 +159,9 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 			break;
 		if (fd < 0)
 			l->paused = !is_connection_error(errno);
-		else
-			admit_connection(l, fd, &from.any);
+		else if (admit_connection(l, fd, &from.any) && l->ops.eager &&
+		         batch < LISTENER_BACKLOG)
+			batch++;
 	}
 	if (l->closed_cb != NULL)
 		return;

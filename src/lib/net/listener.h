@@ -59,6 +59,9 @@ struct listener_ops {
 	/* Return the current time for the connection limiter, in milliseconds. If NULL, the event
 	 * loop's clock is used. */
 	int64_t (*now_ms)(void *arg);
+	/* Empty the kernel's backlog in each loop iteration for as long as slots are free, because
+	 * an urgent connection cannot be recognized while it waits there. */
+	bool eager;
 };
 
 /* Start accepting connections on the listening socket fd. Copies ops, borrows limiter until the

@@ -18,6 +18,19 @@ struct waker {
 	int fd; /* an eventfd */
 };
 
+/* Messages that are delivered in order. */
+struct lane {
+	struct mailbox mailbox;
+	struct mailbox_message *backlog; /* taken from the mailbox, but not yet processed */
+};
+
+/* The messages in one direction. */
+struct channel {
+	struct lane ordinary;
+	struct lane urgent;
+	_Atomic(uint32_t) delay_ms; /* see loop_thread_queue_delay_ms() */
+};
+
 struct loop_thread {
 	struct loop_thread_ops ops;
 	pthread_t id;
@@ -26,10 +39,8 @@ struct loop_thread {
 	struct waker parent_waker; /* wakes the parent loop */
 	uv_timer_t timer;          /* calls ops.on_tick, and at the end ops.drain */
 	unsigned drain_polls;
-	struct mailbox inbox; /* messages to the thread */
-	struct mailbox outbox;
-	struct mailbox_message *in_backlog;  /* deferred messages to the thread */
-	struct mailbox_message *out_backlog; /* deferred messages to the parent */
+	struct channel inbox; /* messages to the thread */
+	struct channel outbox;
 	atomic_bool stopping;
 };
 
@@ -65,21 +76,45 @@ static void on_tick(uv_timer_t *timer)
 	t->ops.on_tick(t->ops.arg);
 }
 
-/* Pass the backlog, or else the mailbox's messages, to handler. Returns true if another call is
- * needed. That is always so after processing a backlog, because this call may have consumed the
- * wakeup for new messages without reading the mailbox. */
-static bool deliver_messages(struct mailbox *m, struct mailbox_message **backlog,
+static uint32_t wrapping_now_ms(void)
+{
+	return (uint32_t)(uv_hrtime() / 1000000);
+}
+
+static void send_message(struct lane *lane, const struct waker *receiver,
+                         struct mailbox_message *msg)
+{
+	msg->sent_ms = wrapping_now_ms();
+	if (mailbox_push(&lane->mailbox, msg))
+		waker_wake(receiver);
+}
+
+/* Pass each lane's backlog, or else its mailbox's messages, to handler. Returns true if another
+ * call is needed. That is always so after processing a backlog, because this call may have consumed
+ * the wakeup for new messages without reading the mailbox. */
+static bool deliver_messages(struct channel *channel,
                              struct mailbox_message *(*handler)(void *arg,
                                                                 struct mailbox_message *oldest),
                              void *arg)
 {
-	const bool had_backlog = *backlog != NULL;
+	struct lane *ordinary = &channel->ordinary;
+	struct lane *urgent = &channel->urgent;
+	const bool had_backlog = ordinary->backlog != NULL || urgent->backlog != NULL;
+	uint32_t delay_ms = 0;
 
-	if (!had_backlog)
-		*backlog = mailbox_drain(m);
-	if (*backlog != NULL)
-		*backlog = handler(arg, *backlog);
-	return had_backlog || *backlog != NULL;
+	/* In this order, an urgent message overtakes nothing unless the receiver is behind. */
+	if (urgent->backlog == NULL)
+		urgent->backlog = mailbox_drain(&urgent->mailbox);
+	if (ordinary->backlog == NULL)
+		ordinary->backlog = mailbox_drain(&ordinary->mailbox);
+	if (ordinary->backlog != NULL)
+		ordinary->backlog = handler(arg, ordinary->backlog);
+	if (urgent->backlog != NULL)
+		urgent->backlog = handler(arg, urgent->backlog);
+	if (ordinary->backlog != NULL)
+		delay_ms = wrapping_now_ms() - ordinary->backlog->sent_ms;
+	atomic_store_explicit(&channel->delay_ms, delay_ms, memory_order_relaxed);
+	return had_backlog || ordinary->backlog != NULL || urgent->backlog != NULL;
 }
 
 static void drain_and_close(uv_timer_t *timer)
@@ -105,15 +140,14 @@ static void on_thread_wake(uv_poll_t *poll, int status, int events)
 	(void)events;
 	waker_reset(&t->waker);
 	stopping = atomic_load(&t->stopping); /* no messages are sent once this is set */
-	more = deliver_messages(&t->inbox, &t->in_backlog, t->ops.on_thread_messages, t->ops.arg);
+	more = deliver_messages(&t->inbox, t->ops.on_thread_messages, t->ops.arg);
 	if (!stopping) {
 		if (more)
 			waker_wake(&t->waker);
 		return;
 	}
 	while (more)
-		more = deliver_messages(&t->inbox, &t->in_backlog, t->ops.on_thread_messages,
-		                        t->ops.arg);
+		more = deliver_messages(&t->inbox, t->ops.on_thread_messages, t->ops.arg);
 	uv_close((uv_handle_t *)&t->waker.poll, NULL);
 	drain_and_close(&t->timer);
 }
@@ -125,7 +159,7 @@ static void on_parent_wake(uv_poll_t *poll, int status, int events)
 	(void)status;
 	(void)events;
 	waker_reset(&t->parent_waker);
-	if (deliver_messages(&t->outbox, &t->out_backlog, t->ops.on_parent_messages, t->ops.arg))
+	if (deliver_messages(&t->outbox, t->ops.on_parent_messages, t->ops.arg))
 		waker_wake(&t->parent_waker);
 }
 
@@ -147,6 +181,13 @@ static void free_messages(struct mailbox_message *msg)
 		free(msg);
 		msg = next;
 	}
+}
+
+static void drop_messages(struct lane *lane)
+{
+	free_messages(mailbox_drain(&lane->mailbox));
+	free_messages(lane->backlog);
+	lane->backlog = NULL;
 }
 
 static void thread_free(struct loop_thread *t)
@@ -190,8 +231,10 @@ enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_o
 		return st;
 	t->ops = *ops;
 	t->waker.fd = t->parent_waker.fd = -1;
-	mailbox_init(&t->inbox);
-	mailbox_init(&t->outbox);
+	mailbox_init(&t->inbox.ordinary.mailbox);
+	mailbox_init(&t->inbox.urgent.mailbox);
+	mailbox_init(&t->outbox.ordinary.mailbox);
+	mailbox_init(&t->outbox.urgent.mailbox);
 	if (uv_loop_init(&t->loop) != 0)
 		goto err_thread;
 	if (!waker_init(&t->waker, &t->loop, t, on_thread_wake))
@@ -230,14 +273,30 @@ err_thread:
 
 void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg)
 {
-	if (mailbox_push(&t->inbox, msg))
-		waker_wake(&t->waker);
+	send_message(&t->inbox.ordinary, &t->waker, msg);
 }
 
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg)
 {
-	if (mailbox_push(&t->outbox, msg))
-		waker_wake(&t->parent_waker);
+	send_message(&t->outbox.ordinary, &t->parent_waker, msg);
+}
+
+void loop_thread_send_urgent(struct loop_thread *t, struct mailbox_message *msg)
+{
+	send_message(&t->inbox.urgent, &t->waker, msg);
+}
+
+void loop_thread_send_urgent_to_parent(struct loop_thread *t, struct mailbox_message *msg)
+{
+	send_message(&t->outbox.urgent, &t->parent_waker, msg);
+}
+
+uint32_t loop_thread_queue_delay_ms(const struct loop_thread *t)
+{
+	const uint32_t in_ms = atomic_load_explicit(&t->inbox.delay_ms, memory_order_relaxed);
+	const uint32_t out_ms = atomic_load_explicit(&t->outbox.delay_ms, memory_order_relaxed);
+
+	return in_ms > out_ms ? in_ms : out_ms;
 }
 
 bool loop_thread_stop(struct loop_thread *t)
@@ -249,10 +308,10 @@ bool loop_thread_stop(struct loop_thread *t)
 	if (!thread_join_within(t->id, LOOP_THREAD_STOP_MS))
 		return false;
 	close_loop(t);
-	free_messages(mailbox_drain(&t->inbox));
-	free_messages(mailbox_drain(&t->outbox));
-	free_messages(t->out_backlog);
-	t->out_backlog = NULL;
+	drop_messages(&t->inbox.ordinary);
+	drop_messages(&t->inbox.urgent);
+	drop_messages(&t->outbox.ordinary);
+	drop_messages(&t->outbox.urgent);
 	uv_close((uv_handle_t *)&t->parent_waker.poll, on_closed);
 	return true;
 }

@@ -51,6 +51,14 @@ void loop_thread_send(struct loop_thread *t, struct mailbox_message *msg);
 /* Send a message from the thread to its parent loop. Takes ownership of msg. */
 void loop_thread_send_to_parent(struct loop_thread *t, struct mailbox_message *msg);
 
+/* Like the two functions above, but msg overtakes the messages that the receiver defers. */
+void loop_thread_send_urgent(struct loop_thread *t, struct mailbox_message *msg);
+void loop_thread_send_urgent_to_parent(struct loop_thread *t, struct mailbox_message *msg);
+
+/* Return how long the oldest deferred message, in either direction, had waited when it was last
+ * deferred, or 0 if there is none. Any thread. */
+uint32_t loop_thread_queue_delay_ms(const struct loop_thread *t);
+
 /* Stop the thread and join it. It first processes the messages already sent to it; undelivered
  * messages from it are dropped. The parent loop frees t later. t may be NULL.
  *

@@ -39,6 +39,7 @@ static const char *const runbooks[ALARM_COUNT] = {
     [ALARM_RECOVERING] = "RB-007, Recovering from quorum loss",
     [ALARM_DETECTORS] = "RB-010, Step 1: Check Network Connectivity",
     [ALARM_HTTP_FULL] = "RB-001, Connection limit",
+    [ALARM_QUEUING] = "RB-001, Overload",
     [ALARM_STATE_FULL] = "RB-001, Rejected writes",
     [ALARM_COOKIE] = "RB-001, Rejected nodes",
     [ALARM_NAME] = "RB-001, Rejected nodes",

@@ -98,6 +98,8 @@
 	X(POLICY_HOOK, "policy_hook", "policy hook is failing")                       \
 	/* The HTTP thread has stopped processing events. */                          \
 	X(HTTP_STALLED, "http_stalled", "HTTP thread stalled")                        \
+	/* Requests have been arriving faster than the node can serve them. */        \
+	X(QUEUING, "requests_queuing", "requests are queuing")                        \
 	/* The members' replicated states have diverged. */                           \
 	X(DIVERGENCE, "state_divergence", "state divergence")                         \
 	/* This node's in-memory state is corrupted. */                               \

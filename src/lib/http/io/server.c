@@ -16,15 +16,20 @@ enum {
 	EVICTABLE_DIVISOR = 4, /* with a low limit, 1/4 of the slots stay evictable */
 	LOW_WATERMARK = HTTP_OUT_HIGH_WATER / 2, /* unsent bytes at which on_drain fires */
 	HANDSHAKE_TIME_DIVISOR = 2,
+	/* A request that is not answered at once causes more work later, so its time counts this
+	 * many times. Excess requests then wait in the arrivals, where they cost the least, while a
+	 * flood of rejected ones hardly delays the others. */
+	UNFINISHED_ARRIVAL_WEIGHT = 4,
 };
 
 struct client {
 	struct http_socket socket;
 	struct http_server *server;
-	struct queue ready_link;   /* in server->ready or server->pacer, or unlinked */
+	struct queue ready_link;   /* in server->ready, arrivals or pacer, or unlinked */
 	struct queue timeout_link; /* in one of server->timeouts, or unlinked */
 	enum http_wait wait;       /* what the server has been waiting for since since_us */
 	int64_t since_us;
+	int64_t queued_us;  /* when it entered server->arrivals or server->pacer */
 	int64_t arrived_us; /* when the headers of the latest request were complete */
 	struct conn_slot slot;
 	struct http_conn conn;
@@ -53,6 +58,9 @@ struct http_server {
 	struct queue ready;           /* clients that may have work, served round-robin */
 	struct handshake_pacer pacer; /* clients whose TLS handshake can continue */
 	uv_timer_t handshake_timer;
+	int64_t handshake_delay_us; /* how long the latest handshake waited for its first step */
+	struct queue arrivals; /* clients with a new request that is not a probe, oldest first */
+	int64_t arrivals_spent_us; /* like spent_us, but weighted */
 	/* Clients that the server is waiting for: one queue per kind of wait, oldest first. */
 	struct queue timeouts[HTTP_WAIT_COUNT];
 	int64_t spent_us; /* time spent serving clients since the last pause */
@@ -207,8 +215,10 @@ static void continue_handshake(struct client *c, int64_t now_us)
 	INPUT_SCOPE((struct input_source){.address = c->peer_text});
 
 	/* The time limit starts with the first step, since until then the client was waiting. */
-	if (c->socket.tls == NULL)
+	if (c->socket.tls == NULL) {
 		http_conn_init(&c->conn, now_us);
+		s->handshake_delay_us = now_us - c->queued_us;
+	}
 	st = http_socket_handshake(&c->socket, s->config.tls, &c->conn, now_us, on_socket_event);
 	if (st == ST_OK) {
 		c->handshaking = false;
@@ -250,10 +260,27 @@ static void queue_handshake(struct client *c)
 	http_socket_pause_handshake(&c->socket, on_socket_event);
 	if (!queue_empty(&c->ready_link))
 		return; /* about to be closed */
-	handshake_pacer_push(&s->pacer, &c->ready_link, c->slot.address, c->socket.tls != NULL);
+	c->queued_us = server_now_us(s);
+	handshake_pacer_push(&s->pacer, &c->ready_link, c->slot.address,
+	                     c->socket.tls != NULL || http_socket_announces_probe(&c->socket));
 	update_wait_state(c);
 	if (!uv_is_active((uv_handle_t *)&s->handshake_timer))
 		(void)uv_timer_start(&s->handshake_timer, run_handshakes, 0, 0);
+}
+
+/* Return whether all that an unscheduled client needs is to start a request other than a probe. */
+static bool is_ordinary_arrival(const struct client *c)
+{
+	const struct http_server *s = c->server;
+	size_t unsent;
+
+	if (s->ops.is_probe == NULL || c->closing || !queue_empty(&c->ready_link))
+		return false;
+	if (c->conn.state != HTTP_CONN_HEAD || c->conn.in.len == 0)
+		return false;
+	if (http_conn_pending_output(&c->conn, &unsent) != NULL)
+		return false;
+	return !s->ops.is_probe(c->conn.in.base, c->conn.in.len);
 }
 
 static void on_socket_event(uv_poll_t *poll, int status, int events)
@@ -272,7 +299,12 @@ static void on_socket_event(uv_poll_t *poll, int status, int events)
 	     !http_socket_receive(&c->socket, &c->conn, server_now_us(s), s->read_buf)))
 		client_close(c);
 	account_memory(c);
-	schedule_client(c);
+	if (is_ordinary_arrival(c)) {
+		c->queued_us = server_now_us(s);
+		queue_push(&s->arrivals, &c->ready_link);
+	} else {
+		schedule_client(c);
+	}
 	update_wait_state(c);
 	run_ready_queue(s);
 }
@@ -375,8 +407,11 @@ static void serve_client(struct client *c)
 
 static void on_idle(uv_idle_t *idle)
 {
+	struct http_server *s = idle->data;
+
 	(void)uv_idle_stop(idle);
-	run_ready_queue(idle->data);
+	s->arrivals_spent_us = 0;
+	run_ready_queue(s);
 }
 
 static void on_pause_expired(uv_timer_t *timer)
@@ -396,6 +431,29 @@ static void yield_loop(struct http_server *s)
 	(void)uv_timer_start(&s->pause_timer, on_pause_expired, HTTP_PAUSE_MS, 0);
 }
 
+/* Take a client out of its queue, serve it, and return the time that this took. */
+static int64_t take_turn(struct client *c)
+{
+	const int64_t since_us = server_now_us(c->server);
+
+	queue_remove(&c->ready_link);
+	serve_client(c);
+	return server_now_us(c->server) - since_us;
+}
+
+static void serve_arrivals(struct http_server *s)
+{
+	struct client *c;
+
+	while (s->arrivals_spent_us < HTTP_TIME_SLICE_US && !s->closing &&
+	       (c = QUEUE_FIRST(struct client, &s->arrivals, ready_link)) != NULL) {
+		const int64_t took_us = take_turn(c);
+
+		s->arrivals_spent_us +=
+		    c->dispatched ? UNFINISHED_ARRIVAL_WEIGHT * took_us : took_us;
+	}
+}
+
 /* Serve ready clients round-robin, one request each, because a client can pipeline thousands of
  * requests. */
 static void run_ready_queue(struct http_server *s)
@@ -405,16 +463,14 @@ static void run_ready_queue(struct http_server *s)
 	if (s->running || s->closing || uv_is_active((uv_handle_t *)&s->pause_timer))
 		return;
 	s->running = true;
+	serve_arrivals(s);
 	while (s->spent_us < HTTP_TIME_SLICE_US && !s->closing &&
-	       (c = QUEUE_FIRST(struct client, &s->ready, ready_link)) != NULL) {
-		const int64_t since_us = server_now_us(s);
-
-		queue_remove(&c->ready_link);
-		serve_client(c);
-		s->spent_us += server_now_us(s) - since_us;
-	}
+	       (c = QUEUE_FIRST(struct client, &s->ready, ready_link)) != NULL)
+		s->spent_us += take_turn(c);
 	s->running = false;
-	if (s->spent_us >= HTTP_TIME_SLICE_US && !s->closing)
+	if (s->closing)
+		return;
+	if (s->spent_us >= HTTP_TIME_SLICE_US || s->arrivals_spent_us >= HTTP_TIME_SLICE_US)
 		yield_loop(s);
 }
 
@@ -626,7 +682,8 @@ static enum status server_create(struct uv_loop_s *loop, int fd,
 	                                        .on_accept = on_accept,
 	                                        .evict = on_evict,
 	                                        .on_reject = on_reject,
-	                                        .now_ms = server_now_ms};
+	                                        .now_ms = server_now_ms,
+	                                        .eager = ops->is_probe != NULL};
 	enum status st;
 
 	if (s == NULL)
@@ -641,6 +698,7 @@ static enum status server_create(struct uv_loop_s *loop, int fd,
 	budget_init(&s->buffers,
 	            config->buffer_bytes_max > 0 ? config->buffer_bytes_max : HTTP_BUFFERED_MAX);
 	queue_init(&s->ready);
+	queue_init(&s->arrivals);
 	handshake_pacer_init(&s->pacer, HANDSHAKE_TIME_DIVISOR);
 	for (enum http_wait wait = HTTP_WAIT_NONE; wait < HTTP_WAIT_COUNT; wait++)
 		queue_init(&s->timeouts[wait]);
@@ -740,7 +798,7 @@ bool http_server_expects_request(const struct http_server *s, int64_t since_us)
 		    CONTAINER_OF(waiting->prev, struct client, timeout_link)->since_us >= since_us)
 			return true;
 	}
-	return false;
+	return !queue_empty(&s->arrivals);
 }
 
 void http_server_disconnect_all(struct http_server *s)
@@ -766,6 +824,19 @@ void http_server_get_stats(const struct http_server *s, struct http_server_stats
 	                                  .shed = s->shed,
 	                                  .buffers = s->buffers.stats};
 	ret->busiest_connections = conn_limiter_busiest_address(s->limiter, &ret->busiest_network);
+}
+
+int64_t http_server_queue_delay_us(const struct http_server *s)
+{
+	const int64_t now_us = server_now_us(s);
+	int64_t delay_us = 0;
+
+	if (handshake_pacer_delay_ms(&s->pacer, now_us) >= 0)
+		delay_us += s->handshake_delay_us;
+	if (!queue_empty(&s->arrivals))
+		delay_us +=
+		    now_us - CONTAINER_OF(s->arrivals.next, struct client, ready_link)->queued_us;
+	return delay_us;
 }
 
 void http_server_close(struct http_server *s, void (*closed_cb)(void *arg), void *arg)

@@ -15,6 +15,9 @@
  * a time, and the server pauses after each time slice regardless of its backlog. It does not pause
  * on a dedicated loop.
  *
+ * If the application recognizes probes, other new requests wait in a queue that gets one time slice
+ * per loop iteration. Iterations then stay short under any load, and probes pass that queue.
+ *
  * With TLS, a handshake has the same time limit as request headers and counts toward the buffer
  * budget. Handshakes take at most half of the loop's time (lib/net/handshake_pacer.h). */
 #ifndef LIB_HTTP_IO_SERVER_H
@@ -78,6 +81,9 @@ struct http_server_ops {
 	/* Called instead of on_request if a request that on_headers accepted is not delivered,
 	 * because the client disconnected or the server rejected the body. May be NULL. */
 	void (*on_abort)(void *arg, uint64_t connection);
+	/* Return whether the unparsed, possibly incomplete input starts with a health probe. May be
+	 * NULL, and must be unless the loop is dedicated. */
+	bool (*is_probe)(const uint8_t *input, size_t len);
 };
 
 /* Create an HTTP server on loop and start listening. config and ops are copied. Returns ST_EXISTS
@@ -161,6 +167,9 @@ struct http_server_stats {
 
 /* Store the server's current connection statistics in *ret. */
 void http_server_get_stats(const struct http_server *s, struct http_server_stats *ret);
+
+/* Return how long new requests or TLS handshakes currently wait for their turn. */
+int64_t http_server_queue_delay_us(const struct http_server *s);
 
 /* Start shutting down: send what can be sent without blocking and close all connections, without
  * calling on_disconnect. closed_cb runs once all handles are closed, after which the server may be

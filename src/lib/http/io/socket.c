@@ -1,6 +1,7 @@
 #include "lib/http/io/socket.h"
 
 #include <errno.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -35,6 +36,15 @@ static void poll_for(struct http_socket *sock, int events, uv_poll_cb event_cb)
 void http_socket_pause_handshake(struct http_socket *sock, uv_poll_cb event_cb)
 {
 	poll_for(sock, sock->tls == NULL ? UV_DISCONNECT : 0, event_cb);
+}
+
+bool http_socket_announces_probe(const struct http_socket *sock)
+{
+	static const char protocol[] = "\014erlmcp-check"; /* with its length (RFC 7301, 3.1) */
+	uint8_t hello[2048];
+	const ssize_t len = recv(sock->fd, hello, sizeof hello, MSG_PEEK);
+
+	return len > 0 && memmem(hello, (size_t)len, protocol, sizeof protocol - 1) != NULL;
 }
 
 enum status http_socket_handshake(struct http_socket *sock, struct tls_context *context,

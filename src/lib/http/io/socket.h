@@ -52,4 +52,8 @@ bool http_socket_send(struct http_socket *sock, struct http_conn *c, int64_t now
 void http_socket_update_poll(struct http_socket *sock, const struct http_conn *c,
                              uv_poll_cb event_cb);
 
+/* Return whether the unread ClientHello offers the ALPN protocol "erlmcp-check", with which a load
+ * balancer marks its health checks. The protocol is never selected, and proves nothing. */
+bool http_socket_announces_probe(const struct http_socket *sock);
+
 #endif

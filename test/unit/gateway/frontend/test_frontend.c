@@ -16,7 +16,7 @@
 #include "gateway/frontend/probes.h"
 #include "testing.h"
 
-enum { APPENDS = 10000, CLOCK_READS = 10 };
+enum { APPENDS = 10000, CLOCK_READS = 10, BACKLOG = 4000, SLOW_MESSAGE_US = 5000 };
 
 /* Written by the HTTP thread, and read by the test only after that thread has exited. */
 static struct state_write calls[APPENDS];
@@ -44,8 +44,19 @@ static void append_all(struct frontend *f, uint64_t connection, const struct htt
 	frontend_respond(f, connection, &done);
 }
 
+static void notify_often(struct frontend *f, uint64_t connection, const struct http_request *q)
+{
+	(void)q;
+	for (unsigned i = 0; i < BACKLOG; i++)
+		frontend_notify_node(f, TO_NODE_LOG, NULL, 0);
+	frontend_respond(f, connection, &(struct http_response){.code = 204});
+}
+
 static const struct route routes[] = {
-    PROBE_ROUTES, {"/append", NULL, 1U << HTTP_METHOD_GET, {0}, append_all, NULL}, {.path = NULL}};
+    PROBE_ROUTES,
+    {"/notify", NULL, 1U << HTTP_METHOD_GET, {0}, notify_often, NULL},
+    {"/append", NULL, 1U << HTTP_METHOD_GET, {0}, append_all, NULL},
+    {.path = NULL}};
 
 static atomic_int_fast64_t time_us;
 static atomic_uint clock_reads;
@@ -57,9 +68,38 @@ static int64_t fake_clock(void *arg)
 	return atomic_load(&time_us);
 }
 
+static atomic_bool messages_are_slow;
+static atomic_uint slow_messages;
+static bool queuing_alarm;
+
+/* Use up a time slice. The real delay keeps the backlog from running out while the other thread
+ * waits for a processor. */
+static void process_slowly(void)
+{
+	if (!atomic_load(&messages_are_slow))
+		return;
+	atomic_fetch_add(&slow_messages, 1);
+	atomic_fetch_add(&time_us, (int64_t)200 * MS);
+	(void)usleep(SLOW_MESSAGE_US);
+}
+
+static void on_slow_notification(struct frontend_request *request)
+{
+	AUTO_BUF body = buf_with_limit(8);
+
+	process_slowly();
+	frontend_reply(request, ST_OK, &body);
+}
+
 static void on_node_request(void *arg, struct node_request *request)
 {
+	const struct frontend_alarm *change = request->payload;
+
 	(void)arg;
+	if (request->type == TO_NODE_LOG)
+		process_slowly();
+	if (request->type == TO_NODE_ALARM && change->alarm == ALARM_QUEUING)
+		queuing_alarm = change->detail[0] != '\0';
 	buf_printf(request->reply, "fine\n");
 	request->code = 200;
 }
@@ -79,8 +119,10 @@ static void echo_when_canceled(struct frontend_request *request)
 
 #define ECHO_NOW           TO_FRONTEND_ACCESS_QUERY
 #define ECHO_WHEN_CANCELED TO_FRONTEND_REVISION
+#define SLOW               TO_FRONTEND_LOG_LEVEL
 
 static const struct frontend_handler handlers[FRONTEND_REQUEST_TYPES] = {
+    [SLOW] = {on_slow_notification, 0},
     [ECHO_NOW] = {echo_payload, 0},
     [ECHO_WHEN_CANCELED] = {echo_when_canceled, 0},
 };
@@ -122,10 +164,12 @@ static void fixture_open(struct fixture *s)
 	                                 .render_fallback_page = on_status_stalled,
 	                                 .now_us = fake_clock,
 	                                 .wall_ms = fake_clock};
-	const struct frontend_config config = {
-	    .routes = routes,
-	    .handlers = handlers,
-	    .http = {.interface = "127.0.0.1", .port = free_port(), .max_connections = 8}};
+	const struct frontend_config config = {.routes = routes,
+	                                       .handlers = handlers,
+	                                       .http = {.interface = "127.0.0.1",
+	                                                .port = free_port(),
+	                                                .max_connections = 8,
+	                                                .dedicated_loop = true}};
 
 	(void)core_fixture_open(&s->replica);
 	assert_int_equal(uv_loop_init(&s->loop), 0);
@@ -199,6 +243,58 @@ TEST(probe_waits_for_slow_replica_that_is_not_stalled)
 	while (recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) != 1)
 		(void)uv_run(&s.loop, UV_RUN_NOWAIT);
 	expect_response(fd, "HTTP/1.1 200");
+	fixture_close(&s);
+}
+
+static void open_slow_fixture(struct fixture *s)
+{
+	fixture_open(s);
+	frontend_replica_tick(s->frontend, INT64_MAX / 2);
+	atomic_store(&slow_messages, 0);
+	atomic_store(&messages_are_slow, true);
+}
+
+static void run_replica_briefly(struct fixture *s)
+{
+	(void)uv_run(&s->loop, UV_RUN_NOWAIT);
+	(void)usleep(1000);
+}
+
+static void expect_probe_to_pass_backlog(struct fixture *s, const char *path)
+{
+	const int fd = send_get(s, path);
+	char byte;
+
+	while (recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) != 1)
+		run_replica_briefly(s);
+	expect_response(fd, "HTTP/1.1 200");
+	assert_true(atomic_load(&slow_messages) < BACKLOG);
+}
+
+TEST(probe_passes_messages_to_the_replica)
+{
+	struct fixture s;
+
+	open_slow_fixture(&s);
+	expect_response(send_get(&s, "/notify"), "HTTP/1.1 204");
+	expect_probe_to_pass_backlog(&s, "/readyz");
+	atomic_store(&messages_are_slow, false);
+	fixture_close(&s);
+}
+
+TEST(busy_http_thread_answers_probes_and_raises_an_alarm)
+{
+	struct fixture s;
+
+	open_slow_fixture(&s);
+	for (unsigned i = 0; i < BACKLOG; i++)
+		frontend_send_notification(s.frontend, SLOW, NULL, 0);
+	expect_probe_to_pass_backlog(&s, "/readyz");
+	expect_probe_to_pass_backlog(&s, "/metrics");
+	while (!queuing_alarm && atomic_load(&slow_messages) < BACKLOG)
+		run_replica_briefly(&s);
+	assert_true(queuing_alarm);
+	atomic_store(&messages_are_slow, false);
 	fixture_close(&s);
 }
 
@@ -280,6 +376,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(pending_appends_complete_at_shutdown),
 	    cmocka_unit_test(probe_waits_for_slow_replica_that_is_not_stalled),
+	    cmocka_unit_test(probe_passes_messages_to_the_replica),
+	    cmocka_unit_test(busy_http_thread_answers_probes_and_raises_an_alarm),
 	    cmocka_unit_test(each_query_gets_its_own_reply_even_at_shutdown),
 	    cmocka_unit_test(reply_after_the_timeout_is_dropped),
 	};

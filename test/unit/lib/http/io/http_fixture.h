@@ -109,7 +109,7 @@ static inline void on_drained(void *arg, uint64_t connection)
 static inline struct http_server_ops fixture_ops(struct http_fixture *s)
 {
 	return (struct http_server_ops){s,          on_headers, on_request, on_disconnect,
-	                                on_drained, now_us,     NULL};
+	                                on_drained, now_us,     NULL,       NULL};
 }
 
 static inline void on_tick(uv_timer_t *timer)
@@ -146,12 +146,10 @@ static inline void find_free_port(struct sockaddr_in *address)
 	address->sin_port = htons(address_port(&any));
 }
 
-static inline void fixture_open_at(struct http_fixture *s, const char *interface)
+/* Open the fixture with this configuration, on a free port. */
+static inline void fixture_open_with(struct http_fixture *s, struct http_server_config config,
+                                     const struct http_server_ops *ops)
 {
-	const struct http_server_ops ops = fixture_ops(s);
-	struct http_server_config config = {.interface = interface,
-	                                    .max_connections = PROTECTED_SLOTS};
-
 	memset(s, 0, sizeof *s);
 	assert_int_equal(uv_loop_init(&s->loop), 0);
 	assert_int_equal(uv_timer_init(&s->loop, &s->tick_timer), 0);
@@ -159,7 +157,16 @@ static inline void fixture_open_at(struct http_fixture *s, const char *interface
 	assert_int_equal(uv_timer_start(&s->tick_timer, on_tick, 1, 1), 0);
 	find_free_port(&s->address);
 	config.port = ntohs(s->address.sin_port);
-	assert_int_equal(http_server_open(&s->loop, &config, &ops, &s->server), ST_OK);
+	assert_int_equal(http_server_open(&s->loop, &config, ops, &s->server), ST_OK);
+}
+
+static inline void fixture_open_at(struct http_fixture *s, const char *interface)
+{
+	const struct http_server_ops ops = fixture_ops(s);
+	const struct http_server_config config = {.interface = interface,
+	                                          .max_connections = PROTECTED_SLOTS};
+
+	fixture_open_with(s, config, &ops);
 }
 
 static inline void fixture_open(struct http_fixture *s)

@@ -38,6 +38,45 @@ TEST(flooding_clients_do_not_starve_a_single_request)
 	fixture_close(&s);
 }
 
+static bool is_head_request(const uint8_t *input, size_t len)
+{
+	return len > 0 && input[0] == 'H';
+}
+
+TEST(probe_passes_waiting_connections_and_requests)
+{
+	static const char request[] = "HEAD /a HTTP/1.1\r\nHost: a\r\n\r\n";
+	const struct http_server_config config = {
+	    .interface = "127.0.0.1", .max_connections = PROTECTED_SLOTS, .dedicated_loop = true};
+	enum { WAITING = 3 * CONN_ACCEPT_BATCH_MAX };
+	struct http_fixture s;
+	struct http_server_ops ops = fixture_ops(&s);
+	int waiting[WAITING];
+	int probe;
+
+	ops.is_probe = is_head_request;
+	fixture_open_with(&s, config, &ops);
+	for (unsigned i = 0; i < WAITING; i++) {
+		waiting[i] = connect_client(&s);
+		send_requests(waiting[i], 1);
+	}
+	probe = connect_client(&s);
+	assert_int_equal(send(probe, request, sizeof request - 1, 0), sizeof request - 1);
+	uv_run(&s.loop, UV_RUN_NOWAIT);
+	assert_true(connection_count(&s) > CONN_ACCEPT_BATCH_MAX);
+	run_until_responses(&s, probe, 1);
+	assert_in_range(s.requests, 1, WAITING / 2);
+	assert_true(http_server_queue_delay_us(s.server) > 0);
+	assert_true(http_server_expects_request(s.server, INT64_MAX));
+	for (unsigned i = 0; i < WAITING; i++) {
+		run_until_responses(&s, waiting[i], 1);
+		close(waiting[i]);
+	}
+	assert_int_equal(http_server_queue_delay_us(s.server), 0);
+	close(probe);
+	fixture_close(&s);
+}
+
 TEST(requests_sent_before_half_close_get_responses)
 {
 	struct http_fixture s;
@@ -181,6 +220,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(request_flood_does_not_starve_the_event_loop),
 	    cmocka_unit_test(flooding_clients_do_not_starve_a_single_request),
+	    cmocka_unit_test(probe_passes_waiting_connections_and_requests),
 	    cmocka_unit_test(requests_sent_before_half_close_get_responses),
 	    cmocka_unit_test(idle_connections_are_evictable),
 	    cmocka_unit_test(connections_with_incomplete_headers_are_evictable),

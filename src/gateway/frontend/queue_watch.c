@@ -1,0 +1,21 @@
+#include "gateway/frontend/queue_watch.h"
+
+#include <sys/param.h>
+
+enum { SAMPLE_GAP_MAX_US = 200000 }; /* a longer gap means that the thread did not run */
+
+bool queue_watch_sample(struct queue_watch *watch, int64_t now_us, int64_t delay_us)
+{
+	const int64_t elapsed_us = MIN(now_us - watch->sampled_us, SAMPLE_GAP_MAX_US);
+
+	watch->sampled_us = now_us;
+	watch->level_us += delay_us >= QUEUE_WATCH_DELAY_US ? elapsed_us : -elapsed_us;
+	if (watch->level_us >= QUEUE_WATCH_SUSTAIN_US) {
+		watch->level_us = QUEUE_WATCH_SUSTAIN_US;
+		watch->raised = true;
+	} else if (watch->level_us <= 0) {
+		watch->level_us = 0;
+		watch->raised = false;
+	}
+	return watch->raised;
+}

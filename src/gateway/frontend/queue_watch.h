@@ -1,0 +1,26 @@
+/* Decides when requests have been queuing for long enough to raise an alarm. A burst or a pause of
+ * the process does not raise it. Performs no I/O. */
+#ifndef GATEWAY_FRONTEND_QUEUE_WATCH_H
+#define GATEWAY_FRONTEND_QUEUE_WATCH_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum {
+	QUEUE_WATCH_DELAY_US = 250000, /* a wait of this length counts as queuing */
+	QUEUE_WATCH_SUSTAIN_US =
+	    5000000, /* of queuing to raise the alarm, and without to clear it */
+};
+
+/* The recent history of the queues. It starts zeroed. */
+struct queue_watch {
+	int64_t sampled_us; /* time of the latest sample */
+	int64_t level_us;   /* time with queuing minus time without, from 0 to the sustain time */
+	bool raised;
+};
+
+/* Record that requests wait for delay_us at the monotonic time now_us, and return whether the alarm
+ * should be active. Call it about ten times per second. */
+bool queue_watch_sample(struct queue_watch *watch, int64_t now_us, int64_t delay_us);
+
+#endif

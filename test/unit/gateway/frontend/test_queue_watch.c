@@ -1,0 +1,49 @@
+/* Tests for the alarm about queuing requests. */
+#include "gateway/frontend/queue_watch.h"
+
+#include "testing.h"
+
+enum { TICK_US = 100000, SUSTAIN_TICKS = QUEUE_WATCH_SUSTAIN_US / TICK_US };
+
+static bool sample_ticks(struct queue_watch *watch, unsigned ticks, int64_t delay_us)
+{
+	bool raised = false;
+
+	while (ticks-- > 0)
+		raised = queue_watch_sample(watch, watch->sampled_us + TICK_US, delay_us);
+	return raised;
+}
+
+TEST(alarm_follows_sustained_queuing)
+{
+	struct queue_watch watch = {0};
+
+	assert_false(sample_ticks(&watch, 1000, QUEUE_WATCH_DELAY_US - 1));
+	assert_false(sample_ticks(&watch, SUSTAIN_TICKS - 1, QUEUE_WATCH_DELAY_US));
+	assert_true(sample_ticks(&watch, 1, QUEUE_WATCH_DELAY_US));
+	assert_true(sample_ticks(&watch, 1000, QUEUE_WATCH_DELAY_US));
+	assert_true(sample_ticks(&watch, SUSTAIN_TICKS - 1, 0));
+	assert_false(sample_ticks(&watch, 1, 0));
+}
+
+TEST(bursts_and_pauses_raise_no_alarm)
+{
+	const int64_t pause_us = 60000000;
+	struct queue_watch watch = {0};
+
+	for (unsigned i = 0; i < 100; i++) {
+		assert_false(queue_watch_sample(&watch, watch.sampled_us + pause_us, pause_us));
+		assert_false(sample_ticks(&watch, 20, pause_us));
+		assert_false(sample_ticks(&watch, 25, 0));
+	}
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(alarm_follows_sustained_queuing),
+	    cmocka_unit_test(bursts_and_pauses_raise_no_alarm),
+	};
+
+	return RUN_TESTS(tests);
+}
