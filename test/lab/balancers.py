@@ -74,6 +74,7 @@ def render_chart():
         "add (mul 2 .Values.haproxy.maxConnections) 100": "8100",
     }
     text = pathlib.Path(TOP, "deploy/helm/erlmcp/files/haproxy.cfg").read_text()
+    text = re.sub(r"(?s) *\{\{- if \$tls \}\}.*?\{\{- end \}\}\n", "", text)
     text = re.sub(
         r"\{\{-.*-\}\}\n|\{\{ if \$tls \}\}.*\{\{ end \}\}|.*hard-stop-after.*\n", "", text
     )

@@ -44,8 +44,14 @@ def haproxy(text, addresses, node_port, public_port):
             "\tdefault-server ssl verify required ca-file /etc/haproxy/erlmcp-ca.pem\n",
         ),
         (r"bind :8443 ", f"bind :{public_port} "),
-        # The interval also limits the TLS handshake of a health check.
-        (r" inter 300ms ", " inter 1s "),
+        # The interval also limits the TLS handshake of a health check. The ALPN name lets that
+        # handshake pass those of waiting calls.
+        (r" inter 300ms ", " inter 1s check-alpn erlmcp-check,http/1.1 "),
+        # The limit includes the handshake, and repeating that would add to a busy node's load.
+        (r"^backend nodes\n", "backend nodes\n\ttimeout connect 10s\n"),
+        # HAProxy advances one handshake per loop iteration. Keep it from starting them much faster,
+        # or those of its health checks time out in its own queue.
+        (r"^\tgrace ", "\ttune.maxaccept 1\n\ttune.runqueue-depth 2\n\tgrace "),
         (r"(^\tserver node\d .*\n)+", servers),
     ):
         text, count = re.subn(pattern, replacement, text, flags=re.MULTILINE)
