@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import itertools
 import json
+import math
 import random
 import uuid
 
@@ -102,11 +103,16 @@ class Load:
     """Calls of random users and tools that arrive as a Poisson process, whether or not earlier ones have ended.
 
     A call is timed from when it was due, so a delay of this process or of a connection counts as latency.
+    A call that is due while open_max others are open is left out.
     """
 
-    def __init__(self, users, rate):
+    def __init__(self, users, rate, open_max=math.inf, tools=TOOLS, arguments=ARGUMENTS):
         self.users = users
         self.rate = rate
+        self.open_max = open_max
+        self.tools = tools
+        self.arguments = arguments
+        self.open = 0
         self.random = random.Random(1)  # every path gets the same sequence
         self.calls = []  # of all runs
 
@@ -116,15 +122,15 @@ class Load:
                 *(user.open_session() for user in self.users[first : first + OPENING_MAX])
             )
 
-    @staticmethod
-    async def send(user, call):
+    async def send(self, user, call):
         try:
             call.outcome, call.detail, call.reply = await asyncio.wait_for(
-                user.call(call.tool, call.token, ARGUMENTS), CALL_MAX_S
+                user.call(call.tool, call.token, self.arguments), CALL_MAX_S
             )
         except asyncio.TimeoutError:
             call.outcome, call.detail = "error", f"no response within {CALL_MAX_S} s"
         call.until = boottime()
+        self.open -= 1
 
     async def run(self, scenario):
         """Start calls until the awaitable `scenario` has finished. Return them when all have ended."""
@@ -133,10 +139,13 @@ class Load:
         while not scenario.done():
             due += self.random.expovariate(self.rate)
             user, call = self.random.choice(self.users), Call(
-                self.random.choice(TOOLS), uuid.uuid4().hex, None, due
+                self.random.choice(self.tools), uuid.uuid4().hex, None, due
             )
             if due > boottime():
                 await asyncio.sleep(due - boottime())
+            if self.open >= self.open_max:
+                continue
+            self.open += 1
             self.calls.append(call)
             tasks.append(asyncio.create_task(self.send(user, call)))
         await asyncio.gather(scenario, *tasks)

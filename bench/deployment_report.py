@@ -155,6 +155,47 @@ def fault_lines(result):
     ]
 
 
+def overload_row(title, phase):
+    times_ms = [call["ms"] for call in phase["calls"] if call["outcome"] == "ok"]
+    return [
+        title,
+        number(phase["completed_per_s"]),
+        *(number(percentile(times_ms, share)) if times_ms else "-" for share in (0.5, 0.99)),
+        number(len(phase["calls"]) - len(times_ms)),
+        *(number(phase[name]) for name in ("removed", "fenced", "alarms")),
+    ]
+
+
+def overload_lines(result):
+    overload = result.get("overload")
+    if not overload:
+        return []
+    phases = overload["phases"]
+    return [
+        "### Overload",
+        "",
+        *paragraph(
+            f"Each node was limited to {overload['millicores'] / 1000:g} processors, and each load lasted {overload['seconds']} s. "
+            "The runaway agent's own calls are not counted. The last three columns say how often HAProxy removed a node, "
+            "how many nodes were fenced, and how many reported that requests were queuing."
+        ),
+        *table(
+            [
+                "Load",
+                "Completed per second",
+                "Median, ms",
+                "p99, ms",
+                "Did not succeed",
+                "Removed",
+                "Fenced",
+                "Alarms",
+            ],
+            [overload_row(title, phase) for title, phase in phases.items()],
+        ),
+        *error_lines(call for phase in phases.values() for call in phase["calls"]),
+    ]
+
+
 def safety_lines(result):
     kinds = collections.Counter(kind for kind, _ in result["violations"])
     return paragraph(
@@ -183,7 +224,11 @@ def condition_lines(result):
 
 def markdown(result):
     return "\n".join(
-        latency_lines(result) + fault_lines(result) + safety_lines(result) + condition_lines(result)
+        latency_lines(result)
+        + fault_lines(result)
+        + overload_lines(result)
+        + safety_lines(result)
+        + condition_lines(result)
     )
 
 

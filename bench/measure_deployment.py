@@ -1,7 +1,7 @@
-"""Measure what the clients of the recommended deployment see: the added latency, and the loss of the leader.
+"""Measure what the clients of the recommended deployment see: the added latency, the loss of the leader, and overload.
 
 Three nodes and HAProxy run with the settings of the Ansible playbook and the default timeouts. One
-run takes about 15 minutes and writes deployment.md, deployment.json with every call, and
+run takes about 18 minutes and writes deployment.md, deployment.json with every call, and
 deployment.log with the logs of HAProxy and the nodes. See doc/internals/gateway-performance.md for
 the method. Exits with 1 if a call received another result, or broke a rule of test/lab/outcomes.py.
 """
@@ -15,6 +15,7 @@ import gc
 import json
 import os
 import pathlib
+import resource
 import subprocess
 import sys
 
@@ -22,6 +23,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [os.path.join(TOP, "test", name) for name in ("lab", "drills")]
 
 import balancers
+import deployment_overload
 import deployment_report
 import fabric
 import team
@@ -241,6 +243,11 @@ async def measure(lab, options):
         for _ in range(options.trials)
         for fault in deployment_report.FAULTS
     ]
+    if options.overload_seconds:
+        agent = User(
+            Http(ADDRESS, PUBLIC_PORT, tls), team.create_key(lab.nodes[0], "agent", groups="team0")
+        )
+        result["overload"] = await deployment_overload.measure(lab, gateway, agent, options)
     tokens = effects.read_text().split()
     result["executions"] = len(set(tokens) & {call.token for call in gateway.calls})
     result["failed_but_ran"] = len(
@@ -269,6 +276,15 @@ def parse_options():
         "--fault-seconds", type=int, default=FAULT_S, help=f"duration of each fault ({FAULT_S})"
     )
     parser.add_argument(
+        "--overload-seconds",
+        type=int,
+        default=20,
+        help="duration of each overload phase; 0 for none (20)",
+    )
+    parser.add_argument(
+        "--millicores", type=int, default=150, help="CPU quota of each node in those phases (150)"
+    )
+    parser.add_argument(
         "--publish", action="store_true", help="update doc/internals/gateway-performance.md"
     )
     parser.add_argument(
@@ -290,6 +306,8 @@ def main():
     else:
         if reason := fabric.why_no_namespaces():
             sys.exit(f"bench: network namespaces are needed: {reason}")
+        _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
         gc.disable()  # its pauses would count as latency
         with Lab(3, build=build_directory(options.build), tls=True) as lab, lab.on_bridge():
             try:

@@ -62,7 +62,7 @@ def test_client(responses, outcome):
 def test_failure_of_a_call_that_ran(responses, kinds):
     """a response that denies a call that ran is a violation, unlike a failed resumption"""
     call = Call("write", "a", None, 0)
-    asyncio.run(Load.send(User(ScriptedServer(responses), "key"), call))
+    asyncio.run(Load([], 1).send(User(ScriptedServer(responses), "key"), call))
     assert [kind for kind, _ in measure_deployment.audit_calls([call], ["a"])] == kinds
 
 
@@ -83,6 +83,32 @@ def test_stall_shows_in_p99():
         len(calls) > 500
         and deployment_report.percentile([call["ms"] for call in calls], 0.99) > 400
     )
+
+
+def test_open_calls_are_limited():
+    """calls that are due while too many are open are left out"""
+
+    async def count_calls():
+        release = asyncio.Event()
+
+        class SlowUser:
+            async def call(self, *_):
+                await release.wait()
+                return "ok", "", None
+
+        async def scenario():
+            while len(load.calls) < 3:
+                await asyncio.sleep(0.01)
+            await asyncio.sleep(0.05)
+            release.set()
+            return len(load.calls)
+
+        load = Load([SlowUser()], 1000, open_max=3)
+        counted = asyncio.ensure_future(scenario())
+        await load.run(counted)
+        return counted.result()
+
+    assert asyncio.run(count_calls()) == 3
 
 
 def test_settings_of_the_playbook(tmp_path):
@@ -125,6 +151,19 @@ def test_report():
             }
             for fault in deployment_report.FAULTS
         ],
+        "overload": {
+            "millicores": 150,
+            "seconds": 20,
+            "phases": {
+                "Capacity": {
+                    "calls": calls(200, 900) + calls(5, outcome="unknown"),
+                    "completed_per_s": 310,
+                    "removed": 0,
+                    "fenced": 1,
+                    "alarms": 3,
+                }
+            },
+        },
         "violations": [("duplicate", "")],
         "executions": 9,
         "failed_but_ran": 0,
@@ -143,6 +182,7 @@ def test_report():
     }
     text = deployment_report.markdown(json.loads(json.dumps(result)))
     assert "| Read-only | 3 | 150.2 | 151.5 | **1.3** | 151.0 | 160.0 | **9.0** |" in text, text
+    assert "| Capacity | 310 | 200 | 900 | 2 | 0 | 1 | 3 |" in text, text
     assert "| Killed | Mutating | 5 | 3 | 1 | 1 | 2 | 400 / 500 | 9,000 |" in text, text
     assert "| 3 | mutating: HTTP 503 |" in text and "ran twice: 1." in " ".join(text.split()), text
     with pytest.raises(SystemExit, match="not published"):
