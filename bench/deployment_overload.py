@@ -93,7 +93,8 @@ async def measure(lab, gateway, agent, options):
         except OSError as error:
             print(f"bench: skipping overload: cannot set a CPU quota: {error}", file=sys.stderr)
             return None
-        capacity = await run("Capacity", Load(users, SATURATING_RATE, SATURATING_CALLS))
+        for _ in range(2):  # the first run only opens the connections
+            capacity = await run("Capacity", Load(users, SATURATING_RATE, SATURATING_CALLS))
         await run(f"{TEAM_RATE} calls per second", Load(users, TEAM_RATE))
         runaway = Load(
             [agent], AGENT_FACTOR * capacity, OPEN_MAX, ("write",), {**ARGUMENTS, "delay_ms": 0}
