@@ -19,6 +19,11 @@ demo)
 	targets=("${programs[@]}")
 	;;
 asan) options=("${sanitized[@]}" '-Db_sanitize=address,undefined' -Db_pie=false) ;;
+checked) options=("${sanitized[@]}" '-Db_sanitize=address,undefined' -Db_pie=false -Draft_assertions=true) ;;
+seeds)
+	options=(-Draft_assertions=true)
+	targets=(sim/sim)
+	;;
 tsan)
 	options=("${sanitized[@]}" -Db_sanitize=thread)
 	targets=("${programs[@]}" test/lab/erlmcp-events test/lab/freeze test/unit/lib/os/test_loop_thread)
@@ -30,7 +35,7 @@ clang)
 fuzz)
 	export CC=clang
 	options=(-Dfuzz=true '-Db_sanitize=address,undefined' -Db_lundef=false -Ddebug=false
-		'-Dc_args=-g1 -fsanitize=fuzzer-no-link')
+		'-Dc_args=-g1 -fsanitize=fuzzer-no-link' -Draft_assertions=true)
 	targets=(fuzzers)
 	;;
 coverage) # tools/coverage.sh explains the options
@@ -85,7 +90,10 @@ show_progress() {
 }
 
 mkdir -p "$dir"
-tools/deps/static-libraries.sh
+case ${options[*]} in
+*raft_assertions*) tools/deps/static-libraries.sh --raft-source ;;
+*) tools/deps/static-libraries.sh ;;
+esac
 if [ ! -e "$dir/build.ninja" ] || [ "$(cat "$dir/options" 2>/dev/null)" != "${options[*]}" ]; then
 	echo "build: configuring $dir"
 	configure >"$dir/setup.log" 2>&1 || {

@@ -60,13 +60,14 @@ plan() {
 		options=$(select_suites "${optimized[@]}") && echo "optimized release 3 foreground $options"
 		selected clang && echo "clang clang $jobs foreground $quick" --no-suite={area-core,structure,sim}
 		selected clang && echo "clang-sim clang $jobs background --suite=sim --suite=ci-long"
-		selected simulator && echo "simulator asan $jobs background --suite=area-simulator"
+		selected simulator && echo "simulator checked $jobs background --suite=area-simulator"
 		selected analysis && echo "analysis clang $jobs background --suite=area-analysis"
 		selected threads && echo "threads tsan $jobs foreground loop_thread load/events gateway/examples"
 		selected fuzz && echo "fuzz fuzz $jobs background --suite=fuzz"
 		;;
 	release)
-		echo "release release 1 foreground --suite=release --no-suite=deep-analysis --verbose"
+		echo "release release 1 foreground --suite=release --no-suite=deep-analysis --no-suite=seeds --verbose"
+		echo "seeds seeds 1 foreground --suite=seeds --verbose"
 		echo "analysis clang 1 foreground --suite=deep-analysis"
 		;;
 	esac

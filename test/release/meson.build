@@ -55,5 +55,5 @@ test('Compose from source', python, args: [pytest, files('compose_from_source.py
   is_parallel: false, timeout: 3600)
 test('arm64', python, args: [pytest, files('arm64.py')], suite: 'release', env: lab_env,
   is_parallel: false, timeout: 3600)
-test('5000 seeds', sim_exe, args: ['--seeds', '5000', '--jobs', '2'], suite: 'release',
+test('5000 seeds', sim_exe, args: ['--seeds', '5000', '--jobs', '2'], suite: ['release', 'seeds'],
   is_parallel: false, timeout: 1800)

@@ -4,6 +4,8 @@
 #
 # The packages come from the machine's own APT mirror, and APT checks their signatures. Each must have
 # the version of its wrap in subprojects/. If no package does, Meson builds the library from that wrap.
+#
+# With --raft-source, it also puts Debian's copy of libraft's source where Meson looks before it downloads.
 set -eu
 cd "$(dirname "$0")/../.."
 . tools/deps/private-apt.sh
@@ -66,5 +68,28 @@ obtain() {
 	echo "deps: could not get $1 $version from APT, so the build will download and compile its source"
 }
 
+# Meson verifies the archive against the hash in the wrap.
+obtain_raft_source() {
+	name=$(sed -n 's/^directory = //p' subprojects/raft.wrap)
+	cached=subprojects/packagecache/$name.tar.gz
+	if [ -e "$cached" ] || [ -d "subprojects/$name" ]; then
+		return
+	fi
+	echo "deps: downloading the source of $name"
+	[ -n "$scratch" ] || start_apt
+	archive=$scratch/raft_${name#raft-}.orig.tar.gz
+	for edit in "$backports" ""; do
+		use_sources "s/^(Types: *)?deb( |\$)/\\1deb-src\\2/; $edit"
+		(cd "$scratch" && private_apt apt-get -q source --download-only --tar-only raft >>log 2>&1) || :
+		if [ -e "$archive" ]; then
+			mkdir -p subprojects/packagecache
+			mv "$archive" "$cached"
+			return
+		fi
+	done
+	echo "deps: could not get the source of $name from APT, so the build will download it"
+}
+
 obtain libraft "$backports"
 obtain llhttp "$debian13"
+[ "${1:-}" != --raft-source ] || obtain_raft_source

@@ -7,9 +7,24 @@ run_command('sh', '-c', '[ -e include/raft.h ] || sed s/@enable_v0@/yes/ include
 sources = run_command('sh', '-c', 'echo src/*.c', check: true).stdout().split()
 libraries = [dependency('libuv'), dependency('liblz4')]
 
+features = ['-D_GNU_SOURCE', '-DV0_ENABLED', '-DLZ4_AVAILABLE', '-DHAVE_LINUX_AIO_ABI_H', '-w']
+headers = include_directories('include', is_system: true)
+
 raft_lib = static_library('raft', sources, dependencies: libraries, implicit_include_directories: false,
-  c_args: ['-D_GNU_SOURCE', '-DNDEBUG', '-DV0_ENABLED', '-DLZ4_AVAILABLE', '-DHAVE_LINUX_AIO_ABI_H',
-    '-fno-sanitize=all', '-w'])
-raft_dep = declare_dependency(link_with: raft_lib, dependencies: libraries,
-  include_directories: include_directories('include', is_system: true))
+  c_args: features + ['-DNDEBUG', '-fno-sanitize=all'], build_by_default: false)
+raft_dep = declare_dependency(link_with: raft_lib, dependencies: libraries, include_directories: headers)
+
+# For erlmcp's option raft_assertions. snapshotter_repair() violates one assertion on purpose
+# (doc/internals/decisions/0003), so that one is removed from a copy of its file.
+checked_sources = [custom_target(input: 'src/trail.c', output: 'checked_trail.c', capture: true,
+  command: ['sed', 's/assert(t->snapshot.index != last_index);//', '@INPUT@'])]
+foreach source : sources
+  if source != 'src/trail.c'
+    checked_sources += source
+  endif
+endforeach
+checked_lib = static_library('raft_checked', checked_sources, dependencies: libraries,
+  implicit_include_directories: false, c_args: features + ['-iquote' + meson.current_source_dir() / 'src'],
+  build_by_default: false)
+checked_dep = declare_dependency(link_with: checked_lib, dependencies: libraries, include_directories: headers)
 license = files('LICENSE')
