@@ -21,6 +21,15 @@ static inline struct bytes_view next_line(struct bytes_view *input)
 	return line;
 }
 
+/* Like next_line(), but return a C string that the caller frees. It ends at the line's first NUL.
+ */
+static inline char *next_string(struct bytes_view *input)
+{
+	const struct bytes_view line = next_line(input);
+
+	return strndup(line.len == 0 ? "" : (const char *)line.at, line.len);
+}
+
 /* Assert that text consists of newline-terminated lines that each hold one JSON object. */
 static inline void assert_json_lines(struct bytes_view text)
 {
