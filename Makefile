@@ -3,6 +3,7 @@
 #   build/clang    the second compiler, clang-tidy   build/fuzz  clang with libFuzzer
 #   build/tsan     gcc, ThreadSanitizer              build/lint  runs the linters, compiles nothing
 #   build/demo     unoptimized, for `make run`      build/coverage  clang with counters
+#   build/checked  asan, with libraft's assertions   build/seeds  the optimized simulator, with them
 #
 # BUILD sets their parent directory. AREA, CASES, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and
 # PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
@@ -50,7 +51,7 @@ export BUILD CROSS_ROOT JOBS
 
 .PHONY: help help-all deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-timing test-system \
 	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants coverage soak soak-team soak-files bench bench-mcp fuzz \
-	bench-deployment install image engine package dist release release-assets publish format clean
+	fuzz-nodes bench-deployment install image engine package dist release release-assets publish format clean
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
@@ -197,6 +198,10 @@ coverage: deps-system ## report which branches the tests of CI, or TESTS="auth/k
 fuzz: ## SECONDS=30 of libFuzzer for each decoder
 	@tools/fuzz.sh "$(SECONDS)"
 
+fuzz-nodes: deps-test ## MINUTES=10 of hostile traffic to whole nodes, with sanitizers (OPTIONS=--help)
+	@tools/build.sh checked
+	@LAB_BUILD="$(BUILD)/checked" python3 -B test/drills/fuzz_nodes.py --minutes "$(MINUTES)" $(OPTIONS)
+
 install: build ## install below DESTDIR and PREFIX=/opt/erlmcp
 	@tools/install.sh "$(BUILD)/release" "$(DESTDIR)" "$(PREFIX)"
 
@@ -241,4 +246,5 @@ clean: ## remove the build output
 	rm -rf "$(BUILD)/release" "$(BUILD)/asan" "$(BUILD)/clang" "$(BUILD)/fuzz" "$(BUILD)/bench" "$(BUILD)/model" \
 		"$(BUILD)/tsan" "$(BUILD)/lint" "$(BUILD)/results" "$(BUILD)/assets" "$(BUILD)/site" \
 		"$(BUILD)/package" "$(BUILD)/dist" "$(BUILD)/before" "$(BUILD)/mutants" "$(BUILD)/drill.json" \
-		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix" "$(BUILD)/arm64" "$(BUILD)/demo" "$(BUILD)/coverage"
+		"$(BUILD)/drill.jsonl" "$(BUILD)/matrix" "$(BUILD)/arm64" "$(BUILD)/demo" "$(BUILD)/coverage" \
+		"$(BUILD)/checked" "$(BUILD)/seeds"

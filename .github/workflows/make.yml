@@ -21,6 +21,18 @@ on:
         description: Whether the target installs programs from conda-forge
         type: boolean
         default: false
+      timeout:
+        description: The time limit in minutes
+        type: number
+        default: 60
+      corpus:
+        description: Whether to continue with the fuzz corpus of the previous run
+        type: boolean
+        default: false
+      findings:
+        description: The files to keep if the target fails
+        type: string
+        default: ''
 
 permissions:
   contents: read
@@ -28,7 +40,7 @@ permissions:
 jobs:
   make:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: ${{ inputs.timeout }}
     container:
       image: debian:${{ inputs.debian }}
       # The tests create network namespaces and mount file systems, and need orphans to be reaped.
@@ -48,6 +60,12 @@ jobs:
         uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+      - if: inputs.corpus
+        uses: actions/cache/restore@v4
+        with:
+          path: build/fuzz/corpus
+          key: corpus-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: corpus-
       - name: Create the user
         if: inputs.user != 'root'
         run: |
@@ -59,3 +77,13 @@ jobs:
         run: |
           chown -R "$RUN_AS": .
           runuser -u "$RUN_AS" -- sh -c "make $TARGET"
+      - if: always() && inputs.corpus
+        uses: actions/cache/save@v4
+        with:
+          path: build/fuzz/corpus
+          key: corpus-${{ github.run_id }}-${{ github.run_attempt }}
+      - if: failure() && inputs.findings != ''
+        uses: actions/upload-artifact@v4
+        with:
+          name: findings of ${{ inputs.target }}
+          path: ${{ inputs.findings }}

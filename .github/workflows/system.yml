@@ -24,3 +24,16 @@ jobs:
     uses: ./.github/workflows/make.yml
     with:
       target: test-arm64
+  fuzz-decoders:
+    uses: ./.github/workflows/make.yml
+    with:
+      target: deps-system fuzz SECONDS=180
+      timeout: 240
+      corpus: true
+      findings: build/fuzz/crash-*
+  fuzz-nodes:
+    uses: ./.github/workflows/make.yml
+    with:
+      target: fuzz-nodes MINUTES=60
+      timeout: 120
+      findings: build/checked/findings
