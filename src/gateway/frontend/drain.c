@@ -105,7 +105,7 @@ static void close_when_idle(struct frontend *f, const struct request_count *coun
 {
 	struct frontend_drain *d = &f->drain;
 
-	if (count->total > 0 || awaited_calls(d) > 0) {
+	if (count->total > 0 || awaited_calls(d) > 0 || http_server_queue_delay_us(f->http) > 0) {
 		d->busy_us = count->now_us;
 		if (must_stop_accepting(d, count)) {
 			http_server_stop_accepting(f->http);

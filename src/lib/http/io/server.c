@@ -283,6 +283,22 @@ static bool is_ordinary_arrival(const struct client *c)
 	return !s->ops.is_probe(c->conn.in.base, c->conn.in.len);
 }
 
+static void queue_arrival(struct client *c)
+{
+	c->queued_us = server_now_us(c->server);
+	queue_remove(&c->ready_link);
+	queue_push(&c->server->arrivals, &c->ready_link);
+}
+
+/* A pipelined request waits with the arrivals, even if it is a probe, or it could starve them. */
+static void schedule_next_turn(struct client *c)
+{
+	if (c->server->ops.is_probe != NULL && c->conn.state == HTTP_CONN_HEAD && !c->shed)
+		queue_arrival(c);
+	else
+		schedule_client(c);
+}
+
 static void on_socket_event(uv_poll_t *poll, int status, int events)
 {
 	struct client *c = poll->data;
@@ -299,12 +315,10 @@ static void on_socket_event(uv_poll_t *poll, int status, int events)
 	     !http_socket_receive(&c->socket, &c->conn, server_now_us(s), s->read_buf)))
 		client_close(c);
 	account_memory(c);
-	if (is_ordinary_arrival(c)) {
-		c->queued_us = server_now_us(s);
-		queue_push(&s->arrivals, &c->ready_link);
-	} else {
+	if (is_ordinary_arrival(c))
+		queue_arrival(c);
+	else
 		schedule_client(c);
-	}
 	update_wait_state(c);
 	run_ready_queue(s);
 }
@@ -401,7 +415,7 @@ static void serve_client(struct client *c)
 	}
 	if (!c->closing &&
 	    (http_conn_can_advance(&c->conn) || http_socket_has_input(&c->socket, &c->conn)))
-		schedule_client(c);
+		schedule_next_turn(c);
 	update_wait_state(c);
 }
 
@@ -470,7 +484,8 @@ static void run_ready_queue(struct http_server *s)
 	s->running = false;
 	if (s->closing)
 		return;
-	if (s->spent_us >= HTTP_TIME_SLICE_US || s->arrivals_spent_us >= HTTP_TIME_SLICE_US)
+	if (s->spent_us >= HTTP_TIME_SLICE_US || s->arrivals_spent_us >= HTTP_TIME_SLICE_US ||
+	    !queue_empty(&s->arrivals))
 		yield_loop(s);
 }
 
@@ -798,7 +813,7 @@ bool http_server_expects_request(const struct http_server *s, int64_t since_us)
 		    CONTAINER_OF(waiting->prev, struct client, timeout_link)->since_us >= since_us)
 			return true;
 	}
-	return !queue_empty(&s->arrivals);
+	return false;
 }
 
 void http_server_disconnect_all(struct http_server *s)

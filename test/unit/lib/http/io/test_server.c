@@ -43,6 +43,26 @@ static bool is_head_request(const uint8_t *input, size_t len)
 	return len > 0 && input[0] == 'H';
 }
 
+TEST(pipelined_requests_wait_behind_new_ones)
+{
+	const struct http_server_config config = {
+	    .interface = "127.0.0.1", .max_connections = PROTECTED_SLOTS, .dedicated_loop = true};
+	struct http_fixture s;
+	struct http_server_ops ops = fixture_ops(&s);
+	int flood;
+
+	ops.is_probe = is_head_request;
+	fixture_open_with(&s, config, &ops);
+	flood = connect_client(&s);
+	send_requests(flood, FLOOD_REQUESTS);
+	run_until_requests(&s, 2);
+	s.now_us++;
+	assert_true(http_server_queue_delay_us(s.server) > 0);
+	run_until_responses(&s, flood, FLOOD_REQUESTS);
+	close(flood);
+	fixture_close(&s);
+}
+
 TEST(probe_passes_waiting_connections_and_requests)
 {
 	static const char request[] = "HEAD /a HTTP/1.1\r\nHost: a\r\n\r\n";
@@ -67,7 +87,6 @@ TEST(probe_passes_waiting_connections_and_requests)
 	run_until_responses(&s, probe, 1);
 	assert_in_range(s.requests, 1, WAITING / 2);
 	assert_true(http_server_queue_delay_us(s.server) > 0);
-	assert_true(http_server_expects_request(s.server, INT64_MAX));
 	for (unsigned i = 0; i < WAITING; i++) {
 		run_until_responses(&s, waiting[i], 1);
 		close(waiting[i]);
@@ -220,6 +239,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(request_flood_does_not_starve_the_event_loop),
 	    cmocka_unit_test(flooding_clients_do_not_starve_a_single_request),
+	    cmocka_unit_test(pipelined_requests_wait_behind_new_ones),
 	    cmocka_unit_test(probe_passes_waiting_connections_and_requests),
 	    cmocka_unit_test(requests_sent_before_half_close_get_responses),
 	    cmocka_unit_test(idle_connections_are_evictable),
