@@ -24,6 +24,7 @@ struct link_tcp_stats {
 	unsigned blackhole_size;
 	/* No acknowledgment is overdue. A kernel sends them even while its process is stalled. */
 	bool acknowledging;
+	bool has_seen_gap; /* some segment of the peer has arrived before an earlier one */
 };
 
 /* Send window of one distribution link. Limits the unacknowledged bytes so that bulk data in

@@ -312,6 +312,10 @@ bool conn_is_acknowledged(const struct net_conn *c)
 	if (uv_fileno((const uv_handle_t *)&c->tcp, &fd) != 0)
 		return false;
 	net_socket_path_stats(fd, &path);
+	/* In a handshake, the peer may have responded with a certificate that exceeds the path MTU.
+	 */
+	if (c->state != CONN_UP && path.has_seen_gap)
+		return false;
 	return path.acknowledging;
 }
 

@@ -41,6 +41,7 @@ void net_socket_path_stats(int fd, struct link_tcp_stats *ret)
 	/* Probes replace retransmissions if this host cannot send at all, as without a route. */
 	ret->acknowledging =
 	    info.tcpi_bytes_acked > 0 && info.tcpi_retransmits == 0 && info.tcpi_probes == 0;
+	ret->has_seen_gap = info.tcpi_rcv_ooopack > 0;
 	ret->blackhole_size =
 	    detect_mtu_blackhole(&info, ret->unacked_bytes - info.tcpi_notsent_bytes);
 	if (info.tcpi_min_rtt == UINT32_MAX)

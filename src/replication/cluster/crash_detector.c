@@ -13,6 +13,7 @@ void crash_detector_on_connect(struct cluster *c, struct member *m, uint64_t epo
 	if (!m->linked || epoch != m->epoch)
 		return;
 	m->endpoints = *ends;
+	m->was_proxied = crash_detector_is_proxied(m);
 	cluster_message_begin(c, WIRE_ENDPOINTS);
 	wire_put_endpoints(&c->scratch, &wire);
 	cluster_message_send(c, m);
@@ -72,6 +73,7 @@ enum status crash_detector_on_message(struct cluster *c, struct member *m, struc
 		st = wire_get_endpoints(body, &ends);
 		if (st == ST_OK)
 			m->peer_endpoints = (struct link_endpoints){ends.local, ends.remote};
+		m->was_proxied = crash_detector_is_proxied(m);
 		return st;
 	}
 	st = wire_get_process_exit(body, &ended);
@@ -135,5 +137,7 @@ void crash_detector_advance(struct cluster *c)
 
 bool crash_detector_is_proxied(const struct member *m)
 {
-	return m->endpoints.local != 0 && m->peer_endpoints.local != 0 && !is_direct(m);
+	if (m->endpoints.local == 0 || m->peer_endpoints.local == 0)
+		return m->was_proxied;
+	return !is_direct(m);
 }

@@ -52,7 +52,8 @@ void crash_detector_on_heartbeat(struct cluster *c, struct member *m,
  * not wait for its lease to expire. Called once per cluster_step(). */
 void crash_detector_advance(struct cluster *c);
 
-/* Return true if the latest link to m is known to pass through a proxy or address translation. */
+/* Return true if the latest link to m whose endpoints are known passed through a proxy or address
+ * translation. */
 bool crash_detector_is_proxied(const struct member *m);
 
 #endif

@@ -77,6 +77,7 @@ struct member {
 	/* liveness connection endpoints as seen locally; zero if unknown */
 	struct link_endpoints endpoints;
 	struct link_endpoints peer_endpoints; /* the same endpoints as reported by the peer */
+	bool was_proxied; /* on earlier links; see crash_detector_is_proxied() */
 
 	bool identified;           /* a header has been received since this process started */
 	struct wire_header header; /* header of its latest message, which identifies it */
