@@ -375,6 +375,7 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
 
 static void apply_login(struct upstream *up)
 {
+	const uint64_t timeouts = path_io_history()->timeouts;
 	struct upstream_set *set = up->set;
 	char reason[UPSTREAM_REASON_MAX];
 	struct upstream_config *config;
@@ -384,6 +385,8 @@ static void apply_login(struct upstream *up)
 	if (upstream_config_parse(set->file, up->config->name, up->config->entry, &config,
 	                          reason) == ST_OK)
 		next = upstream_new(set, config);
+	if (next == NULL && path_io_history()->timeouts != timeouts)
+		return; /* the next tick tries again */
 	if (next == NULL) {
 		up->config->allows_login = false; /* the next challenge is reported as a failure */
 		up->lists_fetched = false;

@@ -79,7 +79,8 @@ def test_program(tmp_path):
                 lambda: fcntl.fcntl(lease, fcntl.F_GETLEASE) != fcntl.F_WRLCK, 30, "execve() waits"
             )
             wait_working(alice, "web")
-            assert not lab.log.grep("MCP server slow: [0-9]+ tool")
+            # The child has its thread's name until execve() returns.
+            subprocess.run(["pgrep", "-P", str(alice.node.pid()), "erlmcp-path"], check=True)
         wait_working(alice, "slow")
 
 

@@ -41,6 +41,7 @@ struct helper {
 };
 
 struct patience {
+	int64_t total_us;
 	int64_t spent_us;
 	int64_t updated_us;
 };
@@ -160,7 +161,8 @@ static struct helper *find_idle_helper(void)
 void path_io_set_patience(unsigned patience_ms)
 {
 	caller.patience_us = (int64_t)patience_ms * 1000;
-	caller.for_files = caller.for_programs = (struct patience){0};
+	caller.for_files = (struct patience){.total_us = caller.patience_us};
+	caller.for_programs = (struct patience){.total_us = caller.patience_us / 3};
 	if (patience_ms == 0)
 		return;
 	/* A thread cannot start once subprocesses have exhausted the task limit. */
@@ -209,13 +211,13 @@ static int64_t refill_patience(struct patience *patience)
 {
 	const int64_t now_us = thread_now_us();
 
-	if (patience->spent_us > caller.patience_us)
-		patience->spent_us = caller.patience_us;
+	if (patience->spent_us > patience->total_us)
+		patience->spent_us = patience->total_us;
 	patience->spent_us -= (now_us - patience->updated_us) / REFILL_DIVISOR;
 	if (patience->spent_us < 0)
 		patience->spent_us = 0;
 	patience->updated_us = now_us;
-	return (patience->spent_us + caller.patience_us) / 2 + 1;
+	return (patience->spent_us + patience->total_us) / 2 + 1;
 }
 
 /* With the lock held, run op until it is done or overdue. It is neither if there is no helper. */

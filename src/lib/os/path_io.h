@@ -25,17 +25,19 @@
 #define PATH_IO_THREAD_NAME "erlmcp-path"
 
 enum {
-	PATH_IO_LOOP_PATIENCE_MS = 600, /* well below SUBPROCESS_WATCHDOG_STALL_MS */
+	PATH_IO_LOOP_PATIENCE_MS =
+	    600, /* with a third more, still below SUBPROCESS_WATCHDOG_STALL_MS */
 	PATH_IO_LATE_RESULT_MS = 5000,
 	PATH_IO_HELPERS_MAX = 128,
-	PATH_IO_DIRECTORY_HELPERS_MAX = 4, /* overdue operations on the files of one directory */
-	PATH_IO_PROGRAM_HELPERS_MAX = 16,  /* overdue starts of one program */
+	PATH_IO_DIRECTORY_HELPERS_MAX = 32, /* overdue operations on the files of one directory */
+	PATH_IO_PROGRAM_HELPERS_MAX = 16,   /* overdue starts of one program */
 	PATH_IO_HANG_S = 10,
 	PATH_IO_NAME_MAX = 256, /* size of a path in messages; longer ones are truncated */
 };
 
 /* Let the calling thread wait for sleeping helpers for patience_ms in a row, and for a tenth of its
- * time in the long run. One operation gets half of what is left. 0 makes operations block again. */
+ * time in the long run. One operation gets half of what is left. Starts of programs have a further
+ * third of patience_ms. 0 makes operations block again. */
 void path_io_set_patience(unsigned patience_ms);
 
 /* --- Operations ------------------------------------------------------------------------------ */

@@ -429,7 +429,7 @@ enum status upstream_config_parse(const struct upstream_file *file, const char *
 	if (st == ST_OK)
 		st = collect_credentials(config);
 	/* A file that hangs must not pass for a missing one, which can select a default. */
-	if (st == ST_OK && path_io_history()->timeouts != timeouts) {
+	if (st != ST_NOMEM && path_io_history()->timeouts != timeouts) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX, "cannot read %s: %s",
 		               path_io_history()->path, PATH_IO_NOT_RESPONDING);
 		st = ST_NOT_FOUND;

@@ -174,7 +174,9 @@ static void exclude_path(struct buf *policy, const struct upstream_set *set, enu
 	const bool hangs =
 	    hung_paths_check(&confinement->hung_paths, path, upstream_set_now_ms(set));
 
-	add_item(policy, hangs ? SANDBOX_HUNG : item, path);
+	if (hangs)
+		item = item == SANDBOX_PROTECT ? SANDBOX_HUNG : SANDBOX_HUNG_GRANT;
+	add_item(policy, item, path);
 }
 
 static void exclude_paths(struct buf *policy, const struct upstream_set *set,
