@@ -30,7 +30,8 @@ for i in range(200):
         ctypes.CDLL(None).mmap(None, ctypes.c_size_t(4096), 1, 1, f.fileno(), ctypes.c_long(0)); f.write(bytes(1 << 20))"""
 
 
-def test_files_of_other_upstreams():
+@pytest.mark.parametrize("system_directory", ["/usr/lib", "/etc"])
+def test_files_of_other_upstreams(system_directory):
     """an upstream reads neither private files below /etc nor the files granted to another"""
     if not os.path.isdir("/etc/opt"):
         pytest.skip("/etc/opt does not exist")
@@ -42,7 +43,10 @@ def test_files_of_other_upstreams():
         (top / "project/public").touch()
         return {
             "crm": hostile(
-                top, sandbox={"read": ["/etc/opt/crm/granted", "project/data", "/usr/lib", *common]}
+                top,
+                sandbox={
+                    "read": ["/etc/opt/crm/granted", "project/data", system_directory, *common]
+                },
             ),
             "a": hostile(top, cwd=str(top / "project")),
         }
@@ -51,9 +55,9 @@ def test_files_of_other_upstreams():
         node = start(
             lab,
             with_mounts(
-                "mount -t tmpfs -o mode=755 none /etc/opt; cd /etc/opt; umask 22; mkdir crm closed\n"
-                "touch crm/granted crm/private crm/public closed/file\n"
-                "chmod 640 crm/private; chmod 750 closed"
+                "mount -t tmpfs -o mode=755 none /etc/opt; cd /etc/opt; umask 22; mkdir crm closed db\n"
+                "touch crm/granted crm/private crm/public closed/file db/key\n"
+                "chmod 640 crm/private db/key; chmod 750 closed"
             ),
             "crm",
             "a",
@@ -62,7 +66,7 @@ def test_files_of_other_upstreams():
         granted = ["/etc/opt/crm/granted", f"{lab.directory}/project/data/key"]
         for path in granted:
             assert alice.call("crm_run", code=f"open('{path}')") == "ok ", path
-        for path in granted + ["/etc/opt/crm/private", "/etc/opt/closed/file"]:
+        for path in granted + ["/etc/opt/crm/private", "/etc/opt/closed/file", "/etc/opt/db/key"]:
             assert "Permission denied" in alice.call("a_run", code=f"open('{path}')"), path
         for path in common + ["/etc/opt/crm/public", "public"]:
             assert alice.call("a_run", code=f"open('{path}')") == "ok ", path

@@ -280,7 +280,8 @@ void ruleset_hide_private_files(struct ruleset *r, char *path)
 		struct stat st;
 		DIR *stream;
 
-		if (lstat(next, &st) != 0 || list_has(&r->hidden, next))
+		/* A grant of path itself takes effect even if path is hidden. */
+		if (lstat(next, &st) != 0 || (next != path && list_has(&r->hidden, next)))
 			continue;
 		if (!is_public(&st) || (S_ISDIR(st.st_mode) && (st.st_mode & S_IXOTH) == 0)) {
 			if (access(next, S_ISDIR(st.st_mode) ? X_OK : R_OK) == 0)
