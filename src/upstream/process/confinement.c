@@ -175,7 +175,7 @@ static void exclude_path(struct buf *policy, const struct upstream_set *set, enu
 	    hung_paths_check(&confinement->hung_paths, path, upstream_set_now_ms(set));
 
 	if (hangs)
-		item = item == SANDBOX_PROTECT ? SANDBOX_HUNG : SANDBOX_HUNG_GRANT;
+		item = item == SANDBOX_HIDE ? SANDBOX_HUNG_WRITABLE : SANDBOX_HUNG;
 	add_item(policy, item, path);
 }
 

@@ -105,15 +105,18 @@ static void exclude_all(const struct ruleset *r, struct string_list *list,
 		ruleset_exclude(r, list, paths.items[i]);
 }
 
-/* These may be secrets or paths that users control, and must not be touched. */
-static void exclude_hung_paths(struct ruleset *r, struct string_list *list,
-                               const struct sandbox_policy *policy, enum sandbox_item item)
+/* These cannot be searched for private files, so they count as secrets. Links in the operator's own
+ * paths stay trusted, because other exclusions follow them. */
+static void exclude_hung_paths(struct ruleset *r, const struct sandbox_policy *policy)
 {
-	const struct string_list paths = policy_values(policy, item);
+	const struct string_list trusted = policy_values(policy, SANDBOX_HUNG);
+	const struct string_list writable = policy_values(policy, SANDBOX_HUNG_WRITABLE);
 
-	for (size_t i = 0; i < paths.n; i++) {
-		string_list_add(list, paths.items[i]);
-		string_list_add(&r->foreign, paths.items[i]);
+	for (size_t i = 0; i < trusted.n; i++)
+		string_list_add(&r->secret, trusted.items[i]);
+	for (size_t i = 0; i < writable.n; i++) {
+		string_list_add(&r->secret, writable.items[i]);
+		string_list_add(&r->foreign, writable.items[i]);
 	}
 }
 
@@ -361,8 +364,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	if (is_trial(policy))
 		home_mark_temporary(&dirs);
 	home_set_owner(&dirs, policy->owner_id);
-	exclude_hung_paths(r, &r->secret, policy, SANDBOX_HUNG);
-	exclude_hung_paths(r, &r->hidden, policy, SANDBOX_HUNG_GRANT);
+	exclude_hung_paths(r, policy);
 	find_untrusted_paths(r, policy);
 	if (ruleset_is_untrusted(r, dirs.tmp_alias)) /* another user could redirect it */
 		dirs.tmp_alias = dirs.tmp;

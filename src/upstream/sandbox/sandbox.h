@@ -53,17 +53,16 @@ enum { SANDBOX_HOME_RETENTION_DAYS = 7 };
 
 /* The items of a policy. Relative paths start at the node's working directory. */
 enum sandbox_item {
-	SANDBOX_ABI = 'a',     /* Landlock ABI version to use, at least 1 */
-	SANDBOX_READ = 'r',    /* path that can be read and executed; repeatable */
-	SANDBOX_WRITE = 'w',   /* path that can also be modified; repeatable */
-	SANDBOX_PROTECT = 'p', /* path that no grant includes; repeatable */
-	SANDBOX_HUNG = 'H',    /* likewise, but canonical and not responding; repeatable */
-	SANDBOX_HIDE = 'x',    /* path that only an explicit grant includes; repeatable */
-	SANDBOX_FOREIGN = 'f', /* path that another upstream can read; repeatable */
-	SANDBOX_HUNG_GRANT =
-	    'X',             /* either of those, but canonical and not responding; repeatable */
-	SANDBOX_PIN = 'P',   /* directory that no grant allows to be replaced; repeatable */
-	SANDBOX_TRUST = 'c', /* file or directory of CA certificates; repeatable */
+	SANDBOX_ABI = 'a',           /* Landlock ABI version to use, at least 1 */
+	SANDBOX_READ = 'r',          /* path that can be read and executed; repeatable */
+	SANDBOX_WRITE = 'w',         /* path that can also be modified; repeatable */
+	SANDBOX_PROTECT = 'p',       /* path that no grant includes; repeatable */
+	SANDBOX_HUNG = 'H',          /* likewise, but canonical and not responding; repeatable */
+	SANDBOX_HUNG_WRITABLE = 'X', /* likewise, and users control it; repeatable */
+	SANDBOX_HIDE = 'x',          /* path that only an explicit grant includes; repeatable */
+	SANDBOX_FOREIGN = 'f',       /* path that another upstream can read; repeatable */
+	SANDBOX_PIN = 'P',           /* directory that no grant allows to be replaced; repeatable */
+	SANDBOX_TRUST = 'c',         /* file or directory of CA certificates; repeatable */
 	SANDBOX_IMPLICIT =
 	    'b',             /* path that is granted like the command's installation; repeatable */
 	SANDBOX_TASKS = 'T', /* RLIMIT_NPROC; optional */
