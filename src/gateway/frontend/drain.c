@@ -68,6 +68,8 @@ static bool must_stop_accepting(const struct frontend_drain *d, const struct req
 {
 	const int64_t halfway_us = d->since_us + (d->status.deadline_us - d->since_us) / 2;
 
+	if (count->total == 0 && awaited_calls(d) == 0)
+		return true; /* only queued requests and handshakes remain */
 	if (count->late == 0)
 		return false;
 	if (count->late >= count->total && awaited_calls(d) <= count->total)
