@@ -118,7 +118,8 @@ static void set_agreed_offset(struct cluster *c, int64_t offset_us)
 		c->agreed_shift_us = 0;
 	if (c->agreed_wall_offset_us != 0 && abs_i64(jump_us) > CLOCK_SKEW_MAX_US) {
 		c->agreed_shift_us += jump_us;
-		c->agreed_shifted_us = c->now_us;
+		if (!was_shifted || abs_i64(jump_us) > shift_max_us)
+			c->agreed_shifted_us = c->now_us;
 	}
 	c->agreed_wall_offset_us = offset_us;
 	if (was_shifted != agreed_time_is_shifted(c))
