@@ -3,7 +3,7 @@
 cd "$(dirname "$0")/../../src" || exit 1
 
 calls='f?open|openat|opendir|scandir|glob|l?stat|fstatat|statv?fs|access|faccessat|realpath|readlink'
-calls="$calls|mkdir|unlink|rename|posix_spawnp?|uv_spawn|get(pw|gr)(nam|uid|gid)|getaddrinfo"
+calls="$calls|mkdir|unlink|rename|posix_spawnp?|uv_spawn|getpwnam|getpwuid|getgrnam|getgrgid|getaddrinfo"
 calls="$calls|[A-Za-z0-9_]*(json|STORE)_load_file|BIO_new_file|uv_queue_work|uv_getaddrinfo|uv_fs_[a-z]+"
 
 other_processes='upstream/sandbox/|upstream/package/(contents|store)\.c|node/feature/pins/command\.c'
