@@ -48,12 +48,12 @@ class User:
         }
         self.ids = itertools.count(1)
 
-    def connect(self):
+    def open_connection(self):
         return self.node.lab.connect(self.node.lab.fabric.address(self.node.host), PORT)
 
     def send(self, verb, body=None, path="/mcp", headers=None):
         """Send an HTTP request and return the response, whose body has not been read."""
-        connection = self.connect()
+        connection = self.open_connection()
         connection.request(
             verb,
             path,

@@ -77,7 +77,7 @@ class Cluster(Gateway):
 
 
 class BalancedUser(User):
-    def connect(self):
+    def open_connection(self):
         return self.node.lab.connect("127.0.0.1", balancers.BALANCER_PORT)
 
 
