@@ -62,7 +62,7 @@ static const char *fold_key(struct checker *c, const char *key, bool drop_separa
 
 static bool check_string(struct checker *c, struct bytes_view text)
 {
-	if (memchr(text.at, '\\', text.len) == NULL)
+	if (memmem(text.at, text.len, "\\u", 2) == NULL)
 		return true;
 	buf_reset(&c->scratch);
 	if (!json_string_unescape(&c->scratch, text))

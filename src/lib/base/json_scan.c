@@ -319,6 +319,10 @@ bool json_scan_finish(struct json_scanner *s)
 
 /* --- String conversion ----------------------------------------------------------------------- */
 
+/* The text after an escape is converted in runs of this size, because appending each of many
+ * escapes separately is slow. */
+enum { RUN_BYTES = 64 };
+
 /* Decode the valid escape sequence at *at and advance past it. The result may be a surrogate. */
 static uint32_t read_escape(const uint8_t **at, const uint8_t *end)
 {
@@ -345,15 +349,22 @@ bool json_string_unescape(struct buf *b, struct bytes_view string)
 	bool exact = true;
 
 	while ((escape = memchr(at, '\\', (size_t)(end - at))) != NULL) {
-		uint8_t encoded[4];
-		uint32_t code;
+		uint8_t run[RUN_BYTES];
+		size_t len = 0;
 
 		buf_bytes(b, at, (size_t)(escape - at));
-		at = escape;
-		code = read_escape(&at, end);
-		exact = exact && utf8_is_code_point(code);
-		buf_bytes(b, encoded,
-		          utf8_write(encoded, utf8_is_code_point(code) ? code : 0xfffd));
+		for (at = escape; at < end && len <= sizeof run - UNICODE_ESCAPE_LEN;) {
+			uint32_t code;
+
+			if (*at != '\\') {
+				run[len++] = *at++;
+				continue;
+			}
+			code = read_escape(&at, end);
+			exact = exact && utf8_is_code_point(code);
+			len += utf8_write(run + len, utf8_is_code_point(code) ? code : 0xfffd);
+		}
+		buf_bytes(b, run, len);
 	}
 	buf_bytes(b, at, (size_t)(end - at));
 	return exact;
@@ -373,25 +384,46 @@ bool json_string_equals(struct bytes_view string, const char *text)
 	return at == end && *text == '\0';
 }
 
-void json_string_escape(struct buf *b, struct bytes_view text)
+/* Store a byte of a string as JSON spells it, and return the length of that. */
+static size_t escape_byte(uint8_t byte, uint8_t ret[UNICODE_ESCAPE_LEN])
 {
-	static const uint8_t short_forms[0x80] = {
+	static const uint8_t short_forms[0x100] = {
 	    ['"'] = '"',  ['\\'] = '\\', ['\b'] = 'b', ['\f'] = 'f',
 	    ['\n'] = 'n', ['\r'] = 'r',  ['\t'] = 't'};
+	static const uint8_t digits[] = "0123456789ABCDEF";
+
+	if (short_forms[byte] != 0) {
+		ret[0] = '\\';
+		ret[1] = short_forms[byte];
+		return 2;
+	}
+	if (byte < ' ') {
+		const uint8_t escape[] = {
+		    '\\', 'u', '0', '0', digits[byte >> 4], digits[byte & 0xf]};
+
+		memcpy(ret, escape, sizeof escape);
+		return sizeof escape;
+	}
+	ret[0] = byte;
+	return 1;
+}
+
+void json_string_escape(struct buf *b, struct bytes_view text)
+{
 	const uint8_t *const end = text.at + text.len;
 	const uint8_t *pending = text.at;
+	const uint8_t *at;
 
 	buf_u8(b, '"');
-	for (const uint8_t *at = pending; (at = skip_plain_text(at, end)) < end; at++) {
-		if (*at >= 0x80)
-			continue;
+	while ((at = skip_plain_text(pending, end)) < end) {
+		uint8_t run[RUN_BYTES];
+		size_t len = 0;
+
 		buf_bytes(b, pending, (size_t)(at - pending));
-		pending = at + 1;
-		buf_u8(b, '\\');
-		if (short_forms[*at] != 0)
-			buf_u8(b, short_forms[*at]);
-		else
-			buf_printf(b, "u%04X", *at);
+		while (at < end && len <= sizeof run - UNICODE_ESCAPE_LEN)
+			len += escape_byte(*at++, run + len);
+		buf_bytes(b, run, len);
+		pending = at;
 	}
 	buf_bytes(b, pending, (size_t)(end - pending));
 	buf_u8(b, '"');

@@ -3,12 +3,14 @@
 
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "mcp/apps.h"
 #include "mcp/footprint.h"
 #include "mcp/jsonrpc.h"
@@ -136,6 +138,25 @@ TEST(any_failed_allocation_aborts)
 	}
 }
 
+/* Escapes are converted in runs, so they are tried at every distance from the first one. */
+TEST(strings_are_converted_as_by_jansson)
+{
+	for (int gap = 0; gap < 140; gap++) {
+		json_auto_t *string = json_sprintf("\n%*s\U0001F600\x1f\"\\\u00e9\x7f", gap, "");
+		char *plain = json_dumps(string, JSON_ENCODE_ANY);
+		char *ascii = json_dumps(string, JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
+		json_auto_t *opaque = payload_new(text_view(ascii));
+		json_auto_t *decoded = payload_decode(opaque, NULL);
+		AUTO_BUF written = buf_with_limit(SIZE_MAX);
+
+		payload_write(&written, string);
+		assert_string_equal(buf_text(&written), plain);
+		assert_true(json_equal(decoded, string));
+		free(plain);
+		free(ascii);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -143,6 +164,7 @@ int main(void)
 	    cmocka_unit_test(string_cannot_imitate_an_opaque_value),
 	    cmocka_unit_test(opaque_ids_have_the_same_length_limit),
 	    cmocka_unit_test(opaque_link_names_no_page),
+	    cmocka_unit_test(strings_are_converted_as_by_jansson),
 	    cmocka_unit_test(any_failed_allocation_aborts),
 	};
 
