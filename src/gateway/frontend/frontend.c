@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "gateway/frontend/internal.h"
-#include "gateway/frontend/probes.h"
 #include "gateway/frontend/router.h"
 #include "lib/os/loop_thread.h"
 
@@ -185,6 +184,21 @@ static void close_services(struct frontend *f)
 	}
 }
 
+/* Return whether unparsed input starts with a request for one of these endpoints. Implements
+ * http_server_ops.is_probe. */
+static bool probe_starts_input(const uint8_t *input, size_t len)
+{
+	static const char *const starts[] = {"GET /readyz ", "HEAD /readyz ", "GET /livez ",
+	                                     "HEAD /livez ", "GET /health ",  "HEAD /health ",
+	                                     "GET /metrics "};
+
+	for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
+		if (len >= strlen(starts[i]) && memcmp(input, starts[i], strlen(starts[i])) == 0)
+			return true;
+	}
+	return false;
+}
+
 static enum status on_thread_open(void *arg, struct uv_loop_s *loop)
 {
 	struct frontend *f = arg;
@@ -279,6 +293,13 @@ static void on_thread_close(void *arg)
 		;
 	close_services(f);
 	http_server_close(f->http, on_http_closed, f);
+}
+
+/* Return whether these endpoints send queries of this type to the node's loop. */
+static bool probe_sends_query(enum node_request_type type)
+{
+	return type == TO_NODE_READYZ || type == TO_NODE_HEALTH || type == TO_NODE_METRICS ||
+	       type == TO_NODE_OPENMETRICS;
 }
 
 static void execute_ipc_request(struct frontend *f, struct ipc_request *request)

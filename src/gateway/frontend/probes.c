@@ -14,25 +14,6 @@ struct probe {
 	enum node_request_type page;
 };
 
-bool probe_starts_input(const uint8_t *input, size_t len)
-{
-	static const char *const starts[] = {"GET /readyz ", "HEAD /readyz ", "GET /livez ",
-	                                     "HEAD /livez ", "GET /health ",  "HEAD /health ",
-	                                     "GET /metrics "};
-
-	for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
-		if (len >= strlen(starts[i]) && memcmp(input, starts[i], strlen(starts[i])) == 0)
-			return true;
-	}
-	return false;
-}
-
-bool probe_sends_query(enum node_request_type type)
-{
-	return type == TO_NODE_READYZ || type == TO_NODE_HEALTH || type == TO_NODE_METRICS ||
-	       type == TO_NODE_OPENMETRICS;
-}
-
 static const char *page_content_type(enum node_request_type page)
 {
 	switch (page) {

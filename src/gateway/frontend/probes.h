@@ -20,12 +20,6 @@ void probe_health(struct frontend *f, uint64_t connection, const struct http_req
  * header. */
 void probe_metrics(struct frontend *f, uint64_t connection, const struct http_request *q);
 
-/* Return whether unparsed input starts with a request for one of these endpoints. Implements
- * http_server_ops.is_probe. */
-bool probe_starts_input(const uint8_t *input, size_t len);
-/* Return whether these endpoints send queries of this type to the node's loop. */
-bool probe_sends_query(enum node_request_type type);
-
 /* Allowed methods and route entries of the probe endpoints, for inclusion in every route table. */
 #define PROBE_METHODS (1U << HTTP_METHOD_GET | 1U << HTTP_METHOD_HEAD)
 #define PROBE_ROUTES                                                                        \
