@@ -260,6 +260,34 @@ def test_current_rules_govern_earlier_calls(lab):
     assert "may have taken effect" in text_of(team.last_message(bob.send("POST", undelivered)))
 
 
+@pytest.mark.timing
+def test_polls_are_not_checked_again(lab):
+    """polling a task takes about the same CPU time with and without a rule on its arguments"""
+    bob = team.User(lab.nodes[0], "bob")
+    pathlib.Path(lab.directory, "go").touch()
+    arguments = {**DOCS, "values": [0.1 + 0.2] * 10000}
+    started = bob.request("tools/call", name="peek", arguments=arguments, _meta=TASKS)
+
+    def has_result():
+        return "payload" in str(
+            bob.request("tasks/get", taskId=started["result"]["taskId"], _meta=TASKS)
+        )
+
+    def cpu_ticks():
+        fields = pathlib.Path(f"/proc/{bob.node.pid()}/stat").read_text().split()
+        return int(fields[13]) + int(fields[14])
+
+    def cost_of_polls():
+        wait_until(has_result, 60)
+        before = cpu_ticks()
+        assert all(has_result() for _ in range(100))
+        return cpu_ticks() - before
+
+    with_rule = cost_of_polls()
+    lab.enforce(FREE)
+    assert with_rule < 2.5 * cost_of_polls()
+
+
 def test_apply_rejects_constraints_without_effect(lab):
     """apply names the keyword that would be ignored, and the fix"""
     for rule, fix in [

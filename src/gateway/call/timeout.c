@@ -30,12 +30,10 @@ int64_t gateway_call_stall_limit_us(const struct gateway_call *call)
 static int64_t timeout_us(const struct gateway_call *call)
 {
 	const struct catalog_entry *entry = call->invocation.entry;
-	const char *reason;
-	int code;
 	INPUT_SCOPE(call_request_source(call->request));
 
 	if (entry == NULL && call->request != NULL && gateway_call_refusal(call) == NULL)
-		entry = catalog_resolve(call->gateway, call->request, &code, &reason);
+		entry = catalog_resolve_name(call->gateway, call->request);
 	if (entry == NULL || entry->provider->timeout_ms == NULL)
 		return (int64_t)PROVIDER_TIMEOUT_DEFAULT_MS * 1000;
 	return entry->provider->timeout_ms(entry) * 1000;

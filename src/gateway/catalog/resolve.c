@@ -485,13 +485,13 @@ static const struct catalog_entry *follow_route(const struct gateway *gw, const 
 	return entry;
 }
 
-const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
-                                            int *ret_code, const char **ret_reason)
+static const struct catalog_entry *resolve_if_allowed(const struct gateway *gw, const json_t *root,
+                                                      struct access_target target, int *ret_code,
+                                                      const char **ret_reason)
 {
 	const struct call_context context = call_context_get(root);
 	const struct catalog_client client = {.endpoint = context.endpoint,
 	                                      .caller = &context.caller};
-	struct access_target target = catalog_access_target(root);
 	const struct call_route route = call_route_get(root);
 	struct resolution result =
 	    failure(RPC_INVALID_PARAMS, "the upstream is not configured on this node, or its "
@@ -517,6 +517,22 @@ const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json
 	*ret_code = result.entry == NULL ? result.code : 0;
 	*ret_reason = result.reason;
 	return result.entry;
+}
+
+const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
+                                            int *ret_code, const char **ret_reason)
+{
+	return resolve_if_allowed(gw, root, catalog_access_target(root), ret_code, ret_reason);
+}
+
+const struct catalog_entry *catalog_resolve_name(const struct gateway *gw, const json_t *root)
+{
+	struct access_target target = catalog_access_target(root);
+	const char *reason;
+	int code;
+
+	target.arguments = NULL;
+	return resolve_if_allowed(gw, root, target, &code, &reason);
 }
 
 json_t *gateway_catalog_names(const struct gateway *gw)

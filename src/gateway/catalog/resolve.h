@@ -61,6 +61,10 @@ struct access_target catalog_access_target(const json_t *root);
 const struct catalog_entry *catalog_resolve(const struct gateway *gw, const json_t *root,
                                             int *ret_code, const char **ret_reason);
 
+/* Like catalog_resolve(), but without the costly check of the arguments, so the result must not be
+ * used to run the call. */
+const struct catalog_entry *catalog_resolve_name(const struct gateway *gw, const json_t *root);
+
 /* Return the catalog as a client sees it, before access rules. The caller frees its sources. */
 struct catalog_view catalog_open_view(const struct gateway *gw,
                                       const struct catalog_client *client);
