@@ -112,6 +112,9 @@ static void update_alarms(struct node *n, enum tls_port port)
 
 	(void)snprintf(detail, sizeof detail, "is unchanged because %s. Correct the files",
 	               p->error);
+	if (strcmp(p->alarm_error, p->error) != 0) /* an active alarm would keep its text */
+		set_alarm(n, ALARM_TLS_RELOAD, port, &p->reload_alarm, NULL);
+	memcpy(p->alarm_error, p->error, sizeof p->error);
 	set_alarm(n, ALARM_TLS_RELOAD, port, &p->reload_alarm,
 	          p->failures >= ALARM_FAILURES ? detail : NULL);
 	/* An active alarm would keep the date of the previous certificate. */

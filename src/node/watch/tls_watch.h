@@ -20,6 +20,7 @@ struct tls_watch_port {
 	char error[TLS_ERROR_MAX];
 	unsigned failures; /* consecutive failed reloads */
 	bool reload_alarm;
+	char alarm_error[TLS_ERROR_MAX]; /* the error in its text */
 	bool expiry_alarm;
 };
 
