@@ -157,6 +157,19 @@ def test_refused_user():
         lab.wait_served(mallory)
 
 
+def test_blocked_suspect():
+    """blocking the suspect, as the alarm advises, prevents a second crash"""
+    with Cluster(1) as lab:
+        node = lab.start_serving()
+        mallory = User(node, "mallory")
+        lab.wait(lambda: not attempt(mallory, "POISON"), "the crash")
+        restart_after_report(node)
+        lab.wait_served(mallory)
+        node.admin("user", "block", "mallory")
+        lab.wait(lambda: attempt(mallory).startswith("403"), "the block")
+        assert attempt(mallory, "POISON").startswith("403")
+
+
 def test_shared_token():
     """holders of the shared token are named by their address, and never refused"""
     with Cluster(1) as lab:

@@ -188,9 +188,9 @@ static bool needs_body(const struct mcp_request *request, const struct rejection
 
 	if (request->phase > PHASE_READ_BODY || head->method != HTTP_METHOD_POST)
 		return false;
-	/* Parsing it may be what crashes the node. */
-	if (quarantine_check_user(request->gateway->config.quarantine,
-	                          request->caller->identity.user) != NULL)
+	/* Parsing it may be what crashes the node, and why the user is refused or blocked. */
+	if (quarantine_suspects_user(request->gateway->config.quarantine,
+	                             request->caller->identity.user))
 		return false;
 	if (request->http != NULL && request->http->body_len > REJECTED_BODY_MAX)
 		return false;

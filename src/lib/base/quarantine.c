@@ -148,6 +148,19 @@ const char *quarantine_check_user(const struct quarantine *quarantine, const cha
 	return REFUSAL("this user's account");
 }
 
+bool quarantine_suspects_user(const struct quarantine *quarantine, const char *user)
+{
+	if (quarantine == NULL || user == NULL)
+		return false;
+	for (size_t i = 0; i < quarantine->n_crashes; i++) {
+		const struct attributed_crash *crash = &quarantine->crashes[i];
+
+		if (crash->counts && is_source(&crash->suspect, user, ""))
+			return true;
+	}
+	return false;
+}
+
 const char *quarantine_check_upstream(const struct quarantine *quarantine, const char *upstream,
                                       const char *user)
 {

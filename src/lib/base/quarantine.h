@@ -33,7 +33,7 @@ struct attributed_crash {
 	struct suspect suspect;
 	int64_t boot_ms;     /* relative to the current boot, so it may be negative */
 	int64_t wall_ms;     /* as in its report */
-	bool counts;         /* toward a quarantine */
+	_Atomic bool counts; /* toward a quarantine */
 	atomic_bool refuses; /* its suspect is in quarantine */
 };
 
@@ -62,6 +62,10 @@ bool quarantine_lift(struct quarantine *quarantine, const char *name);
 /* Return why the node refuses a user, as a static message for the client, or NULL if it does not.
  * Both arguments may be NULL. */
 const char *quarantine_check_user(const struct quarantine *quarantine, const char *user);
+
+/* Return whether a user is the suspect of any crash in the history, unless an operator has lifted
+ * that. Either argument may be NULL. Any thread. */
+bool quarantine_suspects_user(const struct quarantine *quarantine, const char *user);
 
 /* Return why the node refuses an upstream, or else the user's instances of it, as a static message
  * for the client. Returns NULL if it refuses neither. All arguments may be NULL. */
