@@ -324,7 +324,8 @@ class TaggedCluster(Lab):
     """Three nodes that can be partitioned, with API keys and the given upstreams."""
 
     def __init__(self, n_nodes=3, /, **servers):
-        super().__init__(n_nodes, **team.SETTINGS)
+        # Calls pile up during a fault, beyond the default limit of one user.
+        super().__init__(n_nodes, **team.SETTINGS, ERLMCP_PRINCIPAL_CALLS_MAX="256")
         self.servers = servers
         self.entries = self.nodes  # where clients send requests
         self.calls, self.keys = [], {}
