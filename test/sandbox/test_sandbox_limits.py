@@ -30,7 +30,7 @@ for i in range(200):
         ctypes.CDLL(None).mmap(None, ctypes.c_size_t(4096), 1, 1, f.fileno(), ctypes.c_long(0)); f.write(bytes(1 << 20))"""
 
 
-@pytest.mark.parametrize("system_directory", ["/usr/lib", "/etc"])
+@pytest.mark.parametrize("system_directory", ["/usr/lib", "/etc", "/etc/opt/db"])
 def test_files_of_other_upstreams(system_directory):
     """an upstream reads neither private files below /etc nor the files granted to another"""
     if not os.path.isdir("/etc/opt"):
@@ -57,7 +57,7 @@ def test_files_of_other_upstreams(system_directory):
             with_mounts(
                 "mount -t tmpfs -o mode=755 none /etc/opt; cd /etc/opt; umask 22; mkdir crm closed db\n"
                 "touch crm/granted crm/private crm/public closed/file db/key\n"
-                "chmod 640 crm/private db/key; chmod 750 closed"
+                "chmod 640 crm/private db/key; chmod 750 closed; PATH=$PATH:/etc/opt/db"
             ),
             "crm",
             "a",

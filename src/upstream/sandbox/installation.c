@@ -254,11 +254,15 @@ void installation_hide_foreign(struct ruleset *r, const char *path)
 
 	if (link != NULL) /* a user could otherwise hide what other upstreams need */
 		return;
-	if (ruleset_is_untrusted(r, real)) /* by name, since users control what is there */
+	if (ruleset_is_untrusted(r, real)) { /* by name, since users control what is there */
 		string_list_add(&r->hidden, real);
-	else if (is_common_path(real))
+		return;
+	}
+	/* The search of configuration_paths skips a hidden directory, which is still granted if it
+	 * holds the program. */
+	if (is_common_path(real) || fnmatch("?(/usr?(/local))/etc/*", real, FNM_EXTMATCH) == 0)
 		ruleset_hide_private_files(r, real);
-	else if (fnmatch("/@(proc|sys)/*", path, FNM_EXTMATCH) != 0)
+	if (!is_common_path(real) && fnmatch("/@(proc|sys)/*", path, FNM_EXTMATCH) != 0)
 		ruleset_exclude(r, &r->hidden, real);
 }
 
