@@ -180,6 +180,17 @@ struct postponed_rejection {
 	json_t *strings;            /* an object */
 };
 
+/* The user is in quarantine, or has been blocked after becoming the suspect of a crash. */
+static bool body_may_crash_node(const struct mcp_request *request)
+{
+	const struct quarantine *quarantine = request->gateway->config.quarantine;
+	const char *user = request->caller->identity.user;
+
+	if (request->denial == DENIAL_FORBIDDEN)
+		return quarantine_suspects_user(quarantine, user);
+	return quarantine_check_user(quarantine, user) != NULL;
+}
+
 /* The body tells whether a resend is a tool call, and has the ID of any request. It is not read for
  * the first attempt of a client that fails to authenticate. */
 static bool needs_body(const struct mcp_request *request, const struct rejection *rejection)
@@ -188,9 +199,7 @@ static bool needs_body(const struct mcp_request *request, const struct rejection
 
 	if (request->phase > PHASE_READ_BODY || head->method != HTTP_METHOD_POST)
 		return false;
-	/* Parsing it may be what crashes the node, and why the user is refused or blocked. */
-	if (quarantine_suspects_user(request->gateway->config.quarantine,
-	                             request->caller->identity.user))
+	if (body_may_crash_node(request))
 		return false;
 	if (request->http != NULL && request->http->body_len > REJECTED_BODY_MAX)
 		return false;
