@@ -17,7 +17,7 @@ enum { HANDSHAKE_PACER_QUEUES = 64 };
 struct handshake_pacer {
 	struct queue queues[HANDSHAKE_PACER_QUEUES];
 	unsigned next;     /* the queue to serve next */
-	unsigned divisor;  /* handshakes get 1/divisor of the time */
+	unsigned divisor;  /* handshakes get 1/divisor of the time; the owner may change it */
 	int64_t repaid_us; /* when the steps so far are within that share */
 };
 

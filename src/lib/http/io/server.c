@@ -16,6 +16,11 @@ enum {
 	EVICTABLE_DIVISOR = 4, /* with a low limit, 1/4 of the slots stay evictable */
 	LOW_WATERMARK = HTTP_OUT_HIGH_WATER / 2, /* unsent bytes at which on_drain fires */
 	HANDSHAKE_TIME_DIVISOR = 2,
+	/* Under overload, every excess request opens a connection. Its handshake takes time from
+	 * the requests that are already waiting, only to add one more to them. */
+	BACKLOG_HANDSHAKE_TIME_DIVISOR = 10,
+	BACKLOG_MEMORY_US = 250000, /* how long the server counts as backlogged */
+
 	/* A request that is not answered at once causes more work later, so its time counts this
 	 * many times. Excess requests then wait in the arrivals, where they cost the least, while a
 	 * flood of rejected ones hardly delays the others. */
@@ -61,6 +66,8 @@ struct http_server {
 	int64_t handshake_delay_us; /* how long the latest handshake waited for its first step */
 	struct queue arrivals; /* clients with a new request that is not a probe, oldest first */
 	int64_t arrivals_spent_us; /* like spent_us, but weighted */
+	int64_t backlog_until_us;  /* advanced whenever a time slice leaves arrivals waiting */
+
 	/* Clients that the server is waiting for: one queue per kind of wait, oldest first. */
 	struct queue timeouts[HTTP_WAIT_COUNT];
 	int64_t spent_us; /* time spent serving clients since the last pause */
@@ -237,6 +244,8 @@ static void run_handshakes(uv_timer_t *timer)
 	struct queue *link;
 	int64_t delay_ms;
 
+	s->pacer.divisor =
+	    now_us < s->backlog_until_us ? BACKLOG_HANDSHAKE_TIME_DIVISOR : HANDSHAKE_TIME_DIVISOR;
 	while ((link = handshake_pacer_pop(&s->pacer, now_us)) != NULL) {
 		const int64_t start_us = now_us;
 
@@ -466,6 +475,8 @@ static void serve_arrivals(struct http_server *s)
 		s->arrivals_spent_us +=
 		    c->dispatched ? UNFINISHED_ARRIVAL_WEIGHT * took_us : took_us;
 	}
+	if (!queue_empty(&s->arrivals))
+		s->backlog_until_us = server_now_us(s) + BACKLOG_MEMORY_US;
 }
 
 /* Serve ready clients round-robin, one request each, because a client can pipeline thousands of

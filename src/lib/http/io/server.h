@@ -19,7 +19,8 @@
  * per loop iteration. Iterations then stay short under any load, and probes pass that queue.
  *
  * With TLS, a handshake has the same time limit as request headers and counts toward the buffer
- * budget. Handshakes take at most half of the loop's time (lib/net/handshake_pacer.h). */
+ * budget. Handshakes take at most half of the loop's time, and a tenth while requests are queuing
+ * (lib/net/handshake_pacer.h). */
 #ifndef LIB_HTTP_IO_SERVER_H
 #define LIB_HTTP_IO_SERVER_H
 

@@ -52,6 +52,9 @@ def haproxy(text, addresses, node_port, public_port):
         # HAProxy advances one handshake per loop iteration. Keep it from starting them much faster,
         # or those of its health checks time out in its own queue.
         (r"^\tgrace ", "\ttune.maxaccept 1\n\ttune.runqueue-depth 2\n\tgrace "),
+        # By default, HAProxy stops reusing connections once a fifth of its descriptors are in use,
+        # so that under overload every call would need a handshake.
+        (r"^\tgrace ", "\ttune.pool-low-fd-ratio 90\n\ttune.pool-high-fd-ratio 95\n\tgrace "),
         (r"(^\tserver node\d .*\n)+", servers),
     ):
         text, count = re.subn(pattern, replacement, text, flags=re.MULTILINE)
