@@ -15,7 +15,7 @@ foreach name : [
   'retries-across-splits', 'revocations', 'slow-relay', 'snapshot-configuration', 'snapshot-lost',
   'spare-left', 'standby-leads', 'stop-across-healing', 'successor-abstains', 'table-clocks',
   'lost-segments', 'rollback-in-outage', 'rollback-erases-vote', 'seeds-replaced',
-  'keyed-begin-in-doubt', 'stall-in-flood',
+  'keyed-begin-in-doubt', 'stall-in-flood', 'stalled-owner',
   'removed-during-input', 'subscriptions-backoff', 'subscriptions-reset', 'transfer-to-syncing',
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'policy-hook',
   'upstreams-flap',

@@ -54,10 +54,12 @@ static int64_t executor_grace_us(const struct gateway_call *call)
 static void wait_for_executor(struct gateway_call *call, int64_t elapsed_us)
 {
 	call->waits.executor_us += elapsed_us;
-	if (call->waits.executor_us >= executor_grace_us(call))
+	if (call->waits.executor_us >= executor_grace_us(call)) {
 		gateway_call_claim(call, call->journal.owner, call->journal.claims, true);
-	else if (call->forward.relay == 0)
+		gateway_call_shorten_commit_wait(call, call->waits.executor_us);
+	} else if (call->forward.relay == 0) {
 		call->forward.target = 0;
+	}
 	gateway_call_continue(call);
 }
 

@@ -10,7 +10,7 @@ enum { HAS_REVISION = 0x80 };
 void forwarded_header_encode(struct buf *b, const struct forwarded_message *f)
 {
 	buf_u8(b, (uint8_t)f->type);
-	buf_u8(b, f->flags);
+	buf_u8(b, f->type == FORWARD_GONE ? f->stalled_s : f->flags);
 	buf_u64(b, f->relay);
 	buf_bytes(b, f->session, sizeof f->session);
 	buf_u32(b, f->stream);
@@ -64,6 +64,10 @@ static bool read_type_fields(struct cursor *c, struct forwarded_message *f)
 		return read_request_fields(c, f);
 	case FORWARD_RESPONSE:
 		return cursor_u64(c, &f->event) == ST_OK;
+	case FORWARD_GONE:
+		f->stalled_s = f->flags;
+		f->flags = 0;
+		return true;
 	default:
 		return peer_message_handler(f->type) == PEER_HANDLER_CALL;
 	}

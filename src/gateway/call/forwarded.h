@@ -29,7 +29,9 @@
  *   c cancel    JSON-RPC ID
  *   n notify    repeated: double progress (negative for a log message), u32 length, notification
  *   e response  u64 number of the outcome's event or 0, JSON-RPC response
- *   a attach, d detach, s started, g gone and x canceled have no payload. */
+ *   a attach, d detach, s started, g gone and x canceled have no payload.
+ *
+ * In a GONE message, stalled_s takes the place of the flags. */
 #ifndef GATEWAY_CALL_FORWARDED_H
 #define GATEWAY_CALL_FORWARDED_H
 
@@ -71,6 +73,8 @@ struct forwarded_message {
 	uint8_t session[FORWARD_ID_BYTES];
 	uint32_t stream;
 	uint64_t event; /* RESPONSE: journal event that committed the outcome, or 0 if none did */
+	/* GONE: for how many whole seconds the sender has been waiting for a commit of the call. */
+	uint8_t stalled_s;
 
 	/* REQUEST only: */
 	uint64_t epoch;  /* placement epoch under which the receiver owns the instance */

@@ -193,7 +193,7 @@ static void on_entry_message(struct gateway *gw, uint64_t from, const struct for
 		on_detach(call, from, f);
 	else if (call != NULL && (call->begin.stalled || (gateway_call_commit_is_overdue(call) &&
 	                                                  (f->flags & FORWARD_FETCH) == 0)))
-		relay_decline(gw, from, f);
+		relay_decline_stalled(call, from, f);
 	else if (call != NULL)
 		relay_add(call, from, f);
 	else if (f->type == FORWARD_REQUEST)
@@ -267,6 +267,7 @@ static void on_owner_message(struct gateway_call *call, const struct forwarded_m
 		gateway_call_abort_subscribers(call, ABORT_CANCELED, CALL_CANCELED_MESSAGE);
 		break;
 	default:
+		gateway_call_count_owner_stall(call, (int64_t)f->stalled_s * 1000000);
 		on_gone(call);
 	}
 }

@@ -36,6 +36,22 @@ void relay_decline(struct gateway *gw, uint64_t process, const struct forwarded_
 	relay_reply(gw, process, request, FORWARD_GONE, (struct bytes_view){NULL, 0}, 0);
 }
 
+static uint8_t stalled_seconds(const struct gateway_call *call)
+{
+	const int64_t seconds = call->waits.commit_us / 1000000;
+
+	return seconds < UINT8_MAX ? (uint8_t)seconds : UINT8_MAX;
+}
+
+void relay_decline_stalled(const struct gateway_call *call, uint64_t process,
+                           const struct forwarded_message *request)
+{
+	struct forwarded_message f = *request;
+
+	f.stalled_s = stalled_seconds(call);
+	relay_decline(call->gateway, process, &f);
+}
+
 static void send_on_relay(struct gateway_call *call, struct relay *r, enum peer_message_type type,
                           uint64_t event, struct bytes_view payload)
 {
@@ -43,6 +59,8 @@ static void send_on_relay(struct gateway_call *call, struct relay *r, enum peer_
 	    .relay = r->id, .stream = call->cursor.stream, .event = event};
 
 	memcpy(f.session, call->session.id.bytes, sizeof f.session);
+	if (type == FORWARD_GONE)
+		f.stalled_s = stalled_seconds(call);
 	relay_reply(call->gateway, r->process, &f, type, payload, call->group);
 	if (type != FORWARD_SLOW && type != FORWARD_STARTED && type != FORWARD_NOTIFY) {
 		queue_remove(&r->link);

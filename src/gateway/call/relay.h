@@ -21,6 +21,10 @@ static inline void relay_signal(struct gateway_call *call, enum peer_message_typ
 void relay_reply(struct gateway *gw, uint64_t process, const struct forwarded_message *request,
                  enum peer_message_type type, struct bytes_view payload, uint8_t group);
 
+/* Answer a request with a FORWARD_GONE that says how long the call has waited for a commit. */
+void relay_decline_stalled(const struct gateway_call *call, uint64_t process,
+                           const struct forwarded_message *request);
+
 /* Answer a request with FORWARD_GONE. */
 void relay_decline(struct gateway *gw, uint64_t process, const struct forwarded_message *request);
 

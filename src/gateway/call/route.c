@@ -266,15 +266,24 @@ static void reject(struct gateway_call *call, int code, const char *message)
 	gateway_call_start_journal(call);
 }
 
+static void reject_overdue(struct gateway_call *call)
+{
+	const bool was_forwarded = call->begin.after != 0;
+
+	reject(call, RPC_REJECTED,
+	       "no node could take the call within the upstream's "
+	       "timeout. Retry later, or ask an operator to check `erlmcp-admin status`");
+	if (was_forwarded)
+		gateway_call_shorten_commit_wait(call, call->waits.owner_us);
+}
+
 void gateway_call_route(struct gateway_call *call)
 {
 	INPUT_SCOPE(call_request_source(call->request));
 
 	gateway_call_enter(call, CALL_ROUTING);
 	if (gateway_call_routing_is_overdue(call))
-		reject(call, RPC_REJECTED,
-		       "no node could take the call within the upstream's "
-		       "timeout. Retry later, or ask an operator to check `erlmcp-admin status`");
+		reject_overdue(call);
 	else if (lacks_key(call) &&
 	         placement_policy_choose_other(placement_policy_of(call->gateway),
 	                                       call->invocation.entry->provider) == 0)

@@ -98,6 +98,26 @@ bool gateway_call_commit_is_overdue(const struct gateway_call *call)
 	return call->waits.commit_us >= gateway_call_stall_limit_us(call);
 }
 
+/* An owner repeats its total each time it declines. A read-only call that is still being forwarded
+ * starts a new attempt, which has its own deadline. */
+void gateway_call_count_owner_stall(struct gateway_call *call, int64_t stalled_us)
+{
+	struct call_waits *waits = &call->waits;
+
+	if (call->state == CALL_FOLLOWING && waits->executor_us < stalled_us)
+		waits->executor_us = stalled_us;
+	if (call->state == CALL_FORWARDED && !call->retryable && waits->owner_us < stalled_us)
+		waits->owner_us = stalled_us;
+}
+
+void gateway_call_shorten_commit_wait(struct gateway_call *call, int64_t waited_us)
+{
+	const int64_t max_us = gateway_call_stall_limit_us(call) / 2;
+
+	if (call->state == CALL_BEGINNING || call->state == CALL_CLAIMING)
+		call->waits.commit_us = waited_us < max_us ? waited_us : max_us;
+}
+
 /* Without this, a rolling restart could use up all attempts of a call that is only waiting for its
  * user. The wait ends when a running call would have timed out. */
 bool gateway_call_defers_last_attempt(const struct gateway_call *call)

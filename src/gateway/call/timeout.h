@@ -19,6 +19,14 @@ bool gateway_call_answer_is_overdue(const struct gateway_call *call);
  * cannot commit its claim or outcome because it is fenced. */
 bool gateway_call_commit_is_overdue(const struct gateway_call *call);
 
+/* Count the time for which the call's owner has waited for a commit, in microseconds, toward this
+ * node's wait for that owner. The client has been waiting all along. */
+void gateway_call_count_owner_stall(struct gateway_call *call, int64_t stalled_us);
+
+/* This node has given up on an owner after waited_us, and has just submitted the event that says
+ * so. Count that time toward the wait for its commit, which keeps at least half the stall limit. */
+void gateway_call_shorten_commit_wait(struct gateway_call *call, int64_t waited_us);
+
 /* Return whether the last attempt of a read-only call must not be started yet, because its client
  * is still being asked for input. */
 bool gateway_call_defers_last_attempt(const struct gateway_call *call);

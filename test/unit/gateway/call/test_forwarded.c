@@ -52,6 +52,18 @@ TEST(response_carries_its_event)
 	buf_close(&b);
 }
 
+TEST(gone_carries_the_stall)
+{
+	struct forwarded_message f = {.type = FORWARD_GONE, .stalled_s = 10};
+	AUTO_BUF b = buf_with_limit(1000);
+
+	forwarded_header_encode(&b, &f);
+	memset(&f, 0, sizeof f);
+	assert_int_equal(forwarded_message_decode(buf_view(&b), &f), ST_OK);
+	assert_int_equal(f.stalled_s, 10);
+	assert_int_equal(f.flags, 0);
+}
+
 static void assert_rejected_with_byte(struct buf *b, size_t offset, uint8_t value)
 {
 	const uint8_t original = b->base[offset];
@@ -82,6 +94,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(request_round_trips),
 	    cmocka_unit_test(response_carries_its_event),
+	    cmocka_unit_test(gone_carries_the_stall),
 	    cmocka_unit_test(malformed_message_is_rejected),
 	};
 
