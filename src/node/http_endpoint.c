@@ -16,7 +16,7 @@
 #include "upstream/upstream.h"
 
 /* For files that hang. No client waits yet, and nothing may be cached. */
-enum { STARTUP_PATIENCE_MS = 10000 };
+enum { STARTUP_WAIT_BUDGET_MS = 10000 };
 
 /* Log a message about an upstream during startup. The gateway logs later ones. */
 static void log_upstream_message(void *arg, enum upstream_log_level level, const char *text)
@@ -77,7 +77,7 @@ static bool start_features(struct node *n, const struct memory_budgets *budgets)
 		gateway->servers_file = n->config->mcp_servers_file;
 		gateway->request_bytes_max = budgets->requests;
 		gateway->upstream_buffer_bytes_max = budgets->upstream_buffers;
-		path_io_set_patience(STARTUP_PATIENCE_MS); /* upstreams may have used it up */
+		path_io_set_wait_budget(STARTUP_WAIT_BUDGET_MS); /* upstreams may have used it up */
 		st = features_start();
 	} else {
 		log_line(n->log, LOG_ERROR, "Cannot load the MCP catalog: %s", error);
@@ -159,8 +159,8 @@ bool node_open_http(struct node *n)
 {
 	bool opened;
 
-	path_io_set_patience(STARTUP_PATIENCE_MS);
+	path_io_set_wait_budget(STARTUP_WAIT_BUDGET_MS);
 	opened = open_http(n);
-	path_io_set_patience(0);
+	path_io_set_wait_budget(0);
 	return opened;
 }

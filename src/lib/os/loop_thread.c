@@ -167,7 +167,7 @@ static void *thread_main(void *arg)
 {
 	struct loop_thread *t = arg;
 
-	path_io_set_patience(PATH_IO_LOOP_PATIENCE_MS);
+	path_io_set_wait_budget(PATH_IO_LOOP_BUDGET_MS);
 	(void)uv_run(&t->loop, UV_RUN_DEFAULT);
 	hang_watch_leave();
 	return NULL;

@@ -14,7 +14,7 @@
 
 enum {
 	SLICE_US = 5000,     /* between looks at a helper's state */
-	REFILL_DIVISOR = 10, /* patience returns at this fraction of the time that passes */
+	REFILL_DIVISOR = 10, /* a budget refills at this fraction of the time that passes */
 };
 
 /* Belongs to its caller until it is overdue, and from then on to the list of overdue operations. */
@@ -40,7 +40,7 @@ struct helper {
 	int stat_fd;                 /* its stat file in /proc, or -1 */
 };
 
-struct patience {
+struct wait_budget {
 	int64_t total_us;
 	int64_t spent_us;
 	int64_t updated_us;
@@ -61,9 +61,9 @@ static struct {
             .marks = {&shared.marks, &shared.marks}};
 
 static _Thread_local struct {
-	int64_t patience_us;
-	struct patience for_files;
-	struct patience for_programs; /* separate, because loading one often waits for a disk */
+	int64_t budget_us;
+	struct wait_budget for_files;
+	struct wait_budget for_programs; /* separate, because loading one often waits for a disk */
 	struct path_io_history history;
 } caller;
 
@@ -158,12 +158,12 @@ static struct helper *find_idle_helper(void)
 	return added;
 }
 
-void path_io_set_patience(unsigned patience_ms)
+void path_io_set_wait_budget(unsigned budget_ms)
 {
-	caller.patience_us = (int64_t)patience_ms * 1000;
-	caller.for_files = (struct patience){.total_us = caller.patience_us};
-	caller.for_programs = (struct patience){.total_us = caller.patience_us / 3};
-	if (patience_ms == 0)
+	caller.budget_us = (int64_t)budget_ms * 1000;
+	caller.for_files = (struct wait_budget){.total_us = caller.budget_us};
+	caller.for_programs = (struct wait_budget){.total_us = caller.budget_us / 3};
+	if (budget_ms == 0)
 		return;
 	/* A thread cannot start once subprocesses have exhausted the task limit. */
 	pthread_mutex_lock(&shared.lock);
@@ -207,35 +207,35 @@ static bool is_blocked(const struct helper *helper, const struct operation *op)
 }
 
 /* Return the value of spent_us at which the next operation is overdue. */
-static int64_t refill_patience(struct patience *patience)
+static int64_t refill_budget(struct wait_budget *budget)
 {
 	const int64_t now_us = thread_now_us();
 
-	if (patience->spent_us > patience->total_us)
-		patience->spent_us = patience->total_us;
-	patience->spent_us -= (now_us - patience->updated_us) / REFILL_DIVISOR;
-	if (patience->spent_us < 0)
-		patience->spent_us = 0;
-	patience->updated_us = now_us;
-	return (patience->spent_us + patience->total_us) / 2 + 1;
+	if (budget->spent_us > budget->total_us)
+		budget->spent_us = budget->total_us;
+	budget->spent_us -= (now_us - budget->updated_us) / REFILL_DIVISOR;
+	if (budget->spent_us < 0)
+		budget->spent_us = 0;
+	budget->updated_us = now_us;
+	return (budget->spent_us + budget->total_us) / 2 + 1;
 }
 
 /* With the lock held, run op until it is done or overdue. It is neither if there is no helper. */
-static void run_on_helper(struct operation *op, struct patience *patience)
+static void run_on_helper(struct operation *op, struct wait_budget *budget)
 {
-	const int64_t limit_us = refill_patience(patience);
+	const int64_t limit_us = refill_budget(budget);
 	struct helper *helper = find_idle_helper();
 
 	if (helper == NULL)
 		return;
 	helper->operation = op;
 	(void)pthread_cond_signal(&helper->assigned);
-	while (!op->is_done && patience->spent_us < limit_us) {
+	while (!op->is_done && budget->spent_us < limit_us) {
 		if (thread_wait_until(&shared.done, &shared.lock, thread_now_us() + SLICE_US))
 			continue;
 		pthread_mutex_unlock(&shared.lock);
 		if (is_blocked(helper, op))
-			patience->spent_us += SLICE_US;
+			budget->spent_us += SLICE_US;
 		pthread_mutex_lock(&shared.lock);
 	}
 	if (op->is_done)
@@ -312,7 +312,7 @@ int path_io_run(path_io_fn *fn, const char *path, int option, struct buf *b)
 	struct operation *op;
 	int error = ETIMEDOUT;
 
-	if (caller.patience_us == 0)
+	if (caller.budget_us == 0)
 		return fn(path, option, b);
 	op = operation_new(path, b->max);
 	if (op == NULL)
@@ -345,7 +345,7 @@ int path_io_start_process(struct path_io_start *start, const char *name, pid_t *
 	struct operation *op;
 	int error = EINPROGRESS;
 
-	if (caller.patience_us == 0) {
+	if (caller.budget_us == 0) {
 		start->run(start);
 		return 0;
 	}

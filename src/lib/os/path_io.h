@@ -1,11 +1,11 @@
 /* Keeps a file system that hangs, such as an NFS mount without its server, from stopping an event
  * loop. See doc/internals/decisions/0049-paths-that-hang.md.
  *
- * On a thread that has called path_io_set_patience(), each operation runs on a helper thread. The
- * caller waits while the helper is runnable, but only briefly while it sleeps in the kernel. The
- * operation is then overdue: it fails with ETIMEDOUT, and so does every repetition, at once, until
- * the helper returns. Its late result answers repetitions for PATH_IO_LATE_RESULT_MS, so that a
- * slow file works on a retry. On other threads, operations simply block. */
+ * On a thread that has called path_io_set_wait_budget(), each operation runs on a helper thread.
+ * The caller waits while the helper is runnable, but only briefly while it sleeps in the kernel.
+ * The operation is then overdue: it fails with ETIMEDOUT, and so does every repetition, at once,
+ * until the helper returns. Its late result answers repetitions for PATH_IO_LATE_RESULT_MS, so that
+ * a slow file works on a retry. On other threads, operations simply block. */
 #ifndef LIB_OS_PATH_IO_H
 #define LIB_OS_PATH_IO_H
 
@@ -25,8 +25,8 @@
 #define PATH_IO_THREAD_NAME "erlmcp-path"
 
 enum {
-	PATH_IO_LOOP_PATIENCE_MS =
-	    600, /* with a third more, still below SUBPROCESS_WATCHDOG_STALL_MS */
+	/* With a third more, this is still below SUBPROCESS_WATCHDOG_STALL_MS. */
+	PATH_IO_LOOP_BUDGET_MS = 600,
 	PATH_IO_LATE_RESULT_MS = 5000,
 	PATH_IO_HELPERS_MAX = 128,
 	PATH_IO_DIRECTORY_HELPERS_MAX = 32, /* overdue operations on the files of one directory */
@@ -35,10 +35,10 @@ enum {
 	PATH_IO_NAME_MAX = 256, /* size of a path in messages; longer ones are truncated */
 };
 
-/* Let the calling thread wait for sleeping helpers for patience_ms in a row, and for a tenth of its
+/* Let the calling thread wait for sleeping helpers for budget_ms in a row, and for a tenth of its
  * time in the long run. One operation gets half of what is left. Starts of programs have a further
- * third of patience_ms. 0 makes operations block again. */
-void path_io_set_patience(unsigned patience_ms);
+ * third of budget_ms. 0 makes operations block again. */
+void path_io_set_wait_budget(unsigned budget_ms);
 
 /* --- Operations ------------------------------------------------------------------------------ */
 

@@ -56,7 +56,7 @@ static void hang_takes_one_helper_and_is_reported(void **state)
 	char path[PATH_IO_NAME_MAX];
 
 	(void)state;
-	path_io_set_patience(SHORT_MS);
+	path_io_set_wait_budget(SHORT_MS);
 	for (int i = 1; i < PATH_IO_HANG_S; i++) {
 		assert_int_equal(run_at_gate("/a/token", 0), ETIMEDOUT);
 		assert_false(path_io_find_hang(path));
@@ -71,7 +71,7 @@ static void hang_takes_one_helper_and_is_reported(void **state)
 static void slow_file_works_on_a_retry(void **state)
 {
 	(void)state;
-	path_io_set_patience(SHORT_MS);
+	path_io_set_wait_budget(SHORT_MS);
 	assert_int_equal(run_at_gate("/b/token", 0), ETIMEDOUT);
 	do /* again only if this process stalls until the result has expired */
 		release(1);
@@ -81,7 +81,7 @@ static void slow_file_works_on_a_retry(void **state)
 static void error_that_ends_a_hang_is_not_kept(void **state)
 {
 	(void)state;
-	path_io_set_patience(SHORT_MS);
+	path_io_set_wait_budget(SHORT_MS);
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(run_at_gate("/c/token", ENOTCONN), ETIMEDOUT);
 		release(1);
@@ -93,15 +93,15 @@ static void helpers_are_limited(void **state)
 	char path[32];
 
 	(void)state;
-	path_io_set_patience(SHORT_MS);
+	path_io_set_wait_budget(SHORT_MS);
 	for (int i = 0; i < 2 * PATH_IO_HELPERS_MAX; i++) {
 		(void)snprintf(path, sizeof path, "/users/%d", i);
 		assert_int_equal(run_at_gate(path, 0), ETIMEDOUT);
 	}
-	path_io_set_patience(LONG_MS);
+	path_io_set_wait_budget(LONG_MS);
 	assert_int_equal(path_io_access("/dev/null", F_OK), 0);
 	release(PATH_IO_DIRECTORY_HELPERS_MAX);
-	path_io_set_patience(SHORT_MS);
+	path_io_set_wait_budget(SHORT_MS);
 	for (int i = 0; i < 2 * PATH_IO_HELPERS_MAX; i++) {
 		(void)snprintf(path, sizeof path, "/%d/token", i);
 		assert_int_equal(run_at_gate(path, 0), ETIMEDOUT);
@@ -125,8 +125,8 @@ static void runnable_helper_is_not_overdue(void **state)
 	AUTO_BUF b = buf_with_limit(0);
 
 	(void)state;
-	path_io_set_patience(PATH_IO_LOOP_PATIENCE_MS);
-	assert_int_equal(path_io_run(stay_runnable, "/d/token", PATH_IO_LOOP_PATIENCE_MS, &b), 0);
+	path_io_set_wait_budget(PATH_IO_LOOP_BUDGET_MS);
+	assert_int_equal(path_io_run(stay_runnable, "/d/token", PATH_IO_LOOP_BUDGET_MS, &b), 0);
 }
 
 /* execve() waits while there is a write lease on the program. */
@@ -150,7 +150,7 @@ static void overdue_program_reports_its_error_later(void **state)
 		skip();
 	}
 	assert_int_equal(pipe(output), 0);
-	path_io_set_patience(SHORT_MS);
+	path_io_set_wait_budget(SHORT_MS);
 	assert_int_equal(subprocess_spawn(&(struct subprocess_config){.argv = argv},
 	                                  (int[]){output[0], output[1], output[1]}, &pid, text),
 	                 0);
