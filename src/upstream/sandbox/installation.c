@@ -247,6 +247,11 @@ static bool is_common_path(const char *real)
 	                 real, FNM_EXTMATCH) == 0;
 }
 
+static bool is_below_configuration_path(const char *real)
+{
+	return fnmatch("?(/usr?(/local))/etc/*", real, FNM_EXTMATCH) == 0;
+}
+
 void installation_hide_foreign(struct ruleset *r, const char *path)
 {
 	const char *link;
@@ -260,7 +265,7 @@ void installation_hide_foreign(struct ruleset *r, const char *path)
 	}
 	/* The search of configuration_paths skips a hidden directory, which is still granted if it
 	 * holds the program. */
-	if (is_common_path(real) || fnmatch("?(/usr?(/local))/etc/*", real, FNM_EXTMATCH) == 0)
+	if (is_common_path(real) || is_below_configuration_path(real))
 		ruleset_hide_private_files(r, real);
 	if (!is_common_path(real) && fnmatch("/@(proc|sys)/*", path, FNM_EXTMATCH) != 0)
 		ruleset_exclude(r, &r->hidden, real);
@@ -281,17 +286,29 @@ static void hide_ssh_server_files(struct ruleset *r)
 		(void)closedir(stream);
 }
 
+void installation_hide_system_secrets(struct ruleset *r)
+{
+	for (const char *const *path = system_secrets; *path != NULL; path++)
+		ruleset_exclude(r, &r->hidden, *path);
+	hide_ssh_server_files(r);
+	for (const char *const *path = configuration_paths; *path != NULL; path++)
+		ruleset_hide_private_files(r, launcher_format("%s", *path));
+}
+
+void installation_grant_working_directory(struct ruleset *r, const char *dir)
+{
+	/* The search of configuration_paths skips hidden directories, such as /etc/default. */
+	if (is_below_configuration_path(dir) && !ruleset_is_untrusted(r, dir))
+		ruleset_hide_private_files(r, launcher_format("%s", dir));
+	(void)ruleset_grant(r, dir, GRANT_IMPLICIT);
+}
+
 void installation_grant(struct ruleset *r, const char *program, char *const *args,
                         const char *search_path)
 {
 	const char *interpreter = find_interpreter(r, program, search_path);
 	char *rest = launcher_format("%s", search_path);
 
-	for (const char *const *path = system_secrets; *path != NULL; path++)
-		ruleset_exclude(r, &r->hidden, *path);
-	hide_ssh_server_files(r);
-	for (const char *const *path = configuration_paths; *path != NULL; path++)
-		ruleset_hide_private_files(r, launcher_format("%s", *path));
 	for (const char *const *path = system_paths; *path != NULL; path++)
 		(void)ruleset_grant(r, *path, GRANT_SYSTEM);
 	for (const char *const *path = devices; *path != NULL; path++)

@@ -231,7 +231,7 @@ static void enter_configured_directory(struct ruleset *r, const char *dir, const
 		launcher_fail("cannot enter the working directory %s: " UNTRUSTED_LINK
 		              "; set \"cwd\" to its target instead",
 		              dir, link);
-	(void)ruleset_grant(r, canonical, GRANT_IMPLICIT);
+	installation_grant_working_directory(r, canonical);
 	if (chdir(canonical) != 0 || getcwd(entered, sizeof entered) == NULL)
 		launcher_fail("%s: cannot enter the working directory: %s", command,
 		              strerror(errno));
@@ -380,6 +380,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 	if (getenv("HOME") != NULL)
 		ruleset_exclude(r, &r->hidden, getenv("HOME"));
 	hide_foreign_paths(r, policy);
+	installation_hide_system_secrets(r);
 	string_list_add(&r->writable, dirs.home);
 	string_list_add(&r->writable, dirs.tmp);
 	grant_all(r, policy, SANDBOX_READ, GRANT_READ);
