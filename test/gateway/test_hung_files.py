@@ -63,6 +63,13 @@ def wait_alarm(node, path):
     wait_until(lambda: str(path) in alarms(node).get("file_hangs", ""), 60, "the alarm")
 
 
+def wait_reported(node, error):
+    def unwrapped_status():
+        return "".join(node.admin("upstreams", code=None).text.split())
+
+    wait_until(lambda: error.replace(" ", "") in unwrapped_status(), 60, "the status has the error")
+
+
 def test_program(tmp_path):
     """an unsandboxed program whose execve() hangs delays only its own upstream"""
     program = tmp_path / "server"
@@ -140,7 +147,31 @@ def test_sandbox_and_restart(mount):
             lab.wait_serving()
             carol = team.User(node, "carol").initialize()
             wait_working(carol, "web")
+            # The new node cannot know whether the token file is a link into the granted directory.
+            error = f"{mount}/token: {NOT_RESPONDING}"
+            assert error in remember(carol, "boxed")
+            wait_reported(node, "sandbox: cannot grant or hide")
         wait_working(carol, "token")
+        wait_working(carol, "boxed")
+
+
+@pytest.mark.timing  # no launcher may be running when the hang begins
+@pytest.mark.skipif(KERNEL_ABI < DEBIAN_12_ABI, reason="this kernel has no Landlock ABI 2")
+@pytest.mark.parametrize("names", [["a"], ["a", "b"]], ids=["own", "shared"])
+def test_sandbox_grant(mount, names):
+    """a process whose grant hangs fails to start, and the call and the status name the path"""
+    entry = python("good", state="user", sandbox={"read": [os.path.dirname(SERVER), str(mount)]})
+    error = f"{mount}: {NOT_RESPONDING}"
+    with Gateway(**dict.fromkeys(names, entry)) as lab:
+        lab.settings.update(team.SETTINGS)
+        (node,) = lab.serve(*names).nodes
+        alice = team.User(node, "alice").initialize()
+        with hung(mount):
+            lab.pass_time(1)  # for which the node trusts its last check
+            remember(team.User(node, "bob").initialize(), "a")  # may get a spare
+            assert error in remember(alice, "a")
+            wait_reported(node, error)
+        wait_working(alice, "a")
 
 
 @pytest.mark.timing

@@ -166,15 +166,43 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 		            (struct bytes_view){owner.key->id, sizeof owner.key->id});
 }
 
-static void exclude_path(struct buf *policy, const struct upstream_set *set, enum sandbox_item item,
-                         const char *path)
+static enum path_state check_path(const struct upstream_set *set, const char *path)
 {
 	struct confinement *confinement =
 	    set->served != NULL ? set->served->confinement : set->confinement;
-	const bool hangs =
-	    hung_paths_check(&confinement->hung_paths, path, upstream_set_now_ms(set));
 
-	if (hangs)
+	return hung_paths_check(&confinement->hung_paths, path, upstream_set_now_ms(set));
+}
+
+/* Tell the launcher which of the paths that policy grants are not responding. */
+static void add_hung_grants(struct buf *policy, const struct upstream_set *set)
+{
+	static const char grants[] = {SANDBOX_READ, SANDBOX_WRITE, SANDBOX_TRUST, SANDBOX_IMPLICIT,
+	                              SANDBOX_DIRECTORY};
+	AUTO_BUF added = buf_with_limit(SIZE_MAX);
+	size_t offset = 0;
+
+	while (buf_status(policy) == ST_OK && offset < policy->len) {
+		const char *item = (const char *)policy->base + offset;
+		const bool is_grant =
+		    memchr(grants, item[0], sizeof grants) != NULL && item[1] == '=';
+
+		if (is_grant && check_path(set, item + 2) != PATH_RESPONDS)
+			add_item(&added, SANDBOX_HUNG_NEEDED, item + 2);
+		offset += strlen(item) + 1;
+	}
+	if (buf_status(&added) == ST_OK && added.len > 0)
+		buf_bytes(policy, added.base, added.len);
+}
+
+static void exclude_path(struct buf *policy, const struct upstream_set *set, enum sandbox_item item,
+                         const char *path)
+{
+	const enum path_state state = check_path(set, path);
+
+	if (state == PATH_HUNG_UNRESOLVED)
+		add_item(policy, SANDBOX_HUNG_NEEDED, path);
+	if (state == PATH_HUNG_CANONICAL)
 		item = item == SANDBOX_HIDE ? SANDBOX_HUNG_WRITABLE : SANDBOX_HUNG;
 	add_item(policy, item, path);
 }
@@ -389,6 +417,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	add_items(&policy, SANDBOX_NETWORK, json_object_get(up->config->sandbox, "network"));
 	if (config->dir != NULL)
 		add_item(&policy, SANDBOX_DIRECTORY, config->dir);
+	add_hung_grants(&policy, up->set);
 	for (char *const *variable = config->env; *variable != NULL; variable++) {
 		if (!is_inherited_location(up, *variable))
 			add_item(&policy, variable_item(up, *variable), *variable);

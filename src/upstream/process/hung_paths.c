@@ -22,7 +22,7 @@ static int check_canonical(const char *path, int option, struct buf *b)
 	return strcmp(path, resolved) == 0 ? 0 : ELOOP;
 }
 
-bool hung_paths_check(struct hung_paths *paths, const char *path, int64_t now_ms)
+enum path_state hung_paths_check(struct hung_paths *paths, const char *path, int64_t now_ms)
 {
 	AUTO_BUF unused = buf_with_limit(0);
 	int error;
@@ -36,13 +36,15 @@ bool hung_paths_check(struct hung_paths *paths, const char *path, int64_t now_ms
 		paths->responsive_ms = now_ms;
 	}
 	if (json_object_get(paths->responsive, path) != NULL)
-		return false;
+		return PATH_RESPONDS;
 	error = path_io_run(check_canonical, path, 0, &unused);
+	if (error == ETIMEDOUT && json_is_true(json_object_get(paths->canonical, path)))
+		return PATH_HUNG_CANONICAL;
 	if (error == ETIMEDOUT)
-		return json_is_true(json_object_get(paths->canonical, path));
+		return PATH_HUNG_UNRESOLVED;
 	(void)json_object_set_new_nocheck(paths->canonical, path, json_boolean(error == 0));
 	(void)json_object_set_new_nocheck(paths->responsive, path, json_true());
-	return false;
+	return PATH_RESPONDS;
 }
 
 void hung_paths_close(struct hung_paths *paths)

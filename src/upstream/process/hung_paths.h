@@ -1,13 +1,12 @@
-/* Finds out which of the paths that a sandbox must exclude are not responding.
+/* Finds out which of the paths that a sandbox must grant or exclude are not responding.
  *
- * A launcher resolves the symbolic links in every such path, including the secrets and grants of
- * other upstreams, so one that hangs would keep all sandboxed processes from starting. A path that
- * had no links when it last responded can be excluded by its name instead. For any other, the
- * launcher must wait, because a link could lead into a granted directory. */
+ * A launcher resolves the symbolic links in every excluded path, including the secrets and grants
+ * of other upstreams, so one that hangs would keep all sandboxed processes from starting. A path
+ * that had no links when it last responded can be excluded by its name instead. For any other, the
+ * start must fail, because a link could lead into a granted directory. */
 #ifndef UPSTREAM_PROCESS_HUNG_PATHS_H
 #define UPSTREAM_PROCESS_HUNG_PATHS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/json.h"
@@ -19,9 +18,16 @@ struct hung_paths {
 	int64_t responsive_ms;
 };
 
-/* Return whether path hangs, and can be excluded by its name. One that responds is checked at most
- * once per second. now_ms is monotonic time. */
-bool hung_paths_check(struct hung_paths *paths, const char *path, int64_t now_ms);
+/* The result of a check. */
+enum path_state {
+	PATH_RESPONDS,
+	PATH_HUNG_CANONICAL,  /* it can be excluded by its name */
+	PATH_HUNG_UNRESOLVED, /* it may lead anywhere */
+};
+
+/* Return the state of path. One that responds is checked at most once per second. now_ms is
+ * monotonic time. */
+enum path_state hung_paths_check(struct hung_paths *paths, const char *path, int64_t now_ms);
 
 /* Release the memory of paths. */
 void hung_paths_close(struct hung_paths *paths);

@@ -178,6 +178,7 @@ static void grant_program(struct ruleset *r, const char *path)
 
 	if (access(path, F_OK) != 0 || is_replaceable(r, path))
 		return;
+	ruleset_fail_if_hung(r, path);
 	if (!ruleset_grant(r, path, GRANT_IMPLICIT))
 		launcher_fail("%s is inside a protected path, such as the data directory; move it",
 		              path);

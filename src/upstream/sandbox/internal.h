@@ -11,6 +11,8 @@
 
 /* Part of a message, for the path of a link from ruleset_resolve(). */
 #define UNTRUSTED_LINK "the symbolic link %s is in a current or former \"write\" path"
+/* The cause in a message about a hung path, in the same words as the node uses. */
+#define NOT_RESPONDING "the file system is not responding"
 
 /* A growing array of strings. items is NULL-terminated once it has an element. */
 struct string_list {
@@ -24,6 +26,7 @@ struct ruleset {
 	int supervisor_fd; /* a second ruleset with the same rules */
 	unsigned abi;
 	struct string_list secret;     /* from SANDBOX_PROTECT */
+	struct string_list hung;       /* those of secret that are not responding */
 	struct string_list hidden;     /* from SANDBOX_HIDE */
 	struct string_list writable;   /* from SANDBOX_WRITE, and the private directories */
 	struct string_list foreign;    /* writable by any upstream, now or formerly */
@@ -67,6 +70,8 @@ void ruleset_open(struct ruleset *r, unsigned abi);
 void ruleset_exclude(const struct ruleset *r, struct string_list *list, const char *path);
 /* Return whether path exists and no grant can include it. */
 bool ruleset_protects(const struct ruleset *r, const char *path);
+/* Exit with an error if path is at or below one that is excluded because it hangs. */
+void ruleset_fail_if_hung(const struct ruleset *r, const char *path);
 /* Return the canonical form of path, which need not exist. *ret_link is a symbolic link on the way
  * that an upstream may have created, or NULL. Such a link is not followed, and the result is then
  * the link itself. */

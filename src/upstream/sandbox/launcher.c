@@ -113,11 +113,22 @@ static void exclude_hung_paths(struct ruleset *r, const struct sandbox_policy *p
 	const struct string_list writable = policy_values(policy, SANDBOX_HUNG_WRITABLE);
 
 	for (size_t i = 0; i < trusted.n; i++)
-		string_list_add(&r->secret, trusted.items[i]);
+		string_list_add(&r->hung, trusted.items[i]);
 	for (size_t i = 0; i < writable.n; i++) {
-		string_list_add(&r->secret, writable.items[i]);
+		string_list_add(&r->hung, writable.items[i]);
 		string_list_add(&r->foreign, writable.items[i]);
 	}
+	for (size_t i = 0; i < r->hung.n; i++)
+		string_list_add(&r->secret, r->hung.items[i]);
+}
+
+/* Do not try the path: a lookup that waits behind the node's own cannot even be killed. */
+static void fail_if_needed_path_hangs(const struct sandbox_policy *policy)
+{
+	const struct string_list needed = policy_values(policy, SANDBOX_HUNG_NEEDED);
+
+	if (needed.n > 0)
+		launcher_fail("cannot grant or hide %s: " NOT_RESPONDING, needed.items[0]);
 }
 
 static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
@@ -126,6 +137,7 @@ static void grant_all(struct ruleset *r, const struct sandbox_policy *policy,
 	const struct string_list paths = policy_values(policy, item);
 
 	for (size_t i = 0; i < paths.n; i++) {
+		ruleset_fail_if_hung(r, paths.items[i]);
 		if (!ruleset_grant(r, paths.items[i], kind))
 			launcher_fail(
 			    "%s is protected because it holds the node's data or secrets; "
@@ -365,6 +377,7 @@ static _Noreturn void launch(struct ruleset *r, const struct sandbox_policy *pol
 		home_mark_temporary(&dirs);
 	home_set_owner(&dirs, policy->owner_id);
 	exclude_hung_paths(r, policy);
+	fail_if_needed_path_hangs(policy);
 	find_untrusted_paths(r, policy);
 	if (ruleset_is_untrusted(r, dirs.tmp_alias)) /* another user could redirect it */
 		dirs.tmp_alias = dirs.tmp;

@@ -269,10 +269,19 @@ static bool is_public(const struct stat *st)
 	return (st->st_mode & S_IROTH) != 0 && (st->st_uid == 0 || st->st_uid != geteuid());
 }
 
+static void check_searchable(const struct ruleset *r, const char *dir)
+{
+	const char *hung = find_below(&r->hung, dir, false);
+
+	if (hung != NULL)
+		launcher_fail("cannot grant or hide %s: " NOT_RESPONDING, hung);
+}
+
 void ruleset_hide_private_files(struct ruleset *r, char *path)
 {
 	struct string_list pending = {0};
 
+	check_searchable(r, path);
 	string_list_add(&pending, path);
 	while (pending.n > 0) {
 		char *next = pending.items[--pending.n];
@@ -369,6 +378,14 @@ char *ruleset_resolve_grantable(const struct ruleset *r, const char *path)
 	return link != NULL || is_secret(r, canonical) ? NULL : canonical;
 }
 
+void ruleset_fail_if_hung(const struct ruleset *r, const char *path)
+{
+	const char *link;
+
+	if (is_within_any(ruleset_resolve(r, path, &link), &r->hung))
+		launcher_fail("cannot grant access to %s: " NOT_RESPONDING, path);
+}
+
 bool ruleset_hides(const struct ruleset *r, const char *path)
 {
 	return is_within_any(path, &r->hidden);
@@ -421,6 +438,7 @@ bool ruleset_grant(struct ruleset *r, const char *path, enum grant_kind kind)
 		    "sandbox: no files can be created directly in %s, because it contains "
 		    "the protected path %s; grant a subdirectory\n",
 		    top, find_below(&r->secret, top, false));
+	check_searchable(r, top);
 	string_list_add(&pending, top);
 	while (pending.n > 0) {
 		const char *next = pending.items[--pending.n];

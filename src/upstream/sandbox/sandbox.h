@@ -59,6 +59,7 @@ enum sandbox_item {
 	SANDBOX_PROTECT = 'p',       /* path that no grant includes; repeatable */
 	SANDBOX_HUNG = 'H',          /* likewise, but canonical and not responding; repeatable */
 	SANDBOX_HUNG_WRITABLE = 'X', /* likewise, and users control it; repeatable */
+	SANDBOX_HUNG_NEEDED = 'N',   /* path of another item that is not responding; repeatable */
 	SANDBOX_HIDE = 'x',          /* path that only an explicit grant includes; repeatable */
 	SANDBOX_FOREIGN = 'f',       /* path that another upstream can read; repeatable */
 	SANDBOX_PIN = 'P',           /* directory that no grant allows to be replaced; repeatable */
