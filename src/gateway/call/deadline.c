@@ -9,6 +9,7 @@
 #include "gateway/call/listeners.h"
 #include "gateway/call/outcome.h"
 #include "gateway/call/route.h"
+#include "gateway/call/subscriber.h"
 #include "gateway/call/timeout.h"
 #include "gateway/core/state.h"
 
@@ -18,6 +19,7 @@ enum {
 	TICK_MAX_US = 500000,
 	INPUT_FETCH_US = 2000000, /* four polling intervals */
 	HANDOFF_US = 1000000,     /* allowed for a handoff's claim to commit and reach this node */
+	DELAY_MIN_US = 1000000,   /* a shorter delay of a request is ordinary latency */
 };
 
 #define UNANSWERED_MESSAGE "the server asked the user for input and got no answer in time"
@@ -31,8 +33,25 @@ static void wait_for_owner(struct gateway_call *call, int64_t elapsed_us)
 		gateway_call_route(call);
 }
 
+/* Return how long all of the call's clients had waited before they reached it, for example while
+ * this node was catching up. */
+static int64_t client_delay_us(const struct gateway_call *call)
+{
+	int64_t delay_us = INT64_MAX;
+
+	if (queue_empty(&call->subscribers) || !queue_empty(&call->relays))
+		return 0;
+	QUEUE_EACH (const struct subscriber, s, &call->subscribers, link) {
+		if (s->delay_us < delay_us)
+			delay_us = s->delay_us;
+	}
+	return delay_us < DELAY_MIN_US ? 0 : delay_us;
+}
+
 static void wait_for_commit(struct gateway_call *call, int64_t elapsed_us)
 {
+	if (call->waits.commit_us == 0)
+		gateway_call_shorten_commit_wait(call, client_delay_us(call));
 	call->waits.commit_us += elapsed_us;
 	if (gateway_call_commit_is_overdue(call) && gateway_call_has_listeners(call))
 		gateway_call_on_write_stalled(call);

@@ -98,6 +98,7 @@ struct subscriber {
 	bool collects_result; /* the answer to its status query includes the task's result */
 	bool can_restart;     /* it can repeat a read-only call whose response is interrupted */
 	bool second_attempt;  /* it is doing so, and the owner of the first attempt has failed */
+	int64_t delay_us;     /* how long its request had been at this node when it subscribed */
 	/* Responses that a sessionless client sent for an input request; borrowed; may be NULL. */
 	const json_t *input_responses;
 	uint32_t input_number;

@@ -23,8 +23,8 @@ bool gateway_call_commit_is_overdue(const struct gateway_call *call);
  * node's wait for that owner. The client has been waiting all along. */
 void gateway_call_count_owner_stall(struct gateway_call *call, int64_t stalled_us);
 
-/* This node has given up on an owner after waited_us, and has just submitted the event that says
- * so. Count that time toward the wait for its commit, which keeps at least half the stall limit. */
+/* Count waited_us, for which the call has already waited for the cluster, toward the commit of the
+ * BEGIN or CLAIM that it has just submitted, if any. At least half of the stall limit remains. */
 void gateway_call_shorten_commit_wait(struct gateway_call *call, int64_t waited_us);
 
 /* Return whether the last attempt of a read-only call must not be started yet, because its client

@@ -410,6 +410,13 @@ static bool can_restart(const struct mcp_request *request)
 	       json_object_size(call_context_get(request->root).headers) == 0;
 }
 
+static int64_t request_age_us(const struct mcp_request *request)
+{
+	if (request->received_us == 0)
+		return 0;
+	return frontend_now_us(request->gateway->frontend) - request->received_us;
+}
+
 static bool has_lost_owner(const struct mcp_request *request)
 {
 	return request->restart.active &&
@@ -441,6 +448,7 @@ static struct subscriber *response_subscriber(struct response *response)
 	    .collects_result = response->task == TASKS_GET && response->id != NULL,
 	    .can_restart = response->task != TASKS_RESULT && can_restart(response->request),
 	    .second_attempt = has_lost_owner(response->request),
+	    .delay_us = request_age_us(response->request),
 	    .input_responses = response->input_responses,
 	    .input_number = response->input_number,
 	    .progress = -1};

@@ -1,7 +1,7 @@
 gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wall_ms,--wrap=frontend_random',
   '-Wl,--wrap=frontend_read_events,--wrap=frontend_cancel_request,--wrap=append_begin,--wrap=backlog_send'],
   'quorum_errors': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_cancel_request,--wrap=frontend_read_session',
-    '-Wl,--wrap=placement_find,--wrap=response_send_error'],
+    '-Wl,--wrap=placement_find,--wrap=response_send_error,--wrap=frontend_is_rejecting'],
   'retention': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_is_serving',
     '-Wl,--wrap=frontend_table_submit,--wrap=append_begin,--wrap=append_backlog'],
   'auth_check': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_clocks_agree',

@@ -8,6 +8,7 @@
 
 #include "gateway/call/call.h"
 #include "gateway/call/calls.h"
+#include "gateway/call/deadline.h"
 #include "gateway/call/listeners.h"
 #include "gateway/call/route.h"
 #include "gateway/placement/placement.h"
@@ -29,6 +30,7 @@ static char error[512]; /* that the client has received */
 /* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
 
 int64_t __wrap_frontend_now_us(const struct frontend *f);
+bool __wrap_frontend_is_rejecting(const struct frontend *f);
 void __wrap_frontend_cancel_request(struct frontend *f, struct replica_request *req);
 void __wrap_frontend_read_session(struct frontend *f, struct replica_request *req,
                                   const struct session_id *id, const char *key_prefix,
@@ -54,6 +56,12 @@ int64_t __wrap_frontend_now_us(const struct frontend *f)
 {
 	(void)f;
 	return 1;
+}
+
+bool __wrap_frontend_is_rejecting(const struct frontend *f)
+{
+	(void)f;
+	return false;
 }
 
 void __wrap_frontend_cancel_request(struct frontend *f, struct replica_request *req)
@@ -211,6 +219,43 @@ TEST(failed_read_does_not_warn_a_client_that_polls_a_task)
 	assert_false(failed_read_warns("tasks/get"));
 }
 
+/* --- Waiting for a commit -------------------------------------------------------------------- */
+
+static void on_released(struct subscriber *s, const json_t *id, enum abort_reason reason,
+                        const char *message)
+{
+	(void)id;
+	(void)message;
+	assert_int_equal(reason, ABORT_NODE_UNAVAILABLE);
+	assert_int_equal(s->effect, EFFECT_UNKNOWN);
+}
+
+/* Return how long a client waits for a claim that is never committed. */
+static int64_t claim_wait_ms(int64_t delay_ms)
+{
+	enum { TICK_MS = 100, WAIT_MAX_MS = 60000 };
+	static const struct subscriber_ops ops = {.abort = on_released};
+	struct subscriber client = {.ops = &ops, .delay_us = delay_ms * 1000};
+	struct gateway_call *call = new_call();
+	int64_t waited_ms = 0;
+
+	call->state = CALL_CLAIMING;
+	call->replication = CALL_JOURNALED;
+	gateway_call_subscribe(call, &client);
+	for (; client.call != NULL && waited_ms < WAIT_MAX_MS; waited_ms += TICK_MS)
+		gateway_call_check_deadlines(&gateway, (int64_t)TICK_MS * 1000);
+	gateway_call_enter(call, CALL_DONE);
+	gateway_call_unref(call);
+	return waited_ms;
+}
+
+TEST(delay_of_a_request_counts_toward_the_stall_limit)
+{
+	assert_int_equal(claim_wait_ms(0), 5000);
+	assert_int_equal(claim_wait_ms(2000), 3000);
+	assert_int_equal(claim_wait_ms(5000), 2500);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -219,6 +264,7 @@ int main(void)
 	    cmocka_unit_test(failed_lookup_does_not_warn_of_a_first_attempt_or_a_read_only_call),
 	    cmocka_unit_test(failed_read_warns_a_client_that_continues_a_call),
 	    cmocka_unit_test(failed_read_does_not_warn_a_client_that_polls_a_task),
+	    cmocka_unit_test(delay_of_a_request_counts_toward_the_stall_limit),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);
