@@ -162,6 +162,8 @@ static void identify_tool(const struct world *w, struct record *record,
 		record->may_be_task = true;
 		return;
 	}
+	if (mentions(begin->payload, "\"resources/read\"")) /* only upstreams have resources */
+		record->timeout_ms = SIM_UPSTREAM_TIMEOUT_US / 1000;
 	for (unsigned i = 0; i < w->plan.n_upstreams; i++) {
 		(void)snprintf(name, sizeof name,
 		               begin->retryable ? "\"u%u_" : "\"upstream\":\"u%u\"", i + 1);
