@@ -87,7 +87,7 @@ static void compare_members(struct comparison *comparison, struct version before
 	json_object_foreach (keys, key, unused) {
 		if (path_len > 0)
 			buf_u8(&comparison->path, '.');
-		printable_text(&comparison->path, key);
+		printable_ascii(&comparison->path, key);
 		compare_values(comparison, get_member(before, key), get_member(after, key));
 		comparison->path.len = path_len;
 	}

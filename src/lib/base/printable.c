@@ -4,11 +4,43 @@
 
 #include "lib/base/utf8.h"
 
-static bool is_control(uint32_t code)
+enum style { STYLE_TEXT, STYLE_ASCII, STYLE_JSON };
+
+/* Unicode's controls, format characters, separators other than the space, private use areas and
+ * Default_Ignorable_Code_Point, which includes the ranges reserved for future ones (UAX #44), and
+ * the symbols that are blank. In ascending order. */
+static const struct {
+	uint32_t first;
+	uint32_t last;
+} invisible_ranges[] = {
+    {0x0000, 0x001f},   {0x007f, 0x00a0},   {0x00ad, 0x00ad},    {0x034f, 0x034f},
+    {0x0600, 0x0605},   {0x061c, 0x061c},   {0x06dd, 0x06dd},    {0x070f, 0x070f},
+    {0x0890, 0x0891},   {0x08e2, 0x08e2},   {0x115f, 0x1160},    {0x1680, 0x1680},
+    {0x17b4, 0x17b5},   {0x180b, 0x180f},   {0x2000, 0x200f},    {0x2028, 0x202f},
+    {0x205f, 0x206f},   {0x2800, 0x2800},   {0x3000, 0x3000},    {0x3164, 0x3164},
+    {0xe000, 0xf8ff},   {0xfdd0, 0xfdef},   {0xfe00, 0xfe0f},    {0xfeff, 0xfeff},
+    {0xffa0, 0xffa0},   {0xfff0, 0xfffc},   {0xfffe, 0xffff},    {0x110bd, 0x110bd},
+    {0x110cd, 0x110cd}, {0x13430, 0x13442}, {0x16fe4, 0x16fe4},  {0x1bca0, 0x1bca3},
+    {0x1d159, 0x1d159}, {0x1d173, 0x1d17a}, {0x40000, 0x10ffff},
+};
+
+static bool is_invisible(uint32_t code)
 {
-	return code < 0x20 || (code >= 0x7f && code < 0xa0) ||
-	       (code >= 0x2028 && code <= 0x202e) || /* line separators, bidi controls */
-	       (code >= 0x2066 && code <= 0x2069);
+	for (size_t i = 0; i < sizeof invisible_ranges / sizeof invisible_ranges[0]; i++) {
+		if (code <= invisible_ranges[i].last)
+			return code >= invisible_ranges[i].first;
+	}
+	return true;
+}
+
+/* As in JSON (RFC 8259, 7), because the text may be that. */
+static void append_unicode_escape(struct buf *b, uint32_t code)
+{
+	if (code <= 0xffff)
+		buf_printf(b, "\\u%04x", code);
+	else
+		buf_printf(b, "\\u%04x\\u%04x", 0xd800 + ((code - 0x10000) >> 10),
+		           0xdc00 + (code & 0x3ff));
 }
 
 static void append_backslash_escape(struct buf *b, int ch)
@@ -29,8 +61,9 @@ static const uint8_t *append_safe_ascii(struct buf *b, const uint8_t *at, const 
 	return at;
 }
 
-static void append_escaped(struct buf *b, const char *text, bool json)
+static void append_escaped(struct buf *b, const char *text, enum style style)
 {
+	const bool json = style == STYLE_JSON;
 	const uint8_t *at = (const uint8_t *)text;
 	const uint8_t *end = at + strlen(text);
 
@@ -46,8 +79,10 @@ static void append_escaped(struct buf *b, const char *text, bool json)
 			append_backslash_escape(b, 'r');
 		else if (n == 0 && json)
 			buf_bytes(b, UTF8_REPLACEMENT, strlen(UTF8_REPLACEMENT));
-		else if (n == 0 || is_control(code))
-			buf_printf(b, json || n > 1 ? "\\u%04x" : "\\x%02x", code);
+		else if (n == 0 || (n == 1 && !json && is_invisible(code)))
+			buf_printf(b, "\\x%02x", code);
+		else if (is_invisible(code) || (n > 1 && style == STYLE_ASCII))
+			append_unicode_escape(b, code);
 		else if (json && (code == '"' || code == '\\'))
 			append_backslash_escape(b, (int)code);
 		else
@@ -58,12 +93,17 @@ static void append_escaped(struct buf *b, const char *text, bool json)
 
 void printable_text(struct buf *b, const char *text)
 {
-	append_escaped(b, text, false);
+	append_escaped(b, text, STYLE_TEXT);
+}
+
+void printable_ascii(struct buf *b, const char *text)
+{
+	append_escaped(b, text, STYLE_ASCII);
 }
 
 void printable_json(struct buf *b, const char *text)
 {
 	buf_u8(b, '"');
-	append_escaped(b, text, true);
+	append_escaped(b, text, STYLE_JSON);
 	buf_u8(b, '"');
 }

@@ -36,6 +36,19 @@ static void assert_encodes_as(const char *text, const char *json)
 	buf_close(&b);
 }
 
+TEST(invisible_characters_are_escaped)
+{
+	static const char text[] = "\u00e9\u200b\u3164\ufe0f\U000e0041";
+	AUTO_BUF shown = buf_with_limit(SIZE_MAX);
+	AUTO_BUF ascii = buf_with_limit(SIZE_MAX);
+
+	printable_text(&shown, text);
+	assert_string_equal(buf_text(&shown), "\u00e9\\u200b\\u3164\\ufe0f\\udb40\\udc41");
+	printable_ascii(&ascii, text);
+	assert_string_equal(buf_text(&ascii), "\\u00e9\\u200b\\u3164\\ufe0f\\udb40\\udc41");
+	assert_decodes_as(text, text);
+}
+
 TEST(valid_utf8_is_preserved)
 {
 	assert_decodes_as("", "");
