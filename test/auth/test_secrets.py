@@ -521,6 +521,29 @@ def test_every_kind_of_message_is_sealed():
         assert readable_kinds(lab, team.create_key(lab.nodes[0], "alice")) == set()
 
 
+@pytest.mark.parametrize("has_key", [True, False])
+def test_uri_is_sealed(has_key):
+    """the HTTP+SSE transport stores each response with its target, which may be a URI"""
+    with keyed_cluster(1) as lab:
+        (node,) = lab.nodes
+        git = {"command": "python3", "args": [server_path("repository_server.py"), os.devnull]}
+        pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"git": git}}))
+        if not has_key:
+            node.settings[KEY_FILE] = ""
+        lab.serve("git")
+        user = team.User(node, "alice")
+        with user.send("GET", path="/sse") as stream:
+            endpoint = "/" + read_until(stream, "data: ").split()[1]
+            for message in (
+                user.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+                user.message("resources/read", uri="git://salaries"),
+            ):
+                assert user.send("POST", message, endpoint).status == 202
+                response = read_until(stream, '"result"')
+        assert "salaries" in response
+        assert (b"salaries" in state_of(lab)) != has_key
+
+
 def test_stored_calls_are_sealed():
     """during and after an upgrade, everything is encrypted, without base64"""
     release = previous_release()

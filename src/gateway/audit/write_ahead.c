@@ -191,7 +191,7 @@ static void put_value(struct audit_log *log, struct call_record record, struct b
 		readable.request = NULL;
 	line = audit_log_format(log, &readable);
 	buf_bytes(out, line.at, line.len);
-	if (seals && !message_seal(gw, &session, 0, audit_log_format(log, &record), out))
+	if (seals && !message_seal(gw, &session, NULL, audit_log_format(log, &record), out))
 		return; /* the record is still worth recovering */
 }
 

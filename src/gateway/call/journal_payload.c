@@ -19,7 +19,7 @@ bool journal_event_store(const struct gateway *gw, const struct session_id *sess
 	}
 	header.payload.len = 0; /* the payload ends the event */
 	journal_event_encode(out, &header);
-	return message_seal(gw, session, flags_of(e), e->payload, out);
+	return message_seal(gw, session, NULL, e->payload, out);
 }
 
 bool journal_event_unseal(const struct gateway *gw, const struct session_id *session,

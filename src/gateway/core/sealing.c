@@ -94,10 +94,9 @@ static bool split_binary(struct bytes_view stored, struct bytes_view *ret_id,
 
 /* --- Messages -------------------------------------------------------------------------------- */
 
-bool message_seal(const struct gateway *gw, const struct session_id *session, unsigned flags,
+bool message_seal(const struct gateway *gw, const struct session_id *session, const json_t *id,
                   struct bytes_view message, struct buf *out)
 {
-	json_auto_t *id = (flags & SEAL_WITH_ID) != 0 ? message_response_id(message) : NULL;
 	const size_t start = out->len;
 	char name[SESSION_ID_STR_SIZE];
 	bool sealed;

@@ -3,7 +3,7 @@
  *
  * A sealed message has one of two formats, both of which are always readable:
  *
- *   binary  u8 0xff, u16 length, a JSON-RPC ID (empty unless SEAL_WITH_ID), then the output of
+ *   binary  u8 0xff, u16 length, a JSON-RPC ID (usually empty), then the output of
  *           keyring_seal_binary().
  *   text    A JSON object whose first member, "erlmcp/sealed", has outputs of keyring_seal(), each
  *           followed by a dot. For a response, the other members are those of an error response.
@@ -56,15 +56,15 @@ const struct keyring *sealing_keyring(const struct gateway *gw);
 
 enum seal_flag {
 	SEAL_MAY_BE_TEXT = 1, /* the stored message may have the text format */
-	SEAL_WITH_ID = 2,     /* keep the ID of a response readable for message_response_id() */
 };
 
-/* Append message to out, sealed for the session in which it will be stored. flags has bits of enum
- * seal_flag. Returns false, having appended nothing, if this node has no key or memory ran out. */
+/* Append message to out, sealed for the session in which it will be stored. id stays readable
+ * for message_response_id(), and may be NULL. Returns false, having appended nothing, if this node
+ * has no key or memory ran out. */
 CHECKED bool message_seal(const struct gateway *gw, const struct session_id *session,
-                          unsigned flags, struct bytes_view message, struct buf *out);
+                          const json_t *id, struct bytes_view message, struct buf *out);
 
-/* Return whether a stored message is sealed. flags are those with which it would have been. */
+/* Return whether a stored message is sealed. flags has bits of enum seal_flag. */
 bool message_is_sealed(struct bytes_view stored, unsigned flags);
 
 /* Append the original of a sealed message to out. Returns false, having appended nothing, if this
@@ -73,7 +73,7 @@ CHECKED bool message_unseal(const struct gateway *gw, const struct session_id *s
                             struct bytes_view stored, struct buf *out);
 
 /* Return a new reference to the ID of a JSON-RPC response, which is plain or was sealed with
- * SEAL_WITH_ID. Returns NULL for any other message. */
+ * its ID. Returns NULL for any other message. */
 json_t *message_response_id(struct bytes_view stored);
 
 #endif

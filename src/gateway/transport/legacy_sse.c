@@ -9,7 +9,8 @@
  * An event is a JSON-RPC message, preceded by labels that name the access targets it refers to.
  * They are checked against the access rules whenever the event is delivered. A label is a u8 enum
  * access_label, a u8 enum catalog_kind, and the NUL-terminated upstream and name, each empty if
- * there is none. The labels of one event are all of the same type. */
+ * there is none. The labels of one event are all of the same type. A label can hold a URI, so
+ * labels are sealed with their message, though 0.6.0 puts them before the sealed part. */
 #include "gateway/transport/legacy_sse.h"
 
 #include <stdio.h>
@@ -41,8 +42,7 @@ enum {
 	UNAVAILABLE_RETRY_MS = 1000, /* reconnect delay while the cluster is unavailable */
 	RETAINED_EVENTS = 128,       /* most recent messages kept for resumption */
 	SMALL_MESSAGE_MAX = 4096,    /* bytes; every error that the gateway generates is smaller */
-	SEAL_FLAGS = SEAL_MAY_BE_TEXT | SEAL_WITH_ID,
-	APPEND_ATTEMPTS_MAX = 50 /* 100 ms apart, enough to outlast an election */
+	APPEND_ATTEMPTS_MAX = 50     /* 100 ms apart, enough to outlast an election */
 };
 static const char endpoint_prefix[] = "/sse/"; /* POST endpoint; the session ID is appended */
 
@@ -162,6 +162,22 @@ static bool is_excess_notification(const struct legacy_sink *sink, struct bytes_
 	       !payload_find(message, "id", &id);
 }
 
+/* Returns false if the event must be sealed, and cannot be. */
+static bool put_event(const struct legacy_sink *sink, struct bytes_view message, struct buf *ret)
+{
+	AUTO_BUF temporary = buf_with_limit(SIZE_MAX);
+	struct buf *plain = sink->seals ? &temporary : ret;
+	json_auto_t *id = NULL;
+
+	buf_bytes(plain, sink->labels.base, sink->labels.len);
+	buf_bytes(plain, message.at, message.len);
+	if (!sink->seals)
+		return true;
+	id = message_response_id(message);
+	return buf_status(plain) == ST_OK &&
+	       message_seal(sink->gateway, &sink->session, id, buf_view(plain), ret);
+}
+
 static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 {
 	const struct legacy_sink *sink = CONTAINER_OF(o, struct legacy_sink, base);
@@ -186,11 +202,7 @@ static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 	if (message.len <= SMALL_MESSAGE_MAX ||
 	    (retained_exceeded_limit(&a->retained) == PRINCIPAL_LIMIT_NONE &&
 	     retained_fits(&a->retained))) {
-		buf_bytes(&a->event, sink->labels.base, sink->labels.len);
-		if (!sink->seals)
-			buf_bytes(&a->event, message.at, message.len);
-		else if (!message_seal(sink->gateway, &sink->session, SEAL_FLAGS, message,
-		                       &a->event))
+		if (!put_event(sink, message, &a->event))
 			failure = SEALING_UNAVAILABLE_MESSAGE;
 	} else {
 		failure = "the node's memory limit (mcp_request_bytes_max) is reached";
@@ -362,7 +374,7 @@ bool legacy_sse_deliver(struct response *response, const struct sse_event_id *po
 	json_auto_t *id = NULL;
 	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 
-	if (!message_is_sealed(message, SEAL_FLAGS)) {
+	if (!message_is_sealed(message, SEAL_MAY_BE_TEXT)) {
 		deliver_plain(response, position, event);
 		return true;
 	}

@@ -64,7 +64,7 @@ static void seal(unsigned format, struct bytes_view message, struct buf *stored)
 	if (format == SEAL_MAY_BE_TEXT)
 		seal_as_text(message, stored);
 	else
-		assert_true(message_seal(&gateway, &session, format, message, stored));
+		assert_true(message_seal(&gateway, &session, NULL, message, stored));
 	assert_true(message_is_sealed(buf_view(stored), format));
 }
 
