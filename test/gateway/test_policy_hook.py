@@ -462,3 +462,24 @@ def test_late_outcomes(site):
         lab.wait_record(request_id=streams[sent].getheader("X-Request-Id"), outcome="error")
         assert "CONFIDENTIAL" not in json.dumps(lab.records())
         assert not lab.runs("unsent")
+
+
+@pytest.mark.parametrize("logs_arguments", [True, False])
+def test_rejected_arguments_in_the_audit_log(site, logs_arguments):
+    """the reason for a rejection quotes arguments and URIs only with audit_log_arguments"""
+    with Cluster(1).enable_audit() as lab:
+        lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS)
+        lab.settings["ERLMCP_AUDIT_LOG_ARGUMENTS"] = str(logs_arguments).lower()
+        engine = f"http://127.0.0.1:{site.engine.server_port}/"
+        lab.write_servers(
+            lab.file, {"url": engine, "headers": {"Authorization": "Bearer engine-token"}}
+        )
+        user = team.User(lab.serve("git").nodes[0], "alice").initialize()
+        for method, params in (
+            ("tools/call", {"name": "git_push", "arguments": {"a-salary": 1, "A-salary": 2}}),
+            ("prompts/get", {"name": "git_review", "arguments": {"repo": "invalid-salary"}}),
+            ("resources/read", {"uri": "git://invalid-salary"}),
+        ):
+            assert "salary" in str(user.request(method, **params))
+            assert ("salary" in lab.wait_record(method=method)["reason"]) == logs_arguments
+        assert "salary" not in lab.log.text()

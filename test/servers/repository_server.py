@@ -3,7 +3,7 @@
 It appends the repository of each tool call to LOG, with its parent's PID. It then waits until the
 file in the argument "wait" exists, if there is one, and while the file LOG.REPOSITORY exists. What
 it returns for a name that contains "secret" is marked confidential, and a name that contains
-"error" gets a JSON-RPC error.
+"error" or "invalid" gets a JSON-RPC error.
 """
 
 import json
@@ -59,6 +59,8 @@ def respond(method, params):
             ):
                 break
             time.sleep(0.02)
+    if "invalid" in name:
+        return {"error": {"code": -32602, "message": f"no such repository: {name}"}}
     if "error" in name:
         return {"error": {"code": -32603 if "secret" in name else -32601, "message": text}}
     return {

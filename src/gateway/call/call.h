@@ -110,8 +110,9 @@ struct call_waits {
 
 /* What is needed to record a call (record.c). */
 struct call_audit {
-	bool recorded;             /* this object has reported the call's outcome */
-	enum call_outcome denial;  /* set before failing the call if this node denies it */
+	bool recorded;            /* this object has reported the call's outcome */
+	enum call_outcome denial; /* set before failing the call if this node denies it */
+	bool is_ambiguous; /* the policy hook has denied it with a reason that quotes arguments */
 	struct audit_entry *entry; /* its write-ahead record, or NULL */
 	struct buf begin_record;   /* from the BEGIN event of another execution; may be empty */
 };

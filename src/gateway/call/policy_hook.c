@@ -148,12 +148,14 @@ void policy_hook_ask(struct gateway_call *call, struct bytes_view response,
 	struct policy_query *query;
 
 	if (ambiguity != NULL) {
+		call->audit.is_ambiguous = true;
 		report_decision(call, on_decision, ambiguity);
 		return;
 	}
 	if (!authzen_put_request(&body, &call->invocation,
 	                         routed != NULL ? routed : call->invocation.entry->name, response,
 	                         reason)) {
+		call->audit.is_ambiguous = true;
 		report_decision(call, on_decision, reason);
 		return;
 	}

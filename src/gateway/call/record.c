@@ -43,6 +43,9 @@ void gateway_call_record(struct gateway_call *call, enum call_outcome outcome, c
 	if (outcome == CALL_OUTCOME_UNAVAILABLE && gateway_call_effect(call) == EFFECT_UNKNOWN)
 		record.outcome = CALL_OUTCOME_UNKNOWN;
 	record.reason = reason;
+	if (call->audit.is_ambiguous && !audit_log_has_arguments(call->gateway->audit))
+		record.reason = "Denied by policy: the arguments cannot be checked; "
+		                "audit_log_arguments logs why";
 	record.timed_out = call->invocation.timed_out;
 	record.unanswered = call->invocation.unanswered;
 	record.executed = !call->undispatched;
@@ -90,6 +93,20 @@ static enum call_outcome find_outcome(const struct gateway_call *call)
 	return mcp_result_is_error(result) ? CALL_OUTCOME_TOOL_ERROR : CALL_OUTCOME_OK;
 }
 
+/* Servers quote the argument or URI that they reject. */
+static bool is_error_about_arguments(const struct gateway_call *call)
+{
+	json_auto_t *code = NULL;
+	struct bytes_view value;
+
+	if (!payload_find(buf_view(&call->response), "error", &value) ||
+	    !payload_find(value, "code", &value))
+		return false;
+	code = json_loadb((const char *)value.at, value.len, JSON_DECODE_ANY, NULL);
+	return json_integer_value(code) == RPC_INVALID_PARAMS ||
+	       json_integer_value(code) == RPC_RESOURCE_NOT_FOUND;
+}
+
 void gateway_call_record_response(struct gateway_call *call)
 {
 	const enum call_outcome outcome = find_outcome(call);
@@ -102,6 +119,11 @@ void gateway_call_record_response(struct gateway_call *call)
 		/* A result is as confidential as the arguments. */
 		gateway_call_record(
 		    call, outcome, "the tool reported an error; audit_log_arguments logs its text");
+	} else if (!audit_log_has_arguments(call->gateway->audit) &&
+	           is_error_about_arguments(call)) {
+		gateway_call_record(call, outcome,
+		                    "the server rejected the name, arguments or URI; "
+		                    "audit_log_arguments logs its text");
 	} else {
 		message = extract_message(buf_view(&call->response));
 		gateway_call_record(call, outcome,

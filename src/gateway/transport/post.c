@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gateway/audit/audit.h"
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/rejection.h"
@@ -74,6 +75,10 @@ bool gateway_validate_arguments(struct response *response, const json_t *root,
 
 	if (entry->provider_validates || arguments_are_valid(entry, arguments, reason))
 		return true;
+	if (response->request->failure == NULL &&
+	    !audit_log_has_arguments(response->gateway->audit))
+		response->request->failure =
+		    strdup("Invalid arguments; audit_log_arguments logs why");
 	if (entry->kind != CATALOG_TOOL) {
 		response_send_error(response, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS,
 		                    reason);
