@@ -10,6 +10,7 @@
 #include "upstream/catalog/mismatches.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
+#include "upstream/config/pin_form.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/state.h"
 
@@ -18,51 +19,89 @@ enum { MISMATCH_RETENTION_MS = 3600 * 1000 };
 
 /* --- Definitions ------------------------------------------------------------------------------ */
 
-static void add_definition(const struct upstream *up, json_t *all, enum pin_kind kind,
-                           const json_t *item)
+/* Receives a borrowed, decoded definition, and the home of the instance that sent it. */
+typedef void (*definition_cb)(void *arg, struct upstream *up, enum pin_kind kind,
+                              json_t *definition, const char *home);
+
+struct visitor {
+	struct upstream *upstream;
+	definition_cb visit;
+	void *arg;
+};
+
+static enum catalog_kind list_kind(enum pin_kind kind)
+{
+	return kind == PIN_TOOL ? CATALOG_TOOL : CATALOG_PROMPT;
+}
+
+static void visit_item(const struct visitor *visitor, enum pin_kind kind, const json_t *item,
+                       const char *home)
 {
 	json_auto_t *plain = item == NULL ? NULL : payload_decode(item, NULL);
 	const char *name = definition_name(plain, "name");
-	struct pin_digest digest;
+	struct upstream *up = visitor->upstream;
 
 	if (plain == NULL || upstream_is_own_connect_tool(up, plain))
 		return;
 	if (kind != PIN_INSTRUCTIONS &&
-	    (name == NULL ||
-	     !upstream_allows(up->config, kind == PIN_TOOL ? CATALOG_TOOL : CATALOG_PROMPT, name)))
+	    (name == NULL || !upstream_allows(up->config, list_kind(kind), name)))
 		return;
-	digest = pin_digest_of(plain);
-	(void)json_object_set(json_object_get(all, pin_kind_key(kind)), digest.text, plain);
+	visitor->visit(visitor->arg, up, kind, plain, home);
 }
 
 /* The catalog's lists are arrays, and a client's overrides are objects. */
-static void add_lists(const struct upstream *up, json_t *all, const json_t *lists)
+static void visit_lists(const struct visitor *visitor, const json_t *lists)
 {
 	for (enum pin_kind kind = 0; kind < PIN_INSTRUCTIONS; kind++) {
 		json_t *list = json_object_get(lists, pin_kind_key(kind));
+		const char *home = upstream_list_home(lists, list_kind(kind));
 		const char *name;
 		json_t *item;
 		size_t i;
 
 		json_array_foreach (list, i, item)
-			add_definition(up, all, kind, item);
+			visit_item(visitor, kind, item, home);
 		json_object_foreach (list, name, item)
-			add_definition(up, all, kind, item);
+			visit_item(visitor, kind, item, home);
 	}
 }
 
-static json_t *current_definitions(const struct upstream *up)
+static void visit_definitions(struct upstream *up, definition_cb visit, void *arg)
 {
-	json_t *all = json_pack("{s:{}, s:{}, s:{}}", "tools", "prompts", "instructions");
+	const struct visitor visitor = {up, visit, arg};
 
-	add_lists(up, all, upstream_lists(up));
-	add_lists(up, all, upstream_sessionless_lists(up));
-	add_definition(up, all, PIN_INSTRUCTIONS, upstream_sent_instructions(up, false));
-	add_definition(up, all, PIN_INSTRUCTIONS, upstream_sent_instructions(up, true));
+	visit_lists(&visitor, upstream_lists(up));
+	visit_lists(&visitor, upstream_sessionless_lists(up));
+	visit_item(&visitor, PIN_INSTRUCTIONS, upstream_sent_instructions(up, false),
+	           upstream_instructions_home(up, false));
+	visit_item(&visitor, PIN_INSTRUCTIONS, upstream_sent_instructions(up, true),
+	           upstream_instructions_home(up, true));
 	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
-		add_lists(up, all, inst->lists.overrides);
-		add_lists(up, all, json_object_get(inst->lists.overrides, "modern"));
+		visit_lists(&visitor, inst->lists.overrides);
+		visit_lists(&visitor, json_object_get(inst->lists.overrides, "modern"));
 	}
+}
+
+static void add_definition(void *all, struct upstream *up, enum pin_kind kind, json_t *definition,
+                           const char *home)
+{
+	json_auto_t *normal = pin_form_normalize(definition, home);
+	const struct pin_digest digest = pin_digest_of(normal);
+	const struct pin_digest exact = pin_digest_of(definition);
+	const json_t *pinned =
+	    pins_find(pins_of(up->config->entry), kind, json_get_str(definition, "name"));
+
+	(void)json_object_set(json_object_get(all, pin_kind_key(kind)), digest.text, normal);
+	if (!json_has_str(pinned, exact.text) && !json_has_str(pinned, digest.text))
+		(void)json_object_set(json_object_get(all, "unpinned"), digest.text, json_true());
+}
+
+static json_t *current_definitions(struct upstream *up)
+{
+	json_t *all =
+	    json_pack("{s:{}, s:{}, s:{}, s:{}}", "tools", "prompts", "instructions", "unpinned");
+
+	visit_definitions(up, add_definition, all);
 	return all;
 }
 
@@ -73,7 +112,7 @@ static enum pin_kind kind_of(const json_t *mismatch)
 
 json_t *pin_review_definitions(struct provider *provider)
 {
-	const struct upstream *up = (const struct upstream *)provider;
+	struct upstream *up = (struct upstream *)provider;
 	const json_t *tools = json_object_get(upstream_lists(up), "tools");
 	const bool is_listed = json_is_array(tools) &&
 	                       json_object_get(upstream_lists(up), "prompts") != NULL &&
@@ -83,7 +122,8 @@ json_t *pin_review_definitions(struct provider *provider)
 	json_t *mismatch;
 
 	json_object_foreach (up->mismatches, digest, mismatch)
-		add_definition(up, all, kind_of(mismatch), json_object_get(mismatch, "definition"));
+		visit_item(&(struct visitor){up, add_definition, all}, kind_of(mismatch),
+		           json_object_get(mismatch, "definition"), NULL);
 	(void)json_object_set_new(all, "listed", json_boolean(is_listed));
 	(void)json_object_set(all, "pins", pins_of(up->config->entry));
 	return all;
@@ -132,25 +172,18 @@ static void expire_mismatches(struct upstream *up)
 			continue;
 		if (current == NULL)
 			current = current_definitions(up);
-		if (json_object_get(json_object_get(current, pin_kind_key(kind_of(mismatch))),
-		                    digest) != NULL)
+		if (json_object_get(json_object_get(current, "unpinned"), digest) != NULL)
 			(void)json_object_set_new(mismatch, "seen_ms", json_integer(now_ms));
 		else
 			(void)json_object_del(up->mismatches, digest);
 	}
 }
 
-static void check_current_definitions(struct upstream *up)
+static void check_definition(void *arg, struct upstream *up, enum pin_kind kind, json_t *definition,
+                             const char *home)
 {
-	json_auto_t *current = current_definitions(up);
-	const char *digest;
-	json_t *definition;
-
-	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++) {
-		json_object_foreach (json_object_get(current, pin_kind_key(kind)), digest,
-		                     definition)
-			(void)mismatches_check(up, kind, definition);
-	}
+	(void)arg;
+	(void)mismatches_check(up, kind, definition, home);
 }
 
 const char *pin_review_poll(struct upstream_set *set, pin_mismatch_cb report, void *arg)
@@ -164,7 +197,7 @@ const char *pin_review_poll(struct upstream_set *set, pin_mismatch_cb report, vo
 		if (up->removed || pins_of(up->config->entry) == NULL)
 			continue;
 		if (!up->pins_reviewed)
-			check_current_definitions(up);
+			visit_definitions(up, check_definition, NULL);
 		up->pins_reviewed = true;
 		json_object_foreach (up->mismatches, digest, mismatch) {
 			if (!json_get_bool(mismatch, "reported"))

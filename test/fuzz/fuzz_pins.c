@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "mcp/payload.h"
+#include "upstream/config/pin_form.h"
 #include "upstream/config/pins.h"
 #include "upstream/core/options.h"
 
@@ -20,9 +21,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	json_auto_t *expanded = payload_expand(definition, PAYLOAD_DEPTH_MAX);
 	const struct pin_digest digest = pin_digest_of(definition);
 	const struct pin_digest expanded_digest = pin_digest_of(expanded);
+	json_auto_t *normal = pin_form_normalize(definition, "/h");
 	char reason[UPSTREAM_REASON_MAX] = "";
 
 	assert(strcmp(digest.text, expanded_digest.text) == 0);
+	assert((normal == NULL) == (digest.text[0] == '\0'));
 	if (pins_check(entry, reason) != ST_OK) {
 		assert(reason[0] != '\0');
 		return 0;

@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import shutil
 import threading
 
 import pytest
@@ -13,8 +14,9 @@ from audit import Audited
 from catalog import messages
 from diagnostics import alarms
 from gateway import Gateway
+from host import KERNEL_ABI
 from http_upstream import Handler, HttpUpstream
-from lab import wait_until
+from lab import server_path, wait_until
 
 pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 READ_ONLY = {"annotations": {"readOnlyHint": True}}
@@ -390,3 +392,44 @@ def test_stateless_upstreams(lab, handshakes):
         check_withheld(over_sse)
     assert set(lab.web.runs) == {"same"}
     wait_until(lab.is_alarmed, 30, "the alarm")
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="this kernel has no Landlock ABI 2")
+def test_differences_without_meaning():
+    """on any node, pins ignore the order of sets and the instance's home, but no other path"""
+    with Gateway(3) as lab:
+        script = shutil.copy(server_path("varying_server.py"), lab.directory)
+        entry = {"command": "python3", "args": [script], "state": "user"}
+        pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"a": entry}}))
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto")
+        lab.serve("a")
+        first, pin_file = lab.nodes[0], pathlib.Path(lab.directory, "a.pins.json")
+        first.admin("pin", "a", "--file", str(pin_file))
+        assert "Saves in ${erlmcp:home}/images" in pin_file.read_text()
+
+        edited = pathlib.Path(lab.directory, "next.json")
+        entry["pins"] = {"file": pin_file.name, "enforce": True}
+        edited.write_text(json.dumps({"mcpServers": {"a": entry}}))
+        first.admin("apply", "--servers", str(edited))
+        user = team.User(first, "alice").initialize()
+        home = user.call("a_save")
+        for user.node in lab.nodes:
+            wait_until(
+                lambda: f"{home}/images" in str(user.request("tools/list")), 30, "its own home"
+            )
+            assert user.call("a_save") == home
+            assert "result" in user.request("prompts/get", name="a_tidy")
+            assert "lookalike" not in str(user.request("tools/list"))
+        difference = first.admin("pin", "a", "--file", str(pin_file), "--diff", code=1).stdout
+        headings = {line.split(":")[0] for line in difference.splitlines() if line[0].isalpha()}
+        assert headings == {"tools.lookalike"}
+
+
+def test_member_does_not_respond(lab):
+    """a partial answer is never a success"""
+    lab.pin()
+    lab.apply(pins=ENFORCED)
+    assert lab.pin("--diff") == ""
+    lab.nodes[2].stop()
+    assert "did not respond" in lab.pin("--diff", code=2)
+    assert "did not respond" in lab.pin(code=1)

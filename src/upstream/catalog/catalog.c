@@ -111,6 +111,8 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	struct catalog *entries =
 	    sessionless ? up->catalog->sessionless_entries : up->catalog->entries;
 	json_t **notes = &up->catalog->notes[sessionless][kind];
+	const json_t *lists = sessionless ? upstream_sessionless_lists(up) : up->catalog->lists;
+	const char *home = upstream_list_home(lists, kind);
 	const size_t before = catalog_count(entries, kind);
 	json_t *item;
 	size_t i;
@@ -120,7 +122,7 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	json_decref(*notes);
 	*notes = json_object();
 	json_array_foreach (list, i, item)
-		upstream_add_entry(up, entries, kind, item, false, *notes);
+		upstream_add_entry(up, entries, kind, item, home, false, *notes);
 	if (kind == CATALOG_TOOL)
 		upstream_log_trusted_hints(up, entries);
 	if (kind == CATALOG_TOOL && !sessionless)
@@ -174,6 +176,23 @@ static void schedule_report(struct upstream *up)
 	up->catalog->report_pending = true;
 }
 
+/* Take over the homes of the lists in update, before those are compared with the pins. A list whose
+ * home changes is removed, so that the update replaces it even if it is the same. */
+static void merge_homes(json_t *lists, const json_t *update)
+{
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		const char *key = upstream_list_home_key(kind);
+		const json_t *list = list_of(update, kind);
+
+		if (key == NULL || !(json_is_array(list) || json_is_true(list)))
+			continue;
+		if (strcmp(json_get_str(lists, key), json_get_str(update, key)) == 0)
+			continue;
+		(void)json_object_set_new(lists, key, json_string(json_get_str(update, key)));
+		(void)json_object_del(lists, catalog_kind_name(kind));
+	}
+}
+
 /* Merge the members of update into the lists of one generation. A null list keeps its previous
  * contents, and true stands for the list of the other generation. Returns true if anything changed,
  * and sets *ret_entries_changed if a list did. */
@@ -185,6 +204,7 @@ static bool merge_generation(struct upstream *up, json_t *update, bool sessionle
 	const char *key;
 	json_t *value;
 
+	merge_homes(lists, update);
 	json_object_foreach (update, key, value) {
 		const json_t *previous = json_object_get(lists, key);
 
@@ -272,7 +292,8 @@ bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless
 }
 
 /* Return a new object with the members of a handshake's result that clients receive. */
-static json_t *summarize_handshake(const struct upstream *up, const json_t *result)
+static json_t *summarize_handshake(const struct upstream *up, const json_t *result,
+                                   const char *home)
 {
 	json_t *instructions = json_object_get(result, "instructions");
 	const bool too_long = payload_stored_bytes(instructions).len > INSTRUCTIONS_MAX;
@@ -280,20 +301,21 @@ static json_t *summarize_handshake(const struct upstream *up, const json_t *resu
 	if (up->config->hides_descriptions || too_long || json_string_length(instructions) == 0 ||
 	    json_string_value(instructions)[0] == '\0')
 		instructions = NULL;
-	return json_pack("{s:O*, s:O*, s:O*, s:o*}", "capabilities",
+	return json_pack("{s:O*, s:O*, s:O*, s:o*, s:s*}", "capabilities",
 	                 json_object_get(result, "capabilities"), "serverInfo",
 	                 json_object_get(result, "serverInfo"), "instructions", instructions,
-	                 "instructionsTooLong", too_long ? json_true() : NULL);
+	                 "instructionsTooLong", too_long ? json_true() : NULL, "home", home);
 }
 
 /* A client's own instance may describe itself in terms of that client. */
-void upstream_record_discovery(struct upstream *up, const json_t *discovery, bool has_client)
+void upstream_record_discovery(struct upstream *up, const json_t *discovery, const char *home,
+                               bool has_client)
 {
 	json_auto_t *update = NULL;
 
 	if (json_is_object(discovery))
 		update = json_pack("{s:{s:o*}}", "modern", "handshake",
-		                   has_client ? NULL : summarize_handshake(up, discovery));
+		                   has_client ? NULL : summarize_handshake(up, discovery, home));
 	else if (discovery != NULL && !has_client && upstream_sessionless_lists(up) != NULL)
 		update = json_pack("{s:b}", "modern", false);
 	else
@@ -301,10 +323,11 @@ void upstream_record_discovery(struct upstream *up, const json_t *discovery, boo
 	(void)upstream_update_lists(up, update, false);
 }
 
-void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client)
+void upstream_record_handshake(struct upstream *up, const json_t *result, const char *home,
+                               bool has_client)
 {
 	json_auto_t *update = json_pack("{s:b, s:o}", "sessionless", up->stateless_http,
-	                                "handshake", summarize_handshake(up, result));
+	                                "handshake", summarize_handshake(up, result, home));
 
 	/* A client's own instance may describe itself in terms of that client. If it is another
 	 * version, the catalog is out of date. */

@@ -36,10 +36,14 @@ bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless
  * true if a list has changed. */
 bool upstream_sync_lists(struct upstream *up, json_t *lists);
 /* Record the result of an instance's handshake in the replicated lists. has_client is true if it is
- * a client's own instance. */
-void upstream_record_handshake(struct upstream *up, const json_t *result, bool has_client);
-/* Record whether the upstream is dual. discovery is borrowed from mcp_client_discovery(). */
-void upstream_record_discovery(struct upstream *up, const json_t *discovery, bool has_client);
+ * a client's own instance. home is the instance's home directory if the result mentions it, or
+ * NULL. */
+void upstream_record_handshake(struct upstream *up, const json_t *result, const char *home,
+                               bool has_client);
+/* Likewise, record whether the upstream is dual. discovery is borrowed from mcp_client_discovery().
+ */
+void upstream_record_discovery(struct upstream *up, const json_t *discovery, const char *home,
+                               bool has_client);
 /* Record why the borrowed lists that an instance has fetched are incomplete, or "" if they are
  * complete, for upstream_describe_lists(). Returns false if none of them could be fetched. */
 bool upstream_record_omission(struct upstream *up, const json_t *lists, bool sessionless,

@@ -46,12 +46,25 @@ bool upstream_is_own_connect_tool(const struct upstream *up, const json_t *defin
 	return json_equal(own, definition) == 1;
 }
 
-bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, json_t *item)
+bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, json_t *item,
+                                const char *home)
 {
 	if (kind == CATALOG_PROMPT)
-		return mismatches_check(up, PIN_PROMPT, item);
+		return mismatches_check(up, PIN_PROMPT, item, home);
 	return kind == CATALOG_TOOL && !upstream_is_own_connect_tool(up, item) &&
-	       mismatches_check(up, PIN_TOOL, item);
+	       mismatches_check(up, PIN_TOOL, item, home);
+}
+
+const char *upstream_list_home_key(enum catalog_kind kind)
+{
+	if (kind == CATALOG_TOOL)
+		return "toolsHome";
+	return kind == CATALOG_PROMPT ? "promptsHome" : NULL;
+}
+
+const char *upstream_list_home(const json_t *lists, enum catalog_kind kind)
+{
+	return json_opt_str(lists, upstream_list_home_key(kind));
 }
 
 static bool is_declared_read_only(const struct upstream *up, const char *name)
@@ -194,7 +207,7 @@ static void note_invalid_name(json_t *notes, const char *key, const json_t *name
 }
 
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
-                        json_t *item, bool is_own, json_t *notes)
+                        json_t *item, const char *home, bool is_own, json_t *notes)
 {
 	struct catalog_entry_spec spec = {.kind = kind,
 	                                  .provider_validates = true,
@@ -214,7 +227,7 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		list_notes_add(notes, name, false, "omitted by a filter");
 		return;
 	}
-	differs = upstream_differs_from_pins(up, kind, item);
+	differs = upstream_differs_from_pins(up, kind, item, home);
 	if (differs && pins_are_enforced(up->config->entry)) {
 		list_notes_add(notes, name, false, "withheld by the pins");
 		return;

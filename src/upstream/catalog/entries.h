@@ -24,9 +24,9 @@ bool upstream_is_connect_tool(const json_t *definition);
 /* Filter and repair a borrowed item of one of the upstream's lists, and add it to catalog. Changes
  * and defects are added to notes (upstream/catalog/list_notes.h), which may be NULL. is_own is true
  * for an item of the client's own list. If the upstream needs a login, any other tool loses its
- * readOnlyHint, which may hold only for another user. */
+ * readOnlyHint, which may hold only for another user. home is from upstream_list_home(). */
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
-                        json_t *item, bool is_own, json_t *notes);
+                        json_t *item, const char *home, bool is_own, json_t *notes);
 
 /* Return a new definition of the gateway's connect tool, or NULL if out of memory. */
 json_t *upstream_connect_tool_new(const struct upstream *up);
@@ -35,7 +35,16 @@ json_t *upstream_connect_tool_new(const struct upstream *up);
 bool upstream_is_own_connect_tool(const struct upstream *up, const json_t *definition);
 
 /* Like mismatches_check(), for a borrowed item of any list. */
-bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, json_t *item);
+bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, json_t *item,
+                                const char *home);
+
+/* If a list of tools or prompts mentions the home directory of the instance that sent it, that
+ * path is stored beside the list, in the catalog and in a client's overrides, so that every node
+ * can compare the list with the pins. Return the static key of that member, or NULL for a kind
+ * that cannot be pinned. */
+const char *upstream_list_home_key(enum catalog_kind kind);
+/* Return that path, borrowed from the object that has the list, or NULL. */
+const char *upstream_list_home(const json_t *lists, enum catalog_kind kind);
 
 /* Log the tools in catalog that are read-only on the server's word alone, once for each name. */
 void upstream_log_trusted_hints(struct upstream *up, const struct catalog *catalog);

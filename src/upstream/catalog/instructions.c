@@ -16,13 +16,18 @@ json_t *upstream_sent_instructions(const struct upstream *up, bool sessionless)
 	return json_object_get(upstream_handshake_for(&up->provider, sessionless), "instructions");
 }
 
-static bool are_withheld(const json_t *entry, const json_t *text)
+const char *upstream_instructions_home(const struct upstream *up, bool sessionless)
+{
+	return json_opt_str(upstream_handshake_for(&up->provider, sessionless), "home");
+}
+
+static bool are_withheld(const json_t *entry, const json_t *text, const char *home)
 {
 	struct pin_digest digest;
 
 	if (!pins_are_enforced(entry))
 		return false;
-	digest = pin_digest_of(text);
+	digest = pins_effective_digest(pins_of(entry), PIN_INSTRUCTIONS, text, home);
 	return !json_has_str(pins_find(pins_of(entry), PIN_INSTRUCTIONS, NULL), digest.text);
 }
 
@@ -33,7 +38,7 @@ json_t *upstream_instructions(const struct provider *provider, bool sessionless)
 
 	if (text == NULL)
 		text = json_object_get(up->config->entry, "instructions");
-	else if (are_withheld(up->config->entry, text))
+	else if (are_withheld(up->config->entry, text, upstream_instructions_home(up, sessionless)))
 		return NULL;
 	return json_string_length(text) > 0 ? text : NULL;
 }

@@ -30,5 +30,7 @@ void upstream_set_append_instructions(const struct upstream_set *set, const char
 /* Return the server's own instructions, borrowed, regardless of pins. Returns NULL if it has none,
  * or if its entry replaces or omits them. */
 json_t *upstream_sent_instructions(const struct upstream *up, bool sessionless);
+/* Return the borrowed home directory of the instance that sent them if they mention it, or NULL. */
+const char *upstream_instructions_home(const struct upstream *up, bool sessionless);
 
 #endif

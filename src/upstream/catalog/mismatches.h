@@ -12,7 +12,9 @@ struct upstream;
 
 /* Return whether the upstream has pins, and a borrowed definition, as the upstream sent it, is not
  * among them. If so, record it in up->mismatches, unless that has reached its limit. A record has
- * "kind", "name", "digest", "seen_ms" (monotonic) and, unless it is too large, "definition". */
-bool mismatches_check(struct upstream *up, enum pin_kind kind, json_t *definition);
+ * "kind", "name", "digest", "seen_ms" (monotonic) and, unless it is too large, the normal form as
+ * "definition". home is as for pin_form_normalize(). */
+bool mismatches_check(struct upstream *up, enum pin_kind kind, json_t *definition,
+                      const char *home);
 
 #endif

@@ -191,7 +191,8 @@ static void add_cached_entry(struct upstream *up, struct cached_overrides *cache
 	cached->bytes +=
 	    sizeof(struct catalog_entry) + footprint_of(definition) + 2 * payload_bytes(item).len;
 	if (!payload_is_opaque(item) || cached->bytes <= CACHE_BYTES_MAX)
-		upstream_add_entry(up, cached->entries, kind, definition, true, NULL);
+		upstream_add_entry(up, cached->entries, kind, definition,
+		                   upstream_list_home(cached->parsed, kind), true, NULL);
 }
 
 static struct cached_overrides *parse_overrides(struct upstream *up, json_t *shared_tools,

@@ -10,6 +10,7 @@
 #include "mcp/payload.h"
 #include "upstream/config/config.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/pin_form.h"
 #include "upstream/provider/jsonc.h"
 
 #define DIGEST_PREFIX "sha256:"
@@ -57,6 +58,18 @@ json_t *pins_find(const json_t *pins, enum pin_kind kind, const char *name)
 	json_t *member = json_object_get(pins, pin_kind_key(kind));
 
 	return kind == PIN_INSTRUCTIONS ? member : json_object_get(member, name);
+}
+
+struct pin_digest pins_effective_digest(const json_t *pins, enum pin_kind kind,
+                                        const json_t *definition, const char *home)
+{
+	const struct pin_digest exact = pin_digest_of(definition);
+	json_auto_t *normal = NULL;
+
+	if (json_has_str(pins_find(pins, kind, json_get_str(definition, "name")), exact.text))
+		return exact;
+	normal = pin_form_normalize(definition, home);
+	return normal == NULL ? exact : pin_digest_of(normal);
 }
 
 /* --- Validation ------------------------------------------------------------------------------- */

@@ -40,6 +40,11 @@ bool pins_are_enforced(const json_t *entry);
 /* Return the borrowed array of digests for a name, or NULL. name is ignored for instructions. */
 json_t *pins_find(const json_t *pins, enum pin_kind kind, const char *name);
 
+/* Return the digest by which pins judge a borrowed definition: its own if that is pinned, and
+ * otherwise that of its normal form (pin_form.h). home may be NULL. */
+struct pin_digest pins_effective_digest(const json_t *pins, enum pin_kind kind,
+                                        const json_t *definition, const char *home);
+
 /* Validate the "pins" of an entry, if any. Returns ST_OK, or ST_INVALID with the fix in reason
  * (UPSTREAM_REASON_MAX bytes). */
 CHECKED enum status pins_check(const json_t *entry, char *reason);

@@ -49,6 +49,8 @@ void instance_free(struct instance *inst)
 	json_decref(inst->updated_uris);
 	json_decref(inst->lists.overrides);
 	json_decref(inst->user_values);
+	json_decref(inst->home_id);
+	json_decref(inst->home);
 	json_decref(inst->secrets);
 	json_decref(inst->token);
 	json_decref(inst->challenge);

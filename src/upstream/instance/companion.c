@@ -7,6 +7,7 @@
 #include "upstream/auth/secrets.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/core/state.h"
+#include "upstream/instance/pinning.h"
 #include "upstream/instance/state.h"
 
 static bool is_recorded(const struct upstream *up)
@@ -45,13 +46,14 @@ void companion_on_ready(struct instance *inst, const json_t *result)
 	}
 	record(up, inst->role == INSTANCE_COMPANION ? COMPANION_FOUND : COMPANION_NONE);
 	discovery = secrets_redact_definitions(inst->secrets, mcp_client_discovery(inst->client));
-	upstream_record_discovery(up, discovery, instance_is_private(inst));
+	upstream_record_discovery(up, discovery, pinning_mentioned_home(inst, discovery),
+	                          instance_is_private(inst));
 }
 
 void companion_on_failed_start(struct upstream *up)
 {
 	record(up, COMPANION_NONE);
-	upstream_record_discovery(up, json_false(), false);
+	upstream_record_discovery(up, json_false(), NULL, false);
 }
 
 bool companion_is_due(const struct upstream *up)

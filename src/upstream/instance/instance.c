@@ -26,6 +26,7 @@
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/memory.h"
+#include "upstream/instance/pinning.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
@@ -276,7 +277,7 @@ static void restart_without_discover(struct instance *inst, const char *cause)
 	upstream_log(inst->upstream->config, UPSTREAM_LOG_INFO,
 	             "the upstream exited or hung after server/discover; restarting it without");
 	if (inst->role != INSTANCE_ASSIGNED)
-		upstream_record_discovery(inst->upstream, json_false(), false);
+		upstream_record_discovery(inst->upstream, json_false(), NULL, false);
 	QUEUE_EACH (struct upstream_call, call, &inst->calls, link)
 		call->retried = false;
 	stop_with_calls(inst, true, cause);
@@ -651,6 +652,7 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 		         : transport_open_stdio(up, owner, &ops, &inst->transport, ret_reason);
 	if (st == ST_OK) {
 		if (up->config->url == NULL) {
+			pinning_on_spawn(inst);
 			process_pool_spawned(inst->process, transport_stdio_pid(inst->transport));
 			process_output_start(&inst->output, up, owner,
 			                     transport_stdio_pid(inst->transport));
@@ -907,7 +909,9 @@ static void on_ready(struct instance *inst, const json_t *init_result)
 	companion_on_ready(inst, init_result);
 	if (remote_session_on_ready(inst, init_result) && !inst->sessionless_only) {
 		upstream_record_version(inst->upstream, version);
-		upstream_record_handshake(inst->upstream, init_result, instance_is_private(inst));
+		upstream_record_handshake(inst->upstream, init_result,
+		                          pinning_mentioned_home(inst, init_result),
+		                          instance_is_private(inst));
 	}
 	if (!has_user_credentials(inst) && inst->role != INSTANCE_COMPANION)
 		inst->upstream->backoff.failures = 0;

@@ -85,6 +85,7 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 		(void)json_object_set(overrides, key, diff);
 	else
 		(void)json_object_del(overrides, key);
+	pinning_note_home(inst, overrides, kind);
 	if (sessionless && json_object_size(overrides) == 0)
 		(void)json_object_del(state->overrides, "modern");
 }
@@ -208,6 +209,16 @@ static void note_lists_fetched(struct instance *inst, const json_t *tools, bool 
 		up->lists_fetched = true;
 }
 
+static void update_catalog(struct instance *inst, json_t *shared, bool sessionless)
+{
+	json_auto_t *update = json_copy(shared);
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+		pinning_note_home(inst, update, kind);
+	if (upstream_update_lists(inst->upstream, update, sessionless))
+		upstream_recompute_overrides(inst->upstream);
+}
+
 void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool sessionless)
 {
 	unsigned *received =
@@ -224,8 +235,8 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	json_t *tools = json_object_get(lists, "tools");
 
 	pinning_record_lists(inst, lists, sessionless);
-	if (!instance_is_private(inst) && upstream_update_lists(up, shared, sessionless))
-		upstream_recompute_overrides(up);
+	if (!instance_is_private(inst))
+		update_catalog(inst, shared, sessionless);
 	if (json_is_array(tools) || (tools != NULL && inst->lists.hints[sessionless] == NULL)) {
 		json_decref(inst->lists.hints[sessionless]);
 		inst->lists.hints[sessionless] =

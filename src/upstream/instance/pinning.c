@@ -1,34 +1,91 @@
 #include "upstream/instance/pinning.h"
 
+#include <string.h>
+
 #include "lib/base/json_text.h"
 #include "mcp/catalog.h"
 #include "mcp/definition.h"
+#include "mcp/payload.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
+#include "upstream/config/pin_form.h"
 #include "upstream/config/pins.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/state.h"
+#include "upstream/process/confinement.h"
 
-/* Return {NAME: [DIGEST, ...]}. A list can repeat a name, and the server may use either item. */
-static json_t *digest_list(struct upstream *up, enum catalog_kind kind, const json_t *list)
+void pinning_on_spawn(struct instance *inst)
 {
+	json_decref(inst->home_id);
+	json_decref(inst->home);
+	inst->home_id = confinement_home_id(inst->upstream, instance_get_owner(inst));
+	inst->home = NULL;
+}
+
+/* The search is for the ID, because the slashes of the path may be escaped. */
+const char *pinning_mentioned_home(struct instance *inst, const json_t *value)
+{
+	const char *id = json_string_value(inst->home_id);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	if (id == NULL || value == NULL)
+		return NULL;
+	payload_write(&text, value);
+	if (buf_text(&text) == NULL || strstr(buf_text(&text), id) == NULL)
+		return NULL;
+	if (inst->home == NULL)
+		inst->home = confinement_home_path(inst->upstream, id);
+	return json_string_value(inst->home);
+}
+
+void pinning_note_home(struct instance *inst, json_t *lists, enum catalog_kind kind)
+{
+	const char *key = upstream_list_home_key(kind);
+
+	if (key == NULL)
+		return;
+	if (pinning_mentioned_home(inst, json_object_get(lists, catalog_kind_name(kind))) != NULL)
+		(void)json_object_set(lists, key, inst->home);
+	else
+		(void)json_object_del(lists, key);
+}
+
+/* Pins can change while an instance runs, so both digests that they may have are kept. */
+static json_t *digest_pair(const json_t *item, const char *home)
+{
+	json_auto_t *normal = pin_form_normalize(item, home);
+	const struct pin_digest exact = pin_digest_of(item);
+	const struct pin_digest normalized = normal == NULL ? exact : pin_digest_of(normal);
+
+	return json_pack("[s, s]", exact.text, normalized.text);
+}
+
+static bool is_pinned(const json_t *pinned, const json_t *pair)
+{
+	return json_has_str(pinned, json_string_value(json_array_get(pair, 0))) ||
+	       json_has_str(pinned, json_string_value(json_array_get(pair, 1)));
+}
+
+/* Return {NAME: [PAIR, ...]}. A list can repeat a name, and the server may use either item. */
+static json_t *digest_list(struct instance *inst, enum catalog_kind kind, const json_t *list)
+{
+	const char *home = pinning_mentioned_home(inst, list);
+	struct upstream *up = inst->upstream;
 	json_t *digests = json_object();
 	json_t *item;
 	size_t i;
 
 	json_array_foreach (list, i, item) {
 		const char *name = definition_name(item, "name");
-		struct pin_digest digest;
 
 		if (name == NULL || !upstream_allows(up->config, kind, name))
 			continue;
-		(void)upstream_differs_from_pins(up, kind, item);
-		digest = pin_digest_of(item);
+		(void)upstream_differs_from_pins(up, kind, item, home);
 		if (json_object_get(digests, name) == NULL)
 			(void)json_object_set_new(digests, name, json_array());
 		(void)json_array_append_new(json_object_get(digests, name),
-		                            json_string(digest.text));
+		                            digest_pair(item, home));
 	}
 	return digests;
 }
@@ -48,8 +105,7 @@ void pinning_record_lists(struct instance *inst, const json_t *lists, bool sessi
 
 		/* As in the catalog, a list that fails keeps its previous contents. */
 		if (json_is_array(list) || (list != NULL && json_object_get(*digests, key) == NULL))
-			(void)json_object_set_new(*digests, key,
-			                          digest_list(inst->upstream, kinds[i], list));
+			(void)json_object_set_new(*digests, key, digest_list(inst, kinds[i], list));
 	}
 }
 
@@ -92,7 +148,7 @@ const char *pinning_find_refusal(const struct instance *inst, const struct catal
 		return "the server has not listed this definition, so it cannot be compared with "
 		       "its pins";
 	for (size_t i = 0; i < json_array_size(listed); i++) {
-		if (json_has_str(pinned, json_string_value(json_array_get(listed, i))))
+		if (is_pinned(pinned, json_array_get(listed, i)))
 			continue;
 		return pins_are_enforced(settings)
 		           ? "the definition differs from its pins, and is withheld until an "

@@ -7,6 +7,7 @@
 #include <stdbool.h>
 
 #include "lib/base/json.h"
+#include "mcp/catalog.h"
 
 struct catalog_entry;
 struct instance;
@@ -23,5 +24,14 @@ bool pinning_lacks_list(const struct instance *inst, const struct catalog_entry 
  * NULL if it may. */
 const char *pinning_find_refusal(const struct instance *inst, const struct catalog_entry *entry,
                                  bool sessionless);
+
+/* Remember the home directory of the process that the instance has just started. */
+void pinning_on_spawn(struct instance *inst);
+/* Return the instance's home directory, borrowed, if value mentions it, and otherwise NULL. value
+ * may be NULL. */
+const char *pinning_mentioned_home(struct instance *inst, const json_t *value);
+/* Set or remove the upstream_list_home() for the list of a kind in the object lists, which the
+ * instance has sent. */
+void pinning_note_home(struct instance *inst, json_t *lists, enum catalog_kind kind);
 
 #endif

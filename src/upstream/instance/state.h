@@ -101,6 +101,8 @@ struct instance {
 	int64_t user_values_ms;       /* when user_values was computed */
 	struct pool_process *process; /* stdio only: set while queued or running */
 	struct transport *transport;  /* NULL while stopped or queued */
+	json_t *home_id;              /* confinement_home_id() of its process; owned; may be NULL */
+	json_t *home; /* the path for it, once a definition has mentioned it; likewise */
 	struct process_output output;
 	struct mcp_client *client;
 	struct remote_session remote;

@@ -13,6 +13,7 @@
 
 #include "lib/base/principal.h"
 #include "lib/base/text.h"
+#include "lib/os/path_io.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/sandbox.h"
@@ -146,7 +147,6 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 	const struct bytes_view nobody = {(const uint8_t *)"", 0};
 
 	if (up->set->served != NULL) { /* its predecessor is still using its own home */
-		add_item(policy, SANDBOX_TRIAL, "1");
 		add_home_id(policy, up, is_installer(owner) ? "trial installer" : "trial", nobody);
 		return;
 	}
@@ -164,6 +164,25 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 	else
 		add_home_id(policy, up, "client",
 		            (struct bytes_view){owner.key->id, sizeof owner.key->id});
+}
+
+json_t *confinement_home_id(const struct upstream *up, struct instance_owner owner)
+{
+	AUTO_BUF item = buf_with_limit(SIZE_MAX);
+
+	if (up->config->sandbox == NULL)
+		return NULL;
+	add_home(&item, up, owner);
+	return buf_text(&item) == NULL ? NULL : json_string(strchr(buf_text(&item), '=') + 1);
+}
+
+json_t *confinement_home_path(const struct upstream *up, const char *id)
+{
+	char *homes = path_io_realpath(up->set->options.sandbox.homes);
+	json_t *path = homes == NULL ? NULL : json_sprintf("%s/%s/home", homes, id);
+
+	free(homes);
+	return path;
 }
 
 static enum path_state check_path(const struct upstream_set *set, const char *path)
@@ -408,6 +427,8 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 		return subprocess_start(up->set->loop, config, ops,
 		                        (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
 	begin_policy(&policy, up->set);
+	if (up->set->served != NULL)
+		add_item(&policy, SANDBOX_TRIAL, "1");
 	add_home(&policy, up, owner);
 	add_quotas(&policy, up, owner);
 	add_cgroup(&policy, up, owner);

@@ -36,7 +36,15 @@ CHECKED enum status confinement_spawn(const struct upstream *up, struct instance
                                       const struct subprocess_ops *ops, struct subprocess **ret,
                                       char errmsg[SUBPROCESS_ERRMSG_MAX]);
 
-/* Start the node's own program likewise, with a minimal environment and without a sandbox. */
+/* Return the name of owner's entry in upstream_home_dir as a new string, or NULL if the upstream
+ * has no sandbox. */
+json_t *confinement_home_id(const struct upstream *up, struct instance_owner owner);
+/* Return the home directory in that entry, as its running process sees it, in a new string. Returns
+ * NULL if upstream_home_dir cannot be resolved. */
+json_t *confinement_home_path(const struct upstream *up, const char *id);
+
+/* Start the node's own program like confinement_spawn(), with a minimal environment and without a
+ * sandbox. */
 CHECKED enum status confinement_spawn_helper(const struct upstream_set *set,
                                              const struct subprocess_config *config,
                                              const struct subprocess_ops *ops,

@@ -4,6 +4,7 @@
 #include "mcp/payload.h"
 #include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
+#include "upstream/config/pin_form.h"
 #include "upstream/config/pins.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/pinning.h"
@@ -51,7 +52,7 @@ static enum verdict classify(json_t *entry, const char *text)
 	enum verdict verdict = WITHHELD;
 
 	assert_int_equal(catalog_new(&catalog), ST_OK);
-	upstream_add_entry(&up, catalog, CATALOG_TOOL, item, true, NULL);
+	upstream_add_entry(&up, catalog, CATALOG_TOOL, item, NULL, true, NULL);
 	tool = catalog_at(catalog, CATALOG_TOOL, 0);
 	if (tool != NULL)
 		verdict = tool->read_only ? READ_ONLY : MUTATING;
@@ -76,6 +77,43 @@ static bool instance_refuses(const char *text)
 	json_decref(inst.lists.digests[0]);
 	json_decref(up.mismatches);
 	return refusal != NULL;
+}
+
+/* Put the same two elements, in each order, between the given parts of a schema. */
+static bool ignores_order(const char *before, const char *after)
+{
+	json_auto_t *forms = json_array();
+
+	for (int i = 0; i < 2; i++) {
+		json_auto_t *text = json_sprintf("{\"inputSchema\":%s[%s]%s}", before,
+		                                 i == 0 ? "\"a\",\"b\"" : "\"b\",\"a\"", after);
+		json_auto_t *tool = json_loads(json_string_value(text), 0, NULL);
+
+		assert_non_null(tool);
+		assert_int_equal(json_array_append_new(forms, pin_form_normalize(tool, NULL)), 0);
+	}
+	return json_equal(json_array_get(forms, 0), json_array_get(forms, 1)) == 1;
+}
+
+TEST(only_the_order_of_sets_is_ignored)
+{
+	assert_true(ignores_order("{\"required\":", "}"));
+	assert_true(ignores_order("{\"properties\":{\"default\":{\"enum\":", "}}}"));
+	assert_true(ignores_order("{\"anyOf\":[{\"items\":{\"type\":", "}}]}"));
+	assert_true(ignores_order("{\"dependentRequired\":{\"c\":", "}}"));
+	assert_false(ignores_order("{\"default\":{\"required\":", "}}"));
+	assert_false(ignores_order("{\"enum\":[", "]}"));
+	assert_false(ignores_order("{\"prefixItems\":", "}"));
+	assert_false(ignores_order("{\"enumNames\":[\"Keep\",\"Delete\"],\"enum\":", "}"));
+}
+
+TEST(pins_of_unsorted_definitions_stay_valid)
+{
+	static const char tool[] = "{\"name\":\"a\",\"inputSchema\":{\"required\":[\"b\",\"a\"]}}";
+	json_t *entry = json_pack("{s:{s:b, s:{s:[o]}}}", "pins", "enforce", true, "tools", "a",
+	                          digest_of(tool));
+
+	assert_int_equal(classify(entry, tool), MUTATING);
 }
 
 TEST(digests_are_stable)

@@ -49,9 +49,22 @@ static json_t *ask_member(const struct cli *c, const char *node, const char *ups
 	return reply;
 }
 
-/* Each member knows the lists of the instances that it runs. Returns NULL after printing an error.
- */
-static json_t *gather_definitions(struct cli *c, const char *upstream)
+/* A member of 0.6.0 does not say which definitions are unpinned, so any of them may be. */
+static void default_to_unpinned(json_t *reply)
+{
+	json_t *unpinned;
+
+	if (json_object_get(reply, "unpinned") != NULL)
+		return;
+	unpinned = json_object();
+	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++)
+		(void)json_object_update(unpinned, json_object_get(reply, pin_kind_key(kind)));
+	(void)json_object_set_new(reply, "unpinned", unpinned);
+}
+
+/* Each member knows the lists of the instances that it runs. Sets *ret_is_partial if one does not
+ * respond. Returns NULL after printing an error. */
+static json_t *gather_definitions(struct cli *c, const char *upstream, bool *ret_is_partial)
 {
 	json_auto_t *status = remote_local_status(c);
 	json_auto_t *members = node_lines_members(c, status);
@@ -61,8 +74,13 @@ static json_t *gather_definitions(struct cli *c, const char *upstream)
 		json_auto_t *reply =
 		    ask_member(c, json_string_value(json_array_get(members, i)), upstream);
 
+		if (reply == NULL)
+			*ret_is_partial = true;
 		if (!json_get_bool(reply, "listed"))
 			continue;
+		default_to_unpinned(reply);
+		(void)json_object_update(json_object_get(all, "unpinned"),
+		                         json_object_get(reply, "unpinned"));
 		for (enum pin_kind kind = 0; all != NULL && kind < PIN_KINDS; kind++)
 			(void)json_object_update(json_object_get(all, pin_kind_key(kind)),
 			                         json_object_get(reply, pin_kind_key(kind)));
@@ -184,7 +202,7 @@ static void describe_mismatch(enum pin_kind kind, json_t *definition, const json
 	json_t *pinned = find_pinned(json_object_get(file, pin_kind_key(kind)), digests);
 
 	buf_printf(out, "%s%s", pin_kind_key(kind), kind == PIN_INSTRUCTIONS ? "" : ".");
-	printable_text(out, json_get_str(definition, "name"));
+	printable_ascii(out, json_get_str(definition, "name"));
 	if (json_array_size(digests) == 0)
 		buf_printf(out, ": not pinned\n");
 	else
@@ -214,7 +232,8 @@ static int print_mismatches(const struct pin_options *options, const json_t *all
 			const json_t *digests =
 			    pins_find(pins_of(all), kind, json_get_str(definition, "name"));
 
-			if (!json_has_str(digests, digest))
+			if (json_object_get(json_object_get(all, "unpinned"), digest) != NULL &&
+			    !json_has_str(digests, digest))
 				describe_mismatch(kind, definition, digests, file, &out);
 		}
 	}
@@ -246,9 +265,11 @@ static bool parse_pin_options(int argc, char **argv, struct pin_options *ret)
 static int write_or_compare(struct cli *c, const struct pin_options *options)
 {
 	const int failure = options->compares ? DIFF_TROUBLE : CLI_FAILED;
-	json_auto_t *all = gather_definitions(c, options->upstream);
+	bool is_partial = false;
+	json_auto_t *all = gather_definitions(c, options->upstream, &is_partial);
 	json_auto_t *file = NULL;
 	char error[CLI_PATH_MAX + 256];
+	int code;
 
 	if (all == NULL)
 		return failure;
@@ -260,8 +281,9 @@ static int write_or_compare(struct cli *c, const struct pin_options *options)
 			return failure;
 		}
 	}
-	return options->compares ? print_mismatches(options, all, file)
+	code = options->compares ? print_mismatches(options, all, file)
 	                         : write_pin_file(options, all, file);
+	return is_partial ? failure : code;
 }
 
 static int run_pin(struct cli *c, int argc, char **argv)
@@ -298,9 +320,11 @@ const struct cli_command pin_commands[] = {
      .group = CLI_GROUP_SERVERS,
      .args = "NAME [--file FILE] [--add | --diff]",
      .summary = "Write a server's definitions to a file for review",
-     .details = "Collects the tools, prompts and instructions from all members. The file takes "
-                "effect when you name it in the server's \"pins\" and run `apply`. With --diff, "
-                "exits with 0 if every definition is pinned, 1 if not, and 2 or more on errors.",
+     .details =
+         "Collects the tools, prompts and instructions from all members. The file takes "
+         "effect when you name it in the server's \"pins\" and run `apply`. With --diff, "
+         "exits with 0 if every definition is pinned, 1 if not, and 2 or more on errors. "
+         "If a member does not respond, it uses the others' definitions, but exits with an error.",
      .example = "github --diff",
      .min_args = 1,
      .max_args = 2,
