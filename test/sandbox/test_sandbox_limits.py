@@ -73,18 +73,23 @@ def test_files_of_other_upstreams(system_directory):
 
 
 @pytest.mark.parametrize(
-    "cwd, directory",
-    [("/etc", "/etc/opt"), ("/etc/opt", "/etc/opt"), ("/etc/default", "/etc/default")],
+    "entry, directory",
+    [
+        ({"cwd": "/etc"}, "/etc/opt"),
+        ({"cwd": "/etc/opt"}, "/etc/opt"),
+        ({"cwd": "/etc/default"}, "/etc/default"),
+        ({"env": {"PATH": "/usr/bin:/etc/default"}}, "/etc/default"),
+    ],
 )
-def test_working_directory_in_etc(cwd, directory):
-    """a working directory does not open the private files below /etc"""
+def test_implicit_grant_in_etc(entry, directory):
+    """a working directory or a directory of programs does not open the private files below /etc"""
     if not os.path.isdir(directory):
         pytest.skip(f"{directory} does not exist")
     mounts = with_mounts(
         f"mount -t tmpfs -o mode=755 none {directory}; cd {directory}\n"
         "touch public private; chmod 644 public; chmod 640 private"
     )
-    with sandboxed(lambda top: {"a": hostile(top, cwd=cwd)}, DEBIAN_12_ABI) as lab:
+    with sandboxed(lambda top: {"a": hostile(top, **entry)}, DEBIAN_12_ABI) as lab:
         alice = team.User(start(lab, mounts, "a"), "alice").initialize()
         assert alice.call("a_run", code=f"open('{directory}/public')") == "ok "
         assert "Permission denied" in alice.call("a_run", code=f"open('{directory}/private')")

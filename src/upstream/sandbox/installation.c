@@ -99,10 +99,25 @@ static bool is_general_directory(const char *dir)
 	       strcmp(strrchr(dir, '/'), "/.local") == 0;
 }
 
+static bool is_below_configuration_path(const char *real)
+{
+	return fnmatch("?(/usr?(/local))/etc/*", real, FNM_EXTMATCH) == 0;
+}
+
+void installation_grant_directory(struct ruleset *r, const char *dir)
+{
+	char *real = ruleset_resolve_grantable(r, dir);
+
+	/* The search of configuration_paths skips hidden directories, such as /etc/default. */
+	if (real != NULL && is_below_configuration_path(real) && !ruleset_is_untrusted(r, real))
+		ruleset_hide_private_files(r, real);
+	(void)ruleset_grant(r, dir, GRANT_IMPLICIT);
+}
+
 static void grant_directory(struct ruleset *r, const char *dir)
 {
 	if (!is_general_directory(dir))
-		(void)ruleset_grant(r, dir, GRANT_IMPLICIT);
+		installation_grant_directory(r, dir);
 }
 
 static bool has_manifest(const char *dir)
@@ -118,7 +133,7 @@ static bool grant_libraries(struct ruleset *r, const char *dir)
 
 	if (dir[0] == '\0' || !is_one_of(strrchr(dir, '/'), bin_names))
 		return false;
-	(void)ruleset_grant(r, launcher_format("%s/lib", parent_of(dir)), GRANT_IMPLICIT);
+	installation_grant_directory(r, launcher_format("%s/lib", parent_of(dir)));
 	return true;
 }
 
@@ -129,7 +144,7 @@ static void grant_prefix(struct ruleset *r, const char *prefix)
 		return;
 	ruleset_hide_private_files(r, launcher_format("%s/etc", prefix));
 	ruleset_hide_private_files(r, launcher_format("%s/pip.conf", prefix));
-	(void)ruleset_grant(r, prefix, GRANT_IMPLICIT);
+	installation_grant_directory(r, prefix);
 }
 
 /* Grant what belongs to a program or script in the canonical directory dir: the prefix above a bin
@@ -248,11 +263,6 @@ static bool is_common_path(const char *real)
 	                 real, FNM_EXTMATCH) == 0;
 }
 
-static bool is_below_configuration_path(const char *real)
-{
-	return fnmatch("?(/usr?(/local))/etc/*", real, FNM_EXTMATCH) == 0;
-}
-
 void installation_hide_foreign(struct ruleset *r, const char *path)
 {
 	const char *link;
@@ -294,14 +304,6 @@ void installation_hide_system_secrets(struct ruleset *r)
 	hide_ssh_server_files(r);
 	for (const char *const *path = configuration_paths; *path != NULL; path++)
 		ruleset_hide_private_files(r, launcher_format("%s", *path));
-}
-
-void installation_grant_working_directory(struct ruleset *r, const char *dir)
-{
-	/* The search of configuration_paths skips hidden directories, such as /etc/default. */
-	if (is_below_configuration_path(dir) && !ruleset_is_untrusted(r, dir))
-		ruleset_hide_private_files(r, launcher_format("%s", dir));
-	(void)ruleset_grant(r, dir, GRANT_IMPLICIT);
 }
 
 void installation_grant(struct ruleset *r, const char *program, char *const *args,

@@ -243,7 +243,7 @@ static void enter_configured_directory(struct ruleset *r, const char *dir, const
 		launcher_fail("cannot enter the working directory %s: " UNTRUSTED_LINK
 		              "; set \"cwd\" to its target instead",
 		              dir, link);
-	installation_grant_working_directory(r, canonical);
+	installation_grant_directory(r, canonical);
 	if (chdir(canonical) != 0 || getcwd(entered, sizeof entered) == NULL)
 		launcher_fail("%s: cannot enter the working directory: %s", command,
 		              strerror(errno));
