@@ -93,23 +93,26 @@ static enum call_outcome find_outcome(const struct gateway_call *call)
 	return mcp_result_is_error(result) ? CALL_OUTCOME_TOOL_ERROR : CALL_OUTCOME_OK;
 }
 
-/* Servers quote the argument or URI that they reject. */
-static bool is_error_about_arguments(const struct gateway_call *call)
+/* Servers quote the argument or URI that they reject, under any code. */
+static void record_error_code(struct gateway_call *call)
 {
 	json_auto_t *code = NULL;
 	struct bytes_view value;
+	char reason[128];
 
-	if (!payload_find(buf_view(&call->response), "error", &value) ||
-	    !payload_find(value, "code", &value))
-		return false;
-	code = json_loadb((const char *)value.at, value.len, JSON_DECODE_ANY, NULL);
-	return json_integer_value(code) == RPC_INVALID_PARAMS ||
-	       json_integer_value(code) == RPC_RESOURCE_NOT_FOUND;
+	if (payload_find(buf_view(&call->response), "error", &value) &&
+	    payload_find(value, "code", &value))
+		code = json_loadb((const char *)value.at, value.len, JSON_DECODE_ANY, NULL);
+	(void)snprintf(reason, sizeof reason,
+	               "the server returned error %lld; audit_log_arguments logs its text",
+	               json_integer_value(code));
+	gateway_call_record(call, CALL_OUTCOME_ERROR, reason);
 }
 
 void gateway_call_record_response(struct gateway_call *call)
 {
 	const enum call_outcome outcome = find_outcome(call);
+	const bool is_from_server = call->invocation.ops != NULL && !call->invocation.failed;
 	json_auto_t *message = NULL;
 
 	if (outcome == CALL_OUTCOME_OK) {
@@ -119,11 +122,9 @@ void gateway_call_record_response(struct gateway_call *call)
 		/* A result is as confidential as the arguments. */
 		gateway_call_record(
 		    call, outcome, "the tool reported an error; audit_log_arguments logs its text");
-	} else if (!audit_log_has_arguments(call->gateway->audit) &&
-	           is_error_about_arguments(call)) {
-		gateway_call_record(call, outcome,
-		                    "the server rejected the name, arguments or URI; "
-		                    "audit_log_arguments logs its text");
+	} else if (outcome == CALL_OUTCOME_ERROR && is_from_server &&
+	           !audit_log_has_arguments(call->gateway->audit)) {
+		record_error_code(call);
 	} else {
 		message = extract_message(buf_view(&call->response));
 		gateway_call_record(call, outcome,
