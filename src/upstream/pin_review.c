@@ -121,9 +121,13 @@ json_t *pin_review_definitions(struct provider *provider)
 	const char *digest;
 	json_t *mismatch;
 
-	json_object_foreach (up->mismatches, digest, mismatch)
+	json_object_foreach (up->mismatches, digest, mismatch) {
 		visit_item(&(struct visitor){up, add_definition, all}, kind_of(mismatch),
 		           json_object_get(mismatch, "definition"), NULL);
+		if (json_object_get(json_object_get(all, pin_kind_key(kind_of(mismatch))),
+		                    digest) == NULL)
+			(void)json_object_set(all, "incomplete", json_true());
+	}
 	(void)json_object_set_new(all, "listed", json_boolean(is_listed));
 	(void)json_object_set(all, "pins", pins_of(up->config->entry));
 	return all;

@@ -404,7 +404,11 @@ def test_differences_without_meaning():
         lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto")
         lab.serve("a")
         first, pin_file = lab.nodes[0], pathlib.Path(lab.directory, "a.pins.json")
-        first.admin("pin", "a", "--file", str(pin_file))
+        wait_until(
+            lambda: first.run("erlmcp-admin", "pin", "a", "--file", str(pin_file)).returncode == 0,
+            30,
+            "all lists have arrived",
+        )
         assert "Saves in ${erlmcp:home}/images" in pin_file.read_text()
 
         edited = pathlib.Path(lab.directory, "next.json")
@@ -419,7 +423,7 @@ def test_differences_without_meaning():
             )
             assert user.call("a_save") == home
             assert "result" in user.request("prompts/get", name="a_tidy")
-            assert "lookalike" not in str(user.request("tools/list"))
+            wait_until(lambda: "lookalike" not in str(user.request("tools/list")), 30, "withheld")
         difference = first.admin("pin", "a", "--file", str(pin_file), "--diff", code=1).stdout
         headings = {line.split(":")[0] for line in difference.splitlines() if line[0].isalpha()}
         assert headings == {"tools.lookalike"}
@@ -432,4 +436,5 @@ def test_member_does_not_respond(lab):
     assert lab.pin("--diff") == ""
     lab.nodes[2].stop()
     assert "did not respond" in lab.pin("--diff", code=2)
-    assert "did not respond" in lab.pin(code=1)
+    assert "not replacing" in lab.pin(code=1)
+    assert "wrote" in lab.pin("--add", code=1)

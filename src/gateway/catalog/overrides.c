@@ -14,6 +14,7 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/placement.h"
 #include "upstream/catalog.h"
+#include "upstream/catalog/entries.h"
 
 struct override_write {
 	struct replica_request read;
@@ -69,7 +70,8 @@ static unsigned compare_generation(const json_t *before, const json_t *after)
 	unsigned changed = member_differs(before, after, OVERRIDES_HINTS) ? 1U << CATALOG_TOOL : 0;
 
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
-		if (member_differs(before, after, catalog_kind_name(kind)))
+		if (member_differs(before, after, catalog_kind_name(kind)) ||
+		    member_differs(before, after, upstream_list_home_key(kind)))
 			changed |= 1U << catalog_notified_kind(kind);
 	}
 	return changed;

@@ -238,6 +238,8 @@ TEST(call_that_no_pin_affects_waits_for_no_list)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(only_the_order_of_sets_is_ignored),
+	    cmocka_unit_test(pins_of_unsorted_definitions_stay_valid),
 	    cmocka_unit_test(digests_are_stable),
 	    cmocka_unit_test(malformed_pins_are_rejected),
 	    cmocka_unit_test(unnamed_definition_matches_no_pin),

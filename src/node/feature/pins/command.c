@@ -46,6 +46,11 @@ static json_t *ask_member(const struct cli *c, const char *node, const char *ups
 		              "warning: %s did not respond, so definitions that only its clients "
 		              "have are missing\n",
 		              node);
+	if (json_get_bool(reply, "incomplete"))
+		(void)fprintf(stderr,
+		              "warning: %s has seen a definition that is too large or ambiguous to "
+		              "show. Its log names it\n",
+		              node);
 	return reply;
 }
 
@@ -62,22 +67,24 @@ static void default_to_unpinned(json_t *reply)
 	(void)json_object_set_new(reply, "unpinned", unpinned);
 }
 
-/* Each member knows the lists of the instances that it runs. Sets *ret_is_partial if one does not
- * respond. Returns NULL after printing an error. */
+/* Each member knows the lists of the instances that it runs. Sets *ret_is_partial if some
+ * definitions are missing. Returns NULL after printing an error. */
 static json_t *gather_definitions(struct cli *c, const char *upstream, bool *ret_is_partial)
 {
 	json_auto_t *status = remote_local_status(c);
 	json_auto_t *members = node_lines_members(c, status);
-	json_t *all = NULL;
+	json_auto_t *all = NULL;
+	bool is_listed = false;
 
 	for (size_t i = 0; i < json_array_size(members); i++) {
 		json_auto_t *reply =
 		    ask_member(c, json_string_value(json_array_get(members, i)), upstream);
 
-		if (reply == NULL)
+		if (reply == NULL || json_get_bool(reply, "incomplete"))
 			*ret_is_partial = true;
-		if (!json_get_bool(reply, "listed"))
+		if (json_object_get(reply, "tools") == NULL)
 			continue;
+		is_listed = is_listed || json_get_bool(reply, "listed");
 		default_to_unpinned(reply);
 		(void)json_object_update(json_object_get(all, "unpinned"),
 		                         json_object_get(reply, "unpinned"));
@@ -87,13 +94,13 @@ static json_t *gather_definitions(struct cli *c, const char *upstream, bool *ret
 		if (all == NULL)
 			all = json_incref(reply);
 	}
-	if (all == NULL)
+	if (!is_listed)
 		(void)fprintf(stderr,
 		              "erlmcp-admin: pin: no member has the lists of \"%s\": check its "
 		              "name and state with `erlmcp-admin upstreams`. If it needs a login, "
 		              "connect an account first\n",
 		              upstream);
-	return all;
+	return is_listed ? json_incref(all) : NULL;
 }
 
 /* --- Writing ---------------------------------------------------------------------------------- */
@@ -273,6 +280,14 @@ static int write_or_compare(struct cli *c, const struct pin_options *options)
 
 	if (all == NULL)
 		return failure;
+	if (is_partial && !options->adds && !options->compares &&
+	    access(options->path, F_OK) == 0) {
+		(void)fprintf(stderr,
+		              "erlmcp-admin: pin: not replacing %s with incomplete definitions; "
+		              "use --add to extend it\n",
+		              options->path);
+		return failure;
+	}
 	if (options->adds ||
 	    (options->compares && (options->has_path || access(options->path, F_OK) == 0))) {
 		file = pin_file_load(options->path, error, sizeof error);

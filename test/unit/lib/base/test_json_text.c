@@ -97,6 +97,7 @@ TEST(document_is_one_line_and_errors_are_reported)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(invisible_characters_are_escaped),
 	    cmocka_unit_test(valid_utf8_is_preserved),
 	    cmocka_unit_test(invalid_utf8_bytes_are_replaced),
 	    cmocka_unit_test(control_characters_are_escaped),
