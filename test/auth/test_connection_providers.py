@@ -237,6 +237,23 @@ def test_rotated_secret(site):
     site.wait_answer()
 
 
+@pytest.mark.parametrize(
+    "first_secret", ["first+secret/=", "first-secret"], ids=["code", "refresh"]
+)
+def test_undecoded_secret(site, first_secret):
+    """the request that first meets a server that does not decode Basic credentials finds out, and the connection remembers"""
+    site.upstream.decodes = False
+    site.upstream.metadata["token_endpoint_auth_methods_supported"] = ["client_secret_basic"]
+    site.preregister(first_secret)
+    site.connect()
+    site.preregister("second+secret/=")
+    site.refresh()
+    site.upstream.requests.clear()
+    site.refresh()
+    sent = {form["client_secret"] for path, form in site.upstream.requests if path == "/token"}
+    assert sent == {"second+secret/="}
+
+
 def test_errors_that_are_not_about_the_user(site):
     """they keep the connection, and the log has their description without the token"""
     site.preregister()

@@ -9,7 +9,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 static void check_response(struct bytes_view body)
 {
 	json_t *grant = grant_new(&(struct grant_origin){
-	    .token_endpoint = "https://as/token", .client = {"id", "secret", OAUTH_SECRET_BASIC}});
+	    .token_endpoint = "https://as/token",
+	    .client = {.client_id = "id", .secret = "secret", .method = OAUTH_SECRET_BASIC}});
 	struct oauth_request request = {0};
 	struct grant_row row = {.claim = 0};
 	struct oauth_response response;

@@ -31,16 +31,20 @@ static void run_refresh(struct oidc_provider *provider)
 	struct sign_in_exchange exchange;
 	const struct sign_in_user *user = &exchange.user;
 	enum sign_in_step step;
-	size_t line = TOKENS;
+	size_t n_requests = 0;
 	json_t *allow = allow_list_split(settings.allow);
 
 	provider->allow = allow;
 	(void)oauth_principal_of(settings.issuer, "ann", ann.principal);
 	sign_in_exchange_init_refresh(&exchange, provider, &ann, "token");
 	while ((step = sign_in_exchange_poll(&exchange, 1, 1)) == OIDC_SEND) {
-		assert(line <= USERINFO && oauth_url_is_secure(exchange.url));
+		const size_t line = exchange.request.body.len > 0 ? TOKENS : USERINFO;
+
+		n_requests++;
+		assert(n_requests <= (line == TOKENS ? OAUTH_METHODS : 2));
+		assert(oauth_url_is_secure(exchange.url));
 		assert(strchr(buf_text(&exchange.request.headers), '\r') == NULL);
-		sign_in_exchange_on_response(&exchange, "", 200, view_of(lines[line++]));
+		sign_in_exchange_on_response(&exchange, "", 200, view_of(lines[line]));
 	}
 	if (step == OIDC_VERIFIED) {
 		assert(user_name_is_valid(user->name) && strcmp(user->name, user->email) == 0);

@@ -47,6 +47,7 @@ class AuthorizationServer(HttpUpstream):
     deny        redirect with error=access_denied
     rotate      if false, a refresh returns no new refresh token
     refreshable if false, no refresh token is issued
+    decodes     if false, Basic credentials are compared without form decoding
     on_token    called with the form after a token request was processed and before the response is
                 sent; it can block, or kill a node
 
@@ -60,7 +61,7 @@ class AuthorizationServer(HttpUpstream):
         self.issuer = self.url.removesuffix("/mcp")
         self.user = "alice"
         self.down = self.deny = False
-        self.rotate = self.refreshable = True
+        self.rotate = self.refreshable = self.decodes = True
         self.on_token = lambda form: None
         self.lock = threading.Lock()
         self.counts = collections.Counter()
@@ -304,7 +305,8 @@ class OAuthHandler(Handler):
         scheme, _, credentials = self.headers.get("Authorization", "").partition(" ")
         if scheme == "Basic":
             form["client_id"], form["client_secret"] = map(
-                urllib.parse.unquote_plus, base64.b64decode(credentials).decode().split(":")
+                urllib.parse.unquote_plus if self.server.decodes else str,
+                base64.b64decode(credentials).decode().split(":"),
             )
         self.serve_oauth(self.path, form)
 

@@ -41,6 +41,38 @@ void oauth_scope_add(struct buf *scope, const char *list)
 	}
 }
 
+/* Return whether an array starts with the words of a list, in their order. */
+static bool starts_with_words(const json_t *array, const char *list)
+{
+	size_t index = 0;
+
+	for (size_t n; (n = next_scope(&list)) > 0; list += n) {
+		const json_t *word = json_array_get(array, index++);
+
+		if (json_string_length(word) != n || memcmp(json_string_value(word), list, n) != 0)
+			return false;
+	}
+	return true;
+}
+
+/* Its metadata does not name the product, but has two fixed lists and a characteristic path. */
+static bool is_lemonldap(const json_t *metadata)
+{
+	return starts_with_words(json_object_get(metadata, "scopes_supported"),
+	                         "openid profile email address phone") &&
+	       starts_with_words(json_object_get(metadata, "claims_supported"),
+	                         "sub iss auth_time acr") &&
+	       strstr(json_get_str(metadata, "end_session_endpoint"), "/oauth2/logout") != NULL;
+}
+
+/* LemonLDAP::NG supports the scope without listing it. It cannot simply be tried everywhere: some
+ * servers reject an unknown scope with an error page, from which the browser never returns. */
+static bool supports_offline_access(const json_t *metadata)
+{
+	return oauth_lists(metadata, "scopes_supported", "offline_access") ||
+	       is_lemonldap(metadata);
+}
+
 void oauth_authorization_write_scope(const struct oauth_authorization *request, struct buf *scope)
 {
 	const json_t *exact = json_object_get(json_object_get(request->options, "params"), "scope");
@@ -48,7 +80,7 @@ void oauth_authorization_write_scope(const struct oauth_authorization *request, 
 	oauth_scope_add(scope, exact != NULL ? json_string_value(exact) : request->scope);
 	/* On its own, it would displace the server's default scopes. */
 	if (exact == NULL && request->offline && scope->len > 0 &&
-	    oauth_lists(request->metadata, "scopes_supported", "offline_access"))
+	    supports_offline_access(request->metadata))
 		oauth_scope_add(scope, "offline_access");
 }
 
@@ -59,7 +91,7 @@ static json_t *default_parameters(const struct oauth_authorization *request, con
 {
 	const json_t *metadata = request->metadata;
 	const bool by_parameter =
-	    request->offline && !oauth_lists(metadata, "scopes_supported", "offline_access") &&
+	    request->offline && !supports_offline_access(metadata) &&
 	    (oauth_scope_covers(scope, "openid") ||
 	     oauth_issuers_match(json_opt_str(metadata, "issuer"), OAUTH_GOOGLE_ISSUER));
 	const bool needs_consent =

@@ -97,37 +97,94 @@ static void append_basic_header(struct oauth_request *request,
 	curl_free(password);
 }
 
+static bool encode_with_method(struct oauth_request *request, enum oauth_method method)
+{
+	const struct oauth_credentials client = {.client_id = json_opt_str(request->client, "id"),
+	                                         .secret = json_opt_str(request->client, "secret"),
+	                                         .method = method};
+	const char *name;
+	json_t *value;
+
+	request->method = method;
+	request->is_untried[method] = false;
+	buf_reset(&request->headers);
+	buf_reset(&request->body);
+	json_object_foreach (request->parameters, name, value) {
+		form_append(&request->body, name, json_string_value(value));
+		if (!matches("@(*_type|*_hint|scope|resource|audience|redirect_uri)", name))
+			remember_secret(request, json_string_value(value));
+	}
+	remember_secret(request, client.secret);
+	buf_printf(&request->headers,
+	           "Content-Type: application/x-www-form-urlencoded\nAccept: application/json\n");
+	if (client.secret != NULL && method != OAUTH_SECRET_POST) {
+		append_basic_header(request, &client);
+	} else {
+		form_append(&request->body, "client_id", client.client_id);
+		form_append(&request->body, "client_secret", client.secret);
+	}
+	return buf_text(&request->headers) != NULL && buf_status(&request->body) == ST_OK;
+}
+
+static bool needs_encoding(const char *text)
+{
+	return text != NULL && matches("*[![:alnum:]._~-]*", text);
+}
+
+/* Mark the methods that a client with a secret may use, and that produce different requests. */
+static void list_methods(struct oauth_request *request, const struct oauth_credentials *client)
+{
+	const bool starts_with_basic = client->method != OAUTH_SECRET_POST;
+	const bool allows_basic = starts_with_basic || client->allows_any_method;
+	const bool encodings_differ =
+	    needs_encoding(client->client_id) || needs_encoding(client->secret);
+
+	request->is_untried[OAUTH_SECRET_POST] = client->allows_any_method;
+	request->is_untried[OAUTH_SECRET_BASIC] =
+	    allows_basic && (encodings_differ || !starts_with_basic);
+	request->is_untried[OAUTH_SECRET_BASIC_UNENCODED] = allows_basic && encodings_differ;
+}
+
+/* A setting need not be UTF-8. text may be NULL. */
+static bool copy_text(json_t *object, const char *name, const char *text)
+{
+	return text == NULL || json_object_set_new(object, name, json_string_nocheck(text)) == 0;
+}
+
 bool oauth_request_encode(struct oauth_request *request, const struct oauth_credentials *client,
                           json_t *parameters, const json_t *options)
 {
 	const bool has_secret = client->secret != NULL && client->secret[0] != '\0';
 	json_t *overrides = json_object_get(options, "tokenParams");
-	const char *name;
-	json_t *value;
 
 	oauth_request_close(request);
 	buf_init(&request->headers, SIZE_MAX);
 	buf_init(&request->body, SIZE_MAX);
 	request->secrets = json_array();
+	request->parameters = parameters;
+	request->client = json_object();
 	if (parameters == NULL ||
 	    (overrides != NULL && json_object_update(parameters, overrides) != 0))
-		request->body.st = ST_NOMEM;
-	json_object_foreach (parameters, name, value) {
-		form_append(&request->body, name, json_string_value(value));
-		if (!matches("@(*_type|*_hint|scope|resource|audience|redirect_uri)", name))
-			remember_secret(request, json_string_value(value));
+		return false;
+	if (!copy_text(request->client, "id", client->client_id) ||
+	    (has_secret && !copy_text(request->client, "secret", client->secret)))
+		return false;
+	if (has_secret)
+		list_methods(request, client);
+	return encode_with_method(request, client->method);
+}
+
+bool oauth_request_next_method(struct oauth_request *request)
+{
+	for (unsigned step = 1; step < OAUTH_METHODS; step++) {
+		const enum oauth_method method = (request->method + step) % OAUTH_METHODS;
+
+		if (request->is_untried[method]) {
+			request->is_retry = true;
+			return encode_with_method(request, method);
+		}
 	}
-	json_decref(parameters);
-	remember_secret(request, client->secret);
-	buf_printf(&request->headers,
-	           "Content-Type: application/x-www-form-urlencoded\nAccept: application/json\n");
-	if (has_secret && client->method != OAUTH_SECRET_POST) {
-		append_basic_header(request, client);
-	} else {
-		form_append(&request->body, "client_id", client->client_id);
-		form_append(&request->body, "client_secret", has_secret ? client->secret : NULL);
-	}
-	return buf_text(&request->headers) != NULL && buf_status(&request->body) == ST_OK;
+	return false;
 }
 
 void oauth_request_close(struct oauth_request *request)
@@ -135,6 +192,8 @@ void oauth_request_close(struct oauth_request *request)
 	buf_close(&request->headers);
 	buf_close(&request->body);
 	json_decref(request->secrets);
+	json_decref(request->parameters);
+	json_decref(request->client);
 	*request = (struct oauth_request){0};
 }
 
@@ -251,4 +310,24 @@ struct oauth_response oauth_response_missing(const char *failure, bool sent)
 
 	oauth_error_set(&response.error, failure, NULL, NULL);
 	return response;
+}
+
+bool oauth_request_retry(struct oauth_request *request, struct oauth_response *response)
+{
+	const enum oauth_outcome outcome = response->outcome;
+
+	if (outcome == OAUTH_ISSUED || outcome == OAUTH_UNCERTAIN)
+		return false;
+	if (request->is_retry) {
+		response->outcome = OAUTH_BAD_CLIENT;
+		response->error = request->first_rejection;
+	} else {
+		request->first_rejection = response->error;
+	}
+	return outcome == OAUTH_BAD_CLIENT && oauth_request_next_method(request);
+}
+
+bool oauth_request_retry_probe(struct oauth_request *request, struct oauth_response *response)
+{
+	return response->outcome != OAUTH_REFUSED && oauth_request_retry(request, response);
 }

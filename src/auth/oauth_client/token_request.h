@@ -33,15 +33,26 @@ enum oauth_method oauth_choose_method(const json_t *metadata, const json_t *opti
 /* The gateway's identity at a server. The strings are borrowed. */
 struct oauth_credentials {
 	const char *client_id;
-	const char *secret; /* NULL or "" for a public client */
-	enum oauth_method method;
+	const char *secret;       /* NULL or "" for a public client */
+	enum oauth_method method; /* the first to try */
+	/* The secret may move between the body and the header. Otherwise, a retry changes only the
+	 * encoding of the header. */
+	bool allows_any_method;
 };
 
 /* A POST request. Keep it until its response has been read. */
 struct oauth_request {
 	struct buf headers; /* "Name: value\n" lines */
 	struct buf body;
-	json_t *secrets; /* private */
+	enum oauth_method method; /* with which they are encoded */
+	bool is_retry;            /* the server has rejected another method */
+
+	/* Private. */
+	json_t *secrets;
+	json_t *parameters;
+	json_t *client;
+	bool is_untried[OAUTH_METHODS];
+	struct oauth_error first_rejection;
 };
 
 /* Encode a request, closing the previous one; *request starts zeroed. Takes ownership of
@@ -49,6 +60,11 @@ struct oauth_request {
  * parameters is NULL or memory runs out. */
 bool oauth_request_encode(struct oauth_request *request, const struct oauth_credentials *client,
                           json_t *parameters, const json_t *options);
+
+/* Encode the request again, with a method that it has not used and that makes a difference. Returns
+ * false if there is none or memory runs out. For a request that has a code or a refresh token, use
+ * oauth_request_retry(). */
+bool oauth_request_next_method(struct oauth_request *request);
 
 /* Free the members, which leaves the request zeroed. */
 void oauth_request_close(struct oauth_request *request);
@@ -81,5 +97,17 @@ struct oauth_response oauth_response_read(const struct oauth_request *request, u
 
 /* Describe a request that got no complete response. sent is true if it may have arrived. */
 struct oauth_response oauth_response_missing(const char *failure, bool sent);
+
+/* If the response rejects the client and another method remains, encode the request with it and
+ * return true: the caller sends it again. Nothing else is retried, because a server that has
+ * accepted the client may have used up the code or token.
+ *
+ * Some servers use it up even while they reject the client, so the failure of a retry says nothing
+ * about the user. The first rejection replaces it in *response, unless it is OAUTH_UNCERTAIN. */
+bool oauth_request_retry(struct oauth_request *request, struct oauth_response *response);
+
+/* Do the same for a request that tests the client with a code that does not exist. Here,
+ * OAUTH_REFUSED shows that the method works, and is not replaced. */
+bool oauth_request_retry_probe(struct oauth_request *request, struct oauth_response *response);
 
 #endif

@@ -173,13 +173,25 @@ static enum sign_in_step fail_discovery(struct sign_in_exchange *exchange)
 	              "the identity provider's metadata or signing keys are unavailable");
 }
 
+static struct oauth_credentials credentials_at(const struct oidc_provider *provider)
+{
+	const json_t *metadata = provider->discovery.metadata;
+	const json_t *options = provider->discovery.options;
+	const enum oauth_method usual = oauth_choose_method(metadata, options, OAUTH_SECRET_BASIC);
+	const enum oauth_method other = oauth_choose_method(metadata, options, OAUTH_SECRET_POST);
+
+	return (struct oauth_credentials){
+	    .client_id = provider->settings->client_id,
+	    .secret = provider->settings->client_secret,
+	    .method = provider->has_fallback_method ? provider->fallback_method : usual,
+	    .allows_any_method = usual != other};
+}
+
 static enum sign_in_step request_tokens(struct sign_in_exchange *exchange, int64_t now_us)
 {
 	const struct oidc_provider *provider = exchange->provider;
 	const struct key_refresh *discovery = &provider->discovery;
-	const struct oauth_credentials client = {
-	    provider->settings->client_id, provider->settings->client_secret,
-	    oauth_choose_method(discovery->metadata, discovery->options, OAUTH_SECRET_BASIC)};
+	const struct oauth_credentials client = credentials_at(provider);
 	json_t *parameters;
 
 	exchange->url = find_endpoint(provider, "token_endpoint");
@@ -188,6 +200,10 @@ static enum sign_in_step request_tokens(struct sign_in_exchange *exchange, int64
 	                            find_endpoint(provider, "authorization_endpoint") == NULL)))
 		return await_discovery(exchange, now_us) ? OIDC_WAIT : fail_discovery(exchange);
 	exchange->discovery_wanted_us = 0;
+	if (exchange->request.is_retry) {
+		exchange->in_flight = true;
+		return OIDC_SEND;
+	}
 	/* Entra may reject a malformed code first, but lets a client ask for a token for itself. */
 	if (exchange->is_probe && client.secret[0] != '\0' &&
 	    json_opt_str(discovery->metadata, "cloud_instance_name") != NULL)
@@ -323,6 +339,26 @@ enum sign_in_step sign_in_exchange_poll(struct sign_in_exchange *exchange, int64
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
+/* Return whether the token request must be sent again. A node's first probe finds the method that
+ * works, so users' codes are normally sent only once. */
+static bool retry_token_request(struct sign_in_exchange *exchange)
+{
+	struct oauth_request *request = &exchange->request;
+	struct oauth_response *response = &exchange->response;
+	const bool retries = exchange->is_probe ? oauth_request_retry_probe(request, response)
+	                                        : oauth_request_retry(request, response);
+	const bool accepts_client =
+	    response->outcome == OAUTH_ISSUED || response->outcome == OAUTH_REFUSED;
+
+	if (accepts_client && request->is_retry) {
+		exchange->provider->has_fallback_method = true;
+		exchange->provider->fallback_method = request->method;
+	} else if (response->outcome == OAUTH_BAD_CLIENT && exchange->is_probe) {
+		exchange->provider->has_fallback_method = false;
+	}
+	return retries;
+}
+
 static void on_token_response(struct sign_in_exchange *exchange, unsigned code)
 {
 	const struct oauth_response *response = &exchange->response;
@@ -411,7 +447,8 @@ void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char 
 		exchange->response = code == 0
 		                         ? oauth_response_missing(failure, true)
 		                         : oauth_response_read(&exchange->request, code, body);
-		on_token_response(exchange, code);
+		if (!retry_token_request(exchange))
+			on_token_response(exchange, code);
 		return;
 	}
 	userinfo = code / 100 == 2 ? oauth_parse_document(body) : NULL;

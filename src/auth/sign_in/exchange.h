@@ -26,6 +26,8 @@ struct oidc_provider {
 	const json_t *allow; /* who may sign in; the owner sets it before it passes a response */
 	bool has_rules;      /* access rules may depend on groups; likewise */
 	bool userinfo_has_groups; /* it has had them for someone */
+	bool has_fallback_method; /* it has rejected one method, and then accepted this one */
+	enum oauth_method fallback_method;
 };
 
 /* Initialize a provider. settings and options, from oidc_options_parse(), must outlive it. Release

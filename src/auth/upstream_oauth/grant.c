@@ -168,13 +168,27 @@ bool grant_set_tokens(json_t *grant, const struct oauth_response *response, int6
 	return true;
 }
 
+void grant_remember_method(json_t *grant, const struct oauth_request *request)
+{
+	if (request->is_retry)
+		(void)json_object_set_new(
+		    grant, "secret_unencoded",
+		    json_boolean(request->method == OAUTH_SECRET_BASIC_UNENCODED));
+}
+
+static enum oauth_method method_of(const json_t *grant)
+{
+	if (json_get_bool(grant, "secret_in_body"))
+		return OAUTH_SECRET_POST;
+	return json_get_bool(grant, "secret_unencoded") ? OAUTH_SECRET_BASIC_UNENCODED
+	                                                : OAUTH_SECRET_BASIC;
+}
+
 static struct oauth_credentials credentials_of(const json_t *grant)
 {
 	return (struct oauth_credentials){.client_id = json_opt_str(grant, "client_id"),
 	                                  .secret = json_opt_str(grant, "client_secret"),
-	                                  .method = json_get_bool(grant, "secret_in_body")
-	                                                ? OAUTH_SECRET_POST
-	                                                : OAUTH_SECRET_BASIC};
+	                                  .method = method_of(grant)};
 }
 
 const char *grant_encode_token_request(const json_t *grant, json_t *parameters,

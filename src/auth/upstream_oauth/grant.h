@@ -77,6 +77,9 @@ bool grant_configure(json_t *grant, const char *issuer, const json_t *options);
 bool grant_set_tokens(json_t *grant, const struct oauth_response *response, int64_t now_ms,
                       struct grant_row *row);
 
+/* Record how a request that succeeded encoded the client secret, for the grant's later requests. */
+void grant_remember_method(json_t *grant, const struct oauth_request *request);
+
 /* Encode a request to the token endpoint, taking ownership of parameters. Returns its URL, borrowed
  * from grant, or NULL if either argument is NULL or memory runs out. */
 const char *grant_encode_token_request(const json_t *grant, json_t *parameters,

@@ -79,6 +79,7 @@ static enum grant_action on_claimed(struct grant_refresh *refresh, const struct 
 	refresh->request.revision = stored->revision;
 	refresh->claim = 0; /* a claim covers one request: from now on, it can only expire */
 	refresh->state = GRANT_REQUESTING;
+	refresh->send_by_ms = refresh->proposed_ms + refresh->timing->send_ms;
 	return GRANT_DO_SEND;
 }
 

@@ -43,8 +43,8 @@ enum grant_action {
 	GRANT_DO_NOTHING,
 	/* Submit `request` with the row's key, and pass the outcome to grant_refresh_on_row(). */
 	GRANT_DO_SUBMIT,
-	/* Send the refresh token in `row` now, at most once. Pass
-	 * the outcome to grant_refresh_on_response(). */
+	/* Send the refresh token in `row` now. Send it again only if the provider has rejected the
+	 * client, and only until send_by_ms. Pass the outcome to grant_refresh_on_response(). */
 	GRANT_DO_SEND,
 	/* The refresh has ended with `status`. */
 	GRANT_DO_FINISH,
@@ -59,6 +59,7 @@ struct grant_refresh {
 	enum grant_refresh_state state;
 	struct table_request request;
 	struct grant_row row;
+	int64_t send_by_ms; /* until when the claim covers the start of a request */
 	/* ST_OK if the row has newer tokens, ST_NOT_FOUND if there is no grant any more, ST_IO if
 	 * the provider gave no verdict, ST_REFUSED after OAUTH_REJECTED, or the error of a table
 	 * request. */

@@ -31,7 +31,6 @@ struct credentials {
 	enum { TOKEN_IDLE, TOKEN_REQUESTED, TOKEN_ANSWERED } state;
 	struct oauth_request request;
 	struct http_fetch fetch;
-	enum oauth_method method;       /* of the latest request */
 	enum oauth_method first_method; /* the one that last succeeded */
 	struct oauth_error rejection;   /* the most specific one since first_method */
 	struct oauth_health health;
@@ -127,40 +126,34 @@ const char *credentials_client_pem(const struct credentials *credentials)
 
 /* --- OAuth client credentials grant ---------------------------------------------------------- */
 
-/* Return how many of the methods, from the first, produce different requests. */
-static unsigned count_methods(const json_t *options)
-{
-	static const char needs_encoding[] = "*[![:alnum:]._~-]*";
-	const char *secret = json_opt_str(options, "clientSecret");
-
-	if (secret == NULL || json_opt_str(options, "authMethod") != NULL)
-		return 1;
-	return fnmatch(needs_encoding, secret, 0) == 0 ||
-	               fnmatch(needs_encoding, json_opt_str(options, "clientId"), 0) == 0
-	           ? OAUTH_METHODS
-	           : OAUTH_SECRET_BASIC_UNENCODED;
-}
-
 /* Transports that wait for the token poll again on their next tick. */
 static void on_token_response(struct http_fetch *fetch)
 {
 	CONTAINER_OF(fetch, struct credentials, fetch)->state = TOKEN_ANSWERED;
 }
 
+static bool encode_token_request(struct credentials *credentials)
+{
+	const json_t *options = credentials->config.oauth;
+	struct oauth_credentials client = {.client_id = json_opt_str(options, "clientId"),
+	                                   .secret = json_opt_str(options, "clientSecret"),
+	                                   .method = credentials->first_method,
+	                                   .allows_any_method =
+	                                       json_opt_str(options, "authMethod") == NULL};
+
+	if (client.method == OAUTH_SECRET_POST &&
+	    oauth_lists(options, "authMethod", "client_secret_basic"))
+		client.method = OAUTH_SECRET_BASIC;
+	return oauth_request_encode(&credentials->request, &client,
+	                            json_pack("{s:s, s:s*}", "grant_type", "client_credentials",
+	                                      "scope", json_opt_str(options, "scope")),
+	                            options);
+}
+
 static void request_token(struct credentials *credentials, struct http_pool *pool, int64_t now_ms)
 {
 	const json_t *options = credentials->config.oauth;
-	const struct oauth_credentials client = {
-	    .client_id = json_opt_str(options, "clientId"),
-	    .secret = json_opt_str(options, "clientSecret"),
-	    .method = oauth_lists(options, "authMethod", "client_secret_basic")
-	                  ? OAUTH_SECRET_BASIC
-	                  : credentials->method};
-	const bool is_encoded =
-	    oauth_request_encode(&credentials->request, &client,
-	                         json_pack("{s:s, s:s*}", "grant_type", "client_credentials",
-	                                   "scope", json_opt_str(options, "scope")),
-	                         options);
+	const bool is_encoded = credentials->request.is_retry || encode_token_request(credentials);
 	const struct http_client_request request = {.method = "POST",
 	                                            .url = json_opt_str(options, "tokenUrl"),
 	                                            .headers =
@@ -172,11 +165,12 @@ static void request_token(struct credentials *credentials, struct http_pool *poo
 	credentials->requested_ms = now_ms;
 	credentials->error[0] = '\0';
 	if (is_encoded && http_fetch_start(&credentials->fetch, pool, &request, OAUTH_DOCUMENT_MAX,
-	                                   on_token_response) == ST_OK)
+	                                   on_token_response) == ST_OK) {
 		credentials->state = TOKEN_REQUESTED;
-	else
-		(void)snprintf(credentials->error, sizeof credentials->error, "%s",
-		               status_text(ST_NOMEM));
+		return;
+	}
+	credentials_cancel_request(credentials);
+	(void)snprintf(credentials->error, sizeof credentials->error, "%s", status_text(ST_NOMEM));
 }
 
 /* A token without a lifetime is used until the upstream rejects it. */
@@ -188,7 +182,7 @@ static void accept_token(struct credentials *credentials, const struct oauth_res
 	set_token(credentials, now_ms, response->access_token, strlen(response->access_token));
 	credentials->expires_ms = expires ? now_ms + response->lifetime_ms : INT64_MAX;
 	credentials->renew_ms = expires ? now_ms + response->renew_after_ms : INT64_MAX;
-	credentials->first_method = credentials->method;
+	credentials->first_method = credentials->request.method;
 	credentials->health.request_problem[0] = '\0';
 }
 
@@ -205,21 +199,21 @@ static void read_token_response(struct credentials *credentials, struct http_poo
 	        ? oauth_response_missing(fetch->failure, fetch->sent)
 	        : oauth_response_read(&credentials->request, fetch->code, buf_view(&fetch->body));
 
-	credentials_cancel_request(credentials);
 	if (response.outcome == OAUTH_ISSUED) {
 		accept_token(credentials, &response, now_ms);
 		json_decref(response.tokens);
+		credentials_cancel_request(credentials);
 		return;
 	}
-	if (credentials->method == credentials->first_method ||
+	if (!credentials->request.is_retry ||
 	    fnmatch("@(invalid_@(scope|target|resource)|access_denied)", response.error.code,
 	            FNM_EXTMATCH) == 0)
 		credentials->rejection = response.error;
-	credentials->method = (credentials->method + 1U) % count_methods(credentials->config.oauth);
-	if (credentials->method != credentials->first_method && !is_outage) {
+	if (!is_outage && oauth_request_next_method(&credentials->request)) {
 		request_token(credentials, pool, now_ms);
 		return;
 	}
+	credentials_cancel_request(credentials);
 	(void)snprintf(credentials->error, sizeof credentials->error,
 	               "OAuth token request failed: %s", credentials->rejection.summary);
 	(void)snprintf(credentials->health.request_problem, OAUTH_PROBLEM_SIZE,
@@ -234,7 +228,6 @@ static void poll_oauth_token(struct credentials *credentials, struct http_pool *
 	} else if (credentials->state == TOKEN_IDLE &&
 	           (credentials->token.len == 0 || now_ms >= credentials->renew_ms) &&
 	           now_ms - credentials->requested_ms >= CREDENTIALS_RETRY_MS) {
-		credentials->method = credentials->first_method;
 		request_token(credentials, pool, now_ms);
 	}
 	if (now_ms >= credentials->expires_ms)

@@ -596,17 +596,30 @@ static void on_stored(void *arg, enum status st)
 		             "the cluster did not confirm that the account was stored");
 }
 
+static void on_token(struct http_fetch *fetch);
+
+static void request_token(struct attempt *attempt)
+{
+	attempt_fetch(attempt, json_opt_str(attempt->grant, "token_endpoint"),
+	              buf_text(&attempt->request.headers), buf_view(&attempt->request.body),
+	              on_token);
+}
+
 static void on_token(struct http_fetch *fetch)
 {
 	struct attempt *attempt = CONTAINER_OF(fetch, struct attempt, fetch);
 	const struct grant_name name = {attempt->user, attempt->upstream, attempt->url};
-	const struct oauth_response response =
+	struct oauth_response response =
 	    fetch->failure[0] != '\0'
 	        ? oauth_response_missing(fetch->failure, fetch->sent)
 	        : oauth_response_read(&attempt->request, fetch->code, buf_view(&fetch->body));
 	const unsigned code = fetch->failure[0] != '\0' || fetch->code >= 500 ? 503 : 502;
 	struct upstream_login login;
 
+	if (oauth_request_retry(&attempt->request, &response)) {
+		request_token(attempt);
+		return;
+	}
 	if (response.outcome == OAUTH_BAD_CLIENT)
 		registered_client_discard(attempt->upstream,
 		                          json_opt_str(attempt->grant, "client_id"));
@@ -620,6 +633,7 @@ static void on_token(struct http_fetch *fetch)
 		 * longer. */
 		http_fetch_close(fetch);
 		queue_remove(&attempt->link);
+		grant_remember_method(attempt->grant, &attempt->request);
 		grants_store(&name, authorization_issuer(attempt->pending), attempt->grant,
 		             &response, on_stored, attempt);
 	}
@@ -653,9 +667,7 @@ void connect_complete(struct connect_attempts *attempts, const struct connect_re
 	attempt->grant = authorization_redeem(attempt->pending, request->login->options, code,
 	                                      &attempt->request);
 	if (attempt->grant != NULL)
-		attempt_fetch(attempt, json_opt_str(attempt->grant, "token_endpoint"),
-		              buf_text(&attempt->request.headers), buf_view(&attempt->request.body),
-		              on_token);
+		request_token(attempt);
 	else
 		attempt_fail(attempt, 503, status_text(ST_NOMEM));
 }

@@ -81,17 +81,18 @@ static void post(struct client_lookup *lookup, const char *endpoint, const char 
 	lookup->done(lookup, NULL);
 }
 
-static enum oauth_outcome read_error(struct client_lookup *lookup)
+/* Read the response, without any tokens, and store its error in the lookup. */
+static struct oauth_response read_error(struct client_lookup *lookup)
 {
 	const struct http_fetch *fetch = &lookup->fetch;
 	const struct oauth_response response =
 	    fetch->failure[0] != '\0'
 	        ? oauth_response_missing(fetch->failure, fetch->sent)
-	        : oauth_response_read(NULL, fetch->code, buf_view(&fetch->body));
+	        : oauth_response_read(&lookup->probe, fetch->code, buf_view(&fetch->body));
 
 	lookup->error = response.error;
 	json_decref(response.tokens);
-	return response.outcome;
+	return (struct oauth_response){.outcome = response.outcome, .error = response.error};
 }
 
 /* --- Registering ------------------------------------------------------------------------------ */
@@ -136,7 +137,7 @@ static void on_registered(struct http_fetch *fetch)
 		json_decref(lookup->registration);
 		lookup->registration = registration;
 		store_registration(lookup);
-	} else if (read_error(lookup) == OAUTH_REJECTED &&
+	} else if (read_error(lookup).outcome == OAUTH_REJECTED &&
 	           oauth_lists(lookup->request, "token_endpoint_auth_method", "none")) {
 		register_client(lookup, false);
 	} else {
@@ -175,8 +176,12 @@ static void replace_client(struct client_lookup *lookup)
 static void on_checked(struct http_fetch *fetch)
 {
 	struct client_lookup *lookup = CONTAINER_OF(fetch, struct client_lookup, fetch);
+	struct oauth_response response = read_error(lookup);
 
-	if (read_error(lookup) == OAUTH_BAD_CLIENT)
+	if (oauth_request_retry_probe(&lookup->probe, &response))
+		post(lookup, "token_endpoint", buf_text(&lookup->probe.headers),
+		     buf_text(&lookup->probe.body), on_checked);
+	else if (response.outcome == OAUTH_BAD_CLIENT)
 		replace_client(lookup);
 	else
 		finish_lookup(lookup);
@@ -189,16 +194,14 @@ static void check_client(struct client_lookup *lookup)
 	static const char invalid[] = "erlmcp-checks-that-its-client-is-still-registered";
 	const struct oauth_credentials client =
 	    registration_credentials(json_object_get(lookup->registration, "client"));
-	struct oauth_request request = {0};
 	const bool is_encoded = oauth_request_encode(
-	    &request, &client,
+	    &lookup->probe, &client,
 	    json_pack("{s:s, s:s, s:s, s:s}", "grant_type", "authorization_code", "code", invalid,
 	              "code_verifier", invalid, "redirect_uri", lookup->redirect_uri),
 	    lookup->discovery->options);
 
-	post(lookup, "token_endpoint", buf_text(&request.headers),
-	     is_encoded ? buf_text(&request.body) : NULL, on_checked);
-	oauth_request_close(&request);
+	post(lookup, "token_endpoint", buf_text(&lookup->probe.headers),
+	     is_encoded ? buf_text(&lookup->probe.body) : NULL, on_checked);
 }
 
 /* Token endpoints have rate limits, which all users share. */
@@ -263,6 +266,7 @@ void client_lookup_close(struct client_lookup *lookup)
 	queue_remove(&lookup->link);
 	frontend_cancel_request(state()->frontend, &lookup->write);
 	http_fetch_close(&lookup->fetch);
+	oauth_request_close(&lookup->probe);
 	json_decref(lookup->request);
 	json_decref(lookup->registration);
 }

@@ -27,6 +27,7 @@ struct client_lookup {
 	enum { CLIENT_UNUSED, CLIENT_QUEUED, CLIENT_RUNNING } state;
 	struct http_fetch fetch;
 	struct replica_request write;
+	struct oauth_request probe;
 	json_t *request;
 	json_t *registration;
 };

@@ -164,11 +164,10 @@ static bool configure_grant(json_t *grant, const char *key, const struct grant_r
 	return find_login(key, row, &login) && grant_configure(grant, row->issuer, login.options);
 }
 
-/* Encode a request for a grant, which may be NULL, and send it. */
-static bool post(const json_t *grant, enum grant_request kind, struct oauth_request *encoded,
-                 struct http_fetch *fetch, void (*on_done)(struct http_fetch *fetch))
+/* Send an encoded request. Fails if url is NULL. */
+static bool send_request(const char *url, enum grant_request kind, struct oauth_request *encoded,
+                         struct http_fetch *fetch, void (*on_done)(struct http_fetch *fetch))
 {
-	const char *url = grant_encode_request(grant, kind, encoded);
 	struct http_client_request request = {
 	    .method = "POST",
 	    .url = url,
@@ -181,6 +180,14 @@ static bool post(const json_t *grant, enum grant_request kind, struct oauth_requ
 
 	return url != NULL && pool != NULL &&
 	       http_fetch_start(fetch, pool, &request, OAUTH_DOCUMENT_MAX, on_done) == ST_OK;
+}
+
+/* Encode a request for a grant, which may be NULL, and send it. */
+static bool post(const json_t *grant, enum grant_request kind, struct oauth_request *encoded,
+                 struct http_fetch *fetch, void (*on_done)(struct http_fetch *fetch))
+{
+	return send_request(grant_encode_request(grant, kind, encoded), kind, encoded, fetch,
+	                    on_done);
 }
 
 /* --- Refreshing ------------------------------------------------------------------------------ */
@@ -278,6 +285,13 @@ static void on_response(struct http_fetch *fetch)
 	        : oauth_response_read(&refresher->request, fetch->code, buf_view(&fetch->body));
 	AUTO_BUF sealed = buf_with_limit(SIZE_MAX);
 
+	if (oauth_request_retry(&refresher->request, &response) &&
+	    monotonic_ms() <= refresher->machine.send_by_ms &&
+	    send_request(json_opt_str(refresher->grant, "token_endpoint"), GRANT_REFRESH,
+	                 &refresher->request, fetch, on_response))
+		return;
+	if (response.outcome == OAUTH_ISSUED)
+		grant_remember_method(refresher->grant, &refresher->request);
 	if (response.outcome == OAUTH_ISSUED &&
 	    (!grant_set_tokens(refresher->grant, &response, wall_ms, &row) ||
 	     grant_seal(&refresher->keyring, refresher->key, &row, refresher->grant, &sealed) !=

@@ -88,7 +88,7 @@ TEST(token_request_encodes_the_client_for_each_method)
 	    {"Authorization: Basic bWUlMjAlMjYlMjB5b3U6YSUyQmIlM0QlQzMlQTQ=\n", "a=b"},
 	    {"Authorization: Basic bWUgJiB5b3U6YStiPcOk\n", "a=b"}};
 	json_t *options = parse_options("{'resource': null, 'tokenParams': {'a': 'b'}}", ST_OK);
-	struct oauth_credentials client = {"me & you", "a+b=\xc3\xa4", 0};
+	struct oauth_credentials client = {.client_id = "me & you", .secret = "a+b=\xc3\xa4"};
 	struct oauth_request request = {0};
 
 	for (; client.method < OAUTH_METHODS; client.method++) {
@@ -142,7 +142,8 @@ TEST(only_evidence_about_the_user_is_a_refusal)
 
 TEST(error_omits_the_secrets_of_the_request)
 {
-	const struct oauth_credentials client = {"id", "s+cret", OAUTH_SECRET_POST};
+	const struct oauth_credentials client = {
+	    .client_id = "id", .secret = "s+cret", .method = OAUTH_SECRET_POST};
 	struct oauth_request request = {0};
 	struct oauth_response response;
 
@@ -156,6 +157,72 @@ TEST(error_omits_the_secrets_of_the_request)
 	oauth_request_close(&request);
 }
 
+TEST(rejected_client_tries_each_distinct_method_once)
+{
+	static const struct {
+		struct oauth_credentials client;
+		const char *methods; /* Post, Basic or Unencoded */
+	} cases[] = {{{"id", "a+b", OAUTH_SECRET_BASIC, true}, "BUP"},
+	             {{"id", "a+b", OAUTH_SECRET_POST, true}, "PBU"},
+	             {{"id", "a+b", OAUTH_SECRET_POST, false}, "P"},
+	             {{"i d", "ab", OAUTH_SECRET_BASIC, false}, "BU"},
+	             {{"id", "a+b", OAUTH_SECRET_BASIC_UNENCODED, false}, "UB"},
+	             {{"id", "ab", OAUTH_SECRET_BASIC_UNENCODED, false}, "U"},
+	             {{"id", "ab", OAUTH_SECRET_POST, true}, "PB"},
+	             {{"i d", "", OAUTH_SECRET_BASIC, true}, "B"}};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		struct oauth_response response = {.outcome = OAUTH_BAD_CLIENT};
+		struct oauth_request request = {0};
+		char methods[OAUTH_METHODS + 2] = "";
+		size_t n = 0;
+
+		assert_true(oauth_request_encode(&request, &cases[i].client, json_object(), NULL));
+		do {
+			methods[n++] = "PBU"[request.method];
+		} while (n <= OAUTH_METHODS && oauth_request_retry(&request, &response));
+		assert_string_equal(methods, cases[i].methods);
+		oauth_request_close(&request);
+	}
+}
+
+TEST(code_that_may_be_used_up_is_not_sent_again)
+{
+	const struct oauth_credentials client = {"id", "a+b", OAUTH_SECRET_BASIC, true};
+	struct oauth_request request = {0};
+
+	for (enum oauth_outcome outcome = OAUTH_ISSUED; outcome <= OAUTH_UNCERTAIN; outcome++) {
+		struct oauth_response response = {.outcome = outcome};
+
+		assert_true(oauth_request_encode(&request, &client, json_object(), NULL));
+		assert_int_equal(oauth_request_retry(&request, &response),
+		                 outcome == OAUTH_BAD_CLIENT);
+		assert_int_equal(response.outcome, outcome);
+	}
+	oauth_request_close(&request);
+}
+
+TEST(failed_retry_says_nothing_about_the_user)
+{
+	const struct oauth_credentials client = {"id", "a+b", OAUTH_SECRET_BASIC, true};
+	struct oauth_request request = {0};
+	struct oauth_response response;
+
+	assert_true(oauth_request_encode(&request, &client, json_object(), NULL));
+	response = oauth_response_read(&request, 401, requote("{'error': 'invalid_client'}"));
+	assert_true(oauth_request_retry(&request, &response));
+	response = oauth_response_read(&request, 400, requote("{'error': 'invalid_grant'}"));
+	assert_false(oauth_request_retry_probe(&request, &response));
+	assert_int_equal(response.outcome, OAUTH_REFUSED);
+	assert_false(oauth_request_retry(&request, &response));
+	assert_int_equal(response.outcome, OAUTH_BAD_CLIENT);
+	assert_string_equal(response.error.code, "invalid_client");
+	response = oauth_response_missing("timeout", true);
+	assert_false(oauth_request_retry(&request, &response));
+	assert_int_equal(response.outcome, OAUTH_UNCERTAIN);
+	oauth_request_close(&request);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -164,6 +231,9 @@ int main(void)
 	    cmocka_unit_test(token_request_encodes_the_client_for_each_method),
 	    cmocka_unit_test(only_evidence_about_the_user_is_a_refusal),
 	    cmocka_unit_test(error_omits_the_secrets_of_the_request),
+	    cmocka_unit_test(rejected_client_tries_each_distinct_method_once),
+	    cmocka_unit_test(code_that_may_be_used_up_is_not_sent_again),
+	    cmocka_unit_test(failed_retry_says_nothing_about_the_user),
 	};
 
 	return RUN_TESTS(tests);

@@ -119,6 +119,10 @@ TEST(test_offline_access)
 	expect_offline("{'authorization_endpoint':'https://a','cloud_instance_name':'m',"
 	               "'scopes_supported':['offline_access']}",
 	               "&scope=openid%20offline_access&code_");
+	expect_offline("{'authorization_endpoint':'https://a',"
+	               "'scopes_supported':['openid','profile','email','address','phone'],"
+	               "'end_session_endpoint':'https://a/oauth2/logout'}",
+	               "&scope=openid&access_type=offline&");
 	expect_offline("{'authorization_endpoint':'http://localhost/a'}", NULL);
 }
 
@@ -151,6 +155,12 @@ static enum sign_in_step refresh(unsigned code, const char *tokens, const char *
 	assert_non_null(strstr(buf_text(&exchange.request.headers), "Basic YSUzQWI6YyUyNmQ=\n"));
 	assert_int_equal(sign_in_exchange_poll(&exchange, 1, 1), OIDC_WAIT);
 	respond(&exchange, code, tokens);
+	if (code == 401) {
+		assert_int_equal(sign_in_exchange_poll(&exchange, 1, 1), OIDC_SEND);
+		assert_non_null(
+		    strstr(buf_text(&exchange.request.headers), "Basic YTpiOmMmZA==\n"));
+		respond(&exchange, code, tokens);
+	}
 	if (sign_in_exchange_poll(&exchange, 1, 1) == OIDC_SEND) {
 		respond(&exchange, userinfo == NULL ? 0 : 200, userinfo == NULL ? "" : userinfo);
 		assert_string_equal(exchange.refresh_token, "new");

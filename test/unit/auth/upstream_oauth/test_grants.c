@@ -9,10 +9,11 @@ enum { GENERATION = 7, OTHER_CLAIM = 9 };
 
 static const struct grant_timing timing = {
     .send_ms = 3, .request_ms = 10, .claim_ms = 15, .retry_ms = 100};
-static const struct grant_origin origin = {.token_endpoint = "https://as/token",
-                                           .revocation_endpoint = "https://as/revoke",
-                                           .resource = "https://mcp",
-                                           .client = {"a:b", "c d", OAUTH_SECRET_BASIC}};
+static const struct grant_origin origin = {
+    .token_endpoint = "https://as/token",
+    .revocation_endpoint = "https://as/revoke",
+    .resource = "https://mcp",
+    .client = {.client_id = "a:b", .secret = "c d", .method = OAUTH_SECRET_BASIC}};
 static const struct table_row no_row;
 
 static struct grant_refresh refresh;
