@@ -336,6 +336,48 @@ def test_options():
         wait_logged(lab, 'unknown key "parms"')
 
 
+def test_provider_that_does_not_decode_the_secret():
+    """the probe finds the encoding that works, so that a user's code is sent only once"""
+    with Cluster(1) as lab:
+        lab.provider.decodes = False
+        lab.provider.clients[CLIENT_ID]["client_secret"] = "a+secret/="
+        lab.settings["ERLMCP_OIDC_CLIENT_SECRET"] = "a+secret/="
+        assert doctor(lab.serve().nodes[0])["level"] == "ok"
+        client = Client(lab, "alice").redeem().refresh()
+        codes = [form.get("code") for _, form in lab.provider.requests]
+        assert sum(code in lab.provider.issued for code in codes) == 1
+        lab.provider.revoke_user("alice")
+        assert client.try_refresh().status == 400
+
+
+def test_missing_refresh_token_is_reported():
+    """every node warns, also after a restart, for as long as such a login exists"""
+
+    def wait_finding(node, text):
+        wait_until(lambda: text in str(doctor(node)), WAIT_TIMEOUT_S, f"doctor says {text}")
+
+    with Cluster(3) as lab:
+        Client(lab.serve(), "alice").redeem()
+        lab.provider.refreshable = False
+        client = Client(lab, "bob").redeem()
+        wait_logged(lab, "add offline_access to oidc_scopes")
+        for node in lab.nodes:
+            wait_finding(node, "no refresh token for 1 login,")
+        restarted = lab.nodes[0]
+        restarted.stop()
+        restarted.start()
+        lab.wait_serving()
+        wait_finding(restarted, "add offline_access to oidc_scopes")
+        assert doctor(restarted)["level"] == "warning"
+        token = client.tokens["refresh_token"]
+        wait_until(
+            lambda: client.post("/oauth/revoke", lab.nodes[1], token=token).status == 200,
+            WAIT_TIMEOUT_S,
+            "the login is revoked",
+        )
+        wait_finding(restarted, "the identity provider responds")
+
+
 def test_issuer_with_a_slash():
     with Cluster(1) as lab:
         lab.settings["ERLMCP_OIDC_ISSUER"] += "/"

@@ -32,6 +32,7 @@ class Vendor(OpenIdProvider):
     published = {}
     groups = ["mcp-users"]  # of a colleague
     wrong_secret = "invalid_client"
+    unlisted_scopes = []
 
     def __init__(self):
         super().__init__()
@@ -50,7 +51,7 @@ class Vendor(OpenIdProvider):
 
     def authorize(self, query, user):
         self.scopes[user] = set(query["scope"].split())
-        if not self.scopes[user] <= set(self.metadata["scopes_supported"]):
+        if not self.scopes[user] <= {*self.metadata["scopes_supported"], *self.unlisted_scopes}:
             raise Rejected("invalid_scope")
         url = super().authorize(query, user)
         return (
@@ -208,9 +209,32 @@ class Keycloak(Vendor):
         return {"email_verified": True, "groups": groups}
 
 
+class LemonLdap(Vendor):
+    unlisted_scopes = ["offline_access", "groups"]
+    base = "https://auth.example.com/oauth2"
+    published = {
+        "issuer": "https://auth.example.com",
+        "authorization_endpoint": base + "/authorize",
+        "token_endpoint": base + "/token",
+        "jwks_uri": base + "/jwks",
+        "userinfo_endpoint": base + "/userinfo",
+        "end_session_endpoint": base + "/logout",
+        "scopes_supported": ["openid", "profile", "email", "address", "phone"],
+        "claims_supported": ["sub", "iss", "auth_time", "acr"],
+        "token_endpoint_auth_methods_supported": ["client_secret_post", "client_secret_basic"],
+        "code_challenge_methods_supported": ["plain", "S256"],
+    }
+
+    def own_claims(self, user, groups, in_id_token):
+        if in_id_token:
+            return {"email": None}
+        return {"email_verified": True, "groups": groups if "groups" in self.scopes[user] else None}
+
+
 VENDORS = {
     "Microsoft Entra ID": Entra,
     "Google": Google,
     "Okta": Okta,
     "Keycloak": Keycloak,
+    "LemonLDAP::NG": LemonLdap,
 }  # by heading

@@ -402,10 +402,16 @@ void doctor_check_sign_in(struct doctor *d)
 	if (result.out.len > 0)
 		doctor_report(d, DOCTOR_FAILURE, DOCTOR_SIGN_IN_REMEDY, "%.*s", (int)result.out.len,
 		              (const char *)result.out.base);
-	else if (result.exit_code == CLI_OK)
+	else if (result.exit_code == CLI_OK && result.err.len == 0)
 		doctor_report(
 		    d, DOCTOR_OK, NULL,
 		    "the identity provider responds, and does not reject the client ID or secret");
+	if (result.exit_code == CLI_OK && result.err.len > 0)
+		doctor_report(d, DOCTOR_WARNING,
+		              "allow refresh tokens or offline access for the client at the "
+		              "provider, and add offline_access to oidc_scopes if it needs that "
+		              "scope; this warning ends with those logins",
+		              "%.*s", (int)result.err.len, (const char *)result.err.base);
 	buf_close(&result.out);
 	buf_close(&result.err);
 }

@@ -10,6 +10,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
 #include "node/feature/secrets/key_file.h"
+#include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/sign_in.h"
 
 /* More than a user can have, even with logins in flight on every node. */
@@ -93,6 +94,8 @@ void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logi
 	if (grant->provider_token != NULL)
 		st = login_seal(secrets_keyring(), code.id, grant->caller->identity.user,
 		                grant->provider_token, &sealed);
+	else if (grant->caller->identity.key_id == NULL)
+		idp_monitor_log_missing_refresh_token();
 	if (st == ST_OK)
 		st = login_create(grant, &code, buf_view(&sealed), now_ms,
 		                  sign_in_login_max_age_ms(), &value);

@@ -181,15 +181,20 @@ static void stop_sign_in(struct feature_context *self)
 	browser_sessions_free();
 }
 
-/* The reply has the exit code 0 and the problem, if any, or the exit code 1 if nothing was probed.
- */
+/* The reply has the exit code 0, any problem as its output and any warning as its error output, or
+ * the exit code 1 if nothing was probed. */
 static void respond_with_probe(struct control_server *control, uint64_t id,
                                const struct frontend_reply *reply)
 {
+	const struct bytes_view body = reply->body;
+	const size_t len = body.len == 0 ? 0 : strnlen((const char *)body.at, body.len);
 	AUTO_BUF problem = buf_with_limit(SIZE_MAX);
+	AUTO_BUF warning = buf_with_limit(SIZE_MAX);
 
-	buf_bytes(&problem, reply->body.at, reply->body.len);
-	control_reply(control, id, reply->st == ST_OK ? 0 : 1, &problem, NULL);
+	buf_bytes(&problem, body.at, len);
+	if (len < body.len)
+		buf_bytes(&warning, body.at + len + 1, body.len - len - 1);
+	control_reply(control, id, reply->st == ST_OK ? 0 : 1, &problem, &warning);
 }
 
 static void on_probe_request(struct feature_context *self, uint64_t id, const char *const *args,

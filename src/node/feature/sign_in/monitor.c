@@ -3,6 +3,10 @@
 #include <stdatomic.h>
 #include <stdio.h>
 
+#include "auth/authorization_server/login.h"
+#include "gateway/auth/auth.h"
+#include "gateway/core/state.h"
+#include "gateway/frontend/tables.h"
 #include "node/feature/sign_in/config.h"
 #include "telemetry/audit/allowance.h"
 #include "telemetry/metrics/exposition.h"
@@ -60,6 +64,17 @@ void idp_monitor_log_callback(const struct oauth_error *error)
 	            error->detail);
 }
 
+void idp_monitor_log_missing_refresh_token(void)
+{
+	if (allowance_take(&monitor.log_lines, allowance_key("no refresh token", 0), 1,
+	                   frontend_now_us(monitor.frontend)))
+		frontend_log(monitor.frontend, LOG_WARNING,
+		             "The identity provider issued no refresh token, so a user who is "
+		             "deleted there keeps access for up to oidc_login_max_age: allow "
+		             "refresh tokens or offline access for the client at the provider, "
+		             "and add offline_access to oidc_scopes if it needs that scope");
+}
+
 void idp_monitor_count_sign_in(unsigned http_status)
 {
 	if (http_status == 200)
@@ -104,6 +119,37 @@ static int64_t probe_delay_us(void)
 	return monitor.failed_probes < ALARM_PROBES ? PROBE_RETRY_US : PROBE_ALARM_US;
 }
 
+/* A login that was made with an API key ends with that key, and needs no recheck. */
+static bool lacks_refresh_token(const struct table_row *row)
+{
+	json_auto_t *identity = NULL;
+	struct login login;
+
+	if (!login_decode(row->value, &login) || login.provider_token.len > 0)
+		return false;
+	identity = json_loads(login.identity, 0, NULL);
+	return user_identity_decode(identity).key_id == NULL;
+}
+
+/* Logins are replicated, so every node gives this warning for as long as it is true. */
+static void append_refresh_token_warning(struct buf *out)
+{
+	const struct table_mirror *logins = auth_logins(gateway_of(monitor.frontend));
+	const int64_t now_ms = frontend_agreed_wall_ms(monitor.frontend);
+	size_t n_logins = 0;
+
+	for (size_t i = 0; i < logins->n_rows; i++) {
+		if (table_row_is_live(&logins->rows[i], now_ms) &&
+		    lacks_refresh_token(&logins->rows[i]))
+			n_logins++;
+	}
+	if (n_logins > 0)
+		buf_printf(out,
+		           "the identity provider issued no refresh token for %zu login%s, so a "
+		           "user who is deleted there keeps access for up to oidc_login_max_age",
+		           n_logins, n_logins == 1 ? "" : "s");
+}
+
 static void on_probed(struct idp_call *call, enum sign_in_step outcome)
 {
 	const char *problem =
@@ -117,7 +163,11 @@ static void on_probed(struct idp_call *call, enum sign_in_step outcome)
 	monitor.failed_probes = outcome == OIDC_VERIFIED ? 0 : monitor.failed_probes + 1;
 	monitor.probed_us = frontend_now_us(monitor.frontend);
 	monitor.probe_due_us = monitor.probed_us + probe_delay_us();
+	if (queue_empty(&monitor.probe_requests))
+		return;
 	buf_printf(&reply, "%s", problem);
+	buf_u8(&reply, 0);
+	append_refresh_token_warning(&reply);
 	QUEUE_EACH (struct frontend_request, request, &monitor.probe_requests, handler_link)
 		frontend_reply(request, ST_OK, &reply);
 }

@@ -22,13 +22,16 @@ void idp_monitor_close(void);
 const char *idp_monitor_problem(void);
 
 /* Handle TO_FRONTEND_PROBE_SIGN_IN, which has no payload. Starts a probe unless one is running. The
- * reply is the problem that it found, if any, or ST_UNSUPPORTED without an identity provider. */
+ * reply is the problem that it found, a NUL, and a warning about logins without a refresh token.
+ * Either text may be empty. Fails with ST_UNSUPPORTED without an identity provider. */
 void idp_monitor_on_probe_request(struct frontend_request *request);
 
 /* Count the outcome of a call, and log a failure. */
 void idp_monitor_record(const struct idp_call *call, enum sign_in_step outcome);
 /* Log the error in an authorization response. */
 void idp_monitor_log_callback(const struct oauth_error *error);
+/* Log that the provider has issued no refresh token for the login of an MCP client. */
+void idp_monitor_log_missing_refresh_token(void);
 /* Count a sign-in by its HTTP status, which is 200 for a success. */
 void idp_monitor_count_sign_in(unsigned http_status);
 
