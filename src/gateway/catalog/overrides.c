@@ -14,7 +14,6 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/placement.h"
 #include "upstream/catalog.h"
-#include "upstream/catalog/entries.h"
 
 struct override_write {
 	struct replica_request read;
