@@ -24,9 +24,10 @@ TASKS = {
         "extensions": {"io.modelcontextprotocol/tasks": {}}
     }
 }
+TAKES_REPO = {"type": "object", "properties": {"repo": {}}}
 JOB = {
     "description": "Waits for a file.",
-    "inputSchema": {"type": "object"},
+    "inputSchema": TAKES_REPO,
     "execution": {"taskSupport": "optional"},
     "command": [
         "sh",
@@ -69,7 +70,8 @@ class Cluster(Audited, Gateway):
 
 @pytest.fixture(name="lab")
 def serve_one_node():
-    with Cluster(git=upstream("git", ["push", "log"], {"state": "cluster"})).enable_audit() as lab:
+    push = {"name": "push", "inputSchema": TAKES_REPO}
+    with Cluster(git=upstream("git", [push, "log"], {"state": "cluster"})).enable_audit() as lab:
         tools = {"job": JOB, "peek": {**JOB, "annotations": {"readOnlyHint": True}}}
         lab.settings.update(
             team.SETTINGS, ERLMCP_MCP_TOOLS_FILE=lab.write("tools.json", tools=tools)
@@ -316,10 +318,8 @@ def test_preview_warnings_and_can_i(lab):
         {**FREE, "users": ["eve"]},
         {**FREE, "tools": ["log"]},
     )
-    assert (
-        'git_push with arguments {"properties": {"repo": {"pattern"'
-        in loosened.split("gains")[1].split("\n")[0]
-    )
+    assert "git_push as limited by rule 1" in loosened.split("gains")[1].split("\n")[0]
+    assert loosened.count("^(docs|site)$") == 1
     assert "warning" not in loosened.lower()
     freed = lab.preview(FREE)
     assert "gains git_push with any arguments" in freed and "loses" not in freed

@@ -321,10 +321,12 @@ static bool is_list_complete(const struct catalog_source *source, enum catalog_k
 	       tool != NULL && !upstream_is_connect_tool(tool->definition);
 }
 
-/* Record a grant. For each label, grants has true if the arguments are free, or else an array with
- * the texts of the schemas that allow a call. schema is NULL if the rule has no "arguments". */
-static void add_grant(json_t *grants, const char *label, const json_t *schema, size_t *work)
+/* Record a grant by the rule with this index. For each label, grants has true if the arguments are
+ * free, or else the numbers of the rules that allow a call, by the text of their schema. */
+static void add_grant(json_t *grants, const char *label, const struct side *side, size_t index,
+                      size_t *work)
 {
+	const json_t *schema = json_object_get(json_array_get(side->list, index), "arguments");
 	char *text = json_dumps(schema, JSON_SORT_KEYS);
 
 	if (text == NULL) {
@@ -332,8 +334,9 @@ static void add_grant(json_t *grants, const char *label, const json_t *schema, s
 		return;
 	}
 	if (json_object_get(grants, label) == NULL)
-		(void)json_object_set_new(grants, label, json_array());
-	(void)json_array_append_new(json_object_get(grants, label), json_string(text));
+		(void)json_object_set_new(grants, label, json_object());
+	(void)json_object_set_new(json_object_get(grants, label), text,
+	                          json_integer((json_int_t)index + 1));
 	*work += strlen(text);
 	free(text);
 }
@@ -343,13 +346,11 @@ static void add_grants_of(const struct side *side, const struct access_target *t
                           const char *label, json_t *grants, size_t *work)
 {
 	for (size_t i = 0; side->has_arguments && i < side->n_own; i++) {
-		const json_t *rule = json_array_get(side->list, side->own[i]);
-
 		if (access_rules_cover(side->input.rules, side->own[i], target))
-			add_grant(grants, label, json_object_get(rule, "arguments"), work);
+			add_grant(grants, label, side, side->own[i], work);
 	}
 	if (json_object_get(grants, label) == NULL)
-		add_grant(grants, label, NULL, work);
+		(void)json_object_set_new(grants, label, json_true());
 }
 
 /* Where the names are not all known, the rules' patterns stand for them. */
@@ -370,7 +371,7 @@ static void add_patterns(const struct side *side, const char *server, json_t *gr
 			buf_printf(&text, "%s ", kinds[k].rule_key);
 			append_json(patterns, &text);
 			buf_printf(&text, " of %s", server);
-			add_grant(grants, text_of(&text), json_object_get(rule, "arguments"), work);
+			add_grant(grants, text_of(&text), side, side->own[i], work);
 		}
 	}
 }
@@ -414,7 +415,8 @@ static json_t *subtract_grants(json_t *grants, const json_t *except)
 
 	json_object_foreach (grants, label, own) {
 		const json_t *other = json_object_get(except, label);
-		json_auto_t *schemas = NULL;
+		const char *schema;
+		json_t *number;
 
 		if (json_is_true(other))
 			continue;
@@ -422,12 +424,12 @@ static json_t *subtract_grants(json_t *grants, const json_t *except)
 			(void)json_array_append_new(
 			    rest, json_sprintf("%s%s", label,
 			                       other != NULL ? " with any arguments" : ""));
-		else
-			schemas = subtract_list(own, other);
-		for (size_t i = 0; i < json_array_size(schemas); i++)
-			(void)json_array_append_new(
-			    rest, json_sprintf("%s with arguments %s", label,
-			                       json_string_value(json_array_get(schemas, i))));
+		json_object_foreach (own, schema, number) {
+			if (json_object_get(other, schema) == NULL)
+				(void)json_array_append_new(
+				    rest, json_sprintf("%s as limited by rule %lld", label,
+				                       json_integer_value(number)));
+		}
 	}
 	return rest;
 }
