@@ -2,7 +2,7 @@
 mcp_src = files('ambiguity.c', 'apps.c', 'capabilities.c', 'case_fold.c',
   'catalog.c', 'catalog_view.c', 'definition.c', 'effect.c',
   'footprint.c', 'headers.c', 'jsonrpc.c', 'note.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
-  'resume_token.c', 'schema.c', 'schema_lint.c',
+  'path_traversal.c', 'resume_token.c', 'schema.c', 'schema_analysis.c', 'schema_lint.c',
   'schema_portable.c', 'schema_rules.c', 'server_url.c', 'skill.c',
   'selection.c', 'sse.c', 'sse_parser.c', 'uri_template.c')
 mcp_deps = [base_dep, pcre2_dep, m_dep, crypto_dep]

@@ -256,7 +256,10 @@ static void add_warnings(json_t *schema, json_t *warnings)
 	json_t *property;
 
 	json_object_foreach (json_object_get(schema, "properties"), name, property) {
-		if (json_object_size(property) > 0 &&
+		const bool has_only_type =
+		    json_object_size(property) == 1 && json_object_get(property, "type") != NULL;
+
+		if (json_object_size(property) > 0 && !has_only_type &&
 		    !json_has_str(json_object_get(schema, "required"), name))
 			(void)json_array_append_new(
 			    warnings, json_sprintf("\"%s\" is not in \"required\", so a call can "

@@ -535,6 +535,17 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
           escalation: network engineer, 1 hour
 
+      - alert: ErlmcpAccessRuleIneffective
+        expr: max by (job) (erlmcp_alarm_active{alarm="rule_ineffective"} == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An access rule does not confine a tool that it grants"
+          description: "A rule of {{ $labels.job }} constrains an argument that the tool lacks. `erlmcp-admin status` names both."
+          runbook: doc/runbooks/RB-011-failing-upstream.md#ineffective-rules
+          escalation: network engineer, 1 hour
+
       - alert: ErlmcpSigningKeysUnavailable
         expr: max by (job) (erlmcp_alarm_active{alarm="oauth_keys"} == 1)
         for: 5m

@@ -7,6 +7,7 @@
 
 #include "auth/identity/caller.h"
 #include "gateway/access/rules.h"
+#include "gateway/access/tool_check.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "mcp/catalog_view.h"
@@ -23,6 +24,8 @@ struct access {
 	bool error_changed;         /* since the last report */
 	bool rules_changed;
 	json_t *verdicts; /* under these rules: a boolean for each digest of a question; owned */
+	json_t *compared_status; /* upstream_set_catalog_status() at the last comparison; owned */
+	char ineffective[FRONTEND_LOG_MAX]; /* what that comparison found, or empty */
 };
 
 /* --- Loading --------------------------------------------------------------------------------- */
@@ -89,6 +92,35 @@ static void report_changes(struct gateway *gw)
 	a->error_changed = a->rules_changed = false;
 }
 
+/* A new version of a server can make a rule ineffective, so this also follows the catalogs. Their
+ * status is replaced after each change, at a limited rate. */
+static void report_ineffective_rule(struct gateway *gw)
+{
+	const struct upstream_set *upstreams = gw->config.upstreams;
+	json_t *status = upstreams == NULL ? NULL : upstream_set_catalog_status(upstreams);
+	struct access *a = gw->access;
+	AUTO_BUF finding = buf_with_limit(SIZE_MAX);
+	struct catalog_view view;
+	const char *text;
+	bool is_found;
+
+	if (!a->rules_changed && status == a->compared_status)
+		return;
+	json_decref(a->compared_status);
+	a->compared_status = json_incref(status);
+	view = upstream_set_view(upstreams, gw->config.catalog, NULL);
+	is_found =
+	    tool_check_find_ineffective(&(struct tool_check){&view, a->rules, NULL}, &finding);
+	free(view.sources);
+	text = buf_text(&finding);
+	if (text == NULL || strncmp(text, a->ineffective, sizeof a->ineffective - 1) == 0)
+		return;
+	(void)snprintf(a->ineffective, sizeof a->ineffective, "%s", text);
+	frontend_set_alarm(gw->frontend, ALARM_RULE_INEFFECTIVE, NULL); /* to replace its text */
+	if (is_found)
+		frontend_set_alarm(gw->frontend, ALARM_RULE_INEFFECTIVE, text);
+}
+
 enum status access_open(struct gateway *gw)
 {
 	char error[ACCESS_ERROR_MAX];
@@ -113,6 +145,7 @@ void access_free(struct access *access)
 	replace_rules(access, NULL);
 	access_rules_free(access->deny_all);
 	json_decref(access->verdicts);
+	json_decref(access->compared_status);
 	free(access);
 }
 
@@ -127,6 +160,7 @@ bool access_tick(struct gateway *gw)
 {
 	const bool changed = gw->access->rules_changed;
 
+	report_ineffective_rule(gw);
 	report_changes(gw);
 	return changed;
 }

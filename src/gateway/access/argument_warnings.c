@@ -4,9 +4,11 @@
 
 #include "auth/identity/caller.h"
 #include "gateway/access/rules.h"
+#include "mcp/path_traversal.h"
 #include "mcp/schema_lint.h"
 
-enum { EXAMPLES_MAX = 500000 }; /* bounds the time for which the HTTP thread is busy */
+/* These bound the time for which the HTTP thread is busy. */
+enum { EXAMPLES_MAX = 500000, PATTERN_WORK_MAX = 64 << 20 };
 
 /* A rule with "arguments" and one without. */
 struct rule_pair {
@@ -14,6 +16,7 @@ struct rule_pair {
 	const json_t *document;
 	size_t index[2];
 	size_t examples; /* tried so far, for all pairs */
+	size_t pattern_work_left;
 };
 
 static json_t *member_of(const struct rule_pair *pair, size_t side, const char *key)
@@ -132,6 +135,7 @@ static void warn_about_rule(struct rule_pair *pair, const json_t *upstreams, jso
 	char unused[SCHEMA_REASON_MAX];
 
 	(void)schema_lint(member_of(pair, 0, "arguments"), findings, unused);
+	path_traversal_warn(member_of(pair, 0, "arguments"), findings, &pair->pattern_work_left);
 	for (size_t i = 0; tool == NULL && i < n && pair->examples++ < EXAMPLES_MAX; i++) {
 		pair->index[1] = i;
 		if (member_of(pair, 1, "arguments") == NULL && share_caller(pair))
@@ -153,7 +157,7 @@ static void warn_about_rule(struct rule_pair *pair, const json_t *upstreams, jso
 void argument_warnings_add(const json_t *document, const json_t *upstreams, json_t *warnings)
 {
 	json_auto_t *copy = json_deep_copy(document);
-	struct rule_pair pair = {.document = document};
+	struct rule_pair pair = {.document = document, .pattern_work_left = PATTERN_WORK_MAX};
 	char error[ACCESS_ERROR_MAX];
 
 	if (access_rules_parse(copy, &pair.rules, error) != ST_OK)
@@ -167,5 +171,9 @@ void argument_warnings_add(const json_t *document, const json_t *upstreams, json
 		(void)json_array_append_new(
 		    warnings, json_string("there are too many rules to find all that override "
 		                          "\"arguments\": check with `erlmcp-admin can-i`"));
+	if (pair.pattern_work_left == 0)
+		(void)json_array_append_new(
+		    warnings,
+		    json_string("there are too many patterns to find all that admit \"..\""));
 	access_rules_free(pair.rules);
 }

@@ -548,6 +548,21 @@ static bool check_spelling(struct change *change)
 	            meant);
 }
 
+/* Files that are being adopted are in force already. */
+static bool check_confinement(struct change *change)
+{
+	const struct revision_change *request = &change->request;
+	const json_t *rules = change->proposed[REVISION_RULES];
+	AUTO_BUF text = buf_with_limit(REPORT_MAX);
+
+	if (rules == NULL || request->force || request->rollback || request->from_file)
+		return true;
+	if (!revision_preview_find_ineffective(change->gw, change->local.trial, rules, &text))
+		return true;
+	return fail(change, CHANGE_REJECTED, "%s. To keep the rule as it is, apply with --force",
+	            buf_text(&text) != NULL ? buf_text(&text) : "out of memory");
+}
+
 /* Clients delete their tokens when a refresh is refused, so a rollback cannot undo a lockout. */
 static bool check_lockout(struct change *change)
 {
@@ -581,7 +596,7 @@ static void commit(struct change *change)
 	if (change->commits == 0)
 		change->description_start = change->report.len;
 	change->report.len = change->description_start;
-	if (!check_spelling(change) || !check_lockout(change))
+	if (!check_spelling(change) || !check_confinement(change) || !check_lockout(change))
 		return;
 	if (!change->request.force)
 		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());

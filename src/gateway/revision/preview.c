@@ -7,6 +7,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
+#include "gateway/access/tool_check.h"
 #include "gateway/core/state.h"
 #include "gateway/revision/access_diff.h"
 #include "gateway/revision/checks.h"
@@ -133,6 +134,12 @@ static struct configuration open_configuration(const struct gateway *gw,
 	return config;
 }
 
+static void close_configuration(struct configuration *config)
+{
+	access_rules_free(config->rules);
+	free(config->view.sources);
+}
+
 static json_t *proposed_servers(const struct gateway *gw, const struct upstream_trial *trial)
 {
 	const struct upstream_set *set =
@@ -212,6 +219,30 @@ const char *revision_preview_find_typo(struct gateway *gw, const struct upstream
 	return typo;
 }
 
+bool revision_preview_find_ineffective(struct gateway *gw, const struct upstream_trial *trial,
+                                       const json_t *rules, struct buf *ret)
+{
+	struct configuration before =
+	    open_configuration(gw, gw->config.upstreams, access_document(gw));
+	struct configuration after = open_configuration(
+	    gw, trial != NULL ? upstream_trial_set(trial) : before.upstreams, rules);
+	const bool is_found = tool_check_find_ineffective(
+	    &(struct tool_check){&after.view, after.rules, before.rules}, ret);
+
+	close_configuration(&before);
+	close_configuration(&after);
+	return is_found;
+}
+
+static void describe_tool_check(const struct configuration *config,
+                                const struct access_rules *reviewed, struct buf *ret)
+{
+	json_auto_t *warnings = json_array();
+
+	tool_check_warn(&(struct tool_check){&config->view, config->rules, reviewed}, warnings);
+	append_warnings(warnings, ret);
+}
+
 void revision_preview(struct gateway *gw, const struct upstream_trial *trial, json_t *rules,
                       struct buf *ret)
 {
@@ -227,8 +258,8 @@ void revision_preview(struct gateway *gw, const struct upstream_trial *trial, js
 	    &(struct access_diff_input){&before.view, before.document, before.rules},
 	    &(struct access_diff_input){&after.view, after.document, after.rules}, ret);
 	describe_unmatched_rules(gw, trial, rules, ret);
-	access_rules_free(before.rules);
-	access_rules_free(after.rules);
-	free(before.view.sources);
-	free(after.view.sources);
+	/* With other servers, the rules that stay need another look too. */
+	describe_tool_check(&after, trial != NULL ? NULL : before.rules, ret);
+	close_configuration(&before);
+	close_configuration(&after);
 }

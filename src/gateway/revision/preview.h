@@ -11,7 +11,7 @@ struct upstream_trial;
 
 /* Append lines to ret that compare a proposal with what this node serves: the servers that are
  * added, removed and restarted, the changes of access (access_diff.h), the rules that match
- * nothing, and the stored tokens and connections that would stop working.
+ * nothing or do not fit their tools, and the stored tokens and connections that would stop working.
  *
  * trial is this node's open trial of the proposed servers, or NULL if they stay. If it has not
  * finished, the tools that are known now are assumed. rules is the borrowed, valid proposal, JSON
@@ -21,6 +21,11 @@ void revision_preview(struct gateway *gw, const struct upstream_trial *trial, js
 
 /* Append the warnings of `erlmcp validate` about a borrowed servers document, which may be NULL. */
 void revision_preview_server_warnings(const struct gateway *gw, json_t *servers, struct buf *ret);
+
+/* Return whether the proposal, given as for revision_preview(), adds or widens an ineffective rule
+ * (gateway/access/tool_check.h). If so, append the problem and its fix to ret. */
+bool revision_preview_find_ineffective(struct gateway *gw, const struct upstream_trial *trial,
+                                       const json_t *rules, struct buf *ret);
 
 /* Return a name in the "upstreams" of the proposed rules that is new, matches no server and is one
  * typo away from the server in *ret_meant, or NULL. Both are borrowed. Exclusions do not count,

@@ -50,6 +50,7 @@ static const char *const runbooks[ALARM_COUNT] = {
     [ALARM_UPSTREAMS_DIFFER] = "RB-011, Invalid configuration",
     [ALARM_POLICY_HOOK] = "RB-011, Failing policy hook",
     [ALARM_PIN_MISMATCH] = "RB-011, Changed definitions",
+    [ALARM_RULE_INEFFECTIVE] = "RB-011, Ineffective rules",
     [ALARM_TWO_VOTERS] = "RB-009, Replacing a failed member",
     [ALARM_DISK_FULL] = "RB-001, Rejected writes",
     [ALARM_UPSTREAM_MISSING] = "RB-011, Crash at startup",

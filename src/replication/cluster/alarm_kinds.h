@@ -113,7 +113,9 @@
 	/* This node refuses a user or upstream after repeated crashes. */            \
 	X(QUARANTINE, "quarantine", "quarantine")                                     \
 	/* This node was started with upstreams_disabled. */                          \
-	X(UPSTREAMS_DISABLED, "upstreams_disabled", "upstreams disabled")
+	X(UPSTREAMS_DISABLED, "upstreams_disabled", "upstreams disabled")             \
+	/* An access rule constrains an argument that its tool lacks. */              \
+	X(RULE_INEFFECTIVE, "rule_ineffective", "ineffective access rule")
 
 /* Conditions that a node reports as needing an operator's attention. ALARM_MAP lists and describes
  * them. */

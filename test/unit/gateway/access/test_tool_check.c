@@ -1,0 +1,275 @@
+/* The comparison of rules with the tools that they grant, and the search for "..". */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "gateway/access/rules.h"
+#include "gateway/access/tool_check.h"
+#include "lib/base/buf.h"
+#include "mcp/catalog_view.h"
+#include "mcp/path_traversal.h"
+#include "mcp/schema_analysis.h"
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+#define PATH         "'properties': {'path': {'enum': ['a', 'b']}}"
+#define PATHS        "'properties': {'paths': {'items': {'const': 'a'}}}"
+#define CLOSED       ", 'additionalProperties': false"
+#define BOB          "'users': ['bob']"
+
+static const char tools[] =
+    "{'read': {'properties': {'path': {}, 'tail': {}}},"
+    " 'read_all': {'properties': {'paths': {'items': {}}}},"
+    " 'move': {'$ref': '#/$defs/a', '$defs': {'a': {'properties': {'to': {'items': {'$ref': "
+    "'#'}}}}}},"
+    " 'push': {'properties': {'files': {'items': {'properties': {'path': {}}}}}},"
+    " 'query': {'properties': {'filter': {'type': 'object'}}},"
+    " 'roots': {}}";
+
+/* Parse JSON that is written with apostrophes for quotation marks. */
+__attribute__((format(printf, 1, 2))) static json_t *load(const char *format, ...)
+{
+	char text[1024];
+	json_t *value;
+	va_list args;
+
+	va_start(args, format);
+	(void)vsnprintf(text, sizeof text, format, args);
+	va_end(args);
+	for (char *at = strchr(text, '\''); at != NULL; at = strchr(at, '\''))
+		*at = '"';
+	value = json_loads(text, 0, NULL);
+	assert_non_null(value);
+	return value;
+}
+
+struct rule_text {
+	const char *callers;
+	const char *tools;
+	const char *arguments;
+};
+
+static struct access_rules *parse_rule(const struct rule_text *rule)
+{
+	json_auto_t *file =
+	    load("{'rules': [{%s, 'upstreams': ['*'], 'tools': [%s], 'arguments': {%s}}]}",
+	         rule->callers, rule->tools, rule->arguments);
+	struct access_rules *rules = NULL;
+	char error[ACCESS_ERROR_MAX];
+
+	assert_int_equal(access_rules_parse(file, &rules, error), ST_OK);
+	return rules;
+}
+
+static struct catalog *new_catalog(void)
+{
+	json_auto_t *schemas = load("%s", tools);
+	char reason[SCHEMA_REASON_MAX];
+	struct catalog *catalog = NULL;
+	const char *name;
+	json_t *schema;
+
+	assert_int_equal(catalog_new(&catalog), ST_OK);
+	json_object_foreach (schemas, name, schema) {
+		json_auto_t *tool = json_pack("{s:s, s:O}", "name", name, "inputSchema", schema);
+		const struct catalog_entry_spec spec = {
+		    .kind = CATALOG_TOOL, .definition = tool, .provider_validates = true};
+
+		(void)json_object_set_new(schema, "type", json_string("object"));
+		assert_int_equal(catalog_add(catalog, &spec, reason), ST_OK);
+	}
+	return catalog;
+}
+
+static bool is_rejected(const struct rule_text *before, const struct rule_text *after,
+                        json_t *warnings)
+{
+	struct catalog *catalog = new_catalog();
+	struct catalog_source source = {.name = "files", .prefix = "files_", .catalog = catalog};
+	const struct catalog_view view = {.sources = &source, .n = 1};
+	struct access_rules *in_force = before == NULL ? NULL : parse_rule(before);
+	struct access_rules *rules = parse_rule(after);
+	const struct tool_check check = {&view, rules, in_force};
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	const bool rejected = tool_check_find_ineffective(&check, &text);
+
+	tool_check_warn(&check, warnings);
+	access_rules_free(rules);
+	access_rules_free(in_force);
+	catalog_free(catalog);
+	return rejected;
+}
+
+/* expected is a part of the first warning, or NULL if there must be none. */
+static void check_warning(size_t row, const json_t *warnings, const char *expected)
+{
+	const char *first = json_string_value(json_array_get(warnings, 0));
+
+	if (first == NULL && expected == NULL)
+		return;
+	if (first == NULL || expected == NULL || strstr(first, expected) == NULL)
+		fail_msg("row %zu: %s", row, first == NULL ? "no warning" : first);
+}
+
+static void new_rules_are_compared(void **state)
+{
+	static const struct {
+		const char *tools;
+		const char *arguments;
+		bool rejected;
+		const char *warning;
+	} rows[] = {
+	    {"'read_*'", PATH, true, "no argument \"path\", and the rule allows any \"paths\""},
+	    {"'read_all'", "'allOf': [{" PATH "}]", true, "not confined"},
+	    {"'read_all'", "'$ref': '#/$defs/a', '$defs': {'a': {" PATH "}}", true, "not confined"},
+	    {"'read_all'", "'anyOf': [{" PATH "}, {" PATHS "}]", true, "not confined"},
+	    {"'read_all'", "'properties': {'path': {'const': 1}, 'paths': {'minItems': 1}}" CLOSED,
+	     true, "not confined"},
+	    {"'read'", "'properties': {'tial': false}", true, "\"tial\""},
+	    {"'move'", PATH, true, "any \"to\""},
+	    {"'push'", PATH, true, "any \"files.path\""},
+	    {"'push'", "'properties': {'files': {'items': {" PATHS "}}}", true, "\"files.paths\""},
+	    {"'read_all'", PATH CLOSED, false, "declares no argument \"path\""},
+	    {"'read_all'", "'anyOf': [{" PATH CLOSED "}, {" PATHS "}]", false, "declares no"},
+	    {"'roots'", PATH, false, "declares no argument \"path\""},
+	    {"'read*', '!files_read_all'", PATH, false, "with any \"tail\""},
+	    {"'query'", "'properties': {'filter': {" PATH "}}", false, "with any \"filter\""},
+	    {"'read'", PATH CLOSED, false, NULL},
+	    {"'read'", "'additionalProperties': {'const': 1}", false, NULL},
+	    {"'read_all'", PATHS, false, NULL},
+	    {"'push'", "'properties': {'files': {'items': {" PATH "}}}", false, NULL},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < COUNT(rows); i++) {
+		const struct rule_text rule = {BOB, rows[i].tools, rows[i].arguments};
+		json_auto_t *warnings = json_array();
+
+		if (is_rejected(NULL, &rule, warnings) != rows[i].rejected)
+			fail_msg("row %zu", i);
+		check_warning(i, warnings, rows[i].warning);
+	}
+}
+
+static void withdrawals_are_not_blocked(void **state)
+{
+	static const struct rule_text before = {
+	    "'users': ['bob', 'c*', '!eve'], 'groups': ['a', 'b']", "'read_*', 'move'", PATH};
+	static const struct {
+		struct rule_text after;
+		bool rejected;
+	} rows[] = {
+	    {{BOB, "'read_*', 'move'", PATH}, false},
+	    {{BOB ", 'name': 'x', 'scopes': ['s']", "'read_all'", PATH}, false},
+	    {{"'users': ['carol']", "'move'", PATH}, false},
+	    {{"'users': ['!eve', '!dan'], 'groups': ['a']", "'move'", PATH}, false},
+	    {{BOB, "'move'", "'properties': {'path': {'const': 'a'}}"}, false},
+	    {{BOB, "'move'", "'properties': {'path': {'const': 'c'}}"}, true},
+	    {{BOB, "'move', 'push'", PATH}, true},
+	    {{BOB ", 'anonymous': true", "'move'", PATH}, true},
+	    {{"'users': ['bob', 'dan']", "'move'", PATH}, true},
+	    {{"'users': ['!eve']", "'move'", PATH}, true},
+	    {{"'groups': ['a']", "'move'", PATH}, true},
+	    {{"'users': ['!eve'], 'groups': ['c']", "'move'", PATH}, true},
+	};
+	json_auto_t *unused = json_array();
+
+	(void)state;
+	for (size_t i = 0; i < COUNT(rows); i++) {
+		json_auto_t *warnings = json_array();
+
+		if (is_rejected(&before, &rows[i].after, warnings) != rows[i].rejected)
+			fail_msg("row %zu", i);
+		check_warning(i, warnings, "not confined");
+	}
+	assert_false(is_rejected(&before, &before, unused));
+	/* This narrows the rule, but also introduces the flaw. */
+	assert_true(is_rejected(&(struct rule_text){BOB, "'move'", ""},
+	                        &(struct rule_text){BOB, "'move'", PATH}, unused));
+}
+
+static void narrowed_schemas_are_recognized(void **state)
+{
+	static const char *const rows[][2] = {
+	    {"'enum': [1, 2]", "'enum': [2]"},
+	    {"'pattern': '^a'", "'const': 'ab'"},
+	    {"'pattern': '^/(a|b|c)/x$'", "'pattern': '^/(b)/x$'"},
+	    {"'maximum': 5, 'title': 'a'", "'maximum': 4"},
+	    {"'required': ['a']", "'required': ['b', 'a']"},
+	    {"'not': {'enum': [1]}", "'not': {'enum': [1, 2]}"},
+	    {"'anyOf': [{" PATH "}, {" PATHS "}]", "'anyOf': [{" PATHS "}]"},
+	    {"'properties': {'a': {}, 'b': {}}" CLOSED, "'properties': {'a': {}}" CLOSED},
+	    {PATH, PATH CLOSED},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < COUNT(rows); i++) {
+		json_auto_t *wide = load("{%s}", rows[i][0]);
+		json_auto_t *narrow = load("{%s}", rows[i][1]);
+
+		if (!schema_is_narrowed(wide, narrow) || schema_is_narrowed(narrow, wide))
+			fail_msg("row %zu", i);
+	}
+}
+
+static void check_traversal(size_t row, json_t *document, const char *expected)
+{
+	json_auto_t *warnings = json_array();
+	size_t work_left = 10 << 20;
+
+	path_traversal_warn(document, warnings, &work_left);
+	json_decref(document);
+	assert_true(work_left > 0);
+	check_warning(row, warnings, expected);
+}
+
+static void traversals_come_with_a_value(void **state)
+{
+	static const char *const rows[][2] = {
+	    {"^/srv/docs/.*$", "\"/srv/docs/a/../../a\""},
+	    {"^\\w[\\w./-]*$", "\"aa/../../a\""},
+	    {"^sandbox-", "\"sandbox-/../../a\""},
+	    {"^[\\w.-]+$", "\"..\""},
+	    {"^/srv(/[[:alnum:].]+)*$", "\"/srv/a/../../a\""},
+	    {"^/srv/[^/]+/notes\\.md$", "\"/srv/../notes.md\""},
+	    {"(?i)^(?:main|(?<n>v\\d{2})/.+\\.md)$", "\"v00/a/../../a.md\""},
+	    {"^/caf\xc3\xa9/\\p{L}.*$", "/../"},
+	    {"^sandbox-[^/]+$", "\"sandbox-a\\\\..\\\\\""},
+	    {"^(?!.*\\.\\.)docs/.+$", "\"docs/a/%2e%2e/\""},
+	    {"", "/../"},
+	    {"^(?!.*\\.\\.)[\\w./]+$", NULL},
+	    {"^\\w[\\w.-]*(/\\w[\\w.-]*)*$", NULL},
+	    {"^(docs|site|)$", NULL},
+	    {"^[](]\\Q(?<a[\\E{600}$", NULL},
+	};
+
+	(void)state;
+	for (size_t i = 0; i < COUNT(rows); i++)
+		check_traversal(
+		    i, json_pack("{s:{s:{s:s}}}", "properties", "a", "pattern", rows[i][0]),
+		    rows[i][1]);
+	check_traversal(0,
+	                load("{'properties': {'a': {'items': {'$ref': '#/$defs/p'}}},"
+	                     " '$defs': {'p': {'pattern': '^x'}}}"),
+	                "for \"a\" admits");
+	check_traversal(1,
+	                load("{'properties': {'a': {'allOf': [{'pattern': '^[a./]+$'},"
+	                     " {'not': {'pattern': '[.][.]'}}]}}}"),
+	                NULL);
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(new_rules_are_compared),
+	    cmocka_unit_test(withdrawals_are_not_blocked),
+	    cmocka_unit_test(narrowed_schemas_are_recognized),
+	    cmocka_unit_test(traversals_come_with_a_value),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
