@@ -87,7 +87,7 @@ python_tests = [
     'telemetry', 'tool_sets', 'trials', 'upstream_logs', 'user_faults', 'user_tools', 'validate',
     'keepalives', 'list_changes', 'revision_effects', 'show', 'validate_reports', 'withdrawal', 'busy', 'mcp_timing', 'tls']],
   ['auth', 'area-gateway', parallel, ['access_rules', 'account', 'argument_rules', 'authorization',
-    'company_credentials',
+    'company_credentials', 'confinement',
     'connection_providers', 'connection_settings', 'connections', 'grants',
     'hosted_servers', 'identity_providers', 'keys', 'logins', 'pinned_logins',
     'oauth', 'offboarding', 'personal_tokens', 'secrets', 'sign_in', 'signed_identity', 'user_values', 'users']],

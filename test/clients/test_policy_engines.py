@@ -17,6 +17,7 @@ import team
 from agent_deployment import HAPROXY_PORT, Deployment
 from agents import ClaudeCode
 from catalog import upstream
+from confined_servers import SECRET, ConfinedServers, file_attacks, github_attacks, github_calls
 from diagnostics import alarms
 from evasions import ESCAPING_PATHS, PLAIN_PATHS
 from gateway import Gateway
@@ -61,7 +62,7 @@ class Site(Deployment):
 
 
 @contextlib.contextmanager
-def running_engine(site, name, host):
+def running_engine(site, name, host, tree=TOP):
     def listens():
         with socket.socket() as probe:
             return probe.connect_ex((host, PORT)) == 0
@@ -69,7 +70,7 @@ def running_engine(site, name, host):
     arguments = ENGINES[name][1].format(address=f"{host}:{PORT}").split()
     with open(f"{site.directory}/{name}.log", "wb") as log, subprocess.Popen(
         [shutil.which(name), *arguments],
-        cwd=TOP,
+        cwd=tree,
         env={"HOME": site.directory},
         stdout=log,
         stderr=log,
@@ -225,3 +226,32 @@ def is_permitted(user, tool, arguments):
         return False
     assert tool.endswith(json.loads(text)["tool"])
     return True
+
+
+def test_example_confines_real_servers(name, tmp_path):
+    """no attack leads the real filesystem or GitHub server out of what the example allows"""
+    policy = {"url": "${ENGINE_URL}", "timeout": 30, "results": True}
+    attacks = file_attacks() + github_attacks("sandbox-1")
+    with ConfinedServers(tmp_path, policy=policy) as lab:
+        host = lab.fabric.address(1)
+        lab.settings["ENGINE_URL"] = f"http://{host}:{PORT}{ENGINES[name][0]}"
+        examples = shutil.copytree(f"{TOP}/examples/policy", tmp_path / "examples/policy")
+        for path in examples.rglob("*.*"):
+            path.write_text(lab.localize(path.read_text()))
+        with running_engine(lab, name, host, tmp_path):
+            node = lab.serve("files", "github").nodes[0]
+            dan, ann = team.User(node, "dan", groups="dev"), team.User(node, "ann", groups="admins")
+            assert "a manual" in lab.call(dan, "read_text_file", {"path": "/srv/docs/a"})
+            for tool, method in ("get_file_contents", "GET"), ("create_or_update_file", "PUT"):
+                assert not lab.escapes(dan, tool, github_calls("sandbox-1")[tool], "sandbox-1")
+                assert method in lab.api_log.read_text()
+            assert lab.escaping_tools(dan, attacks, "sandbox-1") == set()
+            control = lab.escaping_tools(ann, attacks, "sandbox-1")
+            assert control >= {"read_text_file", "get_file_contents", "create_or_update_file"}
+
+            (lab.root / "docs/marked").write_text(f"CONFIDENTIAL\n{SECRET}")
+            marked = {"path": "/srv/docs/marked"}
+            assert "marked confidential" in lab.call(dan, "read_text_file", marked)
+            assert "Denied by policy" in lab.call(dan, "read_media_file", marked)
+            assert not lab.escapes(dan, "read_text_file", {**marked, "tail": 1})
+            assert lab.escapes(ann, "read_text_file", {**marked, "tail": 1})

@@ -1,0 +1,180 @@
+"""Attacks on the documented rules, with the real filesystem and GitHub servers, and the checks of `apply`."""
+
+import json
+import re
+
+import pytest
+
+import guides
+import team
+from catalog import upstream
+from confined_servers import ConfinedServers, file_attacks, github_attacks, github_calls
+from diagnostics import alarms
+from gateway import REJECTED, Gateway
+from lab import wait_until
+
+GUIDE = "guides/confining-servers.md"
+INTRODUCTION = "guides/argument-rules.md"
+ATTACKS = file_attacks() + github_attacks()
+BELOW_DOCS = {"pattern": r"^/srv/docs(/\w[\w.-]*)+$"}
+
+
+def rule(tools, **properties):
+    return {
+        "users": ["carol", "dan"],
+        "upstreams": ["*"],
+        "tools": tools,
+        "arguments": {"properties": properties, "required": list(properties)},
+    }
+
+
+def wait_for_alarm(node, is_active):
+    wait_until(lambda: ("rule_ineffective" in alarms(node)) == is_active, 60, "the alarm changes")
+
+
+@pytest.fixture(name="lab", scope="module")
+def serve_real_servers(tmp_path_factory):
+    with ConfinedServers(tmp_path_factory.mktemp("srv")) as lab:
+        yield lab.serve("files", "github")
+
+
+@pytest.fixture(name="carol", scope="module")
+def contractor(lab):
+    return team.User(lab.nodes[0], "carol", groups="contractors")
+
+
+def test_attacks_succeed_without_constraints(lab, carol):
+    """the control: with full access, each attacked tool leaves the directory or repository"""
+    lab.apply([{"users": ["carol"], "upstreams": ["*"]}])
+    for tool in {tool for tool, _ in ATTACKS}:
+        assert any(lab.escapes(carol, *attack) for attack in ATTACKS if attack[0] == tool), tool
+
+
+def test_guide_confines_both_servers(lab, carol):
+    """the guide's rules allow ordinary work, and of the attacks only the link that it names succeeds"""
+    report = lab.apply([one for block in guides.blocks(GUIDE, "json") for one in json.loads(block)])
+    assert re.findall("warning: rule.*", report) == guides.blocks(GUIDE, "text")[0].splitlines()
+    lab.call(carol, "write_file", {"path": "/srv/docs/b", "content": "a draft"})
+    assert "a draft" in lab.call(carol, "read_text_file", {"path": "/srv/docs/b"})
+    assert "a draft" in lab.call(carol, "read_multiple_files", {"paths": ["/srv/docs/b"]})
+    assert "unknown property tail" in lab.call(
+        carol, "read_text_file", {"path": "/srv/docs/b", "tail": 1}
+    )
+    assert "[FILE] b" in lab.call(carol, "list_directory", {"path": "/srv/docs"})
+    for tool, method in ("get_file_contents", "GET"), ("push_files", "PATCH"):
+        assert not lab.escapes(carol, tool, github_calls("docs")[tool])
+        assert method in lab.api_log.read_text()
+    assert lab.escaping_tools(carol, ATTACKS) == set()
+    (lab.root / "docs/link").symlink_to("../prod")
+    assert lab.escapes(carol, "read_text_file", {"path": "/srv/docs/link/a"})
+
+
+def test_constraints_of_the_introduction(lab, carol):
+    """each constraint in the guide to rules on arguments holds on a real tool's argument"""
+    whole, fragment = guides.blocks(INTRODUCTION, "json")
+    common = {
+        **json.loads(f"{{{fragment}}}")["arguments"]["properties"],
+        **json.loads(whole)["rules"][-1]["arguments"]["properties"],
+    }
+    table = guides.section(INTRODUCTION, "Other constraints")
+    several, family, directory, file, items = (
+        json.loads(f"{{{row}}}") for row in re.findall(r'\| `(".+)` \|', table)
+    )
+    for repo, constraint in ("docs", {}), ("website", several), ("docs-a", family):
+        properties = {**common, **constraint}
+        lab.apply(
+            [
+                rule(["push_files"], **properties),
+                rule(["create_or_update_file"], **properties, **file),
+            ]
+        )
+        assert not lab.escapes(carol, "push_files", github_calls(repo)["push_files"], repo)
+        assert "PATCH" in lab.api_log.read_text()
+        attacks = [attack for attack in github_attacks(repo) if attack[0] != "get_file_contents"]
+        assert lab.escaping_tools(carol, attacks, repo) == set()
+    lab.apply(
+        [
+            rule(["read_text_file", "read_media_file", "write_file"], **directory),
+            rule(["read_multiple_files"], paths=items["repos"]),
+        ]
+    )
+    assert "a manual" in lab.call(carol, "read_text_file", {"path": "/srv/docs/a"})
+    assert lab.escaping_tools(carol, file_attacks()) == set()
+
+
+def test_example_of_the_reference(lab, carol):
+    """the reference's rules give everyone one directory, and no more"""
+    example = guides.blocks("reference/access-rules.md", "json")[0]
+    lab.apply(json.loads(example.replace("/srv/public", "/srv/docs"))["rules"])
+    assert "a manual" in lab.call(carol, "read_text_file", {"path": "/srv/docs/a"})
+    assert lab.escaping_tools(carol, file_attacks()) == set()
+
+
+def test_read_only_example(lab):
+    """the rule in the guide to adding a server lets developers read every file, but change none"""
+    (example,) = (b for b in guides.blocks("guides/add-a-server.md", "json") if "read_*" in b)
+    lab.apply([{**json.loads(example), "upstreams": ["files"]}])
+    tools = lab.escaping_tools(team.User(lab.nodes[0], "erin", groups="dev"), file_attacks())
+    assert tools == {"read_text_file", "read_media_file", "read_multiple_files", "list_directory"}
+
+
+def test_warning_has_a_value_that_escapes(lab, carol):
+    """the value in the warning about `..` passes the rule and leaves the repository"""
+    report = lab.apply([rule(["get_file_contents", "push_files"], repo={"pattern": "^docs.*$"})])
+    assert report.count("^docs.*$") == 1
+    value = json.loads(re.search('the pattern for "repo" admits (".*?"),', report)[1])
+    assert lab.escapes(carol, "push_files", github_calls(value)["push_files"])
+
+
+def test_ineffective_rule(lab, carol):
+    """a rule on an argument that a tool lacks is rejected; once in force, it raises an alarm and blocks nothing"""
+    node = lab.nodes[0]
+    flawed = rule(["read_*", "move_file"], path=BELOW_DOCS)
+    narrowed = {**flawed, "users": ["carol"], "tools": ["read_*"]}
+    lab.apply([{"users": ["carol"], "upstreams": ["files"]}])
+    problem = 'tool "read_multiple_files" of files is not confined: it has no argument "path"'
+    assert problem in lab.apply([narrowed], code=REJECTED)
+    assert problem in lab.apply([flawed], "--force")
+    assert lab.escapes(
+        carol, "read_multiple_files", {"path": "/srv/docs/a", "paths": ["/srv/prod/a"]}
+    )
+    wait_for_alarm(node, True)
+    assert problem in lab.apply(
+        [{"users": ["erin"], "upstreams": ["github"]}, flawed], "--check-all"
+    )
+    lab.apply([narrowed])
+    wait_until(lambda: problem in alarms(node).get("rule_ineffective", ""), 60, "the new text")
+    lab.apply([{**narrowed, "users": ["carol", "erin"]}], code=REJECTED)
+    lab.apply([{**narrowed, "tools": ["read_text_file"]}])
+    wait_for_alarm(node, False)
+    node.admin("rollback")
+    wait_for_alarm(node, True)
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_alarm_follows_the_catalog(tmp_path):
+    """a rule for unknown tools gets a warning, and the alarm if they turn out not to fit"""
+
+    def apply_server(entry, *options, code=0):
+        path = tmp_path / "servers.json"
+        path.write_text(json.dumps({"mcpServers": {"files": entry}}))
+        done = node.admin("apply", "--servers", str(path), *options, code=code)
+        return done.stdout + done.stderr
+
+    def server(argument):
+        schema = {"type": "object", "properties": {argument: {}}}
+        return upstream("files", [{"name": "read", "inputSchema": schema}], {"state": "shared"})
+
+    rules = tmp_path / "rules.json"
+    rules.write_text(json.dumps({"rules": [rule(["read"], path=BELOW_DOCS)]}))
+    with Gateway(files={"command": "false"}) as lab:
+        node = lab.serve().nodes[0]
+        together = apply_server(server("paths"), "--rules", str(rules), code=REJECTED)
+        assert "is not confined" in together
+        assert (
+            "the tools of files are not known" in node.admin("apply", "--rules", str(rules)).stdout
+        )
+        assert "is not confined" in apply_server(server("paths"))
+        wait_for_alarm(node, True)
+        apply_server(server("path"))
+        wait_for_alarm(node, False)
