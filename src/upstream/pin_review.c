@@ -149,7 +149,7 @@ static void report_mismatch(const struct upstream *up, const json_t *mismatch,
 	buf_printf(&text, "%s: ", up->config->name);
 	name_len = text.len;
 	buf_printf(&text, "%s%s", pin_kind_key(kind_of(mismatch)), name[0] == '\0' ? "" : ".");
-	printable_text(&text, name);
+	printable_ascii(&text, name);
 	buf_printf(&text, ": %s, %s (%s)", is_new ? "not pinned" : "changed",
 	           pins_are_enforced(entry) ? "withheld" : "still served",
 	           digest[0] == '\0' ? "duplicate keys or too deeply nested" : digest);

@@ -49,7 +49,8 @@ static json_t *ask_member(const struct cli *c, const char *node, const char *ups
 	if (json_get_bool(reply, "incomplete"))
 		(void)fprintf(stderr,
 		              "warning: %s has seen a definition that is too large or ambiguous to "
-		              "show. Its log names it\n",
+		              "show. Its log names it. Any change of the server's entry makes it "
+		              "check again\n",
 		              node);
 	return reply;
 }
