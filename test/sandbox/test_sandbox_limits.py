@@ -73,20 +73,20 @@ def test_files_of_other_upstreams(system_directory):
 
 
 @pytest.mark.parametrize(
-    "entry, directory",
+    "entry, directory, mode",
     [
-        ({"cwd": "/etc"}, "/etc/opt"),
-        ({"cwd": "/etc/opt"}, "/etc/opt"),
-        ({"cwd": "/etc/default"}, "/etc/default"),
-        ({"env": {"PATH": "/usr/bin:/etc/default"}}, "/etc/default"),
+        ({"cwd": "/etc"}, "/etc/opt", 755),
+        ({"cwd": "/etc/opt"}, "/etc/opt", 755),
+        ({"cwd": "/etc/default"}, "/etc/default", 755),
+        ({"env": {"PATH": "/usr/bin:/etc/default"}}, "/etc/default", 750),
     ],
 )
-def test_implicit_grant_in_etc(entry, directory):
+def test_implicit_grant_in_etc(entry, directory, mode):
     """a working directory or a directory of programs does not open the private files below /etc"""
     if not os.path.isdir(directory):
         pytest.skip(f"{directory} does not exist")
     mounts = with_mounts(
-        f"mount -t tmpfs -o mode=755 none {directory}; cd {directory}\n"
+        f"mount -t tmpfs -o mode={mode} none {directory}; cd {directory}\n"
         "touch public private; chmod 644 public; chmod 640 private"
     )
     with sandboxed(lambda top: {"a": hostile(top, **entry)}, DEBIAN_12_ABI) as lab:

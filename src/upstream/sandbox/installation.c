@@ -163,7 +163,7 @@ static void grant_surroundings(struct ruleset *r, const char *dir)
 	if (root != dir && has_manifest(root) && (is_trusted || ruleset_is_untrusted(r, root)))
 		grant_directory(r, root);
 	for (root = dir; root[0] != '\0'; root = parent_of(root))
-		(void)ruleset_grant(r, launcher_format("%s/node_modules", root), GRANT_IMPLICIT);
+		installation_grant_directory(r, launcher_format("%s/node_modules", root));
 }
 
 /* Whether the upstream could have replaced path, or a directory on the way to it. */

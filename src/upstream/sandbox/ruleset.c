@@ -295,7 +295,8 @@ void ruleset_hide_private_files(struct ruleset *r, char *path)
 		if (!is_public(&st) || (S_ISDIR(st.st_mode) && (st.st_mode & S_IXOTH) == 0)) {
 			if (access(next, S_ISDIR(st.st_mode) ? X_OK : R_OK) == 0)
 				string_list_add(&r->hidden, next);
-			continue;
+			if (next != path)
+				continue;
 		}
 		stream = S_ISDIR(st.st_mode) ? opendir(next) : NULL;
 		while (stream != NULL && (entry = readdir(stream)) != NULL) {
