@@ -147,7 +147,7 @@ uint64_t revision_check_node(json_t *list, const struct node_config *config, boo
 	char unused[CONFIG_MESSAGE_MAX];
 	json_auto_t *servers =
 	    pins_load_servers_file(config->mcp_servers_file, unused, sizeof unused);
-	json_auto_t *rules = jsonc_load_file(rules_file, unused, sizeof unused);
+	json_auto_t *rules = jsonc_load_without_base(rules_file, unused, sizeof unused);
 	json_t *const files[REVISION_PARTS] = {servers, rules};
 
 	if (config->http_port == 0)

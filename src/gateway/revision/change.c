@@ -72,6 +72,7 @@ struct change {
 	struct revision_change request; /* its strings are replaced by the following */
 	char author[NODE_NAME_MAX];
 	char via[NODE_NAME_MAX + 16];
+	char message[REVISION_MESSAGE_MAX + 1];
 	revision_change_cb done;
 	void *arg;
 	enum phase phase;
@@ -88,6 +89,7 @@ struct change {
 	json_t *checked;
 	struct buf report;
 	size_t description_start; /* in report */
+	struct buf missed;        /* as in struct revision_change_result */
 };
 
 struct revision_changes {
@@ -252,6 +254,8 @@ static void audit_change(const struct change *change, const struct revision_chan
 	}
 	buf_printf(&detail, "%s%s", request->force && !request->from_file ? ", forced" : "",
 	           result->outcome == CHANGE_IDENTICAL ? ", unchanged" : "");
+	if (change->message[0] != '\0')
+		buf_printf(&detail, ": %s", change->message);
 	gateway_record_change(
 	    change->gw, &(struct admin_change){.time_ms = frontend_wall_ms(change->gw->frontend),
 	                                       .action = audited_action(request),
@@ -265,10 +269,15 @@ static void audit_change(const struct change *change, const struct revision_chan
 static void finish(struct change *change, enum revision_change_outcome outcome, const char *error)
 {
 	const char *report = buf_text(&change->report);
+	const char *missed = buf_text(&change->missed);
 	const struct revision_change_result result = {
-	    outcome,         change->base,
-	    error,           report == NULL ? "warning: the report is too long\n" : report,
-	    change->checked, change->fingerprint};
+	    .outcome = outcome,
+	    .number = change->base,
+	    .error = error,
+	    .report = report == NULL ? "warning: the report is too long\n" : report,
+	    .checked = change->checked,
+	    .fingerprint = change->fingerprint,
+	    .missed = missed == NULL ? "" : missed};
 
 	queue_remove(&change->link);
 	upstream_trial_close(change->local.trial);
@@ -284,6 +293,7 @@ static void finish(struct change *change, enum revision_change_outcome outcome, 
 	}
 	json_decref(change->checked);
 	buf_close(&change->report);
+	buf_close(&change->missed);
 	free(change);
 }
 
@@ -344,6 +354,19 @@ static bool check_condition(struct change *change)
 	if (request->if_fingerprint != 0 && request->if_fingerprint != change->fingerprint)
 		return fail(change, CHANGE_CONFLICT,
 		            "its files have changed since the preview: try again");
+	return true;
+}
+
+static bool check_bases(struct change *change)
+{
+	const struct revision_change *request = &change->request;
+	char reason[REVISION_BASE_REASON_MAX];
+
+	for (enum revision_part part = 0; part < REVISION_PARTS && !request->rollback; part++) {
+		if (!revision_base_check(change->gw, part, &request->bases[part],
+		                         request->parts[part], reason, &change->missed))
+			return fail(change, CHANGE_CONFLICT, "%s", reason);
+	}
 	return true;
 }
 
@@ -438,7 +461,7 @@ static bool plan_part(struct change *change, enum revision_part part, json_t *wa
 static bool plan(struct change *change)
 {
 	change->base = revision_current(change->gw).number;
-	if (!check_condition(change))
+	if (!check_condition(change) || !check_bases(change))
 		return false;
 	if (change->request.rollback && !change->is_planned && !load_rollback_target(change))
 		return false;
@@ -587,6 +610,9 @@ static void commit(struct change *change)
 	const struct revision_proposal proposal = {
 	    .base = change->base,
 	    .parts = {change->proposed[REVISION_SERVERS], change->proposed[REVISION_RULES]},
+	    .copies = {change->request.bases[REVISION_SERVERS].copy,
+	               change->request.bases[REVISION_RULES].copy},
+	    .message = change->message,
 	    .author = change->author,
 	    .via = change->via,
 	    .forced = change->request.force && !change->request.from_file,
@@ -769,12 +795,15 @@ enum status revision_change_start(struct gateway *gw, const struct revision_chan
 	(void)snprintf(change->author, sizeof change->author, "%s",
 	               request->author == NULL ? "" : request->author);
 	(void)snprintf(change->via, sizeof change->via, "%s", request->via);
+	(void)snprintf(change->message, sizeof change->message, "%s",
+	               request->message == NULL ? "" : request->message);
 	if (request->invalid != NULL) {
 		change->local.state = CHECK_FAILED;
 		(void)snprintf(change->local.cause, sizeof change->local.cause, "invalid input: %s",
 		               request->invalid);
 	}
 	buf_init(&change->report, REPORT_MAX);
+	buf_init(&change->missed, REPORT_MAX);
 	queue_push(&gw->revision_changes->changes, &change->link);
 	return ST_OK;
 }

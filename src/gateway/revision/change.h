@@ -10,6 +10,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/revision/base.h"
 #include "gateway/revision/store.h"
 #include "lib/base/cursor.h"
 #include "lib/base/json.h"
@@ -27,6 +28,8 @@ struct revision_change {
 	 * the first revision is what this node serves. The servers may contain masks
 	 * (upstream/config/secret_mask.h). */
 	json_t *parts[REVISION_PARTS];
+	struct revision_base
+	    bases[REVISION_PARTS]; /* taken from the parts; checked even with force */
 	bool check_all; /* check and commit the given parts as if all of their contents were new */
 	/* Take the parts from the revision `target` instead, or from the previous one if it is 0.
 	 */
@@ -45,6 +48,7 @@ struct revision_change {
 	const char *invalid; /* if set, the change is only rejected and audited, for this reason */
 	const char *author;  /* the operator; may be NULL */
 	const char *via;     /* how it reached the node, as in struct admin_change */
+	const char *message; /* why, in at most REVISION_MESSAGE_MAX bytes; may be NULL */
 
 	bool allow_lockout;     /* accept that it locks out most users; see lockout.h */
 	const char *oidc_allow; /* that setting, which must outlive the change; may be NULL */
@@ -69,6 +73,7 @@ struct revision_change_result {
 	const char *report;    /* lines with the differences and warnings */
 	const json_t *checked; /* its keys are the names of the nodes that have accepted it */
 	uint64_t fingerprint;  /* of what the node serves if there is no revision; otherwise 0 */
+	const char *missed;    /* lines with the changes that an outdated document lacks, or "" */
 };
 
 /* Receives the result of revision_change_start(). */

@@ -6,10 +6,12 @@
 
 #include "gateway/access/access.h"
 #include "gateway/core/state.h"
+#include "gateway/revision/base.h"
 #include "gateway/revision/difference.h"
 #include "lib/base/json_text.h"
 #include "upstream/config/pins.h"
 #include "upstream/config/secret_mask.h"
+#include "upstream/provider/jsonc.h"
 #include "upstream/reload.h"
 
 /* A label names a document or, if that could not be read, gives the reason. */
@@ -84,10 +86,12 @@ static bool is_selected(const json_t *request, enum revision_part part)
 json_t *revision_show(const struct gateway *gw, const json_t *request)
 {
 	const uint64_t number = get_number(gw, request, "target");
+	const bool omits_base = json_get_bool(request, "no_base");
 	json_auto_t *result = json_pack("{s:I}", "number", (json_int_t)number);
 
 	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
 		json_auto_t *document = NULL;
+		json_auto_t *masked = NULL;
 		char label[LABEL_SIZE];
 
 		if (!is_selected(request, part))
@@ -95,9 +99,11 @@ json_t *revision_show(const struct gateway *gw, const json_t *request)
 		document = read_labeled(gw, number, part, label);
 		if (document == NULL)
 			return new_error(label);
+		masked = part == REVISION_SERVERS ? secret_mask_document(document)
+		                                  : json_incref(document);
 		if (json_object_set_new(result, part_names[part],
-		                        part == REVISION_SERVERS ? secret_mask_document(document)
-		                                                 : json_incref(document)) != 0)
+		                        omits_base ? json_incref(masked)
+		                                   : revision_base_add(gw, part, masked)) != 0)
 			return NULL;
 	}
 	return json_incref(result);
@@ -129,7 +135,7 @@ static json_t *read_second_operand(const struct gateway *gw, const json_t *reque
 	(void)snprintf(
 	    label, LABEL_SIZE, "%s",
 	    json_get_str(request, part == REVISION_SERVERS ? "servers_path" : "rules_path"));
-	return json_incref(json_object_get(request, part_names[part]));
+	return json_copy(json_object_get(request, part_names[part]));
 }
 
 json_t *revision_diff(const struct gateway *gw, const json_t *request)
@@ -153,6 +159,7 @@ json_t *revision_diff(const struct gateway *gw, const json_t *request)
 		after = read_second_operand(gw, request, part, to);
 		if (before == NULL || after == NULL)
 			return new_error(before == NULL ? from : to);
+		(void)json_object_del(after, BASE_REVISION_KEY);
 		revision_difference(part, before, after, &lines);
 		if (buf_text(&lines) == NULL)
 			return NULL;

@@ -16,7 +16,8 @@ const char *revision_read_error(enum status st);
 
 /* Handle a borrowed request with "target", the revision, and "servers" or "rules", which select a
  * part. The defaults are the revision in force and both parts. Returns a new object with "number"
- * and the masked parts, or with "error". Returns NULL if out of memory. */
+ * and the masked parts, or with "error". The parts have a base (base.h) unless "no_base" is true.
+ * Returns NULL if out of memory. */
 json_t *revision_show(const struct gateway *gw, const json_t *request);
 
 /* Like revision_show(), but compare "target" with the revision "other", or with the documents

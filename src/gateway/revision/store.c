@@ -1,7 +1,8 @@
 /* The row "head" is a JSON object, and is written by compare-and-set:
  *
  *   generation  counts the writes of the head.
- *   history     the result of revision_history(), with the random "id" of each commit.
+ *   history     the result of revision_history(), with the random "id" of each commit, and
+ *               revision_part_copy() in "servers_copy" and "rules_copy".
  *   parts       by a name such as "servers-7": the "id" of its commit, its length in "bytes",
  *               whether it is "sealed", and the prefix of its "chunks".
  *
@@ -24,6 +25,7 @@
 #include "gateway/frontend/tables.h"
 #include "lib/base/json_text.h"
 #include "replication/table/list.h"
+#include "upstream/provider/jsonc.h"
 #include "upstream/reload.h"
 
 enum {
@@ -36,6 +38,7 @@ enum {
 };
 
 static const char *const part_names[REVISION_PARTS] = {"servers", "rules"};
+static const char *const copy_members[REVISION_PARTS] = {"servers_copy", "rules_copy"};
 
 struct revision_store {
 	struct gateway *gateway;
@@ -131,6 +134,7 @@ static enum status decode_part(const struct keyring *keyring, const char *name,
 	}
 	*ret = st == ST_OK ? json_loadb((const char *)bytes.at, bytes.len, JSON_DECODE_ANY, NULL)
 	                   : NULL;
+	(void)json_object_del(*ret, BASE_REVISION_KEY); /* a 0.6.0 member may have stored it */
 	return st == ST_OK && *ret == NULL ? ST_MALFORMED : st;
 }
 
@@ -155,6 +159,19 @@ enum status revision_read(const struct gateway *gw, uint64_t number, enum revisi
 
 	*ret = NULL;
 	return stored == NULL ? ST_NOT_FOUND : read_part(gw->revisions, name, stored, ret);
+}
+
+uint64_t revision_part_id(const struct gateway *gw, uint64_t number, enum revision_part part)
+{
+	const json_t *head = gw->revisions->head;
+	char name[KEY_SIZE];
+
+	return integer_of(find_part(head, find_entry(head, number), part, name), "id");
+}
+
+uint64_t revision_part_copy(const struct gateway *gw, uint64_t number, enum revision_part part)
+{
+	return integer_of(find_entry(gw->revisions->head, number), copy_members[part]);
 }
 
 static void read_number(void *arg, const struct table_row *row)
@@ -270,8 +287,13 @@ json_t *revision_history(const struct gateway *gw)
 	const json_t *stored = json_object_get(gw->revisions->head, "history");
 	json_t *history = stored == NULL ? json_array() : json_deep_copy(stored);
 
-	for (size_t i = 0; i < json_array_size(history); i++)
-		(void)json_object_del(json_array_get(history, i), "id");
+	for (size_t i = 0; i < json_array_size(history); i++) {
+		json_t *entry = json_array_get(history, i);
+
+		(void)json_object_del(entry, "id");
+		for (enum revision_part part = 0; part < REVISION_PARTS; part++)
+			(void)json_object_del(entry, copy_members[part]);
+	}
 	return history;
 }
 
@@ -655,6 +677,10 @@ static enum status plan_commit(struct operation *op, json_t *head)
 		if (!set_integer(op->entry, part_names[part],
 		                 kept ? current.changed[part] : number))
 			return ST_NOMEM;
+		/* The part may outlive the history entry that introduced it. */
+		if (kept)
+			(void)set_integer(op->entry, copy_members[part],
+			                  revision_part_copy(gw, current.number, part));
 		if (find_part(head, op->entry, part, name) == NULL)
 			st = add_part(op, head, name, id, op->parts[part]);
 	}
@@ -689,12 +715,15 @@ void revision_commit(struct gateway *gw, const struct revision_proposal *proposa
 	    (json_int_t)frontend_agreed_wall_ms(gw->frontend), "author",
 	    new_label(proposal->author), "via", new_label(proposal->via), "forced",
 	    proposal->forced, "rollback_to", (json_int_t)proposal->rollback_to);
+	if (proposal->message != NULL && proposal->message[0] != '\0')
+		(void)json_object_set_new(op->entry, "message", json_text(proposal->message));
 	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
 		const json_t *document = proposal->parts[part];
 
 		op->parts[part] = document == NULL && proposal->base == 0
 		                      ? json_null()
 		                      : json_deep_copy(document);
+		(void)set_integer(op->entry, copy_members[part], proposal->copies[part]);
 		copied = copied && (document == NULL || op->parts[part] != NULL);
 	}
 	if (!copied || op->entry == NULL)

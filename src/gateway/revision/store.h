@@ -25,6 +25,7 @@ enum revision_part { REVISION_SERVERS, REVISION_RULES, REVISION_PARTS };
 enum {
 	REVISION_HISTORY_MAX = 20,   /* revisions that are kept; fewer if they are large */
 	REVISION_PART_MAX = 1 << 20, /* bytes of a part as compact JSON */
+	REVISION_MESSAGE_MAX = 200,  /* bytes of the reason for a change */
 };
 
 /* Identifies a revision. All zeros if the cluster has none. */
@@ -41,8 +42,10 @@ struct revision_proposal {
 	const json_t *parts[REVISION_PARTS];
 	const char *author; /* for the history, which shortens both; may be NULL */
 	const char *via;
-	bool forced;          /* for the history */
-	uint64_t rollback_to; /* likewise: the revision that this one restores, or 0 */
+	bool forced;                     /* for the history */
+	uint64_t rollback_to;            /* likewise: the revision that this one restores, or 0 */
+	const char *message;             /* likewise: the reason for the change; may be NULL */
+	uint64_t copies[REVISION_PARTS]; /* for revision_part_copy() */
 };
 
 /* Receives the outcome of an operation exactly once, possibly before the function that started it
@@ -98,9 +101,18 @@ uint32_t revision_exported_state_version(struct bytes_view exported);
 CHECKED enum status revision_read(const struct gateway *gw, uint64_t number,
                                   enum revision_part part, json_t **ret);
 
+/* Return the random ID of the commit that last replaced a part, as of a recent revision. Unlike its
+ * number, no other cluster or restored backup reuses it. Returns 0 if the history lacks that
+ * revision. */
+uint64_t revision_part_id(const struct gateway *gw, uint64_t number, enum revision_part part);
+
+/* Return the copy (see base.h) from which a part of a recent revision was applied, or 0 if that is
+ * not known. */
+uint64_t revision_part_copy(const struct gateway *gw, uint64_t number, enum revision_part part);
+
 /* Return a new array of the recent revisions, newest first, or NULL if out of memory. Each is an
  * object with "number", "time_ms", "author", "via", and "servers" and "rules", which are the
- * numbers in struct revision's changed. "forced" and "rollback_to" are as in struct
+ * numbers in struct revision's changed. "forced", "rollback_to" and "message" are as in struct
  * revision_proposal, and may be absent. */
 json_t *revision_history(const struct gateway *gw);
 

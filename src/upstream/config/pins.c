@@ -230,9 +230,8 @@ static bool replace_file_with_digests(json_t *pins, const char *servers_path, ch
 	return json_object_del(pins, "file") == 0;
 }
 
-json_t *pins_load_servers_file(const char *path, char *error, size_t cap)
+bool pins_resolve_files(json_t *document, const char *path, char *error, size_t cap)
 {
-	json_auto_t *document = jsonc_load_file(path, error, cap);
 	char cause[2 * UPSTREAM_REASON_MAX];
 	const char *name;
 	json_t *entry;
@@ -241,8 +240,15 @@ json_t *pins_load_servers_file(const char *path, char *error, size_t cap)
 		if (json_opt_str(pins_of(entry), "file") != NULL &&
 		    !replace_file_with_digests(pins_of(entry), path, cause, sizeof cause)) {
 			(void)snprintf(error, cap, "%s: \"pins\" of %.64s: %s", path, name, cause);
-			return NULL;
+			return false;
 		}
 	}
-	return json_incref(document);
+	return true;
+}
+
+json_t *pins_load_servers_file(const char *path, char *error, size_t cap)
+{
+	json_auto_t *document = jsonc_load_without_base(path, error, cap);
+
+	return pins_resolve_files(document, path, error, cap) ? json_incref(document) : NULL;
 }

@@ -53,9 +53,13 @@ CHECKED enum status pins_check(const json_t *entry, char *reason);
  * error. */
 json_t *pin_file_load(const char *path, char *error, size_t cap);
 
-/* Load a servers file like jsonc_load_file(), and replace each pin file that it names with its
- * digests. Relative paths start at the directory of the servers file. Fails if a pin file does. Any
- * other JSON file is returned unchanged. */
+/* Replace each pin file that a servers document names with its digests. Relative paths start at the
+ * directory of path, the servers file. Any other document, or NULL, stays unchanged. Returns false
+ * with a message in error (cap bytes) if a pin file cannot be loaded. */
+CHECKED bool pins_resolve_files(json_t *document, const char *path, char *error, size_t cap);
+
+/* Load a file with jsonc_load_without_base() and pins_resolve_files(). Returns a new reference, or
+ * NULL with a message in error. */
 json_t *pins_load_servers_file(const char *path, char *error, size_t cap);
 
 #endif

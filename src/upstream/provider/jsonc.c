@@ -101,6 +101,14 @@ json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 	return file;
 }
 
+json_t *jsonc_load_without_base(const char *path, char *errbuf, size_t cap)
+{
+	json_t *file = jsonc_load_file(path, errbuf, cap);
+
+	(void)json_object_del(file, BASE_REVISION_KEY);
+	return file;
+}
+
 /* --- Positions ------------------------------------------------------------------------------- */
 
 static char *skip_any(char *pos, const char *end, const char *characters)

@@ -14,6 +14,13 @@ enum { JSONC_FILE_MAX = 16 << 20 /* bytes */ };
  * file, which may contain secrets. */
 json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap);
 
+/* The top-level key in which `erlmcp-admin show` records the revision that a file is based on. Only
+ * `erlmcp-admin apply` reads it; see gateway/revision/base.h. */
+#define BASE_REVISION_KEY "baseRevision"
+
+/* Load a servers file or rules file like jsonc_load_file(), and drop its BASE_REVISION_KEY. */
+json_t *jsonc_load_without_base(const char *path, char *errbuf, size_t cap);
+
 /* Return the 1-based line of a value in such a file. keys is an array of member names and array
  * indexes that lead to it. If they lead nowhere, the result is the line of the last that exists. It
  * is 0 if the file cannot be read. */

@@ -56,7 +56,7 @@ static void check_rules(json_t *list, const char *rules_file)
 	const struct config_problems p = {list, "mcp_rules_file", rules_file,
 	                                  "see doc/guides/access-control.md"};
 	char message[CONFIG_MESSAGE_MAX];
-	json_auto_t *file = jsonc_load_file(p.file, message, sizeof message);
+	json_auto_t *file = jsonc_load_without_base(p.file, message, sizeof message);
 	char label[CONFIG_LABEL_MAX];
 	struct config_entry entry = {.label = label, .load = load_rule};
 	size_t i;

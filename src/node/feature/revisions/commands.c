@@ -18,6 +18,7 @@
 #include "node/cli/remote.h"
 #include "node/feature/revisions/display.h"
 #include "upstream/config/pins.h"
+#include "upstream/provider/jsonc.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 15000,
@@ -65,13 +66,14 @@ static bool add_member(struct command *command, const char *name, json_t *value)
 static bool add_file(struct command *command, const char *part, const char *path)
 {
 	char error[CLI_PATH_MAX + 256];
-	json_t *file = pins_load_servers_file(path, error, sizeof error);
+	json_auto_t *file = jsonc_load_file(path, error, sizeof error);
+	const bool is_loaded = file != NULL && pins_resolve_files(file, path, error, sizeof error);
 
-	if (file == NULL)
+	if (!is_loaded)
 		(void)add_member(command, "invalid", json_text(error));
 	(void)add_member(command, strcmp(part, "rules") == 0 ? "rules_path" : "servers_path",
 	                 json_text(path));
-	return add_member(command, part, file == NULL ? json_false() : file);
+	return add_member(command, part, is_loaded ? json_incref(file) : json_false());
 }
 
 static bool add_revision(struct command *command, const char *name, const char *text, int min)
@@ -104,6 +106,7 @@ static const char *find_flag(const char *option)
 	    {"--dry-run", "dry_run"},
 	    {"--force", "force"},
 	    {"--json", "json"},
+	    {"--no-base", "no_base"},
 	};
 
 	for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
@@ -127,6 +130,8 @@ static bool parse_arguments(struct command *command, int argc, char **argv)
 			         : ++i < argc && add_file(command, arg + 2, argv[i]);
 		} else if (strcmp(arg, "--if-revision") == 0) {
 			ok = ++i < argc && add_revision(command, "if_revision", argv[i], 0);
+		} else if (strcmp(arg, "--message") == 0) {
+			ok = ++i < argc && add_member(command, "message", json_text(argv[i]));
 		} else if (strcmp(arg, "--yes") == 0) {
 			command->assumes_yes = true;
 		} else if (flag != NULL) {
@@ -224,6 +229,14 @@ static void send_and_wait(const struct command *command, const char *text, json_
 	}
 }
 
+/* An older node would drop the message, and store the base without checking it. */
+static bool needs_current_version(const json_t *request)
+{
+	return json_object_get(request, "message") != NULL ||
+	       json_object_get(json_object_get(request, "servers"), BASE_REVISION_KEY) != NULL ||
+	       json_object_get(json_object_get(request, "rules"), BASE_REVISION_KEY) != NULL;
+}
+
 /* Send the request, wait for its result and return that. */
 static json_t *execute(const struct command *command, const char *text, bool is_change)
 {
@@ -239,6 +252,13 @@ static json_t *execute(const struct command *command, const char *text, bool is_
 		               command->is_remote
 		                   ? "no response: check the name, the cookie and that it runs"
 		                   : "no response: try again, or select another with --node");
+	if (json_get_int(response, "version") < REVISION_REQUEST_VERSION &&
+	    needs_current_version(command->request)) {
+		json_decref(response);
+		return failure(command, CHANGE_UNSUPPORTED,
+		               "its release supports neither \"" BASE_REVISION_KEY
+		               "\" nor --message: select an upgraded node with --node");
+	}
 	send_and_wait(command, text, &response);
 	if (json_object_get(response, "outcome") != NULL)
 		return response;
@@ -276,8 +296,9 @@ static int print_result(const struct command *command, const json_t *result, boo
 	if (exit_codes[outcome] == CLI_OK || outcome == CHANGE_UNKNOWN)
 		print_report(result);
 	if (exit_codes[outcome] != CLI_OK) {
-		(void)fprintf(stderr, "%s: %s: %s\n%s", command->cli->program,
+		(void)fprintf(stderr, "%s: %s: %s\n%s%s", command->cli->program,
 		              command->cli->command, json_get_str(result, "error"),
+		              json_get_str(result, "missed"),
 		              describe_effect_of_failure(outcome, is_change));
 		return exit_codes[outcome];
 	}
@@ -437,6 +458,7 @@ static const struct cli_flag apply_flags[] = {
     {"--check-all", NULL, "Also check what is unchanged, as after an installation."},
     {"--force", NULL, "Check only the syntax."},
     {"--dry-run", NULL, "Check and show the change without committing it."},
+    {"--message", "TEXT", "Record why, in the history and the audit log."},
     {"--yes", NULL, "Do not ask for confirmation on a terminal."},
     {"--if-revision", "N", "Commit only if revision N is in force; 0 means none."},
     {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
@@ -452,6 +474,7 @@ static const struct cli_flag history_flags[] = {
 static const struct cli_flag rollback_flags[] = {
     {"--force", NULL, "Check only the syntax."},
     {"--dry-run", NULL, "Check and show the change without committing it."},
+    {"--message", "TEXT", "Record why, in the history and the audit log."},
     {"--yes", NULL, "Do not ask for confirmation on a terminal."},
     {"--if-revision", "N", "Commit only if revision N is in force; 0 means none."},
     {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
@@ -461,6 +484,7 @@ static const struct cli_flag rollback_flags[] = {
 static const struct cli_flag show_flags[] = {
     {"--servers", NULL, "Print only the servers, as a file for `apply`."},
     {"--rules", NULL, "Print only the access rules, as a file for `apply`."},
+    {"--no-base", NULL, "Omit the base revision, as for a file in version control."},
     {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
     {0},
 };
@@ -475,7 +499,7 @@ static const struct cli_flag diff_flags[] = {
 const struct cli_command revision_commands[] = {
     {.name = "show",
      .group = CLI_GROUP_SERVERS,
-     .args = "[REVISION] [--servers] [--rules] [--node NODE]",
+     .args = "[REVISION] [--servers] [--rules] [OPTION...]",
      .summary = "Print the servers and rules, with secrets masked",
      .details = "The default is the revision in force. In `apply`, a mask keeps the secret in "
                 "force, unless the server's URL, command, arguments or OAuth endpoints change.",
@@ -505,7 +529,7 @@ const struct cli_command revision_commands[] = {
                 "without a node or quorum, 3 before the upgrade is "
                 "complete, 4 if the outcome is unknown, and 5 if another change came first.",
      .example = "--servers servers.json --rules rules.json --dry-run",
-     .max_args = 4,
+     .max_args = 5,
      .flags = apply_flags,
      .run = run_command},
     {.name = "history",
@@ -522,7 +546,7 @@ const struct cli_command revision_commands[] = {
      .details = "The default is the previous one, but after a rollback, REVISION is required. The "
                 "exit codes are those of `apply`.",
      .example = "7 --dry-run",
-     .max_args = 3,
+     .max_args = 4,
      .flags = rollback_flags,
      .run = run_command},
     {0},

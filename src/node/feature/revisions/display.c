@@ -22,6 +22,10 @@ static void print_history_entry(const json_t *entry)
 		buf_printf(&by, ", rollback to %lld", json_get_int(entry, "rollback_to"));
 	if (json_get_bool(entry, "forced"))
 		buf_printf(&by, ", forced");
+	if (json_opt_str(entry, "message") != NULL) {
+		buf_printf(&by, "\n%10s", "");
+		printable_text(&by, json_get_str(entry, "message"));
+	}
 	(void)printf("%-8lld  %s  %-13s  %s\n", number, time,
 	             changed[(json_get_int(entry, "servers") == number) +
 	                     2 * (json_get_int(entry, "rules") == number)],

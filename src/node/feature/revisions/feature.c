@@ -13,6 +13,7 @@
 #include "node/feature/list.h"
 #include "node/feature/revisions/commands.h"
 #include "telemetry/metrics/exposition.h"
+#include "upstream/provider/jsonc.h"
 
 enum {
 	JOBS_MAX = 32,
@@ -55,6 +56,7 @@ static void publish_revision(void *arg)
 
 	if (history == NULL)
 		return;
+	(void)json_object_del(entry, "message"); /* free text stays out of the status */
 	if (entry != NULL)
 		json_write(&text, json_incref(entry));
 	if (buf_status(&text) != ST_OK)
@@ -75,12 +77,12 @@ static void send_response(struct frontend_request *message, json_t *response)
 
 static void on_change_done(void *arg, const struct revision_change_result *result)
 {
-	send_response(arg,
-	              json_pack("{s:i, s:I, s:o, s:o, s:o?, s:I}", "outcome", (int)result->outcome,
-	                        "number", (json_int_t)result->number, "error",
-	                        json_text(result->error), "report", json_text(result->report),
-	                        "checked", json_deep_copy(result->checked), "fingerprint",
-	                        (json_int_t)result->fingerprint));
+	send_response(
+	    arg, json_pack("{s:i, s:I, s:o, s:o, s:o?, s:I, s:o}", "outcome", (int)result->outcome,
+	                   "number", (json_int_t)result->number, "error", json_text(result->error),
+	                   "report", json_text(result->report), "checked",
+	                   json_deep_copy(result->checked), "fingerprint",
+	                   (json_int_t)result->fingerprint, "missed", json_text(result->missed)));
 }
 
 static json_t *parse_request(const struct frontend_request *message)
@@ -120,6 +122,15 @@ static void cancel_change(struct frontend_request *message)
 	revision_change_cancel(get_gateway(), message);
 }
 
+static bool is_valid_message(const char *text)
+{
+	for (const char *at = text; *at != '\0'; at++) {
+		if ((unsigned char)*at < ' ')
+			return false;
+	}
+	return strlen(text) <= REVISION_MESSAGE_MAX;
+}
+
 void revisions_on_request(struct frontend_request *message)
 {
 	struct gateway *gw = get_gateway();
@@ -143,10 +154,21 @@ void revisions_on_request(struct frontend_request *message)
 	    .if_fingerprint = (uint64_t)json_get_int(request, "if_fingerprint"),
 	    .invalid = json_opt_str(request, "invalid"),
 	    .author = peer[0] == '\0' ? caller->operator_name : json_get_str(request, "operator"),
+	    .message = json_get_str(request, "message"),
 	    .via = via};
 
 	if (peer[0] != '\0')
 		(void)snprintf(via, sizeof via, "Erlang node %s", peer);
+	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
+		if (!revision_base_take(change.parts[part], &change.bases[part]))
+			change.invalid =
+			    "\"" BASE_REVISION_KEY
+			    "\" is not as `erlmcp-admin show` printed it: restore or delete it";
+	}
+	if (!is_valid_message(change.message)) {
+		change.invalid = "--message must be one line of at most 200 bytes";
+		change.message = NULL;
+	}
 	if (!change.rollback && strcmp(action, "apply") != 0)
 		change.invalid = "the request is malformed";
 	message->on_cancel = cancel_change;

@@ -5,9 +5,9 @@
  * then polls with that ID and an empty request, so that each side notices if the other disappears.
  *
  * A request is a JSON object with "action" and, optionally, "servers", "rules", "target", "force",
- * "dry_run", "if_revision", "if_fingerprint", "operator" and "invalid", the reason why the command
- * could not parse a file. The response is {"version": N} for an unknown ID, {"pending": true}, or
- * the members of a struct revision_change_result with "unchecked" or "history".
+ * "dry_run", "if_revision", "if_fingerprint", "message", "operator" and "invalid", the reason why
+ * the command could not parse a file. The response is {"version": N} for an unknown ID, {"pending":
+ * true}, or the members of a struct revision_change_result with "unchecked" or "history".
  * gateway/revision/inspect.h describes `show` and `diff`. */
 #ifndef NODE_FEATURE_REVISIONS_FEATURE_H
 #define NODE_FEATURE_REVISIONS_FEATURE_H

@@ -22,6 +22,9 @@ APPLY = ["apply", "--servers", "servers.json", "--rules", "rules.json"]
 # Each attempt starts from the history, so it cannot apply twice.
 RETRIED_EXIT_CODES = (2, 3, 4, 5)
 ATTEMPTS = 10
+# The record takes the place of the base that `erlmcp-admin show` writes into a file. The files may
+# have comments and trailing commas, so they cannot be parsed as JSON.
+BASE_REVISION = re.compile(rb'"baseRevision"\s*:\s*"[0-9a-f-]+"(\s*,)?')
 
 
 class AdminError(Exception):
@@ -91,6 +94,8 @@ def stage_and_apply(module):
         path = Path(name)
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(base64.b64decode(content))
+    for path in Path("servers.json"), Path("rules.json"):
+        path.write_bytes(BASE_REVISION.sub(b"", path.read_bytes()))
     checksum = hashlib.sha256(
         json.dumps(module.params["files"], sort_keys=True).encode()
     ).hexdigest()

@@ -1,0 +1,37 @@
+/* The base revision of a document, which keeps an outdated copy from undoing later changes. See
+ * doc/internals/decisions/0053-base-revisions.md. HTTP thread only. */
+#ifndef GATEWAY_REVISION_BASE_H
+#define GATEWAY_REVISION_BASE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "gateway/revision/store.h"
+#include "lib/base/buf.h"
+#include "lib/base/json.h"
+
+enum { REVISION_BASE_REASON_MAX = 512 };
+
+/* The value of BASE_REVISION_KEY, which is written as "NUMBER-VERSION-COPY". */
+struct revision_base {
+	uint64_t number;  /* the revision that was in force; 0 if there was none */
+	uint64_t version; /* revision_part_id() or, without a revision, a digest of the part */
+	uint64_t copy;    /* random for each output of `show`; 0 if the document has no base */
+};
+
+/* Return a new reference to a shallow copy of document, whose first member names the part in force
+ * as its base. JSON null stays as it is. Returns NULL if document is NULL. */
+json_t *revision_base_add(const struct gateway *gw, enum revision_part part, json_t *document);
+
+/* Remove the base from document, which may be NULL, and store it in *ret. That is all zeros if
+ * there is none. Returns false if the base is malformed. */
+CHECKED bool revision_base_take(json_t *document, struct revision_base *ret);
+
+/* Return whether a document with this base may replace the part in force. If not, write the cause
+ * and the fix to reason, and append the changes that the document lacks to difference, without
+ * secrets. document is borrowed, and may contain masks. */
+CHECKED bool revision_base_check(const struct gateway *gw, enum revision_part part,
+                                 const struct revision_base *base, json_t *document,
+                                 char reason[REVISION_BASE_REASON_MAX], struct buf *difference);
+
+#endif
