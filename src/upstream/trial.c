@@ -6,11 +6,13 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/printable.h"
 #include "lib/http/io/pool.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
+#include "upstream/config/grants.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/output_log.h"
@@ -22,11 +24,14 @@
 #include "upstream/reload.h"
 #include "upstream/stats.h"
 
-/* A node can learn of the commit after its trial has been closed. */
-enum { RETENTION_MS = 60000 };
+enum {
+	INSTALL_TIMEOUT_MS = 600000, /* for all installations */
+	START_TIMEOUT_MS = 180000,   /* from the end of the last installation */
+	RETENTION_MS = 60000, /* a node can learn of the commit after its trial has been closed */
+};
 
 #define NEEDS_LOGIN      "it needs a user's login"
-#define NOT_INSTALLED    "its package was not installed within 3 minutes"
+#define NOT_INSTALLED    "its package was not installed within 10 minutes"
 #define OPTIONAL_FAILURE "it is optional, but cannot run: "
 
 struct upstream_trial {
@@ -34,7 +39,9 @@ struct upstream_trial {
 	enum status result; /* see upstream_trial_poll() */
 	char reason[UPSTREAM_REASON_MAX];
 	int64_t deadline_ms; /* for the result or, once it is closed, for freeing it */
+	int64_t install_deadline_ms;
 	struct buf warnings;
+	json_t *missing_paths; /* see upstream_trial_missing_paths(); owned */
 	bool closed;
 	bool tests_all; /* see upstream_trial_start_all() */
 };
@@ -122,6 +129,7 @@ static void trial_free(struct upstream_trial *trial)
 	confinement_free(set->confinement);
 	output_log_free(set->output);
 	json_decref(set->logins);
+	json_decref(trial->missing_paths);
 	buf_close(&trial->warnings);
 	free(trial);
 }
@@ -164,6 +172,24 @@ static bool is_working(struct upstream *up)
 	return stats.check == UPSTREAM_CHECK_PASSED;
 }
 
+static void check_sandbox_paths(struct upstream_trial *trial, const struct upstream *up)
+{
+	AUTO_BUF paths = buf_with_limit(SIZE_MAX);
+	AUTO_BUF warning = buf_with_limit(SIZE_MAX);
+	char text[UPSTREAM_REASON_MAX];
+
+	grants_list_missing(up->config, &paths);
+	if (paths.len == 0 || buf_text(&paths) == NULL)
+		return;
+	(void)snprintf(text, sizeof text, "%s", buf_text(&paths));
+	upstream_redact(up->config, text, sizeof text);
+	buf_printf(&warning, "a path in \"sandbox\" does not exist: ");
+	printable_text(&warning, text);
+	if (buf_text(&warning) != NULL)
+		(void)json_object_set_new(trial->missing_paths, up->config->name,
+		                          json_text(buf_text(&warning)));
+}
+
 static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 {
 	const struct upstream_file *served = trial->set.served->file;
@@ -184,6 +210,8 @@ static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 		(void)json_object_del(trial->set.logins, name);
 	if (!secret_mask_collect(up->config->entry, &up->config->secrets))
 		fail(trial, name, status_text(ST_NOMEM));
+	if (up->under_test || trial->tests_all)
+		check_sandbox_paths(trial, up);
 	if (!up->under_test || trial->result != ST_AGAIN)
 		stop_testing(up);
 }
@@ -197,6 +225,7 @@ static struct upstream_trial *start_trial(struct upstream_set *set, json_t *docu
 	if (trial == NULL)
 		return NULL;
 	buf_init(&trial->warnings, SIZE_MAX);
+	trial->missing_paths = json_object();
 	trial->tests_all = tests_all;
 	own = &trial->set;
 	*own = (struct upstream_set){.served = set,
@@ -223,7 +252,8 @@ static struct upstream_trial *start_trial(struct upstream_set *set, json_t *docu
 		trial_free(trial);
 		return NULL;
 	}
-	trial->deadline_ms = upstream_set_now_ms(set) + UPSTREAM_TRIAL_TIMEOUT_MS;
+	trial->deadline_ms = upstream_set_now_ms(set) + START_TIMEOUT_MS;
+	trial->install_deadline_ms = upstream_set_now_ms(set) + INSTALL_TIMEOUT_MS;
 	trial->result = upstream_set_parse(own, own->file, &own->upstreams, trial->reason) == ST_OK
 	                    ? ST_AGAIN
 	                    : ST_INVALID;
@@ -261,8 +291,9 @@ static const char *find_exemption(const struct upstream *up)
 	/* An outage at the vendor must not prevent a narrower "scope". */
 	if ((config->needs_login || has_login_options(config)) && keeps_url(up))
 		return NEEDS_LOGIN;
-	if (config->user_templates != NULL && !config->needs_login)
-		return "it needs a user's values";
+	if (config->user_templates != NULL && !config->needs_login &&
+	    json_object_size(config->discovery_values) == 0)
+		return "it needs a user's values, and has none in \"discovery\"";
 	return NULL;
 }
 
@@ -291,13 +322,17 @@ static void fail_start(struct upstream_trial *trial, const struct upstream *up, 
 	const bool may_conflict = up->config->url == NULL && package_is_ready(up->package) &&
 	                          old != NULL && old->has_started && old->config->url == NULL &&
 	                          old->n_instances > 0;
-	json_auto_t *advised = json_sprintf(
-	    "%s. It was tested beside the running server; if that holds a lock or a port, set "
-	    "\"maxProcesses\": 1, or skip the test with --force",
-	    cause);
+	const char *missing = json_opt_str(trial->missing_paths, up->config->name);
+	json_auto_t *advised = NULL;
 
-	fail(trial, up->config->name,
-	     may_conflict && advised != NULL ? json_string_value(advised) : cause);
+	if (missing != NULL)
+		advised = json_sprintf("%s. Note that %s", cause, missing);
+	else if (may_conflict)
+		advised = json_sprintf(
+		    "%s. It was tested beside the running server; if that holds a lock or a port, "
+		    "set \"maxProcesses\": 1, or skip the test with --force",
+		    cause);
+	fail(trial, up->config->name, advised != NULL ? json_string_value(advised) : cause);
 }
 
 static void test_installation(struct upstream_trial *trial, struct upstream *up,
@@ -309,7 +344,7 @@ static void test_installation(struct upstream_trial *trial, struct upstream *up,
 
 	upstream_get_stats(up, &stats);
 	stats.check = upstream_check_installation(up, &stats);
-	if (stats.check == UPSTREAM_CHECK_PENDING && now_ms < trial->deadline_ms)
+	if (stats.check == UPSTREAM_CHECK_PENDING && now_ms < trial->install_deadline_ms)
 		return;
 	upstream_redact(up->config, stats.check_error, sizeof stats.check_error);
 	problem = stats.check == UPSTREAM_CHECK_PENDING ? NOT_INSTALLED : stats.check_error;
@@ -324,8 +359,12 @@ static void test_installation(struct upstream_trial *trial, struct upstream *up,
 
 static void test_start(struct upstream_trial *trial, struct upstream *up, int64_t now_ms)
 {
+	const int64_t deadline_ms =
+	    up->installing ? trial->install_deadline_ms : trial->deadline_ms;
 	struct upstream_stats stats;
 
+	if (up->installing)
+		trial->deadline_ms = now_ms + START_TIMEOUT_MS;
 	upstream_get_stats(up, &stats);
 	upstream_redact(up->config, stats.check_error, sizeof stats.check_error);
 	if (stats.check == UPSTREAM_CHECK_FAILED)
@@ -333,7 +372,7 @@ static void test_start(struct upstream_trial *trial, struct upstream *up, int64_
 		           up->backoff.failures > 0 ? up->backoff.reason : stats.check_error);
 	else if (up->has_listed)
 		stop_testing(up);
-	else if (now_ms < trial->deadline_ms)
+	else if (now_ms < deadline_ms)
 		upstream_tick(up, now_ms);
 	else
 		fail_start(trial, up,
@@ -385,6 +424,8 @@ static void advance(struct upstream_trial *trial, int64_t now_ms)
 	}
 	if (pending)
 		return;
+	if (trial->result == ST_AGAIN)
+		upstream_set_describe_conflicts(&trial->set, &trial->warnings);
 	warn_about_client_limits(trial);
 	finish(trial, ST_OK);
 }
@@ -402,6 +443,11 @@ const char *upstream_trial_warnings(struct upstream_trial *trial)
 	const char *text = trial == NULL ? NULL : buf_text(&trial->warnings);
 
 	return text == NULL ? "" : text;
+}
+
+json_t *upstream_trial_missing_paths(const struct upstream_trial *trial)
+{
+	return trial == NULL ? NULL : trial->missing_paths;
 }
 
 const struct upstream_set *upstream_trial_set(const struct upstream_trial *trial)

@@ -2,10 +2,11 @@
  *
  * A trial resolves the document's variables and files, and installs and starts its new and changed
  * upstreams beside those in service, until they have listed their tools. One that needs a user's
- * credential or may run only once is installed, but not started. So is an optional one, which only
- * an invalid entry can fail. One that needs a login must respond at a new URL. Unchanged upstreams
- * are not tested. A trial serves and publishes nothing, and does not appear in statistics. It
- * evicts no client's process, and its files are deleted a minute after it is closed. */
+ * credential and has no "discovery" values, or that may run only once, is installed, but not
+ * started. So is an optional one, which only an invalid entry can fail. One that needs a login must
+ * respond at a new URL. Unchanged upstreams are not tested. A trial serves and publishes nothing,
+ * and does not appear in statistics. It evicts no client's process, and its files are deleted a
+ * minute after it is closed. */
 #ifndef UPSTREAM_TRIAL_H
 #define UPSTREAM_TRIAL_H
 
@@ -18,9 +19,6 @@
 
 struct upstream_set;
 struct upstream_trial;
-
-/* A trial fails if it takes longer than this, including its installations. */
-enum { UPSTREAM_TRIAL_TIMEOUT_MS = 180000 };
 
 /* Start a trial of a borrowed document, as in upstream_set_apply(), on a started set. Several can
  * run at once. Returns NULL if out of memory. */
@@ -37,9 +35,14 @@ CHECKED enum status upstream_trial_poll(const struct upstream_trial *trial,
 void upstream_trial_close(struct upstream_trial *trial);
 
 /* Return a borrowed line of text for each new or changed upstream that has passed without listing
- * its tools, with the reason and without secrets, and for each client limit that is exceeded.
- * Returns "" if there is none, or trial is NULL. */
+ * its tools, with the reason and without secrets, and for name conflicts and exceeded client
+ * limits. Returns "" if there is none, or trial is NULL. */
 const char *upstream_trial_warnings(struct upstream_trial *trial);
+
+/* Return a borrowed object that maps the name of each new or changed upstream whose "sandbox" lists
+ * paths that this node lacks to a printable warning without secrets. Returns NULL if trial is NULL.
+ */
+json_t *upstream_trial_missing_paths(const struct upstream_trial *trial);
 
 /* Return the proposed upstreams, borrowed, for queries about their settings and catalogs. One that
  * has not listed its tools has those of its predecessor. */

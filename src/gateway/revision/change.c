@@ -87,6 +87,7 @@ struct change {
 	struct check local;
 	struct participant participants[PARTICIPANTS_MAX];
 	json_t *checked;
+	json_t *missing_paths; /* {WARNING: {NODE: true}} */
 	struct buf report;
 	size_t description_start; /* in report */
 	struct buf missed;        /* as in struct revision_change_result */
@@ -219,10 +220,11 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 		update_check(check);
 	}
 	send_message(gw, from,
-	             json_pack("{s:s, s:I, s:s, s:i, s:o}", "type", "state", "id", id, "node",
+	             json_pack("{s:s, s:I, s:s, s:i, s:o, s:O*}", "type", "state", "id", id, "node",
 	                       node_name(gw), "state",
 	                       check == NULL ? CHECK_MISSING : (int)check->state, "cause",
-	                       json_text(check == NULL ? "" : check->cause)));
+	                       json_text(check == NULL ? "" : check->cause), "missing_paths",
+	                       check == NULL ? NULL : upstream_trial_missing_paths(check->trial)));
 }
 
 /* --- The end of a change --------------------------------------------------------------------- */
@@ -292,6 +294,7 @@ static void finish(struct change *change, enum revision_change_outcome outcome, 
 		json_decref(change->proposed[part]);
 	}
 	json_decref(change->checked);
+	json_decref(change->missing_paths);
 	buf_close(&change->report);
 	buf_close(&change->missed);
 	free(change);
@@ -531,6 +534,44 @@ static void on_committed(void *arg, enum status st, uint64_t number)
 	}
 }
 
+static void record_missing_paths(struct change *change, const char *node, json_t *by_upstream)
+{
+	const char *name;
+	json_t *problem;
+
+	json_object_foreach (by_upstream, name, problem) {
+		char warning[CAUSE_MAX];
+
+		(void)snprintf(warning, sizeof warning, "upstream \"%s\": %s", name,
+		               json_is_string(problem) ? json_string_value(problem) : "");
+		if (json_object_get(change->missing_paths, warning) == NULL)
+			(void)json_object_set_new(change->missing_paths, warning, json_object());
+		(void)json_object_set_new(json_object_get(change->missing_paths, warning), node,
+		                          json_true());
+	}
+}
+
+static void describe_missing_paths(struct change *change)
+{
+	const char *warning;
+	json_t *nodes;
+
+	record_missing_paths(change, node_name(change->gw),
+	                     upstream_trial_missing_paths(change->local.trial));
+	json_object_foreach (change->missing_paths, warning, nodes) {
+		const char *separator = " (on ";
+		const char *node;
+		json_t *unused;
+
+		buf_printf(&change->report, "warning: %s", warning);
+		json_object_foreach (nodes, node, unused) {
+			buf_printf(&change->report, "%s%s", separator, node);
+			separator = ", ";
+		}
+		buf_printf(&change->report, ")\n");
+	}
+}
+
 /* This must precede the commit, after which the node serves the proposal. */
 static void describe_change(struct change *change)
 {
@@ -543,6 +584,7 @@ static void describe_change(struct change *change)
 	        ? upstream_trial_start(upstreams, servers)
 	        : NULL;
 
+	describe_missing_paths(change);
 	if (change->request.rollback)
 		buf_printf(&change->report, "rollback from revision %" PRIu64 " to %" PRIu64 "\n",
 		           change->base, change->request.target);
@@ -767,6 +809,7 @@ static void on_state(struct change *change, uint64_t from, json_t *message)
 		return;
 	p->heard_us = frontend_now_us(change->gw->frontend);
 	p->state = (enum check_state)state;
+	record_missing_paths(change, node, json_object_get(message, "missing_paths"));
 	if (state == CHECK_PASSED)
 		(void)json_object_set_new(change->checked, node, json_true());
 	if (state == CHECK_FAILED) {
@@ -786,6 +829,7 @@ enum status revision_change_start(struct gateway *gw, const struct revision_chan
 		return ST_NOMEM;
 	*change = (struct change){
 	    .gw = gw, .request = *request, .done = done, .arg = arg, .checked = json_object()};
+	change->missing_paths = json_object();
 	change->local.id = ++gw->revision_changes->last_id;
 	change->local.check_all = request->check_all;
 	change->deadline_us = frontend_now_us(gw->frontend) + REVISION_CHANGE_TIMEOUT_S * 1000000LL;

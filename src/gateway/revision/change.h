@@ -19,7 +19,7 @@
 struct gateway;
 
 enum {
-	REVISION_CHANGE_TIMEOUT_S = 300, /* the longest that a change waits for its trials */
+	REVISION_CHANGE_TIMEOUT_S = 900, /* the longest that a change waits for its trials */
 };
 
 /* A request to change the configuration. */

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/printable.h"
+#include "lib/base/text.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
 #include "upstream/catalog/catalog.h"
@@ -70,9 +72,15 @@ static void log_conflict(const struct upstream *up, const struct catalog_item *i
 
 /* Overlapping URIs are not reported, because they stay reachable in qualified form. Neither are
  * names that an upstream has only reserved. */
+static bool loses_name(const struct catalog_item *item)
+{
+	return item->prefix == NULL && item->rival != NULL &&
+	       (item->rival->unknown_kinds & 1U << item->entry->kind) == 0;
+}
+
 static void note_name_conflict(const struct upstream *up, const struct catalog_item *item)
 {
-	if (item->prefix != NULL || (item->rival->unknown_kinds & 1U << item->entry->kind) != 0)
+	if (!loses_name(item))
 		return;
 	(void)snprintf(
 	    up->set->conflicts->example, sizeof up->set->conflicts->example,
@@ -133,6 +141,71 @@ static void report_conflicts(struct upstream_set *set)
 		((struct upstream *)view.sources[i].provider)->conflicts = counts[i].found;
 	free(counts);
 	free(view.sources);
+}
+
+/* One line covers all entries of a source, because two copies of a server share every name. */
+static void describe_omitted(const struct catalog_source *source, const struct catalog_item *items,
+                             size_t n, struct buf *ret)
+{
+	const struct catalog_item *first = NULL;
+	size_t count = 0;
+
+	for (size_t i = 0; i < n; i++) {
+		if (items[i].source != source || !loses_name(&items[i]))
+			continue;
+		if (first == NULL)
+			first = &items[i];
+		count++;
+	}
+	if (first == NULL)
+		return;
+	buf_printf(ret,
+	           "warning: upstream \"%s\": name conflict: /mcp omits %zu of its %s, because %s "
+	           "also has %s",
+	           source->name, count, catalog_kind_name(first->entry->kind),
+	           first->rival->name == NULL ? "this node's own catalog" : first->rival->name,
+	           source->prefix);
+	printable_text(ret, first->entry->name);
+	buf_printf(ret, "%s; change \"prefix\" or filter one of them out\n",
+	           count > 1 ? ", for example" : "");
+}
+
+static void describe_tool_set_conflicts(const struct upstream_set *set, struct buf *ret)
+{
+	json_auto_t *all = tool_sets_inspect(set, NULL);
+	const json_t *warning;
+	const char *name;
+	json_t *status;
+	size_t i;
+
+	json_object_foreach (all, name, status) {
+		json_array_foreach (json_object_get(status, "warnings"), i, warning) {
+			if (!text_starts_with(json_string_value(warning), TOOL_SET_CONFLICT_PREFIX))
+				continue;
+			buf_printf(ret, "warning: tool set \"%s\": ", name);
+			printable_text(ret, json_string_value(warning));
+			buf_u8(ret, '\n');
+		}
+	}
+}
+
+void upstream_set_describe_conflicts(const struct upstream_set *set, struct buf *ret)
+{
+	struct catalog_view view = upstream_set_view(set, set->catalog, NULL);
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		struct catalog_item *items;
+		size_t n;
+
+		view.budget = CATALOG_MESSAGE_BUDGET;
+		if (catalog_view_items(&view, kind, &items, &n) != ST_OK)
+			continue;
+		for (size_t i = 1; i < view.n; i++) /* the first is the node's own catalog */
+			describe_omitted(&view.sources[i], items, n, ret);
+		free(items);
+	}
+	free(view.sources);
+	describe_tool_set_conflicts(set, ret);
 }
 
 static json_t *report_tool_sets(const struct upstream_set *set)

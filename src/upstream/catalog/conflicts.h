@@ -7,6 +7,7 @@
 
 #include "lib/base/json.h"
 
+struct buf;
 struct catalog_conflicts;
 struct upstream_set;
 
@@ -23,6 +24,10 @@ void catalog_conflicts_tick(struct upstream_set *set, int64_t now_ms);
 /* Describe one tool or prompt that is omitted from an endpoint because another source has its name.
  * Returns NULL if there is none. The text is valid until the next tick. */
 const char *upstream_set_name_conflict(const struct upstream_set *set);
+
+/* Append printable lines that start with "warning: " to ret, about the entries that the set of a
+ * trial would omit from /mcp or from a tool set because another source has their name. */
+void upstream_set_describe_conflicts(const struct upstream_set *set, struct buf *ret);
 
 /* Count the node's own instructions toward the client limits of /mcp. text may be NULL, and must
  * remain valid while the set runs. */

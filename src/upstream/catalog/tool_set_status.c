@@ -108,7 +108,8 @@ static int count_entries(struct catalog_view *view, enum catalog_kind kind, json
 			continue;
 		++*conflicts;
 		add_warning(warnings,
-		            "name conflict: %s entry %.128s of %.64s is omitted, because an entry "
+		            TOOL_SET_CONFLICT_PREFIX
+		            "%s entry %.128s of %.64s is omitted, because an entry "
 		            "of %.64s has its name; rename or exclude one of them",
 		            catalog_kind_name(kind), item->entry->name, item->source->name,
 		            item->rival->name);

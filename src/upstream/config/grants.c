@@ -1,5 +1,6 @@
 #include "upstream/config/grants.h"
 
+#include <errno.h>
 #include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
@@ -84,6 +85,26 @@ void grants_check_arguments(const struct upstream_config *config)
 			             is_protected(config, path)
 			                 ? SANDBOX_PROTECTED_ADVICE
 			                 : "add it to \"read\" or \"write\" in \"sandbox\"");
+	}
+}
+
+void grants_list_missing(const struct upstream_config *config, struct buf *ret)
+{
+	static const char *const keys[] = {"read", "write"};
+	const char *separator = "";
+	const json_t *path;
+	size_t i;
+
+	for (size_t k = 0; k < sizeof keys / sizeof keys[0]; k++) {
+		json_array_foreach (json_object_get(config->sandbox, keys[k]), i, path) {
+			struct stat st;
+			const int error = path_io_stat(json_string_value(path), &st);
+
+			if (error != ENOENT && error != ENOTDIR)
+				continue;
+			buf_printf(ret, "%s%s", separator, json_string_value(path));
+			separator = ", ";
+		}
 	}
 }
 

@@ -9,6 +9,7 @@
 
 #include "lib/base/json.h"
 
+struct buf;
 struct upstream_config;
 
 /* Log a warning for each argument that names an existing path that the sandbox would deny, and for
@@ -25,6 +26,10 @@ void grants_check_services(const struct upstream_config *config);
  * or the program of config, so that the sandbox does not follow them. */
 void grants_check_replaceable(const struct upstream_config *config,
                               const struct upstream_config *writer);
+
+/* Append the paths in "read" and "write" that do not exist to ret, separated by commas. They are
+ * not redacted. Accesses the file system through lib/os/path_io.h. */
+void grants_list_missing(const struct upstream_config *config, struct buf *ret);
 
 /* Return a granted directory, such as /dev/shm, in which programs put files that they take to be
  * private, or NULL. The string is static. Performs no I/O. */

@@ -374,8 +374,28 @@ static bool is_attempt_due(const struct package *package, int64_t now_ms)
 	       (package->suspect && now_ms - package->step_ms >= VERIFY_INTERVAL_MS);
 }
 
-/* The store allows one installation at a time for each name. A trial interrupts that of the
- * upstream in service, which it may be about to repair. */
+static bool has_same_member(const json_t *one, const json_t *other, const char *key)
+{
+	const json_t *a = json_object_get(one, key);
+	const json_t *b = json_object_get(other, key);
+
+	return a == b || json_equal(a, b) == 1;
+}
+
+/* A proxy variable or a network rule is not part of the recipe, but can repair an installer. */
+static bool installs_alike(const struct package *one, const struct package *other)
+{
+	const struct upstream_config *a = one->upstream->config;
+	const struct upstream_config *b = other->upstream->config;
+
+	return strcmp(one->recipe.id, other->recipe.id) == 0 &&
+	       has_same_member(a->entry, b->entry, "env") &&
+	       has_same_member(a->sandbox, b->sandbox, "network");
+}
+
+/* The store allows one installation at a time for each name. A trial waits for the upstream in
+ * service if that is installing what the trial needs. It interrupts an update, which it does not
+ * need, and a different installation, which it may be about to repair. */
 static bool claim_store(const struct package *package)
 {
 	const struct upstream *up = package->upstream;
@@ -387,10 +407,11 @@ static bool claim_store(const struct package *package)
 		if (other->step == STEP_IDLE ||
 		    strcmp(other->upstream->config->name, up->config->name) != 0)
 			continue;
-		if (other->upstream->set == up->set->served)
-			package_configure(other);
-		else
+		if (other->upstream->set != up->set->served)
 			return false;
+		if (other->current == NULL && installs_alike(package, other))
+			return false;
+		package_configure(other);
 	}
 	return true;
 }
