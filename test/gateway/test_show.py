@@ -242,9 +242,11 @@ def test_two_operators():
     """neither an older copy nor a second rollback restores a permission silently"""
     with Cluster().serve("notes") as lab:
         first, second, third = lab.nodes
-        assert first.admin("diff").output == "" and show(first, "--rules") == allow("ann")
+        assert first.admin("diff").output == "" and show(first, "--rules", "--no-base") == allow(
+            "ann"
+        )
         first.admin("apply", *lab.rules("ann", "carl"), "--if-revision", "0")
-        outdated = "--rules", lab.save(show(second, "--rules"))
+        outdated = "--rules", lab.save(show(second, "--rules", "--no-base"))
         assert "loses" in first.admin("apply", *lab.rules("ann")).output
         assert (
             "carl" in second.admin("diff", *outdated, code=1).output
@@ -274,7 +276,7 @@ def test_two_operators():
             and lines[3].endswith("socket")
         )
         assert "gains" in second.admin("rollback", "3").output and show(
-            third, "2", "--rules"
+            third, "2", "--rules", "--no-base"
         ) == allow("ann")
 
         assert (
@@ -325,7 +327,7 @@ def test_confirmation():
         node = lab.nodes[0]
         with on_terminal(node, "apply", *lab.servers(), code=CONFLICT):
             os.replace(lab.save(allow("eve")), lab.settings["ERLMCP_MCP_RULES_FILE"])
-            wait_until(lambda: show(node, "--rules") == allow("eve"), WAIT_TIMEOUT_S)
+            wait_until(lambda: show(node, "--rules", "--no-base") == allow("eve"), WAIT_TIMEOUT_S)
         rules = lab.rules("bob")
         for answer, code in (b"\n", REJECTED), (b"\x04", REJECTED), (None, -signal.SIGTERM):
             with on_terminal(node, "apply", *rules, answer=answer, code=code) as output:
@@ -333,7 +335,7 @@ def test_confirmation():
         assert history(node) == []
         with on_terminal(node, "apply", *rules, "--node", node.name):
             pathlib.Path(rules[1]).write_text(json.dumps(allow("mallory")), encoding="utf-8")
-        assert show(node, "--rules") == allow("bob")
+        assert show(node, "--rules", "--no-base") == allow("bob")
         with on_terminal(node, "apply", *rules, "--force", code=CONFLICT):
             node.admin("apply", *lab.rules("ann"))
         with on_terminal(node, "rollback", "--yes", until="applied"):

@@ -151,6 +151,96 @@ def test_repair_of_a_stuck_installation():
         ) and not lab.log.grep("installed version")
 
 
+@pytest.mark.skipif(
+    KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx"
+)
+def test_installation_in_progress():
+    """a trial waits for the node's own installation of the same package"""
+    with concurrent.futures.ThreadPoolExecutor() as pool, NpmRegistry() as registry, Gateway(
+        1
+    ) as lab:
+        registry.publish(
+            {"name": "server", "version": "1.0.0", "bin": {"server": "main.py"}},
+            {"main.py": SERVER.encode()},
+        )
+        registry.gate.clear()
+        lab.settings.update(
+            ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes"
+        )
+        servers = {"a": registry.entry("server", "get", state="user")}
+        apply(lab.serve(), servers, "--force")
+        wait_until(lambda: registry.downloads, 60, "the download starts")
+        started = pathlib.Path(lab.directory, "started")
+        servers["marker"] = server(args=["-BSc", f"open('{started}', 'w')\n{SERVER}"])
+        change = pool.submit(apply, lab, servers, "--check-all")
+        wait_until(started.exists, WAIT_TIMEOUT_S, "the trial runs")
+        lab.pass_time(0.5)
+        registry.gate.set()
+        change.result()
+        assert len(registry.downloads) == 1
+
+
+def test_discovery_values():
+    """a server with per-user values is started if it has values for discovery"""
+
+    def personal(variable):
+        return {
+            "crm": server(
+                args=["-BSc", f"import os; os.environ['TOKEN']\n{SERVER}", "get"],
+                state="user",
+                env={variable: "${user:name}"},
+                discovery={variable: "placeholder"},
+            )
+        }
+
+    with Gateway(1) as lab:
+        lab.settings.update(team.SETTINGS)
+        assert "KeyError" in apply(lab.serve(), personal("TOKN"), status=1)
+        assert "crm_get" in apply(
+            lab, personal("TOKEN"), rules=[{"users": ["ann"], "upstreams": ["crm"]}]
+        )
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+def test_missing_sandbox_path():
+    """a path that a member lacks is reported with that member, and with the failure of its server"""
+    with Gateway(3) as lab:
+        lab.settings.update(
+            ERLMCP_UPSTREAM_SANDBOX="auto",
+            ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes",
+            HOME="/usr",
+        )
+        lab.nodes[2].settings["HOME"] = "/absent"
+        entry = server("get", command="/usr/bin/python3", sandbox={"read": ["~/share"]})
+        lab.serve()
+        expected = (
+            f'"a": a path in "sandbox" does not exist: /absent/share (on {lab.nodes[2].name})'
+        )
+        # A member that stalls is left out of a check.
+        wait_until(lambda: expected in apply(lab, {"a": entry}, "--dry-run"), WAIT_TIMEOUT_S)
+        failing = shell("exit 1", sandbox={"write": ["/absent/a", "/absent/b"]})
+        assert "does not exist: /absent/a, /absent/b" in apply(
+            lab, {"a": failing}, "--dry-run", status=1
+        )
+
+
+def test_name_conflicts():
+    """tools that would lose their names on /mcp or in a tool set are reported"""
+    with Gateway(1) as lab:
+        servers = {"a": server("get", "put"), "b": server("get", "put", "own")}
+        assert "name conflict" not in apply(lab.serve(), servers)
+        output = apply(lab, servers | {"b": servers["b"] | {"prefix": "a_"}}, "--dry-run")
+        assert '"b": name conflict: /mcp omits 2 of its tools, because a also has a_get' in output
+        selections = {"a": {}, "b": {"overrides": {"own": {"name": "a_get"}}}}
+        path = pathlib.Path(lab.directory, "sets.json")
+        path.write_text(
+            json.dumps({"mcpServers": servers, "toolSets": {"s": {"upstreams": selections}}})
+        )
+        assert 'tool set "s": name conflict' in apply(
+            lab, None, "--servers", str(path), "--dry-run"
+        )
+
+
 def test_what_blocks_a_change():
     """only new and changed upstreams can fail a change, some without being started, and errors hide their values"""
     with Gateway(1) as lab, HttpUpstream() as remote:

@@ -168,7 +168,9 @@ def test_revisions(transcript):
         + transcript.script(
             "operations/revisions.md",
             before={
-                "erlmcp-admin apply --rules new-rules.json\n": save("new-rules.json", rules()[:2]),
+                "erlmcp-admin apply --rules new-rules.json --message": save(
+                    "new-rules.json", rules()[:2]
+                ),
                 "erlmcp-admin diff": save("new-rules.json", [*rules()[:2], SUPPORT]),
                 "erlmcp-admin status": save("../etc/rules.json", rules()[:1])
                 + "eventually 'erlmcp-admin status | grep ALARM'\n",
