@@ -22,6 +22,7 @@ enum {
 	STARTUP_WAIT_MS = 10000,     /* default of "startupWait" */
 	COMPANION_WAIT_MS = 10000,   /* longest wait for the lists of a possible companion */
 	REPORT_DELAY_MS = 1000,      /* wait this long for the remaining lists before logging */
+	SLOW_START_MS = 10000,       /* a first start that takes longer is logged */
 };
 
 struct upstream_catalog {
@@ -39,6 +40,7 @@ struct upstream_catalog {
 	int64_t synced_ms;                       /* when synced was set */
 	bool report_pending;                     /* a change has not been logged yet */
 	int64_t changed_ms;                      /* when report_pending was set */
+	bool slow_start_logged;
 };
 
 /* Returns false if out of memory. */
@@ -740,10 +742,28 @@ static void log_entry_counts(const struct upstream *up)
 	             prompts == 1 ? "" : "s");
 }
 
+/* The user of `erlmcp serve` is watching, and a package manager can be silent for minutes. */
+static void log_slow_start(struct upstream *up, int64_t now_ms)
+{
+	struct upstream_catalog *catalog = up->catalog;
+	const bool is_first_start =
+	    !up->has_started && up->backoff.failures == 0 && up->n_instances > 0;
+
+	if (!up->set->options.local || !is_first_start || catalog->slow_start_logged)
+		return;
+	if (!catalog->synced || now_ms - catalog->synced_ms < SLOW_START_MS)
+		return;
+	catalog->slow_start_logged = true;
+	upstream_log(up->config, UPSTREAM_LOG_NOTICE,
+	             "still starting; `erlmcp-admin logs %s` shows its output", up->config->name);
+}
+
 bool upstream_report_catalog(struct upstream *up, int64_t now_ms)
 {
 	const unsigned unknown = unknown_kinds(up->catalog->lists);
 
+	if ((unknown & 1U << CATALOG_TOOL) != 0)
+		log_slow_start(up, now_ms);
 	if (!(up->catalog->report_pending || up->catalog->has_changed) ||
 	    (unknown & 1U << CATALOG_TOOL) != 0 ||
 	    (unknown != 0 && now_ms - up->catalog->changed_ms < REPORT_DELAY_MS))

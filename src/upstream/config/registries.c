@@ -149,7 +149,8 @@ static enum status inherit_npmrc(struct upstream_config *config, bool with_regis
 	const char *cause;
 	AUTO_BUF file = buf_with_limit(VARIABLE_BYTES_MAX);
 
-	if (named == NULL && getenv("HOME") == NULL)
+	/* Without a sandbox, the package manager reads ~/.npmrc itself, with its credentials. */
+	if (named == NULL && (config->sandbox == NULL || getenv("HOME") == NULL))
 		return ST_OK;
 	(void)snprintf(text, sizeof text, "%s%s", named != NULL ? named : getenv("HOME"),
 	               named != NULL ? "" : "/.npmrc");
@@ -173,7 +174,7 @@ enum status registries_inherit(struct upstream_config *config)
 
 	while (config->env[config->n_own_variables] != NULL)
 		config->n_own_variables++;
-	if (config->sandbox == NULL ||
+	if (config->argv[0] == NULL ||
 	    fnmatch(PACKAGE_MANAGERS, config->argv[0], FNM_EXTMATCH) != 0)
 		return ST_OK;
 	for (size_t i = 0; st == ST_OK && i < sizeof languages / sizeof languages[0]; i++) {

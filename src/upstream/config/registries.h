@@ -1,5 +1,5 @@
-/* Passes the node's package registries to sandboxed package managers, which see neither the node's
- * environment nor its user's dotfiles. */
+/* Passes the node's package registries to package managers, which do not see the node's environment
+ * or, in a sandbox, its user's dotfiles. */
 #ifndef UPSTREAM_CONFIG_REGISTRIES_H
 #define UPSTREAM_CONFIG_REGISTRIES_H
 
@@ -7,10 +7,10 @@
 
 struct upstream_config;
 
-/* If the sandboxed command is a package manager, append to config->env the registry URLs in the
- * node's environment, and the registries and "cafile" in its user's npmrc. URLs lose their user
- * information, query and fragment. An entry that chooses a registry itself inherits none for that
- * language. Sets config->n_own_variables. Reads a file. Returns ST_OK or ST_NOMEM. */
+/* If the command is a package manager, append to config->env the registry URLs in the
+ * node's environment, and the registries and "cafile" in an npmrc that it cannot find. URLs lose
+ * their user information, query and fragment. An entry that chooses a registry itself inherits none
+ * for that language. Sets config->n_own_variables. Reads a file. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status registries_inherit(struct upstream_config *config);
 
 #endif

@@ -216,6 +216,24 @@ TEST(registries_lose_their_credentials)
 	assert_string_equal(inherit("npx a", NULL, "npm_config__authToken", "hush"), "");
 }
 
+TEST(registries_are_inherited_without_a_sandbox)
+{
+	struct upstream_config *config = new_config("npx a");
+	char **const own_environment = environ;
+	char variable[] = "npm_config_registry=http://a";
+	enum status st;
+
+	json_decref(config->sandbox);
+	config->sandbox = NULL;
+	environ = (char *[]){variable, NULL};
+	st = registries_inherit(config);
+	environ = own_environment;
+	assert_int_equal(st, ST_OK);
+	assert_non_null(config->env[0]);
+	assert_string_equal(config->env[0], variable);
+	upstream_config_free(config);
+}
+
 TEST(the_entry_chooses_the_registry)
 {
 	assert_string_equal(inherit("/usr/bin/npx a", NULL, "NPM_CONFIG_REGISTRY", "http://a"),
@@ -259,6 +277,7 @@ int main(void)
 	    cmocka_unit_test(terminals_are_named_as_shared),
 	    cmocka_unit_test(each_browser_server_gets_its_own_option),
 	    cmocka_unit_test(registries_lose_their_credentials),
+	    cmocka_unit_test(registries_are_inherited_without_a_sandbox),
 	    cmocka_unit_test(the_entry_chooses_the_registry),
 	    cmocka_unit_test(only_registries_and_certificates_come_from_npmrc),
 	};
