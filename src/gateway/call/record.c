@@ -88,6 +88,8 @@ static enum call_outcome find_outcome(const struct gateway_call *call)
 		return CALL_OUTCOME_UNKNOWN;
 	if (call->invocation.limited)
 		return CALL_OUTCOME_LIMITED;
+	if (call->invocation.lacks_credential)
+		return CALL_OUTCOME_UNAUTHENTICATED;
 	if (call->invocation.failed || !rpc_extract_result(buf_view(&call->response), &result))
 		return CALL_OUTCOME_ERROR;
 	return mcp_result_is_error(result) ? CALL_OUTCOME_TOOL_ERROR : CALL_OUTCOME_OK;

@@ -78,6 +78,8 @@ static void on_done(struct user_credential_request *request, enum status st, con
 		instance_drop_user_values(inst);
 	if (st == ST_IO && wait->kind == USER_CREDENTIAL_TOKEN)
 		upstream_count_failure(up, call, text, true);
+	if (st == ST_NOT_FOUND)
+		call->lacks_credential = true;
 	wait_free(wait);
 	if (st == ST_OK && current)
 		on_ready(up, call, text);

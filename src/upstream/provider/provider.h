@@ -133,6 +133,8 @@ struct call {
 	bool timed_out;       /* the provider gave up waiting for the result */
 	bool outcome_unknown; /* the call is mutating, and may or may not have taken effect */
 	bool unanswered;      /* it gave up because a client did not provide input */
+	/* It was not executed, because its user has yet to store a token or connect an account. */
+	bool lacks_credential;
 	/* It did not wait for the client's input, so the result may not be what the client wants.
 	 */
 	bool input_withdrawn;
