@@ -172,6 +172,12 @@ def test_delivery(lab):
     alice, bob = Person(lab, "alice"), Person(lab, "bob")
     link = f"paste your token at {lab.public_url}/account"
     assert link in alice.call("local_env") and link in alice.call("web_read")
+    search = ("calls", "--tool", "local_env", "--outcome", "unauthenticated")
+    wait_until(
+        lambda: "needs a personal token" in lab.nodes[0].admin(*search, code=None).stdout,
+        WAIT_TIMEOUT_S,
+        "the call is recorded as not executed",
+    )
     bad = bob.paste("local", "bad")
     failure = bob.call("local_env")
     assert "rejected [redacted]" in failure and bad not in failure, failure

@@ -189,9 +189,13 @@ def test_list_and_unknown_names(lab):
     lab.wait_record(outcome="unauthenticated")
     assert all(
         row["user"] and row["tool"] != "sign-in"
-        for row in json.loads(lab.nodes[0].admin("usage", "--json").text)["rows"]
+        for row in json.loads(lab.nodes[0].admin("usage", "--by", "user,tool", "--json").stdout)[
+            "rows"
+        ]
     )
-    assert "USER UPSTREAM TOOL CALLS" in " ".join(lab.nodes[0].admin("usage").text.split())
+    assert "USER UPSTREAM TOOL CALLS" in " ".join(
+        lab.nodes[0].admin("usage", "--by", "user,tool").text.split()
+    )
     assert lab.wait_record(detail=f"key {key.split('_')[1]}, script, expires 90d")["operator"]
 
 

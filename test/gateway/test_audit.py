@@ -193,9 +193,12 @@ def test_users_on_stdout():
             and record["address"].startswith("127.")
         ), record
         assert alice.key not in lab.log.text()
-        assert (
-            lab.calls("--user", "alice")["calls"] == [record]
-            and lab.calls("--user", "alic")["calls"] == []
+        assert lab.calls("--user", "alice")["calls"] == [record]
+        wait_until(
+            lambda: "unknown user"
+            in lab.nodes[0].admin("calls", "--user", "alic", code=None).stderr,
+            60,
+            "a part of the name matches nothing",
         )
 
 

@@ -160,17 +160,23 @@ def test_questions(relaxed_timeouts):
             )
             assert record["outcome"] == outcome and reason in record["reason"], record
 
-        usage = lab.usage()
-        assert counts(usage["users"], "user") == {
+        usage = lab.usage("--by", "user")
+        assert counts(usage["rows"], "user") == {
             ("alice",): (5, 3, 0),
             ("bob",): (2, 0, 1),
             ("carol",): (1, 0, 0),
         }, usage
-        assert counts(usage["tools"], "upstream", "tool")["work", "read"] == (2, 0, 0), usage
+        usage = lab.usage("--by", "tool")
+        assert counts(usage["rows"], "upstream", "tool")["work", "read"] == (2, 0, 0), usage
         assert [node["oldest"] is not None for node in usage["nodes"]] == [True] * 3 and not usage[
             "unreachable"
         ]
-        assert lab.usage("--until", "2020-01-01T00:00")["rows"] == []
+        assert (
+            lab.usage("--by", "user", "--since", "2019-01-01", "--until", "2020-01-01T00:00")[
+                "rows"
+            ]
+            == []
+        )
         check_changes(lab, bob)
 
         executor = next(node for node in lab.nodes if node.name == records[2]["node"])
@@ -182,13 +188,13 @@ def test_questions(relaxed_timeouts):
             "a partial report",
         )
         assert text.returncode == 1 and f"{executor.name} did not respond" in text.stderr, text
-        assert "USER " in text.stdout and "records read back to" in text.stdout, text
+        assert "USERS " in text.stdout and "records read back to" in text.stdout, text
         executor.start()
         lab.wait_serving()
         assert records[2] in lab.calls("--request-id", ids[2])["calls"]
-        assert counts(lab.usage("--user", "carol")["rows"], "user", "tool") == {
-            ("carol", "write"): (1, 0, 0)
-        }
+        assert counts(
+            lab.usage("--user", "carol", "--by", "user,tool")["rows"], "user", "tool"
+        ) == {("carol", "write"): (1, 0, 0)}
 
 
 def test_floods():

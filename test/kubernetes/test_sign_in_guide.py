@@ -50,7 +50,7 @@ DAILY_OUTPUT = {
     "erlmcp-admin upstreams": "notes",
     "erlmcp-admin can-i carol notes_write": "yes",
     "erlmcp-admin calls --user carol --since 1h": "write",
-    "erlmcp-admin usage --since 30d": "carol",
+    "erlmcp-admin usage --since 30d --by user": "carol",
     "erlmcp-admin calls --admin": "create_key",
     "erlmcp-admin user show carol": "dev",
     'erlmcp-admin key revoke "$key"': "revoked key",

@@ -45,9 +45,10 @@ class Audited:
         """Return the output of `erlmcp-admin calls` once all nodes but those in `down` respond in time."""
 
         def complete_listing():
-            listing = json.loads(
-                self.nodes[node].run("erlmcp-admin", "calls", "--json", *options).stdout
-            )
+            done = self.nodes[node].run("erlmcp-admin", "calls", "--json", *options)
+            if not done.stdout:  # checking a user's name needs a leader
+                return None
+            listing = json.loads(done.stdout)
             return listing["unreachable"] == [member.name for member in down] and listing
 
         return wait_until(complete_listing, 60, "the running nodes list their calls")

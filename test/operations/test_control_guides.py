@@ -265,7 +265,8 @@ def test_pinning(transcript):
 def test_audit_log(transcript):
     """calls and usage print what the guide shows"""
     calls = """call $dan git_log '{"repo": "docs"}'; call $carol git_push '{"repo": "docs"}'
-call $carol git_delete_branch '{"repo": "docs"}'; eventually 'erlmcp-admin usage | grep delete_branch'\n"""
+call $carol git_delete_branch '{"repo": "docs"}'
+eventually 'erlmcp-admin usage | grep -E "^git +2 +3 "'\n"""
     run(transcript, cluster() + calls + transcript.script("operations/audit-log.md"))
 
 

@@ -84,6 +84,7 @@ enum frontend_request_type {
 	TO_FRONTEND_PROBE_SIGN_IN,   /* idp_monitor_on_probe_request() */
 	TO_FRONTEND_LOG_LEVEL,       /* gateway_on_log_level() */
 	TO_FRONTEND_LIST_CALLS,      /* calls_on_list_request() */
+	TO_FRONTEND_LIST_NAMES,      /* catalog_names_on_request() */
 	FRONTEND_REQUEST_TYPES
 };
 

@@ -14,6 +14,8 @@ enum { BLOCK_BYTES = 128 << 10 };
 struct reader {
 	reverse_lines_cb on_line;
 	void *arg;
+	struct log_position *position;
+	bool seeking; /* the file of the initial position has not been reached */
 	uint8_t block[BLOCK_BYTES];
 	size_t n_read;
 	ino_t read[]; /* the files so far */
@@ -32,12 +34,14 @@ static int read_backward(struct reader *reader, int fd, off_t end)
 		while ((newline = memrchr(reader->block, '\n', left)) != NULL) {
 			const size_t at = (size_t)(newline - reader->block);
 
+			reader->position->offset = start + (off_t)at + 1;
 			if (left > at + 1 &&
 			    !reader->on_line(reader->arg,
 			                     (struct bytes_view){newline + 1, left - at - 1}))
 				return ECANCELED;
 			left = at;
 		}
+		reader->position->offset = 0;
 		if (start == 0 && left > 0 &&
 		    !reader->on_line(reader->arg, (struct bytes_view){reader->block, left}))
 			return ECANCELED;
@@ -45,6 +49,18 @@ static int read_backward(struct reader *reader, int fd, off_t end)
 		end = start == 0 || left == BLOCK_BYTES ? start : start + (off_t)left;
 	}
 	return 0;
+}
+
+static int read_from_position(struct reader *reader, int fd, const struct stat *file)
+{
+	struct log_position *position = reader->position;
+
+	if (reader->seeking && position->inode != file->st_ino)
+		return 0;
+	if (!reader->seeking)
+		*position = (struct log_position){file->st_ino, file->st_size};
+	reader->seeking = false;
+	return read_backward(reader, fd, position->offset);
 }
 
 static bool was_read(const struct reader *reader, ino_t inode)
@@ -72,13 +88,14 @@ static int read_file(struct reader *reader, const char *path)
 		error = errno;
 	} else if (!was_read(reader, file.st_ino)) {
 		reader->read[reader->n_read++] = file.st_ino;
-		error = read_backward(reader, fd, file.st_size);
+		error = read_from_position(reader, fd, &file);
 	}
 	(void)close(fd);
 	return error;
 }
 
-int reverse_lines_read(const char *path, unsigned old_files, reverse_lines_cb on_line, void *arg)
+int reverse_lines_read(const char *path, unsigned old_files, struct log_position *position,
+                       reverse_lines_cb on_line, void *arg)
 {
 	struct reader *reader = calloc(1, sizeof *reader + (old_files + 1UL) * sizeof(ino_t));
 	char name[PATH_MAX + 16];
@@ -88,11 +105,15 @@ int reverse_lines_read(const char *path, unsigned old_files, reverse_lines_cb on
 		return ENOMEM;
 	reader->on_line = on_line;
 	reader->arg = arg;
+	reader->position = position;
+	reader->seeking = position->inode != 0;
 	error = read_file(reader, path);
 	for (unsigned i = 1; error == 0 && i <= old_files; i++) {
 		(void)snprintf(name, sizeof name, "%s.%u", path, i);
 		error = read_file(reader, name);
 	}
+	if (error == 0 && reader->seeking)
+		error = ESTALE;
 	free(reader);
 	return error;
 }

@@ -3,16 +3,27 @@
 #define LIB_OS_REVERSE_LINES_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "lib/base/cursor.h"
 
 /* Receives a line, without its newline, that is valid during the call. Returns false to stop. */
 typedef bool (*reverse_lines_cb)(void *arg, struct bytes_view line);
 
+/* A place between two lines, which stays valid if the log grows or is rotated. A zeroed value is
+ * the end of the log. */
+struct log_position {
+	uint64_t inode;
+	int64_t offset;
+};
+
 /* Pass each nonempty line of the regular files PATH, PATH.1 ... PATH.old_files to on_line, from the
  * last line of each to the first. Missing files are skipped, and so may be lines of over 128 KiB.
- * No file is read twice if the log is rotated meanwhile. Returns 0, ECANCELED if on_line has
- * returned false, or the errno value of a failure. */
-int reverse_lines_read(const char *path, unsigned old_files, reverse_lines_cb on_line, void *arg);
+ * No file is read twice if the log is rotated meanwhile. Reading starts at *position.
+ *
+ * Returns 0, ESTALE if the file of *position is gone, or the errno value of another failure. If
+ * on_line has returned false, returns ECANCELED, with the start of that line in *position. */
+int reverse_lines_read(const char *path, unsigned old_files, struct log_position *position,
+                       reverse_lines_cb on_line, void *arg);
 
 #endif

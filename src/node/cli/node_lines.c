@@ -106,7 +106,7 @@ json_t *node_lines_parse_time(const char *flag, const char *value)
 		return json_string(since);
 	}
 	(void)fprintf(stderr,
-	              "erlmcp-admin: %s %s: expected a time: 5m, 2h, 1d, 03:10 or "
+	              "erlmcp-admin: %s %s: expected a time: 5m, 2h, 1d, 03:10, 2026-11-22 or "
 	              "2026-11-22T03:10:00 (UTC)\n",
 	              flag, value);
 	return NULL;

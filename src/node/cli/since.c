@@ -1,9 +1,11 @@
 #include "node/cli/since.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/calendar.h"
 #include "lib/os/clock.h"
 
 static bool parse_relative_time(const char *text, int64_t *ret)
@@ -51,7 +53,18 @@ static bool parse_absolute_time(const char *text, int64_t *ret)
 	return false;
 }
 
+bool cli_parse_date(const char *text, int64_t *ret_unix_ms)
+{
+	char midnight[TIMESTAMP_SIZE];
+
+	if (strlen(text) != strlen("2026-11-22"))
+		return false;
+	(void)snprintf(midnight, sizeof midnight, "%.10sT00:00:00.000Z", text);
+	return timestamp_parse(midnight, ret_unix_ms);
+}
+
 bool cli_parse_since(const char *text, int64_t *ret_unix_ms)
 {
-	return parse_relative_time(text, ret_unix_ms) || parse_absolute_time(text, ret_unix_ms);
+	return parse_relative_time(text, ret_unix_ms) || cli_parse_date(text, ret_unix_ms) ||
+	       parse_absolute_time(text, ret_unix_ms);
 }

@@ -12,7 +12,7 @@ enum {
 	ROWS_MAX = 50000,
 };
 
-enum { CALLS, ERRORS, DENIED };
+enum { CALLS, ERRORS, DENIED, LAST_USE };
 
 void usage_init(struct usage *usage)
 {
@@ -50,37 +50,70 @@ static void increment(json_t *row, size_t column)
 	(void)json_integer_set(count, json_integer_value(count) + 1);
 }
 
+static void update_last_use(json_t *row, struct bytes_view line)
+{
+	json_t *last_use = json_array_get(row, LAST_USE);
+	char time[TIMESTAMP_SIZE];
+	int64_t time_ms;
+
+	if (!audit_line_time(line, time) || !timestamp_parse(time, &time_ms))
+		return;
+	if (time_ms > json_integer_value(last_use))
+		(void)json_integer_set(last_use, time_ms);
+}
+
+bool usage_is_full(const struct usage *usage)
+{
+	return usage->unexecuted_rows >= UNEXECUTED_ROWS_MAX ||
+	       json_object_size(usage->rows) >= ROWS_MAX;
+}
+
+static bool is_call(struct bytes_view fields, enum call_outcome outcome)
+{
+	/* A call that has reached an upstream lacked only the user's credential for it. */
+	if (outcome == CALL_OUTCOME_UNAUTHENTICATED &&
+	    audit_line_string(fields, "upstream").at[0] != '"')
+		return false;
+	return outcome != CALL_OUTCOME_COUNT &&
+	       !audit_line_has(fields, "method", RECORD_METHOD_ADMIN) &&
+	       !audit_line_has(fields, "method", RECORD_METHOD_TOKEN) &&
+	       !audit_line_has(fields, "method", RECORD_METHOD_LOGIN) &&
+	       !audit_line_has(fields, "method", "(PAGE)");
+}
+
 void usage_add(struct usage *usage, struct bytes_view line)
 {
 	static const char recovered[] = ",\"recovered\":true";
 	const struct bytes_view fields = audit_line_fields(line);
 	const enum call_outcome outcome = audit_line_outcome(fields);
-	const size_t rows_max = outcome >= CALL_OUTCOME_INVALID ? UNEXECUTED_ROWS_MAX : ROWS_MAX;
+	const bool unexecuted = outcome >= CALL_OUTCOME_INVALID;
+	const bool full =
+	    unexecuted ? usage_is_full(usage) : json_object_size(usage->rows) >= ROWS_MAX;
 	json_t *row;
 
-	if (outcome == CALL_OUTCOME_COUNT || outcome == CALL_OUTCOME_UNAUTHENTICATED ||
-	    audit_line_has(fields, "method", RECORD_METHOD_ADMIN) ||
-	    audit_line_has(fields, "method", RECORD_METHOD_TOKEN) ||
-	    audit_line_has(fields, "method", RECORD_METHOD_LOGIN) ||
-	    audit_line_has(fields, "method", "(PAGE)"))
+	if (!is_call(fields, outcome))
 		return;
 	if (outcome == CALL_OUTCOME_UNKNOWN &&
 	    memmem(fields.at, fields.len, recovered, sizeof recovered - 1) != NULL) {
 		usage->recovered++;
 		return;
 	}
-	row = find_row(usage, fields, true);
-	if (row == NULL && json_object_size(usage->rows) >= rows_max)
+	row = find_row(usage, fields, !usage->omit_tools);
+	if (row == NULL && full)
 		row = find_row(usage, fields, false);
 	if (row == NULL) {
-		row = json_pack("[iii]", 0, 0, 0);
+		usage->unexecuted_rows += unexecuted;
+		row = json_pack("[iiii]", 0, 0, 0, 0);
 		if (json_object_set_new(usage->rows, buf_text(&usage->key), row) != 0)
 			return;
 	}
 	increment(row, CALLS);
-	if (call_outcome_is_denial(outcome))
+	if (call_outcome_is_denial(outcome)) {
 		increment(row, DENIED);
-	else if (outcome != CALL_OUTCOME_OK && outcome != CALL_OUTCOME_CANCELED)
+		return;
+	}
+	update_last_use(row, line);
+	if (outcome != CALL_OUTCOME_OK && outcome != CALL_OUTCOME_CANCELED)
 		increment(row, ERRORS);
 }
 
@@ -92,10 +125,11 @@ void usage_write(const struct usage *usage, struct buf *b)
 
 	buf_u8(b, '[');
 	json_object_foreach (usage->rows, key, row) {
-		buf_printf(b, "%s[%s%lld,%lld,%lld]", separator, key,
+		buf_printf(b, "%s[%s%lld,%lld,%lld,%lld]", separator, key,
 		           (long long)json_integer_value(json_array_get(row, CALLS)),
 		           (long long)json_integer_value(json_array_get(row, ERRORS)),
-		           (long long)json_integer_value(json_array_get(row, DENIED)));
+		           (long long)json_integer_value(json_array_get(row, DENIED)),
+		           (long long)json_integer_value(json_array_get(row, LAST_USE)));
 		separator = ",";
 	}
 	buf_u8(b, ']');

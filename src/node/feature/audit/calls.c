@@ -7,6 +7,8 @@
 #include "lib/base/json_text.h"
 #include "node/cli/node_lines.h"
 #include "node/feature/audit/query.h"
+#include "node/feature/audit/scope.h"
+#include "node/feature/audit/search.h"
 #include "node/feature/audit/usage_command.h"
 #include "telemetry/audit/call_record.h"
 #include "telemetry/audit/line_filter.h"
@@ -110,58 +112,79 @@ static bool warn_if_incomplete(struct bytes_view line)
 	return incomplete;
 }
 
-/* Reduce the sorted lines to the latest distinct matches. A node may return a line from both its
+/* Reduce the sorted lines to the latest distinct records. A node may return a line from both its
  * memory and its file. Returns false if a search was incomplete. */
-static bool select_lines(struct node_lines *list, const json_t *filter)
+static bool select_lines(struct node_lines *list, size_t limit)
 {
-	const size_t limit = (size_t)json_get_int(filter, "limit");
-	struct line_filter prepared;
+	char time[TIMESTAMP_SIZE];
 	bool complete = true;
 	size_t n = 0;
 
-	line_filter_init(&prepared, filter);
 	for (size_t i = 0; i < list->n; i++) {
 		const struct bytes_view line = list->lines[i];
 
-		if (!line_filter_matches(&prepared, line))
+		if (!audit_line_time(line, time))
 			complete = !warn_if_incomplete(line) && complete;
 		else if (n == 0 || line.len != list->lines[n - 1].len ||
 		         memcmp(line.at, list->lines[n - 1].at, line.len) != 0)
 			list->lines[n++] = line;
 	}
-	line_filter_close(&prepared);
 	list->n = n;
 	list->first = n > limit ? n - limit : 0;
 	return complete;
 }
 
-static int print_calls(struct cli *c, const json_t *filter, bool as_json)
+static void search_scope(struct node_lines *list, const struct cli *c,
+                         const struct audit_scope *scope)
 {
-	struct node_lines list;
-	const json_t *node;
-	AUTO_BUF out = buf_with_limit(SIZE_MAX);
-	int code;
-	size_t i;
+	list->timeout_ms = SEARCH_REPLY_TIMEOUT_MS;
+	for (size_t i = 0; i < json_array_size(scope->members); i++) {
+		const char *member = json_string_value(json_array_get(scope->members, i));
 
-	node_lines_init(&list, "erlmcp_calls", "recent");
-	query_members(&list, c, filter);
-	code = json_array_size(list.unreachable) > 0 ? CLI_FAILED : CLI_OK;
-	if (!node_lines_sort(&list, SIZE_MAX) || !select_lines(&list, filter))
-		code = CLI_FAILED;
+		for (size_t k = 0; k < json_array_size(scope->filters); k++) {
+			if (!json_has_str(list->unreachable, member))
+				node_lines_query(list, c, member,
+				                 json_array_get(scope->filters, k));
+		}
+	}
+}
+
+static void print_lines(const struct node_lines *list, bool as_json)
+{
+	AUTO_BUF out = buf_with_limit(SIZE_MAX);
+
 	if (as_json)
-		format_json(&list, &out);
-	else if (list.n > 0)
-		format_table(&list, &out);
-	else if (list.responded > 0)
+		format_json(list, &out);
+	else if (list->n > 0)
+		format_table(list, &out);
+	else if (list->responded > 0)
 		buf_printf(&out, "No recent calls match.\n");
 	if (buf_text(&out) != NULL)
 		(void)fputs(buf_text(&out), stdout);
 	(void)fflush(stdout);
-	json_array_foreach (list.unreachable, i, node)
-		(void)fprintf(stderr,
-		              "erlmcp-admin: %s did not respond, so its calls are missing\n",
-		              json_string_value(node));
+}
+
+static int print_calls(struct cli *c, const json_t *filter, bool as_json)
+{
+	struct audit_scope scope;
+	struct node_lines list;
+	int code = CLI_OK;
+	bool complete;
+
+	audit_scope_init(&scope, c, filter);
+	node_lines_init(&list, "erlmcp_calls", "recent");
+	search_scope(&list, c, &scope);
+	complete = node_lines_sort(&list, SIZE_MAX) &&
+	           select_lines(&list, (size_t)json_get_int(filter, "limit"));
+	if (list.n == 0 && list.responded > 0)
+		code = audit_scope_check_names(&scope, c);
+	if (code == CLI_OK)
+		print_lines(&list, as_json);
+	if (!complete || !scope.complete || json_array_size(list.unreachable) > 0)
+		code = CLI_FAILED;
+	query_report_unreachable(list.unreachable);
 	node_lines_close(&list);
+	audit_scope_close(&scope);
 	return list.responded == 0 ? CLI_DOWN : code;
 }
 
@@ -182,11 +205,11 @@ static int calls_show(struct cli *c, int argc, char **argv)
 static const struct cli_flag calls_flags[] = {
     {"--user", "NAME", "Select this user's calls."},
     {"--upstream", "NAME", "Select the calls to this upstream."},
-    {"--tool", "NAME", "Select the calls to this tool."},
+    {"--tool", "NAME", "Select the calls to this tool, with or without its prefix."},
     {"--outcome", "OUTCOME", "Select the calls with this outcome, such as error."},
     {"--request-id", "ID", "Select the records of one request."},
     {"--since", "TIME", "Start at this time."},
-    {"--until", "TIME", "End at this time."},
+    {"--until", "TIME", "End at this time, or after this date."},
     {"--admin", NULL, "List administrative changes instead of calls."},
     {"--limit", "N", "List at most N records (default: 50)."},
     CLI_FLAG_JSON,
@@ -194,11 +217,13 @@ static const struct cli_flag calls_flags[] = {
 };
 
 static const struct cli_flag usage_flags[] = {
+    {"--by", "KEYS", "Group by user, server or tool, or by several, such as user,server."},
     {"--user", "NAME", "Select this user's calls."},
     {"--upstream", "NAME", "Select the calls to this upstream."},
-    {"--tool", "NAME", "Select the calls to this tool."},
+    {"--tool", "NAME", "Select the calls to this tool, with or without its prefix."},
     {"--since", "TIME", "Start at this time (default: 7d)."},
-    {"--until", "TIME", "End at this time."},
+    {"--until", "TIME", "End at this time, or after this date."},
+    {"--csv", NULL, "Print CSV."},
     CLI_FLAG_JSON,
     {0},
 };
@@ -208,8 +233,8 @@ const struct cli_command calls_commands[] = {
      .group = CLI_GROUP_CALLS,
      .args = "[OPTION...]",
      .summary = "List the latest audit records of all nodes",
-     .details = "Exits with 1 if a node did not respond. TIME is a duration before now or a time "
-                "of day, such as 5m, 2h or 03:10.",
+     .details = "Exits with 1 if a node did not respond. TIME is a duration before now, or a time "
+                "or date in UTC, such as 5m, 03:10 or 2026-12-01.",
      .example = "--upstream github --outcome error --since 10m",
      .max_args = 16,
      .flags = calls_flags,
@@ -218,10 +243,11 @@ const struct cli_command calls_commands[] = {
      .group = CLI_GROUP_CALLS,
      .args = "[OPTION...]",
      .summary = "Count calls by user, upstream and tool",
-     .details = "Counts the calls, errors and denials of all nodes. Exits with 1 if a node did not "
-                "respond. TIME is a duration before now or a time of day, such as 5m, 2h or 03:10.",
-     .example = "--since 30d",
-     .max_args = 10,
+     .details = "Prints one row per server or, with --upstream or --tool, per user. Exits with 1 "
+                "if the counts are incomplete. TIME is a duration before now, or a time or date in "
+                "UTC, such as 30d, 03:10 or 2026-12-01.",
+     .example = "--since 30d --by user,server",
+     .max_args = 12,
      .flags = usage_flags,
      .run = usage_command},
     {0},

@@ -188,6 +188,40 @@ static void api_usage(struct api_host *host, struct api_call *call)
 		start_search(call, search_usage, filter);
 }
 
+/* A call of erlmcp_calls:names/0 that waits for the HTTP thread. */
+struct names_query {
+	struct frontend_query query;
+	struct api_call *call;
+};
+
+static void on_names(struct frontend_query *query, const struct frontend_reply *reply)
+{
+	struct api_call *call = CONTAINER_OF(query, struct names_query, query)->call;
+	struct arena *arena = &call->arena;
+
+	if (reply->st == ST_OK)
+		api_reply(call, term_tuple2(arena, term_atom(arena, "ok"),
+		                            term_binary(arena, reply->body.at, reply->body.len)));
+	else
+		api_error(call, term_atom(arena, "unavailable"));
+}
+
+static void api_names(struct api_host *host, struct api_call *call)
+{
+	struct names_query *pending = arena_alloc(&call->arena, sizeof *pending);
+
+	(void)host;
+	if (pending == NULL) {
+		api_reply(call, NULL);
+		return;
+	}
+	*pending = (struct names_query){
+	    .query = {.on_reply = on_names, .timeout_us = (int64_t)SEARCH_TIME_MAX_MS * 1000},
+	    .call = call};
+	frontend_send_query(feature_context(&audit_feature)->host->frontend, &pending->query,
+	                    TO_FRONTEND_LIST_NAMES, NULL, 0);
+}
+
 /* clang-format off */
 static const struct api_entry functions[] = {
     {"erlmcp_calls", "recent", 1, "Filter", .handler = api_recent_calls,
@@ -198,6 +232,10 @@ static const struct api_entry functions[] = {
      .doc = "Returns {ok, Text} with this node's call counts as JSON.",
      .details = "Used by `erlmcp-admin usage`.",
      .example = "erlmcp_calls:usage(<<\"{}\">>)."},
+    {"erlmcp_calls", "names", 0, "", .handler = api_names,
+     .doc = "Returns {ok, Text} with the names by which clients know this node's tools, as JSON.",
+     .details = "Used by `erlmcp-admin calls --tool`.",
+     .example = "erlmcp_calls:names()."},
     {0},
 };
 /* clang-format on */

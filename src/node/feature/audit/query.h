@@ -17,6 +17,9 @@ bool query_parse_filter(int argc, char **argv, json_t *filter);
 /* Send the filter to all members, and add their responses to list. */
 void query_members(struct node_lines *list, struct cli *c, const json_t *filter);
 
+/* Print an error for each name in an array of members that did not respond. */
+void query_report_unreachable(const json_t *members);
+
 /* Append a printable copy of text to a row, which is an array. NULL and "" become "-". */
 void query_add_cell(json_t *row, const char *text);
 /* Append an array of rows to b in aligned columns. A very long cell does not widen its column. */

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "gateway/audit/audit.h"
 #include "lib/base/json_text.h"
@@ -20,12 +21,23 @@ enum {
 	/* Lines are in the order in which calls ended, but have the time at which they began. This
 	 * many consecutive ones that ended too early therefore end the search of a log. */
 	EARLY_LINES_MAX = 10000,
+	PAGE_TIME_MS = 1000, /* other searches, and the node's shutdown, wait for a page */
 };
+
+/* The overflow logs come last, so that a flood cannot hide other users' records. */
+static const char *const log_suffixes[] = {"", AUDIT_MUTATING_SUFFIX, AUDIT_OVERFLOW_SUFFIX};
+
+enum { LOGS = sizeof log_suffixes / sizeof log_suffixes[0] };
 
 struct search {
 	struct line_filter filter;
 	int64_t since_ms; /* or 0 */
 	int64_t deadline_us;
+	bool paged;                   /* the caller continues a search that is suspended */
+	bool suspended;               /* it ran out of time, or its page is full */
+	size_t log;                   /* index of the current log in log_suffixes */
+	struct log_position position; /* in that log */
+	char reached[TIMESTAMP_SIZE]; /* time of the line at that position, or empty */
 	uint64_t lines;
 	unsigned early_lines;
 	char oldest[TIMESTAMP_SIZE]; /* or empty */
@@ -64,20 +76,9 @@ static bool ended_early(const struct search *search, struct bytes_view line, con
 	return time_ms + duration_ms < search->since_ms;
 }
 
-static bool on_line(void *arg, struct bytes_view line)
+/* Returns false if no further line of the current log is needed. */
+static bool examine_line(struct search *search, struct bytes_view line, const char *time)
 {
-	struct search *search = arg;
-	char time[TIMESTAMP_SIZE];
-
-	if (!audit_line_time(line, time))
-		return true;
-	if (search->oldest[0] == '\0' || strcmp(time, search->oldest) < 0)
-		memcpy(search->oldest, time, sizeof time);
-	if (++search->lines % LINES_PER_CLOCK_CHECK == 0 && thread_now_us() > search->deadline_us) {
-		(void)snprintf(search->incomplete, sizeof search->incomplete,
-		               "the search ran out of time at %s", time);
-		return false;
-	}
 	if (!line_filter_matches(&search->filter, line)) {
 		search->early_lines = ended_early(search, line, time) ? search->early_lines + 1 : 0;
 		return search->early_lines < EARLY_LINES_MAX;
@@ -92,30 +93,74 @@ static bool on_line(void *arg, struct bytes_view line)
 	return --search->wanted > 0;
 }
 
-/* The overflow logs get the time that is left, so a flood cannot hide other users' records. */
+static bool on_line(void *arg, struct bytes_view line)
+{
+	struct search *search = arg;
+
+	if (!audit_line_time(line, search->reached))
+		return true;
+	if (search->oldest[0] == '\0' || strcmp(search->reached, search->oldest) < 0)
+		memcpy(search->oldest, search->reached, sizeof search->oldest);
+	if (!examine_line(search, line, search->reached))
+		return false;
+	if (++search->lines % LINES_PER_CLOCK_CHECK == 0 && thread_now_us() > search->deadline_us)
+		search->suspended = true;
+	if (search->paged && usage_is_full(search->usage))
+		search->suspended = true;
+	return !search->suspended;
+}
+
+/* Return whether rotation may have deleted records of the period from a log that was read in full.
+ */
+static bool lacks_start_of_period(const struct search *search, const char *path, unsigned old_files)
+{
+	char last_file[PATH_MAX + 16];
+	int64_t reached_ms;
+
+	if (!timestamp_parse(search->reached, &reached_ms) || reached_ms <= search->since_ms)
+		return false;
+	(void)snprintf(last_file, sizeof last_file, "%s.%u", path, old_files);
+	return access(last_file, F_OK) == 0;
+}
+
+static void search_log(struct search *search, const struct search_request *request)
+{
+	struct path_io_mark mark;
+	char path[PATH_MAX];
+	int error;
+
+	(void)snprintf(path, sizeof path, "%s%s", request->path, log_suffixes[search->log]);
+	path_io_enter(&mark, path);
+	error = reverse_lines_read(path, request->old_files, &search->position, on_line, search);
+	if (error == 0 && search->paged && lacks_start_of_period(search, path, request->old_files))
+		(void)snprintf(search->incomplete, sizeof search->incomplete,
+		               "rotation keeps the records of %.140s only since %s", path,
+		               search->reached);
+	path_io_leave(&mark);
+	if (error != 0 && error != ECANCELED)
+		(void)snprintf(search->incomplete, sizeof search->incomplete,
+		               "cannot read %.140s or its rotated files: %s", path,
+		               strerror(error));
+}
+
 static void search_files(struct search *search, const struct search_request *request,
                          json_int_t limit)
 {
-	static const char *const suffixes[] = {"", AUDIT_MUTATING_SUFFIX, AUDIT_OVERFLOW_SUFFIX};
-	char path[PATH_MAX];
+	const int64_t time_ms = search->paged ? PAGE_TIME_MS : (int)SEARCH_TIME_MAX_MS;
 
-	search->deadline_us = thread_now_us() + (int64_t)SEARCH_TIME_MAX_MS * 1000;
-	for (size_t i = 0;
-	     i < sizeof suffixes / sizeof suffixes[0] && search->incomplete[0] == '\0'; i++) {
-		struct path_io_mark mark;
-		int error;
-
+	search->deadline_us = thread_now_us() + time_ms * 1000;
+	for (; search->log < LOGS; search->log++) {
 		search->wanted = limit;
 		search->early_lines = 0;
-		(void)snprintf(path, sizeof path, "%s%s", request->path, suffixes[i]);
-		path_io_enter(&mark, path);
-		error = reverse_lines_read(path, request->old_files, on_line, search);
-		path_io_leave(&mark);
-		if (error != 0 && error != ECANCELED)
-			(void)snprintf(search->incomplete, sizeof search->incomplete,
-			               "cannot read %.140s or its rotated files: %s", path,
-			               strerror(error));
+		search_log(search, request);
+		if (search->suspended)
+			break;
+		search->position = (struct log_position){0};
+		search->reached[0] = '\0';
 	}
+	if (search->suspended && !search->paged)
+		(void)snprintf(search->incomplete, sizeof search->incomplete,
+		               "the search ran out of time at %s", search->reached);
 }
 
 void search_calls(const struct search_request *request, struct buf *b)
@@ -156,15 +201,37 @@ static void search_memory(struct search *search, struct gateway *gateway)
 	}
 }
 
+static json_t *encode_cursor(const struct search *search)
+{
+	return json_pack("{s:I, s:I, s:I, s:o}", "log", (json_int_t)search->log, "inode",
+	                 (json_int_t)search->position.inode, "offset",
+	                 (json_int_t)search->position.offset, "reached",
+	                 json_text(search->reached));
+}
+
+static void resume_at_cursor(struct search *search, const json_t *cursor)
+{
+	search->paged = true;
+	search->log = (size_t)json_get_int(cursor, "log");
+	search->position.inode = (uint64_t)json_get_int(cursor, "inode");
+	search->position.offset = json_get_int(cursor, "offset");
+	(void)snprintf(search->reached, sizeof search->reached, "%s",
+	               json_get_str(cursor, "reached"));
+}
+
 void search_usage(const struct search_request *request, struct buf *b)
 {
+	const json_t *cursor = json_object_get(request->filter, "cursor");
 	const bool has_file = request->path[0] != '\0';
 	struct search search;
 	struct usage usage;
 
 	usage_init(&usage);
+	usage.omit_tools = json_get_bool(request->filter, "omit_tools");
 	search_init(&search, request->filter);
 	search.usage = &usage;
+	if (has_file && cursor != NULL)
+		resume_at_cursor(&search, cursor);
 	if (has_file)
 		search_files(&search, request, 0);
 	else if (request->gateway != NULL)
@@ -175,6 +242,11 @@ void search_usage(const struct search_request *request, struct buf *b)
 	call_record_put_member(b, "oldest", search.oldest[0] == '\0' ? NULL : search.oldest);
 	call_record_put_member(b, "incomplete",
 	                       search.incomplete[0] == '\0' ? NULL : search.incomplete);
+	if (search.paged && search.suspended) {
+		buf_printf(b, ",\"cursor\":");
+		json_write(b, encode_cursor(&search));
+	}
+	buf_printf(b, ",\"records\":%llu", (unsigned long long)search.lines);
 	buf_printf(b, ",\"recovered\":%llu,\"rows\":", (unsigned long long)usage.recovered);
 	usage_write(&usage, b);
 	buf_printf(b, "}\n");

@@ -35,7 +35,12 @@ void search_calls(const struct search_request *request, struct buf *b);
  *   oldest      the time of the oldest record that was read, or null
  *   incomplete  why there may be more matches in the files, or null
  *   recovered   see struct usage
- *   rows        see usage_write() */
+ *   records     the number of records that were read
+ *   cursor      where to continue; absent on the last page
+ *   rows        see usage_write()
+ *
+ * If the filter has a "cursor", which is {} at first, the result is one page of a search that has
+ * no time limit. Each record is counted in one page. For "omit_tools", see struct usage. */
 void search_usage(const struct search_request *request, struct buf *b);
 
 #endif

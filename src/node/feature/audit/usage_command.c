@@ -1,163 +1,212 @@
 #include "node/feature/audit/usage_command.h"
 
+#include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
-#include "lib/base/user_name.h"
+#include "lib/os/thread.h"
 #include "node/cli/cli.h"
 #include "node/cli/node_lines.h"
 #include "node/feature/audit/query.h"
+#include "node/feature/audit/scope.h"
+#include "node/feature/audit/search.h"
+#include "node/feature/audit/usage_format.h"
+#include "node/feature/audit/usage_sums.h"
 
-/* The columns of a node's rows (telemetry/audit/usage.h). */
-enum { USER, UPSTREAM, TOOL, CALLS, COLUMNS = CALLS + 3 };
-static const char *const column_names[COLUMNS] = {"user",  "upstream", "tool",
-                                                  "calls", "errors",   "denied"};
-static const char *const column_titles[COLUMNS] = {"USER",  "UPSTREAM", "TOOL",
-                                                   "CALLS", "ERRORS",   "DENIED"};
+enum { PROGRESS_INTERVAL_US = 5000000 }; /* unless stderr is a terminal */
 
-/* The sums of all rows that agree in the columns from first to last. */
-struct grouping {
-	const char *name;
-	size_t first;
-	size_t last;
+/* The options of the command, and what the members have returned so far. */
+struct usage_report {
+	struct cli *cli;
+	json_t *filter;
+	bool as_json;
+	bool as_csv;
+	struct audit_scope scope;
+	struct usage_sums sums;
+	json_t *nodes;       /* what each member has covered: search_usage() without the rows */
+	json_t *unreachable; /* the names of the other members */
+	json_int_t records;  /* read by all members */
+	int64_t progress_us; /* when progress was last printed, or the search began */
 };
 
-static const struct grouping groupings[] = {{"users", USER, USER},
-                                            {"upstreams", UPSTREAM, UPSTREAM},
-                                            {"tools", UPSTREAM, TOOL},
-                                            {"rows", USER, TOOL}};
+/* --- Options --------------------------------------------------------------------------------- */
 
-enum { GROUPINGS = sizeof groupings / sizeof groupings[0] };
-
-/* --- Summing --------------------------------------------------------------------------------- */
-
-/* sums is an object whose keys are the JSON text of the grouped columns. */
-static void add_to_sums(json_t *sums, const struct grouping *grouping, const json_t *row)
+static bool parse_key(const char *word, size_t len, bool by[USAGE_KEYS])
 {
-	json_t *sum = json_object();
-	const char *user = json_string_value(json_array_get(row, USER));
-	char folded[1024];
-	char *key;
+	static const struct {
+		const char *name;
+		enum usage_key key;
+	} keys[] = {{"user", USAGE_USER},
+	            {"server", USAGE_UPSTREAM},
+	            {"upstream", USAGE_UPSTREAM},
+	            {"tool", USAGE_TOOL}};
 
-	for (size_t i = grouping->first; i <= grouping->last; i++)
-		(void)json_object_set(sum, column_names[i], json_array_get(row, i));
-	if (grouping->first == USER && user != NULL)
-		(void)json_object_set_new(sum, "user",
-		                          json_string(user_name_fold(user, folded, sizeof folded)));
-	key = json_dumps(sum, JSON_COMPACT);
-	if (json_object_get(sums, key) == NULL)
-		(void)json_object_set(sums, key, sum);
-	json_decref(sum);
-	sum = json_object_get(sums, key);
-	free(key);
-	for (size_t i = CALLS; i < COLUMNS; i++)
-		(void)json_object_set_new(sum, column_names[i],
-		                          json_integer(json_get_int(sum, column_names[i]) +
-		                                       json_integer_value(json_array_get(row, i))));
+	for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+		if (strlen(keys[i].name) == len && memcmp(keys[i].name, word, len) == 0) {
+			by[keys[i].key] = true;
+			return true;
+		}
+	}
+	return false;
 }
 
-struct ranked_sum {
-	const char *key;
-	json_t *sum;
-};
-
-static int compare_sums(const void *a, const void *b)
+/* Returns false after printing an error. */
+static bool parse_grouping(const json_t *filter, bool by[USAGE_KEYS])
 {
-	const struct ranked_sum *x = a;
-	const struct ranked_sum *y = b;
-	const long long difference = json_get_int(y->sum, "calls") - json_get_int(x->sum, "calls");
+	const bool has_target =
+	    json_opt_str(filter, "upstream") != NULL || json_opt_str(filter, "tool") != NULL;
+	const char *text = json_opt_str(filter, "by");
+	const char *word;
 
-	if (difference == 0)
-		return strcmp(x->key, y->key);
-	return difference < 0 ? -1 : 1;
+	if (text == NULL)
+		text = has_target ? "user,server" : "server";
+	word = text;
+	do {
+		const size_t len = strcspn(word, ",");
+
+		if (!parse_key(word, len, by)) {
+			(void)fprintf(stderr,
+			              "erlmcp-admin: --by %s: expected user, server or tool, or "
+			              "several of them, such as user,server\n",
+			              text);
+			return false;
+		}
+		word += len;
+	} while (*word++ == ',');
+	if (by[USAGE_TOOL]) /* its name is unique only within its upstream */
+		by[USAGE_UPSTREAM] = true;
+	return true;
 }
 
-/* Return a new array with the sums of the rows of all nodes, the most calls first. */
-static json_t *sum_rows(const json_t *nodes, const struct grouping *grouping)
+/* Returns false after printing an error. */
+static bool parse_options(struct usage_report *report, int argc, char **argv)
 {
-	json_auto_t *sums = json_object();
-	json_t *sorted = json_array();
-	struct ranked_sum *ranked;
-	struct ranked_sum next;
-	size_t n = 0;
-
-	for (size_t i = 0; i < json_array_size(nodes); i++) {
-		const json_t *rows = json_object_get(json_array_get(nodes, i), "rows");
-
-		for (size_t k = 0; k < json_array_size(rows); k++)
-			add_to_sums(sums, grouping, json_array_get(rows, k));
+	report->as_json = cli_has_flag(argc, argv, "--json");
+	report->as_csv = cli_has_flag(argc, argv, "--csv");
+	if (report->as_json && report->as_csv) {
+		(void)fprintf(stderr, "erlmcp-admin: usage: give either --csv or --json\n");
+		return false;
 	}
-	ranked = calloc(json_object_size(sums) + 1, sizeof *ranked);
-	if (ranked != NULL) {
-		json_object_foreach (sums, next.key, next.sum)
-			ranked[n++] = next;
-		qsort(ranked, n, sizeof *ranked, compare_sums);
-	}
-	for (size_t i = 0; i < n; i++)
-		(void)json_array_append(sorted, ranked[i].sum);
-	free(ranked);
-	return sorted;
+	return query_parse_filter(argc, argv, report->filter) &&
+	       parse_grouping(report->filter, report->sums.by);
 }
 
-/* Return the new object that --json prints. */
-static json_t *build_report(const struct node_lines *list, const json_t *filter)
+/* --- Reading the members' records ------------------------------------------------------------ */
+
+static void print_progress(struct usage_report *report, const json_t *node)
 {
-	json_auto_t *nodes = json_array();
-	json_t *report = json_pack(
-	    "{s:O?, s:O?, s:O, s:O}", "since", json_object_get(filter, "since"), "until",
-	    json_object_get(filter, "until"), "unreachable", list->unreachable, "nodes", nodes);
+	const bool is_terminal = isatty(STDERR_FILENO);
+	const int64_t now_us = thread_now_us();
 
-	for (size_t i = 0; i < list->n; i++) {
-		json_t *node =
-		    json_loadb((const char *)list->lines[i].at, list->lines[i].len, 0, NULL);
+	if (!is_terminal && now_us - report->progress_us < PROGRESS_INTERVAL_US)
+		return;
+	report->progress_us = now_us;
+	(void)fprintf(stderr, "Read %lld records; %s is at %.10s%s", report->records,
+	              json_get_str(node, "node"), json_get_str(node, "oldest"),
+	              is_terminal ? "\033[K\r" : "\n");
+}
 
-		(void)json_array_append_new(
-		    nodes, node != NULL ? node
-		                        : json_pack("{s:s, s:s}", "node", "a node", "incomplete",
-		                                    "its response is invalid"));
+/* Return a member's response as a new object, or NULL if there is no valid one. */
+static json_t *fetch_page(const struct cli *c, const char *member, const json_t *request)
+{
+	struct node_lines list;
+	json_t *page;
+
+	node_lines_init(&list, "erlmcp_calls", "usage");
+	list.timeout_ms = SEARCH_REPLY_TIMEOUT_MS;
+	node_lines_query(&list, c, member, request);
+	page = json_parse(buf_view(&list.text));
+	node_lines_close(&list);
+	return page;
+}
+
+static void add_coverage(json_t *node, const json_t *page)
+{
+	const char *oldest = json_opt_str(node, "oldest");
+	const char *reached = json_opt_str(page, "oldest");
+
+	if (reached != NULL && (oldest == NULL || strcmp(reached, oldest) < 0))
+		(void)json_object_set_new(node, "oldest", json_string(reached));
+	if (json_opt_str(page, "incomplete") != NULL)
+		(void)json_object_set(node, "incomplete", json_object_get(page, "incomplete"));
+	(void)json_object_set(node, "source", json_object_get(page, "source"));
+	(void)json_object_set_new(
+	    node, "recovered",
+	    json_integer(json_get_int(node, "recovered") + json_get_int(page, "recovered")));
+}
+
+/* Add all pages of a member's counts. Returns why that was not possible, or NULL. */
+static const char *read_pages(struct usage_report *report, json_t *node, json_t *filter)
+{
+	json_auto_t *request = json_copy(filter);
+
+	(void)json_object_set_new(request, "cursor", json_object());
+	(void)json_object_set_new(request, "omit_tools",
+	                          json_boolean(!report->sums.by[USAGE_TOOL]));
+	for (;;) {
+		json_auto_t *page = fetch_page(report->cli, json_get_str(node, "node"), request);
+		json_t *cursor = json_object_get(page, "cursor");
+
+		if (page == NULL)
+			return "it stopped responding";
+		add_coverage(node, page);
+		report->records += json_get_int(page, "records");
+		if (!usage_sums_add(&report->sums, json_object_get(page, "rows")))
+			return "there are too many rows; select a user or an upstream";
+		if (cursor == NULL)
+			return NULL;
+		(void)json_object_set(request, "cursor", cursor);
+		print_progress(report, node);
 	}
-	for (size_t i = 0; i < GROUPINGS; i++)
-		(void)json_object_set_new(report, groupings[i].name,
-		                          sum_rows(nodes, &groupings[i]));
-	for (size_t i = 0; i < json_array_size(nodes); i++)
-		(void)json_object_del(json_array_get(nodes, i), "rows");
-	return report;
+}
+
+static void read_member(struct usage_report *report, json_t *member)
+{
+	json_auto_t *node =
+	    json_pack("{s:O, s:n, s:n, s:n}", "node", member, "source", "oldest", "incomplete");
+	const json_t *filters = report->scope.filters;
+	const char *failure = NULL;
+
+	for (size_t i = 0; failure == NULL && i < json_array_size(filters); i++)
+		failure = read_pages(report, node, json_array_get(filters, i));
+	if (failure != NULL)
+		(void)json_object_set_new(node, "incomplete", json_string(failure));
+	if (json_opt_str(node, "source") == NULL)
+		(void)json_array_append(report->unreachable, member);
+	else
+		(void)json_array_append(report->nodes, node);
+}
+
+/* In a report by upstream alone, give a row also to those without calls. */
+static void add_unused_upstreams(struct usage_report *report)
+{
+	const char *selected = json_opt_str(report->filter, "upstream");
+	const bool *by = report->sums.by;
+	json_auto_t *rows = json_array();
+
+	if (by[USAGE_USER] || by[USAGE_TOOL] || json_opt_str(report->filter, "tool") != NULL)
+		return;
+	for (size_t i = 0; i < json_array_size(report->scope.upstreams); i++) {
+		const char *name = json_get_str(json_array_get(report->scope.upstreams, i), "name");
+
+		if (selected == NULL || strcmp(name, selected) == 0)
+			(void)json_array_append_new(rows, json_pack("[n, s]", name));
+	}
+	(void)usage_sums_add(&report->sums, rows);
 }
 
 /* --- Output ---------------------------------------------------------------------------------- */
 
-/* Append the cells of a sum to the table, or the titles if sum is NULL. */
-static void add_row(json_t *table, const struct grouping *grouping, const json_t *sum)
+static bool is_complete(const struct usage_report *report)
 {
-	json_t *row = json_array();
-	char count[24];
-
-	for (size_t i = grouping->first; i <= grouping->last; i++) {
-		const char *text =
-		    sum == NULL ? column_titles[i] : json_get_str(sum, column_names[i]);
-
-		query_add_cell(row,
-		               i == USER && text[0] == '\0' ? "(anonymous or mcp_token)" : text);
+	for (size_t i = 0; i < json_array_size(report->nodes); i++) {
+		if (json_opt_str(json_array_get(report->nodes, i), "incomplete") != NULL)
+			return false;
 	}
-	for (size_t i = CALLS; i < COLUMNS; i++) {
-		(void)snprintf(count, sizeof count, "%lld", json_get_int(sum, column_names[i]));
-		query_add_cell(row, sum == NULL ? column_titles[i] : count);
-	}
-	(void)json_array_append_new(table, row);
-}
-
-static void format_sums(const json_t *sums, const struct grouping *grouping, struct buf *b)
-{
-	json_auto_t *table = json_array();
-
-	add_row(table, grouping, NULL);
-	for (size_t i = 0; i < json_array_size(sums); i++)
-		add_row(table, grouping, json_array_get(sums, i));
-	buf_u8(b, '\n');
-	query_format_table(table, b);
+	return report->scope.complete && json_array_size(report->unreachable) == 0;
 }
 
 static void format_coverage(const json_t *node, struct buf *b)
@@ -178,71 +227,101 @@ static void format_coverage(const json_t *node, struct buf *b)
 	buf_u8(b, '\n');
 }
 
-static void format_text(const json_t *report, struct buf *b)
+static void format_text(const struct usage_report *report, struct buf *b)
 {
-	const json_t *nodes = json_object_get(report, "nodes");
-	const char *until = json_get_str(report, "until");
+	const char *until = json_opt_str(report->filter, "until");
 
-	buf_printf(b, "Calls from %s until %s\n", json_get_str(report, "since"),
-	           until[0] == '\0' ? "now" : until);
-	for (size_t i = 0; i < GROUPINGS; i++)
-		format_sums(json_object_get(report, groupings[i].name), &groupings[i], b);
+	buf_printf(b, "%s from %s until %s\n\n",
+	           is_complete(report) ? "Calls" : "INCOMPLETE: some of the calls",
+	           json_get_str(report->filter, "since"), until == NULL ? "now" : until);
+	usage_format_table(&report->sums, b);
 	buf_u8(b, '\n');
-	for (size_t i = 0; i < json_array_size(nodes); i++)
-		format_coverage(json_array_get(nodes, i), b);
+	for (size_t i = 0; i < json_array_size(report->nodes); i++)
+		format_coverage(json_array_get(report->nodes, i), b);
 }
 
-/* Print the nodes that did not respond, and return the exit code. */
-static int report_gaps(const json_t *report)
+static json_t *encode_report(const struct usage_report *report)
 {
-	const json_t *unreachable = json_object_get(report, "unreachable");
-	const json_t *nodes = json_object_get(report, "nodes");
-	bool complete = json_array_size(unreachable) == 0;
-
-	for (size_t i = 0; i < json_array_size(unreachable); i++)
-		(void)fprintf(stderr,
-		              "erlmcp-admin: %s did not respond, so its calls are missing\n",
-		              json_string_value(json_array_get(unreachable, i)));
-	for (size_t i = 0; i < json_array_size(nodes); i++)
-		complete =
-		    complete && json_get_str(json_array_get(nodes, i), "incomplete")[0] == '\0';
-	if (json_array_size(nodes) == 0)
-		return CLI_DOWN;
-	return complete ? CLI_OK : CLI_FAILED;
+	return json_pack("{s:O?, s:O?, s:b, s:O, s:O, s:o}", "since",
+	                 json_object_get(report->filter, "since"), "until",
+	                 json_object_get(report->filter, "until"), "complete", is_complete(report),
+	                 "unreachable", report->unreachable, "nodes", report->nodes, "rows",
+	                 usage_format_json(&report->sums));
 }
 
-static int print_usage(struct cli *c, const json_t *filter, bool as_json)
+/* Returns the exit code. */
+static int print_report(const struct usage_report *report)
 {
-	struct node_lines list;
-	json_auto_t *report = NULL;
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
-	int code;
 
-	node_lines_init(&list, "erlmcp_calls", "usage");
-	query_members(&list, c, filter);
-	report = node_lines_sort(&list, SIZE_MAX) ? build_report(&list, filter) : NULL;
-	if (as_json)
-		json_write_line(&out, json_incref(report));
-	else if (list.responded > 0)
+	if (report->as_json)
+		json_write_line(&out, encode_report(report));
+	else if (json_array_size(report->nodes) == 0)
+		return CLI_DOWN;
+	else if (report->as_csv)
+		usage_format_csv(&report->sums, &out);
+	else
 		format_text(report, &out);
-	if (buf_text(&out) != NULL)
-		(void)fputs(buf_text(&out), stdout);
-	(void)fflush(stdout);
-	code = report_gaps(report);
-	node_lines_close(&list);
-	return code;
+	if (buf_text(&out) == NULL || fputs(buf_text(&out), stdout) == EOF || fflush(stdout) != 0) {
+		(void)fprintf(stderr, "erlmcp-admin: cannot write the report: %s\n",
+		              strerror(errno));
+		return CLI_FAILED;
+	}
+	return is_complete(report) ? CLI_OK : CLI_FAILED;
+}
+
+/* For output that has no place for it, such as CSV. */
+static void print_coverage_to_stderr(const struct usage_report *report)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	for (size_t i = 0; i < json_array_size(report->nodes); i++)
+		format_coverage(json_array_get(report->nodes, i), &text);
+	if (buf_text(&text) != NULL)
+		(void)fputs(buf_text(&text), stderr);
+}
+
+static int run_report(struct usage_report *report)
+{
+	int code = CLI_OK;
+	bool responded;
+
+	audit_scope_init(&report->scope, report->cli, report->filter);
+	report->progress_us = thread_now_us();
+	for (size_t i = 0; i < json_array_size(report->scope.members); i++)
+		read_member(report, json_array_get(report->scope.members, i));
+	if (isatty(STDERR_FILENO))
+		(void)fputs("\033[K", stderr); /* erase the progress */
+	responded = json_array_size(report->nodes) > 0;
+	if (responded && report->sums.n == 0)
+		code = audit_scope_check_names(&report->scope, report->cli);
+	if (code == CLI_OK) {
+		add_unused_upstreams(report);
+		usage_sums_finish(&report->sums);
+		code = print_report(report);
+	}
+	if (report->as_csv)
+		print_coverage_to_stderr(report);
+	query_report_unreachable(report->unreachable);
+	usage_sums_close(&report->sums);
+	audit_scope_close(&report->scope);
+	return responded ? code : CLI_DOWN;
 }
 
 int usage_command(struct cli *c, int argc, char **argv)
 {
 	json_auto_t *filter = json_pack("{s:o}", "since", node_lines_parse_time("--since", "7d"));
-	int code = CLI_USAGE;
+	json_auto_t *nodes = json_array();
+	json_auto_t *unreachable = json_array();
+	struct usage_report report = {
+	    .cli = c, .filter = filter, .nodes = nodes, .unreachable = unreachable};
+	int code;
 
-	if (query_parse_filter(argc, argv, filter)) {
-		code = cli_load_config(c, CLI_LOAD_CONNECT);
-		if (code == CLI_OK)
-			code = print_usage(c, filter, cli_has_flag(argc, argv, "--json"));
-		config_close(&c->config);
-	}
+	if (!parse_options(&report, argc, argv))
+		return CLI_USAGE;
+	code = cli_load_config(c, CLI_LOAD_CONNECT);
+	if (code == CLI_OK)
+		code = run_report(&report);
+	config_close(&c->config);
 	return code;
 }

@@ -1,0 +1,156 @@
+#include "node/feature/audit/usage_format.h"
+
+#include <ctype.h>
+
+#include "lib/base/calendar.h"
+#include "lib/base/json_text.h"
+#include "lib/base/printable.h"
+#include "node/feature/audit/query.h"
+#include "node/feature/audit/usage_sums.h"
+
+/* The columns that follow those of enum usage_key. */
+enum { USERS = USAGE_KEYS, CALLS, ERRORS, DENIED, LAST_USE, COLUMNS };
+
+static const struct {
+	const char *name;
+	const char *title;
+} columns[COLUMNS] = {{"user", "USER"},     {"upstream", "UPSTREAM"}, {"tool", "TOOL"},
+                      {"users", "USERS"},   {"calls", "CALLS"},       {"errors", "ERRORS"},
+                      {"denied", "DENIED"}, {"last_use", "LAST USE"}};
+
+static bool has_column(const struct usage_sums *sums, size_t column)
+{
+	if (column < USAGE_KEYS)
+		return sums->by[column];
+	return column != USERS || !sums->by[USAGE_USER];
+}
+
+static json_t *encode_time(int64_t unix_ms)
+{
+	char time[TIMESTAMP_SIZE];
+
+	if (unix_ms == 0)
+		return json_null();
+	if (unix_ms == USAGE_TIME_UNKNOWN)
+		return json_string("unknown");
+	timestamp_format(unix_ms, time);
+	return json_string(time);
+}
+
+/* Return a new string, integer or null. */
+static json_t *encode_cell(const struct usage_sum *sum, size_t column)
+{
+	const json_int_t counts[COLUMNS] = {[USERS] = sum->users,
+	                                    [CALLS] = sum->calls,
+	                                    [ERRORS] = sum->errors,
+	                                    [DENIED] = sum->denied};
+
+	if (column < USAGE_KEYS)
+		return sum->names[column][0] == '\0' ? json_null() : json_text(sum->names[column]);
+	if (column == LAST_USE)
+		return encode_time(sum->last_use_ms);
+	return json_integer(counts[column]);
+}
+
+json_t *usage_format_json(const struct usage_sums *sums)
+{
+	json_t *rows = json_array();
+
+	for (size_t i = 0; i < sums->n; i++) {
+		json_t *row = json_object();
+
+		for (size_t column = 0; column < COLUMNS; column++) {
+			if (has_column(sums, column))
+				(void)json_object_set_new(row, columns[column].name,
+				                          encode_cell(&sums->rows[i], column));
+		}
+		(void)json_array_append_new(rows, row);
+	}
+	return rows;
+}
+
+/* --- Table ----------------------------------------------------------------------------------- */
+
+static void add_table_cell(json_t *row, const struct usage_sum *sum, size_t column)
+{
+	json_auto_t *cell = encode_cell(sum, column);
+
+	if (json_is_integer(cell))
+		(void)json_array_append_new(row, json_sprintf("%lld", json_integer_value(cell)));
+	else if (json_is_null(cell) && column == USAGE_USER)
+		query_add_cell(row, "(anonymous or mcp_token)");
+	else
+		query_add_cell(row, json_string_value(cell));
+}
+
+void usage_format_table(const struct usage_sums *sums, struct buf *b)
+{
+	json_auto_t *table = json_array();
+
+	for (size_t i = 0; i <= sums->n; i++)
+		(void)json_array_append_new(table, json_array());
+	for (size_t column = 0; column < COLUMNS; column++) {
+		if (!has_column(sums, column))
+			continue;
+		query_add_cell(json_array_get(table, 0), columns[column].title);
+		for (size_t i = 0; i < sums->n; i++)
+			add_table_cell(json_array_get(table, i + 1), &sums->rows[i], column);
+	}
+	query_format_table(table, b);
+}
+
+/* --- CSV ------------------------------------------------------------------------------------- */
+
+/* Clients choose the names of tools, and a spreadsheet evaluates even a quoted cell that starts
+ * like a formula (CWE-1236). An apostrophe prevents that. Spreadsheets in some locales split at
+ * semicolons and then misread the quotes, so a cell can also start after one of those. */
+static void put_csv_text(struct buf *b, const char *text)
+{
+	AUTO_BUF printable = buf_with_limit(SIZE_MAX);
+	bool may_start_cell = true;
+
+	printable_text(&printable, text);
+	buf_u8(b, '"');
+	for (size_t i = 0; i < printable.len; i++) {
+		const uint8_t c = printable.base[i];
+
+		if (may_start_cell && !isalnum(c))
+			buf_u8(b, '\'');
+		if (c == '"')
+			buf_u8(b, '"');
+		buf_u8(b, c);
+		may_start_cell = c == ';';
+	}
+	buf_u8(b, '"');
+}
+
+static void put_csv_cell(struct buf *b, const struct usage_sum *sum, size_t column)
+{
+	json_auto_t *cell = encode_cell(sum, column);
+
+	if (json_is_integer(cell))
+		buf_printf(b, "%lld", json_integer_value(cell));
+	else if (json_is_string(cell))
+		put_csv_text(b, json_string_value(cell));
+}
+
+/* Append the cells of a sum, or the header if sum is NULL. */
+static void put_csv_line(struct buf *b, const struct usage_sums *sums, const struct usage_sum *sum)
+{
+	for (size_t column = 0; column < COLUMNS; column++) {
+		if (!has_column(sums, column))
+			continue;
+		if (sum == NULL)
+			buf_printf(b, "%s", columns[column].name);
+		else
+			put_csv_cell(b, sum, column);
+		buf_u8(b, column + 1 == COLUMNS ? '\n' : ',');
+	}
+}
+
+void usage_format_csv(const struct usage_sums *sums, struct buf *b)
+{
+	put_csv_line(b, sums, NULL);
+	for (size_t i = 0; i < sums->n; i++)
+		put_csv_line(b, sums, &sums->rows[i]);
+}
