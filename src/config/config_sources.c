@@ -341,26 +341,40 @@ bool config_requires_http(const struct config *c)
 	return false;
 }
 
+bool config_option_is_known(const char *name)
+{
+	return find_option(name, strlen(name)) >= 0 || strcmp(name, "state") == 0 ||
+	       config_is_removed(name);
+}
+
+bool config_nearest_option(const char *name, char *ret, size_t cap)
+{
+	const char *nearest = config_nearest_key(name);
+
+	if (nearest == NULL)
+		nearest = spelling_nearest(name, short_option_name, N_SHORT_OPTIONS);
+	if (nearest == NULL)
+		return false;
+	config_snprintf(ret, cap, "%s", nearest);
+	for (char *at = ret; (at = strchr(at, '_')) != NULL;)
+		*at = '-';
+	return true;
+}
+
 static void report_unknown_option(struct config *c, const char *word)
 {
-	const char *nearest = config_nearest_key(word);
 	char spelling[64];
 
 	if (config_report_removed(c, word, "command line"))
 		return;
-	if (nearest == NULL)
-		nearest = spelling_nearest(word, short_option_name, N_SHORT_OPTIONS);
 	if (strcmp(word, "nodes") == 0) {
 		config_report(c, DIAGNOSTIC_ERROR,
 		              "option --nodes must follow `erlmcp serve`; to form a permanent "
 		              "cluster, start each node with --seed-nodes");
-	} else if (nearest == NULL) {
+	} else if (!config_nearest_option(word, spelling, sizeof spelling)) {
 		config_report(c, DIAGNOSTIC_ERROR,
 		              "unknown option --%s; see `erlmcp config --help`", word);
 	} else {
-		config_snprintf(spelling, sizeof spelling, "%s", nearest);
-		for (char *at = spelling; (at = strchr(at, '_')) != NULL;)
-			*at = '-';
 		config_report(c, DIAGNOSTIC_ERROR, "unknown option --%s; did you mean --%s?", word,
 		              spelling);
 	}

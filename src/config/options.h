@@ -3,6 +3,7 @@
 #define CONFIG_OPTIONS_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 struct config;
 struct config_key;
@@ -10,6 +11,13 @@ struct config_key;
 /* Return the setting that option, given as "--name" or "--name=value", refers to, or NULL if there
  * is none. Accepts the short forms --config and --port. */
 const struct config_key *config_option_key(const char *option);
+
+/* Return whether --name is a configuration option, or was one in an earlier version. */
+bool config_option_is_known(const char *name);
+
+/* Store the configuration option that the misspelled --name probably means in ret, without its
+ * leading dashes. Returns false if none is similar. */
+bool config_nearest_option(const char *name, char *ret, size_t cap);
 
 /* Return true if a file, the environment or the command line sets the named setting, which must
  * exist. */

@@ -42,24 +42,34 @@ unsigned spelling_distance(const char *x, const char *y)
 	return row[nx % 3][ny];
 }
 
-const char *spelling_nearest(const char *word, const char *(*get)(size_t i), size_t n)
+struct spelling_search spelling_search_for(const char *word)
 {
 	const size_t len = strnlen(word, SPELLING_WORD_MAX);
+
 	/* Accept one edit in a short word, and edits to a third of a longer one. */
-	unsigned best = len < 6 ? 2 : (unsigned)len / 3 + 1;
+	return (struct spelling_search){word, len < 6 ? 2 : (unsigned)len / 3 + 1};
+}
+
+bool spelling_is_closer(struct spelling_search *search, const char *candidate)
+{
+	const unsigned distance = spelling_distance(search->word, candidate);
+
+	if (distance >= search->limit)
+		return false;
+	search->limit = distance;
+	return true;
+}
+
+const char *spelling_nearest(const char *word, const char *(*get)(size_t i), size_t n)
+{
+	struct spelling_search search = spelling_search_for(word);
 	const char *found = NULL;
 
 	for (size_t i = 0; i < n; i++) {
 		const char *candidate = get(i);
-		unsigned d;
 
-		if (candidate == NULL)
-			continue;
-		d = spelling_distance(word, candidate);
-		if (d < best) {
-			best = d;
+		if (candidate != NULL && spelling_is_closer(&search, candidate))
 			found = candidate;
-		}
 	}
 	return found;
 }

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "config/options.h"
+#include "lib/base/spelling.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/help.h"
@@ -388,12 +390,67 @@ static const struct cli_command *select_subcommand(const struct cli *c, int argc
 	argv[i] = argv[0];
 	argv[0] = word;
 	cmd = cli_find_command(c->help, c->command, word);
-	if (cmd == NULL) {
-		(void)fprintf(stderr, "%s: unknown command \"%s %s\"; available commands:\n",
-		              c->program, c->command, word);
-		cli_print_subcommands(stderr, c->help, c->command);
-	}
+	if (cmd == NULL)
+		cli_report_unknown_command(c->help, c->command, word);
 	return cmd;
+}
+
+/* Return the command's own flag that is closest to name, or NULL. Neither has leading dashes. */
+static const char *find_nearest_flag(const struct cli_command *cmd, const char *name)
+{
+	struct spelling_search search = spelling_search_for(name);
+	const char *nearest = spelling_is_closer(&search, "help") ? "help" : NULL;
+
+	for (const struct cli_flag *flag = cmd->flags; flag != NULL && flag->name != NULL; flag++) {
+		if (strncmp(flag->name, "--", 2) == 0 &&
+		    spelling_is_closer(&search, flag->name + 2))
+			nearest = flag->name + 2;
+	}
+	return nearest;
+}
+
+/* Check an option that was taken for a setting. Returns false after printing an error. */
+static bool check_option(const struct cli *c, const struct cli_command *cmd, const char *option)
+{
+	const bool configures_node = cmd->group == CLI_GROUP_RUN || cmd->group == CLI_GROUP_TRY;
+	char setting[SPELLING_WORD_MAX];
+	char name[SPELLING_WORD_MAX];
+	const char *meant;
+
+	(void)snprintf(name, sizeof name, "%.*s", (int)strcspn(option + 2, "="), option + 2);
+	if (config_option_is_known(name))
+		return true;
+	meant = find_nearest_flag(cmd, name);
+	/* This becomes a configuration error, after which systemd does not restart the node. */
+	if (meant == NULL && configures_node)
+		return true;
+	if (meant == NULL && config_nearest_option(name, setting, sizeof setting))
+		meant = setting;
+	(void)fprintf(stderr, "%s: %s: ", c->program, cmd->name);
+	if (meant == NULL)
+		(void)fprintf(stderr, "unknown option --%s; see `%s help %s`\n", name, c->program,
+		              cmd->name);
+	else if (strcmp(meant, name) == 0)
+		(void)fprintf(stderr, "option --%s must follow the command\n", name);
+	else
+		(void)fprintf(stderr, "unknown option --%s; did you mean --%s?\n", name, meant);
+	return false;
+}
+
+/* Returns false after printing an error. Options come first, because a misspelled one has taken the
+ * next argument as its value. */
+static bool check_usage(const struct cli *c, const struct cli_command *cmd, int n_args)
+{
+	for (size_t i = 0; i < c->n_options; i += strchr(c->options[i], '=') == NULL ? 2 : 1) {
+		if (!check_option(c, cmd, c->options[i]))
+			return false;
+	}
+	if (n_args >= cmd->min_args && n_args <= cmd->max_args)
+		return true;
+	(void)fprintf(stderr, "%s: %s: too %s arguments\n", c->program, cmd->name,
+	              n_args < cmd->min_args ? "few" : "many");
+	cli_print_usage_error(c, cmd);
+	return false;
 }
 
 /* cmd is any command whose first word is c->command. */
@@ -420,9 +477,7 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 		/* These commands run no other program, so what follows "--" counts too. */
 		n += argc - n_own - 1;
 	}
-	if (cmd != NULL && (n < cmd->min_args || n > cmd->max_args))
-		cli_print_usage_error(c, cmd);
-	else if (cmd != NULL)
+	if (cmd != NULL && check_usage(c, cmd, n))
 		code = cmd->run(c, kept, args);
 	free(args);
 	return code;
@@ -453,9 +508,7 @@ int cli_main(struct cli *c, int argc, char **argv)
 		return run_command(c, cmd, argc - i - 1, argv + i + 1);
 	}
 	if (i < argc)
-		(void)fprintf(stderr,
-		              "%s: unknown command \"%s\"; run `%s help` for a list of commands\n",
-		              c->program, argv[i], c->program);
+		cli_report_unknown_command(c->help, argv[i], NULL);
 	else
 		(void)fprintf(stderr,
 		              "%s: no command given; run `%s help` for a list of commands\n",

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/spelling.h"
+
 enum { WIDTH = 80, TEXT_COLUMN = 27, WORD_SIZE = 48 };
 
 static const char *const headings[CLI_GROUPS] = {
@@ -112,6 +114,62 @@ void cli_print_subcommands(FILE *out, const struct cli_help *p, const char *firs
 	}
 }
 
+/* Store what a single word was probably meant to be in ret, which is unchanged if nothing is
+ * similar. It may be the second word of a command, as "join" is. */
+static void suggest_command(const struct cli_help *p, const char *word, char ret[WORD_SIZE])
+{
+	struct spelling_search search = spelling_search_for(word);
+
+	for (size_t i = 0; i < p->n_commands; i++) {
+		const char *name = p->commands[i].name;
+		const char *second = cli_command_second_word(&p->commands[i]);
+		char first[WORD_SIZE];
+
+		(void)snprintf(first, sizeof first, "%.*s", (int)strcspn(name, " "), name);
+		if (spelling_is_closer(&search, first)) {
+			const struct cli_command *list = cli_find_command(p, first, "list");
+
+			(void)snprintf(ret, WORD_SIZE, "%s", list != NULL ? list->name : first);
+		}
+		if (second != NULL && spelling_is_closer(&search, second))
+			(void)snprintf(ret, WORD_SIZE, "%s", name);
+	}
+}
+
+static void suggest_subcommand(const struct cli_help *p, const char *first, const char *word,
+                               char ret[WORD_SIZE])
+{
+	struct spelling_search search = spelling_search_for(word);
+
+	for (size_t i = 0; i < p->n_commands; i++) {
+		const struct cli_command *cmd = &p->commands[i];
+
+		if (cli_command_starts_with(cmd, first) &&
+		    spelling_is_closer(&search, or_empty(cli_command_second_word(cmd))))
+			(void)snprintf(ret, WORD_SIZE, "%s", cmd->name);
+	}
+}
+
+void cli_report_unknown_command(const struct cli_help *p, const char *first, const char *second)
+{
+	char meant[WORD_SIZE] = "";
+
+	if (second == NULL)
+		suggest_command(p, first, meant);
+	else
+		suggest_subcommand(p, first, second, meant);
+	(void)fprintf(stderr, "%s: unknown command \"%s%s%s\"; ", p->program, first,
+	              second == NULL ? "" : " ", or_empty(second));
+	if (meant[0] != '\0') {
+		(void)fprintf(stderr, "did you mean \"%s\"?\n", meant);
+	} else if (second == NULL) {
+		(void)fprintf(stderr, "run `%s help` for a list of commands\n", p->program);
+	} else {
+		(void)fprintf(stderr, "available commands:\n");
+		cli_print_subcommands(stderr, p, first);
+	}
+}
+
 void cli_print_command_help(const struct cli_help *p, const char *first, int argc, char **argv)
 {
 	const struct cli_command *cmd = cli_find_command(p, first, NULL);
@@ -165,10 +223,7 @@ int cli_cmd_help(struct cli *c, int argc, char **argv)
 	} else if (cli_find_command(c->help, argv[0], NULL) != NULL) {
 		cli_print_command_help(c->help, argv[0], argc - 1, argv + 1);
 	} else {
-		(void)fprintf(
-		    stderr,
-		    "%s: there is no help for \"%s\"; run `%s help` for a list of commands\n",
-		    c->program, argv[0], c->program);
+		cli_report_unknown_command(c->help, argv[0], NULL);
 		return CLI_USAGE;
 	}
 	return CLI_OK;

@@ -30,6 +30,10 @@ struct cli_help {
 const struct cli_command *cli_find_command(const struct cli_help *p, const char *first,
                                            const char *second);
 
+/* Print to stderr that there is no command with these words, and suggest a similar one. second may
+ * be NULL. */
+void cli_report_unknown_command(const struct cli_help *p, const char *first, const char *second);
+
 /* Implement the `help` command: list the commands by task, describe the one that argv names, or
  * list the exit codes. Returns CLI_OK, or CLI_USAGE for an unknown topic. */
 int cli_cmd_help(struct cli *c, int argc, char **argv);

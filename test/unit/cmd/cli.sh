@@ -82,6 +82,24 @@ run "$bin/erlmcp-admin" upstreams
 expect "upstreams reports an unreachable node instead of an empty list" 1 out "is not responding"
 run "$bin/erlmcp" nonsense
 expect "an unknown command is a usage error" 64 err 'unknown command "nonsense"'
+while IFS='|' read -r words message; do
+	# shellcheck disable=SC2086 # split into arguments
+	run "$bin/erlmcp-admin" $words
+	expect "the mistake in \"$words\" is named" 64 err "$message"
+done <<'EOF'
+stauts|did you mean "status"?
+help stauts|did you mean "status"?
+users|did you mean "user list"?
+join|did you mean "cluster join"?
+key craete|did you mean "key create"?
+usage --sinse 1d|did you mean --since?
+logs --folow notes|did you mean --follow?
+status --data-dri=/x|did you mean --data-dir?
+status --verbose|erlmcp-admin help status
+--since 1d calls|--since must follow the command
+apply rules.json|write --servers rules.json or --rules rules.json
+status now|too many arguments
+EOF
 run "$bin/erlmcp" help exit-codes
 expect "help lists the exit code for a minority shutdown" 0 out " 76  foreground: stopped itself"
 run "$bin/erlmcp" config

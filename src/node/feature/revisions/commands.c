@@ -89,9 +89,17 @@ static bool add_operand(struct command *command, const char *text)
 {
 	const bool is_second =
 	    is_action(command, "diff") && json_object_get(command->request, "target") != NULL;
+	const bool takes_revision = !is_action(command, "apply") && !is_action(command, "history");
+	const bool takes_files = is_action(command, "apply") || is_action(command, "diff");
 
-	return !is_action(command, "apply") && !is_action(command, "history") &&
-	       add_revision(command, is_second ? "other" : "target", text, 1);
+	if (takes_revision && add_revision(command, is_second ? "other" : "target", text, 1))
+		return true;
+	(void)fprintf(stderr, "%s: %s: unexpected argument \"%s\"", command->cli->program,
+	              command->cli->command, text);
+	if (takes_files && text[0] != '-')
+		(void)fprintf(stderr, "; for a file, write --servers %s or --rules %s", text, text);
+	(void)fprintf(stderr, "\n");
+	return false;
 }
 
 /* Return the member of the request that an option sets to true, or NULL. */
