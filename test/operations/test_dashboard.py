@@ -271,6 +271,13 @@ def test_service():
             )
             == ["good", "warn"]
         )
+        merged = browser.run(
+            """
+            const down = (name, ms) => ({word: "upstream_down", text: `upstream down: ${name}: exited after ${ms} ms`});
+            const alarms = [down("a1", 8), down("a1", 8181), down("a2", 8)];
+            return activeAlarms({alarms, members: [{self: true, name: view.status.node}]}).map((a) => a.at.length);"""
+        )
+        assert merged == [2, 1]
         title, link = browser.run(
             """
             Object.assign(view, {lastEventAt: performance.now(), healthOnly: false,

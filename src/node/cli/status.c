@@ -14,7 +14,7 @@ static void status_print_members(const struct formatter *p, bool lag_known);
  * reachable members that run a different version. */
 static void status_print_versions(const struct formatter *p);
 /* Append the active alarms of the queried node and all reachable members to the status page. Alarms
- * with identical text are printed once. */
+ * about the same problem are printed once. */
 static void status_print_alarms(const struct formatter *p);
 
 /* True if an element of the status's "members" is reachable and reports a stalled HTTP thread. */
@@ -656,7 +656,41 @@ static void status_print_versions(const struct formatter *p)
 
 /* --- Alarms ---------------------------------------------------------------------------------- */
 
-/* Add an alarm to the list, merging it with an existing entry that has the same text. */
+/* Return the length of "TITLE: UPSTREAM" if the alarm goes on to quote that upstream's error, or
+ * else of its whole text. */
+static size_t alarm_subject_length(const json_t *alarm)
+{
+	const char *word = json_get_str(alarm, "word");
+	const char *text = json_get_str(alarm, "text");
+	const char *colon = strchr(text, ':');
+	const bool quotes_error =
+	    strcmp(word, "upstream_down") == 0 || strcmp(word, "upstream_failing") == 0;
+
+	if (!quotes_error || colon == NULL)
+		return strlen(text);
+	return (size_t)(strchrnul(colon + 1, ':') - text);
+}
+
+/* The same error of an upstream has other durations, counts, times and PIDs on each node.
+ * alarmKey() in node/feature/dashboard/summary.js has the same rule. */
+static bool alarm_matches(const json_t *alarm, const char *other)
+{
+	static const char digits[] = "0123456789";
+	const char *text = json_get_str(alarm, "text");
+	const size_t len = alarm_subject_length(alarm);
+
+	if (strncmp(text, other, len + 1) != 0)
+		return false;
+	text += len;
+	other += len;
+	while (*text != '\0' && *text == *other) {
+		text += 1 + strspn(text + 1, digits);
+		other += 1 + strspn(other + 1, digits);
+	}
+	return *text == *other;
+}
+
+/* Add an alarm to the list, merging it with an existing entry for the same problem. */
 static void alarm_add(json_t *all, const json_t *alarm, const char *node)
 {
 	const char *text = json_get_str(alarm, "text");
@@ -664,7 +698,7 @@ static void alarm_add(json_t *all, const json_t *alarm, const char *node)
 	size_t i;
 
 	json_array_foreach (all, i, entry) {
-		if (strcmp(json_get_str(entry, "text"), text) == 0) {
+		if (alarm_matches(alarm, json_get_str(entry, "text"))) {
 			(void)json_array_append_new(json_object_get(entry, "who"),
 			                            json_string(node));
 			return;

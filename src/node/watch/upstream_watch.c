@@ -9,8 +9,16 @@
 
 enum { ALARM_DELAY_MS = 10000 }; /* allows recovery from a crash or a slow network */
 
-static void describe(enum alarm alarm, const struct upstream_stats *u, char ret[ALARM_TEXT_MAX])
+/* The upstreams to which one alarm applies. */
+struct affected {
+	const struct upstream_stats *first; /* NULL if there is none */
+	size_t n;
+};
+
+static void describe(enum alarm alarm, struct affected affected, char ret[ALARM_TEXT_MAX])
 {
+	const struct upstream_stats *u = affected.first;
+	char others[80] = "";
 	char counts[80] = "";
 	const char *error = alarm == ALARM_UPSTREAM ? u->last_error : u->list_error;
 
@@ -20,46 +28,44 @@ static void describe(enum alarm alarm, const struct upstream_stats *u, char ret[
 		               (unsigned long long)u->recent_failures,
 		               (unsigned long long)u->recent_calls);
 	}
+	if (affected.n > 1)
+		(void)snprintf(others, sizeof others, ". `erlmcp-admin upstreams` shows %zu more",
+		               affected.n - 1);
 	(void)snprintf(ret, ALARM_TEXT_MAX,
-	               "%s: %.64s: %s%.200s. Run `erlmcp-admin logs %.64s` and see RB-011",
-	               alarm_title(alarm), u->name, counts, error, u->name);
+	               "%.64s: %s%.200s. Run `erlmcp-admin logs %.64s` and see RB-011%s", u->name,
+	               counts, error, u->name, others);
 }
 
-/* Make the alarm name upstream u, or clear it if u is NULL. *subject is the one it names now. */
-static void set_alarm(struct node *n, enum alarm alarm, const struct upstream_stats *u,
-                      uint32_t *subject)
+/* Make the alarm name the first affected upstream, or clear it. *subject is the one it names now.
+ */
+static void set_alarm(struct node *n, enum alarm alarm, struct affected affected, uint32_t *subject)
 {
-	const uint32_t wanted = u == NULL ? 0 : principal_name_hash(u->name) | 1;
-	struct core_event ev = {
-	    .type = CORE_EV_ALARM, .alarm = alarm, .peer = "", .text = alarm_title(alarm)};
-	char text[ALARM_TEXT_MAX];
+	const uint32_t wanted =
+	    affected.first == NULL ? 0 : principal_name_hash(affected.first->name) | 1;
+	char detail[ALARM_TEXT_MAX];
 
-	if (*subject == wanted)
-		return;
-	if (*subject != 0)
-		node_on_core_event(n, &ev);
+	if (*subject != wanted)
+		node_set_alarm(n, alarm, NULL);
 	*subject = wanted;
-	if (u == NULL)
+	if (affected.first == NULL)
 		return;
-	describe(alarm, u, text);
-	ev.up = true;
-	ev.text = text;
-	node_on_core_event(n, &ev);
+	describe(alarm, affected, detail);
+	node_set_alarm(n, alarm, detail);
 }
 
 void upstream_watch_update(struct node *n)
 {
-	const struct upstream_stats *down = NULL;
-	const struct upstream_stats *failing = NULL;
+	struct affected down = {0};
+	struct affected failing = {0};
 
 	for (size_t i = n->n_upstreams; i-- > 0;) {
 		const struct upstream_stats *u = &n->upstream_stats[i];
 
 		if (u->state == UPSTREAM_FAILED && u->state_age_ms >= ALARM_DELAY_MS)
-			down = u;
+			down = (struct affected){u, down.n + 1};
 		else if (u->mostly_failing_ms >= ALARM_DELAY_MS ||
 		         (u->state != UPSTREAM_FAILED && u->list_failing_ms >= ALARM_DELAY_MS))
-			failing = u;
+			failing = (struct affected){u, failing.n + 1};
 	}
 	set_alarm(n, ALARM_UPSTREAM, down, &n->upstream_down);
 	set_alarm(n, ALARM_UPSTREAM_FAILING, failing, &n->upstream_failing);

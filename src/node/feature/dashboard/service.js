@@ -145,15 +145,22 @@ function upstreamCell({ member, data, upstream: u }) {
 	};
 }
 
+/* The same error has other durations, counts, times and PIDs on each node. */
+function errorKey(text) {
+	return text.replace(/\d/g, "");
+}
+
 /* List the distinct errors of an upstream, with the nodes that report each. Returns null if it has none. */
 function upstreamNote(row) {
 	const errors = new Map();
 	for (const { member, upstream: u } of row.current) {
 		const text = u.state === "failed" ? u.why : (u.failing || u.recent_failures > 0) && u.last_call_error;
-		if (text)
-			errors.set(text, [...(errors.get(text) || []), member]);
+		if (!text)
+			continue;
+		const known = errors.get(errorKey(text)) || { text, members: [] };
+		errors.set(errorKey(text), { ...known, members: [...known.members, member] });
 	}
-	const lines = [...errors].map(([text, members]) =>
+	const lines = [...errors.values()].map(({ text, members }) =>
 		element("p", {}, `Last error on ${nodeList(members)}: `, element("samp", {}, bindUnits(printable(text)))));
 	return lines.length === 0 ? null : { note: element("div", { class: row.trouble ? "errors urgent" : "errors" }, lines,
 		row.trouble && element("p", {}, "Next: ", element("code", {}, `erlmcp-admin logs ${row.name}`), ". ", runbookLink(UPSTREAM_RUNBOOK))) };

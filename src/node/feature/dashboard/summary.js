@@ -181,14 +181,22 @@ function drawSummary() {
 
 const UPSTREAM_RUNBOOK = "RB-011, Diagnosis";
 
-/* Collect the active alarms of all members, merging identical ones. */
+/* Identify the problem that an alarm reports, as alarm_matches() in node/cli/status.c does. */
+function alarmKey({ word, text }) {
+	if (!["upstream_down", "upstream_failing"].includes(word))
+		return text;
+	const [title, upstream, ...error] = text.split(":");
+	return `${title}:${upstream}:${errorKey(error.join(":"))}`;
+}
+
+/* Collect the active alarms of all members, merging those about the same problem. */
 function activeAlarms(status) {
 	const alarms = new Map();
 	for (const m of status.members) {
 		for (const alarm of m.self ? status.alarms : m.heard && m.report ? m.report.alarms : []) {
-			const known = alarms.get(alarm.text) || { ...alarm, at: [] };
+			const known = alarms.get(alarmKey(alarm)) || { ...alarm, at: [] };
 			const since_ms = Math.min(known.since_ms, alarm.since_ms);
-			alarms.set(alarm.text, { ...known, since_ms, at: [...known.at, name(m.name)] });
+			alarms.set(alarmKey(alarm), { ...known, since_ms, at: [...known.at, name(m.name)] });
 		}
 	}
 	return [...alarms.values()];

@@ -250,6 +250,31 @@ TEST(dead_member_is_not_shown_as_partitioned)
 	buf_close(&b);
 }
 
+#define DOWN(text) "{\"word\":\"upstream_down\",\"text\":\"upstream down: " text "\"}"
+
+TEST(one_failure_of_an_upstream_is_one_alarm)
+{
+	/* clang-format off */
+	static const char status[] =
+	    "{\"node\":\"n1\",\"state\":\"serving\",\"alarms\":["
+	    DOWN("db1: 10:02:59 exited after 8181 ms") ",{\"text\":\"link: cut: n2\"}],"
+	    "\"members\":[{\"name\":\"n2\",\"heard\":true,\"report\":{\"alarms\":["
+	    DOWN("db1: 10:03:00 exited after 7 ms") ","
+	    DOWN("db2: 10:03:00 exited after 7 ms") ","
+	    DOWN("db1: no such program") ",{\"text\":\"link: cut: n1\"}]}}]}";
+	/* clang-format on */
+	struct buf b;
+
+	assert_int_equal(render(status, false, false, &b), ST_OK);
+	assert_non_null(strstr(buf_text(&b),
+	                       "ALARM upstream down: db1: 10:02:59 exited after 8181 ms\n"
+	                       "ALARM link: cut: n2\n"
+	                       "ALARM upstream down: db2: 10:03:00 exited after 7 ms\n"
+	                       "ALARM upstream down: db1: no such program\n"
+	                       "ALARM link: cut: n1\n"));
+	buf_close(&b);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -264,6 +289,7 @@ int main(void)
 	    cmocka_unit_test(missing_fields_are_shown_as_unknown),
 	    cmocka_unit_test(limits_are_shown_when_nearly_reached_or_exceeded),
 	    cmocka_unit_test(dead_member_is_not_shown_as_partitioned),
+	    cmocka_unit_test(one_failure_of_an_upstream_is_one_alarm),
 	};
 
 	return RUN_TESTS(tests);
