@@ -14,7 +14,10 @@ struct gateway;
  * text is a JSON object with "principal", "identity" (auth/identity/user.h; optional), "kind" (an
  * enum catalog_kind) and "name", as clients of /mcp see it. The optional "arguments" is a string of
  * JSON text. The answer to {"groups_of": USER} is instead a JSON array of the groups that the rules
- * file gives USER. HTTP thread only. */
+ * file gives USER, and that to {"upstream_of": TOOL} is {"upstream": NAME}.
+ *
+ * Without "name", it lists all that is allowed, and returns whether there is any. HTTP thread only.
+ */
 bool access_query_answer(const struct gateway *gw, const char *text, struct buf *b);
 
 #endif

@@ -10,6 +10,7 @@
 #include "lib/base/user_name.h"
 #include "mcp/catalog.h"
 #include "mcp/payload.h"
+#include "node/cli/names.h"
 #include "node/cli/node_lines.h"
 #include "node/feature/audit/query.h"
 #include "telemetry/audit/line_filter.h"
@@ -24,7 +25,7 @@ struct question {
 	const char *scopes;
 	const char *tool_set;
 	const char *arguments; /* JSON text, passed on as written so that duplicate keys are seen */
-	const char *name;
+	const char *name;      /* NULL to list all that is allowed */
 	enum catalog_kind kind;
 };
 
@@ -65,8 +66,8 @@ static bool parse_arguments(int argc, char **argv, struct question *q)
 	q->user = q->principal == NULL ? positional[0] : NULL;
 	q->name = positional[q->principal == NULL ? 1 : 0];
 	if (q->principal != NULL)
-		return n == 1 && q->groups == NULL && q->scopes == NULL;
-	return n == 2 && user_name_is_valid(q->user);
+		return n <= 1 && q->groups == NULL && q->scopes == NULL;
+	return (n == 1 || n == 2) && user_name_is_valid(q->user);
 }
 
 /* Return the items of a comma-separated list, which may be NULL, as a new array. */
@@ -103,12 +104,17 @@ static void print_answer(const struct question *q, const struct user_identity *i
 {
 	const bool allowed = response->exit_code == CLI_OK;
 
-	(void)printf("%s: %s", allowed ? "yes" : "no", describe_caller(q));
+	if (q->name != NULL)
+		(void)printf("%s: ", allowed ? "yes" : "no");
+	(void)printf("%s", describe_caller(q));
 	if (identity->key_id != NULL)
 		(void)printf(" with key %s", identity->key_id);
 	print_list(" in groups ", identity->groups);
 	print_list(" with scopes ", identity->scopes);
-	(void)printf(" may%s use %s\n", allowed ? "" : " not", q->name);
+	if (q->name == NULL)
+		(void)printf(" may use:\n");
+	else
+		(void)printf(" may%s use %s\n", allowed ? "" : " not", q->name);
 	(void)fwrite(response->out.base, 1, response->out.len, stdout);
 }
 
@@ -116,17 +122,19 @@ static void print_answer(const struct question *q, const struct user_identity *i
 static int ask(struct cli *c, const struct question *q, const struct user_identity *identity)
 {
 	json_auto_t *query =
-	    json_pack("{s:s, s:o*, s:i, s:s, s:s*, s:s*}", "principal",
+	    json_pack("{s:s, s:o*, s:i, s:s*, s:s*, s:s*}", "principal",
 	              q->principal == NULL ? "user" : q->principal, "identity",
 	              q->user == NULL ? NULL : user_identity_encode(identity), "kind", (int)q->kind,
 	              "name", q->name, "tool_set", q->tool_set, "arguments", q->arguments);
+	const bool lacks_identity = q->user != NULL && json_object_get(query, "identity") == NULL;
+	const bool lacks_name = q->name != NULL && json_object_get(query, "name") == NULL;
 	char *text = json_dumps(query, JSON_COMPACT);
 	const struct control_request request = {c->config.values.data_dir, "can-i",
 	                                        (const char *const[]){text}, 1, REQUEST_TIMEOUT_MS};
 	AUTO_CONTROL_RESULT response = {0};
 	int code = CLI_USAGE;
 
-	if (text == NULL || (q->user != NULL && json_object_get(query, "identity") == NULL))
+	if (text == NULL || lacks_identity || lacks_name)
 		(void)fprintf(stderr, "%s: can-i: the arguments must be UTF-8\n", c->program);
 	else
 		code = cli_request(c, &request, &response);
@@ -177,8 +185,9 @@ static int ask_with_given_groups(struct cli *c, const struct question *q)
 	return code;
 }
 
-/* Return the audit record of the latest OAuth login of a user on any node, or NULL. */
-static json_t *fetch_latest_login(struct cli *c, const char *user)
+/* Return the audit record of the latest OAuth login of a user on any node, or NULL. *ret_complete
+ * is false after a warning that a member did not respond. */
+static json_t *fetch_latest_login(struct cli *c, const char *user, bool *ret_complete)
 {
 	json_auto_t *filter = json_pack("{s:s, s:s, s:i, s:b}", "user", user, "method",
 	                                RECORD_METHOD_LOGIN, "limit", 1, "files", true);
@@ -193,18 +202,32 @@ static json_t *fetch_latest_login(struct cli *c, const char *user)
 		                   RECORD_METHOD_LOGIN))
 			login = audit_line_parse(list.lines[i - 1]);
 	}
+	for (size_t i = 0; i < json_array_size(list.unreachable); i++)
+		(void)fprintf(stderr,
+		              "%s: can-i: %s did not respond, and may have a later login of %s: "
+		              "pass --groups and --scopes\n",
+		              c->program, json_string_value(json_array_get(list.unreachable, i)),
+		              user);
+	*ret_complete = json_array_size(list.unreachable) == 0;
 	node_lines_close(&list);
 	return login;
 }
 
-static int ask_for_latest_token(struct cli *c, const struct question *q)
+static int ask_for_latest_token(struct cli *c, const struct question *q, const json_t *users)
 {
-	json_auto_t *login = fetch_latest_login(c, q->user);
+	bool complete;
+	json_auto_t *login = fetch_latest_login(c, q->user, &complete);
 	const struct user_identity identity = {.user = q->user,
 	                                       .groups = json_object_get(login, "groups"),
 	                                       .scopes = json_object_get(login, "scopes")};
-	const int code = ask(c, q, &identity);
+	const bool is_known = login != NULL || names_find_user(users, q->user) != NULL;
+	int code = CLI_FAILED;
 
+	if (!is_known)
+		names_report_unknown_user(c, users, q->user);
+	/* The rules may name someone who has not connected yet. */
+	if (is_known || q->name != NULL)
+		code = ask(c, q, &identity);
 	if (login == NULL)
 		(void)printf("  %s has no valid API key or recorded OAuth login: pass --groups and "
 		             "--scopes\n",
@@ -212,10 +235,10 @@ static int ask_for_latest_token(struct cli *c, const struct question *q)
 	else
 		(void)printf("  according to the OAuth token of %s, which has %zu group(s)\n",
 		             json_get_str(login, "time"), json_array_size(identity.groups));
-	return code;
+	return complete ? code : CLI_DOWN;
 }
 
-static int ask_for_each_key(struct cli *c, const struct question *q)
+static int ask_for_each_key(struct cli *c, const struct question *q, const json_t *users)
 {
 	json_auto_t *keys = fetch_list(c, "list_keys");
 	int code = keys == NULL ? CLI_DOWN : CLI_FAILED;
@@ -236,27 +259,22 @@ static int ask_for_each_key(struct cli *c, const struct question *q)
 		code = result == CLI_FAILED ? code : result;
 	}
 	if (keys != NULL && !found)
-		code = ask_for_latest_token(c, q);
+		code = ask_for_latest_token(c, q, users);
 	return code;
 }
 
 static int ask_for_user(struct cli *c, const struct question *q)
 {
 	json_auto_t *users = fetch_list(c, "list_users");
-	bool blocked = false;
 
 	if (users == NULL)
 		return CLI_DOWN;
-	for (size_t i = 0; !blocked && i < json_array_size(users); i++)
-		blocked =
-		    user_names_equal(json_get_str(json_array_get(users, i), "user"), q->user) &&
-		    json_get_bool(json_array_get(users, i), "blocked");
-	if (blocked) {
+	if (json_get_bool(names_find_user(users, q->user), "blocked")) {
 		(void)printf("no: %s is blocked, whatever the rules grant\n", q->user);
 		return CLI_FAILED;
 	}
 	return q->groups != NULL || q->scopes != NULL ? ask_with_given_groups(c, q)
-	                                              : ask_for_each_key(c, q);
+	                                              : ask_for_each_key(c, q, users);
 }
 
 static bool is_json_object(const char *text)
@@ -273,13 +291,14 @@ static int can_i_command(struct cli *c, int argc, char **argv)
 
 	if (!parse_arguments(argc, argv, &q)) {
 		(void)fprintf(stderr,
-		              "usage: %s can-i USER [--prompt|--resource] NAME [--groups A,B] "
+		              "usage: %s can-i USER [--prompt|--resource] [NAME] [--groups A,B] "
 		              "[--scopes A,B] [--tool-set SET] [--arguments JSON]\n"
-		              "       %s can-i --anonymous|--token [--prompt|--resource] NAME\n",
+		              "       %s can-i --anonymous|--token [--prompt|--resource] [NAME]\n",
 		              c->program, c->program);
 		return CLI_USAGE;
 	}
-	if (q.arguments != NULL && (q.kind != CATALOG_TOOL || !is_json_object(q.arguments))) {
+	if (q.arguments != NULL &&
+	    (q.name == NULL || q.kind != CATALOG_TOOL || !is_json_object(q.arguments))) {
 		(void)fprintf(stderr,
 		              "%s: can-i: --arguments needs a tool and a JSON object, such as "
 		              "'{\"repo\": \"docs\"}'\n",
@@ -308,13 +327,13 @@ static const struct cli_flag can_i_flags[] = {
 const struct cli_command can_i_commands[] = {
     {.name = "can-i",
      .group = CLI_GROUP_USERS,
-     .args = "USER NAME [OPTION...]",
-     .summary = "Check whether a user may use a tool, and why",
+     .args = "USER [NAME] [OPTION...]",
+     .summary = "List a user's tools, or explain the access to one",
      .details = "Shows which of the local node's access rules grants NAME to USER, or why none "
                 "does. Groups and scopes default to those of the user's API keys or latest OAuth "
-                "login. Exits with 0 for yes and 1 for no.",
+                "login. Exits with 0 for yes and 1 for no. Without NAME, lists the tools that USER "
+                "may use.",
      .example = "bob github_delete_branch --groups dev",
-     .min_args = 1,
      .max_args = 5,
      .flags = can_i_flags,
      .run = can_i_command},
