@@ -21,6 +21,7 @@ enum {
 	WORK_PER_ENTRY = 20,
 	COMBINATIONS_MAX = 5000, /* of a user with a group or with scopes */
 	EXAMPLES_MAX = 10,       /* names that are listed when a whole server is gained or lost */
+	LONG_LINE = 500,         /* bytes of gains or losses, after which those names are omitted */
 };
 
 static const struct {
@@ -55,7 +56,7 @@ struct comparison {
 	struct side before;
 	struct side after;
 	json_t *servers; /* by name: whether its catalog differs */
-	json_t *results; /* [LOSSES, GAINS], by a server's name and the IDs of the rules for it */
+	json_t *results; /* see compute_result(); by a server's name and the IDs of its rules */
 	json_t *changes; /* arrays of callers' labels, by the text of their gains and losses */
 	size_t work;
 	size_t combinations; /* including those beyond COMBINATIONS_MAX */
@@ -454,7 +455,7 @@ static json_t *format_difference(json_t *grants, const json_t *except, const cha
 	return json_text(text_of(&text));
 }
 
-/* Return a new value for comparison.results. */
+/* Return a new value for comparison.results: [LOSSES, GAINS, LOSES_ALL, GAINS_ALL]. */
 static json_t *compute_result(struct comparison *diff, const struct caller *caller,
                               const char *server)
 {
@@ -469,9 +470,10 @@ static json_t *compute_result(struct comparison *diff, const struct caller *call
 		add_patterns(&diff->before, server, before, &diff->work);
 		add_patterns(&diff->after, server, after, &diff->work);
 	}
-	return json_pack("[o, o]",
+	return json_pack("[o, o, b, b]",
 	                 format_difference(before, after, had_all && !has_all ? server : NULL),
-	                 format_difference(after, before, has_all && !had_all ? server : NULL));
+	                 format_difference(after, before, has_all && !had_all ? server : NULL),
+	                 had_all && !has_all, has_all && !had_all);
 }
 
 /* Append everything besides the catalog on which the caller's access to a server depends. */
@@ -486,12 +488,23 @@ static void append_fingerprint(const struct side *side, const char *server, stru
 	}
 }
 
+/* text and whole_server are as for format_difference(). */
+static void add_difference(struct side *side, const char *text, const char *whole_server)
+{
+	if (whole_server != NULL && side->exclusive.len > LONG_LINE)
+		buf_printf(&side->exclusive, ", full access to %s", whole_server);
+	else
+		buf_printf(&side->exclusive, "%s", text);
+}
+
 static void compare_server(struct comparison *diff, const struct caller *caller, const char *server,
                            bool catalog_differs)
 {
 	AUTO_BUF key = buf_with_limit(SIZE_MAX);
 	const char *losses = ", (out of memory)";
 	const char *gains = losses;
+	int loses_all = 0;
+	int gains_all = 0;
 	size_t half;
 
 	diff->work += 4 * (1 + diff->before.n_own + diff->after.n_own);
@@ -505,10 +518,10 @@ static void compare_server(struct comparison *diff, const struct caller *caller,
 	if (json_object_get(diff->results, buf_text(&key)) == NULL)
 		(void)json_object_set_new(diff->results, buf_text(&key),
 		                          compute_result(diff, caller, server));
-	(void)json_unpack(json_object_get(diff->results, buf_text(&key)), "[s, s]", &losses,
-	                  &gains);
-	buf_printf(&diff->before.exclusive, "%s", losses);
-	buf_printf(&diff->after.exclusive, "%s", gains);
+	(void)json_unpack(json_object_get(diff->results, buf_text(&key)), "[s, s, b, b]", &losses,
+	                  &gains, &loses_all, &gains_all);
+	add_difference(&diff->before, losses, loses_all ? server : NULL);
+	add_difference(&diff->after, gains, gains_all ? server : NULL);
 }
 
 /* --- All callers ----------------------------------------------------------------------------- */

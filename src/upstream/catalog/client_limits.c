@@ -110,6 +110,7 @@ static void check_tool_count(const struct endpoint_check *check, const struct ca
 	AUTO_BUF sources = buf_with_limit(SIZE_MAX);
 	AUTO_BUF problem = buf_with_limit(SIZE_MAX);
 	size_t of_source = 0;
+	size_t n_sources = 0;
 	size_t total = 0;
 
 	for (size_t i = 0; i < n; i++) {
@@ -122,6 +123,11 @@ static void check_tool_count(const struct endpoint_check *check, const struct ca
 		           source->name == NULL ? "the node itself" : source->name);
 		total += of_source;
 		of_source = 0;
+		n_sources++;
+	}
+	if (n_sources > NAMES_SHOWN) {
+		buf_reset(&sources);
+		buf_printf(&sources, "of %zu servers", n_sources);
 	}
 	if (total <= WINDSURF_TOOLS_MAX || buf_text(&sources) == NULL)
 		return;

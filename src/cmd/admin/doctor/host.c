@@ -500,19 +500,35 @@ static void report_quota_enforcement(struct doctor *d, const json_t *status)
 
 static void report_opt_outs(struct doctor *d, const json_t *status, int level)
 {
+	enum { NAMES_MAX = 1000 }; /* bytes, so that they fit in a finding */
+	const char *remedy =
+	    "unless you trust an upstream and all its users, set \"sandbox\": true in its entry";
+	AUTO_BUF names = buf_with_limit(SIZE_MAX);
 	const json_t *upstream;
+	size_t n = 0;
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
 		if (json_is_false(json_object_get(upstream, "sandboxed")))
-			doctor_report(
-			    d, level,
-			    level == DOCTOR_OK ? NULL
-			                       : "unless you trust it and all its users, set "
-			                         "\"sandbox\": true in its entry",
-			    "upstream %s runs without the sandbox, with full access to this node",
-			    json_get_str(upstream, "name"));
+			buf_printf(&names, "%s%s", n++ > 0 ? ", " : "",
+			           json_get_str(upstream, "name"));
 	}
+	if (n == 0)
+		return;
+	if (level == DOCTOR_OK)
+		remedy = NULL;
+	if (names.len > NAMES_MAX || buf_text(&names) == NULL)
+		doctor_report(
+		    d, level, remedy,
+		    "%zu upstreams run without the sandbox, with full access to this node", n);
+	else if (n > 1)
+		doctor_report(d, level, remedy,
+		              "upstreams %s run without the sandbox, with full access to this node",
+		              buf_text(&names));
+	else
+		doctor_report(d, level, remedy,
+		              "upstream %s runs without the sandbox, with full access to this node",
+		              buf_text(&names));
 }
 
 void doctor_check_sandbox(struct doctor *d)

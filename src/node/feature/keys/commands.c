@@ -180,15 +180,40 @@ static void print_table(const struct column *columns, const json_t *rows)
 		print_row(columns, widths, row);
 }
 
+/* Return a new array of the rows, ordered by user. */
+static json_t *sort_by_user(const json_t *rows)
+{
+	json_t *sorted = json_array();
+	json_t *row;
+	size_t i;
+
+	json_array_foreach (rows, i, row) {
+		const char *user = json_get_str(row, "user");
+		size_t low = 0;
+
+		for (size_t high = i; low < high;) {
+			const size_t middle = (low + high) / 2;
+
+			if (strcmp(json_get_str(json_array_get(sorted, middle), "user"), user) <= 0)
+				low = middle + 1;
+			else
+				high = middle;
+		}
+		(void)json_array_insert(sorted, low, row);
+	}
+	return sorted;
+}
+
 static int print_listing(struct cli *c, int argc, char **argv, const char *function,
                          const struct column *columns)
 {
 	const bool json = cli_has_flag(argc, argv, "--json");
 	json_auto_t *rows = NULL;
 	const int code = call_node(c, &function, 1, json ? NULL : &rows);
+	json_auto_t *sorted = sort_by_user(rows);
 
 	if (rows != NULL)
-		print_table(columns, rows);
+		print_table(columns, sorted);
 	return code;
 }
 
