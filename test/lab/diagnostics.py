@@ -74,7 +74,9 @@ def bug_report(node):
     """Return the texts in a new archive, by their paths below its top directory."""
     with tempfile.TemporaryDirectory(dir=node.lab.directory) as directory:
         path = directory + "/report.tar"
-        node.admin("bug-report", path)
+        done = node.admin("bug-report", path, code=None)
+        is_partial = ": no response" in done.stdout or ": incomplete" in done.stdout
+        assert done.returncode == int(is_partial), done
         assert os.stat(path).st_mode & 0o777 == 0o600
         assert "File exists" in node.run("erlmcp-admin", "bug-report", path).stderr
         with tarfile.open(path) as archive:

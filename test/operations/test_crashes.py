@@ -156,7 +156,7 @@ def test_hang_and_watchdog(thread):
         node.restart()
         node.lab.wait_serving()
         assert 'erlmcp_alarm_active{alarm="crashed"} 0' in node.admin("metrics").text
-        assert peer.admin("timeline").text.count("crash: SIGABRT") == 1
+        assert peer.admin("timeline", code=None).text.count("crash: SIGABRT") == 1
 
 
 def test_released_symbols(tmp_path):

@@ -26,6 +26,14 @@ def admin_json(node, *arguments):
     return json.loads(screen(node, *arguments, "--json"))
 
 
+def read_timeline(node, *arguments):
+    """Return the parsed timeline. The command must fail exactly if a node did not respond."""
+    done = node.admin("timeline", *arguments, "--json", code=None)
+    timeline = json.loads(done.stdout)
+    assert done.returncode == int(any(one["source"] == "silent" for one in timeline["nodes"]))
+    return timeline
+
+
 def wait_healthy_leader(lab):
     """Wait for a healthy cluster and return its leader and the leader's `explain` report."""
 
@@ -109,7 +117,7 @@ def wait_complete_timeline(node, *arguments):
     """Wait for a timeline that includes every node, with small clock errors."""
 
     def report():
-        timeline = admin_json(node, "timeline", *arguments)
+        timeline = read_timeline(node, *arguments)
         precise = all(e["error_us"] < ERROR_MAX_US for e in timeline["events"])
         return precise and all(one["source"] == "live" for one in timeline["nodes"]) and timeline
 
@@ -128,7 +136,7 @@ def test_timeline_of_a_partition(lab):
     others = lab.others(leader)
     lab.wait_serving(*others, timeout=60)
     # During the partition, a node reports its own events and lists the unreachable peers.
-    alone = admin_json(leader, "timeline")
+    alone = read_timeline(leader)
     assert {e["node"] for e in alone["events"]} == {leader.name}, alone
     assert sorted(node["source"] for node in alone["nodes"]) == ["live", "silent", "silent"]
     assert (
@@ -142,7 +150,7 @@ def test_timeline_of_a_partition(lab):
         leader.cont()
         return any(
             e["event"] == "paused" and e["record"]["boot_us"] > cut_us
-            for e in admin_json(leader, "timeline")["events"]
+            for e in read_timeline(leader)["events"]
         )
 
     wait_until(pause_is_recorded, 60, f"{leader} records a pause")
@@ -187,16 +195,16 @@ def test_timeline_of_a_partition(lab):
     assert len(event_indexes(again, "start")) == 4, event_indexes(again, "start")
     for node in lab.nodes:
         node.stop(timeout=60)
-    offline = admin_json(leader, "timeline", *[node.data for node in lab.nodes])
+    offline = read_timeline(leader, *[node.data for node in lab.nodes])
     check_order(offline)
     assert len(offline["events"]) >= len(again["events"])
     assert (
         node_entry(offline, leader)["downtime_us"]
         >= healed_us - report["events"][fence[0]]["record"]["boot_us"]
     )
-    one = admin_json(leader, "timeline", "--node", others[0].name, *[n.data for n in lab.nodes])
+    one = read_timeline(leader, "--node", others[0].name, *[n.data for n in lab.nodes])
     assert {e["node"] for e in one["events"]} == {others[0].name}, one
-    assert {one["name"]: one["source"] for one in admin_json(leader, "timeline")["nodes"]}[
+    assert {one["name"]: one["source"] for one in read_timeline(leader)["nodes"]}[
         leader.name
     ] == "file"
     last = screen(leader, "explain", code=2)
@@ -217,7 +225,7 @@ def test_timeline_arguments():
         lab.wait_serving()
         done = node.run("erlmcp-admin", "timeline", "--node", "nobody")
         assert done.returncode == 64 and node.name in done.stderr, done.stderr
-        assert admin_json(node, "timeline", "--since", "2100-01-01T00:00:00")["events"] == []
+        assert read_timeline(node, "--since", "2100-01-01T00:00:00")["events"] == []
         assert "starts" in screen(node, "timeline", "--since", "1h", "--node", node.name)
 
 

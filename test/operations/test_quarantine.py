@@ -65,6 +65,18 @@ class Cluster(Gateway):
 
         return wait_until(supervise, 120, what)
 
+    def lift(self, node, name):
+        """An attempt that timed out may have had its effect, which leaves none for the next."""
+        attempts = []
+
+        def is_lifted():
+            done = node.admin("lift-quarantine", name, code=None)
+            attempts.append(done)
+            return done.returncode == 0 or "not in quarantine on any member" in done.stderr
+
+        self.wait(is_lifted, "lifted")
+        assert "not in quarantine on any member" not in attempts[0].stderr
+
     def wait_served(self, user):
         self.wait(lambda: '"done"' in attempt(user), f"{user.name} is served")
 
@@ -113,10 +125,7 @@ def test_user_behind_haproxy():
             lab.wait(lambda: "in quarantine" in attempt(mallory, "POISON"), "mallory is refused")
             lab.wait_served(carol)
             assert lab.crashes == crashes
-            lab.wait(
-                lambda: first.admin("lift-quarantine", "mallory", code=None).returncode == 0,
-                "lifted",
-            )
+            lab.lift(first, "mallory")
             for node in lab.nodes:
                 lab.wait_served(User(node, "mallory", mallory.key))
 
@@ -148,9 +157,7 @@ def test_refused_user():
         )
         assert lab.crashes == 3
 
-        lab.wait(
-            lambda: node.admin("lift-quarantine", "mallory", code=None).returncode == 0, "lifted"
-        )
+        lab.lift(node, "mallory")
         lab.wait(
             lambda: not os.path.exists(node.data + "/crash-suspects"), "the history is deleted"
         )
@@ -260,9 +267,7 @@ def test_stored_catalog():
         lab.wait(lambda: carol.send("GET", path="/readyz").status == 200, "the node is ready")
         crashes = lab.crashes
         lab.set_fault("")
-        lab.wait(
-            lambda: node.admin("lift-quarantine", "notes", code=None).returncode == 0, "lifted"
-        )
+        lab.lift(node, "notes")
         lab.wait_served(carol)
         assert lab.crashes == crashes
 

@@ -9,6 +9,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
+#include "node/cli/names.h"
 #include "node/cli/node_lines.h"
 #include "node/cli/remote.h"
 
@@ -183,15 +184,22 @@ static int print_new_entries(struct log_reader *r, bool retry_silent)
 	return complete && json_object_size(r->silent) == 0 ? CLI_OK : CLI_FAILED;
 }
 
-/* Distinguish a misspelled name from a quiet upstream. Returns false after printing an error. */
-static bool check_upstream(const struct log_reader *r, const json_t *status)
+/* Like print_new_entries(), for the first query. Its result can also be empty because the
+ * upstream's name is misspelled or is that of a tool. Returns false after printing an error. */
+static bool print_first_entries(struct log_reader *r, const json_t *status, int *ret_code)
 {
-	const char *name = json_get_str(r->filter, "upstream");
+	const char *given = json_get_str(r->filter, "upstream");
+	const char *name;
 
-	if (status == NULL || json_object_size(r->positions) > 0 ||
-	    json_find(json_object_get(status, "upstreams"), "name", name) != NULL)
+	*ret_code = print_new_entries(r, true);
+	if (*ret_code == CLI_DOWN || status == NULL || json_object_size(r->positions) > 0)
 		return true;
-	return usage_error(name, "no such upstream; `erlmcp-admin upstreams` lists them");
+	name = names_resolve_upstream(r->cli, json_object_get(status, "upstreams"), given);
+	if (name != NULL && strcmp(name, given) != 0) {
+		(void)json_object_set_new(r->filter, "upstream", json_string(name));
+		*ret_code = print_new_entries(r, false);
+	}
+	return name != NULL;
 }
 
 static void follow(struct log_reader *r)
@@ -206,14 +214,17 @@ static void follow(struct log_reader *r)
 
 static int print_logs(struct log_reader *r, const json_t *status)
 {
+	const char *user = json_opt_str(r->filter, "user");
 	int code;
 
 	if (!select_nodes(r))
 		return CLI_USAGE;
-	code = print_new_entries(r, true);
+	if (!print_first_entries(r, status, &code))
+		return CLI_FAILED;
 	if (code == CLI_DOWN)
 		return code;
-	if (!check_upstream(r, status))
+	/* With --follow, the operator may be waiting for a user's first call. */
+	if (user != NULL && r->printed == 0 && !names_check_user(r->cli, user) && !r->follow)
 		return CLI_FAILED;
 	if (r->follow)
 		follow(r);

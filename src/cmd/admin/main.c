@@ -217,7 +217,7 @@ static const struct cli_command core_commands[] = {
      .summary = "Write an archive to attach to a bug report",
      .details = "FILE is a new tar archive with the versions, settings, status, events, metrics, "
                 "logs and crash reports of all reachable members. It omits secrets and users' "
-                "data. The command needs no quorum.",
+                "data. The command needs no quorum, and exits with 1 if the archive is incomplete.",
      .example = "/tmp/report.tar",
      .min_args = 1,
      .max_args = 1,
@@ -227,7 +227,8 @@ static const struct cli_command core_commands[] = {
      .args = "[OPTION...] [RECORDER...]",
      .summary = "List the recent events and downtime of all nodes",
      .details = "If RECORDER files or directories are given, only those flight recorders are read. "
-                "TIME is a duration before now or a time of day, such as 5m, 2h or 03:10.",
+                "TIME is a duration before now or a time of day, such as 5m, 2h or 03:10. Exits "
+                "with 1 if a node's events are missing.",
      .example = "--since 15m",
      .max_args = 40,
      .flags = timeline_flags,
@@ -252,12 +253,21 @@ static const struct cli_command core_commands[] = {
      .run = sync_command},
     {.name = "upstreams",
      .group = CLI_GROUP_SERVERS,
-     .args = "[--json] | update UPSTREAM",
+     .args = "[UPSTREAM] [--json] | update UPSTREAM",
      .summary = "Show the upstream MCP servers, or update one",
      .details =
          "Shows the state, clients, timings and errors on every node, and exits with 1 if any "
-         "upstream is failing. With update, reinstalls an npx or uvx package on every node.",
+         "upstream is failing or a node did not respond. More than ten upstreams are summarized in "
+         "a table. With update, reinstalls an npx or uvx package on every node.",
      .example = "update github",
+     .max_args = 2,
+     .flags = cli_json_flags,
+     .run = upstreams_show},
+    {.name = "servers",
+     .group = CLI_GROUP_SERVERS,
+     .args = "[UPSTREAM] [--json] | update UPSTREAM",
+     .summary = "Same as `upstreams`",
+     .example = "github",
      .max_args = 2,
      .flags = cli_json_flags,
      .run = upstreams_show},

@@ -9,10 +9,13 @@
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
 #include "node/cli/format.h"
+#include "node/cli/names.h"
 #include "node/cli/remote.h"
 #include "node/cli/status.h"
 
 enum { REQUEST_TIMEOUT_MS = 3000, RESPONSE_MAX = 1 << 20, DURATION_TEXT_MAX = 32 };
+enum { REACHABLE_TIMEOUT_MS = 10000 }; /* for a member that is known to be running */
+enum { DETAILED_MAX = 10 };            /* more upstreams than this are summarized in a table */
 enum { CONFIG_POLL_MS = 250, CONFIG_WAIT_MS = 3000 };
 enum { UPDATE_POLL_MS = 250, UPDATE_POLLS = 15 * 60 * 4, UPDATE_SILENT_POLLS = 30 * 4 };
 
@@ -223,53 +226,160 @@ static void print_heading(struct formatter *p, const char *name, json_t *by_node
 		               2, 0);
 }
 
-/* Append a human-readable report of all upstreams to b. by_node maps each node name to its array of
- * upstreams (format: node/status/upstreams_json.h), or to null if the node did not respond. Returns
- * false if an upstream has failed on any node, or if no node responded. */
-static bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
+/* Return a new array with one node's entry for each upstream that any node has. */
+static json_t *list_upstreams(json_t *by_node)
 {
-	struct formatter p = {.out = b, .color = color};
-	json_auto_t *names = json_object();
-	bool healthy = true;
-	bool any_responded = false;
+	json_t *upstreams = json_array();
 	const char *node;
-	const char *name;
 	json_t *list;
 	json_t *u;
 	size_t i;
 
 	json_object_foreach (by_node, node, list) {
-		json_array_foreach (list, i, u)
-			(void)json_object_set_new(names, json_get_str(u, "name"), json_true());
-		if (json_is_null(list))
-			buf_printf(b, "%s is not responding.\n", node);
-		any_responded = any_responded || !json_is_null(list);
-	}
-	json_object_foreach (names, name, u) {
-		print_heading(&p, name, by_node);
-		json_object_foreach (by_node, node, list) {
-			const json_t *entry = find_upstream(list, name);
-
-			if (entry != NULL)
-				print_node_row(&p, node, entry);
-			healthy = healthy && !has_failed(entry) && !is_failing(entry);
+		json_array_foreach (list, i, u) {
+			if (find_upstream(upstreams, json_get_str(u, "name")) == NULL)
+				(void)json_array_append(upstreams, u);
 		}
 	}
-	json_object_foreach (by_node, node, list)
-		print_node_totals(b, node, list);
-	if (any_responded && json_object_size(names) == 0)
+	return upstreams;
+}
+
+static bool has_warning(const json_t *u)
+{
+	static const char *const texts[] = {"last_denial", "list_error", "oauth_error",
+	                                    "shared_scratch"};
+
+	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
+		if (json_get_str(u, texts[i])[0] != '\0')
+			return true;
+	}
+	return json_get_int(u, "conflicts") > 0 ||
+	       json_get_str(json_object_get(u, "package"), "error")[0] != '\0';
+}
+
+/* One upstream on all nodes that responded. */
+struct upstream_summary {
+	const char *state; /* borrowed; a failure takes precedence, and then "up" */
+	long long tools;
+	long long clients;
+	long long recent_calls;
+	long long recent_failures;
+	bool unsandboxed;
+	bool unhealthy;
+	bool has_warning;
+};
+
+static struct upstream_summary summarize(json_t *by_node, const char *name)
+{
+	struct upstream_summary sum = {.state = ""};
+	json_auto_t *versions = json_object();
+	const char *node;
+	json_t *list;
+
+	json_object_foreach (by_node, node, list) {
+		const json_t *u = find_upstream(list, name);
+
+		if (u == NULL)
+			continue;
+		if (has_failed(u) || is_failing(u)) {
+			sum.unhealthy = true;
+			sum.state = has_failed(u) ? "failed" : "failing";
+		} else if (!sum.unhealthy && strcmp(sum.state, "up") != 0) {
+			sum.state = json_get_str(u, "state");
+		}
+		if (json_get_int(u, "tools") > sum.tools)
+			sum.tools = json_get_int(u, "tools");
+		sum.clients += json_get_int(u, "clients");
+		sum.recent_calls += json_get_int(u, "recent_calls");
+		sum.recent_failures += json_get_int(u, "recent_failures");
+		sum.unsandboxed |= json_is_false(json_object_get(u, "sandboxed"));
+		sum.has_warning |= has_warning(u);
+		if (json_get_str(u, "version")[0] != '\0')
+			(void)json_object_set_new(versions, json_get_str(u, "version"),
+			                          json_true());
+	}
+	sum.has_warning |= json_object_size(versions) > 1;
+	return sum;
+}
+
+static void print_table(struct formatter *p, json_t *by_node, const json_t *upstreams)
+{
+	const json_t *u;
+	size_t i;
+
+	buf_printf(p->out, "%-26s %-10s %5s %7s %7s %7s\n", "UPSTREAM", "STATE", "TOOLS", "CLIENTS",
+	           "CALLS", "FAILED");
+	json_array_foreach (upstreams, i, u) {
+		const struct upstream_summary sum = summarize(by_node, json_get_str(u, "name"));
+
+		buf_printf(p->out, "%-26s ", json_get_str(u, "name"));
+		format_colored(p, sum.unhealthy ? "31" : "32", sum.state);
+		buf_printf(p->out, "%*s %5lld %7lld %7lld %7lld%s\n", 10 - (int)strlen(sum.state),
+		           "", sum.tools, sum.clients, sum.recent_calls, sum.recent_failures,
+		           sum.unsandboxed ? "  no sandbox" : "");
+	}
+	buf_printf(
+	    p->out,
+	    "Calls are those of the last 5 min. `erlmcp-admin upstreams NAME` has details.\n\n");
+}
+
+static void print_details(struct formatter *p, json_t *by_node, const char *name)
+{
+	const char *node;
+	json_t *list;
+
+	print_heading(p, name, by_node);
+	json_object_foreach (by_node, node, list) {
+		const json_t *entry = find_upstream(list, name);
+
+		if (entry != NULL)
+			print_node_row(p, node, entry);
+	}
+}
+
+/* Append a human-readable report of all upstreams to b. by_node maps each node name to its array of
+ * upstreams (format: node/status/upstreams_json.h), or to null if the node did not respond. Returns
+ * false if an upstream has failed on any node, or if a node did not respond. */
+static bool upstreams_format_report(json_t *by_node, bool color, struct buf *b)
+{
+	struct formatter p = {.out = b, .color = color};
+	json_auto_t *upstreams = list_upstreams(by_node);
+	const bool is_summarized = json_array_size(upstreams) > DETAILED_MAX;
+	size_t responded = 0;
+	bool healthy = true;
+	const char *node;
+	json_t *list;
+	json_t *u;
+	size_t i;
+
+	if (is_summarized)
+		print_table(&p, by_node, upstreams);
+	json_array_foreach (upstreams, i, u) {
+		const struct upstream_summary sum = summarize(by_node, json_get_str(u, "name"));
+
+		if (!is_summarized || sum.unhealthy || sum.has_warning)
+			print_details(&p, by_node, json_get_str(u, "name"));
+		healthy = healthy && !sum.unhealthy;
+	}
+	json_object_foreach (by_node, node, list) {
+		if (json_is_null(list))
+			buf_printf(b, "%s is not responding.\n", node);
+		else
+			responded++;
+	}
+	if (responded > 0 && json_array_size(upstreams) == 0)
 		buf_printf(b, "No upstreams are configured (see the mcp_servers_file setting).\n");
-	return healthy && any_responded;
+	return healthy && responded > 0 && responded == json_object_size(by_node);
 }
 
 /* --- Querying nodes -------------------------------------------------------------------------- */
 
-static void query_node(const struct cli *c, const char *node, json_t *by_node)
+static void query_node(const struct cli *c, const char *node, int timeout_ms, json_t *by_node)
 {
 	const struct remote_call call = {.node = node,
 	                                 .module = "erlmcp_upstreams",
 	                                 .function = "list",
-	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
+	                                 .timeout_ms = timeout_ms};
 	json_t *list = NULL;
 	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
 
@@ -299,10 +409,13 @@ static json_t *query_all_nodes(struct cli *c)
 		if (strcmp(name, json_get_str(status, "node")) == 0)
 			(void)json_object_set(by_node, name, json_object_get(status, "upstreams"));
 		else
-			query_node(c, name, by_node);
+			query_node(c, name,
+			           json_get_bool(m, "heard") ? REACHABLE_TIMEOUT_MS
+			                                     : REQUEST_TIMEOUT_MS,
+			           by_node);
 	}
 	for (i = 0; status == NULL && i < v->n_expected; i++)
-		query_node(c, v->expected[i], by_node);
+		query_node(c, v->expected[i], REQUEST_TIMEOUT_MS, by_node);
 	return by_node;
 }
 
@@ -313,7 +426,7 @@ static json_t *query_config(struct cli *c, const char *node)
 	const struct remote_call call = {.node = node,
 	                                 .module = "erlmcp_upstreams",
 	                                 .function = "configuration",
-	                                 .timeout_ms = REQUEST_TIMEOUT_MS};
+	                                 .timeout_ms = REACHABLE_TIMEOUT_MS};
 	json_auto_t *status =
 	    strcmp(node, c->config.values.node_name) == 0 ? remote_local_status(c) : NULL;
 	json_t *config = json_incref(json_object_get(status, "upstream_config"));
@@ -460,7 +573,8 @@ static const char *explain_missing_digest(const json_t *config)
 }
 
 /* Append the digest and any load error of each node's configuration to b, and add them to its
- * upstreams in by_node. Returns false if there is an error or a difference. */
+ * upstreams in by_node. Returns false if there is an error or a difference, or if one is missing.
+ */
 static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 {
 	json_auto_t *findings = json_object();
@@ -474,6 +588,8 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 		json_t *config = json_object_get(configs, node);
 		const char *digest = json_get_str(config, "digest");
 
+		if (config == NULL && !json_is_null(list))
+			buf_printf(b, "%s did not report its configuration.\n", node);
 		if (config == NULL)
 			continue;
 		for (size_t i = 0; i < json_array_size(list); i++)
@@ -498,7 +614,7 @@ static bool report_configs(struct cli *c, json_t *by_node, struct buf *b)
 		                 "`erlmcp-admin status`."
 		               : "Install the same mcp_servers_file on all of them.");
 	print_findings(b, findings);
-	return valid && !differ;
+	return valid && !differ && json_object_size(configs) == json_object_size(by_node);
 }
 
 /* --- Updating -------------------------------------------------------------------------------- */
@@ -551,7 +667,7 @@ static bool await_update(const struct cli *c, json_t *by_node, const char *node,
 	bool ok;
 
 	for (unsigned polls = 0;; polls++) {
-		query_node(c, node, by_node);
+		query_node(c, node, REQUEST_TIMEOUT_MS, by_node);
 		package = find_package(by_node, node, name);
 		if (json_get_int(package, "updated") >= ticket)
 			break;
@@ -596,34 +712,75 @@ static int update_all_nodes(struct cli *c, const char *name)
 
 /* --- The command ----------------------------------------------------------------------------- */
 
-static int show_all_nodes(struct cli *c, int argc, char **argv)
+/* Reduce by_node to the upstream that name refers to. Returns false after printing an error. */
+static bool select_upstream(const struct cli *c, json_t *by_node, const char *name)
+{
+	json_auto_t *upstreams = list_upstreams(by_node);
+	bool any_responded = false;
+	const char *node;
+	json_t *list;
+
+	json_object_foreach (by_node, node, list)
+		any_responded |= json_is_array(list);
+	if (any_responded)
+		name = names_resolve_upstream(c, upstreams, name);
+	if (name == NULL)
+		return false;
+	json_object_foreach (by_node, node, list) {
+		for (size_t i = json_array_size(list); i-- > 0;) {
+			if (strcmp(json_get_str(json_array_get(list, i), "name"), name) != 0)
+				(void)json_array_remove(list, i);
+		}
+	}
+	return true;
+}
+
+/* name is NULL for all upstreams, along with the nodes' totals and configurations. */
+static int print_report(struct cli *c, const char *name, bool as_json)
+{
+	json_auto_t *by_node = query_all_nodes(c);
+	AUTO_BUF b = buf_with_limit(SIZE_MAX);
+	const char *node;
+	json_t *list;
+	bool healthy;
+
+	if (name != NULL && !select_upstream(c, by_node, name))
+		return CLI_FAILED;
+	healthy = upstreams_format_report(by_node, cli_use_color(stdout), &b);
+	if (name == NULL) {
+		json_object_foreach (by_node, node, list)
+			print_node_totals(&b, node, list);
+		healthy &= report_configs(c, by_node, &b);
+	}
+	if (as_json)
+		(void)json_dumpf(by_node, stdout, JSON_INDENT(2) | JSON_ENSURE_ASCII);
+	else
+		(void)fwrite(b.base, 1, b.len, stdout);
+	return healthy ? CLI_OK : CLI_FAILED;
+}
+
+static int show_all_nodes(struct cli *c, const char *name, bool as_json)
 {
 	int code = cli_load_config(c, CLI_LOAD_CONNECT);
-	json_auto_t *by_node = code == CLI_OK ? query_all_nodes(c) : NULL;
-	AUTO_BUF b = buf_with_limit(RESPONSE_MAX);
 
-	if (code == CLI_OK && by_node == NULL)
-		code = CLI_DOWN;
-	if (by_node != NULL) {
-		code = upstreams_format_report(by_node, cli_use_color(stdout), &b) ? CLI_OK
-		                                                                   : CLI_FAILED;
-		if (!report_configs(c, by_node, &b))
-			code = CLI_FAILED;
-		if (cli_has_flag(argc, argv, "--json"))
-			(void)json_dumpf(by_node, stdout, JSON_INDENT(2) | JSON_ENSURE_ASCII);
-		else
-			(void)fwrite(b.base, 1, b.len, stdout);
-	}
+	if (code == CLI_OK)
+		code = print_report(c, name, as_json);
 	config_close(&c->config);
 	return code;
 }
 
 int upstreams_show(struct cli *c, int argc, char **argv)
 {
+	const bool as_json = cli_has_flag(argc, argv, "--json");
+	const int n_names = argc - (int)as_json;
+
 	if (argc == 2 && strcmp(argv[0], "update") == 0)
 		return update_all_nodes(c, argv[1]);
-	if (argc == (int)cli_has_flag(argc, argv, "--json"))
-		return show_all_nodes(c, argc, argv);
-	(void)fprintf(stderr, "usage: %s upstreams [--json] | update UPSTREAM\n", c->program);
+	if (n_names == 0)
+		return show_all_nodes(c, NULL, as_json);
+	if (n_names == 1 && strcmp(argv[0], "update") != 0)
+		return show_all_nodes(c, argv[strcmp(argv[0], "--json") == 0 ? 1 : 0], as_json);
+	(void)fprintf(stderr, "usage: %s upstreams [UPSTREAM] [--json] | update UPSTREAM\n",
+	              c->program);
 	return CLI_USAGE;
 }

@@ -320,8 +320,17 @@ static void build_archive(struct buf *archive, struct collection *all)
 	tar_finish(archive);
 }
 
+static bool is_complete(const struct collection *all)
+{
+	for (size_t i = SOURCE_LOCAL_NODE; i < all->n; i++) {
+		if (json_object_size(all->sources[i].files) != N_PARTS)
+			return false;
+	}
+	return true;
+}
+
 /* Returns 0 or an errno value. An existing file is rejected, because it would keep its mode. */
-static int write_new_archive(struct cli *c, const char *path)
+static int write_new_archive(struct cli *c, const char *path, bool *ret_complete)
 {
 	const int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	AUTO_BUF archive = buf_with_limit(ARCHIVE_MAX);
@@ -332,6 +341,7 @@ static int write_new_archive(struct cli *c, const char *path)
 		return errno;
 	diagnostics_allow_phrases(&c->config.values);
 	collect_files(&all);
+	*ret_complete = is_complete(&all);
 	build_archive(&archive, &all);
 	for (size_t i = 0; i < all.n; i++)
 		json_decref(all.sources[i].files);
@@ -349,7 +359,8 @@ static int write_new_archive(struct cli *c, const char *path)
 int bug_report_command(struct cli *c, int argc, char **argv)
 {
 	const int code = cli_load_config(c, CLI_LOAD_CONNECT);
-	const int error = code == CLI_OK ? write_new_archive(c, argv[0]) : 0;
+	bool complete = true;
+	const int error = code == CLI_OK ? write_new_archive(c, argv[0], &complete) : 0;
 
 	(void)argc;
 	if (error != 0)
@@ -359,5 +370,5 @@ int bug_report_command(struct cli *c, int argc, char **argv)
 		(void)printf("Wrote %s. Inspect it before you share it: tar -xvf %s\n", argv[0],
 		             argv[0]);
 	config_close(&c->config);
-	return error != 0 ? CLI_FAILED : code;
+	return error != 0 || !complete ? CLI_FAILED : code;
 }

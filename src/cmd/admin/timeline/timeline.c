@@ -203,7 +203,7 @@ static void fetch_remote_events(struct dist_client *t, struct incident *s, const
 	enum status st;
 	AUTO_BUF b = buf_with_limit(RECORDER_MAX);
 
-	if (node < 0)
+	if (node < 0 || t == NULL)
 		return;
 	since = term_int(&arena, read_from_ms(opts));
 	call.args = &since;
@@ -228,8 +228,6 @@ static void fetch_peer_events(struct cli *c, struct incident *s,
 	const json_t *m;
 	size_t i;
 
-	if (t == NULL)
-		return;
 	if (local_up && explain_fetch(c, NULL, &json) == CLI_OK) {
 		status = json_parse(buf_view(&json));
 		buf_close(&json);
@@ -325,6 +323,25 @@ static int set_node_filter(struct cli *c, struct incident *s, const struct timel
 	return CLI_USAGE;
 }
 
+/* Print which of the selected nodes did not respond. Returns CLI_OK if all did. */
+static int report_missing_nodes(const struct incident *s)
+{
+	int code = CLI_OK;
+
+	(void)fflush(stdout);
+	for (size_t i = 0; i < s->n_nodes; i++) {
+		const bool is_selected = s->node_filter < 0 || s->node_filter == (int)i;
+
+		if (!is_selected || s->nodes[i].source != INCIDENT_NO_RESPONSE)
+			continue;
+		(void)fprintf(stderr,
+		              "erlmcp-admin: %s did not respond, so its events are missing\n",
+		              s->nodes[i].name);
+		code = CLI_FAILED;
+	}
+	return code;
+}
+
 int timeline_show(struct cli *c, int argc, char **argv)
 {
 	struct timeline_options opts = {0};
@@ -346,6 +363,8 @@ int timeline_show(struct cli *c, int argc, char **argv)
 	}
 	if (code == CLI_OK)
 		code = write_timeline(&s, &opts);
+	if (code == CLI_OK && opts.n_files == 0)
+		code = report_missing_nodes(&s);
 	incident_close(&s);
 	config_close(&c->config);
 	return code;

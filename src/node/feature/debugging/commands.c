@@ -170,6 +170,18 @@ static int run_log_level(struct cli *c, int argc, char **argv)
 
 /* --- lift-quarantine -------------------------------------------------------------------------- */
 
+static bool was_lifted(json_t *responses)
+{
+	const char *node;
+	json_t *text;
+
+	json_object_foreach (responses, node, text) {
+		if (json_is_str(text, "lifted"))
+			return true;
+	}
+	return false;
+}
+
 static int lift_on_all_members(struct cli *c, const struct term *name)
 {
 	const struct remote_call call = {
@@ -179,6 +191,13 @@ static int lift_on_all_members(struct cli *c, const struct term *name)
 	json_auto_t *responses = call_nodes(c, nodes, call, errors);
 	AUTO_BUF out = buf_with_limit(SIZE_MAX);
 
+	if (json_object_size(errors) == 0 && !was_lifted(responses)) {
+		(void)fprintf(stderr,
+		              "erlmcp-admin: %s is not in quarantine on any member; `erlmcp-admin "
+		              "status` shows who is\n",
+		              term_atom_text(name));
+		return CLI_FAILED;
+	}
 	format_responses(responses, &out);
 	return print_outcome(&out, "lift the quarantine", responses, errors);
 }
@@ -354,7 +373,7 @@ const struct cli_command debugging_commands[] = {
      .summary = "Stop refusing a suspect of crashes",
      .details = "A node refuses a user or upstream for ten minutes after two crashes on its input. "
                 "This ends that on all members, and needs no quorum. Exits with 1 if only some of "
-                "them respond.",
+                "them respond, or if none refuses NAME.",
      .example = "alice",
      .max_args = 1,
      .run = run_lift_quarantine},
