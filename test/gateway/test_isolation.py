@@ -63,6 +63,14 @@ def list_status(url):
         return response.status
 
 
+def discovery_error(url):
+    """Return the message of an error after which the specification prescribes `initialize`."""
+    response = HttpClient(url, SESSIONLESS).request("server/discover")
+    error = json.load(response)["error"]
+    assert (response.status, error["code"]) == (400, -32601), error
+    return error["message"]
+
+
 def version_error(response):
     """Return the message of an error that asks for a session."""
     error = json.load(response)["error"]
@@ -202,7 +210,9 @@ def test_official_client_negotiates_a_session():
             timeout=60,
             check=False,
         )
-        assert pinned.returncode != 0 and "set mcp_prefer_sessions" in pinned.stderr, pinned.stderr
+        assert pinned.returncode != 0
+        assert "did not offer pinned protocol version" in pinned.stderr
+        assert "set mcp_prefer_sessions" in discovery_error(lab.url)
         lab.nodes[0].stop()
         lab.settings.update(OFFER_SESSIONLESS)
         lab.serve()
@@ -212,9 +222,7 @@ def test_official_client_negotiates_a_session():
                 client.call("remember", word="d")
             )
             assert client.text(client.call("public_remember", word="e")) == "e"
-        assert '"good"' in version_error(
-            HttpClient(f"{lab.url}/good", SESSIONLESS).request("server/discover")
-        )
+        assert '"good"' in discovery_error(f"{lab.url}/good")
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

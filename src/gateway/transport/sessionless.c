@@ -141,11 +141,20 @@ static const char *check_routing_headers(const struct http_head *head,
 	return NULL;
 }
 
-/* Clients that negotiate fall back to `initialize` on this error, but not on a 403 or 503. */
+static bool is_discovery(const struct mcp_request *request)
+{
+	return strcmp(request->method->name, "server/discover") == 0;
+}
+
+/* Discovery is declined as an older server would. A client need not fall back to `initialize` after
+ * an error that 2026-07-28 defines (Streamable HTTP, "Backward Compatibility"). */
 static bool require_session(struct mcp_request *request, const char *reason)
 {
-	send_bad_request(request, RPC_UNSUPPORTED_VERSION, reason,
-	                 mcp_session_version_error_data(mcp_version_name(MCP_2026_07_28)));
+	if (is_discovery(request))
+		send_bad_request(request, RPC_METHOD_NOT_FOUND, reason, NULL);
+	else
+		send_bad_request(request, RPC_UNSUPPORTED_VERSION, reason,
+		                 mcp_session_version_error_data(mcp_version_name(MCP_2026_07_28)));
 	return false;
 }
 
@@ -163,8 +172,7 @@ static bool check_upstream_state(struct mcp_request *request, const char *upstre
 /* Only discovery is declined, so a client that is already sessionless keeps working. */
 static bool check_discovery(struct mcp_request *request)
 {
-	return !request->gateway->config.prefer_sessions ||
-	       strcmp(request->method->name, "server/discover") != 0 ||
+	return !request->gateway->config.prefer_sessions || !is_discovery(request) ||
 	       require_session(
 	           request,
 	           "Unsupported protocol version: use 2025-11-25 or earlier, whose calls "
