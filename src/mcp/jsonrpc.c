@@ -75,6 +75,8 @@ static bool decode_params(json_t *message, size_t max_bytes, char reason[RPC_REA
 	static const struct payload_shape shape = {.members = params_members};
 	const json_t *params = json_object_get(message, "params");
 
+	if (json_is_null(params)) /* some serializers write null for an absent field */
+		return json_object_del(message, "params") == 0;
 	if (!payload_is_object(params) || has_opaque_params(message))
 		return true;
 	return json_object_set_new(

@@ -486,6 +486,12 @@ static void handle_handshake_response(struct mcp_client *c, int64_t now_ms, json
 	if (result == NULL)
 		client_fail(c, "server rejected the MCP handshake: ",
 		            message == NULL ? "no error message provided" : message);
+	else if (!c->sessionless && v == MCP_2026_07_28)
+		client_fail(
+		    c,
+		    "server answered initialize with MCP 2026-07-28, which has no initialize; it "
+		    "must answer with 2025-11-25 or earlier, or reject the request",
+		    "");
 	else if (!has_supported_version(c, result, v))
 		client_fail(c, "server requires an unsupported MCP version: ",
 		            version == NULL ? "none" : version);

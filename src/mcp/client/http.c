@@ -33,8 +33,6 @@ enum {
 	BATCH_MAX = 1024,         /* messages per JSON-RPC batch; each is copied and queued */
 
 	/* A cluster has other nodes to try, so it is retried sooner. */
-	CLUSTER_BACKOFF_INITIAL_MS = 50,
-	CLUSTER_BACKOFF_MAX_MS = 2000,
 	CLUSTER_STREAM_STABLE_MS = 2000,
 	CLUSTER_RECONNECTED_MS = 1000, /* a stream still open after this long was accepted */
 };
@@ -314,6 +312,7 @@ static void start_request(struct mcp_http *h, struct http_message *m, struct mcp
 	m->is_sse = m->redirected = false;
 	buf_close(&m->response_body); /* only its length is charged */
 	buf_init(&m->response_body, h->message_max);
+	json_decrefp(&m->error_without_id);
 	sse_parser_restart(&m->sse);
 	build_headers(h, m, is_post);
 	*ret = (struct mcp_http_action){
@@ -602,6 +601,7 @@ static void deliver_message(struct mcp_http *h, struct http_message *m, struct b
 	    .answers_resend = m->maybe_started && !http_message_is_resumable(m),
 	    .is_response = match_response(h, m, envelope)};
 
+	http_message_keep_error(m, value);
 	if (m->check != 0 && a.is_response)
 		buf_bytes(&m->response_body, text.at, text.len);
 	else if (!http_message_is_foreign(m))
@@ -708,8 +708,7 @@ static void handle_interruption(struct mcp_http *h, struct http_message *m, cons
 
 /* --- Cluster failover ------------------------------------------------------------------------ */
 
-/* Schedule the next attempt, or fail `m` if that is unsafe. The first retry is immediate, since
- * other nodes are available. Later ones use exponential backoff with full jitter. */
+/* Schedule the next attempt, or fail `m` if that is unsafe. */
 static void cluster_retry(struct mcp_http *h, struct http_message *m)
 {
 	m->missed_events = m->missed_events || (m->is_sse && (m->is_server_stream || m->is_listen));
@@ -717,13 +716,7 @@ static void cluster_retry(struct mcp_http *h, struct http_message *m)
 		m->failed_attempts = 0;
 		m->served_ms = h->now_ms;
 	}
-	m->due_ms = h->now_ms;
-	if (m->failed_attempts > 5)
-		m->due_ms += prng_range(&h->random, 0, CLUSTER_BACKOFF_MAX_MS);
-	else if (m->failed_attempts > 0)
-		m->due_ms += prng_range(&h->random, 0,
-		                        (int64_t)CLUSTER_BACKOFF_INITIAL_MS << m->failed_attempts);
-	m->failed_attempts++;
+	http_message_schedule_failover(m, &h->random, h->now_ms);
 	if (retry_is_unsafe(h, m))
 		give_up_message(h, m);
 }
@@ -877,7 +870,10 @@ static void handle_success_response(struct mcp_http *h, struct http_message *m)
 	if (h->kind != MCP_HTTP_LEGACY_SSE && m->request_id != 0) {
 		handle_payload(h, m, buf_view(&m->response_body));
 		if (!m->done) {
-			fail_message(h, m, "invalid JSON-RPC response", false);
+			if (m->error_without_id != NULL)
+				report_http_error(h, m, m->error_without_id);
+			else
+				fail_message(h, m, "invalid JSON-RPC response", false);
 			return;
 		}
 	}
@@ -924,6 +920,8 @@ static void finish_attempt(struct mcp_http *h, struct http_message *m, const cha
 {
 	if (m->is_server_stream)
 		handle_server_stream_end(h, m, failure);
+	else if (failure == NULL && m->is_sse && m->error_without_id != NULL)
+		report_http_error(h, m, m->error_without_id);
 	else if (failure != NULL || m->is_sse)
 		handle_interruption(h, m, failure != NULL ? failure : "the stream ended", sent);
 	else if (m->status_code / 100 == 2)

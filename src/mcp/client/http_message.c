@@ -7,9 +7,16 @@
 #include "lib/base/json_text.h"
 #include "mcp/client/http_errors.h"
 #include "mcp/client/memory.h"
+#include "mcp/footprint.h"
 #include "mcp/headers.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/protocol.h"
+
+enum {
+	CLUSTER_BACKOFF_INITIAL_MS = 50,
+	CLUSTER_BACKOFF_MAX_MS = 2000,
+	KEPT_ERROR_BYTES_MAX = 16 << 10, /* no budget covers error_without_id */
+};
 
 enum {
 	BACKOFF_MAX_MS = 60000, /* upper bound on the exponential backoff */
@@ -37,6 +44,7 @@ struct http_message *http_message_create(int64_t now_ms, const void *text, size_
 void http_message_destroy(struct http_message *m)
 {
 	json_decref(m->id);
+	json_decref(m->error_without_id);
 	buf_close(&m->text);
 	buf_close(&m->headers);
 	buf_close(&m->response_body);
@@ -117,6 +125,17 @@ bool http_message_response_has_id(const struct http_message *m)
 	return http_error_has_id(buf_view(&m->response_body), m->id);
 }
 
+void http_message_keep_error(struct http_message *m, json_t *message)
+{
+	const json_t *text = json_object_get(json_object_get(message, "error"), "message");
+	const bool has_id = payload_type(json_object_get(message, "id")) != JSON_NULL;
+
+	if (m->request_id == 0 || m->error_without_id != NULL || has_id || !json_is_string(text))
+		return;
+	if (footprint_of(message) <= KEPT_ERROR_BYTES_MAX)
+		m->error_without_id = json_incref(message);
+}
+
 bool http_message_is_awaited(const struct http_message *m)
 {
 	return !m->is_server_stream && !m->is_listen && (!m->done || m->repeat_cancellation);
@@ -174,4 +193,15 @@ void http_message_back_off(struct http_message *m, struct prng *random, int64_t 
 	if (m->failed_attempts++ == 0)
 		m->first_failure_ms = now_ms;
 	m->due_ms = now_ms + prng_range(random, delay_ms - delay_ms / 4, delay_ms);
+}
+
+void http_message_schedule_failover(struct http_message *m, struct prng *random, int64_t now_ms)
+{
+	m->due_ms = now_ms;
+	if (m->failed_attempts > 5)
+		m->due_ms += prng_range(random, 0, CLUSTER_BACKOFF_MAX_MS);
+	else if (m->failed_attempts > 0)
+		m->due_ms += prng_range(random, 0,
+		                        (int64_t)CLUSTER_BACKOFF_INITIAL_MS << m->failed_attempts);
+	m->failed_attempts++;
 }

@@ -52,6 +52,7 @@ struct http_message {
 	uint64_t session; /* number of the session in which it was sent, or 0 */
 	struct sse_parser sse;
 	struct buf response_body; /* used if the response is not an SSE stream */
+	json_t *error_without_id; /* see http_message_keep_error(); owned; may be NULL */
 	int64_t done_ms;          /* when `done` was set */
 	unsigned status_code;     /* 0 until the response headers arrive */
 	bool is_sse;
@@ -110,6 +111,10 @@ bool http_message_is_resumable(const struct http_message *m);
 /* Whether the body of the current response carries the ID of `m`, which may then have run. */
 bool http_message_response_has_id(const struct http_message *m);
 
+/* Keep a reference to a message from the response to the request `m`, if it is an error with a text
+ * but without an ID. It stands in for the JSON-RPC response if none follows. Accepts NULL. */
+void http_message_keep_error(struct http_message *m, json_t *message);
+
 /* Whether someone is waiting for `m` to finish. */
 bool http_message_is_awaited(const struct http_message *m);
 
@@ -130,5 +135,9 @@ int64_t http_message_sse_retry_ms(const struct http_message *m);
  * reconnecting to a recovered server at once. */
 void http_message_back_off(struct http_message *m, struct prng *random, int64_t now_ms,
                            int64_t initial_ms);
+
+/* Schedule the next attempt at a cluster. The first retry is immediate, since other nodes are
+ * available. Later ones use exponential backoff with full jitter. */
+void http_message_schedule_failover(struct http_message *m, struct prng *random, int64_t now_ms);
 
 #endif

@@ -100,6 +100,16 @@ TEST(only_the_envelope_counts_against_the_memory_limit)
 	}
 }
 
+TEST(null_params_count_as_absent)
+{
+	static const char text[] =
+	    "{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"ping\",\"params\":null}";
+	json_auto_t *value = parse(text);
+
+	assert_string_equal(validation_error(text), "");
+	assert_null(json_object_get(value, "params"));
+}
+
 TEST(invalid_message_is_rejected_with_a_reason)
 {
 	assert_string_equal(validation_error("[]"), "message must be a JSON object");
@@ -231,6 +241,7 @@ int main(void)
 	    cmocka_unit_test(payloads_are_written_back_unchanged),
 	    cmocka_unit_test(invalid_utf8_from_a_server_is_replaced),
 	    cmocka_unit_test(only_the_envelope_counts_against_the_memory_limit),
+	    cmocka_unit_test(null_params_count_as_absent),
 	    cmocka_unit_test(invalid_message_is_rejected_with_a_reason),
 	    cmocka_unit_test(ids_are_echoed_unchanged),
 	    cmocka_unit_test(errors_and_calls_are_written_in_one_line),

@@ -585,8 +585,12 @@ TEST(unsupported_version_or_non_mcp_output_fails)
 	fixture_open(&s, true);
 	(void)drain_trace(&s);
 	assert_string_equal(server_sends(&s, "Server listening"), "< noise Server listening\n");
-	assert_string_equal(server_sends(&s, INIT_RESULT("2026-07-28", "")),
-	                    "< failed server requires an unsupported MCP version: 2026-07-28\n");
+	assert_string_equal(server_sends(&s, INIT_RESULT("2099-01-01", "")),
+	                    "< failed server requires an unsupported MCP version: 2099-01-01\n");
+	fixture_close(&s);
+	fixture_open(&s, true);
+	assert_non_null(strstr(server_sends(&s, INIT_RESULT("2026-07-28", "")),
+	                       "< failed server answered initialize with MCP 2026-07-28"));
 	fixture_close(&s);
 	fixture_open(&s, true);
 	(void)drain_trace(&s);

@@ -323,6 +323,27 @@ TEST(interrupted_response_without_event_ids_fails)
 	fixture_close(&s);
 }
 
+#define ERROR_WITH_ID(id) \
+	"{\"jsonrpc\":\"2.0\",\"id\":" id ",\"error\":{\"code\":-32602,\"message\":\"no\"}}"
+
+TEST(error_without_id_explains_a_missing_response)
+{
+	struct fixture s;
+
+	fixture_open_ready(&s);
+	(void)client_sends(&s, LIST("2") "\n");
+	assert_non_null(strstr(respond(&s, 4, 200, ERROR_WITH_ID("null")), ERROR_WITH_ID("2")));
+	(void)client_sends(&s, CALL("3") "\n");
+	assert_non_null(
+	    strstr(respond(&s, 5, 200, ERROR_WITH_ID("null")), "< loses 3 HTTP 200: no\n"));
+	(void)client_sends(&s, CALL("4") "\n");
+	feed_headers(&s, 6, 200, AS_SSE, "");
+	feed_body(&s, 6, "data: " ERROR_WITH_ID("null") "\n\n");
+	mcp_http_on_complete(s.h, s.now_ms, 6, NULL, true);
+	assert_non_null(strstr(drain_trace(&s), "< loses 4 HTTP 200: no\n"));
+	fixture_close(&s);
+}
+
 TEST(session_survives_a_brief_outage)
 {
 	struct fixture s;
@@ -715,6 +736,7 @@ int main(void)
 	    cmocka_unit_test(session_cannot_be_continued_before_its_handshake_ends),
 	    cmocka_unit_test(interrupted_response_is_resumed),
 	    cmocka_unit_test(interrupted_response_without_event_ids_fails),
+	    cmocka_unit_test(error_without_id_explains_a_missing_response),
 	    cmocka_unit_test(session_survives_a_brief_outage),
 	    cmocka_unit_test(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call),
 	    cmocka_unit_test(headers_and_read_only_flag_apply_to_every_attempt_of_one_call),
