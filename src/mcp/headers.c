@@ -23,23 +23,30 @@ bool mcp_header_value_is_safe(const char *value)
 	                    strncmp(value, base64_prefix, sizeof base64_prefix - 1) != 0);
 }
 
-void mcp_header_append(struct buf *b, const char *name, const char *value)
+void mcp_header_append_value(struct buf *b, const char *value)
 {
 	const size_t len = strlen(value);
 	uint8_t *dest;
 
 	if (mcp_header_value_is_safe(value)) {
-		buf_printf(b, "%s: %s\n", name, value);
+		buf_printf(b, "%s", value);
 		return;
 	}
-	buf_printf(b, "%s: %s", name, base64_prefix);
+	buf_printf(b, "%s", base64_prefix);
 	/* EVP_EncodeBlock() adds a NUL, which is overwritten below. */
 	dest = buf_extend(b, (len + 2) / 3 * 4 + 1);
 	if (dest == NULL)
 		return;
 	(void)EVP_EncodeBlock(dest, (const uint8_t *)value, (int)len);
 	b->len--;
-	buf_printf(b, "?=\n");
+	buf_printf(b, "?=");
+}
+
+void mcp_header_append(struct buf *b, const char *name, const char *value)
+{
+	buf_printf(b, "%s: ", name);
+	mcp_header_append_value(b, value);
+	buf_printf(b, "\n");
 }
 
 json_t *mcp_header_arguments(const json_t *arguments)

@@ -12,8 +12,10 @@
 /* Return true if value can be sent in a header without encoding: it is printable ASCII, has no
  * leading or trailing space, and does not start with "=?base64?". */
 bool mcp_header_value_is_safe(const char *value);
-/* Append "Name: value\n" to b, Base64-encoding the value if it is not safe in a header (MCP
- * 2026-07-28, Streamable HTTP, "Value Encoding"). */
+/* Append value to b, Base64-encoding it if it is not safe in a header (MCP 2026-07-28, Streamable
+ * HTTP, "Value Encoding"). No two values yield the same text. */
+void mcp_header_append_value(struct buf *b, const char *value);
+/* Append "Name: value\n" to b, with the value encoded in the same way. */
 void mcp_header_append(struct buf *b, const char *name, const char *value);
 /* Return true if the message's method requires an Mcp-Name header. If so, *ret is the name, URI or
  * task ID borrowed from its params, or NULL if that is missing. */

@@ -70,6 +70,7 @@ def test_headers():
         for name, text in {
             "alice": "of-alice",
             "bob": "wrong",
+            "j%C3%B3zef": "of-alice",
             "mallory": "of-alice\r\nX-Injected: 1",
         }.items():
             pathlib.Path(secrets, name).write_text(text, encoding="ascii")
@@ -97,6 +98,7 @@ def test_headers():
             )
             assert "401" in bob.call("remember", word="b")
             assert alice.call("remember", word="a") == "a"
+            assert team.User(node, "józef").initialize().call("remember", word="j") == "j"
             assert "one line of ASCII" in mallory.call("remember", word="m")
             token_holder = team.User(node, "", key="shared-token-for-everybody").initialize()
             assert "connect with a personal API key" in token_holder.call("remember", word="n")
@@ -105,6 +107,7 @@ def test_headers():
             (None, "Bearer of-catalog"),
             ("alice", "Bearer of-alice"),
             ("bob", "Bearer wrong"),
+            ("=?base64?asOzemVm?=", "Bearer of-alice"),
         }, seen
 
 

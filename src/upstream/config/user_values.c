@@ -439,6 +439,15 @@ static bool name_escapes_path(const struct upstream_config *config, json_t *part
 	       (user[0] == '.' || strpbrk(user, is_path ? "/\\:;,?#%&*\" " : "/") != NULL);
 }
 
+/* Return a new string for a header that has only the name. MCP encodes only whole values. */
+static json_t *encode_name(const char *user)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	mcp_header_append_value(&text, user);
+	return json_string(buf_text(&text));
+}
+
 /* Return the value of one variable or header as a new JSON string, or NULL. */
 static json_t *compute_value(struct upstream_config *config, const char *name, const char *user,
                              const json_t *stored, json_t **secrets, char *reason)
@@ -451,6 +460,9 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
 	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
 	size_t i;
 
+	if (config->url != NULL && json_array_size(parts) == 1 &&
+	    json_is_true(json_array_get(parts, 0)))
+		return encode_name(user);
 	if (name_escapes_path(config, parts, user)) {
 		(void)snprintf(
 		    reason, UPSTREAM_REASON_MAX,
