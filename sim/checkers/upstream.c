@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_client.h"
 #include "sim/workloads/mcp_server.h"
@@ -22,7 +23,21 @@ void check_server_call(struct sim_server *server, uint64_t call)
 	server->owner = entry->owner;
 }
 
-/* The note goes with the first result of the new server, which may not reach any client. */
+/* A reminder after a large result does not count. */
+static bool has_new_note(const json_t *result)
+{
+	const json_t *content = json_object_get(result, "content");
+	const json_t *block;
+	size_t i;
+
+	json_array_foreach (content, i, block) {
+		if (strstr(json_get_str(block, "text"), "was restarted earlier") != NULL)
+			return false;
+	}
+	return json_array_size(content) > 1;
+}
+
+/* The note goes with the first response of the new server, which may not reach any client. */
 static void check_state_loss_note(const struct tool_call *t, const struct sim_server *server,
                                   bool has_note)
 {
@@ -32,7 +47,7 @@ static void check_state_loss_note(const struct tool_call *t, const struct sim_se
 		world_fail(w, CHECK_CALL_MEMORY,
 		           "call %" PRIu64 " reported lost state, but still used server %" PRIu64,
 		           t->number, server->id);
-	if (!has_note && server->id != t->previous_server && server->results == 1)
+	if (!has_note && server->id != t->previous_server && server->responses == 1)
 		world_fail(w, CHECK_CALL_MEMORY,
 		           "call %" PRIu64 " used server %" PRIu64 " instead of %" PRIu64
 		           " without reporting lost state",
@@ -75,8 +90,7 @@ void check_upstream_result(const struct tool_call *t, const json_t *result)
 	if (t->previous_server == 0)
 		return;
 	if (state != PLAN_STATE_CLUSTER)
-		check_state_loss_note(t, server,
-		                      json_array_size(json_object_get(result, "content")) > 1);
+		check_state_loss_note(t, server, has_new_note(result));
 	previous = sim_server_find(w, t->previous_server);
 	if (previous == server || previous->replaced_us != 0)
 		return;

@@ -73,7 +73,7 @@ static void on_result(void *arg, const char *text, int padding)
 {
 	struct server_call *call = arg;
 
-	call->server->results++;
+	call->server->responses++;
 	send_message(call->output,
 	             json_pack("{s:O, s:{s:[{s:s, s:s}], s:{s:I, s:o}}}", "id", call->id, "result",
 	                       "content", "type", "text", "text", text, "structuredContent",
@@ -91,6 +91,7 @@ static void on_error(void *arg, const char *text)
 	                      ? json_sprintf(SIM_UPSTREAM_SESSION "%" PRIu64, server->id)
 	                      : NULL;
 
+	call->server->responses++;
 	send_message(call->output,
 	             json_pack("{s:O, s:{s:i, s:s, s:o*}}", "id", call->id, "error", "code",
 	                       RPC_INTERNAL_ERROR, "message", text, "data", session));

@@ -31,7 +31,7 @@ struct sim_server {
 	json_t *subscriptions;  /* set of resource URIs; owned */
 	struct queue calls;     /* tool calls in progress */
 	uint64_t last_input_id; /* JSON-RPC ID of its latest elicitation */
-	unsigned results;       /* number of tool results that it has returned */
+	unsigned responses;     /* number of tool results and errors that it has returned */
 	uint64_t owner;         /* ledger_entry.owner of its calls, or 0 */
 	int64_t replaced_us;    /* when a client first saw that it had been replaced, or 0 */
 };

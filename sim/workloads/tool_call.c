@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
+#include "lib/base/text.h"
 #include "mcp/jsonrpc.h"
 #include "sim/checkers/check.h"
 #include "sim/workloads/key_holder.h"
@@ -82,16 +84,29 @@ void tool_call_fail(struct tool_call *t, const char *reason)
 	become_idle(t);
 }
 
+/* Return the text of a result or error without a leading note from the gateway, or NULL. */
+static const char *response_text(const json_t *message)
+{
+	static const char end_of_note[] = " The call's error: ";
+	const json_t *content = json_object_get(json_object_get(message, "result"), "content");
+	const char *first = json_get_str(json_array_get(content, 0), "text");
+	const char *error = json_opt_str(json_object_get(message, "error"), "message");
+	const bool starts_with_note =
+	    json_array_size(content) > 1 && text_starts_with(first, "Note: ");
+
+	if (error == NULL)
+		return json_opt_str(json_array_get(content, starts_with_note ? 1 : 0), "text");
+	if (strstr(error, end_of_note) != NULL)
+		return strstr(error, end_of_note) + strlen(end_of_note);
+	return error;
+}
+
 void tool_call_complete(struct tool_call *t, const json_t *message)
 {
 	const json_t *result = json_object_get(message, "result");
-	const json_t *content = json_array_get(json_object_get(result, "content"), 0);
-	const char *text = json_string_value(json_object_get(content, "text"));
+	const char *text = response_text(message);
 	struct world *w = t->caller->world;
 
-	if (result == NULL)
-		text = json_string_value(
-		    json_object_get(json_object_get(message, "error"), "message"));
 	if (t->ended)
 		world_fail(w, CHECK_CALL_STREAM, "call %" PRIu64 " received two responses",
 		           t->number);

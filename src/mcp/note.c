@@ -174,6 +174,23 @@ void note_declare(json_t *tool)
 
 /* --- Results --------------------------------------------------------------------------------- */
 
+/* Codex has the lowest limit of the clients that we know, about 12,000 bytes. */
+enum { UNCUT_BYTES_MAX = 8192 };
+
+bool note_may_be_cut_off(const json_t *result)
+{
+	return payload_bytes(result).len > UNCUT_BYTES_MAX;
+}
+
+bool note_needs_error(const json_t *result, enum note_room room)
+{
+	json_auto_t *structured = payload_member(result, "structuredContent");
+
+	if (payload_type(structured) == JSON_NULL)
+		return false;
+	return room == NOTE_ROOM_NONE || !payload_is_object(structured);
+}
+
 bool note_fits_result(const json_t *result)
 {
 	struct bytes_view member;
@@ -183,14 +200,15 @@ bool note_fits_result(const json_t *result)
 }
 
 /* Return a new copy of the result with one more text block. Takes ownership of text. */
-static json_t *append_text_block(const json_t *result, json_t *text)
+static json_t *add_text_block(const json_t *result, json_t *text)
 {
 	json_auto_t *content = payload_member(result, "content");
 	json_auto_t *blocks =
 	    payload_type(content) == JSON_ARRAY ? payload_expand(content, 1) : json_array();
 	json_t *block = json_pack("{s:s, s:o}", "type", "text", "text", text);
+	const size_t position = note_may_be_cut_off(result) ? 0 : json_array_size(blocks);
 
-	if (json_array_append_new(blocks, block) != 0 || result == NULL)
+	if (json_array_insert_new(blocks, position, block) != 0 || result == NULL)
 		return NULL;
 	return payload_patched(result, json_pack("{s:O}", "content", blocks));
 }
@@ -200,7 +218,7 @@ json_t *note_add_text(json_t *result, const char *note)
 {
 	json_auto_t *readable = capabilities_add_text_content(result);
 
-	return append_text_block(readable, json_string(note));
+	return add_text_block(readable, json_string(note));
 }
 
 static json_t *convert_to_error(const json_t *result, const char *note)
@@ -210,7 +228,7 @@ static json_t *convert_to_error(const json_t *result, const char *note)
 	json_auto_t *noted = NULL;
 
 	(void)payload_find(payload_bytes(result), "structuredContent", &structured);
-	noted = append_text_block(
+	noted = add_text_block(
 	    result, json_sprintf("%s %s: %.*s", note,
 	                         json_is_true(is_error)
 	                             ? "The call's error data"
@@ -223,22 +241,52 @@ static json_t *convert_to_error(const json_t *result, const char *note)
 	                       json_pack("{s:n, s:b}", "structuredContent", "isError", true));
 }
 
+/* Return a new opaque copy of structuredContent, with the note as its first member. */
+static json_t *add_member(const json_t *structured, const char *note)
+{
+	json_auto_t *earlier = payload_member(structured, NOTE_MEMBER); /* from another gateway */
+	json_auto_t *value = json_is_string(earlier)
+	                         ? json_sprintf("%s %s", json_string_value(earlier), note)
+	                         : json_string(note);
+	json_auto_t *others = payload_patched(structured, json_pack("{s:n}", NOTE_MEMBER));
+	const struct bytes_view members = payload_bytes(others);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	if (others == NULL)
+		return NULL;
+	buf_printf(&text, "{\"" NOTE_MEMBER "\":");
+	payload_write(&text, value);
+	if (members.len > strlen("{}"))
+		buf_u8(&text, ',');
+	buf_bytes(&text, members.at + 1, members.len - 1);
+	return buf_status(&text) == ST_OK ? payload_new(buf_view(&text)) : NULL;
+}
+
 json_t *note_add(json_t *result, const char *note, enum note_room room)
 {
-	json_auto_t *structured = payload_member(result, "structuredContent");
-	json_auto_t *earlier = payload_member(structured, NOTE_MEMBER); /* from another gateway */
+	json_auto_t *structured = NULL;
 	json_auto_t *noted = NULL;
 
-	if (payload_type(structured) == JSON_NULL)
-		return note_add_text(result, note);
-	if (room == NOTE_ROOM_NONE || !payload_is_object(structured))
+	if (note_needs_error(result, room))
 		return convert_to_error(result, note);
+	structured = payload_member(result, "structuredContent");
 	noted = note_add_text(result, note);
-	if (noted == NULL)
-		return NULL;
+	if (noted == NULL || !payload_is_object(structured))
+		return json_incref(noted);
 	return payload_patched(
-	    noted, json_pack("{s:{s:o}}", "structuredContent", NOTE_MEMBER,
-	                     json_is_string(earlier)
-	                         ? json_sprintf("%s %s", json_string_value(earlier), note)
-	                         : json_string(note)));
+	    noted, json_pack("{s:o}", "structuredContent", add_member(structured, note)));
+}
+
+json_t *note_add_to_error(json_t *error, const char *note)
+{
+	const char *message = json_opt_str(error, "message");
+	json_auto_t *links = capabilities_required_links(error);
+	json_t *noted;
+
+	if (message == NULL || json_array_size(links) > 0)
+		return NULL;
+	noted = json_copy(error);
+	(void)json_object_set_new(noted, "message",
+	                          json_sprintf("%s The call's error: %s", note, message));
+	return noted;
 }

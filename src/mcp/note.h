@@ -34,13 +34,25 @@ void note_declare(json_t *tool);
 /* Return whether an opaque result has content or structuredContent, and can thus take a note. */
 bool note_fits_result(const json_t *result);
 
-/* Return a new copy of an opaque result that has the note as its last text block, or NULL if out of
- * memory. If the result has structuredContent, some models do not see this note. */
+/* Return whether clients may shorten an opaque result. They cut off its end, or save all of it to a
+ * file that the model need not read. */
+bool note_may_be_cut_off(const json_t *result);
+
+/* Return whether note_add() would turn an opaque result into an error. */
+bool note_needs_error(const json_t *result, enum note_room room);
+
+/* Return a new copy of an opaque result that has the note as its last text block, or as its first
+ * if note_may_be_cut_off(). Returns NULL if out of memory. If the result has structuredContent,
+ * some models do not see this note. */
 json_t *note_add_text(json_t *result, const char *note);
 
 /* Like note_add_text(), but so that every model sees the note. room is that of the tool as the
  * client has listed it. If structuredContent cannot take the note, it becomes text and the result
  * becomes an error, which is the only kind that clients accept without it. */
 json_t *note_add(json_t *result, const char *note, enum note_room room);
+
+/* Return a new copy of a JSON-RPC error object whose message begins with the note. Returns NULL if
+ * the error is opaque, has no readable message, or is meant for the client instead of its model. */
+json_t *note_add_to_error(json_t *error, const char *note);
 
 #endif

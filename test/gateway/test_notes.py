@@ -50,7 +50,7 @@ for (const [schema, value] of JSON.parse(process.argv[1]))
 
 
 class TypedHandler(Handler):
-    """Each tool counts the calls of its session, or returns its argument `result`."""
+    """Each tool counts the calls of its session, or returns its argument `result` or `error`."""
 
     def answer(self, message, result, **headers):
         if message["method"] == "initialize":
@@ -66,6 +66,9 @@ class TypedHandler(Handler):
         super().answer(message, result, **headers)
 
     def call(self, message):
+        if error := message.get("params", {}).get("arguments", {}).get("error"):
+            self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "error": error})
+            return
         calls = self.server.sessions[self.headers["Mcp-Session-Id"]]
         calls += [message] if message["method"] == "tools/call" else []
         result = {
@@ -161,6 +164,29 @@ def test_unusual_results(web):
         assert all(
             part in result["content"][0]["text"] for part in (LOST, "The call ran", "[42]")
         ), result
+
+
+def test_large_results_and_errors(web):
+    """the note leads a large result or an error, and reminders follow until a small result"""
+    page = "x" * 30000
+    large = {"content": [{"type": "text", "text": page}], "structuredContent": {"page": page}}
+    with gateway(web={"url": web.url, "state": "user"}).serve("web") as lab:
+        user = team.User(lab.nodes[0], "alice")
+        result = call_after_loss(web, user, "remember", result=large)
+        assert "since your last call" in result["content"][0]["text"]
+        assert result["content"][1:] == large["content"]
+        assert list(result["structuredContent"]) == ["erlmcpNote", "page"]
+        assert "not restarted again" in user.call("web_remember", result=large)
+        assert not call(user, "web_size").get("isError"), "a reminder must not fail a call"
+        assert LOST in call(user, "web_open")["structuredContent"]["erlmcpNote"]
+        assert LOST not in json.dumps(call(user, "web_open"))
+
+        web.sessions.clear()
+        sent = {"code": -32602, "message": "no such cursor", "data": [1]}
+        error = user.request("tools/call", name="web_remember", arguments={"error": sent})["error"]
+        assert f"{LOST} The call's error: no such cursor" in error["message"]
+        assert (error["code"], error["data"]) == (-32602, [1])
+        assert LOST not in json.dumps(call(user, "web_open"))
 
 
 @pytest.mark.parametrize("cause", ["crash", "idle", "changed_entry"])

@@ -31,14 +31,13 @@
 #include "upstream/instance/pinning.h"
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/state.h"
+#include "upstream/instance/state_loss.h"
 #include "upstream/provider/result.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/transport.h"
 
 /* Longest delay of a result. Clients respond to roots/list immediately or not at all. */
 enum { HOLD_MS = 2000 };
-
-enum { NOTE_MAX = 512 }; /* bytes in a note to the model */
 
 /* Withdrawal of input requests. */
 enum {
@@ -277,42 +276,50 @@ static enum note_room room_for_note(const struct upstream_call *pending)
 	return room == NOTE_ROOM_DECLARED ? note_find_room(definition) : room;
 }
 
-/* Write the note about the instance's lost state, and count it as delivered. */
-static void take_restart_note(struct instance *inst, char ret[NOTE_MAX])
-{
-	(void)snprintf(ret, NOTE_MAX,
-	               "Note: the server \"%.128s\" was restarted since your last call. Its "
-	               "in-memory state was lost.%s",
-	               inst->upstream->config->name,
-	               inst->home_lost ? " If it has moved to another node, the files in its home "
-	                                 "directory stayed behind."
-	                               : "");
-	inst->state_lost = false;
-	inst->home_lost = false;
-}
-
-/* Return a new reference to the result. It has a note if its input request was withdrawn, and once
- * after a stateful upstream was restarted. The gateway may discard a result of the first kind, so
- * that one does not report the restart. */
+/* Return a new reference to the result. It has a note if its input request was withdrawn, and after
+ * a stateful upstream was restarted. The gateway may discard a result of the first kind, so that
+ * one does not report the restart. */
 static json_t *with_note(const struct upstream_call *pending, json_t *result)
 {
+	struct instance *inst = pending->instance;
 	const struct call *call = pending->call;
-	char note[NOTE_MAX] = "Note: " WITHDRAWN_REASON ".";
+	const bool is_news = inst->state_lost || call->input_withdrawn;
+	char note[STATE_LOSS_NOTE_MAX] = "Note: " WITHDRAWN_REASON ".";
 	enum note_room room;
 	json_t *noted;
 
-	if ((!pending->instance->state_lost && !call->input_withdrawn) ||
+	if ((!state_loss_is_pending(inst) && !call->input_withdrawn) ||
 	    call->entry->kind != CATALOG_TOOL || !note_fits_result(result))
 		return json_incref(result);
-	if (!call->input_withdrawn)
-		take_restart_note(pending->instance, note);
 	room = room_for_note(pending);
+	if (!is_news && note_needs_error(result, room))
+		return json_incref(result);
+	if (!call->input_withdrawn)
+		state_loss_describe(inst, note);
 	noted = call->may_have_old_schemas && room != NOTE_ROOM_OPEN ? note_add_text(result, note)
 	                                                             : note_add(result, note, room);
-	if (noted != NULL)
-		return noted;
-	pending->instance->state_lost |= !call->input_withdrawn; /* for a smaller result */
-	return json_incref(result);
+	if (noted == NULL)
+		return json_incref(result);
+	if (!call->input_withdrawn)
+		state_loss_mark_sent(inst, note_may_be_cut_off(result));
+	return noted;
+}
+
+/* Return a new reference to the error, with a note if lost state may have caused it. */
+static json_t *error_with_note(const struct upstream_call *pending, json_t *error)
+{
+	char note[STATE_LOSS_NOTE_MAX];
+	json_t *noted;
+
+	if (!state_loss_is_pending(pending->instance) || pending->call->input_withdrawn ||
+	    pending->call->entry->kind != CATALOG_TOOL)
+		return json_incref(error);
+	state_loss_describe(pending->instance, note);
+	noted = note_add_to_error(error, note);
+	if (noted == NULL)
+		return json_incref(error);
+	state_loss_mark_sent(pending->instance, false);
+	return noted;
 }
 
 void upstream_call_finish(struct upstream_call *pending)
@@ -439,6 +446,7 @@ static void handle_timeout(struct upstream_call *pending)
 void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
 {
 	struct call *call = pending->call;
+	json_auto_t *adapted = NULL;
 
 	if (error == NULL) {
 		handle_timeout(pending);
@@ -447,7 +455,8 @@ void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
 	call->unanswered = lacks_input(pending);
 	if (!call->unanswered)
 		upstream_count_error(pending->instance->upstream, call, error);
-	error = adapt_error(pending, error);
+	adapted = adapt_error(pending, error);
+	error = error_with_note(pending, adapted);
 	upstream_call_free(pending);
 	call_relay_error(call, error);
 }
@@ -678,11 +687,12 @@ static bool reject_unpinned(struct upstream_call *pending)
 static bool reject_after_restart(struct upstream_call *pending)
 {
 	struct call *call = pending->call;
-	char note[NOTE_MAX];
+	char note[STATE_LOSS_NOTE_MAX];
 
 	if (!instance_is_ready(pending->instance))
 		return false;
-	take_restart_note(pending->instance, note);
+	state_loss_describe(pending->instance, note);
+	state_loss_mark_sent(pending->instance, false);
 	upstream_call_free(pending);
 	provider_result_refuse(call, note, "restore any state that it needs, then repeat it");
 	return true;

@@ -68,13 +68,15 @@ struct instance_lists {
 	/* By `sessionless`: overrides_hints() with the current credentials, or NULL while due;
 	 * owned. */
 	json_t *hints[2];
-	json_t *digests[2];  /* likewise, from pinning_record_lists() */
-	int64_t expected_ms; /* when the handshake or a new token made the tools due */
-	json_t *overrides;   /* see upstream/catalog.h; owned; NULL if there are none */
-	size_t bytes;        /* footprint of the hints and the overrides */
-	bool unsaved;        /* the stored overrides may differ from these */
-	bool storing;        /* store_overrides() is in progress */
-	int64_t failed_ms;   /* when the last attempt to store them failed; 0 if it succeeded */
+	json_t *digests[2];   /* likewise, from pinning_record_lists() */
+	int64_t expected_ms;  /* when the handshake or a new token made the tools due */
+	int64_t refreshed_ms; /* when they were last requested because they had expired */
+	json_t *overrides;    /* see upstream/catalog.h; owned; NULL if there are none */
+	size_t bytes;         /* footprint of the hints and the overrides */
+	bool is_refresh;      /* they replace expired lists of the same credentials */
+	bool unsaved;         /* the stored overrides may differ from these */
+	bool storing;         /* store_overrides() is in progress */
+	int64_t failed_ms;    /* when the last attempt to store them failed; 0 if it succeeded */
 };
 
 /* The part of an instance that memory.c manages. It starts zeroed. */
@@ -114,6 +116,7 @@ struct instance {
 	bool has_state;        /* may hold state from calls since it started */
 	bool state_lost;       /* state was lost, and the client has not been notified */
 	bool home_lost;        /* with it, the private directories of an earlier node may be gone */
+	bool needs_reminder;   /* see state_loss.h */
 	bool throttled;        /* reading is paused because output_bytes exceeds output_budget */
 	struct queue calls;
 	size_t message_cost; /* share of output_bytes charged for the current message */

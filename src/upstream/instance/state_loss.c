@@ -1,0 +1,33 @@
+#include "upstream/instance/state_loss.h"
+
+#include <stdio.h>
+
+#include "upstream/config/config.h"
+#include "upstream/instance/state.h"
+
+bool state_loss_is_pending(const struct instance *inst)
+{
+	return inst->state_lost || inst->needs_reminder;
+}
+
+/* A model that took a reminder for another restart would rebuild its state again and again. */
+void state_loss_describe(const struct instance *inst, char ret[STATE_LOSS_NOTE_MAX])
+{
+	static const char home[] =
+	    " If it has moved to another node, the files in its home directory stayed behind.";
+	static const char reminder[] =
+	    " This only repeats the note in a large result; the server has not restarted again.";
+
+	(void)snprintf(
+	    ret, STATE_LOSS_NOTE_MAX,
+	    "Note: the server \"%.128s\" was restarted %s. Its in-memory state was lost.%s%s",
+	    inst->upstream->config->name, inst->state_lost ? "since your last call" : "earlier",
+	    inst->home_lost ? home : "", inst->state_lost ? "" : reminder);
+}
+
+void state_loss_mark_sent(struct instance *inst, bool may_be_cut_off)
+{
+	inst->state_lost = false;
+	inst->needs_reminder = may_be_cut_off;
+	inst->home_lost = inst->home_lost && may_be_cut_off;
+}
