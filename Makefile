@@ -113,7 +113,7 @@ test-system: deps-system ## all system tests, or only AREA="gateway cluster ..."
 	@$(if $(call selected,gateway operations clients),tools/deps/browser.sh)
 	@$(if $(call selected,deploy),tools/deps/ensure.sh tools/deps/packages-deploy.txt && tools/deps/glibc.sh)
 	@$(if $(call selected,operations),tools/deps/ensure.sh tools/deps/packages-docs.txt)
-	@$(if $(call selected,clients),tools/deps/node.sh test/clients)
+	@$(if $(call selected,clients),tools/deps/node.sh test/clients && tools/deps/node.sh test/clients/newest)
 	@$(if $(call selected,popular),tools/deps/ensure.sh tools/deps/packages-popular.txt && tools/deps/node.sh test/popular)
 	@$(if $(call selected,gateway cluster operations deploy containers),$(previous_release))
 	@tools/test.sh system $(AREA)

@@ -1,6 +1,7 @@
 """Agents that connect to several servers and record every request to their model."""
 
 import json
+import shutil
 
 import agents
 from mcp import NODE
@@ -109,7 +110,10 @@ class AiSdk(Recording):
     title, package = "AI SDK", "@ai-sdk/mcp"
 
     def configure(self, _url, _headers):
-        return [NODE, str(agents.HERE / "ai_sdk_agent.mjs"), self.model.url], {}
+        project = self.home.with_suffix(".project")
+        project.mkdir()
+        (project / "node_modules").symlink_to(agents.PACKAGES)
+        return [NODE, shutil.copy(agents.HERE / "ai_sdk_agent.mjs", project), self.model.url], {}
 
     def respond(self, _peer, _path, request):
         results = sorted(
