@@ -4,6 +4,7 @@
 
 #include "lib/base/json_text.h"
 #include "upstream/auth/secrets.h"
+#include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/assignment.h"
@@ -103,6 +104,29 @@ void upstream_load_tools(struct provider *provider, uint64_t principal, const ch
 	if (earlier != NULL && has_new_token)
 		earlier->disposal = INSTANCE_DISCARD;
 	upstream_start_lister((struct upstream *)provider, &key, user);
+}
+
+void upstream_refresh_tools(struct provider *provider, uint64_t principal, const char *user)
+{
+	struct upstream *up = (struct upstream *)provider;
+	const struct affinity_key key = key_of_principal(principal);
+	const int64_t now_ms = upstream_set_now_ms(up->set);
+	struct instance *lister;
+
+	if (up->first_tick_ms == 0 || now_ms - up->first_tick_ms < UPSTREAM_REFRESH_MS)
+		return;
+	if (now_ms - up->refreshed_users_ms >= UPSTREAM_REFRESH_MS) {
+		json_decref(up->refreshed_users);
+		up->refreshed_users = json_object();
+		up->refreshed_users_ms = now_ms;
+	}
+	if (json_object_get(up->refreshed_users, user) != NULL)
+		return;
+	(void)json_object_set_new(up->refreshed_users, user, json_true());
+	upstream_start_lister(up, &key, user);
+	lister = upstream_find_lister(up, &key);
+	if (lister != NULL)
+		lister->lists.is_refresh = true;
 }
 
 bool upstream_is_loading_tools(const struct provider *provider, uint64_t principal)

@@ -51,6 +51,9 @@ bool upstream_needs_login(const struct provider *provider);
  * if has_new_token is true, and is otherwise enough. */
 void upstream_load_tools(struct provider *provider, uint64_t principal, const char *user,
                          bool has_new_token);
+/* Like upstream_load_tools(), for lists that are already stored. Their age is not known, so a node
+ * does this once per user in each period of UPSTREAM_REFRESH_MS after its first. */
+void upstream_refresh_tools(struct provider *provider, uint64_t principal, const char *user);
 /* Return whether such a load is in progress on this node. */
 bool upstream_is_loading_tools(const struct provider *provider, uint64_t principal);
 

@@ -227,6 +227,7 @@ void upstream_free(struct upstream *up)
 	upstream_catalog_free(up->catalog);
 	json_decref(up->mismatches);
 	json_decref(up->logged_hints);
+	json_decref(up->refreshed_users);
 	free(up->account);
 	free(up->health);
 	free(up->output);

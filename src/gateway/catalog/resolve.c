@@ -9,6 +9,7 @@
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/placement/instance_record.h"
 #include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
 #include "mcp/capabilities.h"
@@ -77,6 +78,29 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 	return view;
 }
 
+/* The lists of such a session may depend on its state, so only its instance can refresh them. */
+static bool user_has_upstream_session(const struct catalog_client *client,
+                                      struct provider *provider)
+{
+	json_auto_t *record = NULL;
+
+	if (client->user == NULL || provider->affinity == NULL)
+		return false;
+	record = instance_record_find(*client->user, provider, 0);
+	return json_object_get(record, "session") != NULL;
+}
+
+static void start_loading_tools(const struct catalog_client *client,
+                                const struct catalog_source *source, uint64_t principal)
+{
+	const char *user = client->caller->identity.user;
+
+	if (json_object_get(source->overridden, OVERRIDES_HINTS) == NULL)
+		upstream_load_tools(source->provider, principal, user, false);
+	else if (!user_has_upstream_session(client, source->provider))
+		upstream_refresh_tools(source->provider, principal, user);
+}
+
 bool catalog_load_own_tools(const struct gateway *gw, const struct catalog_client *client,
                             bool start)
 {
@@ -87,10 +111,8 @@ bool catalog_load_own_tools(const struct gateway *gw, const struct catalog_clien
 	for (const struct catalog_source *s = view.sources; s < view.sources + view.n; s++) {
 		if (!upstream_needs_login(s->provider))
 			continue;
-		if (start && json_object_get(s->overridden, OVERRIDES_HINTS) == NULL &&
-		    endpoint_is_granted(gw, client->caller, s->name))
-			upstream_load_tools(s->provider, principal, client->caller->identity.user,
-			                    false);
+		if (start && endpoint_is_granted(gw, client->caller, s->name))
+			start_loading_tools(client, s, principal);
 		is_loading = is_loading || upstream_is_loading_tools(s->provider, principal);
 	}
 	free(view.sources);

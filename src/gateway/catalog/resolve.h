@@ -70,7 +70,8 @@ struct catalog_view catalog_open_view(const struct gateway *gw,
                                       const struct catalog_client *client);
 
 /* Return whether this node is loading the client's own tools from an upstream that needs a login.
- * If start is true, first start that wherever its overrides lack them. The caller must be a user.
+ * If start is true, first start that wherever its overrides lack them or may have expired. The
+ * caller must be a user.
  */
 bool catalog_load_own_tools(const struct gateway *gw, const struct catalog_client *client,
                             bool start);

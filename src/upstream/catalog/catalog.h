@@ -18,7 +18,7 @@ struct upstream;
 struct upstream_catalog;
 struct upstream_set;
 
-enum { UPSTREAM_REFRESH_MS = 300000 /* interval for refetching an HTTP upstream's lists */ };
+enum { UPSTREAM_REFRESH_MS = 300000 /* interval for refetching an upstream's lists */ };
 
 /* Create the empty catalog of the named upstream. Returns NULL if out of memory. */
 struct upstream_catalog *upstream_catalog_new(const char *name);

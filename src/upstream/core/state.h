@@ -112,6 +112,10 @@ struct upstream {
 	bool program_found;    /* its command was found on this host */
 
 	int64_t lister_ms; /* when a lister (instance/login.h) last shared its lists, or 0 */
+	/* The users whose own lists this node has refreshed since refreshed_users_ms, as keys;
+	 * owned; may be NULL. */
+	json_t *refreshed_users;
+	int64_t refreshed_users_ms;
 
 	json_t *mismatches;   /* by digest; see catalog/mismatches.h; owned; may be NULL */
 	bool pins_reviewed;   /* by pin_review_poll(), since the lists or the pins last changed */

@@ -813,6 +813,7 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	reset_output_budget(inst);
 	instance_flush_resource_updates(inst);
 	inst->notifications = 0;
+	instance_refresh_expired_lists(inst, now_ms);
 	instance_store_overrides(inst, now_ms);
 	instance_flush_held_results(inst, now_ms);
 	instance_watch_input(inst, now_ms);

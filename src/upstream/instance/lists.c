@@ -1,5 +1,7 @@
 #include "upstream/instance/lists.h"
 
+#include <sys/param.h>
+
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
 #include "mcp/footprint.h"
@@ -15,6 +17,7 @@
 
 enum {
 	TOOLS_WAIT_MS = 10000,
+	BUSY_REFRESH_MS = 2 * UPSTREAM_REFRESH_MS,
 	STORE_RETRY_MS = 1000,
 	STORE_RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
 };
@@ -74,8 +77,13 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 	json_t *overrides = open_overrides(state, sessionless);
 
 	if (kind == CATALOG_TOOL && inst->upstream->config->needs_login) {
+		const json_t *hints = json_object_get(overrides, OVERRIDES_HINTS);
+
+		/* A lister may have stored other hints. A mere refresh does not check that, because
+		 * the read would keep an idle session alive. */
+		if (!state->is_refresh || json_equal(hints, state->hints[sessionless]) != 1)
+			state->unsaved = true;
 		(void)json_object_set(overrides, OVERRIDES_HINTS, state->hints[sessionless]);
-		state->unsaved = true; /* a lister may have stored other hints */
 	}
 	previous = json_object_get(overrides, key);
 	if (json_object_size(previous) + json_object_size(diff) > 0 &&
@@ -102,9 +110,12 @@ static unsigned received_lists(const struct instance *inst)
 }
 
 /* Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
- * A detached instance would overwrite those of its successor. */
+ * A detached instance would overwrite those of its successor. A refresh is in no hurry, and waits
+ * for the other lists as well. */
 static bool has_unsaved_overrides(const struct instance *inst)
 {
+	if (inst->lists.is_refresh && !instance_has_all_lists(inst))
+		return false;
 	return inst->lists.unsaved && inst->disposal != INSTANCE_DISCARD &&
 	       (received_lists(inst) & 1U << CATALOG_TOOL) != 0;
 }
@@ -161,6 +172,8 @@ void instance_expect_tools(struct instance *inst)
 	json_decref(inst->lists.digests[0]);
 	json_decref(inst->lists.digests[1]);
 	inst->lists.digests[0] = inst->lists.digests[1] = NULL;
+	if (!instance_is_lister(inst))
+		inst->lists.is_refresh = false;
 	if (inst->client != NULL && instance_is_ready(inst)) {
 		inst->lists.expected_ms = upstream_set_now_ms(inst->upstream->set);
 		mcp_client_refresh_lists(inst->client);
@@ -267,13 +280,39 @@ bool instance_lists_are_changing(struct instance *inst)
 	       inst->lists.storing || has_unsaved_overrides(inst);
 }
 
+static bool may_have_overrides(const struct instance *inst)
+{
+	const struct upstream_config *config = inst->upstream->config;
+
+	if (inst->role != INSTANCE_ASSIGNED)
+		return false;
+	return config->user_templates != NULL || pins_of(config->entry) != NULL ||
+	       transport_has_state(inst->transport);
+}
+
 void upstream_recompute_overrides(struct upstream *up)
 {
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (inst->role != INSTANCE_ASSIGNED || !instance_is_ready(inst))
-			continue;
-		if (up->config->user_templates != NULL || pins_of(up->config->entry) != NULL ||
-		    transport_has_state(inst->transport))
+		if (instance_is_ready(inst) && may_have_overrides(inst))
 			mcp_client_refresh_lists(inst->client);
 	}
+}
+
+void instance_refresh_expired_lists(struct instance *inst, int64_t now_ms)
+{
+	const bool is_http = inst->upstream->config->url != NULL;
+	const int64_t age_ms = now_ms - MAX(inst->lists.expected_ms, inst->lists.refreshed_ms);
+
+	if (age_ms < UPSTREAM_REFRESH_MS || !instance_is_ready(inst))
+		return;
+	if (inst->disposal != INSTANCE_KEEP || !instance_has_all_lists(inst))
+		return;
+	if (is_http && !may_have_overrides(inst)) /* upstream_tick() refreshes the catalog */
+		return;
+	/* Many processes handle one request at a time, so a list could time out behind a call. */
+	if (!is_http && !queue_empty(&inst->calls) && age_ms < BUSY_REFRESH_MS)
+		return;
+	inst->lists.refreshed_ms = now_ms;
+	inst->lists.is_refresh = true;
+	mcp_client_refresh_lists(inst->client);
 }

@@ -37,6 +37,9 @@ void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms
 bool instance_lists_are_changing(struct instance *inst);
 /* Refetch the lists of the clients' instances, to compare them with a changed catalog. */
 void upstream_recompute_overrides(struct upstream *up);
+/* Refetch the lists of a running instance if they are UPSTREAM_REFRESH_MS old, because many servers
+ * announce no changes. This does not count as use of the instance. now_ms is monotonic. */
+void instance_refresh_expired_lists(struct instance *inst, int64_t now_ms);
 /* Return whether the current process or session has sent, or failed to send, each of its lists. */
 bool instance_has_all_lists(const struct instance *inst);
 
