@@ -210,6 +210,7 @@ def test_service():
     with Loopback(3, notes=python("good", prefix=""), search=search) as lab:
         node, other, lost = lab.nodes
         lab.settings["ERLMCP_ELECTION_MS"] = "2000"  # the browser can starve the nodes
+        lab.settings["ERLMCP_AUDIT_LOG_ARGUMENTS"] = "true"  # for the text of the errors
         lab.serve("notes", "search")
         lab.wait_fully_connected()
         browser = Browser(node)
@@ -228,7 +229,7 @@ def test_service():
         error = (
             "connection to the index timed out after 30 s" if os.environ.get("PICTURES") else MARKUP
         )
-        ids = [call("query", error=error, secret="hunter2") for _ in range(6)]
+        ids = [call("query", error=error, word="hunter2") for _ in range(6)]
         headline(browser, "upstream search is unhealthy")
         browser.await_text(ids[-1], "#failures")
         browser.await_text(error[:28], "#failures")

@@ -114,7 +114,7 @@ static void record_error_code(struct gateway_call *call)
 void gateway_call_record_response(struct gateway_call *call)
 {
 	const enum call_outcome outcome = find_outcome(call);
-	const bool is_from_server = call->invocation.ops != NULL && !call->invocation.failed;
+	const bool is_from_server = call->invocation.relayed && !call->invocation.failed;
 	json_auto_t *message = NULL;
 
 	if (outcome == CALL_OUTCOME_OK) {

@@ -128,6 +128,7 @@ struct call {
 	 * input request, or NULL. Borrowed. */
 	const json_t *input_error;
 	/* For the call's record. The provider may set these before it finishes the call. */
+	bool relayed;         /* the error came from call_relay_error(), and may quote arguments */
 	bool failed;          /* the result reports the provider's failure, not the tool's */
 	bool limited;         /* it was rejected by a limit of its principal */
 	bool timed_out;       /* the provider gave up waiting for the result */
@@ -160,6 +161,7 @@ static inline void call_fail(struct call *c, int code, const char *message)
  * error. */
 static inline void call_relay_error(struct call *c, json_t *error)
 {
+	c->relayed = true;
 	c->ops->fail(c, error);
 }
 
