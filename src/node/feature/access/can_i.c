@@ -7,6 +7,7 @@
 
 #include "auth/identity/user.h"
 #include "lib/base/json_text.h"
+#include "lib/base/printable.h"
 #include "lib/base/user_name.h"
 #include "mcp/catalog.h"
 #include "mcp/payload.h"
@@ -87,9 +88,16 @@ static json_t *split_list(const char *text)
 
 static void print_list(const char *label, const json_t *items)
 {
-	for (size_t i = 0; i < json_array_size(items); i++)
-		(void)printf("%s%s", i == 0 ? label : ",",
-		             json_string_value(json_array_get(items, i)));
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	for (size_t i = 0; i < json_array_size(items); i++) {
+		const char *item = json_string_value(json_array_get(items, i));
+
+		buf_printf(&text, "%s", i == 0 ? label : ",");
+		printable_text(&text, item != NULL ? item : "");
+	}
+	if (buf_text(&text) != NULL)
+		(void)fputs(buf_text(&text), stdout);
 }
 
 static const char *describe_caller(const struct question *q)
