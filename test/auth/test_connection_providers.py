@@ -15,7 +15,7 @@ import team
 from gateway import rewrite
 from identity_provider import AuthRouter
 from lab import wait_until
-from oauth_servers import OAuthHandler, ProtectedUpstream
+from oauth_servers import OAuthHandler, ProtectedUpstream, Rejected
 from sign_in_cluster import SignInCluster
 
 LINK = "then retry: "
@@ -252,6 +252,28 @@ def test_undecoded_secret(site, first_secret):
     site.refresh()
     sent = {form["client_secret"] for path, form in site.upstream.requests if path == "/token"}
     assert sent == {"second+secret/="}
+
+
+def test_revoked_token_with_undecoded_secret(site):
+    """a connection that never learns the encoding still gets a login link, and is revoked with both encodings"""
+    site.upstream.decodes = False
+    site.upstream.metadata["token_endpoint_auth_methods_supported"] = ["client_secret_basic"]
+    site.preregister()
+    site.connect()
+    site.preregister("second+secret/=")
+    site.upstream.revoke_user("alice")
+    site.wait_answer(LINK)
+    revoked = threading.Event()
+
+    def revoke(form):
+        if form["client_secret"] != "second+secret/=":
+            raise Rejected("invalid_client")
+        revoked.set()
+        return {}
+
+    site.upstream.revoke = revoke
+    site.lab.nodes[0].run("erlmcp-admin", "connections", "revoke", site.name, timeout=120)
+    wait_until(revoked.is_set, 60, "the server accepts the revocation")
 
 
 def test_errors_that_are_not_about_the_user(site):

@@ -249,6 +249,8 @@ static enum oauth_outcome classify_error(unsigned http_status, const char *code,
 	            "interaction_required|login_required|consent_required)",
 	            code))
 		return http_status == 401 ? OAUTH_REJECTED : OAUTH_REFUSED;
+	if (http_status == 401 && matches("@(invalid|expired)_@(token|code)", code))
+		return OAUTH_REJECTED;
 	if (http_status == 401 || matches("*_client?(_id|_secret|_credentials)", code))
 		return OAUTH_BAD_CLIENT;
 	return (http_status == 400 && !is_page) || matches("@(access_denied|invalid_token)", code)
@@ -314,20 +316,15 @@ struct oauth_response oauth_response_missing(const char *failure, bool sent)
 
 bool oauth_request_retry(struct oauth_request *request, struct oauth_response *response)
 {
-	const enum oauth_outcome outcome = response->outcome;
-
-	if (outcome == OAUTH_ISSUED || outcome == OAUTH_UNCERTAIN)
+	if (request->is_retry && response->outcome == OAUTH_REFUSED)
+		response->outcome = OAUTH_REJECTED;
+	if (response->outcome != OAUTH_BAD_CLIENT)
 		return false;
-	if (request->is_retry) {
-		response->outcome = OAUTH_BAD_CLIENT;
-		response->error = request->first_rejection;
-	} else {
+	if (!request->is_retry)
 		request->first_rejection = response->error;
-	}
-	return outcome == OAUTH_BAD_CLIENT && oauth_request_next_method(request);
-}
-
-bool oauth_request_retry_probe(struct oauth_request *request, struct oauth_response *response)
-{
-	return response->outcome != OAUTH_REFUSED && oauth_request_retry(request, response);
+	response->error = request->first_rejection;
+	if (!oauth_request_next_method(request))
+		return false;
+	response->outcome = OAUTH_UNAVAILABLE;
+	return true;
 }

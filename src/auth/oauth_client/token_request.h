@@ -102,12 +102,9 @@ struct oauth_response oauth_response_missing(const char *failure, bool sent);
  * return true: the caller sends it again. Nothing else is retried, because a server that has
  * accepted the client may have used up the code or token.
  *
- * Some servers use it up even while they reject the client, so the failure of a retry says nothing
- * about the user. The first rejection replaces it in *response, unless it is OAUTH_UNCERTAIN. */
+ * Some servers use it up even while they reject the client, so OAUTH_REFUSED for a retry becomes
+ * OAUTH_REJECTED. OAUTH_BAD_CLIENT becomes OAUTH_UNAVAILABLE while a method remains, in case the
+ * caller cannot send it, and always has the error of the first method. */
 bool oauth_request_retry(struct oauth_request *request, struct oauth_response *response);
-
-/* Do the same for a request that tests the client with a code that does not exist. Here,
- * OAUTH_REFUSED shows that the method works, and is not replaced. */
-bool oauth_request_retry_probe(struct oauth_request *request, struct oauth_response *response);
 
 #endif

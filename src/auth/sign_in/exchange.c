@@ -191,7 +191,11 @@ static enum sign_in_step request_tokens(struct sign_in_exchange *exchange, int64
 {
 	const struct oidc_provider *provider = exchange->provider;
 	const struct key_refresh *discovery = &provider->discovery;
-	const struct oauth_credentials client = credentials_at(provider);
+	const struct oauth_credentials wrong = {.client_id = provider->settings->client_id,
+	                                        .secret = "erlmcp-checks-that-secrets-are-verified",
+	                                        .method = OAUTH_SECRET_POST};
+	const struct oauth_credentials client =
+	    exchange->sends_wrong_secret ? wrong : credentials_at(provider);
 	json_t *parameters;
 
 	exchange->url = find_endpoint(provider, "token_endpoint");
@@ -339,35 +343,73 @@ enum sign_in_step sign_in_exchange_poll(struct sign_in_exchange *exchange, int64
 
 /* --- Responses ------------------------------------------------------------------------------- */
 
-/* Return whether the token request must be sent again. A node's first probe finds the method that
+/* Return whether the error is about the code or token. Glewlwyd sends 403 invalid_code. */
+static bool refuses_grant(const struct sign_in_exchange *exchange, unsigned code)
+{
+	const struct oauth_response *response = &exchange->response;
+
+	return response->outcome == OAUTH_REFUSED || response->outcome == OAUTH_REJECTED ||
+	       (code == 403 && response->outcome != OAUTH_BAD_CLIENT &&
+	        response->error.code[0] != '\0' && !is_refresh(exchange));
+}
+
+static void remember_method(struct sign_in_exchange *exchange)
+{
+	exchange->provider->has_fallback_method = true;
+	exchange->provider->fallback_method = exchange->request.method;
+}
+
+static void restore_client_rejection(struct sign_in_exchange *exchange)
+{
+	exchange->response.outcome = OAUTH_BAD_CLIENT;
+	exchange->response.error = exchange->error;
+}
+
+/* Some servers check the code before a secret in the body. That they refused the probe's code
+ * confirms the secret only if they respond differently to a wrong one. */
+static void on_wrong_secret_response(struct sign_in_exchange *exchange, unsigned code)
+{
+	if (exchange->response.outcome == OAUTH_BAD_CLIENT) {
+		remember_method(exchange);
+		exchange->response = (struct oauth_response){.outcome = OAUTH_REFUSED};
+	} else if (refuses_grant(exchange, code)) {
+		restore_client_rejection(exchange);
+	}
+}
+
+/* Return whether another token request must be sent. A node's first probe finds the method that
  * works, so users' codes are normally sent only once. */
-static bool retry_token_request(struct sign_in_exchange *exchange)
+static bool retry_token_request(struct sign_in_exchange *exchange, unsigned code)
 {
 	struct oauth_request *request = &exchange->request;
 	struct oauth_response *response = &exchange->response;
-	const bool retries = exchange->is_probe ? oauth_request_retry_probe(request, response)
-	                                        : oauth_request_retry(request, response);
-	const bool accepts_client =
-	    response->outcome == OAUTH_ISSUED || response->outcome == OAUTH_REFUSED;
+	const bool is_refusal = refuses_grant(exchange, code);
 
-	if (accepts_client && request->is_retry) {
-		exchange->provider->has_fallback_method = true;
-		exchange->provider->fallback_method = request->method;
-	} else if (response->outcome == OAUTH_BAD_CLIENT && exchange->is_probe) {
+	if (response->outcome == OAUTH_BAD_CLIENT && exchange->is_probe)
 		exchange->provider->has_fallback_method = false;
+	if (oauth_request_retry(request, response)) {
+		exchange->error = response->error;
+		return true;
 	}
-	return retries;
+	if (!request->is_retry)
+		return false;
+	if (is_refusal && !exchange->is_probe) {
+		restore_client_rejection(exchange);
+	} else if (is_refusal && request->method == OAUTH_SECRET_POST) {
+		exchange->sends_wrong_secret = true;
+		oauth_request_close(request);
+		return true;
+	} else if (is_refusal || response->outcome == OAUTH_ISSUED) {
+		remember_method(exchange);
+	}
+	return false;
 }
 
 static void on_token_response(struct sign_in_exchange *exchange, unsigned code)
 {
 	const struct oauth_response *response = &exchange->response;
 	const enum oauth_outcome outcome = response->outcome;
-	/* Glewlwyd answers a wrong code with 403 invalid_code. */
-	const bool is_wrong_code =
-	    code == 403 && response->error.code[0] != '\0' && !is_refresh(exchange);
-	const bool is_refusal =
-	    outcome == OAUTH_REFUSED || outcome == OAUTH_REJECTED || is_wrong_code;
+	const bool is_refusal = refuses_grant(exchange, code);
 
 	exchange->error = response->error;
 	if (response->refresh_token != NULL && strlen(response->refresh_token) < OIDC_TOKEN_SIZE)
@@ -447,8 +489,11 @@ void sign_in_exchange_on_response(struct sign_in_exchange *exchange, const char 
 		exchange->response = code == 0
 		                         ? oauth_response_missing(failure, true)
 		                         : oauth_response_read(&exchange->request, code, body);
-		if (!retry_token_request(exchange))
-			on_token_response(exchange, code);
+		if (exchange->sends_wrong_secret)
+			on_wrong_secret_response(exchange, code);
+		else if (retry_token_request(exchange, code))
+			return;
+		on_token_response(exchange, code);
 		return;
 	}
 	userinfo = code / 100 == 2 ? oauth_parse_document(body) : NULL;

@@ -81,6 +81,7 @@ struct sign_in_exchange {
 	char principal[OAUTH_PRINCIPAL_SIZE]; /* whose refresh token it is */
 	json_t *parameters;                   /* of the token request */
 	bool is_probe;
+	bool sends_wrong_secret; /* the probe tests whether a secret in the body is checked */
 	json_t *claims;
 };
 

@@ -178,7 +178,7 @@ static void on_checked(struct http_fetch *fetch)
 	struct client_lookup *lookup = CONTAINER_OF(fetch, struct client_lookup, fetch);
 	struct oauth_response response = read_error(lookup);
 
-	if (oauth_request_retry_probe(&lookup->probe, &response))
+	if (oauth_request_retry(&lookup->probe, &response))
 		post(lookup, "token_endpoint", buf_text(&lookup->probe.headers),
 		     buf_text(&lookup->probe.body), on_checked);
 	else if (response.outcome == OAUTH_BAD_CLIENT)

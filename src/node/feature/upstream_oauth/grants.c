@@ -560,14 +560,17 @@ static enum status send_revocation(const char *key, struct bytes_view value,
 	struct grant_row row;
 	json_auto_t *grant =
 	    grant_row_decode(value, &row) ? grant_unseal(secrets_keyring(), key, &row) : NULL;
-	enum status st = ST_NOT_FOUND;
+	const char *url;
 
 	if (grant == NULL)
 		return ST_UNSUPPORTED;
 	(void)configure_grant(grant, key, &row);
-	if (json_opt_str(grant, "revocation_endpoint") != NULL)
-		st = post(grant, GRANT_REVOKE, request, fetch, on_done) ? ST_OK : ST_NOMEM;
-	return st;
+	url = json_opt_str(grant, "revocation_endpoint");
+	if (url == NULL)
+		return ST_NOT_FOUND;
+	if (!request->is_retry)
+		url = grant_encode_request(grant, GRANT_REVOKE, request);
+	return send_request(url, GRANT_REVOKE, request, fetch, on_done) ? ST_OK : ST_NOMEM;
 }
 
 static void on_changed(struct replica_request *write, const struct ipc_reply *reply)

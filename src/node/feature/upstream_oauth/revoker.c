@@ -77,8 +77,14 @@ static void on_response(struct http_fetch *fetch)
 	const bool is_gone =
 	    fetch->code / 100 == 2 || response.outcome == OAUTH_REFUSED ||
 	    (fetch->code == 400 && strcmp(response.error.code, "invalid_token") == 0);
+	const struct table_row *row = table_mirror_find(&revoker.mirror, revocation->key, 0);
 
 	json_decref(response.tokens);
+	if (response.outcome == OAUTH_BAD_CLIENT && row != NULL &&
+	    oauth_request_next_method(&revocation->request) &&
+	    revoker.send(revocation->grant_key, row->value, &revocation->request, fetch,
+	                 on_response) == ST_OK)
+		return;
 	conclude(revocation, is_gone ? NULL : response.error.detail,
 	         !is_gone && strcmp(response.error.code, "unsupported_token_type") != 0);
 }

@@ -10,7 +10,8 @@
 #include "lib/http/io/fetch.h"
 
 /* Start the request for the grant that had this key and value. Returns ST_NOT_FOUND if its provider
- * has no endpoint for it, ST_UNSUPPORTED if it cannot be decrypted, or ST_NOMEM. */
+ * has no endpoint for it, ST_UNSUPPORTED if it cannot be decrypted, or ST_NOMEM. A request that is
+ * a retry is already encoded. */
 typedef enum status (*revoker_send_fn)(const char *key, struct bytes_view value,
                                        struct oauth_request *request, struct http_fetch *fetch,
                                        void (*on_done)(struct http_fetch *fetch));

@@ -115,6 +115,7 @@ TEST(only_evidence_about_the_user_is_a_refusal)
 	    {"{'error': 'invalid_grant'}", 403, OAUTH_REFUSED},
 	    {"{'error': 'bad_refresh_token'}", 200, OAUTH_REFUSED},
 	    {"{'error': 'invalid_grant'}", 401, OAUTH_REJECTED},
+	    {"{'error': 'invalid_token'}", 401, OAUTH_REJECTED},
 	    {"{'error': 'invalid_request'}", 400, OAUTH_REJECTED},
 	    {"", 400, OAUTH_REJECTED},
 	    {"{'error': 'invalid_client'}", 400, OAUTH_BAD_CLIENT},
@@ -180,8 +181,10 @@ TEST(rejected_client_tries_each_distinct_method_once)
 		assert_true(oauth_request_encode(&request, &cases[i].client, json_object(), NULL));
 		do {
 			methods[n++] = "PBU"[request.method];
+			response.outcome = OAUTH_BAD_CLIENT;
 		} while (n <= OAUTH_METHODS && oauth_request_retry(&request, &response));
 		assert_string_equal(methods, cases[i].methods);
+		assert_int_equal(response.outcome, OAUTH_BAD_CLIENT);
 		oauth_request_close(&request);
 	}
 }
@@ -197,7 +200,8 @@ TEST(code_that_may_be_used_up_is_not_sent_again)
 		assert_true(oauth_request_encode(&request, &client, json_object(), NULL));
 		assert_int_equal(oauth_request_retry(&request, &response),
 		                 outcome == OAUTH_BAD_CLIENT);
-		assert_int_equal(response.outcome, outcome);
+		assert_int_equal(response.outcome,
+		                 outcome == OAUTH_BAD_CLIENT ? OAUTH_UNAVAILABLE : outcome);
 	}
 	oauth_request_close(&request);
 }
@@ -212,11 +216,11 @@ TEST(failed_retry_says_nothing_about_the_user)
 	response = oauth_response_read(&request, 401, requote("{'error': 'invalid_client'}"));
 	assert_true(oauth_request_retry(&request, &response));
 	response = oauth_response_read(&request, 400, requote("{'error': 'invalid_grant'}"));
-	assert_false(oauth_request_retry_probe(&request, &response));
-	assert_int_equal(response.outcome, OAUTH_REFUSED);
 	assert_false(oauth_request_retry(&request, &response));
-	assert_int_equal(response.outcome, OAUTH_BAD_CLIENT);
-	assert_string_equal(response.error.code, "invalid_client");
+	assert_int_equal(response.outcome, OAUTH_REJECTED);
+	response = oauth_response_read(&request, 429, requote("{}"));
+	assert_false(oauth_request_retry(&request, &response));
+	assert_int_equal(response.outcome, OAUTH_UNAVAILABLE);
 	response = oauth_response_missing("timeout", true);
 	assert_false(oauth_request_retry(&request, &response));
 	assert_int_equal(response.outcome, OAUTH_UNCERTAIN);

@@ -194,6 +194,56 @@ TEST(test_refused_or_unavailable)
 	assert_int_equal(refresh(0, "", NULL), OIDC_UNAVAILABLE);
 }
 
+/* Return the method that a probe finds, or OAUTH_METHODS if it fails. The responses reject the
+ * Client or the Grant, or are Empty, Forbidden or Unavailable. */
+static enum oauth_method probe(const char *responses)
+{
+	static const char letters[] = "CGEFU";
+	static const struct {
+		unsigned code;
+		const char *body;
+	} errors[] = {{401, "{'error':'invalid_client'}"},
+	              {400, "{'error':'invalid_grant'}"},
+	              {400, ""},
+	              {403, "{'error':'invalid_code'}"},
+	              {503, ""}};
+	struct oidc_provider provider;
+	struct sign_in_exchange exchange;
+
+	oidc_provider_init(&provider, &defaults, NULL, "https://gw");
+	provider.discovery.metadata =
+	    parse("{'token_endpoint':'https://t','token_endpoint_auth_methods_supported':"
+	          "['client_secret_basic','client_secret_post']}");
+	sign_in_exchange_init_probe(&exchange, &provider);
+	for (size_t i = 0; responses[i] != '\0'; i++) {
+		const size_t kind = strcspn(letters, (const char[]){responses[i], '\0'});
+
+		exchange.is_probe = false; /* so that it does not wait for signing keys */
+		assert_int_equal(sign_in_exchange_poll(&exchange, 1, 1), OIDC_SEND);
+		exchange.is_probe = true;
+		assert_int_equal(strstr(buf_text(&exchange.request.body), "c%26d") != NULL, i == 2);
+		respond(&exchange, errors[kind].code, errors[kind].body);
+	}
+	assert_int_equal(sign_in_exchange_poll(&exchange, 1, 1),
+	                 provider.has_fallback_method ? OIDC_VERIFIED : OIDC_UNAVAILABLE);
+	sign_in_exchange_close(&exchange);
+	key_refresh_close(&provider.discovery);
+	return provider.has_fallback_method ? provider.fallback_method : OAUTH_METHODS;
+}
+
+TEST(test_probe_finds_the_method)
+{
+	assert_int_equal(probe("CG"), OAUTH_SECRET_BASIC_UNENCODED);
+	assert_int_equal(probe("CE"), OAUTH_SECRET_BASIC_UNENCODED);
+	assert_int_equal(probe("CF"), OAUTH_SECRET_BASIC_UNENCODED);
+	assert_int_equal(probe("CCGC"), OAUTH_SECRET_POST);
+	assert_int_equal(probe("CCGG"), OAUTH_METHODS);
+	assert_int_equal(probe("CCEE"), OAUTH_METHODS);
+	assert_int_equal(probe("CCGU"), OAUTH_METHODS);
+	assert_int_equal(probe("CCC"), OAUTH_METHODS);
+	assert_int_equal(probe("CU"), OAUTH_METHODS);
+}
+
 TEST(test_pending_expires)
 {
 	struct pending_sign_in pending = {.for_client = true, .len = SIGN_IN_DATA_MAX};
@@ -514,6 +564,7 @@ int main(void)
 	    cmocka_unit_test(test_verified_email),
 	    cmocka_unit_test(test_offline_access),
 	    cmocka_unit_test(test_refused_or_unavailable),
+	    cmocka_unit_test(test_probe_finds_the_method),
 	    cmocka_unit_test(test_pending_expires),
 	    cmocka_unit_test(test_sessions_are_bounded),
 	    cmocka_unit_test(test_invalid_settings),
