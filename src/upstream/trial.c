@@ -176,13 +176,18 @@ static void check_sandbox_paths(struct upstream_trial *trial, const struct upstr
 {
 	AUTO_BUF paths = buf_with_limit(SIZE_MAX);
 	AUTO_BUF warning = buf_with_limit(SIZE_MAX);
-	char text[UPSTREAM_REASON_MAX];
+	char *text;
 
 	grants_list_missing(up->config, &paths);
-	if (paths.len == 0 || buf_text(&paths) == NULL)
+	if (paths.len == 0)
 		return;
-	(void)snprintf(text, sizeof text, "%s", buf_text(&paths));
-	upstream_redact(up->config, text, sizeof text);
+	buf_u8(&paths, 0);
+	if (buf_extend(&paths, UPSTREAM_REASON_MAX) == NULL) /* redaction can lengthen the text */
+		return;
+	text = (char *)paths.base;
+	/* A truncated secret would not be recognized, so truncation comes last. */
+	upstream_redact(up->config, text, paths.len);
+	text[UPSTREAM_REASON_MAX - 1] = '\0';
 	buf_printf(&warning, "a path in \"sandbox\" does not exist: ");
 	printable_text(&warning, text);
 	if (buf_text(&warning) != NULL)

@@ -224,6 +224,22 @@ def test_missing_sandbox_path():
         )
 
 
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+def test_secret_in_a_missing_path():
+    """a secret is redacted even where a long list of missing paths is truncated"""
+    with Gateway(1) as lab:
+        lab.settings.update(
+            ERLMCP_UPSTREAM_SANDBOX="auto",
+            ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes",
+            TOKEN="hush" * 50,
+        )
+        paths = ["/absent/" + "x" * 90] * 9 + ["/absent/${TOKEN}"]
+        entry = server(command="/usr/bin/python3", env={"T": "${TOKEN}"}, sandbox={"read": paths})
+        output = apply(lab.serve(), {"a": entry}, "--dry-run")
+        assert "/absent/[redacted]" in output
+        assert "hush" not in output
+
+
 def test_name_conflicts():
     """tools that would lose their names on /mcp or in a tool set are reported"""
     with Gateway(1) as lab:
