@@ -304,7 +304,7 @@ static int resolve_split_brain(struct resolve *r, const char *keep, bool confirm
 	show_comparison(r);
 	(void)printf("\nwarning: API keys revoked and users blocked only in %s stay valid in the "
 	             "kept cluster.\nSo do permissions withdrawn there: compare `erlmcp-admin "
-	             "show` on both.\n",
+	             "show --no-base` on both.\n",
 	             discarded->label);
 	if (confirmed)
 		return discard_cluster(r, discarded, &r->clusters[kept]);
