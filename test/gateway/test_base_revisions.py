@@ -138,6 +138,12 @@ def test_previous_release():
     new, old, _ = lab.nodes
     old.release = previous_release("erlmcp-admin")
     with lab.serve("notes"):
+        dry_run = "erlmcp-admin", "apply", "--dry-run", "--force", *lab.rules("bob")
+        wait_until(
+            lambda: new.run(*dry_run).returncode == 0,
+            WAIT_TIMEOUT_S,
+            "the members have agreed on a state version",
+        )
         copy = show(new, "--rules")
         grant(new, copy, "bob", "--message", "SEC-123")
         servers = lab.save({BASE: FOREIGN_BASE, "mcpServers": {}})
