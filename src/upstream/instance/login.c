@@ -238,7 +238,7 @@ void login_send_link(struct upstream *up, struct call *call, enum call_effect ef
 	           : json_sprintf("%s: %s. Open this link, then retry: %s", name, problem,
 	                          buf_text(&link));
 	call->failed = true;
-	call->lacks_credential = true;
+	call->lacks_credential = effect == EFFECT_NONE; /* otherwise the account is connected */
 	if (text == NULL)
 		call_fail(call, RPC_INTERNAL_ERROR, "cannot create the link to connect an account");
 	else if (call->session != 0 && json_is_object(json_object_get(modes, "url")))
