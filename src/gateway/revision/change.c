@@ -23,6 +23,7 @@
 #include "gateway/revision/lockout.h"
 #include "gateway/revision/preview.h"
 #include "lib/base/json_text.h"
+#include "lib/base/printable.h"
 #include "upstream/config/secret_mask.h"
 #include "upstream/document.h"
 #include "upstream/reload.h"
@@ -599,6 +600,7 @@ static void describe_change(struct change *change)
 /* A rule may name a server that does not exist yet, but a near miss would deny all of its calls. */
 static bool check_spelling(struct change *change)
 {
+	AUTO_BUF shown = buf_with_limit(REPORT_MAX);
 	const char *meant = NULL;
 	const char *typo =
 	    change->request.force || change->request.rollback
@@ -608,9 +610,10 @@ static bool check_spelling(struct change *change)
 
 	if (typo == NULL)
 		return true;
+	printable_text(&shown, typo);
 	return fail(change, CHANGE_REJECTED,
-	            "rules: no server matches \"%s\": write \"%s\", or apply with --force", typo,
-	            meant);
+	            "rules: no server matches \"%s\": write \"%s\", or apply with --force",
+	            buf_text(&shown) != NULL ? buf_text(&shown) : "", meant);
 }
 
 /* Files that are being adopted are in force already. */

@@ -114,9 +114,11 @@ static void describe_unmatched_tools(const struct catalog_view *view, const json
 			found = patterns_match(upstreams, name) &&
 			        may_match_tool(&view->sources[k], pattern + excludes, excludes);
 		}
-		if (!found)
-			buf_printf(ret, "warning: rule %zu: \"%s\" in \"tools\" matches nothing\n",
-			           number, pattern);
+		if (found)
+			continue;
+		buf_printf(ret, "warning: rule %zu: \"", number);
+		printable_text(ret, pattern);
+		buf_printf(ret, "\" in \"tools\" matches nothing\n");
 	}
 }
 
