@@ -19,6 +19,7 @@ enum {
 	VARIANTS_MAX = 32, /* samples of one pattern, which differ in their alternatives */
 	WORK_PER_COMPILATION = 2000,
 	WORK_PER_MATCH = 200,
+	WORK_PER_CANDIDATE_BYTE = 32,
 	MATCH_WORK_MAX = 100000,
 };
 
@@ -182,12 +183,15 @@ static void sample_alternatives(struct sampler *sampler, struct buf *ret)
 
 /* --- Traversals ------------------------------------------------------------------------------ */
 
-/* In an HTTP URL, a backslash is a slash and %2e is a dot (WHATWG URL Standard, 4.4). */
+/* In an HTTP URL, a backslash is a slash, %2e is a dot, and tabs and line breaks are dropped
+ * (WHATWG URL Standard, 4.4). */
 static bool has_parent_segment(const char *text)
 {
 	while (text != NULL && *text != '\0') {
-		const size_t len = strcspn(text, "/\\");
+		size_t len;
 
+		text += strspn(text, "\t\r\n");
+		len = strcspn(text, "/\\");
 		if (len == strlen("..") && text_starts_with(text, ".."))
 			return true;
 		if (len == strlen("%2e%2e") && text_starts_with(text, "%2e%2e"))
@@ -206,9 +210,12 @@ static json_t *try_insertion(struct search *search, struct schema *schema, const
 
 	for (int start = len; start >= 0; start--) {
 		for (int end = start; end <= len && end <= start + 1; end++) {
-			json_auto_t *value =
-			    json_sprintf("%.*s%s%s", start, sample, insertion, sample + end);
+			json_auto_t *value = NULL;
 
+			if (!schema_charge(search->work_left,
+			                   WORK_PER_MATCH + WORK_PER_CANDIDATE_BYTE * (size_t)len))
+				return NULL;
+			value = json_sprintf("%.*s%s%s", start, sample, insertion, sample + end);
 			if (has_parent_segment(json_string_value(value)) &&
 			    accepts_value(search, schema, value))
 				return json_incref(value);
@@ -219,8 +226,8 @@ static json_t *try_insertion(struct search *search, struct schema *schema, const
 
 static json_t *find_traversal(struct search *search, struct schema *schema, const char *pattern)
 {
-	static const char *const insertions[] = {"/../../a", "/../",     "..",
-	                                         "\\..\\",   "/%2e%2e/", "%2e%2e"};
+	static const char *const insertions[] = {"/../../a", "/../",  "..",    "\\..\\", "/%2e%2e/",
+	                                         "%2e%2e",   "/\t..", "/\r..", "/\n..",  "\t.."};
 	json_t *found = NULL;
 
 	for (size_t variant = 0; variant < VARIANTS_MAX && found == NULL; variant++) {

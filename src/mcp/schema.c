@@ -456,40 +456,61 @@ bool validator_step(struct validator *v)
 	return !v->exhausted;
 }
 
+static const struct {
+	json_type type;
+	const char *name;
+	const char *description;
+	const char *keywords[8];
+} implied_types[] = {
+    {JSON_STRING, "string", "a string", {"pattern", "minLength", "maxLength"}},
+    {JSON_REAL,
+     "number",
+     "a number",
+     {"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"}},
+    {JSON_ARRAY,
+     "array",
+     "an array",
+     {"items", "prefixItems", "contains", "minItems", "maxItems", "uniqueItems"}},
+    {JSON_OBJECT,
+     "object",
+     "an object",
+     {"properties", "required", "additionalProperties", "minProperties", "maxProperties",
+      "dependentRequired", "dependentSchemas"}},
+};
+
+json_t *schema_implied_types(const json_t *schema)
+{
+	json_t *names = json_array();
+
+	for (size_t i = 0; i < sizeof implied_types / sizeof implied_types[0]; i++) {
+		const char *const *keyword = implied_types[i].keywords;
+
+		while (*keyword != NULL && json_object_get(schema, *keyword) == NULL)
+			keyword++;
+		if (*keyword != NULL)
+			(void)json_array_append_new(names, json_string(implied_types[i].name));
+	}
+	return names;
+}
+
 /* JSON Schema skips a keyword for values of other types, but many servers convert "9" to 9, or
  * ["a"] to "a". */
 static bool check_implied_type(struct validator *v, const struct value_path *path,
                                const json_t *schema, const json_t *value)
 {
-	static const struct {
-		json_type type;
-		const char *description;
-		const char *keywords[8];
-	} types[] = {
-	    {JSON_STRING, "a string", {"pattern", "minLength", "maxLength"}},
-	    {JSON_REAL,
-	     "a number",
-	     {"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"}},
-	    {JSON_ARRAY,
-	     "an array",
-	     {"items", "prefixItems", "contains", "minItems", "maxItems", "uniqueItems"}},
-	    {JSON_OBJECT,
-	     "an object",
-	     {"properties", "required", "additionalProperties", "minProperties", "maxProperties",
-	      "dependentRequired", "dependentSchemas"}},
-	};
 	const json_type type = json_is_integer(value) ? JSON_REAL : json_typeof(value);
 	const char *expected = NULL;
 
 	if (json_object_size(schema) == 0 || json_object_get(schema, "type") != NULL)
 		return true;
-	for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
-		for (const char *const *keyword = types[i].keywords; *keyword != NULL; keyword++) {
+	for (size_t i = 0; i < sizeof implied_types / sizeof implied_types[0]; i++) {
+		for (const char *const *keyword = implied_types[i].keywords; *keyword != NULL;
+		     keyword++) {
 			if (json_object_get(schema, *keyword) == NULL)
 				continue;
-			if (types[i].type == type)
+			if (implied_types[i].type == type)
 				return true;
-			expected = types[i].description;
+			expected = implied_types[i].description;
 		}
 	}
 	return expected == NULL || refuse(v, path, "must be", expected);

@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
-#include "lib/base/text.h"
 #include "mcp/schema.h"
 #include "mcp/schema_rules.h"
 
@@ -17,7 +16,8 @@ struct walk {
 	size_t depth;
 	subschema_cb visit; /* for schema_walk() */
 	void *arg;
-	const json_t *path; /* for schema_restricts_path() */
+	const json_t *path; /* for schema_restriction_at() */
+	bool checks_types;
 };
 
 bool schema_charge(size_t *work_left, size_t work)
@@ -140,16 +140,22 @@ static bool lists_values(const json_t *schema)
 	       json_object_get(schema, "enum") != NULL;
 }
 
-bool schema_restricts_value(const json_t *schema)
+static bool has_bound(const json_t *schema)
 {
-	static const char *const keywords[] = {"pattern",          "minimum",          "maximum",
-	                                       "exclusiveMinimum", "exclusiveMaximum", "not"};
+	static const char *const keywords[] = {"minimum", "maximum", "exclusiveMinimum",
+	                                       "exclusiveMaximum"};
 
 	for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
 		if (json_object_get(schema, keywords[i]) != NULL)
 			return true;
 	}
-	return lists_values(schema);
+	return false;
+}
+
+bool schema_restricts_value(const json_t *schema)
+{
+	return lists_values(schema) || has_bound(schema) ||
+	       json_object_get(schema, "pattern") != NULL || json_object_get(schema, "not") != NULL;
 }
 
 /* schema describes the value that the first `level` names of walk->path lead to. */
@@ -170,26 +176,70 @@ static bool all_restrict(struct walk *walk, const json_t *schemas, size_t level)
 	       count_restricting(walk, schemas, level) == json_array_size(schemas);
 }
 
-static bool restricts_directly(struct walk *walk, const json_t *schema, size_t level)
+static bool restricts_members(struct walk *walk, const json_t *schema, size_t level)
 {
 	const char *key = json_string_value(json_array_get(walk->path, level));
 	const json_t *others = json_object_get(schema, "additionalProperties");
 	const json_t *property;
 
-	if (lists_values(schema) || json_is_str(json_object_get(schema, "type"), "null"))
-		return true;
 	if (key == NULL)
-		return schema_restricts_value(schema) || restricts_path(walk, others, level);
+		return restricts_path(walk, others, level);
 	if (!schema_charge(walk->work_left, strlen(key)))
 		return false;
 	property = json_object_get(json_object_get(schema, "properties"), key);
 	return restricts_path(walk, property != NULL ? property : others, level + 1);
 }
 
-static bool restricts_indirectly(struct walk *walk, const json_t *schema, size_t level)
+static bool restricts_items(struct walk *walk, const json_t *schema, size_t level)
 {
 	const json_t *first_items = json_object_get(schema, "prefixItems");
 
+	if (first_items != NULL && !all_restrict(walk, first_items, level))
+		return false;
+	return restricts_path(walk, json_object_get(schema, "items"), level);
+}
+
+static bool restricts_type(struct walk *walk, const json_t *schema, size_t level,
+                           const json_t *type)
+{
+	if (json_is_str(type, "object"))
+		return restricts_members(walk, schema, level);
+	if (json_is_str(type, "array"))
+		return restricts_items(walk, schema, level);
+	if (json_is_str(type, "string"))
+		return json_object_get(schema, "pattern") != NULL;
+	if (json_is_str(type, "number") || json_is_str(type, "integer"))
+		return has_bound(schema);
+	return json_is_str(type, "null");
+}
+
+static bool restricts_directly(struct walk *walk, const json_t *schema, size_t level)
+{
+	const json_t *type = json_object_get(schema, "type");
+	const bool is_last = level == json_array_size(walk->path);
+	json_auto_t *implied = NULL;
+
+	if (lists_values(schema) || json_is_str(type, "null"))
+		return true;
+	if (is_last && json_object_get(schema, "not") != NULL)
+		return true;
+	if (!walk->checks_types)
+		return (is_last && schema_restricts_value(schema)) ||
+		       restricts_members(walk, schema, level) ||
+		       restricts_items(walk, schema, level);
+	if (type == NULL)
+		type = implied = schema_implied_types(schema);
+	if (!json_is_array(type))
+		return restricts_type(walk, schema, level, type);
+	for (size_t i = 0; i < json_array_size(type); i++) {
+		if (!restricts_type(walk, schema, level, json_array_get(type, i)))
+			return false;
+	}
+	return json_array_size(type) > 0;
+}
+
+static bool restricts_indirectly(struct walk *walk, const json_t *schema, size_t level)
+{
 	if (restricts_path(walk, follow_reference(walk, schema), level))
 		return true;
 	if (count_restricting(walk, json_object_get(schema, "allOf"), level) > 0)
@@ -197,12 +247,8 @@ static bool restricts_indirectly(struct walk *walk, const json_t *schema, size_t
 	if (all_restrict(walk, json_object_get(schema, "anyOf"), level) ||
 	    all_restrict(walk, json_object_get(schema, "oneOf"), level))
 		return true;
-	if (restricts_path(walk, json_object_get(schema, "then"), level) &&
-	    restricts_path(walk, json_object_get(schema, "else"), level))
-		return true;
-	if (first_items != NULL && !all_restrict(walk, first_items, level))
-		return false;
-	return restricts_path(walk, json_object_get(schema, "items"), level);
+	return restricts_path(walk, json_object_get(schema, "then"), level) &&
+	       restricts_path(walk, json_object_get(schema, "else"), level);
 }
 
 static bool restricts_path(struct walk *walk, const json_t *schema, size_t level)
@@ -217,144 +263,16 @@ static bool restricts_path(struct walk *walk, const json_t *schema, size_t level
 	return restricts;
 }
 
-bool schema_restricts_path(json_t *document, const json_t *path, size_t *work_left)
+enum schema_restriction schema_restriction_at(json_t *document, const json_t *path,
+                                              size_t *work_left)
 {
 	struct walk walk = {.document = document, .path = path};
 
 	walk.work_left = work_left;
-	return restricts_path(&walk, document, 0);
-}
-
-/* --- Edits ----------------------------------------------------------------------------------- */
-
-static bool has_item(const json_t *list, const json_t *item)
-{
-	for (size_t i = 0; i < json_array_size(list); i++) {
-		if (json_equal(json_array_get(list, i), item) == 1)
-			return true;
-	}
-	return false;
-}
-
-static bool is_subset(const json_t *some, const json_t *all)
-{
-	for (size_t i = 0; i < json_array_size(some); i++) {
-		if (!has_item(all, json_array_get(some, i)))
-			return false;
-	}
-	return true;
-}
-
-/* Return whether the pattern after is before without some alternatives, as ^(b)$ is ^(a|b|c)$. */
-static bool drops_alternatives(const char *before, const char *after)
-{
-	while (*before != '\0') {
-		const size_t len = strcspn(before + 1, "|()") + 1;
-		const size_t kept = *after == '\0' ? 0 : strcspn(after + 1, "|()") + 1;
-		const bool is_same_text =
-		    len == kept && memcmp(before + 1, after + 1, len - 1) == 0;
-		const bool becomes_first = *before == '|' && *after == '(';
-
-		if (is_same_text && (*before == *after || becomes_first))
-			after += kept;
-		else if (*before != '|' && before[len] != '|')
-			return false;
-		before += len;
-	}
-	return *after == '\0';
-}
-
-/* Return whether schema allows each of the values that listing has in "const" or "enum". */
-static bool allows_listed_values(json_t *schema, const json_t *listing)
-{
-	json_t *single = json_object_get(listing, "const");
-	json_auto_t *values = single != NULL ? json_pack("[O]", single)
-	                                     : json_incref(json_object_get(listing, "enum"));
-	json_auto_t *of_list = json_pack("{s:O}", "items", schema);
-	char reason[SCHEMA_REASON_MAX];
-	struct schema *compiled = NULL;
-	bool allows;
-
-	if (values == NULL || schema_new_strict(of_list, &compiled, reason) != ST_OK)
-		return false;
-	allows = schema_validate(compiled, values, reason);
-	schema_free(compiled);
-	return allows;
-}
-
-static json_t *member_schema(const json_t *schema, const char *keyword, const char *name)
-{
-	json_t *member = json_object_get(json_object_get(schema, keyword), name);
-
-	return member != NULL ? member : json_object_get(schema, "additionalProperties");
-}
-
-static bool members_are_narrowed(const json_t *before, const json_t *after, const char *keyword)
-{
-	json_auto_t *names = json_copy(json_object_get(before, keyword));
-	const char *name;
-	json_t *unused;
-
-	(void)json_object_update(names, json_object_get(after, keyword));
-	json_object_foreach (names, name, unused) {
-		if (!schema_is_narrowed(member_schema(before, keyword, name),
-		                        member_schema(after, keyword, name)))
-			return false;
-	}
-	return true;
-}
-
-static bool items_are_narrowed(const json_t *before, const json_t *after)
-{
-	for (size_t i = 0; i < json_array_size(before); i++) {
-		if (!schema_is_narrowed(json_array_get(before, i), json_array_get(after, i)))
-			return false;
-	}
-	return json_array_size(before) == json_array_size(after);
-}
-
-static bool keyword_is_narrowed(const json_t *before, const json_t *after, const char *keyword)
-{
-	const struct schema_rule *rule = schema_rule_find(keyword);
-	json_t *was = json_object_get(before, keyword);
-	json_t *now = json_object_get(after, keyword);
-	const bool is_comment = rule == NULL && json_is_string(was);
-
-	if (is_comment || json_equal(was, now) == 1)
-		return true;
-	if (rule != NULL && rule->subschemas == SUBSCHEMA_MAP)
-		return members_are_narrowed(before, after, keyword);
-	if (now == NULL)
-		return false;
-	if (strcmp(keyword, "required") == 0)
-		return is_subset(was, now);
-	if (strcmp(keyword, "allOf") == 0)
-		return is_subset(was, now) || items_are_narrowed(was, now);
-	if (strcmp(keyword, "anyOf") == 0 || strcmp(keyword, "oneOf") == 0)
-		return is_subset(now, was) || items_are_narrowed(was, now);
-	if (strcmp(keyword, "pattern") == 0)
-		return drops_alternatives(json_string_value(was), json_string_value(now));
-	if (text_starts_with(keyword, "max") || strcmp(keyword, "exclusiveMaximum") == 0)
-		return json_number_value(now) <= json_number_value(was);
-	if (text_starts_with(keyword, "min") || strcmp(keyword, "exclusiveMinimum") == 0)
-		return json_number_value(now) >= json_number_value(was);
-	if (strcmp(keyword, "not") == 0)
-		return schema_is_narrowed(now, was);
-	return rule != NULL && rule->subschemas == SUBSCHEMA_SINGLE && schema_is_narrowed(was, now);
-}
-
-bool schema_is_narrowed(json_t *before, json_t *after)
-{
-	const char *keyword;
-	json_t *unused;
-
-	if (before == NULL || json_is_false(after) || allows_listed_values(before, after))
-		return true;
-	json_object_foreach (before, keyword, unused) {
-		if (!keyword_is_narrowed(before, after, keyword))
-			return false;
-	}
-	return !json_is_false(before);
+	if (!restricts_path(&walk, document, 0))
+		return SCHEMA_OPEN;
+	walk.checks_types = true;
+	return restricts_path(&walk, document, 0) ? SCHEMA_RESTRICTED : SCHEMA_WRONG_TYPE;
 }
 
 /* NOLINTEND(misc-no-recursion) */

@@ -36,12 +36,15 @@ void schema_walk(json_t *document, subschema_cb visit, void *arg, size_t *work_l
 /* Return whether a schema's own keywords restrict more than the type and size of a value. */
 bool schema_restricts_value(const json_t *schema);
 
-/* Return whether document restricts or forbids the value at path in all of its alternatives. */
-bool schema_restricts_path(json_t *document, const json_t *path, size_t *work_left);
+/* What a schema does to a value. */
+enum schema_restriction {
+	SCHEMA_OPEN,
+	SCHEMA_WRONG_TYPE, /* open, because "type" allows a type that the other keywords ignore */
+	SCHEMA_RESTRICTED, /* or forbidden, in all alternatives */
+};
 
-/* Return whether after is before, apart from edits that are meant to allow less: more keywords or
- * required properties, fewer alternatives, or tighter limits. Both must have passed schema_lint().
- * This is no proof that after allows less, so it must not decide access. */
-bool schema_is_narrowed(json_t *before, json_t *after);
+/* Return what document does to the value at path. */
+enum schema_restriction schema_restriction_at(json_t *document, const json_t *path,
+                                              size_t *work_left);
 
 #endif

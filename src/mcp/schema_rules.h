@@ -83,5 +83,8 @@ bool validator_match_pattern(struct validator *v, const char *pattern, const cha
 json_t *validator_resolve_ref(const struct validator *v, const char *ref);
 /* Like validator_resolve_ref(), in a schema document that has not been compiled. */
 json_t *schema_resolve_ref(json_t *document, const char *ref);
+/* Return a new array with the names of the types that a strict schema without "type" allows. It is
+ * empty if the keywords imply none. */
+json_t *schema_implied_types(const json_t *schema);
 
 #endif

@@ -60,6 +60,7 @@ def test_guide_confines_both_servers(lab, carol):
     assert "unknown property tail" in lab.call(
         carol, "read_text_file", {"path": "/srv/docs/b", "tail": 1}
     )
+    assert "must match" in lab.call(carol, "write_file", {"path": "/srv/docs", "content": "x"})
     assert "[FILE] b" in lab.call(carol, "list_directory", {"path": "/srv/docs"})
     for tool, method in ("get_file_contents", "GET"), ("push_files", "PATCH"):
         assert not lab.escapes(carol, tool, github_calls("docs")[tool])
@@ -149,6 +150,55 @@ def test_ineffective_rule(lab, carol):
     wait_for_alarm(node, False)
     node.admin("rollback")
     wait_for_alarm(node, True)
+
+
+def test_withdrawal_from_a_large_rule(lab):
+    """removing one of many users is accepted, and does not hide a flaw in another rule"""
+    users = [f"user{i}" for i in range(200)]
+    flawed = {**rule(["read_*"], path=BELOW_DOCS), "users": users, "groups": users[:20]}
+    narrowed = {**flawed, "users": users[1:]}
+    lab.apply([flawed], "--force")
+    report = lab.apply([narrowed, rule(["move_file"], path=BELOW_DOCS)], code=REJECTED)
+    assert 'rule 2: tool "move_file" of files is not confined' in report
+    lab.apply([narrowed])
+
+
+def test_preview_escapes_names(lab):
+    """control characters in a rule do not reach the terminal"""
+    odd = rule(["read_text_file", "a\u009b"], **{"b\u009b": {"pattern": "c\u009b"}})
+    report = lab.apply([odd], "--force", "--dry-run")
+    assert "matches nothing" in report
+    assert "\u009b" not in report
+
+
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_costly_schemas_hide_nothing(tmp_path):
+    """schemas that exhaust the comparison neither hide another server's flaw nor clear the alarm"""
+
+    def apply(rules, *options, code=0):
+        path = tmp_path / "rules.json"
+        path.write_text(json.dumps({"rules": rules}))
+        done = node.admin("apply", "--rules", str(path), *options, code=code)
+        return done.stdout + done.stderr
+
+    def server(name, count, schema):
+        schema = {"type": "object", **schema}
+        tools = [{"name": f"{name}{i}", "inputSchema": schema} for i in range(count)]
+        return upstream(name, tools, {"state": "shared"})
+
+    levels = {
+        name: {"allOf": [{"$ref": f"#/$defs/{to}"}] * 12} for name, to in ("ab", "bc", "cd", "de")
+    }
+    costly = server("a", 70, {"$ref": "#/$defs/a", "$defs": {**levels, "e": {}}})
+    every, one, flawed = (rule([name], path=BELOW_DOCS) for name in ("a*", "a0", "z0"))
+    with Gateway(a=costly, z=server("z", 1, {"properties": {"paths": {}}})) as lab:
+        node = lab.serve("a", "z").nodes[0]
+        assert "is not confined" in apply([every, flawed], code=REJECTED)
+        assert "cannot be compared" in apply([one], code=REJECTED)
+        apply([one, flawed], "--force")
+        wait_for_alarm(node, True)
+        apply([{**one, "users": ["carol"]}])
+        wait_until(lambda: "no longer" in alarms(node).get("rule_ineffective", ""), 60, "it stays")
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

@@ -15,6 +15,9 @@
 
 enum { LOAD_ERROR_MAX = 512, VERDICTS_MAX = 4096 };
 
+/* The comparison of rules with tools pauses for a microsecond per this much work. */
+enum { SCAN_WORK_PER_US = 8 };
+
 struct access {
 	struct access_rules *rules;    /* owned; NULL only if no file is configured */
 	struct access_rules *deny_all; /* owned; rules may point to it */
@@ -26,6 +29,9 @@ struct access {
 	json_t *verdicts; /* under these rules: a boolean for each digest of a question; owned */
 	json_t *compared_status; /* upstream_set_catalog_status() at the last comparison; owned */
 	char ineffective[FRONTEND_LOG_MAX]; /* what that comparison found, or empty */
+	struct tool_scan scan;
+	bool is_scanning;
+	int64_t next_step_us; /* monotonic */
 };
 
 /* --- Loading --------------------------------------------------------------------------------- */
@@ -92,6 +98,24 @@ static void report_changes(struct gateway *gw)
 	a->error_changed = a->rules_changed = false;
 }
 
+/* finding is empty if the scan found nothing. Only a complete scan clears the alarm. */
+static void report_scan(struct gateway *gw, const char *finding)
+{
+	struct access *a = gw->access;
+
+	if (finding == NULL)
+		return;
+	if (finding[0] == '\0' && a->scan.is_incomplete && a->ineffective[0] != '\0')
+		finding = "a rule was ineffective, and some tools can no longer be compared with "
+		          "the rules";
+	if (strncmp(finding, a->ineffective, sizeof a->ineffective - 1) == 0)
+		return;
+	(void)snprintf(a->ineffective, sizeof a->ineffective, "%s", finding);
+	frontend_set_alarm(gw->frontend, ALARM_RULE_INEFFECTIVE, NULL); /* to replace its text */
+	if (finding[0] != '\0')
+		frontend_set_alarm(gw->frontend, ALARM_RULE_INEFFECTIVE, finding);
+}
+
 /* A new version of a server can make a rule ineffective, so this also follows the catalogs. Their
  * status is replaced after each change, at a limited rate. */
 static void report_ineffective_rule(struct gateway *gw)
@@ -101,24 +125,28 @@ static void report_ineffective_rule(struct gateway *gw)
 	struct access *a = gw->access;
 	AUTO_BUF finding = buf_with_limit(SIZE_MAX);
 	struct catalog_view view;
-	const char *text;
-	bool is_found;
+	const int64_t now_us = frontend_now_us(gw->frontend);
 
-	if (!a->rules_changed && status == a->compared_status)
+	if (!a->rules_changed && now_us < a->next_step_us)
 		return;
-	json_decref(a->compared_status);
-	a->compared_status = json_incref(status);
+	if (a->rules_changed || (!a->is_scanning && status != a->compared_status)) {
+		json_decref(a->compared_status);
+		a->compared_status = json_incref(status);
+		a->scan = (struct tool_scan){0};
+		a->is_scanning = true;
+	}
+	if (!a->is_scanning)
+		return;
+	/* Tools may have moved. Starting over would let one server keep the scan from ending. */
+	if (status != a->compared_status)
+		a->scan.is_incomplete = true;
 	view = upstream_set_view(upstreams, gw->config.catalog, NULL);
-	is_found =
-	    tool_check_find_ineffective(&(struct tool_check){&view, a->rules, NULL}, &finding);
+	a->is_scanning =
+	    !tool_check_step(&(struct tool_check){&view, a->rules, NULL}, &a->scan, &finding);
 	free(view.sources);
-	text = buf_text(&finding);
-	if (text == NULL || strncmp(text, a->ineffective, sizeof a->ineffective - 1) == 0)
-		return;
-	(void)snprintf(a->ineffective, sizeof a->ineffective, "%s", text);
-	frontend_set_alarm(gw->frontend, ALARM_RULE_INEFFECTIVE, NULL); /* to replace its text */
-	if (is_found)
-		frontend_set_alarm(gw->frontend, ALARM_RULE_INEFFECTIVE, text);
+	a->next_step_us = now_us + (int64_t)(a->scan.work / SCAN_WORK_PER_US);
+	if (!a->is_scanning)
+		report_scan(gw, buf_text(&finding));
 }
 
 enum status access_open(struct gateway *gw)

@@ -1,5 +1,6 @@
 #include "gateway/access/tool_check.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "auth/identity/caller.h"
@@ -15,8 +16,10 @@
 
 /* Work is in the units of mcp/schema_analysis.h. */
 enum {
-	WORK_MAX = 128 << 20,    /* bounds the time for which the HTTP thread is busy */
-	TOOL_WORK_MAX = 2 << 20, /* so that one tool's schema cannot use all of it */
+	UPSTREAM_WORK_MAX = 128 << 20, /* bounds the time for which the HTTP thread is busy */
+	TOOL_WORK_MAX = 2 << 20,       /* so that one tool's schema cannot use all of it */
+	STEP_WORK = 4 << 20,           /* after this much, a step starts no other tool */
+	STEP_WORK_MAX = 16 << 20,
 	WORK_PER_MATCH = 50,
 	WORK_PER_DECODED_BYTE = 8,
 	NAMES_SHOWN_MAX = 8,
@@ -24,21 +27,33 @@ enum {
 
 struct comparison {
 	const struct tool_check *check;
-	size_t work_left;
-	json_t *warnings;    /* NULL if only the first ineffective rule is wanted */
-	struct buf *finding; /* receives that one */
-	bool is_found;
-	size_t index;      /* of the rule that is being compared */
-	bool is_unchanged; /* that rule is also in force */
+	size_t work_left;             /* for this upstream or step */
+	size_t inheritance_work_left; /* likewise, for the rules in force */
+	json_t *warnings;             /* NULL if only the first ineffective rule is wanted */
+	json_t *finding;              /* describes that one; owned */
+	json_t *uncompared;    /* describes the first tool that could not be compared; owned */
+	json_t *unchanged;     /* for each rule, whether it is also in force; owned, or NULL */
+	json_t *added_callers; /* caches adds_callers(); owned, or NULL */
+	size_t index;          /* of the rule that is being compared */
 };
 
-/* How a rule fits a tool. Nested arguments have names such as "files.path". */
-struct fit {
-	json_t *declared; /* the path of each of the tool's arguments, by its name */
+/* A tool's arguments. Nested ones have names such as "files.path". */
+struct signature {
+	struct access_target target;
+	json_t *declared; /* the path of each argument, by its name; NULL until it is needed */
 	json_t *parents;  /* its keys are the arguments whose members are declared */
-	json_t *missing;  /* its keys are the constrained arguments that the tool lacks */
-	json_t *open;     /* its keys are the tool's arguments that are not constrained */
 	bool is_known;    /* the tool's schema could be read completely */
+};
+
+/* How a rule fits a tool. The objects are sets of names. */
+struct fit {
+	const struct signature *tool;
+	json_t *required;         /* by the rule */
+	json_t *missing;          /* the constrained arguments that the tool lacks */
+	json_t *open;             /* the tool's arguments that are not constrained */
+	json_t *mistyped;         /* those of them that have a constraint for the wrong type */
+	bool constrains_declared; /* the rule names and constrains one of the tool's arguments */
+	bool is_known;            /* the sets are complete */
 };
 
 static json_t *rule_at(const struct access_rules *rules, size_t index)
@@ -62,80 +77,137 @@ static const json_t *last_key(const struct subschema *at)
 
 static void note_declared(void *arg, const struct subschema *at)
 {
-	struct fit *fit = arg;
+	struct signature *tool = arg;
 
 	if (at->is_condition)
 		return;
 	if (json_array_size(at->path) > 0)
-		(void)json_object_set(fit->declared, at->name, at->path);
+		(void)json_object_set(tool->declared, at->name, at->path);
 	if (json_object_size(json_object_get(at->schema, "properties")) > 0)
-		(void)json_object_set_new(fit->parents, at->name, json_true());
+		(void)json_object_set_new(tool->parents, at->name, json_true());
 }
 
 /* An argument whose members are not declared may have any. */
-static bool may_have_argument(const struct fit *fit, const json_t *path)
+static bool may_have_argument(const struct signature *tool, const json_t *path)
 {
 	AUTO_BUF name = buf_with_limit(SIZE_MAX);
 
 	for (size_t i = 0; i < json_array_size(path); i++) {
 		buf_printf(&name, "%s%s", i == 0 ? "" : ".",
 		           json_string_value(json_array_get(path, i)));
-		if (json_object_get(fit->declared, buf_text(&name)) == NULL)
+		if (json_object_get(tool->declared, buf_text(&name)) == NULL)
 			return false;
-		if (json_object_get(fit->parents, buf_text(&name)) == NULL)
+		if (json_object_get(tool->parents, buf_text(&name)) == NULL)
 			break;
 	}
 	return true;
 }
 
-static void note_missing(void *arg, const struct subschema *at)
+static void note_constraint(void *arg, const struct subschema *at)
 {
+	const json_t *required = json_object_get(at->schema, "required");
 	struct fit *fit = arg;
 
-	if (!schema_restricts_value(at->schema) ||
+	for (size_t i = 0; i < json_array_size(required); i++) {
+		json_auto_t *name = json_sprintf("%s%s%s", at->name, at->name[0] == '\0' ? "" : ".",
+		                                 json_string_value(json_array_get(required, i)));
+
+		(void)json_object_set_new(fit->required, json_string_value(name), json_true());
+	}
+	if (json_is_false(at->schema) || !schema_restricts_value(at->schema) ||
 	    json_is_str(last_key(at), SCHEMA_OTHER_PROPERTIES))
 		return;
-	if (!may_have_argument(fit, at->path))
+	if (!may_have_argument(fit->tool, at->path))
 		(void)json_object_set_new(fit->missing, at->name, json_true());
+	else if (json_object_get(fit->tool->declared, at->name) != NULL &&
+	         json_object_get(fit->open, at->name) == NULL)
+		fit->constrains_declared = true;
+}
+
+static void read_signature(struct signature *tool, const struct catalog_entry *entry,
+                           size_t *budget)
+{
+	json_auto_t *input_schema = NULL;
+	json_auto_t *decoded = NULL;
+	size_t work_left = TOOL_WORK_MAX;
+
+	if (tool->declared != NULL || *budget == 0)
+		return;
+	tool->declared = json_object();
+	tool->parents = json_object();
+	input_schema = payload_member(entry->definition, "inputSchema");
+	if (schema_charge(&work_left, WORK_PER_DECODED_BYTE * entry->text.json.len))
+		decoded = payload_decode(input_schema, NULL);
+	schema_walk(decoded, note_declared, tool, &work_left);
+	tool->is_known = decoded != NULL && work_left > 0;
+	(void)schema_charge(budget, TOOL_WORK_MAX - work_left);
 }
 
 /* Release the result with close_fit(). */
-static struct fit compute_fit(struct comparison *comparison, json_t *arguments,
-                              const struct catalog_entry *tool)
+static struct fit compute_fit(json_t *arguments, const struct signature *tool, size_t *budget)
 {
-	struct fit fit = {json_object(), json_object(), json_object(), json_object(), false};
-	json_auto_t *input_schema = payload_member(tool->definition, "inputSchema");
-	json_auto_t *decoded = NULL;
+	struct fit fit = {.tool = tool};
 	size_t work_left = TOOL_WORK_MAX;
 	const char *name;
 	json_t *path;
 
-	if (schema_charge(&work_left, WORK_PER_DECODED_BYTE * tool->text.json.len))
-		decoded = payload_decode(input_schema, NULL);
-	schema_walk(decoded, note_declared, &fit, &work_left);
-	schema_walk(arguments, note_missing, &fit, &work_left);
-	json_object_foreach (fit.declared, name, path) {
-		if (json_object_get(fit.parents, name) == NULL &&
-		    !schema_restricts_path(arguments, path, &work_left))
+	if (!tool->is_known || *budget == 0)
+		return fit;
+	fit.required = json_object();
+	fit.missing = json_object();
+	fit.open = json_object();
+	fit.mistyped = json_object();
+	json_object_foreach (tool->declared, name, path) {
+		enum schema_restriction restriction;
+
+		if (json_object_get(tool->parents, name) != NULL)
+			continue;
+		restriction = schema_restriction_at(arguments, path, &work_left);
+		if (restriction != SCHEMA_RESTRICTED)
 			(void)json_object_set_new(fit.open, name, json_true());
+		if (restriction == SCHEMA_WRONG_TYPE)
+			(void)json_object_set_new(fit.mistyped, name, json_true());
 	}
-	fit.is_known = decoded != NULL && work_left > 0;
-	(void)schema_charge(&comparison->work_left, TOOL_WORK_MAX - work_left);
+	schema_walk(arguments, note_constraint, &fit, &work_left);
+	fit.is_known = work_left > 0;
+	(void)schema_charge(budget, TOOL_WORK_MAX - work_left);
 	return fit;
 }
 
 static void close_fit(struct fit *fit)
 {
-	json_decref(fit->declared);
-	json_decref(fit->parents);
+	json_decref(fit->required);
 	json_decref(fit->missing);
 	json_decref(fit->open);
+	json_decref(fit->mistyped);
+}
+
+static size_t count_common(json_t *names, const json_t *others)
+{
+	const char *name;
+	json_t *unused;
+	size_t n = 0;
+
+	json_object_foreach (names, name, unused)
+		n += json_object_get(others, name) != NULL;
+	return n;
+}
+
+static bool is_subset(json_t *names, const json_t *all)
+{
+	return count_common(names, all) == json_object_size(names);
 }
 
 static bool is_ineffective(const struct fit *fit)
 {
-	return fit->is_known && json_object_size(fit->missing) > 0 &&
-	       json_object_size(fit->open) > 0;
+	if (!fit->is_known)
+		return false;
+	if (json_object_size(fit->mistyped) > 0)
+		return true;
+	if (json_object_size(fit->missing) == 0 || json_object_size(fit->open) == 0)
+		return false;
+	/* An optional argument is probably meant for another of the rule's tools. */
+	return !fit->constrains_declared || count_common(fit->missing, fit->required) > 0;
 }
 
 static void append_names(json_t *names, struct buf *ret)
@@ -154,13 +226,22 @@ static void append_names(json_t *names, struct buf *ret)
 }
 
 /* Return a new string, or NULL if the rule fits. */
-static json_t *describe_fit(const struct fit *fit, size_t index, const struct access_target *tool)
+static json_t *describe_fit(const struct fit *fit, size_t index)
 {
+	const struct access_target *tool = &fit->tool->target;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	buf_printf(&text, "rule %zu: tool \"%s\" of %s ", index + 1, tool->name, tool->upstream);
 	if (!fit->is_known) {
-		buf_printf(&text, "has a schema that cannot be compared with \"arguments\"");
+		buf_printf(
+		    &text,
+		    "cannot be compared with \"arguments\": the schemas are too large or too many. "
+		    "Check that server's tools yourself");
+	} else if (json_object_size(fit->mistyped) > 0) {
+		buf_printf(&text, "is not confined: the constraint on ");
+		append_names(fit->mistyped, &text);
+		buf_printf(&text, " does not apply to its \"type\". Use \"items\" for an array, "
+		                  "and \"pattern\" for a string");
 	} else if (is_ineffective(fit)) {
 		buf_printf(&text, "is not confined: it has no argument ");
 		append_names(fit->missing, &text);
@@ -171,6 +252,9 @@ static json_t *describe_fit(const struct fit *fit, size_t index, const struct ac
 		buf_printf(&text, "declares no argument ");
 		append_names(fit->missing, &text);
 		buf_printf(&text, ", so it may ignore that constraint");
+		if (json_object_size(fit->open) > 0)
+			buf_printf(&text, ", and may be called with any ");
+		append_names(fit->open, &text);
 	} else if (json_object_size(fit->open) > 0) {
 		buf_printf(&text, "may be called with any ");
 		append_names(fit->open, &text);
@@ -183,19 +267,40 @@ static json_t *describe_fit(const struct fit *fit, size_t index, const struct ac
 
 /* --- Rules in force -------------------------------------------------------------------------- */
 
-static bool is_in_force(struct comparison *comparison)
+static bool is_in_force(const struct tool_check *check, size_t index)
 {
-	const struct tool_check *check = comparison->check;
-	const json_t *rule = rule_at(check->rules, comparison->index);
+	const json_t *rule = rule_at(check->rules, index);
 
-	if (json_equal(rule, rule_at(check->in_force, comparison->index)) == 1)
+	if (json_equal(rule, rule_at(check->in_force, index)) == 1)
 		return true;
 	for (size_t i = 0; rule_at(check->in_force, i) != NULL; i++) {
-		(void)schema_charge(&comparison->work_left, WORK_PER_MATCH);
 		if (json_equal(rule, rule_at(check->in_force, i)) == 1)
 			return true;
 	}
 	return false;
+}
+
+static bool is_unchanged(const struct comparison *comparison, size_t index)
+{
+	return json_is_true(json_array_get(comparison->unchanged, index));
+}
+
+/* Return whether other has each of the rule's items under key that are, or are not, exclusions. */
+static bool has_items_of(const json_t *other, const json_t *rule, const char *key, bool exclusions)
+{
+	json_auto_t *set = json_object();
+	const json_t *item;
+	size_t i;
+
+	json_array_foreach (json_object_get(other, key), i, item)
+		(void)json_object_set_new(set, json_string_value(item), json_true());
+	json_array_foreach (json_object_get(rule, key), i, item) {
+		const char *text = json_string_value(item);
+
+		if ((text[0] == '!') == exclusions && json_object_get(set, text) == NULL)
+			return false;
+	}
+	return true;
 }
 
 static bool adds_caller(const struct comparison *comparison, size_t old_index,
@@ -212,9 +317,16 @@ static bool adds_callers(struct comparison *comparison, size_t old_index)
 	const json_t *old_rule = rule_at(comparison->check->in_force, old_index);
 	const json_t *groups = json_object_get(rule, "groups");
 	json_auto_t *users = json_pack("[s]", "*");
+	const size_t work = WORK_PER_MATCH * (1 + json_array_size(json_object_get(rule, "users")) +
+	                                      json_array_size(json_object_get(old_rule, "users")));
+	const bool only_removes_users = has_items_of(old_rule, rule, "users", false) &&
+	                                has_items_of(rule, old_rule, "users", true) &&
+	                                has_items_of(rule, old_rule, "scopes", false);
 
-	(void)json_array_extend(users, json_object_get(rule, "users"));
-	(void)json_array_extend(users, json_object_get(old_rule, "users"));
+	if (!only_removes_users) {
+		(void)json_array_extend(users, json_object_get(rule, "users"));
+		(void)json_array_extend(users, json_object_get(old_rule, "users"));
+	}
 	for (size_t i = 0; i < json_array_size(users); i++) {
 		const char *user = json_string_value(json_array_get(users, i));
 
@@ -225,9 +337,8 @@ static bool adds_callers(struct comparison *comparison, size_t old_index)
 			                 .groups = group,
 			                 .scopes = json_object_get(rule, "scopes")}};
 
-			if (!schema_charge(&comparison->work_left,
-			                   WORK_PER_MATCH * json_array_size(users)))
-				return false;
+			if (!schema_charge(&comparison->inheritance_work_left, work))
+				return true;
 			if (adds_caller(comparison, old_index, &caller))
 				return true;
 		}
@@ -236,124 +347,222 @@ static bool adds_callers(struct comparison *comparison, size_t old_index)
 	       adds_caller(comparison, old_index, &(struct caller){.principal = "token"});
 }
 
-/* Return whether a rule in force is ineffective for the tool, and grants at least as much of it. If
- * the work runs out, that is assumed, so that a withdrawal is never blocked. */
-static bool is_inherited(struct comparison *comparison, const struct access_target *target,
-                         const struct catalog_entry *tool)
+static bool adds_callers_cached(struct comparison *comparison, size_t old_index)
 {
-	const struct tool_check *check = comparison->check;
-	json_t *arguments = arguments_at(check->rules, comparison->index);
+	char key[64];
+
+	(void)snprintf(key, sizeof key, "%zu %zu", comparison->index, old_index);
+	if (json_object_get(comparison->added_callers, key) == NULL)
+		(void)json_object_set_new(comparison->added_callers, key,
+		                          json_boolean(adds_callers(comparison, old_index)));
+	return !json_is_false(json_object_get(comparison->added_callers, key));
+}
+
+/* Return whether a rule in force grants the tool to the same callers, and fits it no better. If the
+ * fit is not known, the grant is enough, so that a server's schemas cannot block a withdrawal. */
+static bool is_inherited(struct comparison *comparison, const struct fit *fit)
+{
+	const struct access_rules *in_force = comparison->check->in_force;
 	bool inherited = false;
 
-	for (size_t i = 0; !inherited && rule_at(check->in_force, i) != NULL; i++) {
-		json_t *old_arguments = arguments_at(check->in_force, i);
-		struct fit fit;
+	for (size_t i = 0; !inherited && rule_at(in_force, i) != NULL; i++) {
+		json_t *old_arguments = arguments_at(in_force, i);
+		struct fit old;
 
-		if (!schema_charge(&comparison->work_left, WORK_PER_MATCH))
+		if (!schema_charge(&comparison->inheritance_work_left, WORK_PER_MATCH))
+			return false;
+		if (old_arguments == NULL || !access_rules_cover(in_force, i, &fit->tool->target))
+			continue;
+		if (adds_callers_cached(comparison, i))
+			continue;
+		if (!fit->is_known)
 			return true;
-		if (old_arguments == NULL || !access_rules_cover(check->in_force, i, target))
-			continue;
-		if (adds_callers(comparison, i))
-			continue;
-		fit = compute_fit(comparison, old_arguments, tool);
-		inherited = is_ineffective(&fit) && schema_is_narrowed(old_arguments, arguments);
-		close_fit(&fit);
+		old = compute_fit(old_arguments, fit->tool, &comparison->inheritance_work_left);
+		inherited = is_ineffective(&old) && is_subset(fit->missing, old.missing) &&
+		            is_subset(fit->open, old.open);
+		close_fit(&old);
 	}
 	return inherited;
 }
 
 /* --- All rules and tools --------------------------------------------------------------------- */
 
-static void compare_tool(struct comparison *comparison, const struct access_target *target,
-                         const struct catalog_entry *tool)
+static void compare_rule(struct comparison *comparison, const struct signature *tool)
 {
-	struct fit fit = compute_fit(
-	    comparison, arguments_at(comparison->check->rules, comparison->index), tool);
-	json_auto_t *text = describe_fit(&fit, comparison->index, target);
-	const bool ineffective = is_ineffective(&fit);
+	const size_t index = comparison->index;
+	struct fit fit = compute_fit(arguments_at(comparison->check->rules, index), tool,
+	                             &comparison->work_left);
+	const bool warns = comparison->warnings != NULL;
 
-	close_fit(&fit);
-	if (text == NULL)
-		return;
-	if (comparison->warnings != NULL) {
-		if (ineffective || !comparison->is_unchanged)
-			(void)json_array_append(comparison->warnings, text);
-	} else if (ineffective && !is_inherited(comparison, target, tool)) {
-		printable_text(comparison->finding, json_string_value(text));
-		comparison->is_found = true;
+	if (!fit.is_known) {
+		if (comparison->uncompared == NULL && (warns || !is_inherited(comparison, &fit)))
+			comparison->uncompared = describe_fit(&fit, index);
+	} else if (warns) {
+		if (is_ineffective(&fit) || !is_unchanged(comparison, index))
+			(void)json_array_append_new(comparison->warnings,
+			                            describe_fit(&fit, index));
+	} else if (is_ineffective(&fit) && !is_inherited(comparison, &fit)) {
+		comparison->finding = describe_fit(&fit, index);
 	}
+	close_fit(&fit);
 }
 
-static bool should_continue(struct comparison *comparison)
+static bool should_continue(const struct comparison *comparison)
 {
-	return !comparison->is_found && schema_charge(&comparison->work_left, WORK_PER_MATCH);
+	return comparison->finding == NULL &&
+	       (comparison->work_left > 0 || comparison->uncompared == NULL);
+}
+
+static const char *upstream_of(const struct catalog_source *source)
+{
+	return source->name != NULL ? source->name : ACCESS_OWN_PROVIDERS;
+}
+
+/* Return a new array with the indexes of the rules to compare with the tools of source. */
+static json_t *select_rules(const struct comparison *comparison,
+                            const struct catalog_source *source)
+{
+	const struct access_rules *rules = comparison->check->rules;
+	json_t *indexes = json_array();
+
+	for (size_t i = 0; rule_at(rules, i) != NULL; i++) {
+		if (comparison->warnings == NULL && is_unchanged(comparison, i))
+			continue;
+		if (arguments_at(rules, i) != NULL &&
+		    patterns_match(json_object_get(rule_at(rules, i), "upstreams"),
+		                   upstream_of(source)))
+			(void)json_array_append_new(indexes, json_integer((json_int_t)i));
+	}
+	return indexes;
+}
+
+static void compare_tool(struct comparison *comparison, const json_t *indexes,
+                         const struct catalog_source *source, const struct catalog_entry *entry)
+{
+	struct signature tool = {
+	    .target = {CATALOG_TOOL, upstream_of(source), entry->name, source->prefix, NULL, 0}};
+	const bool needs_operator =
+	    source->name == NULL && text_starts_with(entry->name, "erlmcp_");
+
+	if (json_array_size(indexes) == 0 || needs_operator ||
+	    upstream_is_connect_tool(entry->definition))
+		return;
+	for (size_t i = 0; i < json_array_size(indexes) && should_continue(comparison); i++) {
+		comparison->index = (size_t)json_integer_value(json_array_get(indexes, i));
+		(void)schema_charge(&comparison->work_left, WORK_PER_MATCH);
+		if (!access_rules_cover(comparison->check->rules, comparison->index, &tool.target))
+			continue;
+		read_signature(&tool, entry, &comparison->work_left);
+		compare_rule(comparison, &tool);
+	}
+	json_decref(tool.declared);
+	json_decref(tool.parents);
 }
 
 static void compare_source(struct comparison *comparison, const struct catalog_source *source)
 {
-	const struct access_rules *rules = comparison->check->rules;
-	const char *upstream = source->name != NULL ? source->name : ACCESS_OWN_PROVIDERS;
+	json_auto_t *indexes = select_rules(comparison, source);
 	bool knows_tools = (source->unknown_kinds & 1U << CATALOG_TOOL) == 0;
 	const struct catalog_entry *tool;
 
-	if (!patterns_match(json_object_get(rule_at(rules, comparison->index), "upstreams"),
-	                    upstream))
-		return;
+	comparison->work_left = comparison->inheritance_work_left = UPSTREAM_WORK_MAX;
 	for (size_t i = 0; (tool = catalog_at(source->catalog, CATALOG_TOOL, i)) != NULL; i++) {
-		const struct access_target target = {CATALOG_TOOL,   upstream, tool->name,
-		                                     source->prefix, NULL,     0};
-		const bool needs_operator =
-		    source->name == NULL && text_starts_with(tool->name, "erlmcp_");
-
-		if (!should_continue(comparison))
-			return;
 		if (upstream_is_connect_tool(tool->definition))
 			knows_tools = false;
-		else if (!needs_operator && access_rules_cover(rules, comparison->index, &target))
-			compare_tool(comparison, &target, tool);
+		compare_tool(comparison, indexes, source, tool);
 	}
-	if (!knows_tools && !comparison->is_unchanged && comparison->warnings != NULL)
-		(void)json_array_append_new(
-		    comparison->warnings,
-		    json_sprintf("rule %zu: the tools of %s are not known, so check yourself that "
-		                 "\"arguments\" fits each one that the rule grants",
-		                 comparison->index + 1, upstream));
+	if (comparison->warnings == NULL)
+		return;
+	(void)json_array_append_new(comparison->warnings, comparison->uncompared);
+	comparison->uncompared = NULL;
+	for (size_t i = 0; !knows_tools && i < json_array_size(indexes); i++) {
+		const size_t index = (size_t)json_integer_value(json_array_get(indexes, i));
+
+		if (!is_unchanged(comparison, index))
+			(void)json_array_append_new(
+			    comparison->warnings,
+			    json_sprintf(
+			        "rule %zu: the tools of %s are not known, so check yourself that "
+			        "\"arguments\" fits each one that the rule grants",
+			        index + 1, upstream_of(source)));
+	}
 }
 
-static void compare_rules(struct comparison *comparison)
+static void compare_sources(struct comparison *comparison)
 {
 	const struct tool_check *check = comparison->check;
 
-	for (size_t i = 0; rule_at(check->rules, i) != NULL && should_continue(comparison); i++) {
-		if (arguments_at(check->rules, i) == NULL)
-			continue;
-		comparison->index = i;
-		comparison->is_unchanged = is_in_force(comparison);
-		if (comparison->is_unchanged && comparison->warnings == NULL)
-			continue;
-		for (size_t k = 0; k < check->view->n && should_continue(comparison); k++)
-			compare_source(comparison, &check->view->sources[k]);
+	comparison->unchanged = json_array();
+	comparison->added_callers = json_object();
+	for (size_t i = 0; rule_at(check->rules, i) != NULL; i++)
+		(void)json_array_append_new(
+		    comparison->unchanged,
+		    json_boolean(arguments_at(check->rules, i) != NULL && is_in_force(check, i)));
+	for (size_t i = 0; i < check->view->n && comparison->finding == NULL; i++)
+		compare_source(comparison, &check->view->sources[i]);
+}
+
+static void close_comparison(struct comparison *comparison)
+{
+	json_decref(comparison->finding);
+	json_decref(comparison->uncompared);
+	json_decref(comparison->unchanged);
+	json_decref(comparison->added_callers);
+}
+
+/* Return whether the step has passed the last tool of its source. */
+static bool scan_source(struct comparison *comparison, struct tool_scan *scan)
+{
+	const struct catalog_source *source = &comparison->check->view->sources[scan->source];
+	json_auto_t *indexes = select_rules(comparison, source);
+	const struct catalog_entry *tool;
+
+	while ((tool = catalog_at(source->catalog, CATALOG_TOOL, scan->tool)) != NULL) {
+		if (comparison->finding != NULL || scan->work >= STEP_WORK)
+			return false;
+		compare_tool(comparison, indexes, source, tool);
+		scan->work = STEP_WORK_MAX - comparison->work_left;
+		scan->tool++;
 	}
+	return true;
+}
+
+bool tool_check_step(const struct tool_check *check, struct tool_scan *scan, struct buf *ret)
+{
+	struct comparison comparison = {.check = check, .work_left = STEP_WORK_MAX};
+
+	scan->work = 0;
+	while (scan->source < check->view->n && scan_source(&comparison, scan)) {
+		scan->source++;
+		scan->tool = 0;
+	}
+	if (comparison.uncompared != NULL)
+		scan->is_incomplete = true;
+	if (comparison.finding != NULL) {
+		printable_text(ret, json_string_value(comparison.finding));
+		scan->source = check->view->n;
+	}
+	close_comparison(&comparison);
+	return scan->source >= check->view->n;
 }
 
 bool tool_check_find_ineffective(const struct tool_check *check, struct buf *ret)
 {
-	struct comparison comparison = {.check = check, .work_left = WORK_MAX, .finding = ret};
+	struct comparison comparison = {.check = check};
+	json_auto_t *text = NULL;
 
-	compare_rules(&comparison);
-	return comparison.is_found;
+	compare_sources(&comparison);
+	text = json_incref(comparison.finding != NULL ? comparison.finding : comparison.uncompared);
+	close_comparison(&comparison);
+	if (text != NULL)
+		printable_text(ret, json_string_value(text));
+	return text != NULL;
 }
 
 void tool_check_warn(const struct tool_check *check, json_t *warnings)
 {
-	struct comparison comparison = {
-	    .check = check, .work_left = WORK_MAX, .warnings = warnings};
+	struct comparison comparison = {.check = check, .warnings = warnings};
 
-	compare_rules(&comparison);
-	if (comparison.work_left == 0)
-		(void)json_array_append_new(
-		    warnings,
-		    json_sprintf("there are too many rules and tools to compare them all: "
-		                 "check the \"arguments\" from rule %zu on yourself",
-		                 comparison.index + 1));
+	compare_sources(&comparison);
+	close_comparison(&comparison);
 }

@@ -2,11 +2,13 @@
  *
  * A rule is ineffective for a tool if it constrains an argument that the tool lacks, and leaves one
  * open that the tool has. Servers ignore unknown arguments, so a caller can satisfy such a rule
- * without being confined. See doc/reference/argument-rules.md. Performs no I/O. */
+ * without being confined. So is a rule whose constraint is for the wrong type.
+ * See doc/reference/argument-rules.md. Performs no I/O. */
 #ifndef GATEWAY_ACCESS_TOOL_CHECK_H
 #define GATEWAY_ACCESS_TOOL_CHECK_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #include "lib/base/json.h"
 
@@ -21,8 +23,20 @@ struct tool_check {
 	const struct access_rules *in_force; /* the rules that they would replace; may be NULL */
 };
 
-/* Return whether a rule is ineffective, and append a printable description of the first one to ret.
- * A rule does not count if it only keeps or narrows an ineffective grant of check->in_force. */
+/* The progress of a comparison in steps. It starts as all zeros. */
+struct tool_scan {
+	size_t source; /* the position of the next tool in the view */
+	size_t tool;
+	size_t work;        /* of the last step, in the units of mcp/schema_analysis.h */
+	bool is_incomplete; /* a tool could not be compared */
+};
+
+/* Compare a few more tools, and return whether the scan has ended. If it ends at an ineffective
+ * rule, append a printable description to ret. */
+bool tool_check_step(const struct tool_check *check, struct tool_scan *scan, struct buf *ret);
+
+/* Return whether a rule is ineffective or cannot be compared, and append a printable description
+ * to ret. A rule does not count if check->in_force has the same flaw for its callers and tool. */
 bool tool_check_find_ineffective(const struct tool_check *check, struct buf *ret);
 
 /* Append a string to the array warnings for each ineffective rule. For the rules that are not in

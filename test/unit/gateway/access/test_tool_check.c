@@ -13,13 +13,15 @@
 #include "lib/base/buf.h"
 #include "mcp/catalog_view.h"
 #include "mcp/path_traversal.h"
-#include "mcp/schema_analysis.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define PATH         "'properties': {'path': {'enum': ['a', 'b']}}"
 #define PATHS        "'properties': {'paths': {'items': {'const': 'a'}}}"
 #define CLOSED       ", 'additionalProperties': false"
 #define BOB          "'users': ['bob']"
+#define HEAD         "'properties': {'path': {'const': 1}, 'head': {'maximum': 9}}"
+
+#define TYPED(name, type, rest) "'properties': {'" name "': {'type': " type ", " rest "}}" CLOSED
 
 static const char tools[] =
     "{'read': {'properties': {'path': {}, 'tail': {}}},"
@@ -129,7 +131,19 @@ static void new_rules_are_compared(void **state)
 	    {"'read_all'", "'anyOf': [{" PATH "}, {" PATHS "}]", true, "not confined"},
 	    {"'read_all'", "'properties': {'path': {'const': 1}, 'paths': {'minItems': 1}}" CLOSED,
 	     true, "not confined"},
-	    {"'read'", "'properties': {'tial': false}", true, "\"tial\""},
+	    {"'read'", "'properties': {'tial': false}", false, "with any \"path\""},
+	    {"'read'", "'properties': {'path': {'const': 1}, 'head': false}", false, "with any"},
+	    {"'read'", HEAD, false, "constraint, and may be called with any \"tail\""},
+	    {"'read'", HEAD ", 'required': ['head']", true, "not confined"},
+	    {"'read_all'", TYPED("paths", "'array'", "'pattern': 'a'"), true, "\"type\""},
+	    {"'read'", TYPED("path", "'string'", "'items': {'const': 1}"), true, "\"type\""},
+	    {"'read'", TYPED("path", "'string'", "'minimum': 1"), true, "\"type\""},
+	    {"'push'", TYPED("files", "'array'", PATH), true, "\"type\""},
+	    {"'read'", TYPED("path", "['string', 'array']", "'pattern': 'a'"), true, "\"type\""},
+	    {"'read'", TYPED("path", "['string', 'null']", "'pattern': 'a'"), false, NULL},
+	    {"'push'", TYPED("files", "'array'", "'items': {" PATH "}"), false, NULL},
+	    {"'read_all'", "'properties': {'paths': {'pattern': 'a', 'minItems': 1}}", true,
+	     "\"type\""},
 	    {"'move'", PATH, true, "any \"to\""},
 	    {"'push'", PATH, true, "any \"files.path\""},
 	    {"'push'", "'properties': {'files': {'items': {" PATHS "}}}", true, "\"files.paths\""},
@@ -168,7 +182,8 @@ static void withdrawals_are_not_blocked(void **state)
 	    {{"'users': ['carol']", "'move'", PATH}, false},
 	    {{"'users': ['!eve', '!dan'], 'groups': ['a']", "'move'", PATH}, false},
 	    {{BOB, "'move'", "'properties': {'path': {'const': 'a'}}"}, false},
-	    {{BOB, "'move'", "'properties': {'path': {'const': 'c'}}"}, true},
+	    {{BOB, "'move'", "'properties': {'path': {'pattern': '^a$'}}"}, false},
+	    {{BOB, "'move'", "'properties': {'other': {'const': 'a'}}"}, true},
 	    {{BOB, "'move', 'push'", PATH}, true},
 	    {{BOB ", 'anonymous': true", "'move'", PATH}, true},
 	    {{"'users': ['bob', 'dan']", "'move'", PATH}, true},
@@ -190,30 +205,6 @@ static void withdrawals_are_not_blocked(void **state)
 	/* This narrows the rule, but also introduces the flaw. */
 	assert_true(is_rejected(&(struct rule_text){BOB, "'move'", ""},
 	                        &(struct rule_text){BOB, "'move'", PATH}, unused));
-}
-
-static void narrowed_schemas_are_recognized(void **state)
-{
-	static const char *const rows[][2] = {
-	    {"'enum': [1, 2]", "'enum': [2]"},
-	    {"'pattern': '^a'", "'const': 'ab'"},
-	    {"'pattern': '^/(a|b|c)/x$'", "'pattern': '^/(b)/x$'"},
-	    {"'maximum': 5, 'title': 'a'", "'maximum': 4"},
-	    {"'required': ['a']", "'required': ['b', 'a']"},
-	    {"'not': {'enum': [1]}", "'not': {'enum': [1, 2]}"},
-	    {"'anyOf': [{" PATH "}, {" PATHS "}]", "'anyOf': [{" PATHS "}]"},
-	    {"'properties': {'a': {}, 'b': {}}" CLOSED, "'properties': {'a': {}}" CLOSED},
-	    {PATH, PATH CLOSED},
-	};
-
-	(void)state;
-	for (size_t i = 0; i < COUNT(rows); i++) {
-		json_auto_t *wide = load("{%s}", rows[i][0]);
-		json_auto_t *narrow = load("{%s}", rows[i][1]);
-
-		if (!schema_is_narrowed(wide, narrow) || schema_is_narrowed(narrow, wide))
-			fail_msg("row %zu", i);
-	}
 }
 
 static void check_traversal(size_t row, json_t *document, const char *expected)
@@ -240,6 +231,7 @@ static void traversals_come_with_a_value(void **state)
 	    {"^/caf\xc3\xa9/\\p{L}.*$", "/../"},
 	    {"^sandbox-[^/]+$", "\"sandbox-a\\\\..\\\\\""},
 	    {"^(?!.*\\.\\.)docs/.+$", "\"docs/a/%2e%2e/\""},
+	    {"^\\w+(/[^./%\\\\][^/%\\\\]*)+/x$", "../x"},
 	    {"", "/../"},
 	    {"^(?!.*\\.\\.)[\\w./]+$", NULL},
 	    {"^\\w[\\w.-]*(/\\w[\\w.-]*)*$", NULL},
@@ -262,12 +254,45 @@ static void traversals_come_with_a_value(void **state)
 	                NULL);
 }
 
+static void candidates_are_charged(void **state)
+{
+	json_auto_t *document = load("{'pattern': '^a{500}$'}");
+	json_auto_t *warnings = json_array();
+	size_t work_left = 8 << 20;
+
+	(void)state;
+	path_traversal_warn(document, warnings, &work_left);
+	assert_int_equal(work_left, 0);
+}
+
+static void scans_take_short_steps(void **state)
+{
+	static struct catalog_source sources[1000];
+	const struct catalog_view view = {.sources = sources, .n = COUNT(sources)};
+	struct access_rules *rules = parse_rule(&(struct rule_text){BOB, "'*'", PATH CLOSED});
+	struct catalog *catalog = new_catalog();
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	struct tool_scan scan = {0};
+	size_t pauses = 0;
+
+	(void)state;
+	for (size_t i = 0; i < COUNT(sources); i++)
+		sources[i] = (struct catalog_source){.name = "a", .prefix = "", .catalog = catalog};
+	for (; !tool_check_step(&(struct tool_check){&view, rules, NULL}, &scan, &text); pauses++)
+		assert_true(scan.work < 5 << 20);
+	assert_true(pauses > 1);
+	assert_false(scan.is_incomplete);
+	access_rules_free(rules);
+	catalog_free(catalog);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(new_rules_are_compared),
 	    cmocka_unit_test(withdrawals_are_not_blocked),
-	    cmocka_unit_test(narrowed_schemas_are_recognized),
+	    cmocka_unit_test(scans_take_short_steps),
+	    cmocka_unit_test(candidates_are_charged),
 	    cmocka_unit_test(traversals_come_with_a_value),
 	};
 
