@@ -920,7 +920,8 @@ static void finish_attempt(struct mcp_http *h, struct http_message *m, const cha
 {
 	if (m->is_server_stream)
 		handle_server_stream_end(h, m, failure);
-	else if (failure == NULL && m->is_sse && m->error_without_id != NULL)
+	else if (failure == NULL && m->is_sse && m->error_without_id != NULL &&
+	         !http_message_is_resumable(m))
 		report_http_error(h, m, m->error_without_id);
 	else if (failure != NULL || m->is_sse)
 		handle_interruption(h, m, failure != NULL ? failure : "the stream ended", sent);

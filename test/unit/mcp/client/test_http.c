@@ -341,6 +341,13 @@ TEST(error_without_id_explains_a_missing_response)
 	feed_body(&s, 6, "data: " ERROR_WITH_ID("null") "\n\n");
 	mcp_http_on_complete(s.h, s.now_ms, 6, NULL, true);
 	assert_non_null(strstr(drain_trace(&s), "< loses 4 HTTP 200: no\n"));
+	/* The response may still follow in a stream that can be resumed. */
+	(void)client_sends(&s, CALL("5") "\n");
+	feed_headers(&s, 7, 200, AS_SSE, "");
+	feed_body(&s, 7, "id: a\nretry: 200\ndata: " ERROR_WITH_ID("null") "\n\n");
+	mcp_http_on_complete(s.h, s.now_ms, 7, NULL, true);
+	assert_null(strstr(drain_trace(&s), "< loses"));
+	assert_non_null(strstr(advance_ms(&s, 1000), "Last-Event-ID: a\n"));
 	fixture_close(&s);
 }
 
