@@ -1,6 +1,7 @@
 #include "mcp/headers.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include <openssl/evp.h>
 
@@ -20,7 +21,7 @@ bool mcp_header_value_is_safe(const char *value)
 			return false;
 	}
 	return len == 0 || (value[0] != ' ' && value[len - 1] != ' ' &&
-	                    strncmp(value, base64_prefix, sizeof base64_prefix - 1) != 0);
+	                    strncasecmp(value, base64_prefix, sizeof base64_prefix - 1) != 0);
 }
 
 void mcp_header_append_value(struct buf *b, const char *value)
