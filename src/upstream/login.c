@@ -106,6 +106,17 @@ void upstream_load_tools(struct provider *provider, uint64_t principal, const ch
 	upstream_start_lister((struct upstream *)provider, &key, user);
 }
 
+/* A refresh can wait for a later request, so it neither evicts an instance nor adds to a burst. */
+static bool has_room_for_refresh(const struct upstream *up)
+{
+	enum { LISTERS_MAX = 4 };
+	size_t listers = 0;
+
+	QUEUE_EACH (const struct instance, inst, &up->instances, link)
+		listers += instance_is_lister(inst);
+	return listers < LISTERS_MAX && up->n_instances < UPSTREAM_INSTANCES_MAX;
+}
+
 void upstream_refresh_tools(struct provider *provider, uint64_t principal, const char *user)
 {
 	struct upstream *up = (struct upstream *)provider;
@@ -122,11 +133,14 @@ void upstream_refresh_tools(struct provider *provider, uint64_t principal, const
 	}
 	if (json_object_get(up->refreshed_users, user) != NULL)
 		return;
-	(void)json_object_set_new(up->refreshed_users, user, json_true());
+	if (upstream_find_lister(up, &key) != NULL || !has_room_for_refresh(up))
+		return;
 	upstream_start_lister(up, &key, user);
 	lister = upstream_find_lister(up, &key);
-	if (lister != NULL)
-		lister->lists.is_refresh = true;
+	if (lister == NULL)
+		return;
+	lister->lists.is_refresh = true;
+	(void)json_object_set_new(up->refreshed_users, user, json_true());
 }
 
 bool upstream_is_loading_tools(const struct provider *provider, uint64_t principal)

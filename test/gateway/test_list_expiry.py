@@ -64,7 +64,7 @@ def test_every_kind_of_list(tmp_path):
         web.RequestHandlerClass, hosted.RequestHandlerClass = HeaderHandler, GrantHandler
         web.granted = hosted.granted = ["old"]
         entries = {
-            "header": with_header("header", REFRESH_S + 30),
+            "header": with_header("header", REFRESH_S + 120),
             "stopped": with_header("stopped", 20),
             "connected": {"url": hosted.url},
             "called": {"url": hosted.url},
@@ -87,7 +87,7 @@ def test_every_kind_of_list(tmp_path):
             file.write_text("new")
             wait_until(lambda: listing("old") == {"stopped"}, REFRESH_S + 60, "the lists expire")
             assert listing("new") == set(entries) - {"stopped"}
-            wait_until(lambda: "DELETE" in methods_of("header"), 90, "a refreshed instance stops")
+            wait_until(lambda: "DELETE" in methods_of("header"), 210, "a refreshed instance stops")
             assert methods_of("stopped")[-1] == "DELETE"
             alice.call("stopped_remember", word="b")
             wait_until(lambda: "stopped" in listing("new"), WAIT_TIMEOUT_S, "a call renews a list")

@@ -85,6 +85,35 @@ static unsigned find_changes(const json_t *overrides, struct bytes_view stored_t
 	                          json_object_get(overrides, "modern"));
 }
 
+static void restore_member(json_t *overrides, const json_t *stored, const char *key)
+{
+	json_t *value = json_object_get(stored, key);
+
+	(void)json_object_del(overrides, key);
+	if (value != NULL)
+		(void)json_object_set(overrides, key, value);
+}
+
+static void restore_generation(json_t *overrides, const json_t *stored)
+{
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		if (!json_is_null(json_object_get(overrides, catalog_kind_name(kind))))
+			continue;
+		restore_member(overrides, stored, catalog_kind_name(kind));
+		if (kind == CATALOG_TOOL)
+			restore_member(overrides, stored, OVERRIDES_HINTS);
+	}
+}
+
+/* Replace each list that a lister failed to refresh, which is null, with the stored one. */
+static void restore_failed_lists(json_t *overrides, struct bytes_view stored_text)
+{
+	json_auto_t *stored = overrides_load(stored_text);
+
+	restore_generation(overrides, stored);
+	restore_generation(json_object_get(overrides, "modern"), json_object_get(stored, "modern"));
+}
+
 static void write_overrides(struct override_write *w, const struct ipc_key *stored)
 {
 	char name[SESSION_KEY_MAX];
@@ -139,6 +168,8 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 		return;
 	}
 	stored = upstream_key_find(session, MCP_KEY_LISTS, upstream_name(w->key.provider));
+	if (w->is_lister)
+		restore_failed_lists(w->overrides, stored.value);
 	/* A former owner must not overwrite the lists of its successor. */
 	if (w->is_lister || placement_is_current(w->gateway, &w->key, session))
 		w->changed = find_changes(w->overrides, stored.value);

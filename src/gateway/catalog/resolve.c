@@ -9,7 +9,9 @@
 #include "gateway/core/digest.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/frontend.h"
 #include "gateway/placement/instance_record.h"
+#include "gateway/placement/placement.h"
 #include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
 #include "mcp/capabilities.h"
@@ -78,26 +80,31 @@ struct catalog_view catalog_open_view(const struct gateway *gw, const struct cat
 	return view;
 }
 
-/* The lists of such a session may depend on its state, so only its instance can refresh them. */
-static bool user_has_upstream_session(const struct catalog_client *client,
+/* The lists of such a session may depend on its state, so its instance refreshes them, unless
+ * its owner is gone. */
+static bool user_has_upstream_session(const struct gateway *gw, const struct catalog_client *client,
                                       struct provider *provider)
 {
 	json_auto_t *record = NULL;
+	struct placement_owner owner;
 
 	if (client->user == NULL || provider->affinity == NULL)
 		return false;
-	record = instance_record_find(*client->user, provider, 0);
+	owner = placement_stored_owner(client->user, client->user, provider);
+	if (owner.epoch == 0 || !frontend_process_is_available(gw->frontend, owner.process))
+		return false;
+	record = instance_record_find(*client->user, provider, owner.epoch);
 	return json_object_get(record, "session") != NULL;
 }
 
-static void start_loading_tools(const struct catalog_client *client,
+static void start_loading_tools(const struct gateway *gw, const struct catalog_client *client,
                                 const struct catalog_source *source, uint64_t principal)
 {
 	const char *user = client->caller->identity.user;
 
 	if (json_object_get(source->overridden, OVERRIDES_HINTS) == NULL)
 		upstream_load_tools(source->provider, principal, user, false);
-	else if (!user_has_upstream_session(client, source->provider))
+	else if (!user_has_upstream_session(gw, client, source->provider))
 		upstream_refresh_tools(source->provider, principal, user);
 }
 
@@ -112,7 +119,7 @@ bool catalog_load_own_tools(const struct gateway *gw, const struct catalog_clien
 		if (!upstream_needs_login(s->provider))
 			continue;
 		if (start && endpoint_is_granted(gw, client->caller, s->name))
-			start_loading_tools(client, s, principal);
+			start_loading_tools(gw, client, s, principal);
 		is_loading = is_loading || upstream_is_loading_tools(s->provider, principal);
 	}
 	free(view.sources);

@@ -98,6 +98,14 @@ static void update_overrides(struct instance *inst, enum catalog_kind kind, json
 		(void)json_object_del(state->overrides, "modern");
 }
 
+/* A lister does not know the stored overrides. Null in place of a list keeps the stored one. */
+static void mark_failed_refresh(struct instance *inst, enum catalog_kind kind, bool sessionless)
+{
+	if (instance_is_lister(inst) && inst->lists.is_refresh)
+		(void)json_object_set_new(open_overrides(&inst->lists, sessionless),
+		                          catalog_kind_name(kind), json_null());
+}
+
 /* Return a bit for each list that has arrived in all the generations that the instance fetches. */
 static unsigned received_lists(const struct instance *inst)
 {
@@ -261,6 +269,8 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 		if ((inst->role == INSTANCE_ASSIGNED || instance_is_lister(inst)) &&
 		    json_is_array(list) && needs_overrides)
 			update_overrides(inst, kind, list, sessionless);
+		if (list != NULL && !json_is_array(list))
+			mark_failed_refresh(inst, kind, sessionless);
 		if (stateless && inst->role == INSTANCE_ASSIGNED && json_is_array(list) &&
 		    (*received & 1U << kind) != 0)
 			check_catalog(up, kind, list, sessionless);
