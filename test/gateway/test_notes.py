@@ -181,6 +181,10 @@ def test_large_results_and_errors(web):
         assert LOST in call(user, "web_open")["structuredContent"]["erlmcpNote"]
         assert LOST not in json.dumps(call(user, "web_open"))
 
+        call_after_loss(web, user, "remember", result=large)
+        reminded = [LOST in user.call("web_remember", result=large) for _ in range(4)]
+        assert reminded == [True, True, True, False]
+
         web.sessions.clear()
         sent = {"code": -32602, "message": "no such cursor", "data": [1]}
         error = user.request("tools/call", name="web_remember", arguments={"error": sent})["error"]

@@ -116,7 +116,7 @@ struct instance {
 	bool has_state;        /* may hold state from calls since it started */
 	bool state_lost;       /* state was lost, and the client has not been notified */
 	bool home_lost;        /* with it, the private directories of an earlier node may be gone */
-	bool needs_reminder;   /* see state_loss.h */
+	uint8_t reminders;     /* still to send; see state_loss.h */
 	bool throttled;        /* reading is paused because output_bytes exceeds output_budget */
 	struct queue calls;
 	size_t message_cost; /* share of output_bytes charged for the current message */

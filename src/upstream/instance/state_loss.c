@@ -5,9 +5,11 @@
 #include "upstream/config/config.h"
 #include "upstream/instance/state.h"
 
+enum { REMINDERS_MAX = 3 };
+
 bool state_loss_is_pending(const struct instance *inst)
 {
-	return inst->state_lost || inst->needs_reminder;
+	return inst->state_lost || inst->reminders > 0;
 }
 
 /* A model that took a reminder for another restart would rebuild its state again and again. */
@@ -27,7 +29,12 @@ void state_loss_describe(const struct instance *inst, char ret[STATE_LOSS_NOTE_M
 
 void state_loss_mark_sent(struct instance *inst, bool may_be_cut_off)
 {
+	if (!may_be_cut_off)
+		inst->reminders = 0;
+	else if (inst->state_lost)
+		inst->reminders = REMINDERS_MAX;
+	else if (inst->reminders > 0)
+		inst->reminders--;
 	inst->state_lost = false;
-	inst->needs_reminder = may_be_cut_off;
-	inst->home_lost = inst->home_lost && may_be_cut_off;
+	inst->home_lost = inst->home_lost && inst->reminders > 0;
 }
