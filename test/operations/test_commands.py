@@ -67,6 +67,18 @@ def check_partial_answers(node, lost):
     assert f"{lost.name}: no response" in bug_report(node)["summary.txt"]
 
 
+def test_incomplete_list_of_tools():
+    """can-i names the lists that it lacks, and fails if one is not known"""
+    wiki = upstream("wiki", ["read"], {"state": "user"})
+    with Cluster(1).serve("notes") as lab:
+        node = lab.nodes[0]
+        rules = lab.save({"rules": [{"groups": ["dev"], "upstreams": ["*"], "tools": ["*"]}]})
+        node.admin("apply", "--force", *lab.servers(wiki=wiki), "--rules", rules)
+        expect(node, "can-i ann --groups dev", "wiki may list other tools")
+        node.admin("apply", "--force", *lab.servers(down={"url": "http://127.0.0.1:1/mcp"}))
+        expect(node, "can-i ann --groups dev", "down has not listed its tools", code=1)
+
+
 def test_names_and_partial_answers():
     """neither an unknown name nor a lost member looks like an empty or complete result"""
     wiki = upstream("wiki", ["read", "search", "write"], {"prefix": "kb_"}, prompts=["greet"])

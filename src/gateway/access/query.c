@@ -93,6 +93,30 @@ static void suggest_name(struct catalog_view *view, enum catalog_kind kind, cons
 	free(items);
 }
 
+/* Name the upstreams that may offer the caller more. Returns false if a shared list is missing. */
+static bool check_lists_known(const struct gateway *gw, const struct caller *caller,
+                              const struct catalog_view *view, enum catalog_kind kind,
+                              struct buf *b)
+{
+	bool known = true;
+
+	for (size_t i = 0; i < view->n; i++) {
+		const struct catalog_source *source = &view->sources[i];
+
+		if (source->name == NULL || !access_allows_some(gw, caller, source->name))
+			continue;
+		if ((source->unknown_kinds & 1U << kind) != 0) {
+			buf_printf(b, "warning: upstream %s has not listed its %s yet\n",
+			           source->name, catalog_kind_name(kind));
+			known = false;
+		} else if (upstream_set_has_user_state(gw->config.upstreams, source->name)) {
+			buf_printf(b, "note: upstream %s may list other %s for this user\n",
+			           source->name, catalog_kind_name(kind));
+		}
+	}
+	return known;
+}
+
 static bool list_allowed(const struct gateway *gw, const struct caller *caller,
                          struct catalog_view *view, enum catalog_kind kind, struct buf *b)
 {
@@ -119,15 +143,7 @@ static bool list_allowed(const struct gateway *gw, const struct caller *caller,
 	}
 	free(items);
 	buf_printf(b, "%zu of %zu %s\n", allowed, total, catalog_kind_name(kind));
-	for (size_t i = 0; i < view->n; i++) {
-		const struct catalog_source *source = &view->sources[i];
-
-		if ((source->unknown_kinds & 1U << kind) != 0 &&
-		    access_allows_some(gw, caller, source->name))
-			buf_printf(b, "warning: upstream %s has not listed its %s yet\n",
-			           source->name, catalog_kind_name(kind));
-	}
-	return allowed > 0;
+	return check_lists_known(gw, caller, view, kind, b) && allowed > 0;
 }
 
 static bool explain(const struct gateway *gw, const struct caller *caller,

@@ -16,8 +16,8 @@ struct gateway;
  * JSON text. The answer to {"groups_of": USER} is instead a JSON array of the groups that the rules
  * file gives USER, and that to {"upstream_of": TOOL} is {"upstream": NAME}.
  *
- * Without "name", it lists all that is allowed, and returns whether there is any. HTTP thread only.
- */
+ * Without "name", it lists all that is allowed, and returns whether there is any and no shared
+ * list is missing. HTTP thread only. */
 bool access_query_answer(const struct gateway *gw, const char *text, struct buf *b);
 
 #endif
