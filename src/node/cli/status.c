@@ -671,12 +671,27 @@ static size_t alarm_subject_length(const json_t *alarm)
 	return (size_t)(strchrnul(colon + 1, ':') - text);
 }
 
+/* Return whether a number at this offset is an HTTP status, an exit status or a signal. */
+static bool is_error_code(const char *text, size_t offset)
+{
+	static const char *const labels[] = {"HTTP ", "status ", "signal "};
+
+	for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++) {
+		const size_t len = strlen(labels[i]);
+
+		if (offset >= len && strncmp(text + offset - len, labels[i], len) == 0)
+			return true;
+	}
+	return false;
+}
+
 /* The same error of an upstream has other durations, counts, times and PIDs on each node.
  * alarmKey() in node/feature/dashboard/summary.js has the same rule. */
 static bool alarm_matches(const json_t *alarm, const char *other)
 {
 	static const char digits[] = "0123456789";
-	const char *text = json_get_str(alarm, "text");
+	const char *start = json_get_str(alarm, "text");
+	const char *text = start;
 	const size_t len = alarm_subject_length(alarm);
 
 	if (strncmp(text, other, len + 1) != 0)
@@ -684,6 +699,9 @@ static bool alarm_matches(const json_t *alarm, const char *other)
 	text += len;
 	other += len;
 	while (*text != '\0' && *text == *other) {
+		if (is_error_code(start, (size_t)(text + 1 - start)) &&
+		    strncmp(text + 1, other + 1, strspn(text + 1, digits) + 1) != 0)
+			return false;
 		text += 1 + strspn(text + 1, digits);
 		other += 1 + strspn(other + 1, digits);
 	}

@@ -147,7 +147,7 @@ function upstreamCell({ member, data, upstream: u }) {
 
 /* The same error has other durations, counts, times and PIDs on each node. */
 function errorKey(text) {
-	return text.replace(/\d/g, "");
+	return text.replace(/((?:HTTP|status|signal) \d+)|\d/g, "$1");
 }
 
 /* List the distinct errors of an upstream, with the nodes that report each. Returns null if it has none. */

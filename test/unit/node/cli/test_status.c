@@ -261,6 +261,8 @@ TEST(one_failure_of_an_upstream_is_one_alarm)
 	    "\"members\":[{\"name\":\"n2\",\"heard\":true,\"report\":{\"alarms\":["
 	    DOWN("db1: 10:03:00 exited after 7 ms") ","
 	    DOWN("db2: 10:03:00 exited after 7 ms") ","
+	    DOWN("db1: HTTP 401") "," DOWN("db1: HTTP 503") "," DOWN("db1: HTTP 401") ","
+	    DOWN("db1: status 12") "," DOWN("db1: status 1") ","
 	    DOWN("db1: no such program") ",{\"text\":\"link: cut: n1\"}]}}]}";
 	/* clang-format on */
 	struct buf b;
@@ -270,6 +272,10 @@ TEST(one_failure_of_an_upstream_is_one_alarm)
 	                       "ALARM upstream down: db1: 10:02:59 exited after 8181 ms\n"
 	                       "ALARM link: cut: n2\n"
 	                       "ALARM upstream down: db2: 10:03:00 exited after 7 ms\n"
+	                       "ALARM upstream down: db1: HTTP 401\n"
+	                       "ALARM upstream down: db1: HTTP 503\n"
+	                       "ALARM upstream down: db1: status 12\n"
+	                       "ALARM upstream down: db1: status 1\n"
 	                       "ALARM upstream down: db1: no such program\n"
 	                       "ALARM link: cut: n1\n"));
 	buf_close(&b);
