@@ -409,10 +409,14 @@ static const char *find_nearest_flag(const struct cli_command *cmd, const char *
 	return nearest;
 }
 
+static bool configures_node(const struct cli_command *cmd)
+{
+	return cmd->group == CLI_GROUP_RUN || cmd->group == CLI_GROUP_TRY;
+}
+
 /* Check an option that was taken for a setting. Returns false after printing an error. */
 static bool check_option(const struct cli *c, const struct cli_command *cmd, const char *option)
 {
-	const bool configures_node = cmd->group == CLI_GROUP_RUN || cmd->group == CLI_GROUP_TRY;
 	char setting[SPELLING_WORD_MAX];
 	char name[SPELLING_WORD_MAX];
 	const char *meant;
@@ -421,8 +425,8 @@ static bool check_option(const struct cli *c, const struct cli_command *cmd, con
 	if (config_option_is_known(name))
 		return true;
 	meant = find_nearest_flag(cmd, name);
-	/* This becomes a configuration error, after which systemd does not restart the node. */
-	if (meant == NULL && configures_node)
+	/* Loading the configuration reports this one. */
+	if (meant == NULL && configures_node(cmd))
 		return true;
 	if (meant == NULL && config_nearest_option(name, setting, sizeof setting))
 		meant = setting;
@@ -437,20 +441,21 @@ static bool check_option(const struct cli *c, const struct cli_command *cmd, con
 	return false;
 }
 
-/* Returns false after printing an error. Options come first, because a misspelled one has taken the
- * next argument as its value. */
-static bool check_usage(const struct cli *c, const struct cli_command *cmd, int n_args)
+/* Returns CLI_OK, or an exit status after printing an error. Options come first, because a
+ * misspelled one has taken the next argument as its value. */
+static int check_usage(const struct cli *c, const struct cli_command *cmd, int n_args)
 {
 	for (size_t i = 0; i < c->n_options; i += strchr(c->options[i], '=') == NULL ? 2 : 1) {
+		/* After CLI_CONFIG, systemd does not restart the node. */
 		if (!check_option(c, cmd, c->options[i]))
-			return false;
+			return configures_node(cmd) ? CLI_CONFIG : CLI_USAGE;
 	}
 	if (n_args >= cmd->min_args && n_args <= cmd->max_args)
-		return true;
+		return CLI_OK;
 	(void)fprintf(stderr, "%s: %s: too %s arguments\n", c->program, cmd->name,
 	              n_args < cmd->min_args ? "few" : "many");
 	cli_print_usage_error(c, cmd);
-	return false;
+	return CLI_USAGE;
 }
 
 /* cmd is any command whose first word is c->command. */
@@ -477,7 +482,9 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 		/* These commands run no other program, so what follows "--" counts too. */
 		n += argc - n_own - 1;
 	}
-	if (cmd != NULL && check_usage(c, cmd, n))
+	if (cmd != NULL)
+		code = check_usage(c, cmd, n);
+	if (code == CLI_OK)
 		code = cmd->run(c, kept, args);
 	free(args);
 	return code;

@@ -116,6 +116,8 @@ expect "a data directory that cannot be made is named" 70 out "/proc/none/data"
 
 run env ERLMCP_DATA_DIR=/proc/none/data ERLMCP_LOG_DIR=/proc/none/log "$bin/erlmcp" start
 expect "start names an unwritable directory" 1 err "log directory /proc/none/log cannot be written"
+run "$bin/erlmcp" foreground --hepl=1
+expect "a node's misspelled flag is a configuration error" 78 err "did you mean --help?"
 run "$bin/erlmcp" start --htp-port 1
 expect "a suggestion has the documented spelling" 78 err "did you mean --http-port?"
 run "$bin/erlmcp" config --port=1234
