@@ -17,15 +17,26 @@ SERVER = str(pathlib.Path(__file__).resolve().parents[1] / "servers/silent_serve
 
 
 class GrantHandler(OAuthHandler):
-    """Users get the server's `granted` tools as well."""
+    """Users get the server's `granted` tools as well, and a prompt until those change."""
 
     def answer(self, message, result, **headers):
+        if "capabilities" in result:
+            result = {**result, "capabilities": {**result["capabilities"], "prompts": {}}}
         if "tools" in result and self.user:
             own = [
                 {"name": name, "inputSchema": {"type": "object"}} for name in self.server.granted
             ]
             result = {"tools": result["tools"] + own}
         Handler.answer(self, message, result, **headers)
+
+    def call(self, message):
+        if message["method"] != "prompts/list":
+            super().call(message)
+        elif self.user and self.server.granted != ["old"]:
+            error = {"code": -32603, "message": "unavailable"}
+            self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "error": error})
+        else:
+            self.answer(message, {"prompts": [{"name": "greet"}]})
 
 
 class HeaderHandler(GrantHandler):
@@ -87,6 +98,8 @@ def test_every_kind_of_list(tmp_path):
             file.write_text("new")
             wait_until(lambda: listing("old") == {"stopped"}, REFRESH_S + 60, "the lists expire")
             assert listing("new") == set(entries) - {"stopped"}
+            prompts = alice.request("prompts/list")["result"]["prompts"]
+            assert "connected_greet" in [prompt["name"] for prompt in prompts]
             wait_until(lambda: "DELETE" in methods_of("header"), 210, "a refreshed instance stops")
             assert methods_of("stopped")[-1] == "DELETE"
             alice.call("stopped_remember", word="b")
