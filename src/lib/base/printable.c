@@ -33,6 +33,9 @@ static bool is_invisible(uint32_t code)
 	return true;
 }
 
+/* The runbooks' log lines have this emoji. Its variation selector is visible as color. */
+static const char warning_sign[] = "\u26a0\ufe0f";
+
 /* As in JSON (RFC 8259, 7), because the text may be that. */
 static void append_unicode_escape(struct buf *b, uint32_t code)
 {
@@ -71,6 +74,12 @@ static void append_escaped(struct buf *b, const char *text, enum style style)
 		uint32_t code = *at;
 		const size_t n = utf8_read(at, (size_t)(end - at), &code);
 
+		if (style != STYLE_ASCII &&
+		    strncmp((const char *)at, warning_sign, strlen(warning_sign)) == 0) {
+			buf_bytes(b, at, strlen(warning_sign));
+			at += strlen(warning_sign);
+			continue;
+		}
 		if (code == '\n')
 			append_backslash_escape(b, 'n');
 		else if (code == '\t')
