@@ -299,6 +299,9 @@ void ruleset_hide_private_files(struct ruleset *r, char *path)
 				continue;
 		}
 		stream = S_ISDIR(st.st_mode) ? opendir(next) : NULL;
+		/* Its files can still be opened by name, so it must not be granted as a whole. */
+		if (stream == NULL && S_ISDIR(st.st_mode))
+			string_list_add(&r->hidden, join(next, "*"));
 		while (stream != NULL && (entry = readdir(stream)) != NULL) {
 			if (entry->d_type != DT_LNK && strcmp(entry->d_name, ".") != 0 &&
 			    strcmp(entry->d_name, "..") != 0)
