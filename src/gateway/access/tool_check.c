@@ -48,12 +48,10 @@ struct signature {
 /* How a rule fits a tool. The objects are sets of names. */
 struct fit {
 	const struct signature *tool;
-	json_t *required;         /* by the rule */
-	json_t *missing;          /* the constrained arguments that the tool lacks */
-	json_t *open;             /* the tool's arguments that are not constrained */
-	json_t *mistyped;         /* those of them that have a constraint for the wrong type */
-	bool constrains_declared; /* the rule names and constrains one of the tool's arguments */
-	bool is_known;            /* the sets are complete */
+	json_t *missing;  /* the constrained arguments that the tool lacks */
+	json_t *open;     /* the tool's arguments that are not constrained */
+	json_t *mistyped; /* those of them that have a constraint for the wrong type */
+	bool is_known;    /* the sets are complete */
 };
 
 static json_t *rule_at(const struct access_rules *rules, size_t index)
@@ -105,23 +103,13 @@ static bool may_have_argument(const struct signature *tool, const json_t *path)
 
 static void note_constraint(void *arg, const struct subschema *at)
 {
-	const json_t *required = json_object_get(at->schema, "required");
 	struct fit *fit = arg;
 
-	for (size_t i = 0; i < json_array_size(required); i++) {
-		json_auto_t *name = json_sprintf("%s%s%s", at->name, at->name[0] == '\0' ? "" : ".",
-		                                 json_string_value(json_array_get(required, i)));
-
-		(void)json_object_set_new(fit->required, json_string_value(name), json_true());
-	}
 	if (json_is_false(at->schema) || !schema_restricts_value(at->schema) ||
 	    json_is_str(last_key(at), SCHEMA_OTHER_PROPERTIES))
 		return;
 	if (!may_have_argument(fit->tool, at->path))
 		(void)json_object_set_new(fit->missing, at->name, json_true());
-	else if (json_object_get(fit->tool->declared, at->name) != NULL &&
-	         json_object_get(fit->open, at->name) == NULL)
-		fit->constrains_declared = true;
 }
 
 static void read_signature(struct signature *tool, const struct catalog_entry *entry,
@@ -153,7 +141,6 @@ static struct fit compute_fit(json_t *arguments, const struct signature *tool, s
 
 	if (!tool->is_known || *budget == 0)
 		return fit;
-	fit.required = json_object();
 	fit.missing = json_object();
 	fit.open = json_object();
 	fit.mistyped = json_object();
@@ -176,26 +163,21 @@ static struct fit compute_fit(json_t *arguments, const struct signature *tool, s
 
 static void close_fit(struct fit *fit)
 {
-	json_decref(fit->required);
 	json_decref(fit->missing);
 	json_decref(fit->open);
 	json_decref(fit->mistyped);
 }
 
-static size_t count_common(json_t *names, const json_t *others)
+static bool is_subset(json_t *names, const json_t *all)
 {
 	const char *name;
 	json_t *unused;
-	size_t n = 0;
 
-	json_object_foreach (names, name, unused)
-		n += json_object_get(others, name) != NULL;
-	return n;
-}
-
-static bool is_subset(json_t *names, const json_t *all)
-{
-	return count_common(names, all) == json_object_size(names);
+	json_object_foreach (names, name, unused) {
+		if (json_object_get(all, name) == NULL)
+			return false;
+	}
+	return true;
 }
 
 static bool is_ineffective(const struct fit *fit)
@@ -204,10 +186,7 @@ static bool is_ineffective(const struct fit *fit)
 		return false;
 	if (json_object_size(fit->mistyped) > 0)
 		return true;
-	if (json_object_size(fit->missing) == 0 || json_object_size(fit->open) == 0)
-		return false;
-	/* An optional argument is probably meant for another of the rule's tools. */
-	return !fit->constrains_declared || count_common(fit->missing, fit->required) > 0;
+	return json_object_size(fit->missing) > 0 && json_object_size(fit->open) > 0;
 }
 
 static void append_names(json_t *names, struct buf *ret)
@@ -252,9 +231,6 @@ static json_t *describe_fit(const struct fit *fit, size_t index)
 		buf_printf(&text, "declares no argument ");
 		append_names(fit->missing, &text);
 		buf_printf(&text, ", so it may ignore that constraint");
-		if (json_object_size(fit->open) > 0)
-			buf_printf(&text, ", and may be called with any ");
-		append_names(fit->open, &text);
 	} else if (json_object_size(fit->open) > 0) {
 		buf_printf(&text, "may be called with any ");
 		append_names(fit->open, &text);
@@ -358,7 +334,13 @@ static bool adds_callers_cached(struct comparison *comparison, size_t old_index)
 	return !json_is_false(json_object_get(comparison->added_callers, key));
 }
 
-/* Return whether a rule in force grants the tool to the same callers, and fits it no better. If the
+static bool fits_no_worse(const struct fit *fit, const struct fit *old)
+{
+	return is_subset(fit->missing, old->missing) && is_subset(fit->open, old->open) &&
+	       is_subset(fit->mistyped, old->mistyped);
+}
+
+/* Return whether a rule in force grants the tool to the same callers, and fits it no better. If a
  * fit is not known, the grant is enough, so that a server's schemas cannot block a withdrawal. */
 static bool is_inherited(struct comparison *comparison, const struct fit *fit)
 {
@@ -378,8 +360,7 @@ static bool is_inherited(struct comparison *comparison, const struct fit *fit)
 		if (!fit->is_known)
 			return true;
 		old = compute_fit(old_arguments, fit->tool, &comparison->inheritance_work_left);
-		inherited = is_ineffective(&old) && is_subset(fit->missing, old.missing) &&
-		            is_subset(fit->open, old.open);
+		inherited = !old.is_known || fits_no_worse(fit, &old);
 		close_fit(&old);
 	}
 	return inherited;

@@ -133,7 +133,7 @@ static void new_rules_are_compared(void **state)
 	     true, "not confined"},
 	    {"'read'", "'properties': {'tial': false}", false, "with any \"path\""},
 	    {"'read'", "'properties': {'path': {'const': 1}, 'head': false}", false, "with any"},
-	    {"'read'", HEAD, false, "constraint, and may be called with any \"tail\""},
+	    {"'read'", HEAD, true, "not confined"},
 	    {"'read'", HEAD ", 'required': ['head']", true, "not confined"},
 	    {"'read_all'", TYPED("paths", "'array'", "'pattern': 'a'"), true, "\"type\""},
 	    {"'read'", TYPED("path", "'string'", "'items': {'const': 1}"), true, "\"type\""},
