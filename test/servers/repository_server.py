@@ -60,7 +60,7 @@ def respond(method, params):
                 break
             time.sleep(0.02)
     if "invalid" in name:
-        return {"error": {"code": -32602, "message": f"no such repository: {name}"}}
+        return {"error": {"code": -32603, "message": f"no such repository: {name}"}}
     if "error" in name:
         return {"error": {"code": -32603 if "secret" in name else -32601, "message": text}}
     return {

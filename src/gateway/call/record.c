@@ -1,13 +1,22 @@
 #include "gateway/call/record.h"
 
+#include <stdio.h>
+#include <string.h>
+
 #include "gateway/audit/audit.h"
 #include "gateway/audit/write_ahead.h"
 #include "gateway/core/state.h"
 #include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
+#include "mcp/footprint.h"
 #include "mcp/payload.h"
 
-enum { MESSAGE_BYTES_MAX = 16 << 10 }; /* bounds the work of redacting a reason */
+enum {
+	MESSAGE_BYTES_MAX = 16 << 10, /* bounds the work of redacting a reason */
+	SEARCHED_MESSAGE_MAX = 1024,  /* likewise, of searching it for arguments */
+	QUOTE_BYTES_MIN = 3,          /* a shorter value appears by chance */
+	QUOTE_BYTES_MAX = 12,         /* servers abbreviate long values */
+};
 
 /* The record in the BEGIN event takes precedence: this node may not have the request, or may have
  * received it as a retry with another request ID. */
@@ -95,9 +104,49 @@ static enum call_outcome find_outcome(const struct gateway_call *call)
 	return mcp_result_is_error(result) ? CALL_OUTCOME_TOOL_ERROR : CALL_OUTCOME_OK;
 }
 
-/* Servers quote the argument or URI that they reject, under any code. */
-static void record_error_code(struct gateway_call *call)
+/* NOLINTNEXTLINE(misc-no-recursion): footprint_decode_arguments() limits the depth */
+static bool quotes_string_of(const json_t *message, json_t *value)
 {
+	const size_t len = json_string_length(value);
+	const char *key;
+	json_t *member;
+
+	if (len >= QUOTE_BYTES_MIN)
+		return memmem(json_string_value(message), json_string_length(message),
+		              json_string_value(value),
+		              len < QUOTE_BYTES_MAX ? len : QUOTE_BYTES_MAX) != NULL;
+	for (size_t i = 0; i < json_array_size(value); i++) {
+		if (quotes_string_of(message, json_array_get(value, i)))
+			return true;
+	}
+	json_object_foreach (value, key, member) {
+		if (quotes_string_of(message, member))
+			return true;
+	}
+	return false;
+}
+
+/* Servers rewrite a URI, for example into a path, so a search would miss it. */
+static bool may_quote_request(const struct gateway_call *call, const json_t *message)
+{
+	const json_t *params = json_object_get(call->request, "params");
+	const json_t *arguments = json_object_get(params, "arguments");
+	char unused[PAYLOAD_REASON_MAX];
+	json_auto_t *decoded = NULL;
+
+	if (json_object_get(params, "name") == NULL ||
+	    json_string_length(message) > SEARCHED_MESSAGE_MAX)
+		return true;
+	if (arguments == NULL)
+		return false;
+	decoded = footprint_decode_arguments(arguments, unused);
+	return decoded == NULL || quotes_string_of(message, decoded);
+}
+
+/* Operators need the cause of a server's own failure, but it must not reveal the request. */
+static void record_error_without_arguments(struct gateway_call *call)
+{
+	json_auto_t *message = extract_message(buf_view(&call->response));
 	json_auto_t *code = NULL;
 	struct bytes_view value;
 	char reason[128];
@@ -105,6 +154,11 @@ static void record_error_code(struct gateway_call *call)
 	if (payload_find(buf_view(&call->response), "error", &value) &&
 	    payload_find(value, "code", &value))
 		code = json_loadb((const char *)value.at, value.len, JSON_DECODE_ANY, NULL);
+	if (message != NULL && !rpc_code_blames_request(json_integer_value(code)) &&
+	    !may_quote_request(call, message)) {
+		gateway_call_record(call, CALL_OUTCOME_ERROR, json_string_value(message));
+		return;
+	}
 	(void)snprintf(reason, sizeof reason,
 	               "the server returned error %lld; audit_log_arguments logs its text",
 	               json_integer_value(code));
@@ -126,7 +180,7 @@ void gateway_call_record_response(struct gateway_call *call)
 		    call, outcome, "the tool reported an error; audit_log_arguments logs its text");
 	} else if (outcome == CALL_OUTCOME_ERROR && is_from_server &&
 	           !audit_log_has_arguments(call->gateway->audit)) {
-		record_error_code(call);
+		record_error_without_arguments(call);
 	} else {
 		message = extract_message(buf_view(&call->response));
 		gateway_call_record(call, outcome,
