@@ -120,7 +120,7 @@ static bool lacks_start_of_period(const struct search *search, const char *path,
 	if (!timestamp_parse(search->reached, &reached_ms) || reached_ms <= search->since_ms)
 		return false;
 	(void)snprintf(last_file, sizeof last_file, "%s.%u", path, old_files);
-	return access(last_file, F_OK) == 0;
+	return path_io_access(last_file, F_OK) == 0;
 }
 
 static void search_log(struct search *search, const struct search_request *request)
