@@ -230,7 +230,8 @@ static json_t *describe_fit(const struct fit *fit, size_t index)
 	} else if (json_object_size(fit->missing) > 0) {
 		buf_printf(&text, "declares no argument ");
 		append_names(fit->missing, &text);
-		buf_printf(&text, ", so it may ignore that constraint");
+		buf_printf(&text, ", so it may ignore that constraint or be impossible to call: "
+		                  "check the spelling");
 	} else if (json_object_size(fit->open) > 0) {
 		buf_printf(&text, "may be called with any ");
 		append_names(fit->open, &text);
