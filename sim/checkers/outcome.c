@@ -84,6 +84,13 @@ static enum outcome_attempt classify_attempt(const struct outcome_request *reque
 	return OUTCOME_MARKED;
 }
 
+/* The tool's own error may follow a note about lost state. */
+static bool is_tool_failure(const char *text)
+{
+	return strstr(text, TOOL_FAILURE) == text ||
+	       strstr(text, " The call's error: " TOOL_FAILURE) != NULL;
+}
+
 /* A tool can start after the response, and a client can request the same call several times. The
  * ledger therefore counts the requests that must never run, as well as the duplicates. */
 static void compare_with_ledger(const struct outcome_request *request, struct outcome_reply reply)
@@ -96,7 +103,7 @@ static void compare_with_ledger(const struct outcome_request *request, struct ou
 	if (entry->tool->read_only)
 		return;
 	reply.attempt = classify_attempt(request, reply.status);
-	reply.ok = reply.ok || strstr(reply.text, TOOL_FAILURE) == reply.text;
+	reply.ok = reply.ok || is_tool_failure(reply.text);
 	violation = outcome_violation(&reply, has_run || (reply.ok && entry->runs > 0));
 	if (violation != NULL)
 		world_fail(w, CHECK_CALL_OUTCOME,
