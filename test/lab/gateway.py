@@ -23,7 +23,8 @@ def can_seed(node):
 def apply_edit(nodes, part, path):
     """Put an edited file in force, without trials. Nodes that have no revision follow the file by themselves."""
     running = [node for node in nodes if node.running()]
-    if any(node.status().get("revision") for node in running):
+    # A node that has just started may serve before its status shows the revision.
+    if any(node.is_seeded or node.status().get("revision") for node in running):
 
         def is_applied(node):
             done = node.run("erlmcp-admin", "apply", "--force", f"--{part}", path)
@@ -87,7 +88,8 @@ class Gateway(Lab):
         def is_settled():
             status = first.wait_status()
             files = status.get("files", "")
-            if status.get("revision") or re.search("invalid|differs|lacks", files):
+            first.is_seeded = bool(status.get("revision"))
+            if first.is_seeded or re.search("invalid|differs|lacks", files):
                 return True
             if len(self.nodes) > 1 and ("literal" not in files or "not reported" in files):
                 return False
@@ -98,6 +100,7 @@ class Gateway(Lab):
                 "--servers",
                 first.environment()["ERLMCP_MCP_SERVERS_FILE"],
             )
+            first.is_seeded = done.returncode == 0
             return done.returncode in (0, REJECTED)
 
         wait_until(is_settled, 60, "the first revision")

@@ -233,6 +233,8 @@ class Hold:
 class Node:
     """One erlmcp on one host, with its own data directory and log."""
 
+    is_seeded = False  # Gateway.seed_revision() has seen or created a revision on it
+
     def __init__(self, lab, host):
         self.lab = lab
         self.host = host
@@ -375,6 +377,7 @@ class Node:
 
     def wipe(self):
         """Delete the data directory of a stopped node."""
+        self.is_seeded = False
         assert not self.running(), f"{self} is still running"
         shutil.rmtree(self.data, ignore_errors=True)
 
