@@ -29,7 +29,7 @@ ENGINES = {
     "cerbos": (
         "/access/v1/evaluation",
         "server --set=telemetry.disabled=true --set=server.httpListenAddr={address} "
-        "--set=server.grpcListenAddr={host}:3593 "
+        "--set=server.grpcListenAddr=127.0.0.1:3593 "
         "--set=storage.driver=disk --set=storage.disk.directory=examples/policy/cerbos",
     ),
 }
@@ -68,7 +68,7 @@ def running_engine(site, name, host, tree=TOP):
         with socket.socket() as probe:
             return probe.connect_ex((host, PORT)) == 0
 
-    arguments = ENGINES[name][1].format(host=host, address=f"{host}:{PORT}").split()
+    arguments = ENGINES[name][1].format(address=f"{host}:{PORT}").split()
     with open(f"{site.directory}/{name}.log", "wb") as log, subprocess.Popen(
         [shutil.which(name), *arguments],
         cwd=tree,
