@@ -38,7 +38,7 @@ struct bytes_view json_string_view(const json_t *value)
 /* The crash report and its alarm quote a failed assertion, so they name the cause. */
 static _Noreturn void abort_for_lack_of_memory(void)
 {
-	assert(!"out of memory for JSON: check ulimit -v, ulimit -d and vm.overcommit_memory");
+	assert(0 && "out of memory for JSON: check ulimit -v, ulimit -d and vm.overcommit_memory");
 	abort();
 }
 
