@@ -21,6 +21,11 @@ pytestmark = [
 
 URL = "http://localhost:8000/"
 PAGE = "concepts/how-erlmcp-works"
+FIRST_RESULTS = {
+    "lost+disk": "operations/recovery/",
+    "tool+not+working": "operations/daily-tasks/",
+    "who+uses+which+servers": "operations/audit-log/",
+}
 
 
 def build(tree, site):
@@ -68,6 +73,17 @@ def test_defects(tmp_path):
         assert expected in done.stdout, done.stdout
 
 
+def check_search(browser):
+    """A search for a task finds its guide first, and no page about internals."""
+    script = "return [...document.querySelectorAll('.md-search-result__link')].map((a) => a.href)"
+    for query, guide in FIRST_RESULTS.items():
+        browser.open(f"{URL}?q={query}")
+        wait_until(lambda: browser.run(script), 60, f"{query} has results")
+        links = browser.run(script)
+        assert links[0].startswith(URL + guide), links
+        assert [link for link in links if "/internals/" in link] == []
+
+
 def test_browser(tmp_path):
     """the site has diagrams, search and both color schemes, and loads nothing from other hosts"""
     done = build(TOP, tmp_path)
@@ -98,6 +114,7 @@ def test_browser(tmp_path):
                 )
                 == 4
             )
+            check_search(browser)
             browser.open(URL + "?q=outcome+unknown")
             browser.await_text("How erlmcp works", ".md-search-result__list")
             loaded = browser.run(

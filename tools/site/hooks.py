@@ -4,12 +4,14 @@ Every problem is logged as a warning, which fails the strict build.
 """
 
 import html.parser
+import json
 import logging
 import os
 import pathlib
 import re
 import urllib.parse
 
+from mkdocs.plugins import event_priority
 from mkdocs.structure.files import File
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -108,6 +110,13 @@ def on_page_markdown(markdown, page, config, files):
     return CODE_OR_LINK.sub(rewrite, markdown)
 
 
+def on_post_page(output, page, config):
+    """Give the theme's search dialog a name, and let the keyboard reach everything that scrolls."""
+    output = output.replace("<span></span><code>", '<span></span><code tabindex="0">')
+    output = output.replace('class="md-search"', 'class="md-search" aria-label="Search"')
+    return re.sub(r'class="md-search__scrollwrap"(?! tabindex)', r'\g<0> tabindex="0"', output)
+
+
 class Document(html.parser.HTMLParser):
     """The anchors of a built page, its links, and the URLs that a browser loads with it."""
 
@@ -124,9 +133,8 @@ class Document(html.parser.HTMLParser):
                 (self.links if tag == "a" else self.loaded).add(value)
 
 
-def on_post_build(config):
+def check_pages(site):
     """MkDocs checks neither anchors nor where a page's images and scripts come from."""
-    site = pathlib.Path(config["site_dir"]).resolve()
     documents = {path: Document(path) for path in site.rglob("index.html")}
     for path, document in documents.items():
         name = path.parent.relative_to(site)
@@ -139,3 +147,20 @@ def on_post_build(config):
                 log.warning(
                     "%s links to %s, but that page has no such heading", name, link.geturl()
                 )
+
+
+def remove_internals_from_search(site):
+    """Their short pages would outrank the guides. Debian 12's MkDocs cannot exclude pages itself."""
+    path = site / "search" / "search_index.json"
+    index = json.loads(path.read_text("utf-8"))
+    index["docs"] = [
+        entry for entry in index["docs"] if not entry["location"].startswith("internals/")
+    ]
+    path.write_text(json.dumps(index), "utf-8")
+
+
+@event_priority(-100)  # after the search plugin has written its index
+def on_post_build(config):
+    site = pathlib.Path(config["site_dir"]).resolve()
+    check_pages(site)
+    remove_internals_from_search(site)
