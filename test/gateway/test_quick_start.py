@@ -1,4 +1,4 @@
-"""Runs the README's quick start offline, in a network namespace where port 8080 is free.
+"""Runs doc/getting-started/quick-start.md offline, in a network namespace where port 8080 is free.
 
 `make` is a dry run, because the build under test already exists. An official SDK client stands in
 for Claude Code and connects to the URL of the `claude` command.
@@ -24,10 +24,12 @@ pytestmark = pytest.mark.timing
 
 
 def quick_start_commands():
-    section = (
-        (TOP / "README.md").read_text("utf-8").split("\n## Quick start\n")[1].split("\n## ")[0]
-    )
-    return "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)).splitlines()
+    page = (TOP / "doc/getting-started/quick-start.md").read_text("utf-8")
+    build = re.search(r"`(make .*?)`", page)[1]
+    serve = re.search(r"^\$ (.*)", page, re.MULTILINE)[1]
+    url = re.search(r"^Serving MCP at (.*)", page, re.MULTILINE)[1]
+    connect = re.search(r"`(claude .*?)`", page)[1].replace("URL", url)
+    return build, serve, connect
 
 
 def start_offline(command, directory, output):
@@ -48,9 +50,8 @@ def start_offline(command, directory, output):
 
 
 def test_quick_start():
-    """The README's quick start serves a client, whose session survives a printed kill command"""
+    """The quick start serves a client, whose session survives a printed kill command"""
     build, serve, connect = quick_start_commands()
-    assert build.startswith("make ") and connect.startswith("claude "), (build, connect)
     subprocess.run(
         [*shlex.split(build), "--dry-run"], cwd=TOP, stdout=subprocess.DEVNULL, check=True
     )
