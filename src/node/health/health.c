@@ -306,6 +306,30 @@ struct health health_evaluate(const struct health_inputs *v)
 	return h;
 }
 
+/* Return this node's connectivity to the other members, or NULL if allocation fails. */
+static json_t *encode_peers(const struct cluster_status *cluster)
+{
+	json_t *peers = json_array();
+
+	for (size_t i = 0; i < cluster->n_members; i++) {
+		const struct member_status *member = &cluster->members[i];
+		const int64_t age_us = member->since_contact_us;
+		json_t *peer;
+
+		if (member->self || !member->member)
+			continue;
+		peer = json_pack("{s:o, s:b, s:b, s:o}", "name", json_text(member->name),
+		                 "reachable", member->reachable, "hears_this_node",
+		                 member->reachable && member->sees_local_node, "last_contact_ms",
+		                 age_us < 0 ? json_null() : json_integer(age_us / 1000));
+		if (json_array_append_new(peers, peer) != 0) {
+			json_decref(peers);
+			return NULL;
+		}
+	}
+	return peers;
+}
+
 void health_json(const struct health_inputs *v, const struct health *h, struct buf *b)
 {
 	static const char *const sides[] = {"unknown", "minority", "majority"};
@@ -317,5 +341,10 @@ void health_json(const struct health_inputs *v, const struct health *h, struct b
 	                      (int)c->reachable, "needed", (int)c->needed, "leader", v->leader,
 	                      "alarms", (int)v->n_alarms, "uptime_ms", (json_int_t)v->uptime_ms);
 
+	/* The report is public, so it lists the members only while the status page needs them. */
+	if (!h->ready && !v->loading && json_object_set_new(j, "peers", encode_peers(c)) != 0) {
+		json_decref(j);
+		j = NULL;
+	}
 	json_write_line(b, j);
 }

@@ -152,6 +152,44 @@ TEST(health_is_one_line_of_json)
 	buf_close(&b);
 }
 
+static void assert_report_has(const struct health_inputs *v, const char *text, bool expected)
+{
+	const struct health h = health_evaluate(v);
+	AUTO_BUF report = buf_with_limit(65536);
+
+	health_json(v, &h, &report);
+	assert_int_equal(buf_status(&report), ST_OK);
+	assert_int_equal(strstr(buf_text(&report), text) != NULL, expected);
+}
+
+TEST(only_an_unready_node_lists_its_peers)
+{
+	static const struct member_status members[] = {
+	    {.name = "a", .member = true, .self = true},
+	    {.name = "b",
+	     .member = true,
+	     .reachable = true,
+	     .sees_local_node = true,
+	     .since_contact_us = 7000},
+	    {.name = "c", .member = true, .sees_local_node = true, .since_contact_us = -1},
+	    {.name = "stranger", .reachable = true},
+	};
+	struct health_inputs v = serving_view();
+
+	memcpy(cluster.members, members, sizeof members);
+	cluster.n_members = sizeof members / sizeof members[0];
+	assert_report_has(&v, "\"peers\"", false);
+	cluster.state = CLUSTER_FENCED;
+	v.may_serve = false;
+	assert_report_has(&v,
+	                  "\"peers\":[{\"name\":\"b\",\"reachable\":true,\"hears_this_node\":true,"
+	                  "\"last_contact_ms\":7},{\"name\":\"c\",\"reachable\":false,"
+	                  "\"hears_this_node\":false,\"last_contact_ms\":null}]",
+	                  true);
+	v.loading = true;
+	assert_report_has(&v, "\"peers\"", false);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -160,6 +198,7 @@ int main(void)
 	    cmocka_unit_test(unready_node_reports_the_reason),
 	    cmocka_unit_test(starting_node_stays_out_of_rotation),
 	    cmocka_unit_test(health_is_one_line_of_json),
+	    cmocka_unit_test(only_an_unready_node_lists_its_peers),
 	};
 
 	return RUN_TESTS(tests);

@@ -3,7 +3,7 @@
  * One status query serves all connected viewers, so a hundred open pages put no more load on the
  * node than one. Viewers are authenticated as for /mcp or by a browser session, and need the
  * operator role. A node that cannot check that, because it has no quorum, serves only the static
- * files. The page then reads /health and /metrics, which are public (limited.js). */
+ * files. The page then reads /health, which is public (limited.js). */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,27 +1,19 @@
 "use strict";
 /* The status page of a node that is not serving and sends no events, usually because it cannot verify
- * the viewer without a quorum. It is drawn from /health and /metrics, which need no credential. */
+ * the viewer without a quorum. It is drawn from /health, which needs no credential. */
 
 const LIMITED = { pollMs: 1000, afterMs: 1500, timeoutMs: 3000 };
 
-/* Return the body whatever the status is, or "" if there is no response. */
-function fetchPublic(path) {
+/* Return the report whatever the status is, or null if no node responds. */
+function fetchHealth() {
 	const options = { cache: "no-store", signal: AbortSignal.timeout(LIMITED.timeoutMs) };
-	return fetch(new URL(path, location.origin + location.pathname), options).then((response) => response.text()).catch(() => "");
-}
-
-/* Return the erlmcp_member_* gauges as [{ name, up, hears_this_node, last_contact_seconds }]. */
-function parsePeers(metrics) {
-	const peers = new Map();
-	for (const [, gauge, name, value] of metrics.matchAll(/^erlmcp_member_(\w+)\{[^}]*\bnode="([^"]*)"[^}]*\} (\S+)$/gm))
-		peers.set(name, { ...peers.get(name), name, [gauge]: Number(value) });
-	return [...peers.values()].filter((peer) => "up" in peer); /* some gauges also cover this node */
+	return fetch(new URL("health", location.origin + location.pathname), options).then((response) => response.json()).catch(() => null);
 }
 
 function peerRow(peer) {
 	const verdict = (up) => (up ? "✓ yes" : { content: "✕ no", tone: "bad" });
-	return [peer.name, verdict(peer.up), peer.up ? verdict(peer.hears_this_node) : "unknown",
-		Number.isFinite(peer.last_contact_seconds) ? `${span(peer.last_contact_seconds * 1000)} ago` : "never"];
+	return [peer.name, verdict(peer.reachable), peer.reachable ? verdict(peer.hears_this_node) : "unknown",
+		peer.last_contact_ms === null ? "never" : `${span(peer.last_contact_ms)} ago`];
 }
 
 function limitedSummary({ health }) {
@@ -40,7 +32,7 @@ function drawLimited({ health, peers }) {
 	fill("limited", peers.length > 0 && [element("h2", {}, "Connectivity"),
 		table("As seen by this node", [["Peer"], ["Reachable"], ["Hears this node"], ["Last contact"]], peers.map(peerRow))],
 	element("p", { class: "partial" }, "Until this node can verify your access, this page shows only what ", link("health", "/health"),
-		" and ", link("metrics", "/metrics"), prose(" report. For more, run `erlmcp-admin explain` on its host, or see the "),
+		prose(" reports. For more, run `erlmcp-admin explain` on its host, or see the "),
 		link("page/runbook.html?RB-008", "runbooks"), "."));
 }
 
@@ -49,15 +41,14 @@ function needsLimitedView() {
 }
 
 async function updateLimited() {
-	const health = await fetchPublic("health").then(JSON.parse).catch(() => null);
+	const health = await fetchHealth();
 	const applies = health && health.reason && (!health.ready || view.limited);
-	const peers = applies ? parsePeers(await fetchPublic("metrics")) : [];
 	if (!needsLimitedView())
 		return;
 	/* A viewer who has never been verified may have to sign in. */
 	if (applies && health.ready && !view.limited.health.ready && !view.health)
 		location.reload();
-	view.limited = applies ? { health, peers } : null;
+	view.limited = applies ? { health, peers: health.peers ?? [] } : null;
 	drawFreshness();
 }
 

@@ -271,7 +271,7 @@ function drawAbout() {
 	fill("identity", element("b", {}, status.node),
 		status.cluster_id && element("span", { class: "wide-only" }, ` of cluster ${status.cluster_id.slice(0, 8)}`));
 	fill("about", `erlmcp ${status.software}, up for ${span(status.uptime_ms)}. This page is read-only. As text: `,
-		link("health", "health"), ", ", link("metrics", "metrics"), ". ", link("page/runbook.html", "Runbooks"), ". ",
+		link("health", "health"), ". ", link("page/runbook.html", "Runbooks"), ". ",
 		view.service.account_url && [link(`${view.service.account_url.replace(/\/+$/, "")}/account`, "Your account"), "."]);
 }
 
