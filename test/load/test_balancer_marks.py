@@ -1,4 +1,4 @@
-"""How each supplied load balancer configuration marks its attempts, as seen by scripted nodes."""
+"""How each supplied load balancer configuration marks and forwards requests, as seen by scripted nodes."""
 
 import contextlib
 import http.client
@@ -132,6 +132,26 @@ def behind(lab, name, edit=balancers.patient):
     finally:
         for node in scene.nodes:
             node.kill()
+
+
+@pytest.mark.parametrize("name", ALL)
+def test_metrics_are_refused(lab, name):
+    """no request target that a node takes for /metrics is forwarded"""
+    with behind(lab, name) as scene:
+
+        def status(method, target):
+            with scene.connect() as connection:
+                connection.request(method, target, headers={"Host": "gateway:8080"})
+                return connection.getresponse().status
+
+        for origin in "", "http://gateway:8080", "HTTPS://gateway:8080":
+            assert status("GET", origin + "/mcp/metrics?/metrics") == 200
+            for method in "GET", "HEAD":
+                for path in "/metrics", "/metrics/", "/metrics?a=b", "/metrics/?/../../mcp":
+                    assert status(method, origin + path) == 403, (method, origin, path)
+                # Some versions of HAProxy reject all fragments.
+                for path in "/metrics#", "/metrics/#/../../mcp":
+                    assert status(method, origin + path) in (400, 403), (method, origin, path)
 
 
 @pytest.mark.parametrize("name", ALL)

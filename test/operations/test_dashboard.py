@@ -10,6 +10,7 @@ import re
 
 import pytest
 
+import balancers
 import team
 from browser import PHONE, Browser
 from gateway import BridgedGateway, python
@@ -463,6 +464,27 @@ def test_without_a_quorum():
         lab.heal()
         browser.await_text("Sign in")
         assert http_get(node)[0] == 401
+        browser.close()
+
+
+@pytest.mark.parametrize("name", ["haproxy", "chart", "nginx"])
+def test_without_a_quorum_behind_a_balancer(name):
+    """the last node shows its state and connectivity through a load balancer, which refuses /metrics"""
+    with Lab(mode="bridge", ERLMCP_MCP_API_KEYS="true") as lab:
+        lab.start()
+        lab.wait_serving()
+        node = lab.follower()
+        browser = Browser(node)
+        port = balancers.BALANCER_PORT
+        with lab.on_bridge(), balancers.balanced(
+            lab, name, edit=lambda text: text.replace(f"127.0.0.1:{port}", f"0.0.0.0:{port}")
+        ):
+            for peer in lab.others(node):
+                peer.kill9()
+            wait_until(lambda: node.wait_status()["state"] == "fenced", 30, "the node is fenced")
+            browser.open(f"http://{lab.fabric.address(0)}:{port}/")
+            await_limited_view(lab, node, browser)
+            assert browser.run("return fetch('metrics').then((one) => one.status)") == 403
         browser.close()
 
 
