@@ -13,8 +13,13 @@ from balancers import find_helm
 CHART = os.path.join(manifests.TOP, "deploy", "helm", "erlmcp")
 
 
-def helm_template(values, namespace="staging", directory=CHART):
-    """Render release "gw", and return the completed process."""
+def helm_template(values, namespace="staging", directory=CHART, anonymous=True):
+    """Render release "gw", and return the completed process.
+
+    If `anonymous` is true, auth.allowAnonymous is set unless the values contain it.
+    """
+    if anonymous:
+        values = {**values, "auth": {"allowAnonymous": True, **values.get("auth", {})}}
     return subprocess.run(
         [
             find_helm(),

@@ -200,7 +200,13 @@ def test_ingress():
         ({"image": {"digest": "latest"}}, "digest"),
         ({"extraEnv": [{"name": "ERLMCP_QUORUM_SIZE", "value": "1"}]}, "extraEnv cannot set"),
         ({"apply": {"serviceAccount": {"name": "gw-erlmcp"}}}, "two workloads create"),
-        ({"ingress": {"enabled": True, "host": "mcp.example.com"}}, "no kind of credential"),
+        (
+            {
+                "ingress": {"enabled": True, "host": "mcp.example.com"},
+                "haproxy": {"enabled": False},
+            },
+            "haproxy.enabled=true",
+        ),
         ({"ingress": {"enabled": True}, "auth": {"apiKeys": True}}, "needs ingress.host"),
     ],
 )

@@ -11,6 +11,7 @@ import yaml
 
 import manifests
 from host import previous_tree
+from rendered_chart import helm_template
 
 CHART = os.path.join("deploy", "helm", "erlmcp")
 CREDENTIAL = {"auth": {"apiKeys": True}}
@@ -75,6 +76,14 @@ def test_reused_values(tmp_path):
             expected["StatefulSet", "erlmcp"]["spec"][field]
             == previous["StatefulSet", "erlmcp"]["spec"][field]
         )
+
+
+def test_reused_values_without_a_credential(tmp_path):
+    """the previous release's defaults do not count as a choice of anonymous access"""
+    chart = shutil.copytree(os.path.join(manifests.TOP, CHART), tmp_path / "chart")
+    shutil.copy(previous_tree() / CHART / "values.yaml", chart)
+    assert "auth.allowAnonymous=true" in helm_template({}, directory=chart, anonymous=False).stderr
+    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" in helm_template({}, directory=chart).stdout
 
 
 def test_documented_values(tmp_path):

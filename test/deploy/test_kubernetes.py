@@ -136,12 +136,40 @@ def test_sign_in():
 
 
 @pytest.mark.needs("third-party program")
-def test_exposed_anonymously():
-    """an exposed Service accepts anonymous clients only on request"""
-    assert "auth.allowAnonymous" in helm_template({"service": {"type": "LoadBalancer"}}).stderr
-    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" in json.dumps(
-        chart({"service": {"type": "NodePort"}, "auth": {"allowAnonymous": True}})
-    )
+@pytest.mark.parametrize(
+    "values",
+    [
+        {},
+        {"auth": {"rules": []}},
+        {"networkPolicy": {"enabled": False}},
+        {"service": {"type": "LoadBalancer"}},
+        {"ingress": {"enabled": True, "host": "mcp.example.com"}},
+    ],
+)
+def test_anonymous_only_on_request(values):
+    """values without a credential are rejected, unless they allow anonymous clients"""
+    done = helm_template(values, anonymous=False)
+    assert done.returncode != 0
+    assert "auth.apiKeys=true" in done.stderr
+    assert "auth.allowAnonymous=true" in done.stderr
+    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" in json.dumps(chart(values))
+
+
+@pytest.mark.needs("third-party program")
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"auth": {"apiKeys": True}},
+        {"auth": {"tokenSecret": "token"}},
+        {"auth": {"oauth": {"issuer": "https://a.example", "resource": "https://b.example"}}},
+        {"settings": {"ERLMCP_ACCOUNT_URL": "https://example.com"}},
+    ],
+)
+def test_credentials(values):
+    """any one kind of credential is enough"""
+    done = helm_template(values, anonymous=False)
+    assert done.returncode == 0, done.stderr
+    assert "ERLMCP_MCP_ALLOW_ANONYMOUS" not in done.stdout
 
 
 @pytest.mark.needs("third-party program")
@@ -520,7 +548,7 @@ def test_ports():
 
 @pytest.mark.needs("third-party program")
 def test_clients():
-    """the client Service routes to ready proxies, and anonymous access is enabled"""
+    """the client Service routes to ready proxies, and auth.allowAnonymous reaches the node"""
     service = find_object("Service", "erlmcp")["spec"]
     assert service["selector"] == {"app": "erlmcp-haproxy"} and not service.get(
         "publishNotReadyAddresses"

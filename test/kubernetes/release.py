@@ -86,7 +86,11 @@ class Release:
         }  # v2 is pinned
 
     def install(self, *options, chart=CHART, **values):
-        """Install the chart with these options of helm, and these values besides the default ones."""
+        """Install the chart with these options of helm, and these values besides the default ones.
+
+        Anonymous clients are allowed unless `auth` is given.
+        """
+        values.setdefault("auth", {"allowAnonymous": True})
         self.cluster.run(
             "helm",
             "install",

@@ -24,7 +24,7 @@ def monitoring_objects(release, kind):
         "-n",
         release.namespace,
         "--set",
-        "monitoring.enabled=true",
+        "monitoring.enabled=true,auth.allowAnonymous=true",
         "-f",
         "-",
         stdin=json.dumps(release.default_values()),

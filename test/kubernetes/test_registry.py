@@ -104,6 +104,7 @@ def test_push_and_install(site):
             "--version",
             version,
             f"--set=image.repository={REGISTRY}/erlmcp",
+            "--set=auth.apiKeys=true",
         )
         assert set(re.findall(r'image: "(.*)"', packaged.stdout)) == images()
         release.kubectl(

@@ -3,6 +3,7 @@
 import concurrent.futures
 import json
 import re
+import secrets
 import subprocess
 
 import pytest
@@ -289,5 +290,68 @@ def test_helm_upgrade(site, start_script, reuse):
     assert outcomes(alice) == ["done"] * 2 and outcomes(blocked) == [403] * 2
     assert release.status()["revision"]
     wait_for_doctor(release)
+    release.remove()
+    premise(not failed, failed)
+
+
+def deployed_state(release):
+    """Return values that change if Helm records a revision, writes an object or replaces a pod."""
+    kinds = "statefulsets,deployments,configmaps,secrets,services,networkpolicies"
+    versions = {}
+    for one in release.cluster.get("-n", release.namespace, kinds)["items"]:
+        metadata = one["metadata"]
+        # A workload's resource version also changes with its status.
+        version = metadata.get("generation", metadata["resourceVersion"])
+        versions[one["kind"], metadata["name"]] = version
+    pods = {**release.pods(), **release.pods("erlmcp-haproxy")}
+    return versions, {pod["metadata"]["uid"] for pod in pods.values()}
+
+
+def metrics_status(cluster, mcp_url):
+    """Return the status of a client's request for /metrics, or 0 if it cannot connect."""
+    script = "fetch(new URL('/metrics', process.argv[1]), {method: 'HEAD'}).then((one) => console.log(one.status))"
+    return int(cluster.run(*IN_CLIENT_POD, "node", "-e", script, mcp_url, check=False).stdout or 0)
+
+
+@pytest.mark.retry_on_stall
+def test_upgrade_without_a_credential(site):
+    """an upgrade of a release that was anonymous by default changes nothing until it sets the named value, and fails no call"""
+    tree = previous_tree(installable=True)
+    site.cluster.load(images.write("previous", tree, site.cluster.directory))
+    release = Release(site.cluster, f"test-anonymous-{secrets.token_hex(2)}", site.settings)
+    common = {"haproxy": previous_values(site)["haproxy"], "auth": {}}
+    release.install(
+        chart=tree / "deploy" / "helm" / "erlmcp", image=image_values("previous"), **common
+    )
+    release.wait_ready()
+
+    def upgrade(*options):
+        return site.cluster.run(
+            *("helm", "upgrade", "erlmcp", CHART, "-n", release.namespace, "-f", "-"),
+            *("--wait", f"--timeout={2 * WAIT_S}s", *options),
+            stdin=json.dumps({**release.default_values(), **common}),
+            timeout=4 * WAIT_S,
+            check=False,
+        )
+
+    wait_for(lambda: metrics_status(site.cluster, release.proxied) == 200, "the old proxies serve")
+    with Clients(site.cluster, "load", release.proxied) as clients:
+        clients.wait_served()
+        before = deployed_state(release)
+        for option in "--reset-values", "--reuse-values", "--reset-then-reuse-values":
+            refused = upgrade(option)
+            assert refused.returncode != 0, option
+            assert "auth.allowAnonymous=true" in refused.stderr
+            assert deployed_state(release) == before
+        clients.wait_served()
+
+        done = upgrade("--reuse-values", "--set=auth.allowAnonymous=true")
+        assert done.returncode == 0, done.stderr
+        assert "WARNING: clients need no credential" in done.stdout
+        release.wait_ready()
+        assert ready_images(release) == [images.reference("erlmcp")] * 3
+        clients.wait_served()
+    failed = clients.check("upgrade without a credential")
+    assert metrics_status(site.cluster, release.proxied) == 403
     release.remove()
     premise(not failed, failed)

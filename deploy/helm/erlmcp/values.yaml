@@ -21,8 +21,9 @@ secrets:
   env: []
   files: []
 
+# Configure a kind of credential, such as apiKeys, or set allowAnonymous.
 auth:
-  # allowAnonymous: true
+  allowAnonymous: false
   apiKeys: false
   tokenSecret: ""
   oauth:

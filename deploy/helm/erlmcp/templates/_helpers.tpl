@@ -77,8 +77,8 @@ no pod: the quorum is a majority of the Raft voters. */}}
 {{- fail "tls.http and tls.cluster need tls.secretName" -}}
 {{- else if and .Values.tls.secretName (not (or .Values.tls.http .Values.tls.cluster)) -}}
 {{- fail "tls.secretName alone encrypts nothing: set tls.http, tls.cluster or both" -}}
-{{- else if not (or (dig "allowAnonymous" (and (eq .Values.service.type "ClusterIP") (not (.Values.ingress).enabled)) $auth) (include "erlmcp.authenticates" .)) -}}
-{{- fail "no kind of credential is configured: set auth.apiKeys, auth.tokenSecret, auth.oauth or settings.ERLMCP_ACCOUNT_URL, or set auth.allowAnonymous to true" -}}
+{{- else if not (or $auth.allowAnonymous (include "erlmcp.authenticates" .)) -}}
+{{- fail "no kind of credential is configured: set auth.apiKeys=true (or auth.tokenSecret, auth.oauth or settings.ERLMCP_ACCOUNT_URL) to require one from every client, or set auth.allowAnonymous=true to serve clients without one" -}}
 {{- else if and $auth.groups (not (hasKey $auth "rules")) -}}
 {{- fail "auth.groups alone restricts nobody: set auth.rules" -}}
 {{- else if and (hasKey $auth "signIn") (not (hasKey $auth "rules")) -}}
