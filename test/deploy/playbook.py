@@ -23,7 +23,7 @@ META = {
 def skip_reason():
     missing = [
         program
-        for program in ("ansible-playbook", "sshd", "sudo", "haproxy", "/lib/systemd/systemd")
+        for program in ("ansible-playbook", "ssh", "mmdebstrap")
         if not shutil.which(program)
     ]
     return f"not installed: {missing}" if missing else overlay_skip_reason()

@@ -19,9 +19,9 @@ import tempfile
 import pytest
 
 import demo
-from lab import TOP, build_directory
+from debian_roots import DIRECTORY, create, mirror
+from lab import TOP
 
-DIRECTORY = pathlib.Path(build_directory()).parent / "fresh"
 SUITES = {"debian12": "bookworm", "debian13": "trixie"}
 CHECKOUT = "/srv/my projects/erlmcp"
 USER = "newcomer"
@@ -45,52 +45,11 @@ HOST_STATE = r"""
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="creating a root file system needs root")
 
 
-def output_of(*command):
-    return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
-
-
-def mirror():
-    """Return the address from which this machine installs Debian's packages."""
-    return output_of(
-        "apt-get",
-        "indextargets",
-        "--format",
-        "$(REPO_URI)",
-        "Label: Debian",
-        "Identifier: Packages",
-    ).split()[0]
-
-
 def base_archive(suite):
     """Return the archive of a minimal system, which is created once."""
-    archive = DIRECTORY / f"{suite}.tar"
-    if not archive.exists():
-        DIRECTORY.mkdir(parents=True, exist_ok=True)
-        partial = archive.with_suffix(".partial.tar")
-        settings = [
-            f"--aptopt={line}"
-            for line in output_of("apt-config", "dump").splitlines()
-            if re.match(r"Acquire::(Check-|https?::Proxy)", line)
-        ]
-        subprocess.run(
-            [
-                "mmdebstrap",
-                "--quiet",
-                "--variant=minbase",
-                "--include=make,git,sudo,ca-certificates",
-                "--dpkgopt=force-unsafe-io",
-                *settings,
-                suite,
-                partial,
-                *(
-                    f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror()} {name} main"
-                    for name in (suite, f"{suite}-updates")
-                ),
-            ],
-            check=True,
-        )
-        partial.rename(archive)
-    return archive
+    return create(
+        DIRECTORY / f"{suite}.tar", suite, "--quiet", "--include=make,git,sudo,ca-certificates"
+    )
 
 
 def container_options(directory):

@@ -7,24 +7,17 @@ from this machine's mirror, and the wheel of uv is made from the uv in PATH.
 import pathlib
 import re
 import shutil
-import subprocess
 import tempfile
 import zipfile
 
-from fresh_systems import DIRECTORY, mirror, output_of
+from debian_roots import DIRECTORY, create, offline_options
 from lab import TOP
 
 SUITE = re.search(r"ARG BASE_IMAGE=debian:([a-z]+)", pathlib.Path(TOP, "Dockerfile").read_text())[1]
 EXTRA_PACKAGE = "git"  # for the build argument PACKAGES
-LOCAL_SOURCES = r"""
-    set -e
-    cd "$1"
-    mkdir srv/packages
-    mv var/cache/apt/archives/*.deb srv/packages/
-    (cd srv/packages && for file in *%*; do mv "$file" "$(echo "$file" | tr -d %)"; done && dpkg-scanpackages . >Packages)
-    echo 'deb [trusted=yes] file:/srv/packages ./' >etc/apt/sources.list
-    printf '[global]\nno-index = true\nfind-links = /srv/wheels\n' >etc/pip.conf
-"""
+LOCAL_WHEELS = (
+    r"""printf '[global]\nno-index = true\nfind-links = /srv/wheels\n' >"$1"/etc/pip.conf"""
+)
 
 
 def packages():
@@ -56,34 +49,14 @@ def write_uv_wheel(directory):
 def root_archive():
     """Return the archive of the root file system, which is created once."""
     archive = DIRECTORY / f"{SUITE}-offline.tar"
-    if not archive.exists():
-        DIRECTORY.mkdir(parents=True, exist_ok=True)
-        partial = archive.with_suffix(".partial.tar")
-        settings = [
-            f"--aptopt={line}"
-            for line in output_of("apt-config", "dump").splitlines()
-            if re.match(r"Acquire::(Check-|https?::Proxy)", line)
-        ]
-        with tempfile.TemporaryDirectory() as wheels:
-            write_uv_wheel(wheels)
-            hooks = [
-                f'chroot "$1" apt-get -qq install --download-only --no-install-recommends {" ".join(packages())}',
-                'mkdir "$1/srv/wheels"',
-                f"sync-in {wheels} /srv/wheels",
-                LOCAL_SOURCES,
-            ]
-            subprocess.run(
-                [
-                    "mmdebstrap",
-                    "--variant=minbase",
-                    "--dpkgopt=force-unsafe-io",
-                    *settings,
-                    *(f"--customize-hook={hook}" for hook in hooks),
-                    SUITE,
-                    partial,
-                    f"deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirror()} {SUITE} main",
-                ],
-                check=True,
-            )
-        partial.rename(archive)
-    return archive
+    if archive.exists():
+        return archive
+    with tempfile.TemporaryDirectory() as wheels:
+        write_uv_wheel(wheels)
+        hooks = ['mkdir "$1/srv/wheels"', f"sync-in {wheels} /srv/wheels", LOCAL_WHEELS]
+        return create(
+            archive,
+            SUITE,
+            *offline_options(packages()),
+            *(f"--customize-hook={hook}" for hook in hooks),
+        )
