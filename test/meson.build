@@ -111,7 +111,7 @@ python_tests = [
     'isolation_browser', 'metrics', 'site']],
   ['deploy', 'area-deploy', parallel, ['kubernetes', 'chart_platform', 'chart_upgrade', 'alerts', 'release', 'scale', 'paging',
     'prometheus', 'build']],
-  ['deploy', 'area-deploy', serial, ['ansible', 'archive', 'cgroups', 'package', 'systemd', 'systemd_pid1']],
+  ['deploy', 'area-deploy', serial, ['ansible', 'archive', 'cgroups', 'keepalived', 'package', 'systemd', 'systemd_pid1']],
   ['containers', 'area-containers', serial, ['rb008', 'rb010', 'mcp_servers', 'container_upstreams']],
   ['clients', 'area-clients', serial, ['differential', 'failover', 'onboarding', 'policy_engines', 'rejected_calls',
     'server_upgrade', 'state_loss', 'versions']],
@@ -142,7 +142,7 @@ foreach group : python_tests
       suites += group[0] in sanitized_directories or path in sanitized_files ? 'ci-sanitized' : 'ci'
     endif
     test(path, python, args: [pytest, files(group[0] / 'test_' + name + '.py')],
-      suite: suites, env: lab_env, timeout: name in ['ansible', 'cgroups', 'rejected_calls'] ? 1200 : 400, # they wait for machines or clients
+      suite: suites, env: lab_env, timeout: name in ['ansible', 'cgroups', 'keepalived', 'rejected_calls'] ? 1200 : 400, # they wait for machines or clients
       is_parallel: group[2], priority: group[2].to_int() + longest.contains(path).to_int())
   endforeach
 endforeach
