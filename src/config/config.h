@@ -62,6 +62,7 @@ struct node_config {
 	char dist_tls_cert_file[CONFIG_PATH_MAX]; /* "" for unencrypted distribution */
 	char dist_tls_key_file[CONFIG_PATH_MAX];
 	char dist_tls_ca_file[CONFIG_PATH_MAX];
+	char public_cert_file[CONFIG_PATH_MAX]; /* the load balancer's certificate, or "" */
 	int64_t tls_expiry_warning_ms;
 	bool metrics_network; /* export the kernel's network counters in /metrics */
 	uint32_t dist_listen_min;

@@ -326,8 +326,8 @@ def test_certificate_files():
             """Replace both files at once through a symbolic link, as Kubernetes does."""
             directory = os.path.join(lab.directory, name)
             os.mkdir(directory)
-            files = lab.authority.issue(address(node), days=days)
-            shutil.copy(files[0], os.path.join(directory, "tls.crt"))
+            files = lab.authority.issue(address(node))
+            pathlib.Path(directory, "tls.crt").write_text(lab.authority.redate(files[0], 365, days))
             shutil.copy(key or files[1], os.path.join(directory, "tls.key"))
             os.symlink(directory, current + ".new")
             os.rename(current + ".new", current)

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <openssl/err.h>
+#include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <pthread.h>
@@ -46,7 +47,7 @@ struct tls_context {
 	struct file_version loaded[FILE_COUNT];
 	pthread_mutex_t lock; /* protects the following fields */
 	SSL_CTX *current;
-	int64_t expiry_s;
+	struct tls_chain chain;
 };
 
 struct tls_stream {
@@ -130,18 +131,61 @@ static int64_t unix_time(const ASN1_TIME *at)
 	return ASN1_TIME_to_tm(at, &parts) == 1 ? (int64_t)timegm(&parts) : 0;
 }
 
-static void lower_to_chain_expiry(const STACK_OF(X509) * chain, int64_t *expiry_s)
+static void add_period(struct tls_chain *chain, const X509 *certificate)
 {
-	for (int i = 0; i < sk_X509_num(chain); i++) {
-		const int64_t at_s = unix_time(X509_get0_notAfter(sk_X509_value(chain, i)));
+	struct validity period = {unix_time(X509_get0_notBefore(certificate)) * 1000,
+	                          unix_time(X509_get0_notAfter(certificate)) * 1000};
 
-		*expiry_s = at_s < *expiry_s ? at_s : *expiry_s;
+	for (size_t i = 0; i < chain->len; i++) {
+		const struct validity other = chain->periods[i];
+
+		if (period.start_ms == other.start_ms && period.end_ms == other.end_ms)
+			return;
+		if (period.end_ms < other.end_ms) {
+			chain->periods[i] = period;
+			period = other;
+		}
 	}
+	if (chain->len < TLS_CHAIN_MAX)
+		chain->periods[chain->len++] = period;
+}
+
+static void add_periods(struct tls_chain *chain, const STACK_OF(X509) * certificates)
+{
+	for (int i = 0; i < sk_X509_num(certificates); i++)
+		add_period(chain, sk_X509_value(certificates, i));
+}
+
+bool tls_chain_read(const char *path, struct tls_chain *ret, char error[TLS_ERROR_MAX])
+{
+	struct tls_chain chain = {0};
+	X509 *certificate;
+	bool reached_end;
+	BIO *file;
+
+	if (!tls_check_file(path, error))
+		return false;
+	ERR_clear_error();
+	file = BIO_new_file(path, "re");
+	if (file == NULL)
+		return fail_file(error, path, "cannot be read", take_library_error());
+	while ((certificate = PEM_read_bio_X509(file, NULL, refuse_passphrase, NULL)) != NULL) {
+		add_period(&chain, certificate);
+		X509_free(certificate);
+	}
+	reached_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+	(void)BIO_free(file);
+	if (chain.len == 0 || !reached_end)
+		return fail_file(error, path, "is not a usable PEM certificate",
+		                 take_library_error());
+	ERR_clear_error();
+	*ret = chain;
+	return true;
 }
 
 /* Verify our own certificate as a peer would. Returns X509_V_OK or the reason for a rejection. */
 static int verify_own_chain(SSL_CTX *ctx, STACK_OF(X509) * intermediates, int purpose,
-                            int64_t *expiry_s)
+                            struct tls_chain *chain)
 {
 	X509_STORE_CTX *check = X509_STORE_CTX_new();
 	int result = X509_V_ERR_OUT_OF_MEM;
@@ -152,14 +196,14 @@ static int verify_own_chain(SSL_CTX *ctx, STACK_OF(X509) * intermediates, int pu
 	    X509_STORE_CTX_set_purpose(check, purpose) == 1) {
 		(void)X509_verify_cert(check);
 		result = X509_STORE_CTX_get_error(check);
-		lower_to_chain_expiry(X509_STORE_CTX_get0_chain(check), expiry_s);
+		add_periods(chain, X509_STORE_CTX_get0_chain(check));
 	}
 	X509_STORE_CTX_free(check);
 	return result;
 }
 
 static bool check_certificate(const struct tls_context *context, SSL_CTX *ctx,
-                              int64_t *ret_expiry_s, char error[TLS_ERROR_MAX])
+                              struct tls_chain *chain, char error[TLS_ERROR_MAX])
 {
 	const X509 *own = SSL_CTX_get0_certificate(ctx);
 	const char *path = context->files.cert;
@@ -170,16 +214,15 @@ static bool check_certificate(const struct tls_context *context, SSL_CTX *ctx,
 		return fail_file(error, path, "has expired", "renew it");
 	if (X509_cmp_current_time(X509_get0_notBefore(own)) >= 0)
 		return fail_file(error, path, "is not valid yet", "check this host's clock");
-	*ret_expiry_s = unix_time(X509_get0_notAfter(own));
+	add_period(chain, own);
 	(void)SSL_CTX_get0_chain_certs(ctx, &intermediates);
 	if (context->role == TLS_HTTP_SERVER) {
-		lower_to_chain_expiry(intermediates, ret_expiry_s);
+		add_periods(chain, intermediates);
 		return true;
 	}
-	result = verify_own_chain(ctx, intermediates, X509_PURPOSE_SSL_CLIENT, ret_expiry_s);
+	result = verify_own_chain(ctx, intermediates, X509_PURPOSE_SSL_CLIENT, chain);
 	if (result == X509_V_OK && context->role == TLS_PEER)
-		result =
-		    verify_own_chain(ctx, intermediates, X509_PURPOSE_SSL_SERVER, ret_expiry_s);
+		result = verify_own_chain(ctx, intermediates, X509_PURPOSE_SSL_SERVER, chain);
 	return result == X509_V_OK ||
 	       fail_file(error, path,
 	                 "must be issued by the configured CA and allow serverAuth and clientAuth",
@@ -288,7 +331,7 @@ enum status tls_context_reload(struct tls_context *context, char error[TLS_ERROR
 {
 	struct file_version versions[FILE_COUNT];
 	SSL_CTX *previous = context->current;
-	int64_t expiry_s = 0;
+	struct tls_chain chain = {0};
 	SSL_CTX *ctx;
 
 	/* Taken before reading, so that a concurrent change causes another reload. */
@@ -302,7 +345,7 @@ enum status tls_context_reload(struct tls_context *context, char error[TLS_ERROR
 		return ST_NOMEM;
 	}
 	if (!load_files(ctx, &context->files, error) ||
-	    !check_certificate(context, ctx, &expiry_s, error) ||
+	    !check_certificate(context, ctx, &chain, error) ||
 	    (context->role == TLS_PEER && !check_handshake(ctx, &context->files, error))) {
 		SSL_CTX_free(ctx);
 		return ST_INVALID;
@@ -310,7 +353,7 @@ enum status tls_context_reload(struct tls_context *context, char error[TLS_ERROR
 	memcpy(context->loaded, versions, sizeof versions);
 	(void)pthread_mutex_lock(&context->lock);
 	context->current = ctx;
-	context->expiry_s = expiry_s;
+	context->chain = chain;
 	(void)pthread_mutex_unlock(&context->lock);
 	SSL_CTX_free(previous); /* each stream holds its own reference */
 	return ST_OK;
@@ -344,14 +387,14 @@ void tls_context_free(struct tls_context *context)
 	free(context);
 }
 
-int64_t tls_context_expiry(struct tls_context *context)
+struct tls_chain tls_context_chain(struct tls_context *context)
 {
-	int64_t expiry_s;
+	struct tls_chain chain;
 
 	(void)pthread_mutex_lock(&context->lock);
-	expiry_s = context->expiry_s;
+	chain = context->chain;
 	(void)pthread_mutex_unlock(&context->lock);
-	return expiry_s;
+	return chain;
 }
 
 /* --- Transport ------------------------------------------------------------------------------- */

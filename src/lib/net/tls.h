@@ -11,6 +11,7 @@
 
 #include "lib/base/buf.h"
 #include "lib/base/status.h"
+#include "lib/base/validity.h"
 
 struct tls_context;
 struct tls_stream;
@@ -22,12 +23,25 @@ enum {
 	TLS_SEND_MAX = 4 * TLS_RECORD_MAX - 256,
 	TLS_RECORD_ALERT = 21, /* content types: the first byte of a record */
 	TLS_RECORD_HANDSHAKE = 22,
+	TLS_CHAIN_MAX = 16, /* certificates in a struct tls_chain */
 };
 
 /* Return whether path is a readable regular file of up to 4 MiB. Call it before OpenSSL opens a
  * certificate or key, because it would block on a FIFO. On failure, stores the path and the cause
  * in error. */
 bool tls_check_file(const char *path, char error[TLS_ERROR_MAX]);
+
+/* The validity periods of a certificate and its issuers, ordered by their ends. Of a longer chain,
+ * it has those that end first. */
+struct tls_chain {
+	size_t len;
+	struct validity periods[TLS_CHAIN_MAX];
+};
+
+/* Read the periods of all certificates in a PEM file, without verifying them. Returns false with a
+ * message in error if the file cannot be read, has none, or has a damaged one. Blocks on file I/O.
+ */
+bool tls_chain_read(const char *path, struct tls_chain *ret, char error[TLS_ERROR_MAX]);
 
 /* What a context is used for. */
 enum tls_role {
@@ -59,9 +73,8 @@ void tls_context_free(struct tls_context *context);
  *
  * Blocks on file I/O. One thread at a time may call it, while others use the context. */
 CHECKED enum status tls_context_reload(struct tls_context *context, char error[TLS_ERROR_MAX]);
-/* Return the Unix time in seconds at which the first certificate in the context's own chain,
- * including its CA, expires. */
-int64_t tls_context_expiry(struct tls_context *context);
+/* Return the context's own chain, including its CA. It is never empty. */
+struct tls_chain tls_context_chain(struct tls_context *context);
 
 /* Create the server side of a connection that reads and writes the nonblocking socket fd, which it
  * does not own. Returns NULL if out of memory. */

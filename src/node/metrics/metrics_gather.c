@@ -117,6 +117,7 @@ static void gather_load(struct node *n, struct metrics_view *v)
 	v->http_connections = (double)http.connections;
 	v->http_certificate_expiry = tls_watch_expiry(n, TLS_PORT_HTTP);
 	v->dist_certificate_expiry = tls_watch_expiry(n, TLS_PORT_DIST);
+	v->public_certificate_expiry = tls_watch_expiry(n, TLS_PORT_PUBLIC);
 	v->http_evicted_connections = (double)http.evicted;
 	v->http_refused_connections = (double)http.rejected;
 	v->scrape_render_seconds = (double)n->render_us / 1e6;

@@ -23,11 +23,12 @@ static const struct {
     [TLS_PORT_HTTP] = {"HTTPS", "http_tls_cert_file and http_tls_key_file", TLS_HTTP_SERVER},
     [TLS_PORT_DIST] = {"distribution", "dist_tls_cert_file, dist_tls_key_file and dist_tls_ca_file",
                        TLS_PEER},
+    [TLS_PORT_PUBLIC] = {.name = "public", .settings = "public_cert_file"},
 };
 
-static void format_expiry(const struct node *n, enum tls_port port, char ret[DATE_MAX])
+static void format_expiry(const struct validity *period, char ret[DATE_MAX])
 {
-	const time_t at = (time_t)tls_context_expiry(n->tls.ports[port].context);
+	const time_t at = (time_t)(period->end_ms / 1000);
 	struct tm parts;
 
 	if (gmtime_r(&at, &parts) == NULL ||
@@ -35,11 +36,14 @@ static void format_expiry(const struct node *n, enum tls_port port, char ret[DAT
 		ret[0] = '\0';
 }
 
-static void log_loaded(const struct node *n, enum tls_port port, const char *verb)
+static void note_loaded(struct node *n, enum tls_port port)
 {
+	struct tls_watch_port *p = &n->tls.ports[port];
+	const char *verb = p->chain.len == 0 ? "Loaded" : "Reloaded";
 	char date[DATE_MAX];
 
-	format_expiry(n, port, date);
+	p->chain = port == TLS_PORT_PUBLIC ? n->tls.public_chain : tls_context_chain(p->context);
+	format_expiry(&p->chain.periods[0], date);
 	log_line(n->log, LOG_INFO, "%s the %s certificate, valid until %s", verb, ports[port].name,
 	         date);
 }
@@ -62,7 +66,7 @@ bool tls_watch_open(struct node *n)
 	for (enum tls_port i = 0; i < TLS_PORT_COUNT; i++) {
 		struct tls_watch_port *p = &n->tls.ports[i];
 
-		if (files[i].cert[0] == '\0')
+		if (files[i].cert == NULL || files[i].cert[0] == '\0')
 			continue;
 		if (c->local) {
 			log_line(n->log, LOG_ERROR,
@@ -77,56 +81,118 @@ bool tls_watch_open(struct node *n)
 			n->exit_code = EXIT_CONFIG;
 			return false;
 		}
-		log_loaded(n, i, "Loaded");
+		note_loaded(n, i);
 	}
 	return true;
 }
 
-/* Raise or clear an alarm about one port. *active is its current state. */
-static void set_alarm(struct node *n, enum alarm alarm, enum tls_port port, bool *active,
-                      const char *detail)
+/* Raise an alarm about one port, or clear it if detail is empty. */
+static void emit_alarm(struct node *n, enum alarm alarm, enum tls_port port, const char *detail)
 {
 	char text[ALARM_TEXT_MAX];
 	const struct core_event ev = {.type = CORE_EV_ALARM,
 	                              .alarm = alarm,
 	                              .peer = ports[port].name,
-	                              .up = detail != NULL,
+	                              .up = detail[0] != '\0',
 	                              .text = text};
 
-	if (*active == ev.up)
-		return;
-	*active = ev.up;
-	(void)snprintf(text, sizeof text, "%.40s: the %.20s certificate of %.100s%s%.360s",
+	(void)snprintf(text, sizeof text, "%.40s: the %.20s certificate of %.100s%s%.600s",
 	               alarm_title(alarm), ports[port].name, n->config->node_name, ev.up ? " " : "",
-	               ev.up ? detail : "");
+	               detail);
 	node_on_core_event(n, &ev);
+}
+
+/* Likewise, if detail differs from that of the active alarm. */
+static void set_alarm(struct node *n, enum alarm alarm, enum tls_port port,
+                      char active[TLS_ALARM_DETAIL_MAX], const char detail[TLS_ALARM_DETAIL_MAX])
+{
+	if (strcmp(active, detail) == 0)
+		return;
+	if (active[0] != '\0') /* an active alarm would keep its text */
+		emit_alarm(n, alarm, port, "");
+	if (detail[0] != '\0')
+		emit_alarm(n, alarm, port, detail);
+	memcpy(active, detail, TLS_ALARM_DETAIL_MAX);
+}
+
+/* Each certificate is judged by its own lifetime, so that a short-lived one does not delay the
+ * warning about its CA. Returns NULL if no renewal is overdue. */
+static const struct validity *find_overdue(const struct tls_chain *chain, int64_t notice_ms,
+                                           int64_t now_ms)
+{
+	for (size_t i = 0; i < chain->len; i++) {
+		if (now_ms >= validity_warning_ms(chain->periods[i], notice_ms))
+			return &chain->periods[i];
+	}
+	return NULL;
+}
+
+/* Leaves ret unchanged if no renewal is overdue. */
+static void describe_expiry(const struct node *n, enum tls_port port,
+                            char ret[TLS_ALARM_DETAIL_MAX])
+{
+	const int64_t now_ms = node_wall_ms(NULL);
+	const struct validity *overdue =
+	    find_overdue(&n->tls.ports[port].chain, n->config->tls_expiry_warning_ms, now_ms);
+	char date[DATE_MAX];
+
+	if (overdue == NULL)
+		return;
+	format_expiry(overdue, date);
+	(void)snprintf(
+	    ret, TLS_ALARM_DETAIL_MAX,
+	    "or one of its issuers %s %s. Renew it%s; the node reloads %s without a restart",
+	    now_ms < overdue->end_ms ? "is valid only until" : "expired at", date,
+	    port == TLS_PORT_PUBLIC
+	        ? " at the load balancer, which shows it to clients, and update the node's copy"
+	        : "",
+	    ports[port].settings);
 }
 
 static void update_alarms(struct node *n, enum tls_port port)
 {
 	struct tls_watch_port *p = &n->tls.ports[port];
-	const bool expiring = tls_context_expiry(p->context) * 1000 - node_wall_ms(NULL) <=
-	                      n->config->tls_expiry_warning_ms;
-	char detail[ALARM_TEXT_MAX];
-	char date[DATE_MAX];
+	const bool is_unusable = p->failures >= ALARM_FAILURES;
+	char reload[TLS_ALARM_DETAIL_MAX] = "";
+	char expiry[TLS_ALARM_DETAIL_MAX] = "";
 
-	(void)snprintf(detail, sizeof detail, "is unchanged because %s. Correct the files",
-	               p->error);
-	if (strcmp(p->alarm_error, p->error) != 0) /* an active alarm would keep its text */
-		set_alarm(n, ALARM_TLS_RELOAD, port, &p->reload_alarm, NULL);
-	memcpy(p->alarm_error, p->error, sizeof p->error);
-	set_alarm(n, ALARM_TLS_RELOAD, port, &p->reload_alarm,
-	          p->failures >= ALARM_FAILURES ? detail : NULL);
-	/* An active alarm would keep the date of the previous certificate. */
-	if (p->result == ST_OK)
-		set_alarm(n, ALARM_TLS_EXPIRY, port, &p->expiry_alarm, NULL);
-	format_expiry(n, port, date);
-	(void)snprintf(
-	    detail, sizeof detail,
-	    "or one of its issuers is valid only until %s. Renew it; the node reloads %s "
-	    "without a restart",
-	    date, ports[port].settings);
-	set_alarm(n, ALARM_TLS_EXPIRY, port, &p->expiry_alarm, expiring ? detail : NULL);
+	if (is_unusable && port == TLS_PORT_PUBLIC) {
+		/* ALARM_TLS_RELOAD would mean that the node cannot restart. */
+		p->chain = (struct tls_chain){0};
+		(void)snprintf(expiry, sizeof expiry,
+		               "could expire unnoticed, because %s. Copy the load balancer's "
+		               "certificate to public_cert_file",
+		               p->error);
+	} else if (is_unusable) {
+		(void)snprintf(reload, sizeof reload, "is unchanged because %s. Correct the files",
+		               p->error);
+	}
+	describe_expiry(n, port, expiry);
+	set_alarm(n, ALARM_TLS_RELOAD, port, p->reload_alarm, reload);
+	set_alarm(n, ALARM_TLS_EXPIRY, port, p->expiry_alarm, expiry);
+}
+
+static bool is_watched(const struct node *n, enum tls_port port)
+{
+	if (port == TLS_PORT_PUBLIC)
+		return n->config->public_cert_file[0] != '\0';
+	return n->tls.ports[port].context != NULL;
+}
+
+static void read_public_certificate(struct node *n)
+{
+	struct tls_watch_port *p = &n->tls.ports[TLS_PORT_PUBLIC];
+	struct path_io_mark mark;
+
+	path_io_enter(&mark, n->config->public_cert_file);
+	if (!tls_chain_read(n->config->public_cert_file, &n->tls.public_chain, p->error))
+		p->result = ST_INVALID;
+	else if (memcmp(n->tls.public_chain.periods, p->chain.periods, sizeof p->chain.periods) ==
+	         0)
+		p->result = ST_AGAIN;
+	else
+		p->result = ST_OK;
+	path_io_leave(&mark);
 }
 
 static void reload_on_worker(void *arg)
@@ -147,6 +213,8 @@ static void reload_on_worker(void *arg)
 		p->result = tls_context_reload(p->context, p->error);
 		path_io_leave(&mark);
 	}
+	if (is_watched(n, TLS_PORT_PUBLIC))
+		read_public_certificate(n);
 }
 
 static void on_reloaded(void *arg)
@@ -157,11 +225,11 @@ static void on_reloaded(void *arg)
 	for (enum tls_port i = 0; i < TLS_PORT_COUNT && !n->closed; i++) {
 		struct tls_watch_port *p = &n->tls.ports[i];
 
-		if (p->context == NULL)
+		if (!is_watched(n, i))
 			continue;
 		p->failures = p->result == ST_OK || p->result == ST_AGAIN ? 0 : p->failures + 1;
 		if (p->result == ST_OK)
-			log_loaded(n, i, "Reloaded");
+			note_loaded(n, i);
 		update_alarms(n, i);
 	}
 }
@@ -170,17 +238,19 @@ void tls_watch_check(struct node *n)
 {
 	struct tls_watch *w = &n->tls;
 
-	if (w->reloading || !n->running || n->closed ||
-	    (w->ports[TLS_PORT_HTTP].context == NULL && w->ports[TLS_PORT_DIST].context == NULL))
+	if (w->reloading || !n->running || n->closed)
+		return;
+	if (!is_watched(n, TLS_PORT_HTTP) && !is_watched(n, TLS_PORT_DIST) &&
+	    !is_watched(n, TLS_PORT_PUBLIC))
 		return;
 	w->reloading = loop_queue_work(n->loop, reload_on_worker, on_reloaded, n) == ST_OK;
 }
 
 double tls_watch_expiry(const struct node *n, enum tls_port port)
 {
-	struct tls_context *context = n->tls.ports[port].context;
+	const struct tls_chain *chain = &n->tls.ports[port].chain;
 
-	return context == NULL ? (double)NAN : (double)tls_context_expiry(context);
+	return chain->len == 0 ? (double)NAN : (double)chain->periods[0].end_ms / 1e3;
 }
 
 void tls_watch_close(struct node *n)

@@ -139,6 +139,7 @@ struct metrics_view {
 	double http_connections;
 	double http_certificate_expiry; /* Unix time in seconds; NAN without TLS */
 	double dist_certificate_expiry;
+	double public_certificate_expiry;
 	double http_evicted_connections;
 	double http_refused_connections;
 	double scrape_render_seconds;

@@ -534,9 +534,9 @@ groups:
           severity: warning
         annotations:
           summary: "A TLS certificate expires soon"
-          description: "A certificate of {{ $labels.instance }} or its CA expires within tls_expiry_warning. The node's alarm gives the date."
+          description: "The public certificate, a certificate of {{ $labels.instance }} or a CA is overdue for renewal, or public_cert_file cannot be read. The node's alarm says which, and gives the date. A short-lived certificate may have only hours left."
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#the-first-five-minutes
-          escalation: next working day
+          escalation: network engineer, 1 hour
       - alert: ErlmcpCertificateReloadFailed
         expr: erlmcp_alarm_active{alarm="certificate_reload_failed"} == 1
         for: 5m
