@@ -175,6 +175,23 @@ def test_existing_accounts():
 
 
 @pytest.mark.needs("third-party program")
+def test_public_certificate():
+    """the members watch the Ingress's certificate, do not wait for it, and never get its key"""
+    members = find_object("StatefulSet", "gw-erlmcp", platform_chart())
+    pod = members["spec"]["template"]["spec"]
+    volumes = {one["name"]: one for one in pod["volumes"]}
+    assert volumes["public-certificate"]["secret"] == {
+        "secretName": "public-tls",
+        "optional": True,
+        "items": [{"key": "tls.crt", "path": "tls.crt"}],
+    }
+    mounts = {one["name"]: one["mountPath"] for one in pod["containers"][0]["volumeMounts"]}
+    assert (
+        environment(members)["ERLMCP_PUBLIC_CERT_FILE"] == mounts["public-certificate"] + "/tls.crt"
+    )
+
+
+@pytest.mark.needs("third-party program")
 def test_ingress():
     """the Ingress leads to the client Service, and the members accept its host name"""
     spec = find_object("Ingress", "gw-erlmcp", platform_chart())["spec"]

@@ -1,13 +1,22 @@
 """Installs the chart with every value for platform requirements."""
 
-from cluster import HERE, WAIT_S
+from cluster import HERE, TOP, WAIT_S
 from release import Clients, Release
 from scenarios import wait_for_doctor
 
 
-def test_platform_values(site):
+def test_platform_values(site, tmp_path):
     """with another user ID, init containers and sidecars, the Job completes, calls succeed and a backup is taken"""
     release = Release(site.cluster, "test-platform", site.settings)
+    site.cluster.run(TOP / "scripts" / "make-certificates.sh", tmp_path, "mcp.example.com")
+    release.kubectl(
+        "create",
+        "secret",
+        "tls",
+        "public-tls",
+        f"--cert={tmp_path}/mcp.example.com.pem",
+        f"--key={tmp_path}/mcp.example.com.key",
+    )
     release.install("--wait", "-f", HERE / "platform-values.yaml")
     release.wait_ready()
     assert release.status()["revision"]

@@ -115,6 +115,9 @@ no pod: the quorum is a majority of the Raft voters. */}}
   "ERLMCP_PREVIOUS_COOKIE" "" "ERLMCP_HTTP_PORT" "" "ERL_EPMD_PORT" "" "POD_NAME" "" "POD_NAMESPACE" ""
   "POD_TEMPLATE_CHECKSUM" "" -}}
 {{- $all := dict "ERLMCP_LOG_FORMAT" "json" -}}
+{{- if and (.Values.ingress).enabled (.Values.ingress).tlsSecretName -}}
+{{- $_ := set $all "ERLMCP_PUBLIC_CERT_FILE" "/run/secrets/erlmcp-public/tls.crt" -}}
+{{- end -}}
 {{- range $variable, $value := .Values.settings -}}
 {{- if hasKey $owned $variable -}}
 {{- fail (printf "settings.%s is managed by the chart: remove it and use the corresponding value, if there is one" $variable) -}}

@@ -8,6 +8,7 @@
 {{- $name := include "erlmcp.name" . -}}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.tls.http -}}
 {{- $workload := list . "members" -}}
+{{- $publicSecret := and (.Values.ingress).enabled (.Values.ingress).tlsSecretName -}}
 {{- $annotations := dict "prometheus.io/scrape" "true" "prometheus.io/port" "8080" "prometheus.io/path" "/metrics" "prometheus.io/scheme" (lower $scheme) -}}
 {{- with .Values.tools -}}
 {{- $_ := set $annotations "checksum/tools" (toJson . | sha256sum) -}}
@@ -120,6 +121,11 @@ spec:
           mountPath: /run/secrets/erlmcp-tls
           readOnly: true
         {{- end }}
+        {{- if $publicSecret }}
+        - name: public-certificate
+          mountPath: /run/secrets/erlmcp-public
+          readOnly: true
+        {{- end }}
         {{- range $index, $secret := .Values.secrets.files }}
         - name: secret-{{ $index }}
           mountPath: /run/secrets/erlmcp/{{ $secret }}
@@ -145,6 +151,15 @@ spec:
       secret:
         secretName: {{ . | quote }}
         defaultMode: 288 # 0440
+    {{- end }}
+    {{- with $publicSecret }}
+    # The members only watch its expiry, so they get no key, and start before it is issued.
+    - name: public-certificate
+      secret:
+        secretName: {{ . | quote }}
+        optional: true
+        items:
+          - {key: tls.crt, path: tls.crt}
     {{- end }}
     {{- range $index, $secret := .Values.secrets.files }}
     - name: secret-{{ $index }}
