@@ -91,6 +91,13 @@ json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HAS
 	return identity;
 }
 
+int64_t api_key_warning_ms(struct validity period)
+{
+	if (period.end_ms <= 0 || period.end_ms - API_KEY_NOTICE_MS <= period.start_ms)
+		return INT64_MAX;
+	return validity_warning_ms(period, API_KEY_NOTICE_MS);
+}
+
 bool api_key_matches(const char *text, size_t len, const char hash[API_KEY_HASH_SIZE])
 {
 	char actual[API_KEY_HASH_SIZE];

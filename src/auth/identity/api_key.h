@@ -9,8 +9,12 @@
 
 #include "auth/identity/user.h"
 #include "lib/base/buf.h"
+#include "lib/base/validity.h"
 
 #define API_KEY_PREFIX "erlmcp_"
+
+/* The longest warning before a key expires. */
+#define API_KEY_NOTICE_MS (14 * 86400000LL)
 
 enum {
 	API_KEY_RANDOM_WORDS = 5, /* one for the ID and four for the secret */
@@ -35,6 +39,11 @@ json_t *api_key_record_new(const char *key, const struct user_identity *identity
 /* Parse a stored record into the identity that it grants, as a new reference, and the key's hash.
  * Returns NULL if the record is malformed or memory runs out. */
 json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HASH_SIZE]);
+
+/* Return the Unix time in milliseconds from which a key should have been replaced. period.end_ms is
+ * 0 if it never expires. Returns INT64_MAX for such a key, and for one that lives no longer than
+ * API_KEY_NOTICE_MS, which is meant to run out. */
+int64_t api_key_warning_ms(struct validity period);
 
 /* Store the hash of a key, or of a similar secret, in ret. Returns false if out of memory. */
 bool api_key_hash(const char *text, size_t len, char ret[API_KEY_HASH_SIZE]);

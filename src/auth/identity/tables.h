@@ -38,6 +38,9 @@ bool accounts_are_linked(const json_t *a, const json_t *b);
 /* last_use_table maps the name of a user to a JSON object with "used_ms", a Unix time within an
  * hour of their latest request. A row expires after a year. */
 
+/* key_uses_table maps the public ID of an API key to such an object, but records only requests from
+ * api_key_warning_ms() on. A row expires after API_KEY_NOTICE_MS. */
+
 /* The decode and free_decoded callbacks of a mirror whose rows are JSON. */
 void *identity_row_decode(const struct table_row *row);
 void identity_row_free(void *decoded);

@@ -86,6 +86,7 @@ struct authentication {
 struct known_key {
 	json_t *identity;
 	char hash[API_KEY_HASH_SIZE];
+	int64_t warning_ms; /* see api_key_warning_ms() */
 };
 
 /* --- Checking a request (auth.c) ------------------------------------------------------------- */

@@ -43,6 +43,7 @@ struct auth_state {
 	struct queue confirming;
 	struct queue next_read; /* requests that arrived after that read began */
 	struct last_use uses;
+	struct last_use key_uses;
 };
 
 void auth_init(struct authentication *a, struct gateway *gw, uint64_t connection,
@@ -114,10 +115,25 @@ const struct table_mirror *auth_last_uses(const struct gateway *gw)
 	return &gw->auth->last_uses;
 }
 
+static bool has_expiring_key(struct gateway *gw, const struct user_identity *identity)
+{
+	const struct known_key *key = NULL;
+
+	if (identity->key_id == NULL || identity->expires_ms == 0)
+		return false;
+	if (auth_find_key(gw, identity->key_id, &key) != ST_OK || key == NULL)
+		return false;
+	return frontend_agreed_wall_ms(gw->frontend) >= key->warning_ms;
+}
+
 void auth_note_use(const struct authentication *a)
 {
-	last_use_note(&a->gateway->auth->uses, &a->caller.identity,
-	              is_from_jwt(&a->caller.identity));
+	const struct user_identity *identity = &a->caller.identity;
+	struct auth_state *s = a->gateway->auth;
+
+	last_use_note(&s->uses, identity->user, is_from_jwt(identity) ? identity : NULL);
+	if (has_expiring_key(a->gateway, identity))
+		last_use_note(&s->key_uses, identity->key_id, NULL);
 }
 
 void auth_inherit(struct authentication *a, const struct authentication *parent)
@@ -416,10 +432,13 @@ static void free_key(void *decoded)
 
 static void *decode_key(const struct table_row *row)
 {
+	json_auto_t *record = json_parse(row->value);
 	struct known_key *key = malloc(sizeof *key);
 
 	if (key == NULL)
 		return NULL;
+	key->warning_ms = api_key_warning_ms((struct validity){json_get_int(record, "created_ms"),
+	                                                       json_get_int(record, "expires_ms")});
 	key->identity = api_key_record_parse(row->value, key->hash);
 	if (key->identity != NULL)
 		return key;
@@ -657,8 +676,8 @@ enum status auth_state_open(struct gateway *gw)
 	s->logins_by_user = json_object();
 	s->blocks_by_user = json_object();
 	s->accounts_by_user = json_object();
-	s->uses = (struct last_use){
-	    .frontend = gw->frontend, .noted = json_object(), .pending = json_object()};
+	last_use_init(&s->uses, gw->frontend, &last_use_table);
+	last_use_init(&s->key_uses, gw->frontend, &key_uses_table);
 	queue_init(&s->open);
 	queue_init(&s->confirming);
 	queue_init(&s->next_read);
@@ -706,8 +725,8 @@ void auth_state_free(struct auth_state *s)
 	json_decref(s->logins_by_user);
 	json_decref(s->blocks_by_user);
 	json_decref(s->accounts_by_user);
-	json_decref(s->uses.noted);
-	json_decref(s->uses.pending);
+	last_use_close(&s->uses);
+	last_use_close(&s->key_uses);
 	json_decref(s->blocked_accounts);
 	free(s);
 }
@@ -717,6 +736,7 @@ void auth_state_tick(struct gateway *gw)
 	expire_table_waits(&gw->auth->confirming, frontend_now_us(gw->frontend));
 	expire_table_waits(&gw->auth->next_read, frontend_now_us(gw->frontend));
 	last_use_flush(&gw->auth->uses);
+	last_use_flush(&gw->auth->key_uses);
 	if (frontend_is_serving(gw->frontend))
 		gw->auth->serving_us = frontend_now_us(gw->frontend);
 	if (!queue_empty(&gw->auth->open) &&

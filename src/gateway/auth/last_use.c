@@ -1,5 +1,6 @@
 #include "gateway/auth/last_use.h"
 
+#include "auth/identity/api_key.h"
 #include "auth/identity/tables.h"
 #include "gateway/frontend/tables.h"
 #include "lib/base/json_text.h"
@@ -8,6 +9,21 @@
 #define KEPT_MS     (365 * 86400000LL)
 
 enum { ROW_MAX = 2048 }; /* bytes; fits about 50 groups that are named by UUIDs */
+
+void last_use_init(struct last_use *uses, struct frontend *frontend, const struct table *table)
+{
+	*uses = (struct last_use){.frontend = frontend,
+	                          .table = table,
+	                          .kept_ms = table == &last_use_table ? KEPT_MS : API_KEY_NOTICE_MS,
+	                          .noted = json_object(),
+	                          .pending = json_object()};
+}
+
+void last_use_close(struct last_use *uses)
+{
+	json_decref(uses->noted);
+	json_decref(uses->pending);
+}
 
 /* Returns whether the row had claims. */
 static bool drop_claims(json_t *use)
@@ -36,12 +52,12 @@ void last_use_flush(struct last_use *uses)
 	void *oldest = json_object_iter(uses->pending);
 	const json_t *use = json_object_iter_value(oldest);
 	char text[ROW_MAX];
-	struct table_request put = {.table = &last_use_table,
+	struct table_request put = {.table = uses->table,
 	                            .action = TABLE_PUT,
 	                            .key = json_object_iter_key(oldest),
 	                            .value.at = (const uint8_t *)text,
-	                            .expires_ms = json_get_int(use, "used_ms") + KEPT_MS,
-	                            .lifetime_ms = KEPT_MS};
+	                            .expires_ms = json_get_int(use, "used_ms") + uses->kept_ms,
+	                            .lifetime_ms = uses->kept_ms};
 
 	if (oldest == NULL || uses->write.id != 0 || !frontend_is_serving(uses->frontend))
 		return;
@@ -49,40 +65,38 @@ void last_use_flush(struct last_use *uses)
 	if (put.value.len == 0 || put.value.len > sizeof text)
 		return;
 	uses->write.on_reply = on_written;
-	frontend_table_submit(uses->frontend, &uses->write,
-	                      table_request_unless_blocked(&put, put.key));
+	if (uses->table == &last_use_table)
+		(void)table_request_unless_blocked(&put, put.key);
+	frontend_table_submit(uses->frontend, &uses->write, &put);
 }
 
-static json_t *describe_use(const struct user_identity *identity, bool is_jwt, json_int_t now_ms)
+static json_t *describe_use(const struct user_identity *jwt, json_int_t now_ms)
 {
 	json_t *use;
 	size_t len;
 
-	if (!is_jwt)
+	if (jwt == NULL)
 		return json_pack("{s:I}", "used_ms", now_ms);
 	use = json_pack("{s:I, s:b, s:O*, s:O*}", "used_ms", now_ms, "jwt", true, "jwt_groups",
-	                identity->groups, "jwt_scopes", identity->scopes);
+	                jwt->groups, "jwt_scopes", jwt->scopes);
 	len = json_dumpb(use, NULL, 0, JSON_COMPACT);
 	if (len == 0 || len > ROW_MAX)
 		(void)drop_claims(use);
 	return use;
 }
 
-void last_use_note(struct last_use *uses, const struct user_identity *identity, bool is_jwt)
+void last_use_note(struct last_use *uses, const char *name, const struct user_identity *jwt)
 {
-	const char *user = identity->user;
-
 	if (frontend_now_us(uses->frontend) - uses->noted_us >= INTERVAL_US) {
 		uses->noted_us = frontend_now_us(uses->frontend);
 		(void)json_object_clear(uses->noted);
 	}
-	if (json_object_get(uses->noted, user) != NULL || !frontend_is_serving(uses->frontend) ||
+	if (json_object_get(uses->noted, name) != NULL || !frontend_is_serving(uses->frontend) ||
 	    json_object_size(uses->noted) + json_object_size(uses->pending) >=
-	        last_use_table.rows_max)
+	        uses->table->rows_max)
 		return;
-	(void)json_object_set_new(uses->noted, user, json_null());
-	(void)json_object_set_new(
-	    uses->pending, user,
-	    describe_use(identity, is_jwt, frontend_agreed_wall_ms(uses->frontend)));
+	(void)json_object_set_new(uses->noted, name, json_null());
+	(void)json_object_set_new(uses->pending, name,
+	                          describe_use(jwt, frontend_agreed_wall_ms(uses->frontend)));
 	last_use_flush(uses);
 }

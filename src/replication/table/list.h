@@ -12,6 +12,7 @@
 	X(browser_sessions, 10000, 6 << 20)  \
 	X(provider_users, 10000, 8 << 20)    \
 	X(last_use, 20000, 2 << 20)          \
+	X(key_uses, 10000, 384 << 10)        \
 	X(logins, 20000, 20 << 20)           \
 	X(grants, 30000, 32 << 20)           \
 	X(revocations, 5000, 6 << 20)        \

@@ -60,6 +60,7 @@ static const struct check {
      doctor_check_sign_in,
      {"the identity provider did not respond in time", DOCTOR_SIGN_IN_REMEDY},
      ONCE},
+    {"keys", doctor_check_keys, {"timed out checking API keys", "try again"}, ONCE},
     {"upstreams", doctor_check_upstreams, {"timed out checking upstreams", "try again"}, ONCE},
     {"names",
      doctor_check_dns,

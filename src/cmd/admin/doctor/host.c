@@ -416,6 +416,25 @@ void doctor_check_sign_in(struct doctor *d)
 	buf_close(&result.err);
 }
 
+void doctor_check_keys(struct doctor *d)
+{
+	const struct control_request request = {d->cli->config.values.data_dir,
+	                                        "count-expiring-keys", NULL, 0, PROBE_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT result = {0};
+	long count;
+
+	if (!d->node_up || control_call(&request, &result) != ST_OK)
+		return;
+	if (result.exit_code != CLI_OK || result.out.len == 0)
+		return;
+	count = strtol(buf_text(&result.out), NULL, 10);
+	if (count > 0)
+		doctor_report(d, DOCTOR_WARNING,
+		              "`erlmcp-admin key list` shows them as expiring; give their users "
+		              "new keys, and revoke the old ones once they have switched",
+		              "API keys in use that expire soon: %ld", count);
+}
+
 void doctor_check_limits(struct doctor *d)
 {
 	const json_t *http = json_object_get(d->status, "http");

@@ -80,6 +80,9 @@ void doctor_check_sandbox(struct doctor *d);
 /* Report each upstream for which the running node cannot connect accounts or obtain tokens. */
 void doctor_check_upstreams(struct doctor *d);
 
+/* Warn if the running node knows of API keys that are in use and expire soon. */
+void doctor_check_keys(struct doctor *d);
+
 /* Have the running node check its identity provider and client secret, if it has them. */
 void doctor_check_sign_in(struct doctor *d);
 #define DOCTOR_SIGN_IN_REMEDY "see \"Sign-in failures\" in runbook RB-001"

@@ -106,6 +106,8 @@ static void format_status(const json_t *row, char ret[CELL_MAX])
 		status = "blocked";
 	else if (expires_ms != 0 && expires_ms / 1000 < time(NULL))
 		status = "expired";
+	else if (json_get_bool(row, "expiring"))
+		status = "expiring";
 	(void)snprintf(ret, CELL_MAX, "%s", status);
 }
 

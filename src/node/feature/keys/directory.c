@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "auth/authorization_server/login.h"
+#include "auth/identity/api_key.h"
 #include "auth/identity/tables.h"
 #include "auth/upstream_oauth/revocation.h"
 #include "auth/vault/personal_secret.h"
@@ -282,6 +283,103 @@ json_t *directory_describe(const struct store *store, const char *user, int64_t 
 	return person;
 }
 
+/* --- Expiring keys --------------------------------------------------------------------------- */
+
+/* A key that has a successor counts as replaced after this long without use. Outlasts a weekend. */
+#define REPLACED_AFTER_MS (3 * 86400000LL)
+
+struct expiry_scan {
+	int64_t now_ms;
+	json_t *uses;       /* the times in key_uses_table, by key ID */
+	json_t *candidates; /* the folded "user" and "created_ms" of those keys, unless expired */
+	json_t *newest;     /* by folded name, when the newest key that is not about to expire was
+	                       created */
+	json_t *blocked;    /* its keys are folded names */
+};
+
+static int64_t read_time(const struct table_row *row, const char *name)
+{
+	json_auto_t *value = read_member(row, name);
+
+	return json_integer_value(value);
+}
+
+static void collect_key_use(void *arg, const struct table_row *row)
+{
+	(void)json_object_setn_new(arg, (const char *)row->key.at, row->key.len,
+	                           read_member(row, "used_ms"));
+}
+
+static void collect_blocked_user(void *arg, const struct table_row *row)
+{
+	char user[USER_NAME_MAX];
+	char folded[USER_NAME_MAX];
+
+	(void)snprintf(user, sizeof user, "%.*s", (int)row->key.len, row->key.at);
+	(void)json_object_set_new(arg, user_name_fold(user, folded, sizeof folded), json_null());
+}
+
+static void classify_key(void *arg, const struct table_row *row)
+{
+	const struct expiry_scan *scan = arg;
+	const char *id = (const char *)row->key.at;
+	const int64_t expires_ms = read_time(row, "expires_ms");
+	const json_int_t created_ms = read_time(row, "created_ms");
+	json_auto_t *user = read_member(row, "user");
+	char folded[USER_NAME_MAX];
+	const char *name;
+
+	if (!json_is_string(user))
+		return;
+	name = user_name_fold(json_string_value(user), folded, sizeof folded);
+	if (expires_ms == 0 || expires_ms > scan->now_ms + API_KEY_NOTICE_MS) {
+		if (created_ms > json_get_int(scan->newest, name))
+			(void)json_object_set_new(scan->newest, name, json_integer(created_ms));
+	} else if (expires_ms > scan->now_ms &&
+	           json_object_getn(scan->uses, id, row->key.len) != NULL) {
+		(void)json_object_setn_new(
+		    scan->candidates, id, row->key.len,
+		    json_pack("{s:s, s:I}", "user", name, "created_ms", created_ms));
+	}
+}
+
+static bool is_key_in_use(const struct expiry_scan *scan, const char *id, const json_t *key)
+{
+	const char *user = json_get_str(key, "user");
+	const int64_t used_ms = json_get_int(scan->uses, id);
+	const int64_t newest_ms = json_get_int(scan->newest, user);
+	const bool has_successor = newest_ms > json_get_int(key, "created_ms");
+
+	if (json_object_get(scan->blocked, user) != NULL)
+		return false;
+	if (!has_successor)
+		return true;
+	return used_ms >= newest_ms && used_ms > scan->now_ms - REPLACED_AFTER_MS;
+}
+
+json_t *directory_find_expiring_keys(const struct store *store, int64_t now_ms)
+{
+	json_auto_t *uses = json_object();
+	json_auto_t *candidates = json_object();
+	json_auto_t *newest = json_object();
+	json_auto_t *blocked = json_object();
+	struct expiry_scan scan = {now_ms, uses, candidates, newest, blocked};
+	json_t *expiring = json_object();
+	const char *id;
+	json_t *key;
+
+	table_foreach(store, &key_uses_table, now_ms, collect_key_use, uses);
+	if (json_object_size(uses) == 0)
+		return expiring;
+	table_foreach(store, &api_keys_table, now_ms, classify_key, &scan);
+	table_foreach(store, &blocked_users_table, now_ms, collect_blocked_user, blocked);
+	json_object_foreach (candidates, id, key) {
+		if (is_key_in_use(&scan, id, key))
+			(void)json_object_set_new(expiring, id, json_null());
+	}
+	return expiring;
+}
+
 /* --- Listing --------------------------------------------------------------------------------- */
 
 struct listing {
@@ -349,6 +447,7 @@ json_t *directory_list_users(const struct store *store, int64_t now_ms)
 json_t *directory_list_keys(const struct store *store, int64_t now_ms)
 {
 	struct listing listing = {json_object(), json_array()};
+	json_auto_t *expiring = directory_find_expiring_keys(store, now_ms);
 	json_t *key;
 	size_t i;
 
@@ -357,6 +456,8 @@ json_t *directory_list_keys(const struct store *store, int64_t now_ms)
 		const json_t *person = json_object_get(listing.users, json_get_str(key, "user"));
 
 		(void)json_object_set(key, "blocked", json_object_get(person, "blocked"));
+		if (json_object_get(expiring, json_get_str(key, "id")) != NULL)
+			(void)json_object_set_new(key, "expiring", json_true());
 	}
 	json_decref(listing.users);
 	return listing.keys;

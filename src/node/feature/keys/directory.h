@@ -53,6 +53,10 @@ json_t *directory_list_users(const struct store *store, int64_t now_ms);
 /* Return the new array that `key list --json` prints. */
 json_t *directory_list_keys(const struct store *store, int64_t now_ms);
 
+/* Return a new object whose keys are the IDs of the API keys that are in use and expire soon, as
+ * doc/reference/authentication.md defines that. */
+json_t *directory_find_expiring_keys(const struct store *store, int64_t now_ms);
+
 /* Return the new object that `user show --json` prints, or NULL if there is no such user. */
 json_t *directory_describe(const struct store *store, const char *user, int64_t now_ms);
 

@@ -1,13 +1,18 @@
 /* API keys and blocked users (doc/guides/authentication.md). gateway/auth enforces them. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "lib/control/server.h"
 #include "node/api/api_state.h"
+#include "node/api/host.h"
 #include "node/api/registry.h"
 #include "node/feature/keys/commands.h"
+#include "node/feature/keys/directory.h"
 #include "node/feature/keys/functions.h"
 #include "node/feature/list.h"
+#include "telemetry/metrics/exposition.h"
+#include "telemetry/metrics/metrics_table.h"
 
 struct key_settings {
 	bool enabled;
@@ -93,10 +98,49 @@ static void on_auth(struct feature_context *self, uint64_t id, const char *const
 	}
 }
 
-static const struct feature_control controls[] = {{"auth", on_auth}, {0}};
+/* Reads the local replica, so that it needs no quorum. */
+static size_t count_expiring_keys(const struct feature_context *self)
+{
+	const struct api_host *api = self->host->api;
+	json_auto_t *expiring =
+	    directory_find_expiring_keys(state_store(api->state), api->ops->wall_ms(api->arg));
+
+	return json_object_size(expiring);
+}
+
+/* Handle `count-expiring-keys`, which `erlmcp-admin doctor` sends. */
+static void on_count_expiring_keys(struct feature_context *self, uint64_t id,
+                                   const char *const *args, size_t n_args)
+{
+	char text[32];
+
+	(void)args;
+	(void)n_args;
+	(void)snprintf(text, sizeof text, "%zu", count_expiring_keys(self));
+	control_reply_text(self->host->control, id, CLI_OK, text, "");
+}
+
+static const struct feature_control controls[] = {
+    {"auth", on_auth}, {"count-expiring-keys", on_count_expiring_keys}, {0}};
+
+static void write_expiring_keys(struct exposition *x)
+{
+	exposition_write_value(x, NULL, NULL,
+	                       (double)count_expiring_keys(feature_context(&keys_feature)));
+}
+
+/* clang-format off */
+static const struct metric metrics[] = {
+	FEATURE_METRIC(GAUGE, "erlmcp_api_keys_expiring", "", "",
+		"API keys in the cluster that are in use and expire soon. `erlmcp-admin key list` shows them as expiring.",
+		write_expiring_keys),
+	{0},
+};
+/* clang-format on */
 
 const struct feature keys_feature = {
     .settings = {.keys = keys, .size = sizeof(struct key_settings)},
+    .metrics = metrics,
     .functions = key_functions,
     .commands = key_commands,
     .controls = controls,

@@ -2,6 +2,7 @@
  * it honors them, and the simulator checks those of call journals. */
 #include <string.h>
 
+#include "auth/identity/tables.h"
 #include "gateway/auth/last_use.h"
 #include "gateway/catalog/changes.h"
 #include "gateway/core/append.h"
@@ -116,11 +117,11 @@ TEST(notice_of_a_subscription_lasts_five_minutes)
 
 TEST(last_use_lasts_a_year)
 {
-	json_auto_t *noted = json_object();
-	json_auto_t *pending = json_object();
-	struct last_use uses = {.noted = noted, .pending = pending};
+	struct last_use uses;
 
-	last_use_note(&uses, &(struct user_identity){.user = "alice"}, true);
+	last_use_init(&uses, NULL, &last_use_table);
+	last_use_note(&uses, "alice", &(struct user_identity){.user = "alice"});
+	last_use_close(&uses);
 	assert_int_equal(put.lifetime_ms, YEAR_MS);
 	assert_int_equal(put.expires_ms, NOW_MS + YEAR_MS);
 }
