@@ -225,6 +225,26 @@ def test_sign_in_updates_groups_of_clients(lab, monkeypatch, refreshable):
     assert groups_of(client.refresh()) == (["dev"] if refreshable else ["dev", "new"])
 
 
+@pytest.mark.parametrize("refreshable", [True, False])
+def test_user_show_has_latest_groups(lab, monkeypatch, refreshable):
+    """`user show` lists the groups of the latest sign-in, or of a later refresh that asked the provider"""
+    monkeypatch.setattr(lab.provider, "refreshable", refreshable)
+    user = f"demoted{refreshable:d}"
+
+    def shown_groups():
+        done = lab.nodes[0].admin("user", "show", f"{user}@example.com", "--json")
+        return json.loads(done.stdout)["groups"]
+
+    client = Client(lab, user).redeem()
+    lab.provider.claims[user]["groups"] = ["dev", "sre"]
+    lab.sign_in(user)
+    wait_until(lambda: shown_groups() == ["dev", "sre"], WAIT_TIMEOUT_S, "the sign-in is shown")
+    lab.provider.claims[user]["groups"] = ["dev", "qa"]
+    client.refresh()
+    expected = ["dev", "qa"] if refreshable else ["dev", "sre"]
+    wait_until(lambda: shown_groups() == expected, WAIT_TIMEOUT_S, f"the groups are {expected}")
+
+
 def test_overlapping_sign_ins(lab):
     browser = CookieBrowser(lab)
     urls = [callback_url(browser) for _ in range(4)]

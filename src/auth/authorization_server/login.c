@@ -197,6 +197,13 @@ int64_t login_refreshed_ms(const struct login *login)
 	                                 : login->generations[login->n_generations - 1].issued_ms;
 }
 
+int64_t login_groups_updated_ms(const struct login *login)
+{
+	const bool was_rechecked = login->provider_token.len > 0 && login->n_generations > 1;
+
+	return was_rechecked ? login_refreshed_ms(login) : login->created_ms;
+}
+
 int64_t login_access_expiry(const struct login *login, const struct login_generation *generation)
 {
 	const int64_t expires_ms = generation->issued_ms + LOGIN_ACCESS_LIFETIME_MS;

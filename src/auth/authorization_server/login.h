@@ -105,6 +105,10 @@ bool login_covers(const struct login *login, const char *resource);
 /* Return when the login was last refreshed, or else created. */
 int64_t login_refreshed_ms(const struct login *login);
 
+/* Return when the groups in login->identity were determined: at the last refresh that asked the
+ * identity provider, or else at the login's creation. */
+int64_t login_groups_updated_ms(const struct login *login);
+
 /* Return when the access token of one of the login's generations expires. */
 int64_t login_access_expiry(const struct login *login, const struct login_generation *generation);
 

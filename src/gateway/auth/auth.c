@@ -228,11 +228,9 @@ bool auth_update_groups(const struct gateway *gw, const struct login *login, jso
 {
 	const json_t *account = auth_find_provider_user(gw, login->user);
 	const char *owner = json_opt_str(account, "principal");
-	const bool was_rechecked = login->provider_token.len > 0 && login->n_generations > 1;
 
 	return owner == NULL || strcmp(owner, login->principal) != 0 ||
-	       json_get_int(account, "signed_in_ms") <=
-	           (was_rechecked ? login_refreshed_ms(login) : login->created_ms) ||
+	       json_get_int(account, "signed_in_ms") <= login_groups_updated_ms(login) ||
 	       json_object_set(identity, "groups", json_object_get(account, "groups")) == 0;
 }
 

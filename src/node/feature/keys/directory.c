@@ -220,7 +220,7 @@ static json_t *describe_row(enum user_table_id id, const struct table_row *row, 
 		return json_pack("{s:o*, s:o*}", "upstream", read_member(row, "upstream"),
 		                 "created_ms", read_member(row, "updated_ms"));
 	if (id < USER_GRANTS || row->key.len < skip)
-		return json_pack("{s:o*}", "groups", read_member(row, "groups"));
+		return json_object();
 	(void)grant_row_decode(row->value, &grant);
 	return json_pack("{s:s%, s:s*, s:I}", "upstream", row->key.at + GRANT_DIGEST_SIZE,
 	                 row->key.len - skip, "issuer", grant.issuer, "created_ms",
@@ -251,6 +251,40 @@ static void append_to(json_t *object, const char *member, json_t *item)
 	(void)json_array_append_new(json_object_get(object, member), item);
 }
 
+/* The groups that the identity provider reported most recently. */
+struct provider_groups {
+	json_t *groups; /* owned, or NULL */
+	int64_t updated_ms;
+};
+
+/* A sign-in stores the groups in the account, but a refresh stores them only in its login. */
+static void keep_newest_groups(void *arg, enum user_table_id id, const struct table_row *row,
+                               const char *user)
+{
+	struct provider_groups *newest = arg;
+	json_auto_t *record = NULL;
+	struct login login;
+	int64_t updated_ms;
+
+	(void)user;
+	if (id == USER_ACCOUNTS) {
+		record = identity_row_decode(row);
+		updated_ms = json_get_int(record, "signed_in_ms");
+	} else if (id == USER_LOGINS && login_decode(row->value, &login)) {
+		record = json_loads(login.identity, 0, NULL);
+		updated_ms = login_groups_updated_ms(&login);
+		if (user_identity_decode(record).key_id != NULL)
+			return;
+	} else {
+		return;
+	}
+	if (updated_ms < newest->updated_ms)
+		return;
+	json_decref(newest->groups);
+	newest->groups = json_incref(json_object_get(record, "groups"));
+	newest->updated_ms = updated_ms;
+}
+
 static void add_to_description(void *arg, enum user_table_id id, const struct table_row *row,
                                const char *user)
 {
@@ -271,9 +305,14 @@ json_t *directory_describe(const struct store *store, const char *user, int64_t 
 	json_t *unused;
 
 	if (json_object_size(names) > 0) {
+		struct provider_groups newest = {0};
+
 		person = json_pack("{s:s, s:b, s:[], s:[], s:[], s:[], s:[]}", "user",
 		                   user_name_fold(user, folded, sizeof folded), "blocked", false,
 		                   "groups", "keys", "clients", "connections", "secrets");
+		directory_foreach(store, names, now_ms, keep_newest_groups, &newest);
+		directory_add_groups(json_object_get(person, "groups"), newest.groups);
+		json_decref(newest.groups);
 		directory_foreach(store, names, now_ms, add_to_description, person);
 	}
 	json_object_foreach (names, name, unused) {
