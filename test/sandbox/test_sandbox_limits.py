@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import shutil
+import subprocess
 
 import pytest
 
@@ -332,3 +333,49 @@ def test_missing_grants_are_explained():
             30,
             "a tool's error is explained",
         )
+
+
+def create_expired_home(homes):
+    entry = homes / "expired"
+    (entry / ".erlmcp-home").mkdir(parents=True)
+    (entry / "home").mkdir()
+    (entry / "home/file").touch()
+    os.utime(entry, (0, 0))
+    return entry
+
+
+@pytest.mark.parametrize("mount_point", ["home/file", "home"])
+def test_failed_deletion_of_home(mount_point):
+    """a home that cannot be deleted is reported, and the next sweep deletes it"""
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
+        entry = create_expired_home(pathlib.Path(lab.directory, "homes"))
+        lab.settings["ERLMCP_UPSTREAM_HOME_DIR"] = str(entry.parent)
+        busy = entry / mount_point
+        node = start(lab, with_mounts(f"mount --bind {busy} {busy}"), "a")
+        wait_until(
+            lambda: node.log.grep("cannot delete the unused home .*/expired: "), 60, "a warning"
+        )
+        assert node.stop() == 0
+        node.start()
+        wait_until(lambda: not entry.exists(), 60, "the home is deleted")
+
+
+def test_deletion_of_home_on_overlay():
+    """a home is deleted although its files have another device number than its directories"""
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
+        top = pathlib.Path(lab.directory)
+        create_expired_home(top / "original")
+        for name in "lower", "upper", "homes":
+            (top / name).mkdir()
+        mounts = with_mounts(
+            f"cd {top}; mount -t tmpfs none lower; mount -t tmpfs none upper\n"
+            "cp -a original upper/files; mkdir upper/work\n"
+            "mount -t overlay -o lowerdir=lower,upperdir=upper/files,workdir=upper/work,xino=off none homes"
+        )
+        if subprocess.run([*mounts, "true"], check=False).returncode != 0:
+            pytest.skip("this host cannot mount an overlay")
+        lab.settings["ERLMCP_UPSTREAM_HOME_DIR"] = str(top / "homes")
+        node = start(lab, mounts, "a")
+        homes = f"/proc/{node.pid()}/root{top}/homes"
+        assert os.listdir(homes), "the overlay is not visible"
+        wait_until(lambda: "expired" not in os.listdir(homes), 60, "the home is deleted")

@@ -451,7 +451,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	return start_launcher(up->set, launcher, &policy, ops, ret, errmsg);
 }
 
-static void on_reaper_stderr(void *arg, const char *line, size_t len)
+static void log_helper_stderr(void *arg, const char *line, size_t len)
 {
 	const struct upstream_set *set = arg;
 
@@ -473,7 +473,7 @@ enum status confinement_spawn(const struct upstream *up, struct instance_owner o
 {
 	const struct subprocess_ops reaper_ops = {.arg = up->set->served != NULL ? up->set->served
 	                                                                         : up->set,
-	                                          .on_stderr = on_reaper_stderr,
+	                                          .on_stderr = log_helper_stderr,
 	                                          .on_exit = on_reaper_exit};
 	struct container_run run;
 	const struct subprocess_config reaper = {.program = OWN_PROGRAM,
@@ -514,10 +514,10 @@ enum status confinement_spawn_helper(const struct upstream_set *set,
 
 static void on_sweeper_exit(void *arg, const struct subprocess_result *result)
 {
-	struct confinement *confinement = arg;
+	const struct upstream_set *set = arg;
 
 	(void)result; /* the next sweep continues where this one stopped */
-	confinement->sweeper = NULL;
+	set->confinement->sweeper = NULL;
 }
 
 bool confinement_is_used(const struct upstream_set *set)
@@ -535,7 +535,8 @@ void confinement_tick(struct upstream_set *set, int64_t now_ms)
 	char *argv[] = {launcher_name, NULL};
 	const struct subprocess_config config = {
 	    .argv = argv, .timeout_ms = SWEEP_TIMEOUT_MS, .output_max = 1, .watchdog = set->guard};
-	const struct subprocess_ops ops = {.arg = confinement, .on_exit = on_sweeper_exit};
+	const struct subprocess_ops ops = {
+	    .arg = set, .on_stderr = log_helper_stderr, .on_exit = on_sweeper_exit};
 	char errmsg[SUBPROCESS_ERRMSG_MAX];
 	struct buf policy;
 

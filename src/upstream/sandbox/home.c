@@ -3,7 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
+#include <fts.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,7 +20,6 @@ enum {
 	/* Programs such as Chromium create sockets in TMPDIR, whose paths are limited to 107 bytes.
 	 */
 	TMPDIR_LENGTH_MAX = 56,
-	WALK_FDS = 16,
 	LOCK_ATTEMPTS = 3,
 	LOCK_FD_MIN = 100, /* out of the way of shell scripts */
 };
@@ -30,35 +29,45 @@ enum {
 /* Identifies those that expire as soon as they are unused. */
 #define TEMPORARY_MARKER ".temporary"
 
-static int remove_entry(const char *path, const struct stat *st, int type, struct FTW *position)
-{
-	(void)st;
-	(void)type;
-	if (position->level > 0)
-		(void)remove(path);
-	return 0;
-}
+/* The times of an entry that the next sweep is to delete. */
+static const struct timespec long_ago[2];
 
 /* Some tools, such as Go, make their caches read-only. The descriptor cannot be opened outside the
  * sandbox, wherever the path leads by now. */
-static int make_writable(const char *path, const struct stat *st, int type, struct FTW *position)
+static void make_writable(const FTSENT *directory)
 {
-	const int fd = type == FTW_D && (st->st_mode & S_IRWXU) != S_IRWXU
-	                   ? open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
-	                   : -1;
+	int fd;
 
-	(void)position;
+	if ((directory->fts_statp->st_mode & S_IRWXU) == S_IRWXU)
+		return;
+	fd = open(directory->fts_path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (fd >= 0) {
 		(void)fchmod(fd, S_IRWXU);
 		(void)close(fd);
 	}
-	return 0;
 }
 
-static void empty_directory(const char *path)
+/* Delete as much as possible below path, and return the first errno value, or 0. nftw() with
+ * FTW_MOUNT would skip the files of an overlay, whose device can differ from their directory's. */
+static int empty_directory(const char *path)
 {
-	(void)nftw(path, make_writable, WALK_FDS, FTW_PHYS | FTW_MOUNT);
-	(void)nftw(path, remove_entry, WALK_FDS, FTW_PHYS | FTW_MOUNT | FTW_DEPTH);
+	char *paths[] = {launcher_format("%s", path), NULL};
+	FTS *walk = fts_open(paths, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
+	const FTSENT *file;
+	int error = 0;
+
+	if (walk == NULL)
+		return errno;
+	while ((file = fts_read(walk)) != NULL) {
+		if (file->fts_info == FTS_D) {
+			make_writable(file);
+		} else if (file->fts_level > 0 && remove(file->fts_path) != 0) {
+			if (error == 0 && errno != ENOENT)
+				error = errno;
+		}
+	}
+	(void)fts_close(walk);
+	return error;
 }
 
 static void make_directory(const char *path)
@@ -207,13 +216,12 @@ void home_prepare(const struct private_dirs *dirs)
 {
 	if (!dirs->only_user)
 		return;
-	empty_directory(dirs->tmp);
+	(void)empty_directory(dirs->tmp);
 	(void)flock(dirs->lock_fd, LOCK_SH);
 }
 
 void sandbox_discard(const char *homes, const char *path)
 {
-	static const struct timespec long_ago[2];
 	char *entry = launcher_format("%s/discarded-XXXXXX", homes);
 	struct stat st;
 
@@ -244,6 +252,20 @@ static bool lock_if_expired(const char *entry)
 	return false;
 }
 
+/* Return 0 or an errno value. The marker goes last, so that an interrupted sweep is resumed. */
+static int delete_entry(const char *entry)
+{
+	const int home_error = empty_directory(launcher_format("%s/home", entry));
+	const int tmp_error = empty_directory(launcher_format("%s/tmp", entry));
+
+	if (home_error != 0)
+		return home_error;
+	if (tmp_error != 0)
+		return tmp_error;
+	(void)empty_directory(entry);
+	return rmdir(entry) == 0 || errno == ENOENT ? 0 : errno;
+}
+
 void home_sweep(struct ruleset *r, const char *homes)
 {
 	enum { ENTRIES_MAX = 256 }; /* per sweep */
@@ -267,10 +289,16 @@ void home_sweep(struct ruleset *r, const char *homes)
 	ruleset_grant_private(r, root, true);
 	ruleset_enforce(r);
 	for (size_t i = 0; i < expired.n; i++) {
-		/* The marker goes last, so that an interrupted sweep is resumed. */
-		empty_directory(launcher_format("%s/home", expired.items[i]));
-		empty_directory(launcher_format("%s/tmp", expired.items[i]));
-		empty_directory(expired.items[i]);
-		(void)rmdir(expired.items[i]);
+		const char *entry = expired.items[i];
+		const int error = delete_entry(entry);
+
+		if (error == 0)
+			continue;
+		(void)mkdir(launcher_format("%s/" MARKER, entry), S_IRWXU);
+		(void)utimensat(AT_FDCWD, entry, long_ago, 0);
+		(void)fprintf(
+		    stderr,
+		    "sandbox: cannot delete the unused home %s: %s; retrying within an hour\n",
+		    entry, strerror(error));
 	}
 }

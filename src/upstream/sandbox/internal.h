@@ -147,7 +147,8 @@ void home_limit_file_size(const struct private_dirs *dirs);
 /* Empty a temporary directory that is not in use. Call after
  * ruleset_enforce(), because earlier processes control the contents of these directories. */
 void home_prepare(const struct private_dirs *dirs);
-/* Enforce r, limited to the directory homes, and delete the expired entries there. */
+/* Enforce r, limited to the directory homes, and delete the expired entries there. One that
+ * cannot be deleted is reported on stderr, and stays expired. */
 void home_sweep(struct ruleset *r, const char *homes);
 
 #endif
