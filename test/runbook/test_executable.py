@@ -11,7 +11,7 @@ import pytest
 
 import literate
 import states
-from deployment import VERSION, ComposeDeployment
+from deployment import COOKIE, VERSION, ComposeDeployment
 from engine import NoEngine
 from stalls import report_retry
 
@@ -49,6 +49,7 @@ class Deployment:
         self.environment.update(
             TERM="xterm", COMPOSE_HTTP_TIMEOUT=self.boxes.settings["COMPOSE_HTTP_TIMEOUT"]
         )
+        self.environment["ERLANG_COOKIE"] = COOKIE  # the pages leave it to their reader
         if self.boxes.engine.is_private():
             self.boxes.expect(f"docker tag erlmcp:{VERSION} erlmcp:latest")
         else:  # erlmcp:latest belongs to the user
