@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "config/config.h"
+#include "config/weak_cookie.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
@@ -129,6 +130,18 @@ static void check_remote_access(json_t *list, const struct node_config *values)
 		config_problems_add(&p, PROBLEM_WARNING, 0,
 		                    "no credential is configured, so remote clients are rejected, "
 		                    "even through a proxy on this host");
+}
+
+static void check_cookie_strength(json_t *list, const struct node_config *values)
+{
+	struct config_problems p = {.list = list};
+	struct weak_cookie weak;
+
+	if (!weak_cookie_find(values, &weak) || !weak.is_exposed)
+		return;
+	p.setting = weak.setting;
+	p.suggestion = weak.remedy;
+	config_problems_add(&p, PROBLEM_WARNING, 0, weak.problem);
 }
 
 /* Leases rely on a limit that is fixed at bootstrap, so a member that exceeds it does not start. */
@@ -340,6 +353,7 @@ json_t *config_check(const struct config *config, bool online)
 	const bool ok = check_settings(list, config) && json_array_extend(list, files) == 0;
 
 	check_remote_access(list, &config->values);
+	check_cookie_strength(list, &config->values);
 	check_election_limit(list, config);
 	if (ok)
 		return list;

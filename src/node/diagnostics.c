@@ -8,6 +8,7 @@
 #include <sys/utsname.h>
 
 #include "config/settings.h"
+#include "config/weak_cookie.h"
 #include "lib/os/clock.h"
 #include "lib/os/crash_report.h"
 #include "lib/os/hang_watch.h"
@@ -87,6 +88,17 @@ void diagnostics_announce_crash(struct node *n)
 	    n->config->node_name, time, cause,
 	    buf_text(&suspect) == NULL ? "" : buf_text(&suspect));
 	node_set_alarm(n, ALARM_CRASHED, detail);
+}
+
+void diagnostics_announce_weak_cookie(struct node *n)
+{
+	char detail[ALARM_TEXT_MAX];
+	struct weak_cookie weak;
+
+	if (!weak_cookie_find(n->config, &weak) || !weak.is_exposed)
+		return;
+	(void)snprintf(detail, sizeof detail, "%s; %s", weak.problem, weak.remedy);
+	node_set_alarm(n, ALARM_WEAK_COOKIE, detail);
 }
 
 static void update_quarantine(struct node *n)

@@ -22,6 +22,10 @@ void diagnostics_install(const struct node_config *config, struct log *log);
  * ALARM_CRASHED. Call it before this process records any event. */
 void diagnostics_announce_crash(struct node *n);
 
+/* Raise an alarm if other hosts could connect with a guessed cookie. Call once at startup, because
+ * the cookies change only with a restart. */
+void diagnostics_announce_weak_cookie(struct node *n);
+
 /* End the quarantines whose time is up, raise or clear the alarms about what the node refuses, and
  * clear ALARM_CRASHED once it is a day old. Call it periodically. */
 void diagnostics_update_alarms(struct node *n);

@@ -474,6 +474,7 @@ static bool open_node(struct node *n)
 		         "The flight recorder cannot be opened: incidents of this run "
 		         "will not be recorded");
 	diagnostics_announce_crash(n);
+	diagnostics_announce_weak_cookie(n);
 	node_init_api(n);
 	node_record_offline_change(n);
 	return loop_start(n->loop) == ST_OK;

@@ -324,7 +324,7 @@ def test_wrong_cookie(cluster):
     """a node with the wrong cookie is rejected, and the others keep serving"""
     misconfigured = cluster.follower()
     assert misconfigured.stop() == 0
-    misconfigured.settings["ERLANG_COOKIE"] = "wrong"
+    misconfigured.settings["ERLANG_COOKIE"] = "the-cookie-of-another-cluster"
     misconfigured.start()
     rest = cluster.others(misconfigured)
     wait_until(

@@ -468,6 +468,7 @@ CASES = {
     "ErlmcpAccessRulesDiffer": (alarm("rules_differ", A, B), "5m", "6m", {}),
     "ErlmcpSignInFailing": (alarm("sign_in", A, B), "5m", "6m", {}),
     "ErlmcpSigningKeysUnavailable": (alarm("oauth_keys", A, B), "5m", "6m", {}),
+    "ErlmcpWeakCookie": (alarm("weak_cookie", A, B), "5m", "6m", {}),
     "ErlmcpAccessRuleIneffective": (alarm("rule_ineffective", A, B), "5m", "6m", {}),
     "ErlmcpNameConflict": (alarm("name_conflict", A, B), "5m", "6m", {}),
 }

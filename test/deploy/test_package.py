@@ -69,7 +69,7 @@ erlmcp-admin --help >/dev/null
 dpkg-deb -c /tmp/erlmcp.deb | grep -o "man/man1/erlmcp-admin.1.gz"
 dpkg-deb -c /tmp/erlmcp.deb | grep -o "bash-completion/completions/erlmcp-admin"
 stat -c '%U %a' /var/lib/erlmcp /etc/erlmcp/erlmcp.env
-setpriv --reuid erlmcp --regid erlmcp --clear-groups env HOME=/tmp ERLANG_COOKIE=secret \\
+setpriv --reuid erlmcp --regid erlmcp --clear-groups env HOME=/tmp ERLANG_COOKIE=a-cookie-for-this-test \\
     ERLMCP_NODE_NAME=erlmcp@127.0.0.1 erlmcp start
 for _ in $(seq 900); do erlmcp-admin cluster status >/dev/null && break; sleep 0.1; done
 erlmcp eval 'erlmcp_session:count().'
@@ -99,7 +99,7 @@ node() {{
 }}
 cd /tmp
 dpkg --no-triggers -i previous.deb
-printf '%s\\n' ERLANG_COOKIE=secret ERLMCP_NODE_NAME=erlmcp@127.0.0.1 >>/etc/erlmcp/erlmcp.env
+printf '%s\\n' ERLANG_COOKIE=a-cookie-for-this-test ERLMCP_NODE_NAME=erlmcp@127.0.0.1 >>/etc/erlmcp/erlmcp.env
 echo '-erlmcp liveness_stall_timeout 20' >>/etc/erlmcp/vm.args
 echo '[{{erlmcp, [{{log_files, 7}}]}}].' >/etc/erlmcp/sys.config
 node

@@ -152,7 +152,7 @@ class Manager:
                 **os.environ,
                 **ports,
                 "NOTIFY_SOCKET": path,
-                "ERLANG_COOKIE": "secret",
+                "ERLANG_COOKIE": "a-cookie-for-this-test",
                 "WATCHDOG_USEC": str(SHORT_WATCHDOG_US),
                 "ERLMCP_DATA_DIR": directory + "/data",
                 "ERLMCP_NODE_NAME": "notify@127.0.0.1",

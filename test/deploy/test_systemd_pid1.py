@@ -223,7 +223,7 @@ BACKUP_SCRIPT = (
     + r"""
 metric() { curl -s http://127.0.0.1:8080/metrics | awk '/^erlmcp_last_backup_/ { printf "%.0f", $2 }'; }
 backups=/var/backups/erlmcp
-printf '%s\n' ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=secret BACKUP_KEEP=2 >>/etc/erlmcp/erlmcp.env
+printf '%s\n' ERLMCP_NODE_NAME=erlmcp@127.0.0.1 ERLANG_COOKIE=a-cookie-for-this-test BACKUP_KEEP=2 >>/etc/erlmcp/erlmcp.env
 
 echo "a backup of a stopped node fails, and is reported as 0"
 systemctl start erlmcp-backup && false

@@ -39,7 +39,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))
 THOROUGH = bool(
     os.environ.get("LAB_THOROUGH")
 )  # selects the long forms of tests, for `make test-release`
-COOKIE = "lab-cookie"
+COOKIE = "lab-cookie-7f3a9c1e5b"  # a short one would raise an alarm
 # tools/test.sh sets another port if a server on the host has taken the default.
 HTTP_PORT = int(os.environ.get("LAB_HTTP_PORT", 8080))
 POLL_S = 0.01

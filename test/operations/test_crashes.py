@@ -208,7 +208,7 @@ def test_archive_without_quorum():
 
 
 def test_archive_omits_cookie_length():
-    """doctor warns of a short cookie, but the archive, which also has the nodes' addresses, does not"""
+    """doctor shows the cookie's length, but the archive, which also has the nodes' addresses, does not"""
     with Lab(1) as lab:
         node = lab.nodes[0]
         assert f"{len(COOKIE)} characters" in node.run("erlmcp-admin", "doctor", "--json").stdout

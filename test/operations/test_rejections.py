@@ -9,11 +9,12 @@ import subprocess
 import sys
 
 from diagnostics import LONG_TIMEOUTS, examine, member, text
-from lab import WAIT_TIMEOUT_S, Lab, boottime, wait_until
+from lab import COOKIE, WAIT_TIMEOUT_S, Lab, boottime, wait_until
 from store import Cluster
 
 FILES = 134  # a descriptor limit that leaves 16 HTTP connection slots
 HTTP = 8080
+OTHER_COOKIE = COOKIE + "-rotated"
 
 
 def wait_alarm(node, word):
@@ -53,7 +54,7 @@ def test_wrong_cookie():
         lab.wait_fully_connected()
         victim = lab.follower()
         others = lab.others(victim)
-        restart_with(victim, ERLANG_COOKIE="rotated")
+        restart_with(victim, ERLANG_COOKIE=OTHER_COOKIE)
         # Every node reports the same alarm text.
         texts = {wait_alarm(node, "wrong_cookie") for node in lab.nodes}
         assert len(texts) == 1 and texts.pop().startswith(
@@ -81,13 +82,13 @@ def test_wrong_cookie():
             "Remedy This does not resolve automatically. Give this node the cookie" in explained
         ), explained
         # An operator's shell may have the correct cookie, so the peers accept it while rejecting the node.
-        _, levels, report = examine(victim, ERLANG_COOKIE="lab-cookie")
+        _, levels, report = examine(victim, ERLANG_COOKIE=COOKIE)
         assert "failure" in levels["cookie"] and levels["quorum"] == {"failure"}, report
         assert "the running node has a different cookie" in report, report
         # With the wrong cookie, the timeline cannot query the peers, so their state is unknown.
         report = one_line(text(victim, "timeline"))
         assert all(f"{node.name} unknown" in report for node in others), report
-        restart_with(victim, ERLANG_COOKIE="lab-cookie")
+        restart_with(victim, ERLANG_COOKIE=COOKIE)
         lab.wait_fully_connected()
         for node in lab.nodes:
             wait_until(
@@ -104,10 +105,10 @@ def test_cookie_rotation():
     with Cluster() as c:
         c.wait_put(1, 7)
         first, second, third = c.nodes
-        restart_with(first, ERLANG_COOKIE="rotated")
+        restart_with(first, ERLANG_COOKIE=OTHER_COOKIE)
         wait_alarm(first, "wrong_cookie")
         c.wait_put(third, 8)
-        restart_with(second, ERLANG_COOKIE="rotated")
+        restart_with(second, ERLANG_COOKIE=OTHER_COOKIE)
         since = boottime()
         c.wait_put(second, 9)
         print(f"# the new majority writes after {boottime() - since:.1f} s")
@@ -116,7 +117,7 @@ def test_cookie_rotation():
             WAIT_TIMEOUT_S,
             f"the alarm names {third}",
         )
-        restart_with(third, ERLANG_COOKIE="rotated")
+        restart_with(third, ERLANG_COOKIE=OTHER_COOKIE)
         c.assert_value_on_all_nodes(9)
         c.wait_fully_connected()
 

@@ -11,6 +11,9 @@ import pytest
 import fabric
 from lab import TOP, Lab, wait_until
 
+# The runbooks must work with any cookie, so these cases run with the weak_cookie alarm active.
+WEAK_COOKIE = "secret"
+
 DOCKER = r"""#!/bin/sh
 # Docker stub for the runbooks. A container's name ends with its node number.
 number() { echo "$1" | sed 's/^[^0-9]*$/1/; s/.*[^0-9]//'; }
@@ -51,7 +54,7 @@ class FakeDockerLab(Lab):
     def __init__(self, **settings):
         if fabric.why_no_namespaces():
             pytest.skip("network namespaces are not allowed here")
-        super().__init__(3, **settings)
+        super().__init__(3, ERLANG_COOKIE=WEAK_COOKIE, **settings)
 
     def __enter__(self):
         try:
@@ -79,7 +82,7 @@ class FakeDockerLab(Lab):
             check=False,
             timeout=timeout,
             cwd=TOP,
-            env={"PATH": path, "ERLANG_COOKIE": "lab-cookie", **settings},
+            env={"PATH": path, "ERLANG_COOKIE": WEAK_COOKIE, **settings},
         )
         return done.returncode, done.stdout + done.stderr
 

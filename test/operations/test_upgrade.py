@@ -442,6 +442,7 @@ def check_cookie(node, cookie, accepted):
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_cookie_rotation():
     """rotating the cookie after an upgrade fails no call, and keeps sessions and deduplication"""
+    new_cookie = COOKIE + "-rotated"
     servers = {
         state: busy.upstream(state=state, prefix=f"{state}_")
         for state in ("session", "user", "cluster")
@@ -476,7 +477,7 @@ def test_cookie_rotation():
         for node in lab.nodes:
             install(lab, node, CURRENT)
         with Traffic(lab, routes) as traffic:
-            restart_with_cookies(lab, first, "new", COOKIE)
+            restart_with_cookies(lab, first, new_cookie, COOKIE)
             install(lab, last, CURRENT)  # an unplanned restart, still with the old cookie only
             assert (
                 "status => consistent"
@@ -485,11 +486,11 @@ def test_cookie_rotation():
             check_cookie(first, COOKIE, accepted=True)
             resend_calls()
             for node in second, last:
-                restart_with_cookies(lab, node, "new", COOKIE)
-            restart_with_cookies(lab, first, "new")
+                restart_with_cookies(lab, node, new_cookie, COOKIE)
+            restart_with_cookies(lab, first, new_cookie)
             resend_calls()
             for node in second, last:
-                restart_with_cookies(lab, node, "new")
+                restart_with_cookies(lab, node, new_cookie)
             traffic.cover()
         resend_calls()
         assert not traffic.failures, "\n".join(traffic.failures)
@@ -504,7 +505,7 @@ def test_cookie_rotation():
         for node in lab.nodes:
             check_cookie(node, COOKIE, accepted=False)
             assert not node.log.grep("ALARM: wrong cookie")
-        check_cookie(last, "new", accepted=True)
+        check_cookie(last, new_cookie, accepted=True)
 
 
 def test_rolling_upgrade(cluster):

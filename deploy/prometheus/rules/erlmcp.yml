@@ -130,6 +130,17 @@ groups:
           runbook: doc/runbooks/INCIDENT_RESPONSE.md#rejected-nodes
           escalation: network engineer, 15 minutes
 
+      - alert: ErlmcpWeakCookie
+        expr: max by (job) (erlmcp_alarm_active{alarm="weak_cookie"} == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster's cookie is easy to guess"
+          description: "{{ $labels.job }} accepts a weak cookie from other hosts, which grants full control. Rotate it."
+          runbook: doc/runbooks/INCIDENT_RESPONSE.md#weak-cookie
+          escalation: next working day
+
       - alert: ErlmcpConnectionsClosed
         expr: erlmcp_alarm_active{alarm="http_connection_limit"} == 1
         for: 30s

@@ -42,6 +42,7 @@ static const char *const runbooks[ALARM_COUNT] = {
     [ALARM_QUEUING] = "RB-001, Overload",
     [ALARM_STATE_FULL] = "RB-001, Rejected writes",
     [ALARM_COOKIE] = "RB-001, Rejected nodes",
+    [ALARM_WEAK_COOKIE] = "RB-001, Weak cookie",
     [ALARM_NAME] = "RB-001, Rejected nodes",
     [ALARM_UPSTREAM] = "RB-011, Crash at startup",
     [ALARM_UPSTREAM_FAILING] = "RB-011, Running but failing",

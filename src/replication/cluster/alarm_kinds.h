@@ -108,6 +108,8 @@
 	X(FILE_HANGS, "file_hangs", "file not responding")                            \
 	/* A kernel limit of the host or the user is exhausted. */                    \
 	X(KERNEL_LIMIT, "kernel_limit", "kernel limit reached")                       \
+	/* A guessable cookie protects a port that other hosts can reach. */          \
+	X(WEAK_COOKIE, "weak_cookie", "weak cookie")                                  \
 	/* The previous process of this node left a crash report. */                  \
 	X(CRASHED, "crashed", "node crashed")                                         \
 	/* This node refuses a user or upstream after repeated crashes. */            \

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "config/config.h"
+#include "config/weak_cookie.h"
 #include "node/features.h"
 #include "reference.h"
 #include "testing.h"
@@ -470,6 +471,50 @@ TEST(invalid_cookie_is_rejected_and_redacted)
 	teardown(&option);
 }
 
+TEST(weak_cookies_are_recognized)
+{
+	static const struct {
+		const char *cookie;
+		bool is_weak;
+	} cases[] = {
+	    {"", false},
+	    {"SECRET", true},
+	    {"9f86d081884c7d6", true},
+	    {"9f86d081884c7d65", false},
+	    {"testtesttesttesttest", true},
+	    {"replace-with-your-secret", true},
+	    {"$(openssl rand -hex 32)", true},
+	    {"QXZKWRTBNMAHGFDLPOEU", false},
+	};
+	static struct node_config current;
+	static struct node_config rotating = {.cookie = "QXZKWRTBNMAHGFDLPOEU"};
+	struct weak_cookie weak;
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		(void)snprintf(current.cookie, CONFIG_COOKIE_MAX, "%s", cases[i].cookie);
+		(void)snprintf(rotating.previous_cookie, CONFIG_COOKIE_MAX, "%s", cases[i].cookie);
+		assert_int_equal(weak_cookie_find(&current, &weak), cases[i].is_weak);
+		assert_int_equal(weak_cookie_find(&rotating, &weak), cases[i].is_weak);
+	}
+}
+
+TEST(weak_cookie_is_exposed_except_on_loopback)
+{
+	static const struct {
+		const char *interface;
+		bool is_exposed;
+	} cases[] = {{"", true},         {"0.0.0.0", true},    {"::", true},
+	             {"10.0.0.1", true}, {"127.0.0.2", false}, {"::1", false}};
+	static struct node_config config = {.cookie = "a"};
+	struct weak_cookie weak;
+
+	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+		(void)snprintf(config.dist_interface, CONFIG_ADDRESS_MAX, "%s", cases[i].interface);
+		assert_true(weak_cookie_find(&config, &weak));
+		assert_int_equal(weak.is_exposed, cases[i].is_exposed);
+	}
+}
+
 /* A shell script or an editor can leave trailing whitespace, which makes the cookie differ from
  * that of the other nodes. */
 TEST(cookie_with_trailing_whitespace_warns_and_is_redacted)
@@ -872,6 +917,8 @@ int main(void)
 	    cmocka_unit_test(names_are_completed_as_erlang_does),
 	    cmocka_unit_test(cookie_file_is_created_and_cookie_is_redacted),
 	    cmocka_unit_test(invalid_cookie_is_rejected_and_redacted),
+	    cmocka_unit_test(weak_cookies_are_recognized),
+	    cmocka_unit_test(weak_cookie_is_exposed_except_on_loopback),
 	    cmocka_unit_test(cookie_with_trailing_whitespace_warns_and_is_redacted),
 	    cmocka_unit_test(conflicting_settings_are_reported),
 	    cmocka_unit_test(one_end_of_the_port_range_is_enough),

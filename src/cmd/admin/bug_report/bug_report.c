@@ -15,6 +15,7 @@
 #include "cmd/admin/doctor/doctor.h"
 #include "cmd/admin/timeline/incident.h"
 #include "config/settings.h"
+#include "config/weak_cookie.h"
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/arena.h"
@@ -26,6 +27,7 @@
 #include "node/cli/remote.h"
 #include "node/diagnostics.h"
 #include "node/recorder/recorder.h"
+#include "replication/cluster/alarm_kinds.h"
 
 enum {
 	REQUEST_TIMEOUT_MS = 5000,
@@ -329,6 +331,22 @@ static bool is_complete(const struct collection *all)
 	return true;
 }
 
+/* Omitting the alarm's name would not hide it, because the log and the counters show an alarm too.
+ */
+static bool reveals_weak_cookie(const struct collection *all)
+{
+	struct weak_cookie weak;
+
+	for (size_t i = 0; i < all->n; i++) {
+		const char *status = json_get_str(all->sources[i].files, "status.json");
+
+		if (strstr(status, alarm_label(ALARM_WEAK_COOKIE)) != NULL)
+			return true;
+	}
+	/* The flight recorder of a stopped node still has the alarm. */
+	return weak_cookie_find(&all->cli->config.values, &weak) && weak.is_exposed;
+}
+
 /* Returns 0 or an errno value. An existing file is rejected, because it would keep its mode. */
 static int write_new_archive(struct cli *c, const char *path, bool *ret_complete)
 {
@@ -343,6 +361,11 @@ static int write_new_archive(struct cli *c, const char *path, bool *ret_complete
 	collect_files(&all);
 	*ret_complete = is_complete(&all);
 	build_archive(&archive, &all);
+	if (reveals_weak_cookie(&all))
+		(void)fprintf(stderr,
+		              "%s: warning: the archive shows that the cookie is weak; rotate the "
+		              "cookie before you publish the archive (RB-001, Weak cookie)\n",
+		              c->program);
 	for (size_t i = 0; i < all.n; i++)
 		json_decref(all.sources[i].files);
 	if (buf_status(&archive) != ST_OK)

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cmd/admin/doctor/internal.h"
+#include "config/weak_cookie.h"
 #include "lib/base/json_text.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/format.h"
@@ -21,7 +22,6 @@
 #include "upstream/sandbox/sandbox.h"
 
 enum {
-	COOKIE_MIN_SAFE_LEN = 16, /* 16 random letters provide 75 bits of entropy */
 	SYNC_SAMPLES = 16,        /* enough samples to catch a slow sync */
 	SYNC_BYTES = 4096,        /* comparable to a small Raft log entry */
 	SPACE_FAILURE_MIB = 64,   /* too little for snapshots and the log's reserved space */
@@ -107,9 +107,10 @@ void doctor_check_cookie(struct doctor *d)
 {
 	const char *cookie = d->cli->config.values.cookie;
 	const size_t len = strlen(cookie);
+	struct weak_cookie weak;
 
 	check_node_cookie(d);
-	/* A bug report has the nodes' addresses, so it must not reveal that the cookie is weak. */
+	/* A bug report has the nodes' addresses, so it must not help to guess the cookie. */
 	if (d->public_only && len > 0)
 		return;
 	if (d->cli->config.values.previous_cookie[0] != '\0')
@@ -121,11 +122,8 @@ void doctor_check_cookie(struct doctor *d)
 		              "set ERLANG_COOKIE, the same on all members, or write it to "
 		              "~/.erlang.cookie (mode 0400)",
 		              "no cookie is set");
-	else if (len < COOKIE_MIN_SAFE_LEN)
-		doctor_report(d, DOCTOR_WARNING,
-		              "the cookie grants full access: use at least 20 random letters, the "
-		              "same on all members",
-		              "the cookie has only %zu characters", len);
+	else if (weak_cookie_find(&d->cli->config.values, &weak))
+		doctor_report(d, DOCTOR_WARNING, weak.remedy, "%s", weak.problem);
 	else
 		doctor_report(d, DOCTOR_OK, NULL, "%zu characters", len);
 }
@@ -375,14 +373,13 @@ void doctor_check_alarms(struct doctor *d)
 	size_t i;
 
 	json_array_foreach (alarms, i, alarm) {
-		/* A node that has restarted after a crash works. */
-		const bool past =
-		    strcmp(json_get_str(alarm, "word"), alarm_label(ALARM_CRASHED)) == 0;
+		const char *label = json_get_str(alarm, "word");
+		const bool node_works = strcmp(label, alarm_label(ALARM_CRASHED)) == 0 ||
+		                        strcmp(label, alarm_label(ALARM_WEAK_COOKIE)) == 0;
 		char remedy[128];
 
-		(void)snprintf(remedy, sizeof remedy, "see runbook %s",
-		               alarm_runbook(json_get_str(alarm, "word")));
-		doctor_report(d, past ? DOCTOR_WARNING : DOCTOR_FAILURE, remedy, "%s",
+		(void)snprintf(remedy, sizeof remedy, "see runbook %s", alarm_runbook(label));
+		doctor_report(d, node_works ? DOCTOR_WARNING : DOCTOR_FAILURE, remedy, "%s",
 		              json_get_str(alarm, "text"));
 	}
 	if (json_array_size(alarms) == 0)

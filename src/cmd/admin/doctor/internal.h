@@ -51,7 +51,7 @@ struct doctor_timeout_finding {
 /* Report the configuration's errors and warnings as findings in d. */
 void doctor_check_config(struct doctor *d);
 
-/* Check that the Erlang cookie is set and long enough, and that no peer has a different one. Adds
+/* Check that the Erlang cookie is set and not weak, and that no peer has a different one. Adds
  * the results to d->findings. */
 void doctor_check_cookie(struct doctor *d);
 
