@@ -335,8 +335,8 @@ def test_missing_grants_are_explained():
         )
 
 
-def create_expired_home(homes):
-    entry = homes / "expired"
+def create_expired_home(homes, name="expired"):
+    entry = homes / name
     (entry / ".erlmcp-home").mkdir(parents=True)
     (entry / "home").mkdir()
     (entry / "home/file").touch()
@@ -379,3 +379,34 @@ def test_deletion_of_home_on_overlay():
         homes = f"/proc/{node.pid()}/root{top}/homes"
         assert os.listdir(homes), "the overlay is not visible"
         wait_until(lambda: "expired" not in os.listdir(homes), 60, "the home is deleted")
+
+
+WITHOUT_OVERRIDE = "setpriv", "--bounding-set=-dac_override,-dac_read_search"
+
+
+def create_hostile_tree(top, target):
+    """Nest directories without permissions far beyond PATH_MAX, each with a link to target."""
+    name = "d" * 250
+    parent = os.open(top, os.O_RDONLY)
+    for _ in range(300):
+        os.symlink(target, "link", dir_fd=parent)
+        os.mkdir(name, dir_fd=parent)
+        child = os.open(name, os.O_RDONLY, dir_fd=parent)
+        os.fchmod(parent, 0)
+        os.close(parent)
+        parent = child
+    os.close(parent)
+
+
+def test_deletion_of_hostile_homes():
+    """one sweep deletes hundreds of homes, whatever their depth and modes, and follows no link"""
+    with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
+        homes = pathlib.Path(lab.directory, "homes")
+        recent = create_expired_home(homes, "recent")
+        os.utime(recent)
+        entries = [create_expired_home(homes, f"expired{i}") for i in range(260)]
+        create_hostile_tree(entries[0] / "home", recent / "home")
+        lab.settings["ERLMCP_UPSTREAM_HOME_DIR"] = str(homes)
+        start(lab, WITHOUT_OVERRIDE, "a")
+        wait_until(lambda: not any(one.exists() for one in entries), 120, "the homes are deleted")
+        assert (recent / "home/file").exists()

@@ -3,7 +3,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "upstream/sandbox/deletion.h"
 #include "upstream/sandbox/internal.h"
 
 enum {
@@ -31,44 +31,6 @@ enum {
 
 /* The times of an entry that the next sweep is to delete. */
 static const struct timespec long_ago[2];
-
-/* Some tools, such as Go, make their caches read-only. The descriptor cannot be opened outside the
- * sandbox, wherever the path leads by now. */
-static void make_writable(const FTSENT *directory)
-{
-	int fd;
-
-	if ((directory->fts_statp->st_mode & S_IRWXU) == S_IRWXU)
-		return;
-	fd = open(directory->fts_path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-	if (fd >= 0) {
-		(void)fchmod(fd, S_IRWXU);
-		(void)close(fd);
-	}
-}
-
-/* Delete as much as possible below path, and return the first errno value, or 0. nftw() with
- * FTW_MOUNT would skip the files of an overlay, whose device can differ from their directory's. */
-static int empty_directory(const char *path)
-{
-	char *paths[] = {launcher_format("%s", path), NULL};
-	FTS *walk = fts_open(paths, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
-	const FTSENT *file;
-	int error = 0;
-
-	if (walk == NULL)
-		return errno;
-	while ((file = fts_read(walk)) != NULL) {
-		if (file->fts_info == FTS_D) {
-			make_writable(file);
-		} else if (file->fts_level > 0 && remove(file->fts_path) != 0) {
-			if (error == 0 && errno != ENOENT)
-				error = errno;
-		}
-	}
-	(void)fts_close(walk);
-	return error;
-}
 
 static void make_directory(const char *path)
 {
@@ -216,7 +178,7 @@ void home_prepare(const struct private_dirs *dirs)
 {
 	if (!dirs->only_user)
 		return;
-	(void)empty_directory(dirs->tmp);
+	(void)deletion_empty_directory(dirs->tmp);
 	(void)flock(dirs->lock_fd, LOCK_SH);
 }
 
@@ -232,43 +194,63 @@ void sandbox_discard(const char *homes, const char *path)
 	(void)utimensat(AT_FDCWD, entry, long_ago, 0);
 }
 
-/* Return whether the entry has expired. If so, it stays locked until this process exits. */
-static bool lock_if_expired(const char *entry)
+/* Return a descriptor that locks the entry if it has expired, or else -1. */
+static int lock_if_expired(const char *entry)
 {
 	const time_t retention_s = (time_t)SANDBOX_HOME_RETENTION_DAYS * 24 * 3600;
 	const int fd = open(entry, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	struct stat st;
 
 	if (fd < 0)
-		return false;
+		return -1;
 	if (faccessat(fd, MARKER, F_OK, 0) == 0) {
 		if (flock(fd, LOCK_EX | LOCK_NB) != 0)
 			(void)futimens(fd, NULL);
 		else if (faccessat(fd, TEMPORARY_MARKER, F_OK, 0) == 0 ||
 		         (fstat(fd, &st) == 0 && time(NULL) - st.st_mtime > retention_s))
-			return true;
+			return fd;
 	}
 	(void)close(fd);
-	return false;
+	return -1;
 }
 
 /* Return 0 or an errno value. The marker goes last, so that an interrupted sweep is resumed. */
 static int delete_entry(const char *entry)
 {
-	const int home_error = empty_directory(launcher_format("%s/home", entry));
-	const int tmp_error = empty_directory(launcher_format("%s/tmp", entry));
+	const int home_error = deletion_empty_directory(launcher_format("%s/home", entry));
+	const int tmp_error = deletion_empty_directory(launcher_format("%s/tmp", entry));
 
 	if (home_error != 0)
 		return home_error;
 	if (tmp_error != 0)
 		return tmp_error;
-	(void)empty_directory(entry);
+	(void)deletion_empty_directory(entry);
 	return rmdir(entry) == 0 || errno == ENOENT ? 0 : errno;
 }
 
+static void delete_if_expired(const char *entry)
+{
+	const int lock_fd = lock_if_expired(entry);
+	int error;
+
+	if (lock_fd < 0)
+		return;
+	error = delete_entry(entry);
+	if (error != 0) {
+		(void)mkdirat(lock_fd, MARKER, S_IRWXU);
+		(void)futimens(lock_fd, long_ago);
+		(void)fprintf(
+		    stderr,
+		    "sandbox: cannot delete the unused home %s: %s; retrying within an hour\n",
+		    entry, strerror(error));
+	}
+	(void)close(lock_fd);
+}
+
+/* The aliases go first, because r does not cover them. One entry is locked at a time, so a sweep
+ * can handle any number. */
 void home_sweep(struct ruleset *r, const char *homes)
 {
-	enum { ENTRIES_MAX = 256 }; /* per sweep */
 	const char *root = realpath(homes, NULL);
 	DIR *stream = root == NULL ? NULL : opendir(root);
 	struct string_list expired = {0};
@@ -276,29 +258,20 @@ void home_sweep(struct ruleset *r, const char *homes)
 
 	if (stream == NULL)
 		return;
-	while (expired.n < ENTRIES_MAX && (item = readdir(stream)) != NULL) {
+	while ((item = readdir(stream)) != NULL) {
 		char *entry = launcher_format("%s/%s", root, item->d_name);
+		const int lock_fd = item->d_name[0] == '.' ? -1 : lock_if_expired(entry);
 
-		if (item->d_name[0] == '.' || !lock_if_expired(entry))
+		if (lock_fd < 0)
 			continue;
 		string_list_add(&expired, entry);
 		if (is_own_link(alias_path(item->d_name), launcher_format("%s/tmp", entry)))
 			(void)unlink(alias_path(item->d_name));
+		(void)close(lock_fd);
 	}
 	(void)closedir(stream);
 	ruleset_grant_private(r, root, true);
 	ruleset_enforce(r);
-	for (size_t i = 0; i < expired.n; i++) {
-		const char *entry = expired.items[i];
-		const int error = delete_entry(entry);
-
-		if (error == 0)
-			continue;
-		(void)mkdir(launcher_format("%s/" MARKER, entry), S_IRWXU);
-		(void)utimensat(AT_FDCWD, entry, long_ago, 0);
-		(void)fprintf(
-		    stderr,
-		    "sandbox: cannot delete the unused home %s: %s; retrying within an hour\n",
-		    entry, strerror(error));
-	}
+	for (size_t i = 0; i < expired.n; i++)
+		delete_if_expired(expired.items[i]);
 }

@@ -1,7 +1,7 @@
 # Confinement of upstream processes with Landlock and seccomp.
 sandbox_src = files('allowed_calls.c', 'attributes.c', 'caller.c', 'cgroup.c', 'cluster_file.c', 'datagrams.c',
-  'destinations.c', 'disk_monitor.c', 'filter.c', 'held_files.c', 'home.c', 'host_network.c',
-  'installation.c', 'launcher.c', 'network.c', 'policy.c', 'ports.c', 'probe.c', 'processes.c',
+  'deletion.c', 'destinations.c', 'disk_monitor.c', 'filter.c', 'held_files.c', 'home.c',
+  'host_network.c', 'installation.c', 'launcher.c', 'network.c', 'policy.c', 'ports.c', 'probe.c', 'processes.c',
   'relay.c', 'requirements.c', 'ruleset.c', 'socket_filter.c', 'socket_table.c', 'sockets.c',
   'package_home.c', 'supervisor.c')
 sandbox_deps = [base_dep, seccomp_dep, dependency('threads')]

@@ -6,3 +6,6 @@ foreach name, directory : {'client_files': 'config', 'container': 'process', 'cr
     dependencies: [upstream_dep, cmocka_dep], include_directories: [src_inc, test_inc])
   test(name, exe, suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
+test('deletion', executable('test_deletion', 'sandbox/test_deletion.c', dependencies: [sandbox_dep, cmocka_dep],
+  include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=unlinkat'),
+  suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
