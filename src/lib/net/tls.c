@@ -156,9 +156,19 @@ static void add_periods(struct tls_chain *chain, const STACK_OF(X509) * certific
 		add_period(chain, sk_X509_value(certificates, i));
 }
 
+/* Some chains keep an expired cross-signed certificate for old clients. If it ended before the leaf
+ * began, no client that checks dates has relied on it. The leaf's own issuer is always needed. */
+static void add_unless_obsolete(struct tls_chain *chain, const X509 *leaf, const X509 *certificate)
+{
+	if (unix_time(X509_get0_notAfter(certificate)) >= unix_time(X509_get0_notBefore(leaf)) ||
+	    X509_NAME_cmp(X509_get_subject_name(certificate), X509_get_issuer_name(leaf)) == 0)
+		add_period(chain, certificate);
+}
+
 bool tls_chain_read(const char *path, struct tls_chain *ret, char error[TLS_ERROR_MAX])
 {
 	struct tls_chain chain = {0};
+	X509 *leaf = NULL;
 	X509 *certificate;
 	bool reached_end;
 	BIO *file;
@@ -170,9 +180,15 @@ bool tls_chain_read(const char *path, struct tls_chain *ret, char error[TLS_ERRO
 	if (file == NULL)
 		return fail_file(error, path, "cannot be read", take_library_error());
 	while ((certificate = PEM_read_bio_X509(file, NULL, refuse_passphrase, NULL)) != NULL) {
-		add_period(&chain, certificate);
-		X509_free(certificate);
+		if (leaf == NULL) {
+			leaf = certificate;
+			add_period(&chain, leaf);
+		} else {
+			add_unless_obsolete(&chain, leaf, certificate);
+			X509_free(certificate);
+		}
 	}
+	X509_free(leaf);
 	reached_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
 	(void)BIO_free(file);
 	if (chain.len == 0 || !reached_end)
@@ -217,7 +233,8 @@ static bool check_certificate(const struct tls_context *context, SSL_CTX *ctx,
 	add_period(chain, own);
 	(void)SSL_CTX_get0_chain_certs(ctx, &intermediates);
 	if (context->role == TLS_HTTP_SERVER) {
-		add_periods(chain, intermediates);
+		for (int i = 0; i < sk_X509_num(intermediates); i++)
+			add_unless_obsolete(chain, own, sk_X509_value(intermediates, i));
 		return true;
 	}
 	result = verify_own_chain(ctx, intermediates, X509_PURPOSE_SSL_CLIENT, chain);

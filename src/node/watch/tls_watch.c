@@ -141,7 +141,8 @@ static void describe_expiry(const struct node *n, enum tls_port port,
 	format_expiry(overdue, date);
 	(void)snprintf(
 	    ret, TLS_ALARM_DETAIL_MAX,
-	    "or one of its issuers %s %s. Renew it%s; the node reloads %s without a restart",
+	    "or one of its issuers %s %s. Renew it%s, or remove an issuer that clients no "
+	    "longer need; the node reloads %s without a restart",
 	    now_ms < overdue->end_ms ? "is valid only until" : "expired at", date,
 	    port == TLS_PORT_PUBLIC
 	        ? " at the load balancer, which shows it to clients, and update the node's copy"
