@@ -245,6 +245,27 @@ def test_user_show_has_latest_groups(lab, monkeypatch, refreshable):
     wait_until(lambda: shown_groups() == expected, WAIT_TIMEOUT_S, f"the groups are {expected}")
 
 
+def test_user_show_has_groups_of_all_clients(lab):
+    """`user show` lists a withdrawn group for as long as the calls of any client get it"""
+
+    def wait_for_groups(*expected):
+        def shown():
+            done = lab.nodes[0].admin("user", "show", "twice@example.com", "--json")
+            return set(json.loads(done.stdout)["groups"])
+
+        wait_until(lambda: shown() == set(expected), WAIT_TIMEOUT_S, f"the groups are {expected}")
+
+    first, second = Client(lab, "twice").redeem(), Client(lab, "twice").redeem()
+    lab.provider.claims["twice"]["groups"] = ["dev", "sre"]
+    lab.sign_in("twice")
+    lab.provider.claims["twice"]["groups"] = ["dev", "qa"]
+    first.refresh()
+    assert groups_of(second) == ["dev", "sre"]
+    wait_for_groups("dev", "qa", "sre")
+    second.refresh()
+    wait_for_groups("dev", "qa")
+
+
 def test_overlapping_sign_ins(lab):
     browser = CookieBrowser(lab)
     urls = [callback_url(browser) for _ in range(4)]

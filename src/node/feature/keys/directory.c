@@ -285,6 +285,36 @@ static void keep_newest_groups(void *arg, enum user_table_id id, const struct ta
 	newest->updated_ms = updated_ms;
 }
 
+struct client_groups {
+	json_t *accounts; /* the rows of USER_ACCOUNTS, which are visited first, by name */
+	json_t *groups;
+};
+
+/* Add the groups that a client's calls get, as in auth_update_groups(). A client keeps them until
+ * its own refresh or a sign-in, whatever the provider has told another client. */
+static void add_client_groups(void *arg, enum user_table_id id, const struct table_row *row,
+                              const char *user)
+{
+	const struct client_groups *found = arg;
+	json_auto_t *identity = NULL;
+	const json_t *account;
+	struct login login;
+	bool is_superseded;
+
+	if (id == USER_ACCOUNTS)
+		(void)json_object_set_new(found->accounts, user, identity_row_decode(row));
+	if (id != USER_LOGINS || !login_decode(row->value, &login))
+		return;
+	identity = json_loads(login.identity, 0, NULL);
+	if (user_identity_decode(identity).key_id != NULL)
+		return;
+	account = json_object_get(found->accounts, user);
+	is_superseded = strcmp(json_get_str(account, "principal"), login.principal) == 0 &&
+	                json_get_int(account, "signed_in_ms") > login_groups_updated_ms(&login);
+	directory_add_groups(found->groups,
+	                     json_object_get(is_superseded ? account : identity, "groups"));
+}
+
 static void add_to_description(void *arg, enum user_table_id id, const struct table_row *row,
                                const char *user)
 {
@@ -306,6 +336,7 @@ json_t *directory_describe(const struct store *store, const char *user, int64_t 
 
 	if (json_object_size(names) > 0) {
 		struct provider_groups newest = {0};
+		json_auto_t *accounts = json_object();
 
 		person = json_pack("{s:s, s:b, s:[], s:[], s:[], s:[], s:[]}", "user",
 		                   user_name_fold(user, folded, sizeof folded), "blocked", false,
@@ -313,6 +344,9 @@ json_t *directory_describe(const struct store *store, const char *user, int64_t 
 		directory_foreach(store, names, now_ms, keep_newest_groups, &newest);
 		directory_add_groups(json_object_get(person, "groups"), newest.groups);
 		json_decref(newest.groups);
+		directory_foreach(
+		    store, names, now_ms, add_client_groups,
+		    &(struct client_groups){accounts, json_object_get(person, "groups")});
 		directory_foreach(store, names, now_ms, add_to_description, person);
 	}
 	json_object_foreach (names, name, unused) {
@@ -324,8 +358,9 @@ json_t *directory_describe(const struct store *store, const char *user, int64_t 
 
 /* --- Expiring keys --------------------------------------------------------------------------- */
 
-/* A key that has a successor counts as replaced after this long without use. Outlasts a weekend. */
-#define REPLACED_AFTER_MS (3 * 86400000LL)
+/* A key that has a successor counts as replaced after this long without use. Allows for weekly
+ * jobs. */
+#define REPLACED_AFTER_MS (8 * 86400000LL)
 
 struct expiry_scan {
 	int64_t now_ms;

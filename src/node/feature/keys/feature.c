@@ -123,10 +123,21 @@ static void on_count_expiring_keys(struct feature_context *self, uint64_t id,
 static const struct feature_control controls[] = {
     {"auth", on_auth}, {"count-expiring-keys", on_count_expiring_keys}, {0}};
 
+/* The count is cached, because it scans all keys, and scrapes need no credential. */
 static void write_expiring_keys(struct exposition *x)
 {
-	exposition_write_value(x, NULL, NULL,
-	                       (double)count_expiring_keys(feature_context(&keys_feature)));
+	enum { CACHE_US = 3 * 1000 * 1000 };
+	static int64_t valid_until_us;
+	static size_t count;
+	const struct feature_context *self = feature_context(&keys_feature);
+	const struct api_host *api = self->host->api;
+	const int64_t now_us = api->ops->now_us(api->arg);
+
+	if (now_us >= valid_until_us) {
+		count = count_expiring_keys(self);
+		valid_until_us = now_us + CACHE_US;
+	}
+	exposition_write_value(x, NULL, NULL, (double)count);
 }
 
 /* clang-format off */
