@@ -1,8 +1,9 @@
 """Fetch metrics and other HTTP paths from a node."""
 
 import json
+import time
 
-from lab import HTTP_PORT, NoResponse
+from lab import HTTP_PORT, WAIT_TIMEOUT_S, NoResponse
 
 PORT = HTTP_PORT
 CURL_CANNOT_CONNECT = 7
@@ -50,10 +51,14 @@ def get(node, path, accept="text/plain"):
 
 
 class Metrics:
-    """One scrape."""
+    """One scrape. Status 503 is retried, because a brief stall of the node causes it."""
 
     def __init__(self, node):
+        deadline = time.monotonic() + WAIT_TIMEOUT_S
         code, self.text = get(node, "/metrics")
+        while code == 503 and time.monotonic() < deadline:
+            time.sleep(0.2)
+            code, self.text = get(node, "/metrics")
         assert code == 200, code
         self.samples = parse(self.text)
 

@@ -27,7 +27,7 @@ def replace(path, text):
 
 
 def expiry_alarms(node):
-    alarms = node.status()["alarms"]
+    alarms = node.wait_status()["alarms"]
     return " ".join(one["text"] for one in alarms if one["word"] == "certificate_expiring")
 
 
@@ -45,6 +45,10 @@ def wait_for_finding(node, level, text):
     wait_until(found, WAIT_TIMEOUT_S, f"doctor reports: {text}")
 
 
+def obsolete_issuer(authority):
+    return authority.redate(authority.issue("old-root.example.com")[0], 3650, left=-30)
+
+
 def test_public_certificate(tmp_path):
     """a node without TLS serves whatever the public certificate's state, and reports a missed renewal"""
     authority, path = Authority(str(tmp_path / "ca")), tmp_path / "public.pem"
@@ -54,9 +58,9 @@ def test_public_certificate(tmp_path):
         node = lab.serve().nodes[0]
         wait_for_alarm(node, "public.pem cannot be read")
 
-        def publish(days, left):
+        def publish(days, left, issuers=""):
             expiry = pytest.approx(time.time() + left * DAY_S, abs=1000)
-            replace(path, authority.redate(cert, days, left))
+            replace(path, authority.redate(cert, days, left) + issuers)
             wait_until(
                 lambda: Metrics(node).value(PUBLIC_EXPIRY) == expiry, WAIT_TIMEOUT_S, "the reload"
             )
@@ -69,7 +73,12 @@ def test_public_certificate(tmp_path):
         publish(90, left=-1)
         wait_for_finding(node, "failure", "expired at")
 
+        publish(6, left=4, issuers=obsolete_issuer(authority))
+        assert not expiry_alarms(node)
+
         valid = authority.redate(cert, 6, left=5)
+        replace(path, valid + authority.redate(authority.ca_file, 3650, left=-30))
+        wait_for_alarm(node, "remove an issuer")
         replace(path, valid + authority.redate(authority.ca_file, 3650, left=20))
         wait_for_alarm(node, "is valid only until")
         replace(path, valid + valid[:200])
@@ -82,9 +91,9 @@ def test_short_lived_node_certificate():
     """a node's short-lived certificate raises no alarm, and does not hide that its CA expires"""
     with Lab(1, mode="loopback", tls=True) as lab:
         node, authority = lab.nodes[0], lab.authority
-        node.settings.update(
-            authority.settings(*authority.issue(lab.fabric.address(node.host), days=1))
-        )
+        cert, key = authority.issue(lab.fabric.address(node.host), days=1)
+        replace(cert, pathlib.Path(cert).read_text() + obsolete_issuer(authority))
+        node.settings.update(authority.settings(cert, key))
         replace(authority.ca_file, authority.redate(authority.ca_file, 3650, left=20))
         node.start()
         lab.wait_serving()
@@ -106,7 +115,7 @@ def test_expiring_keys(tmp_path):
 
         def go_to_day(day):
             node.stop()
-            replace(clock, str(day * DAY_S))
+            replace(clock, str(int(day * DAY_S)))
             node.start()
             lab.wait_serving()
 
@@ -119,14 +128,18 @@ def test_expiring_keys(tmp_path):
 
         def expect(*names):
             wait_until(lambda: expiring() == set(names), WAIT_TIMEOUT_S, f"{names} are expiring")
-            assert Metrics(node).value("erlmcp_api_keys_expiring") == len(names)
+            wait_until(
+                lambda: Metrics(node).value("erlmcp_api_keys_expiring") == len(names),
+                WAIT_TIMEOUT_S,
+                "the metric agrees",
+            )
 
         idle, moved, late, blocked, active = (
             team.User(node, name, expires="90d")
             for name in ("idle", "moved", "late", "blocked", "active")
         )
         use(idle)
-        go_to_day(80)
+        go_to_day(77)
         team.create_key(node, "late", expires="90d")
         brief = team.User(node, "brief", expires="5d")
         for user in moved, blocked, active:
@@ -139,11 +152,13 @@ def test_expiring_keys(tmp_path):
         node.admin("user", "block", "blocked")
         expect("active")
 
-        go_to_day(84)
+        go_to_day(81)
         use(brief)
         use(late)
         expect("active", "late")
-        go_to_day(88)
+        go_to_day(88.5)  # a weekly job may still use the key
+        expect("active", "late")
+        go_to_day(89.5)
         expect("active")
         go_to_day(91)
         expect()
