@@ -224,6 +224,8 @@ def test_ingress():
             },
             "haproxy.enabled=true",
         ),
+        ({"service": {"type": "LoadBalancer"}, "haproxy": {"enabled": False}}, "/metrics"),
+        ({"service": {"type": "NodePort"}, "haproxy": {"enabled": False}}, "/metrics"),
         ({"ingress": {"enabled": True}, "auth": {"apiKeys": True}}, "needs ingress.host"),
     ],
 )

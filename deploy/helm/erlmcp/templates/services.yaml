@@ -21,6 +21,9 @@ kind: Service
 {{ include "erlmcp.metadata" (list . $name (dict "annotations" .Values.service.annotations)) }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if and (has .Values.service.type (list "LoadBalancer" "NodePort")) (not .Values.haproxy.enabled) }}
+  {{- fail "without HAProxy, the Service would serve /metrics outside the cluster: set haproxy.enabled=true, or set service.type=ClusterIP and use a proxy that refuses that path" }}
+  {{- end }}
   {{- with .Values.service.loadBalancerSourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
