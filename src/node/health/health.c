@@ -330,6 +330,13 @@ static json_t *encode_peers(const struct cluster_status *cluster)
 	return peers;
 }
 
+/* The report is public, so it lists the members only while the status page needs them to explain
+ * why there is no quorum. */
+static bool shows_peers(const struct health_inputs *v, const struct health *h)
+{
+	return !h->ready && !v->may_serve && !v->loading && !is_draining(v) && !is_stopping(v);
+}
+
 void health_json(const struct health_inputs *v, const struct health *h, struct buf *b)
 {
 	static const char *const sides[] = {"unknown", "minority", "majority"};
@@ -341,8 +348,7 @@ void health_json(const struct health_inputs *v, const struct health *h, struct b
 	                      (int)c->reachable, "needed", (int)c->needed, "leader", v->leader,
 	                      "alarms", (int)v->n_alarms, "uptime_ms", (json_int_t)v->uptime_ms);
 
-	/* The report is public, so it lists the members only while the status page needs them. */
-	if (!h->ready && !v->loading && json_object_set_new(j, "peers", encode_peers(c)) != 0) {
+	if (shows_peers(v, h) && json_object_set_new(j, "peers", encode_peers(c)) != 0) {
 		json_decref(j);
 		j = NULL;
 	}

@@ -162,7 +162,7 @@ static void assert_report_has(const struct health_inputs *v, const char *text, b
 	assert_int_equal(strstr(buf_text(&report), text) != NULL, expected);
 }
 
-TEST(only_an_unready_node_lists_its_peers)
+TEST(only_a_node_without_quorum_lists_its_peers)
 {
 	static const struct member_status members[] = {
 	    {.name = "a", .member = true, .self = true},
@@ -179,6 +179,9 @@ TEST(only_an_unready_node_lists_its_peers)
 	memcpy(cluster.members, members, sizeof members);
 	cluster.n_members = sizeof members / sizeof members[0];
 	assert_report_has(&v, "\"peers\"", false);
+	v.http_stalled = true;
+	assert_report_has(&v, "\"peers\"", false);
+	v.http_stalled = false;
 	cluster.state = CLUSTER_FENCED;
 	v.may_serve = false;
 	assert_report_has(&v,
@@ -186,6 +189,9 @@ TEST(only_an_unready_node_lists_its_peers)
 	                  "\"last_contact_ms\":7},{\"name\":\"c\",\"reachable\":false,"
 	                  "\"hears_this_node\":false,\"last_contact_ms\":null}]",
 	                  true);
+	v.draining = true;
+	assert_report_has(&v, "\"peers\"", false);
+	v.draining = false;
 	v.loading = true;
 	assert_report_has(&v, "\"peers\"", false);
 }
@@ -198,7 +204,7 @@ int main(void)
 	    cmocka_unit_test(unready_node_reports_the_reason),
 	    cmocka_unit_test(starting_node_stays_out_of_rotation),
 	    cmocka_unit_test(health_is_one_line_of_json),
-	    cmocka_unit_test(only_an_unready_node_lists_its_peers),
+	    cmocka_unit_test(only_a_node_without_quorum_lists_its_peers),
 	};
 
 	return RUN_TESTS(tests);
