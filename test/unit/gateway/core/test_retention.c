@@ -126,6 +126,18 @@ TEST(last_use_lasts_a_year)
 	assert_int_equal(put.expires_ms, NOW_MS + YEAR_MS);
 }
 
+TEST(key_use_lasts_14_days)
+{
+	const int64_t kept_ms = 14 * 86400000LL;
+	struct last_use uses;
+
+	last_use_init(&uses, NULL, &key_uses_table);
+	last_use_note(&uses, "0123456789ab", NULL);
+	last_use_close(&uses);
+	assert_int_equal(put.lifetime_ms, kept_ms);
+	assert_int_equal(put.expires_ms, NOW_MS + kept_ms);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -133,6 +145,7 @@ int main(void)
 	    cmocka_unit_test(notification_lasts_five_minutes),
 	    cmocka_unit_test(notice_of_a_subscription_lasts_five_minutes),
 	    cmocka_unit_test(last_use_lasts_a_year),
+	    cmocka_unit_test(key_use_lasts_14_days),
 	};
 
 	return RUN_TESTS(tests);
