@@ -530,7 +530,7 @@ class Lab:
 
     def make_fabric(self, n_nodes, mode, seed):
         if mode == "loopback":
-            return fabric.Loopback(n_nodes, None, self.program("epmd"))
+            return fabric.Loopback(n_nodes, None, os.path.join(self.programs, "epmd"))
         if reason := fabric.why_no_namespaces():
             return fabric.Loopback(n_nodes, reason, self.program("epmd"))
         if mode == "wire":
