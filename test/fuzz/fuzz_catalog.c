@@ -53,7 +53,7 @@ static void check_list(struct upstream *up, enum catalog_kind kind, struct bytes
 		json_auto_t *item = payload_expand(opaque, PAYLOAD_DEPTH_MAX - 2);
 
 		if (item != NULL)
-			upstream_add_entry(up, catalog, kind, item, NULL, false, notes);
+			upstream_add_entry(up, catalog, kind, item, (struct list_origin){0}, notes);
 	}
 	check_entries(catalog, kind);
 	catalog_free(catalog);

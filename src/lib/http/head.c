@@ -89,7 +89,7 @@ static struct http_text take_while(struct http_text *rest, const char *allowed)
 {
 	size_t len = 0;
 
-	while (len < rest->len && memchr(allowed, rest->at[len], strlen(allowed)) != NULL)
+	while (len < rest->len && rest->at[len] != '\0' && strchr(allowed, rest->at[len]) != NULL)
 		len++;
 	return take_bytes(rest, len);
 }

@@ -124,7 +124,8 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	json_decref(*notes);
 	*notes = json_object();
 	json_array_foreach (list, i, item)
-		upstream_add_entry(up, entries, kind, item, home, false, *notes);
+		upstream_add_entry(up, entries, kind, item, (struct list_origin){.home = home},
+		                   *notes);
 	if (kind == CATALOG_TOOL)
 		upstream_log_trusted_hints(up, entries);
 	if (kind == CATALOG_TOOL && !sessionless)

@@ -207,7 +207,7 @@ static void note_invalid_name(json_t *notes, const char *key, const json_t *name
 }
 
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
-                        json_t *item, const char *home, bool is_own, json_t *notes)
+                        json_t *item, struct list_origin origin, json_t *notes)
 {
 	struct catalog_entry_spec spec = {.kind = kind,
 	                                  .provider_validates = true,
@@ -227,7 +227,7 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		list_notes_add(notes, name, false, "omitted by a filter");
 		return;
 	}
-	differs = upstream_differs_from_pins(up, kind, item, home);
+	differs = upstream_differs_from_pins(up, kind, item, origin.home);
 	if (differs && pins_are_enforced(up->config->entry)) {
 		list_notes_add(notes, name, false, "withheld by the pins");
 		return;
@@ -238,7 +238,7 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		spec.definition = json_deep_copy(item);
 		defect = spec.definition == NULL
 		             ? NULL
-		             : adapt_definition(up, kind, spec.definition, is_own, differs);
+		             : adapt_definition(up, kind, spec.definition, origin.is_own, differs);
 		st = spec.definition == NULL ? ST_NOMEM : catalog_add(catalog, &spec, reason);
 		json_decref(spec.definition);
 	}

@@ -21,12 +21,18 @@ enum { UPSTREAM_WARNINGS_MAX = 5 /* logged for one upstream's conflicts */ };
 /* Return whether a definition, which may be NULL, is that of the gateway's own connect tool. */
 bool upstream_is_connect_tool(const json_t *definition);
 
+/* Whose list an item comes from. */
+struct list_origin {
+	const char *home; /* from upstream_list_home(); may be NULL */
+	bool is_own;      /* it is the client's own list */
+};
+
 /* Filter and repair a borrowed item of one of the upstream's lists, and add it to catalog. Changes
- * and defects are added to notes (upstream/catalog/list_notes.h), which may be NULL. is_own is true
- * for an item of the client's own list. If the upstream needs a login, any other tool loses its
- * readOnlyHint, which may hold only for another user. home is from upstream_list_home(). */
+ * and defects are added to notes (upstream/catalog/list_notes.h), which may be NULL. If the
+ * upstream needs a login, a tool that is not from the client's own list loses its readOnlyHint,
+ * which may hold only for another user. */
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
-                        json_t *item, const char *home, bool is_own, json_t *notes);
+                        json_t *item, struct list_origin origin, json_t *notes);
 
 /* Return a new definition of the gateway's connect tool, or NULL if out of memory. */
 json_t *upstream_connect_tool_new(const struct upstream *up);

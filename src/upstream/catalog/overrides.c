@@ -191,8 +191,11 @@ static void add_cached_entry(struct upstream *up, struct cached_overrides *cache
 	cached->bytes +=
 	    sizeof(struct catalog_entry) + footprint_of(definition) + 2 * payload_bytes(item).len;
 	if (!payload_is_opaque(item) || cached->bytes <= CACHE_BYTES_MAX)
-		upstream_add_entry(up, cached->entries, kind, definition,
-		                   upstream_list_home(cached->parsed, kind), true, NULL);
+		upstream_add_entry(
+		    up, cached->entries, kind, definition,
+		    (struct list_origin){.home = upstream_list_home(cached->parsed, kind),
+		                         .is_own = true},
+		    NULL);
 }
 
 static struct cached_overrides *parse_overrides(struct upstream *up, json_t *shared_tools,

@@ -277,6 +277,23 @@ static void check_searchable(const struct ruleset *r, const char *dir)
 		launcher_fail("cannot grant or hide %s: " NOT_RESPONDING, hung);
 }
 
+/* Add the entries of dir to paths. Returns false if dir cannot be listed. */
+static bool list_without_links(const char *dir, struct string_list *paths)
+{
+	DIR *stream = opendir(dir);
+	const struct dirent *entry;
+
+	if (stream == NULL)
+		return false;
+	while ((entry = readdir(stream)) != NULL) {
+		if (entry->d_type != DT_LNK && strcmp(entry->d_name, ".") != 0 &&
+		    strcmp(entry->d_name, "..") != 0)
+			string_list_add(paths, join(dir, entry->d_name));
+	}
+	(void)closedir(stream);
+	return true;
+}
+
 void ruleset_hide_private_files(struct ruleset *r, char *path)
 {
 	struct string_list pending = {0};
@@ -285,9 +302,7 @@ void ruleset_hide_private_files(struct ruleset *r, char *path)
 	string_list_add(&pending, path);
 	while (pending.n > 0) {
 		char *next = pending.items[--pending.n];
-		const struct dirent *entry;
 		struct stat st;
-		DIR *stream;
 
 		/* A grant of path itself takes effect even if path is hidden. */
 		if (lstat(next, &st) != 0 || (next != path && list_has(&r->hidden, next)))
@@ -298,17 +313,10 @@ void ruleset_hide_private_files(struct ruleset *r, char *path)
 			if (next != path)
 				continue;
 		}
-		stream = S_ISDIR(st.st_mode) ? opendir(next) : NULL;
-		/* Its files can still be opened by name, so it must not be granted as a whole. */
-		if (stream == NULL && S_ISDIR(st.st_mode))
+		/* The files of a directory that cannot be listed can still be opened by name, so it
+		 * must not be granted as a whole. */
+		if (S_ISDIR(st.st_mode) && !list_without_links(next, &pending))
 			string_list_add(&r->hidden, join(next, "*"));
-		while (stream != NULL && (entry = readdir(stream)) != NULL) {
-			if (entry->d_type != DT_LNK && strcmp(entry->d_name, ".") != 0 &&
-			    strcmp(entry->d_name, "..") != 0)
-				string_list_add(&pending, join(next, entry->d_name));
-		}
-		if (stream != NULL)
-			(void)closedir(stream);
 	}
 }
 

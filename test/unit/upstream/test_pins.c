@@ -52,7 +52,8 @@ static enum verdict classify(json_t *entry, const char *text)
 	enum verdict verdict = WITHHELD;
 
 	assert_int_equal(catalog_new(&catalog), ST_OK);
-	upstream_add_entry(&up, catalog, CATALOG_TOOL, item, NULL, true, NULL);
+	upstream_add_entry(&up, catalog, CATALOG_TOOL, item, (struct list_origin){.is_own = true},
+	                   NULL);
 	tool = catalog_at(catalog, CATALOG_TOOL, 0);
 	if (tool != NULL)
 		verdict = tool->read_only ? READ_ONLY : MUTATING;
