@@ -1,5 +1,5 @@
 # Installs, changes and upgrades an erlmcp cluster. See doc/guides/deploy-on-hosts.md.
-- name: Check the hosts and the secrets
+- name: Check everything, and show the plan
   hosts: erlmcp:erlmcp_balancers
   <<: &play
     become: true
@@ -7,11 +7,16 @@
     any_errors_fatal: true
   tasks:
     - ansible.builtin.import_role: {name: erlmcp, tasks_from: plan}
+    - ansible.builtin.import_role: {name: erlmcp, tasks_from: begin}
+      when: not ansible_check_mode
 
 # Together, because none of them may become ready without the others.
 - name: Start the nodes that are empty or stopped
   hosts: erlmcp_ordered
   <<: *play
+  pre_tasks: &unless_checking
+    - ansible.builtin.meta: end_play
+      when: ansible_check_mode
   tasks:
     - name: Select the nodes to start
       ansible.builtin.include_role: {name: erlmcp, tasks_from: node}
@@ -21,18 +26,45 @@
   hosts: erlmcp_balancers
   serial: 1
   <<: *play
+  pre_tasks: *unless_checking
   tasks:
     - ansible.builtin.import_role: {name: erlmcp, tasks_from: balancer}
 
-- name: Restart the nodes that have a new version or setting, one at a time
+- name: Restart the nodes that have a new version, setting or secret, one at a time
   hosts: erlmcp_ordered
   serial: 1
   <<: *play
+  pre_tasks: *unless_checking
   tasks:
-    - ansible.builtin.import_role: {name: erlmcp, tasks_from: restart}
+    - name: Select the nodes to restart
+      ansible.builtin.include_role: {name: erlmcp, tasks_from: node}
+      when: erlmcp_changes.restart and not erlmcp_plan.missing_nodes
 
-- name: Make the changes that need no restart
+- name: In a rotation, remove the old CA from the load balancers
+  hosts: erlmcp_balancers
+  serial: 1
+  <<: *play
+  vars: &second_round
+    erlmcp_second_round: "{{ not erlmcp_plan.missing_nodes }}"
+  pre_tasks: &if_rotating
+    - ansible.builtin.meta: end_play
+      when: ansible_check_mode or not erlmcp_plan.overlap or erlmcp_plan.missing_nodes | length > 0
+  tasks:
+    - ansible.builtin.import_role: {name: erlmcp, tasks_from: balancer}
+
+- name: In a rotation, restart the nodes without the old cookie and CA
+  hosts: erlmcp_ordered
+  serial: 1
+  <<: *play
+  vars: *second_round
+  pre_tasks: *if_rotating
+  tasks:
+    - ansible.builtin.import_role: {name: erlmcp, tasks_from: node}
+
+- name: Make the remaining changes, which need no restart
   hosts: erlmcp_ordered
   <<: *play
+  vars: *second_round
+  pre_tasks: *unless_checking
   tasks:
     - ansible.builtin.import_role: {name: erlmcp, tasks_from: finish}

@@ -5,37 +5,39 @@ the files would look like a new change.
 """
 
 import base64
-import json
 import os
+import sys
 from pathlib import Path
 
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from erlmcp_planning import deployments  # noqa: E402
+
 
 class ActionModule(ActionBase):
     def run(self, tmp=None, task_vars=None):
         super().run(tmp, task_vars)
-        arguments = self._task.args
-        path = Path(arguments["record"])
-        record = json.loads(path.read_text()) if path.exists() else {}
+        plan = task_vars["erlmcp_plan"]
+        path = Path(plan["record"])
         files = {
             os.path.relpath(file["dest"], "/etc/erlmcp"): base64.b64encode(
                 Path(file["src"]).read_bytes()
             ).decode()
-            for file in arguments["files"]
+            for file in plan["revision_files"]
         }
         result = self._execute_module(
             module_args={
-                **arguments,
                 "files": files,
-                "record": record,
-                "if_revision": str(arguments["if_revision"]),
+                "record": deployments.read_record(path),
+                "if_revision": str(self._templar.template(task_vars["erlmcp_if_revision"])),
+                "allow_lockout": self._templar.template(task_vars["erlmcp_allow_lockout"]),
             },
             task_vars=task_vars,
         )
-        if result.get("record", record) != record:
-            path.write_text(json.dumps(result["record"], sort_keys=True) + "\n")
+        if "record" in result:
+            deployments.update_record(path, result["record"])
         if result.get("changed"):
             Display().display(result["msg"])
         return result

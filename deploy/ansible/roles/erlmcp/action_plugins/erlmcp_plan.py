@@ -1,41 +1,26 @@
 """Decides, on the operator's machine and before any host changes, whether a run is safe.
 
-It reads the role's variables and each host's erlmcp_found, creates the secrets of a new cluster and
-issues certificates. The result has paths and checksums, but no secrets.
+It reads the role's variables and each host's erlmcp_found, and prepares the secrets in a working
+copy. The result has paths and checksums, but no secrets.
 """
 
 import hashlib
-import json
 import os
 import re
-import secrets
-import subprocess
+import sys
+import tempfile
 from pathlib import Path
 
-from ansible.errors import AnsibleActionFail
+from ansible import constants
+from ansible.errors import AnsibleError
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
-MAKE_CERTIFICATES = Path(__file__).resolve().parents[5] / "scripts/make-certificates.sh"
-RENEWAL_SECONDS = 90 * 86400
-RB_007 = "RB-007 (doc/runbooks/RB-007-full-cluster-outage.md)"
-ADOPTION_NEEDS = (
-    "ERLMCP_NODE_NAME",
-    "ERLANG_COOKIE",
-    "ERLMCP_DIST_TLS_CA_FILE",
-    "ERLMCP_HTTP_TLS_CERT_FILE",
-)
-
-
-def require(condition, message):
-    if not condition:
-        raise AnsibleActionFail(message)
-
-
-def fingerprint(secret):
-    """Must equal fingerprint() in library/erlmcp_inspect.py."""
-    return hashlib.pbkdf2_hmac("sha256", secret.encode(), b"erlmcp", 10000).hex()
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from erlmcp_planning import PlanError, certificates, deployments, members, require  # noqa: E402
+from erlmcp_planning.secrets_directory import SecretsDirectory, parse_rotations  # noqa: E402
+from erlmcp_planning.working_copy import WorkingCopy  # noqa: E402
 
 
 def checksum(path):
@@ -66,7 +51,12 @@ def pin_files(servers):
     return sorted(names)
 
 
-def check_settings(host, settings):
+def check_settings(host, found, settings):
+    require(
+        not found["active"] or str(settings.get("ERLMCP_HTTP_PORT", 8080)) == found["http_port"],
+        f"ERLMCP_HTTP_PORT is {found['http_port']} on {host}. The load balancers use one port for "
+        "all nodes, so stop the nodes before you change it.",
+    )
     for name, value in settings.items():
         require(
             re.fullmatch(r"\w+", name)
@@ -78,109 +68,18 @@ def check_settings(host, settings):
         "ERLANG_COOKIE" not in settings,
         "Move ERLANG_COOKIE from erlmcp_settings to the file named cookie in erlmcp_secrets_dir.",
     )
-
-
-def check_members(nodes, names):
-    for host, found in nodes.items():
-        if found["has_data"] and found["manual_settings"]:
-            missing = [name for name in ADOPTION_NEEDS if name not in found["manual_settings"]]
-            require(
-                not missing,
-                f"Cannot adopt {host}: /etc/erlmcp/erlmcp.env does not set {', '.join(missing)}. "
-                "Enable TLS (doc/guides/tls.md) and move these settings to that file first.",
-            )
-        require(
-            not found["active"] or found["node_name"],
-            f"Cannot adopt {host}: move its settings to /etc/erlmcp/erlmcp.env first.",
-        )
-        require(
-            not found["has_data"] or found["node_name"] in (None, names[host]),
-            f"{host} is the node {found['node_name']}, not {names[host]}. Set erlmcp_node_name for that host.",
-        )
-    statuses = {
-        host: found["status"]
-        for host, found in nodes.items()
-        if found["active"] and found["status"].get("cluster_id")
-    }
-    clusters = {host: status["cluster_id"] for host, status in statuses.items()}
     require(
-        len(set(clusters.values())) <= 1,
-        f"The hosts belong to different clusters: {clusters}. Check the inventory, then see RB-010.",
+        "ERLMCP_PREVIOUS_COOKIE" not in settings,
+        "Remove ERLMCP_PREVIOUS_COOKIE from erlmcp_settings, and use -e erlmcp_rotate=cookie.",
     )
-    for name in {name for status in statuses.values() for name in status["members"]} - set(
-        names.values()
-    ):
-        Display().warning(
-            f"{name} is a member, but not in the inventory. To remove it, run `erlmcp-admin cluster leave {name}`."
-        )
-
-
-def check_data(nodes):
-    empty = [host for host, found in nodes.items() if not found["has_data"]]
-    intact = len(nodes) - len(empty)
-    # A restored or growing cluster has fewer voters than the inventory has hosts.
-    growing = any(
-        found["status"].get("serving") and 2 * intact > found["status"]["voters"]
-        for found in nodes.values()
-    )
-    require(
-        intact > len(empty) or growing,
-        f"{len(empty)} of {len(nodes)} hosts have no data ({', '.join(empty)}), so the cluster has lost its quorum. Follow {RB_007}.",
-    )
-
-
-def create_secrets(directory):
-    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-    for name, secret in (
-        ("cookie", secrets.token_hex(32)),
-        ("secrets.key", secrets.token_urlsafe(32)),
-    ):
-        if not (directory / name).exists():
-            (directory / name).touch(mode=0o600)
-            (directory / name).write_text(secret + "\n")
-
-
-def expires_within(certificate, seconds):
-    return (
-        subprocess.run(
-            ["openssl", "x509", "-in", certificate, "-checkend", str(seconds)], capture_output=True
-        ).returncode
-        != 0
-    )
-
-
-def issue_certificates(directory, hosts, public_name):
-    """Issue the certificates that are missing or expire soon, and the CA if there is none. Returns whether there were any."""
-    if (directory / "ca.pem").exists() and not (directory / "ca.key").exists():
-        for host in hosts:
-            require(
-                (directory / f"{host}.key").exists()
-                and not expires_within(directory / f"{host}.pem", 0),
-                f"{directory} has no valid {host}.pem and {host}.key, and no ca.key to issue them with. Add either.",
-            )
-        return False
-    due = [
-        f"{host},{public_name}"
-        for host in sorted(hosts)
-        if not (directory / f"{host}.key").exists()
-        or expires_within(directory / f"{host}.pem", RENEWAL_SECONDS)
-    ]
-    if due:
-        key = directory / "ca.key"
-        require(
-            not key.exists() or not key.read_bytes().startswith(b"$ANSIBLE_VAULT"),
-            f"Cannot issue certificates: {key} is encrypted. Run `ansible-vault decrypt` on it and on the .pem files for this run.",
-        )
-        result = subprocess.run(
-            [MAKE_CERTIFICATES, directory, *due], capture_output=True, text=True
-        )
-        require(result.returncode == 0, f"Cannot issue certificates: {result.stderr}")
-    return bool(due)
 
 
 class ActionModule(ActionBase):
     def variable(self, name):
         return self._templar.template(self.variables[name])
+
+    def flag(self, name):
+        return boolean(self.variable(name))
 
     def path(self, name):
         return Path(self.variables["inventory_dir"], os.path.expanduser(name))
@@ -189,7 +88,15 @@ class ActionModule(ActionBase):
         require(self.path(name).is_file(), f"The file {self.path(name)} does not exist.")
         return self.path(name)
 
+    def decrypted_copy(self, variable):
+        """Copy the file that a variable names to the working directory."""
+        source = self._loader.get_real_file(str(self.existing_file(self.variable(variable))))
+        (self.work / variable).write_bytes(Path(source).read_bytes())
+        self._loader.cleanup_tmp_file(source)
+        return self.work / variable
+
     def inspections(self, group):
+        """Return erlmcp_found of a group's reachable hosts, and the names of the others."""
         found = {
             host: self.variables["hostvars"][host].get("erlmcp_found")
             for host in self.variables["groups"].get(group, [])
@@ -198,7 +105,46 @@ class ActionModule(ActionBase):
             all(found.values()),
             "The playbook must inspect every host, so it cannot run with --limit.",
         )
-        return found
+        for host in found:
+            # Facts outrank the inventory, so a host could use one to request any of our files.
+            facts = self.variables["hostvars"][host].get("ansible_facts", {})
+            require(
+                not any(name.startswith(("erlmcp_", "inventory_")) for name in facts),
+                f"{host} has tried to set a variable of the playbook. It may be compromised.",
+            )
+        unreachable = [host for host in found if "has_data" not in found[host]]
+        return {host: found[host] for host in found if host not in unreachable}, unreachable
+
+    def find_hosts(self):
+        self.nodes, nodes_down = self.inspections("erlmcp")
+        self.balancers, balancers_down = self.inspections("erlmcp_balancers")
+        self.names = self.variable("erlmcp_nodes")
+        require(
+            len(self.nodes) > len(nodes_down),
+            f"Cannot reach {', '.join(nodes_down)}. The playbook needs a majority of the nodes.",
+        )
+        members.check_members(self.nodes, self.names)
+        unlisted = members.find_unlisted(self.nodes, self.names)
+        for name in unlisted:
+            Display().warning(
+                f"{name} is a member, but not in the inventory. To remove it, run `erlmcp-admin cluster leave {name}`."
+            )
+        self.unreachable = sorted({*nodes_down, *balancers_down})
+        self.missing_nodes = nodes_down + unlisted
+        self.missing = self.unreachable + unlisted
+
+    def require_all_hosts(self, option):
+        require(
+            not self.missing,
+            f"{option} needs all hosts, but cannot reach {', '.join(self.missing)}.",
+        )
+
+    def find_proxies(self):
+        proxies = {source for found in self.balancers.values() for source in found["sources"]}
+        # A missing host cannot report its addresses, and dropping them would need a restart.
+        if self.missing:
+            proxies.update(proxy for found in self.nodes.values() for proxy in found["proxies"])
+        return sorted(proxies)
 
     def describe_inputs(self):
         for name in ("erlmcp_public_name", "erlmcp_package"):
@@ -213,8 +159,12 @@ class ActionModule(ActionBase):
         )
         extra = [self.existing_file(name) for name in self.variable("erlmcp_extra_files")]
         nodejs = self.variable("erlmcp_nodejs")
+        package = self.existing_file(self.variable("erlmcp_package"))
         return {
-            "package": describe_upload(self.existing_file(self.variable("erlmcp_package"))),
+            "package": {
+                **describe_upload(package),
+                "version": deployments.package_version(package),
+            },
             "nodejs": None
             if nodejs in ("distribution", "none")
             else describe_upload(self.existing_file(nodejs)),
@@ -228,122 +178,173 @@ class ActionModule(ActionBase):
         }
 
     def should_bootstrap(self, nodes, record):
-        if boolean(self.variable("erlmcp_await_restore")):
+        if self.flag("erlmcp_await_restore"):
+            self.require_all_hosts("erlmcp_await_restore")
             require(
                 not any(found["active"] for found in nodes.values()),
                 "erlmcp_await_restore is set, but members are running.",
             )
             return False
         if any(found["has_data"] for found in nodes.values()):
-            check_data(nodes)
+            members.check_data(nodes, len(self.names))
             return False
+        self.require_all_hosts("A new cluster")
         require(
-            not record.exists() or json.loads(record.read_text())["revision"] == 0,
-            f"No host has data, but {record} shows that there was a cluster. Follow {RB_007}. To start over, delete that file.",
+            not record.exists() or deployments.read_record(record).get("revision") == 0,
+            f"No host has data, but {record} shows that there was a cluster. Follow {members.RB_007}. To start over, delete that file.",
         )
         require(
-            boolean(self.variable("erlmcp_bootstrap")),
-            f"No host has data. To create a cluster, add -e erlmcp_bootstrap=true. If there was one, follow {RB_007}.",
+            self.flag("erlmcp_bootstrap"),
+            f"No host has data. To create a cluster, add -e erlmcp_bootstrap=true. If there was one, follow {members.RB_007}.",
         )
         require(
             len(nodes) >= 3, f"The group erlmcp has {len(nodes)} hosts; a cluster needs at least 3."
         )
         return True
 
-    def check_secrets(self, directory, nodes, bootstrap):
-        for name in ("cookie", "secrets.key", "ca.pem"):
-            path = directory / name
-            installed = {
-                host: found["fingerprints"][name]
-                for host, found in nodes.items()
-                if name in found["fingerprints"]
-            }
-            if bootstrap and not installed and not path.exists():
-                continue
+    def rotate_secrets(self, secrets, host):
+        requested = parse_rotations(self.variable("erlmcp_rotate"))
+        if requested:
+            self.require_all_hosts("erlmcp_rotate")
             require(
-                path.is_file(),
-                f"{path} is missing. Restore it from your copy: a new one would not fit the cluster.",
+                any(found["active"] for found in self.nodes.values()),
+                "erlmcp_rotate needs a running cluster. Run the playbook without it first.",
             )
-            decrypted = self._loader.get_real_file(str(path))
-            secret = Path(decrypted).read_text().strip()
-            self._loader.cleanup_tmp_file(decrypted)
-            require(secret, f"{path} is empty. Restore it from your copy.")
-            require(
-                "PRIVATE KEY" not in secret,
-                f"{path} contains a private key, which must not reach the hosts. Move it to ca.key.",
-            )
-            others = [host for host in installed if installed[host] != fingerprint(secret)]
-            require(
-                not others,
-                f"{path} differs from the one on {', '.join(others)}. Check that this directory belongs to this cluster. "
-                "After a rotation on the hosts, update your copy.",
-            )
+        secrets.rotate(requested, host)
+        immediately = self.variable("erlmcp_delete_old_keys") == "now"
+        if immediately or self.flag("erlmcp_delete_old_keys"):
+            self.require_all_hosts("erlmcp_delete_old_keys")
+            secrets.delete_old_keys(immediately)
 
-    def prepare_certificates(self, directory, hosts):
+    def prepare_secrets(self, bootstrap):
+        original, copy = self.path(self.variable("erlmcp_secrets_dir")), self.work / "secrets"
+        WorkingCopy(original, copy, self._loader._vault, AnsibleError).create()
+        secrets = SecretsDirectory(copy, original, self.nodes)
+        secrets.check(bootstrap, self.flag("erlmcp_allow_downgrade"))
+        if bootstrap:
+            secrets.create()
+        hosts = {name.split("@")[-1] for name in self.names.values()}
+        self.rotate_secrets(secrets, min(hosts))
         public_name = self.variable("erlmcp_public_name")
-        certificate, key = self.variable("erlmcp_public_certificate"), self.variable(
-            "erlmcp_public_key"
-        )
+        has_public = self.variable("erlmcp_public_certificate") or self.flag("erlmcp_certbot")
+        if self.variables["groups"].get("erlmcp_balancers") and not has_public:
+            hosts.add(public_name)
+        secrets.prepare_certificates(hosts, public_name)
+        if not secrets.steps:
+            (copy / "ca.key").unlink(missing_ok=True)  # a killed run would leave it behind
+        return {
+            "secrets": str(copy),
+            "secrets_original": str(original),
+            "secrets_steps": secrets.steps,
+            "secrets_changed": bootstrap or bool(secrets.steps),
+            "only_resumed": secrets.only_resumed,
+            "has_old_keys": bool(secrets.old_keys()),
+            "replaces_ca": secrets.is_rotating("ca.pem"),
+            "overlap": [
+                name
+                for name in ("cookie", "ca.pem")
+                if secrets.needs_overlap(name, bool(self.missing_nodes))
+            ],
+        }
+
+    def check_public_chain(self, chain, label):
+        authorities = [self.work / "secrets/ca.pem"]
+        if self.variable("erlmcp_public_ca"):
+            authorities.append(self.decrypted_copy("erlmcp_public_ca"))
+        certificates.check_public(chain, label, self.variable("erlmcp_public_name"), authorities)
+
+    def check_certbot(self):
+        chain, directory = self.work / "certbot.pem", self.variable("erlmcp_certbot_dir")
+        for host, found in self.balancers.items():
+            require(
+                found["certbot_certificate"],
+                f"{host} has no certificate in {directory}. Run `certbot certonly` there first.",
+            )
+            chain.write_text(found["certbot_certificate"])
+            try:
+                self.check_public_chain(chain, f"in {directory} on {host}")
+            except PlanError as error:
+                # A failed renewal on one host must not block all changes.
+                if found["certbot_certificate"] != found["public_certificate"]:
+                    raise
+                Display().warning(str(error))
+            if host not in self.nodes:
+                Display().warning(
+                    f"{host} has no node that could watch Certbot's certificate. Monitor its expiry yourself."
+                )
+
+    def prepare_public_certificate(self):
+        """Return the sources of the chain and the key, for action_plugins/erlmcp_send.py."""
+        supplied = self.variable("erlmcp_public_certificate")
         require(
-            bool(certificate) == bool(key),
+            bool(supplied) == bool(self.variable("erlmcp_public_key")),
             "Set both erlmcp_public_certificate and erlmcp_public_key, or neither.",
         )
+        if self.flag("erlmcp_certbot"):
+            require(not supplied, "Set either erlmcp_certbot or erlmcp_public_certificate.")
+            self.check_certbot()
+            directory = self.variable("erlmcp_certbot_dir")
+            return [{"remote_src": f"{directory}/{name}.pem"} for name in ("fullchain", "privkey")]
+        if not supplied:
+            stem = self.work / "secrets" / self.variable("erlmcp_public_name")
+            return {"src": f"{stem}.pem"}, {"src": f"{stem}.key"}
+        chain = self.decrypted_copy("erlmcp_public_certificate")
+        key = self.decrypted_copy("erlmcp_public_key")
+        certificates.remove_keys(chain)
+        self.check_public_chain(chain, supplied)
+        problem = certificates.key_problem(chain, key)
+        require(not problem, f"Cannot use the public certificate {supplied}: {problem}.")
+        if not self.flag("erlmcp_allow_downgrade"):
+            certificates.check_not_older(chain, self.work / "secrets/ca.pem", self.balancers)
+        for warning in certificates.expiry_warnings(chain, supplied):
+            Display().warning(warning)
+        return {"src": str(chain)}, {"src": str(key)}
+
+    def plan(self):
+        self.find_hosts()
+        hosts, record = {**self.nodes, **self.balancers}, self.path(
+            self.variable("erlmcp_revision_file")
+        )
+        bootstrap = self.should_bootstrap(self.nodes, record)
+        deployment = deployments.check_current(
+            deployments.read_record(record).get("deployment", {}),
+            hosts,
+            self.variable("erlmcp_if_deployment"),
+        )
+        inputs = self.describe_inputs()
+        if not self.flag("erlmcp_allow_downgrade"):
+            deployments.check_no_downgrade(inputs["package"]["version"], self.nodes)
+        for host, found in self.nodes.items():
+            check_settings(host, found, self.variables["hostvars"][host].get("erlmcp_settings", {}))
+        secrets = self.prepare_secrets(bootstrap)
+        public_certificate, public_key = self.prepare_public_certificate()
+        await_restore = self.flag("erlmcp_await_restore")
+        serving = any(found["status"].get("serving") for found in self.nodes.values())
+        starting = not await_restore and not all(found["active"] for found in self.nodes.values())
         return {
-            "changed": issue_certificates(
-                directory, hosts if certificate else hosts | {public_name}, public_name
-            ),
-            "public_certificate": str(
-                self.existing_file(certificate or directory / f"{public_name}.pem")
-            ),
-            "public_key": str(self.existing_file(key or directory / f"{public_name}.key")),
+            **inputs,
+            **secrets,
+            "public_certificate": public_certificate,
+            "public_key": public_key,
+            "bootstrap": bootstrap,
+            "await_restore": await_restore,
+            "serving": serving,
+            "serves_before_restarts": serving or starting,
+            "order": members.restart_order(self.nodes),
+            "reachable": list(hosts),
+            "unreachable_hosts": self.unreachable,
+            "missing_nodes": self.missing_nodes,
+            "proxies": self.find_proxies(),
+            "record": str(record),
+            "deployment": deployment,
         }
 
     def run(self, tmp=None, task_vars=None):
         super().run(tmp, task_vars)
         self.variables = task_vars
-        require(
-            not task_vars["ansible_check_mode"],
-            "The playbook does not support --check. `erlmcp-admin diff` previews changed files.",
-        )
-        nodes, names, inputs = (
-            self.inspections("erlmcp"),
-            self.variable("erlmcp_nodes"),
-            self.describe_inputs(),
-        )
-        proxies = sorted(
-            {
-                source
-                for found in self.inspections("erlmcp_balancers").values()
-                for source in found["sources"]
-            }
-        )
-        directory, record = self.path(self.variable("erlmcp_secrets_dir")), self.path(
-            self.variable("erlmcp_revision_file")
-        )
-        for host in nodes:
-            check_settings(host, task_vars["hostvars"][host].get("erlmcp_settings", {}))
-        check_members(nodes, names)
-        bootstrap = self.should_bootstrap(nodes, record)
-        self.check_secrets(directory, nodes, bootstrap)
-        if bootstrap:
-            create_secrets(directory)
-            record.write_text('{"revision": 0}\n')
-        certificates = self.prepare_certificates(
-            directory, {name.split("@")[-1] for name in names.values()}
-        )
-        # A node that an earlier run left unready comes first, because the cluster can spare no other.
-        order = sorted(
-            nodes,
-            key=lambda host: [
-                bool(nodes[host]["status"].get(key)) for key in ("serving", "leader")
-            ],
-        )
-        return {
-            **inputs,
-            **certificates,
-            "bootstrap": bootstrap,
-            "order": order,
-            "proxies": proxies,
-            "secrets": str(directory),
-            "revision_record": str(record),
-        }
+        # Only the operator can read this directory, and Ansible removes it when it exits.
+        self.work = Path(tempfile.mkdtemp(dir=constants.DEFAULT_LOCAL_TMP))
+        try:
+            return self.plan()
+        except PlanError as error:
+            return {"failed": True, "msg": str(error)}

@@ -5,12 +5,12 @@ erlmcp_public_name: ""
 erlmcp_public_port: 443
 # Required: erlmcp's Debian package (.deb), or its archive (.tar.gz) for other distributions.
 erlmcp_package: ""
-# "distribution", "none", or the path of a binary archive of Node.js.
+# The path of a binary archive of Node.js (recommended), "distribution" or "none".
 erlmcp_nodejs: distribution
 
 erlmcp_servers_file: servers.json
 erlmcp_rules_file: rules.json
-# The playbook records here which revision it last applied. Commit it with the two files.
+# The playbook records here its last revision and deployment. Commit it with your other files.
 erlmcp_revision_file: revision.json
 # Holds cookie, secrets.key, ca.pem, ca.key, and NAME.pem and NAME.key for each host.
 erlmcp_secrets_dir: secrets
@@ -18,6 +18,10 @@ erlmcp_secrets_dir: secrets
 # The certificate chain and key that clients see. By default, the cluster's CA issues them.
 erlmcp_public_certificate: ""
 erlmcp_public_key: ""
+# Instead, use the certificate that Certbot keeps for erlmcp_public_name on each load balancer.
+erlmcp_certbot: false
+# The root certificate for either, if your machine does not trust it.
+erlmcp_public_ca: ""
 
 # Environment variables of the nodes: any setting, and the variables that your servers file uses.
 # They override the playbook's own, which are in ../vars/main.yml.
@@ -39,6 +43,14 @@ erlmcp_bootstrap: false
 erlmcp_await_restore: false
 # Replace this revision, although the playbook did not apply it.
 erlmcp_if_revision: ""
+# Replace this deployment, although your files do not record it.
+erlmcp_if_deployment: ""
+# Accept an older version of erlmcp, an older public certificate, or secrets keys that were deleted.
+erlmcp_allow_downgrade: false
+# Replace secrets: "all", or some of "secrets-key,cookie,ca" (doc/operations/rotating-secrets.md).
+erlmcp_rotate: ""
+# Remove all but the newest secrets key. "now" does not wait until stored results have expired.
+erlmcp_delete_old_keys: false
 # Accept rules that lock out most of the active users.
 erlmcp_allow_lockout: false
 

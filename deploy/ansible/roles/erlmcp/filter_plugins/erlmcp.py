@@ -5,7 +5,7 @@ import re
 from ansible.errors import AnsibleFilterError
 
 # erlmcp_inspect recognizes the playbook's files by this line.
-HEADER = "# Managed by Ansible. The next run of the playbook overwrites any edit.\n"
+HEADER = "# Written by erlmcp's Ansible playbook. Its next run overwrites any edit.\n"
 
 
 def node_names(hosts, hostvars):
@@ -42,6 +42,12 @@ def haproxy(text, addresses, node_port, public_port):
             r"^defaults\n",
             "defaults\n\toption idle-close-on-response\n"
             "\tdefault-server ssl verify required ca-file /etc/haproxy/erlmcp-ca.pem\n",
+        ),
+        # Tells library/erlmcp_balancer.py whether the process from before a reload has responded.
+        (
+            r"^frontend mcp\n",
+            "frontend mcp\n"
+            "\thttp-after-response set-header Erlmcp-Proxy-Process %pid if { src 127.0.0.1 }\n",
         ),
         (r"bind :8443 ", f"bind :{public_port} "),
         # The interval also limits the TLS handshake of a health check. The ALPN name lets that

@@ -4,6 +4,9 @@
 `files` maps relative paths to base64. `record` is the result of the last apply: the `revision`, its
 `time_ms` (a restore can reuse a number) and the `checksum` of the files. Its revision is 0 after a
 bootstrap, and it is empty for an adopted cluster. Returns the new `record`.
+
+In check mode, it returns a `preview` and the `outcome`: unchanged, accepted, or rejected for a reason
+that a restart might remove.
 """
 
 import base64
@@ -21,6 +24,7 @@ APPLY = ["apply", "--servers", "servers.json", "--rules", "rules.json"]
 # No quorum, a state version that is about to rise, an unknown outcome, or another change came first.
 # Each attempt starts from the history, so it cannot apply twice.
 RETRIED_EXIT_CODES = (2, 3, 4, 5)
+REJECTED = 1
 ATTEMPTS = 10
 # The record takes the place of the base that `erlmcp-admin show` writes into a file. The files may
 # have comments and trailing commas, so they cannot be parsed as JSON.
@@ -44,13 +48,20 @@ def read_history(module):
     return {entry["number"]: entry for entry in json.loads(admin(module, "history", "--json"))}
 
 
+def is_unchanged(output):
+    return re.search(r"^unchanged: ", output, re.MULTILINE)
+
+
+def preview_of(output):
+    return output.split("The change can be applied.")[0]
+
+
 def require_equal_files(module, current):
     output = admin(module, *APPLY, "--dry-run", check=False)
-    if not re.search(r"^unchanged: ", output, re.MULTILINE):
-        preview = output.split("The change can be applied.")[0]
+    if not is_unchanged(output):
         module.fail_json(
             msg=f"Not applied: revision {current} is in force, and it did not come from your files.\n"
-            f"{admin(module, 'history')}\nYour files would change it as follows:\n{preview}\n"
+            f"{admin(module, 'history')}\nYour files would change it as follows:\n{preview_of(output)}\n"
             "Bring your files up to date with `erlmcp-admin show`.\n"
             f"To replace that revision with them, add -e erlmcp_if_revision={current}."
         )
@@ -65,7 +76,7 @@ def apply(module, checksum):
         record.get("time_ms"),
     )
     if ours and record["checksum"] == checksum:
-        return {"changed": False}
+        return {"outcome": "unchanged"}
     # A new cluster adopts the nodes' files without trying the servers.
     unchecked = record.get("revision") == 0 and all(
         entry["via"] == "file" for entry in history.values()
@@ -74,9 +85,13 @@ def apply(module, checksum):
         options = ["--if-revision", str(current)]
         options += ["--check-all"] if unchecked else []
         options += ["--allow-lockout"] if module.params["allow_lockout"] else []
+        options += ["--dry-run"] if module.check_mode else []
         output = admin(module, *APPLY, *options)
     else:
         output = require_equal_files(module, current)
+    if module.check_mode:
+        outcome = "unchanged" if is_unchanged(output) else "accepted"
+        return {"outcome": outcome, "preview": preview_of(output)}
     outcome, number = re.findall(r"^(applied|unchanged): revision (\d+)", output, re.MULTILINE)[-1]
     return {
         "changed": outcome == "applied",
@@ -103,6 +118,8 @@ def stage_and_apply(module):
         try:
             module.exit_json(**apply(module, checksum))
         except AdminError as error:
+            if module.check_mode and error.code == REJECTED and "--allow-lockout" not in str(error):
+                module.exit_json(outcome="rejected", preview=str(error))
             if error.code not in RETRIED_EXIT_CODES or attempt == ATTEMPTS:
                 module.fail_json(msg=f"Cannot apply the servers and rules:\n{error}")
         time.sleep(2)
@@ -115,7 +132,8 @@ def main():
             "record": {"type": "dict"},
             "if_revision": {},
             "allow_lockout": {"type": "bool"},
-        }
+        },
+        supports_check_mode=True,
     )
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)

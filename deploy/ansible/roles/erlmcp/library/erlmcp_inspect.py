@@ -1,7 +1,6 @@
 #!/usr/bin/python
 """Describes a host without changing it. Secrets are returned only as fingerprints."""
 
-import hashlib
 import json
 import re
 import shutil
@@ -9,17 +8,30 @@ import socket
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
+from ansible.module_utils.erlmcp_host import (
+    CHECKSUM,
+    PACKAGE,
+    PUBLIC_CERTIFICATE,
+    SETTINGS,
+    fingerprints,
+    parse_settings,
+    read_deployment,
+    read_text,
+    split_certificates,
+)
 
+COOKIES = ("ERLANG_COOKIE", "ERLMCP_PREVIOUS_COOKIE")
+# The first lines of the erlmcp.env that this playbook and that of 0.6.0 write.
+HEADERS = ("# Written by erlmcp's Ansible playbook", "# Managed by Ansible")
 SERVICE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
-def read(path):
-    return Path(path).read_text(encoding="utf-8").strip() if path and Path(path).is_file() else ""
-
-
-def fingerprint(secret):
-    """Must equal fingerprint() in action_plugins/erlmcp_plan.py."""
-    return hashlib.pbkdf2_hmac("sha256", secret.encode(), b"erlmcp", 10000).hex()
+def installed_version(module):
+    if shutil.which("dpkg-query"):
+        version = module.run_command(["dpkg-query", "--show", "erlmcp"])[1].split()[1:]
+        if version:
+            return version[0]
+    return module.run_command(["/usr/bin/erlmcp", "version"])[1].partition(" ")[2].strip()
 
 
 def query_status(module):
@@ -31,26 +43,22 @@ def query_status(module):
         "serving": status["serving"],
         "cluster_id": status["cluster_id"],
         "leader": status["leader"] == status["node"],
+        "key_rotation": status.get("key_rotation"),
         "voters": status["quorum"]["configured"],
         "members": [member["name"] for member in status["members"] if member["member"]],
     }
 
 
 def inspect_node(module):
-    text = read("/etc/erlmcp/erlmcp.env")
-    settings = {
-        name: value
-        for name, _, value in re.findall(
-            r"""^[ \t]*(\w+)=(["']?)(.*?)\2[ \t]*$""", text, re.MULTILINE
-        )
-    }
+    text = read_text(SETTINGS)
+    settings = parse_settings(text)
     installed = Path("/usr/bin/erlmcp-admin").exists()
     has_data = Path(settings.get("ERLMCP_DATA_DIR", "/var/lib/erlmcp"), "raft/metadata1").exists()
     status = query_status(module) if installed else {}
     secrets = {
-        "cookie": settings.get("ERLANG_COOKIE"),
-        "ca.pem": read(settings.get("ERLMCP_DIST_TLS_CA_FILE")),
-        "secrets.key": read(settings.get("ERLMCP_SECRETS_KEY_FILE")),
+        "cookie": "\n".join(settings.get(name, "") for name in COOKIES),
+        "ca.pem": read_text(settings.get("ERLMCP_DIST_TLS_CA_FILE")),
+        "secrets.key": read_text(settings.get("ERLMCP_SECRETS_KEY_FILE")),
     }
     return {
         "has_data": has_data,
@@ -61,11 +69,27 @@ def inspect_node(module):
         and all(Path("/etc/erlmcp", name).exists() for name in ("servers.json", "rules.json")),
         "status": status,
         "node_name": settings.get("ERLMCP_NODE_NAME"),
-        "manual_settings": [] if text.startswith("# Managed by Ansible") else sorted(settings),
-        "fingerprints": {name: fingerprint(secret) for name, secret in secrets.items() if secret},
-        "package": read("/var/lib/erlmcp-ansible/package") if installed else "",
-        "checksum": read("/var/lib/erlmcp-ansible/checksum"),
+        "manual_settings": [] if text.startswith(HEADERS) else sorted(settings),
+        "proxies": settings.get("ERLMCP_HTTP_TRUSTED_PROXIES", "").replace(",", " ").split(),
+        "http_port": settings.get("ERLMCP_HTTP_PORT", "8080"),
+        "path": settings.get("PATH", ""),
+        "fingerprints": {name: fingerprints(name, secret) for name, secret in secrets.items()},
+        "version": installed_version(module) if installed else "",
+        "package": read_text(PACKAGE) if installed else "",
+        "checksum": read_text(CHECKSUM),
     }
+
+
+def resolve(host):
+    """A cloud deletes the DNS record of a stopped machine, so fall back to the address in use."""
+    try:
+        return min(socket.getaddrinfo(host, 1, type=socket.SOCK_DGRAM))
+    except socket.gaierror:
+        configuration = read_text("/etc/haproxy/haproxy.cfg")
+        server = re.search(rf"\tserver {re.escape(host)} (\S+):\d+ ", configuration)
+        if not server:
+            raise
+        return min(socket.getaddrinfo(server[1], 1, type=socket.SOCK_DGRAM))
 
 
 def inspect_balancer(module):
@@ -73,7 +97,7 @@ def inspect_balancer(module):
     addresses, sources = {}, set()
     for host in (name.split("@")[-1] for name in module.params["nodes"]):
         try:
-            family, kind, _, _, address = min(socket.getaddrinfo(host, 1, type=socket.SOCK_DGRAM))
+            family, kind, _, _, address = resolve(host)
             with socket.socket(family, kind) as probe:
                 probe.connect(address)  # Selects a route, but sends nothing.
                 sources.add(probe.getsockname()[0])
@@ -82,15 +106,20 @@ def inspect_balancer(module):
                 msg=f"This host cannot find {host}: {error}. Correct DNS, or set erlmcp_node_name for that host."
             )
         addresses[host] = address[0]
-    enabled = all(
-        module.run_command(["systemctl", question, "haproxy"])[0] == 0
-        for question in ("is-enabled", "is-active")
-    )
-    return {"addresses": addresses, "sources": sorted(sources), "haproxy_enabled": enabled}
+    certbot_chain = Path(module.params["certbot_dir"], "fullchain.pem")
+    return {
+        "addresses": addresses,
+        "sources": sorted(sources),
+        "public_certificate": "".join(split_certificates(read_text(PUBLIC_CERTIFICATE))),
+        "certbot_certificate": "".join(split_certificates(read_text(certbot_chain))),
+    }
 
 
 def missing_packages(module):
-    programs = {"node": "nodejs", "npx": "npm"} if module.params["nodejs"] else {}
+    nodejs = module.params["nodejs"]
+    programs = {"node": "nodejs", "npx": "npm"} if nodejs == "distribution" else {}
+    if nodejs.endswith(".xz"):
+        programs["xz"] = "xz-utils" if shutil.which("dpkg") else "xz"
     if module.params["balancer"]:
         programs["haproxy"] = "haproxy"
     if shutil.which("dpkg"):
@@ -107,12 +136,19 @@ def main():
         {
             "nodes": {"type": "list", "elements": "str"},
             "balancer": {"type": "bool"},
-            "nodejs": {"type": "bool"},
+            "certbot_dir": {},
+            "nodejs": {},
         },
         supports_check_mode=True,
     )
     balancer = inspect_balancer(module) if module.params["balancer"] else {}
-    module.exit_json(missing_packages=missing_packages(module), **inspect_node(module), **balancer)
+    module.exit_json(
+        deployment=read_deployment(),
+        has_apt=bool(shutil.which("apt-get")),
+        missing_packages=missing_packages(module),
+        **inspect_node(module),
+        **balancer,
+    )
 
 
 if __name__ == "__main__":

@@ -6,20 +6,10 @@ import tempfile
 import time
 from pathlib import Path
 
+from ansible.module_utils import erlmcp_host as host
 from ansible.module_utils.basic import AnsibleModule
 
 ADMIN = "/usr/bin/erlmcp-admin"
-# What is installed, and what the node last became ready with. erlmcp_inspect reads both.
-PACKAGE = Path("/var/lib/erlmcp-ansible/package")
-CHECKSUM = Path("/var/lib/erlmcp-ansible/checksum")
-
-
-def run(module, command, failure):
-    code, output, errors = module.run_command(
-        command, environ_update={"DEBIAN_FRONTEND": "noninteractive"}
-    )
-    if code != 0:
-        module.fail_json(msg=f"{failure}:\n{output}{errors}")
 
 
 def fail_with_log(module, failure):
@@ -30,53 +20,39 @@ def fail_with_log(module, failure):
 
 
 def stop(module):
-    run(
+    host.run(
         module,
         [ADMIN, "may-stop", "--wait", str(module.params["wait_seconds"])],
         "The cluster cannot spare this node",
     )
-    run(module, "systemctl stop erlmcp", "Cannot stop the node")
-    CHECKSUM.write_text("")
+    host.require_deployment(module, module.params["deployment"])
+    host.run(module, "systemctl stop erlmcp", "Cannot stop the node")
+    host.CHECKSUM.write_text("")
     return True
 
 
 def install(module):
+    host.require_deployment(module, module.params["deployment"])
     package = module.params["package"]
-    PACKAGE.write_text("")
+    host.PACKAGE.write_text("")
     if package.endswith(".deb"):
-        run(
-            module,
-            [
-                "apt-get",
-                "install",
-                "--yes",
-                "--reinstall",
-                "--allow-downgrades",
-                "--no-install-recommends",
-                "-o",
-                "DPkg::Lock::Timeout=300",
-                "-o",
-                "DPkg::Options::=--force-confold",
-                package,
-            ],
-            "Cannot install the package",
-        )
+        # The plan has rejected any downgrade that the operator did not request.
+        command = host.apt_install("--reinstall", "--allow-downgrades", package)
+        host.run(module, command, "Cannot install the package")
     else:
-        with tempfile.TemporaryDirectory(dir=PACKAGE.parent) as directory:
-            run(
-                module,
-                ["tar", "-xf", package, "-C", directory, "--strip-components=1", "--no-same-owner"],
-                "Cannot unpack the archive",
-            )
-            run(module, ["sh", f"{directory}/install.sh"], "Cannot install the archive")
-    PACKAGE.write_text(module.sha256(package))
+        with tempfile.TemporaryDirectory(dir=host.STATE) as directory:
+            host.unpack_archive(module, package, directory)
+            host.run(module, ["sh", f"{directory}/install.sh"], "Cannot install the archive")
+    host.PACKAGE.write_text(module.sha256(package))
     Path(package).unlink()
     return True
 
 
 def start(module):
-    CHECKSUM.write_text("")
-    run(module, "systemctl enable erlmcp", "Cannot enable the service")  # Also reloads the units.
+    host.CHECKSUM.write_text("")
+    host.run(
+        module, "systemctl enable erlmcp", "Cannot enable the service"
+    )  # Also reloads the units.
     module.run_command("systemctl reset-failed erlmcp")
     # An empty node may still be running with other settings.
     if module.run_command("systemctl restart erlmcp")[0] != 0:
@@ -103,7 +79,7 @@ def wait_until_ready(module):
             fail_with_log(module, f"The node did not become ready: {cause}")
         time.sleep(1)
         cause = why_unready(module)
-    CHECKSUM.write_text(module.params["checksum"])
+    host.CHECKSUM.write_text(module.params["checksum"])
     return False
 
 
@@ -118,7 +94,7 @@ def enable(module):
                 f"This version of erlmcp has no {unit}. Upgrade it to get scheduled backups."
             )
         elif "ActiveState=active" not in state or "UnitFileState=enabled" not in state:
-            run(module, ["systemctl", "enable", "--now", unit], f"Cannot enable {unit}")
+            host.run(module, ["systemctl", "enable", "--now", unit], f"Cannot enable {unit}")
             changed = True
     return changed
 
@@ -137,6 +113,7 @@ def main():
     module = AnsibleModule(
         {
             "state": {"choices": list(STEPS), "required": True},
+            "deployment": {"type": "dict"},
             "package": {},
             "checksum": {},
             "wait_seconds": {"type": "int"},

@@ -4,11 +4,18 @@
     src: "{{ erlmcp_plan.package.path }}"
     dest: /var/lib/erlmcp-ansible/
     mode: "0644"
+  diff: false
   register: erlmcp_upload
-  when: erlmcp_found.package != erlmcp_plan.package.checksum
+  when: erlmcp_found.package != erlmcp_plan.package.checksum and not erlmcp_is_second_round | bool
+
+- name: Download its dependencies
+  erlmcp_packages:
+    names: ["{{ erlmcp_upload.dest }}"]
+    download_only: true
+  when: erlmcp_upload is not skipped and erlmcp_upload.dest.endswith('.deb')
 
 - name: Install Node.js from its archive
-  when: erlmcp_plan.nodejs is not none
+  when: erlmcp_plan.nodejs is not none and not erlmcp_is_second_round | bool
   block:
     - name: Create the directory for Node.js
       ansible.builtin.file: {path: "{{ erlmcp_nodejs_dir }}", state: directory, mode: "0755"}
@@ -21,20 +28,23 @@
 - name: Drain and stop the node, once the cluster can spare it
   erlmcp_node:
     state: stopped
+    deployment: "{{ erlmcp_summary.deployment }}"
     wait_seconds: "{{ erlmcp_wait_seconds }}"
-  when: erlmcp_found.active
+  when: erlmcp_found.active or erlmcp_is_second_round | bool
 
 - name: Install erlmcp
   erlmcp_node:
     state: installed
+    deployment: "{{ erlmcp_summary.deployment }}"
     package: "{{ erlmcp_upload.dest }}"
   when: erlmcp_upload is not skipped
 
 # A member receives new servers and rules only after the cluster has accepted them.
 - name: Configure the node
-  erlmcp_files:
-    group: erlmcp
-    files: "{{ erlmcp_node_files + erlmcp_plan.extra_files + ([] if erlmcp_found.seeded else erlmcp_plan.revision_files) }}"
+  erlmcp_send:
+    module: erlmcp_files
+    deployment: "{{ erlmcp_summary.deployment }}"
+    files: "{{ erlmcp_startup_files + erlmcp_reloaded_files + ([] if erlmcp_found.seeded else erlmcp_plan.revision_files) }}"
   vars:
     erlmcp_forming: "{{ erlmcp_plan.bootstrap }}"
 

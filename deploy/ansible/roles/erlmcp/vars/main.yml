@@ -3,6 +3,19 @@ erlmcp_nodes: "{{ groups.erlmcp | erlmcp_node_names(hostvars) }}"
 erlmcp_host: "{{ erlmcp_nodes[inventory_hostname].split('@')[1] }}"
 erlmcp_url: "https://{{ erlmcp_public_name }}{{ '' if erlmcp_public_port | int == 443 else ':' ~ erlmcp_public_port }}"
 erlmcp_nodejs_dir: /usr/local/lib/erlmcp-nodejs/{{ erlmcp_plan.nodejs.checksum[:12] }}
+erlmcp_certbot_dir: /etc/letsencrypt/live/{{ erlmcp_public_name }}
+
+# A rotation restarts the nodes twice. In the first round, they also accept these previous secrets.
+erlmcp_is_second_round: "{{ erlmcp_second_round | default(false) }}"
+erlmcp_overlap: "{{ [] if erlmcp_is_second_round | bool else erlmcp_plan.overlap }}"
+erlmcp_trusted_cas: |
+  {{ lookup('file', erlmcp_plan.secrets ~ '/ca.pem') }}
+  {{ lookup('file', erlmcp_plan.secrets ~ '/previous/ca.pem') if 'ca.pem' in erlmcp_overlap else '' }}
+
+# Certbot renews a certificate between runs, so only the node on the same host can watch it.
+erlmcp_watches_public: >-
+  {{ 'erlmcp_balancers' in group_names if erlmcp_certbot | bool
+     else erlmcp_public_certificate != '' or groups.erlmcp_balancers | default([]) | length > 0 }}
 
 erlmcp_base_settings:
   ERLMCP_NODE_NAME: "{{ erlmcp_nodes[inventory_hostname] }}"
@@ -22,26 +35,54 @@ erlmcp_base_settings:
   ERLMCP_AUDIT_LOG: /var/log/erlmcp/audit.jsonl
   PATH: "{{ erlmcp_nodejs_dir ~ '/bin:' if erlmcp_plan.nodejs else '' }}/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
   ERLANG_COOKIE: "{{ lookup('file', erlmcp_plan.secrets ~ '/cookie') }}"
-erlmcp_node_settings: "{{ erlmcp_base_settings | combine(erlmcp_settings) }}"
+erlmcp_node_settings: >-
+  {{ erlmcp_base_settings | combine(
+       {'ERLMCP_PUBLIC_CERT_FILE': '/etc/erlmcp/tls/public.pem'} if erlmcp_watches_public | bool else {},
+       {'ERLMCP_PREVIOUS_COOKIE': lookup('file', erlmcp_plan.secrets ~ '/previous/cookie')} if 'cookie' in erlmcp_overlap else {},
+       erlmcp_settings) }}
 
 # Only an empty node uses these, so a change needs no restart. With "voter", hosts that have all lost
 # their data never form a new cluster by themselves.
 erlmcp_join_settings:
   ERLMCP_SEED_NODES: "{{ erlmcp_nodes.values() | join(',') }}"
   ERLMCP_JOIN: "{{ 'no' if erlmcp_forming | default(false) else 'voter' }}"
+  # The playbook of 0.6.0 cannot tell that its files are outdated, but stops at an unknown variable.
+  NEEDS_PLAYBOOK_0_7_0_OR_LATER: true
 
 erlmcp_drop_in: "{{ role_path }}/../../../systemd/erlmcp-mcp-servers.conf"
 
 # Covers everything that needs a restart. A host stores it once its node is ready, so the next run
 # continues an interrupted one.
 erlmcp_checksum: >-
-  {{ [erlmcp_node_settings, erlmcp_plan.package.checksum, erlmcp_plan.extra_checksum, lookup('file', erlmcp_drop_in)]
+  {{ [erlmcp_node_settings, erlmcp_trusted_cas, erlmcp_plan.package.checksum, erlmcp_plan.extra_checksum, lookup('file', erlmcp_drop_in)]
      | to_json(sort_keys=true) | hash('sha256') }}
 
-erlmcp_node_files:
+# While a restart is pending, these change only with the node stopped. The files on a host therefore
+# show which cookie and CA its node uses.
+erlmcp_startup_files: "{{ erlmcp_own_startup_files + erlmcp_plan.extra_files }}"
+erlmcp_own_startup_files:
   - {dest: /etc/erlmcp/erlmcp.env, content: "{{ erlmcp_join_settings | combine(erlmcp_node_settings) | erlmcp_environment }}"}
+  - {dest: /etc/erlmcp/tls/ca.pem, content: "{{ erlmcp_trusted_cas }}", mode: "0644"}
+  - {dest: /etc/systemd/system/erlmcp.service.d/mcp-servers.conf, src: "{{ erlmcp_drop_in }}", mode: "0644"}
+
+erlmcp_reloaded_files: >-
+  {{ erlmcp_key_files
+     + ([erlmcp_plan.public_certificate | combine({'dest': '/etc/erlmcp/tls/public.pem'})] if erlmcp_watches_public | bool else []) }}
+erlmcp_key_files:
   - {dest: /etc/erlmcp/secrets.key, src: "{{ erlmcp_plan.secrets }}/secrets.key"}
-  - {dest: /etc/erlmcp/tls/ca.pem, src: "{{ erlmcp_plan.secrets }}/ca.pem", mode: "0644"}
   - {dest: /etc/erlmcp/tls/node.pem, src: "{{ erlmcp_plan.secrets }}/{{ erlmcp_host }}.pem"}
   - {dest: /etc/erlmcp/tls/node.key, src: "{{ erlmcp_plan.secrets }}/{{ erlmcp_host }}.key"}
-  - {dest: /etc/systemd/system/erlmcp.service.d/mcp-servers.conf, src: "{{ erlmcp_drop_in }}", mode: "0644"}
+
+erlmcp_balancer_files: >-
+  {{ (erlmcp_haproxy_files + ([erlmcp_certbot_hook] if erlmcp_certbot | bool else [])) | map('combine', {'group': 'root'}) | list }}
+erlmcp_haproxy_files:
+  - {dest: /etc/haproxy/erlmcp-ca.pem, content: "{{ erlmcp_trusted_cas }}"}
+  - "{{ erlmcp_plan.public_certificate | combine({'dest': '/etc/haproxy/mcp.pem'}) }}"
+  - "{{ erlmcp_plan.public_key | combine({'dest': '/etc/haproxy/mcp.pem.key', 'mode': '0600'}) }}"
+  - dest: /etc/haproxy/haproxy.cfg
+    content: >-
+      {{ lookup('file', role_path ~ '/../../../balancers/haproxy-tls.cfg')
+         | erlmcp_haproxy(erlmcp_found.addresses, erlmcp_settings.ERLMCP_HTTP_PORT | default(8080), erlmcp_public_port) }}
+  # Tells the hook which certificate to install, and turns it off along with erlmcp_certbot.
+  - {dest: /var/lib/erlmcp-ansible/certbot, content: "{{ erlmcp_certbot_dir if erlmcp_certbot | bool else 'off' }}"}
+erlmcp_certbot_hook: {dest: /etc/letsencrypt/renewal-hooks/deploy/erlmcp, src: "{{ role_path }}/files/certbot-hook.sh", mode: "0755"}

@@ -1,0 +1,71 @@
+"""Checks that the hosts form one cluster, and that enough of it is left to change it."""
+
+from . import require
+
+RB_007 = "RB-007 (doc/runbooks/RB-007-full-cluster-outage.md)"
+ADOPTION_NEEDS = (
+    "ERLMCP_NODE_NAME",
+    "ERLANG_COOKIE",
+    "ERLMCP_DIST_TLS_CA_FILE",
+    "ERLMCP_HTTP_TLS_CERT_FILE",
+)
+
+
+def check_members(nodes, names):
+    for host, found in nodes.items():
+        if found["has_data"] and found["manual_settings"]:
+            missing = [name for name in ADOPTION_NEEDS if name not in found["manual_settings"]]
+            require(
+                not missing,
+                f"Cannot adopt {host}: /etc/erlmcp/erlmcp.env does not set {', '.join(missing)}. "
+                "Enable TLS (doc/guides/tls.md) and move these settings to that file first.",
+            )
+        require(
+            not found["active"] or found["node_name"],
+            f"Cannot adopt {host}: move its settings to /etc/erlmcp/erlmcp.env first.",
+        )
+        require(
+            not found["has_data"] or found["node_name"] in (None, names[host]),
+            f"{host} is the node {found['node_name']}, not {names[host]}. Set erlmcp_node_name for that host.",
+        )
+    statuses = {
+        host: found["status"]
+        for host, found in nodes.items()
+        if found["active"] and found["status"].get("cluster_id")
+    }
+    clusters = {host: status["cluster_id"] for host, status in statuses.items()}
+    require(
+        len(set(clusters.values())) <= 1,
+        f"The hosts belong to different clusters: {clusters}. Check the inventory, then see RB-010.",
+    )
+
+
+def find_unlisted(nodes, names):
+    """Return the members that are not in the inventory. Only a serving node knows the current ones."""
+    statuses = [found["status"] for found in nodes.values() if found["status"].get("serving")]
+    return sorted({name for status in statuses for name in status["members"]} - set(names.values()))
+
+
+def check_data(nodes, n_listed):
+    empty = [host for host, found in nodes.items() if not found["has_data"]]
+    intact = len(nodes) - len(empty)
+    # A restored or growing cluster has fewer voters than the inventory has hosts.
+    growing = any(
+        found["status"].get("serving") and 2 * intact > found["status"]["voters"]
+        for found in nodes.values()
+    )
+    remedy = f", so the cluster has lost its quorum. Follow {RB_007}."
+    if len(nodes) < n_listed:
+        remedy = ", and others are unreachable. Bring those back first."
+    require(
+        2 * intact > n_listed or growing,
+        f"{len(empty)} of {n_listed} hosts have no data ({', '.join(empty)}){remedy}",
+    )
+
+
+def restart_order(nodes):
+    """An unready node comes first, because the cluster can spare no other. The leader comes last."""
+    return sorted(
+        nodes,
+        key=lambda host: [bool(nodes[host]["status"].get(key)) for key in ("serving", "leader")],
+    )
