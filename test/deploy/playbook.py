@@ -1,9 +1,11 @@
 """An operator's copy of deploy/ansible/example, for a set of SystemdHosts."""
 
+import copy
 import json
 import pathlib
 import re
 import shutil
+import tempfile
 
 import yaml
 
@@ -40,6 +42,9 @@ class Deployment:
     def __init__(self, hosts, package):
         self.hosts, self.directory = hosts, hosts.directory
         shutil.copytree(ANSIBLE / "example", self.directory, dirs_exist_ok=True)
+        with open(self.directory / "ansible.cfg", "a") as settings:
+            settings.write("internal_poll_interval = 0.05\n")  # leaves the CPU to the hosts
+        self.playbook = ANSIBLE / "site.yml"
         self.inventory = yaml.safe_load((self.directory / "inventory.yml").read_text())
         self.members = self.inventory["all"]["children"]["erlmcp"]["hosts"]
         self.variables = self.inventory["all"]["vars"]
@@ -54,12 +59,24 @@ class Deployment:
     def write(self, name, document):
         (self.directory / name).write_text(json.dumps(document))
 
+    def colleague(self):
+        """Return a second operator, with a copy of the files as they are now."""
+        other = copy.deepcopy(self, {id(self.hosts): self.hosts})
+        other.directory = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
+        shutil.copytree(self.directory / "secrets", other.directory / "secrets")
+        for path in filter(pathlib.Path.is_file, self.directory.iterdir()):
+            shutil.copy(path, other.directory)
+        return other
+
+    def command(self, *options):
+        self.write("inventory.yml", self.inventory)
+        return "env", "-C", self.directory, "ansible-playbook", self.playbook, *options
+
     def play(self, *options, fails=None):
         """Run the playbook and return its output. It must succeed, or fail with the message `fails`."""
-        self.write("inventory.yml", self.inventory)
-        result = self.hosts.run("ansible-playbook", ANSIBLE / "site.yml", *options, check=False)
+        result = self.hosts.run(*self.command(*options), check=False)
         output = result.stdout + result.stderr
-        print(output[-6000:])
+        print(output[-20000:])
         assert (result.returncode != 0) == bool(fails)
         assert not fails or fails in " ".join(output.split())
         return output
@@ -74,7 +91,7 @@ class Deployment:
             "curl", "-sS", "--max-time", "60", "--cacert", "secrets/ca.pem", URL + path, *options
         ).stdout
 
-    def call(self, key, *options, tool="demo_hello"):
+    def call(self, key, *options, tool="demo_hello", **arguments):
         headers = (
             f"Authorization: Bearer {key}",
             "Content-Type: application/json",
@@ -87,7 +104,7 @@ class Deployment:
             "jsonrpc": "2.0",
             "id": 1,
             "method": "tools/call",
-            "params": {"name": tool, "arguments": {}, "_meta": META},
+            "params": {"name": tool, "arguments": arguments, "_meta": META},
         }
         return self.curl(
             "/mcp", *(f"-H{header}" for header in headers), "-d", json.dumps(request), *options

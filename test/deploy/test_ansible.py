@@ -7,12 +7,14 @@ import urllib.parse
 
 import pytest
 
-from debian_package import package
-from lab import TOP
+from certificates import Authority
+from debian_package import STEP_MAX_S, package
+from lab import TOP, wait_until
 from playbook import SERVER, URL, Deployment, changes, skip_reason
 from systemd_hosts import SystemdHosts
 
 BOOTSTRAP = ("-e", "erlmcp_bootstrap=true")
+FIRST_PROXY = ("--resolve", "mcp.example.com:443:192.0.2.1")
 VERBOSE = ("-vvv", "--diff")
 OPERATORS = {"groups": ["sre"], "upstreams": ["*"], "operator": True}
 
@@ -26,6 +28,8 @@ def site(tmp_path_factory):
     with SystemdHosts(3) as hosts:
         site = Deployment(hosts, package(tmp_path_factory.mktemp("package")))
         site.play(fails="add -e erlmcp_bootstrap=true")
+        assert "start the node" in site.play(*BOOTSTRAP, "--check", "--diff")
+        site.on_all("test ! -e /etc/haproxy; test ! -e /var/lib/erlmcp-ansible")
         assert not (site.directory / "secrets").exists()
         assert_no_secrets(site, site.play(*BOOTSTRAP, *VERBOSE))
         yield site
@@ -173,8 +177,14 @@ def test_sign_in_settings_roll_out_and_a_mistake_stops_at_one_node(site):
         "ERLMCP_OIDC_ALLOW": "domain:example.com",
     }
     site.variables["erlmcp_settings"] = {**settings, "ERLMCP_LOG_LEVEL": "loud"}
-    assert "loud" in site.play(fails="The node did not start")
-    assert [new for old, new in zip(pids, site.pids()) if new != old] == ["0"]
+    assert "loud" in site.play(fails="The new configuration is invalid")
+    assert site.pids() == pids
+
+    # Only a start shows that systemd's sandbox makes this directory read-only.
+    site.on_all("install -d -o erlmcp /srv/audit")
+    site.variables["erlmcp_settings"] = {**settings, "ERLMCP_AUDIT_LOG": "/srv/audit/log"}
+    assert "/srv/audit" in site.play(fails="The node did not start")
+    assert sum(new != old for old, new in zip(pids, site.pids())) == 1
     assert "Hello from node" in site.call(key)
 
     site.variables["erlmcp_settings"] = settings
@@ -189,20 +199,72 @@ def test_sign_in_settings_roll_out_and_a_mistake_stops_at_one_node(site):
     ), response
 
 
+def test_a_proxy_that_cannot_serve_is_restored_before_the_next_changes(site):
+    configurations = site.on_all("cat /etc/haproxy/haproxy.cfg")
+    # Without a new URL, the nodes need no restart.
+    options = "-e", "erlmcp_public_port=22", "-e", f"erlmcp_url={URL}"
+    site.play(*options, fails="Its previous files were put back")
+    assert site.on_all("cat /etc/haproxy/haproxy.cfg") == configurations
+    key = site.create_key("ann", "sre")
+    assert "Hello from node" in site.call(key, *FIRST_PROXY)
+
+
+def test_a_run_replaces_certificates_that_haproxy_rejects(site):
+    authority = Authority(site.directory / "secrets")
+    for number in 1, 2, 3:
+        path = f"{authority.directory}/node{number}.example.com.pem"
+        brief = authority.redate(path, days=1, left=20 / 86400)
+        site.hosts.ssh(number, f"echo '{brief}' >/etc/erlmcp/tls/node.pem")
+
+    def is_rejected():
+        site.hosts.ssh(1, "systemctl reload haproxy; sleep 2")  # ends its TLS sessions
+        return "no node is available" in site.curl("/readyz", *FIRST_PROXY)
+
+    wait_until(is_rejected, STEP_MAX_S, "the certificates have expired")
+    site.play()
+    assert "Hello from node" in site.call(site.create_key("ann", "sre"), *FIRST_PROXY)
+
+
+def test_secrets_in_vault_stay_encrypted(site):
+    (site.directory / "password").write_text("password")
+    vault = "--vault-id", "production@password"
+    names = (
+        "secrets/cookie",
+        "secrets/secrets.key",
+        "secrets/ca.key",
+        "secrets/node1.example.com.key",
+    )
+    site.hosts.run("ansible-vault", "encrypt", *vault, *names)
+    (site.directory / "secrets/node1.example.com.pem").unlink()
+    output = site.play(*vault, *VERBOSE, "-e", "erlmcp_rotate=secrets-key")
+    site.hosts.run("ansible-vault", "decrypt", *vault, *names)  # fails for a file in plain text
+    keys = (site.directory / "secrets/secrets.key").read_text().split()
+    assert len(keys) == 2
+    assert site.hosts.ssh(1, "cat /etc/erlmcp/secrets.key").split() == keys
+    assert_no_secrets(site, output)
+
+
+def test_the_distributions_nodejs_comes_without_its_recommendations(site):
+    site.members["node2.example.com"] = {"erlmcp_nodejs": "distribution"}
+    site.play()
+    site.members["node2.example.com"] = None
+    site.hosts.ssh(2, "npx --version; test ! -e /usr/bin/git")
+
+
 def supply_nodejs(site):
     """An archive with the layout of Node.js, in which `node` stands in for the runtime."""
     program = site.directory / "node-v0/bin/node"
     program.parent.mkdir(parents=True, exist_ok=True)
     program.write_text('#!/bin/sh\nexec python3 "$@"\n')
     program.chmod(0o755)
-    site.hosts.run("tar", "-czf", "node.tar.gz", "node-v0")
-    site.variables["erlmcp_nodejs"] = "node.tar.gz"
+    site.hosts.run("tar", "-cJf", "node.tar.xz", "node-v0")
+    site.variables["erlmcp_nodejs"] = "node.tar.xz"
 
 
 def test_a_cluster_is_adopted_with_supplied_certificates_and_nodejs(site):
     revision = site.revision()
     site.on_all(
-        "sed -i '/^# Managed/d' /etc/erlmcp/erlmcp.env; echo ERLMCP_COMPANY_NAME=Acme >>/etc/erlmcp/erlmcp.env\n"
+        "sed -i '/^#/d' /etc/erlmcp/erlmcp.env; echo ERLMCP_COMPANY_NAME=Acme >>/etc/erlmcp/erlmcp.env\n"
         "rm -r /var/lib/erlmcp-ansible"
     )
     for name in ("revision.json", "secrets/ca.key"):
@@ -212,6 +274,7 @@ def test_a_cluster_is_adopted_with_supplied_certificates_and_nodejs(site):
     site.hosts.run(f"{TOP}/scripts/make-certificates.sh", "public", "mcp.example.com")
     site.variables.update(
         erlmcp_public_certificate="public/mcp.example.com.pem",
+        erlmcp_public_ca="public/ca.pem",
         erlmcp_public_key="public/mcp.example.com.key",
     )
     supply_nodejs(site)

@@ -26,6 +26,7 @@ long_runs = {
   '3 rolling restarts behind nginx': [rolling, '--restarts', '3', '--balancer', 'nginx'],
   'upgrade from the previous release': [pytest, '-s', files('upgrade_on_hosts.py')],
   'upgrade, new hosts and a restore with Ansible': [pytest, '-s', files('../deploy/test_ansible_lifecycle.py')],
+  'two operators with Ansible': [pytest, '-s', files('../deploy/test_ansible_operators.py')],
   'upgrade of the Debian package': [pytest, files('../deploy/test_package.py')],
   'conformance as an OAuth client': [pytest, files('connect_conformance.py')],
   'conformance of the authorization server': [pytest, '-s', files('../auth/test_authorization.py'), '-k', 'conformance'],
