@@ -156,6 +156,14 @@ def test_only_files_that_record_the_latest_deployment_are_current():
     assert deployments.check_current(first, hosts_with(first, second), 2) == second
 
 
+def test_a_run_that_claimed_fewer_hosts_than_its_rival_is_outdated():
+    winner, loser = deployments.successor({}), deployments.successor({})
+    hosts = hosts_with(loser, winner, winner)
+    assert deployments.check_current(winner, hosts, "") == winner
+    with pytest.raises(PlanError, match="outdated"):
+        deployments.check_current(loser, hosts, "")
+
+
 def test_a_downgrade_is_found_whatever_the_files_name(tmp_path):
     (tmp_path / "erlmcp-0.9.0").mkdir()
     (tmp_path / "erlmcp-0.9.0/install.sh").touch()

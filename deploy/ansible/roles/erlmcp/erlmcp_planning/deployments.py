@@ -44,8 +44,9 @@ def check_current(ours, hosts, override):
     `override` is erlmcp_if_deployment. Returns the deployment that this run continues.
     """
     known = [found["deployment"] for found in hosts.values()]
-    latest = max(known, key=number)
-    if not latest or (number(ours) == number(latest) and ours in known):
+    # Two runs can have the same number. The one that claimed fewer hosts stopped at that point.
+    latest = max(known, key=lambda each: (number(each), known.count(each), each == ours))
+    if not latest or ours == latest:
         return ours
     if ours.get("parent") == latest["id"]:  # our last run stopped before it reached a host
         return latest
