@@ -11,7 +11,7 @@ import pytest
 from lab import TOP
 
 sys.path.append(str(pathlib.Path(TOP, "deploy/ansible/roles/erlmcp")))
-from erlmcp_planning import PlanError, certificates, deployments, members  # noqa: E402
+from erlmcp_planning import PlanError, certificates, deployments, facts, members  # noqa: E402
 from erlmcp_planning.secrets_directory import SecretsDirectory, parse_rotations  # noqa: E402
 
 ALL = parse_rotations("all")
@@ -179,3 +179,13 @@ def test_an_unreachable_host_does_not_count_as_intact():
     members.check_data({"a": intact, "b": intact}, 3)
     with pytest.raises(PlanError, match="others are unreachable"):
         members.check_data({"a": intact, "b": intact, "c": empty}, 5)
+
+
+@pytest.mark.parametrize("name", ["erlmcp_node_name", "inventory_hostname", "group_names"])
+def test_a_host_cannot_set_a_variable_that_selects_files(name):
+    reported = {"discovered_interpreter_python": "/usr/bin/python3"}
+    variables = {"groups": {"erlmcp": ["a"]}, "hostvars": {"a": {"ansible_facts": reported}}}
+    facts.check(variables)
+    reported[name] = "erlmcp@ca"
+    with pytest.raises(PlanError, match="compromised"):
+        facts.check(variables)

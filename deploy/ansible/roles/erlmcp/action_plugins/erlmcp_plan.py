@@ -18,7 +18,14 @@ from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
-from erlmcp_planning import PlanError, certificates, deployments, members, require  # noqa: E402
+from erlmcp_planning import (  # noqa: E402
+    PlanError,
+    certificates,
+    deployments,
+    facts,
+    members,
+    require,
+)
 from erlmcp_planning.secrets_directory import SecretsDirectory, parse_rotations  # noqa: E402
 from erlmcp_planning.working_copy import WorkingCopy  # noqa: E402
 
@@ -105,13 +112,6 @@ class ActionModule(ActionBase):
             all(found.values()),
             "The playbook must inspect every host, so it cannot run with --limit.",
         )
-        for host in found:
-            # Facts outrank the inventory, so a host could use one to request any of our files.
-            facts = self.variables["hostvars"][host].get("ansible_facts", {})
-            require(
-                not any(name.startswith(("erlmcp_", "inventory_")) for name in facts),
-                f"{host} has tried to set a variable of the playbook. It may be compromised.",
-            )
         unreachable = [host for host in found if "has_data" not in found[host]]
         return {host: found[host] for host in found if host not in unreachable}, unreachable
 
@@ -301,6 +301,7 @@ class ActionModule(ActionBase):
         return {"src": str(chain)}, {"src": str(key)}
 
     def plan(self):
+        facts.check(self.variables)
         self.find_hosts()
         hosts, record = {**self.nodes, **self.balancers}, self.path(
             self.variable("erlmcp_revision_file")

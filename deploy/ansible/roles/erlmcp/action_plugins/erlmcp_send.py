@@ -6,8 +6,13 @@ Each item of `files` has a `dest`, an optional `mode` and `group`, and one of `s
 
 import base64
 import os
+import sys
+from pathlib import Path
 
 from ansible.plugins.action import ActionBase
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+from erlmcp_planning import PlanError, facts  # noqa: E402
 
 
 class ActionModule(ActionBase):
@@ -28,6 +33,10 @@ class ActionModule(ActionBase):
 
     def run(self, tmp=None, task_vars=None):
         super().run(tmp, task_vars)
+        try:
+            facts.check(task_vars)
+        except PlanError as error:
+            return {"failed": True, "msg": str(error)}
         arguments = dict(self._task.args)
         module = arguments.pop("module")
         arguments["files"] = [self.encode(file) for file in arguments["files"]]
