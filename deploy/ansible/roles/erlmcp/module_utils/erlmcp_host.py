@@ -70,7 +70,8 @@ def require_deployment(module, expected):
     if read_deployment() != expected:
         module.fail_json(
             msg="Another run of the playbook has started since this one made its plan, so this one "
-            "stops. Wait until the other has ended, update your files, and run it again."
+            "stops. Wait until the other has ended, update your files, and run it again.",
+            superseded=True,
         )
 
 
