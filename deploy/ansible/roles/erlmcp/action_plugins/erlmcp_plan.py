@@ -15,7 +15,6 @@ from ansible import constants
 from ansible.errors import AnsibleError
 from ansible.module_utils.parsing.convert_bool import boolean
 from ansible.plugins.action import ActionBase
-from ansible.utils.display import Display
 
 sys.path.append(str(Path(__file__).resolve().parents[1]))
 from erlmcp_planning import (  # noqa: E402
@@ -126,7 +125,7 @@ class ActionModule(ActionBase):
         members.check_members(self.nodes, self.names)
         unlisted = members.find_unlisted(self.nodes, self.names)
         for name in unlisted:
-            Display().warning(
+            self.notices.append(
                 f"{name} is a member, but not in the inventory. To remove it, run `erlmcp-admin cluster leave {name}`."
             )
         self.unreachable = sorted({*nodes_down, *balancers_down})
@@ -267,9 +266,9 @@ class ActionModule(ActionBase):
                 # A failed renewal on one host must not block all changes.
                 if found["certbot_certificate"] != found["public_certificate"]:
                     raise
-                Display().warning(str(error))
+                self.notices.append(str(error))
             if host not in self.nodes:
-                Display().warning(
+                self.notices.append(
                     f"{host} has no node that could watch Certbot's certificate. Monitor its expiry yourself."
                 )
 
@@ -296,8 +295,7 @@ class ActionModule(ActionBase):
         require(not problem, f"Cannot use the public certificate {supplied}: {problem}.")
         if not self.flag("erlmcp_allow_downgrade"):
             certificates.check_not_older(chain, self.work / "secrets/ca.pem", self.balancers)
-        for warning in certificates.expiry_warnings(chain, supplied):
-            Display().warning(warning)
+        self.notices += certificates.expiry_warnings(chain, supplied)
         return {"src": str(chain)}, {"src": str(key)}
 
     def plan(self):
@@ -336,6 +334,7 @@ class ActionModule(ActionBase):
             "unreachable_hosts": self.unreachable,
             "missing_nodes": self.missing_nodes,
             "proxies": self.find_proxies(),
+            "notices": self.notices,
             "record": str(record),
             "deployment": deployment,
         }
@@ -343,6 +342,7 @@ class ActionModule(ActionBase):
     def run(self, tmp=None, task_vars=None):
         super().run(tmp, task_vars)
         self.variables = task_vars
+        self.notices = []  # warnings that the plan shows
         # Only the operator can read this directory, and Ansible removes it when it exits.
         self.work = Path(tempfile.mkdtemp(dir=constants.DEFAULT_LOCAL_TMP))
         try:

@@ -49,6 +49,7 @@ def needs_restart(plan, host, changes):
 
 
 def reminders(plan, changed):
+    yield from plan["notices"]
     if changed:
         yield f"Commit {Path(plan['record']).name} together with your changes."
     if plan["secrets_changed"]:
@@ -102,6 +103,7 @@ class ActionModule(ActionBase):
         will_restart = bool(restarts) and not postponed
         preview = hostvars[plan["order"][-1]]["erlmcp_preview"]
         sections = {
+            "Warnings": plan["notices"],
             "Secrets": plan["secrets_steps"],
             **steps,
             "Servers and rules": preview_lines(preview, will_restart),
