@@ -59,7 +59,7 @@ static void check_omitted(enum catalog_kind kind, const char *name)
 	struct catalog *catalog;
 
 	assert_int_equal(catalog_new(&catalog), ST_OK);
-	upstream_add_entry(&up, catalog, kind, item, NULL, false, notes);
+	upstream_add_entry(&up, catalog, kind, item, (struct list_origin){0}, notes);
 	assert_int_equal(catalog_count(catalog, kind), 0);
 	catalog_free(catalog);
 	list_notes_format(notes, "list", lines);
@@ -84,7 +84,7 @@ TEST(resource_with_an_opaque_name_is_named_after_its_uri)
 	struct catalog *catalog;
 
 	assert_int_equal(catalog_new(&catalog), ST_OK);
-	upstream_add_entry(&up, catalog, CATALOG_RESOURCE, item, NULL, false, NULL);
+	upstream_add_entry(&up, catalog, CATALOG_RESOURCE, item, (struct list_origin){0}, NULL);
 	assert_int_equal(catalog_count(catalog, CATALOG_RESOURCE), 1);
 	assert_string_equal(
 	    json_get_str(catalog_at(catalog, CATALOG_RESOURCE, 0)->definition, "name"), "a://b");
