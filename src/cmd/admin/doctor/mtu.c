@@ -13,6 +13,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/address.h"
+
 /* Common MTUs, largest first. They include those of PPPoE, VXLAN, WireGuard and nested tunnels over
  * Ethernet, and the IPv6 minimum. */
 static const unsigned probe_sizes[] = {9000, 1500, 1492, 1480, 1450, 1440, 1420,
@@ -77,32 +79,23 @@ static void pause_ms(long ms)
 	(void)nanosleep(&pause, NULL);
 }
 
-static bool is_same_host(const void *address, const void *other)
-{
-	const struct sockaddr_in *a = address;
-	const struct sockaddr_in *b = other;
-	const struct sockaddr_in6 *a6 = address;
-	const struct sockaddr_in6 *b6 = other;
-
-	if (a->sin_family == AF_INET)
-		return a->sin_addr.s_addr == b->sin_addr.s_addr;
-	return memcmp(&a6->sin6_addr, &b6->sin6_addr, 16) == 0;
-}
-
 /* Find the name of the interface that has the socket's local address. */
 static void find_interface(int fd, char ret[64])
 {
-	struct sockaddr_storage local = {0};
+	union address local = {0};
 	socklen_t len = sizeof local;
 	struct ifaddrs *all = NULL;
 
 	ret[0] = '\0';
-	if (getsockname(fd, (struct sockaddr *)&local, &len) != 0 || getifaddrs(&all) != 0)
+	if (getsockname(fd, &local.any, &len) != 0 || getifaddrs(&all) != 0)
 		return;
 	for (const struct ifaddrs *i = all; i != NULL; i = i->ifa_next) {
-		if (i->ifa_addr == NULL || i->ifa_addr->sa_family != local.ss_family)
+		union address own;
+
+		if (i->ifa_addr == NULL)
 			continue;
-		if (is_same_host(i->ifa_addr, &local))
+		own = address_from_sockaddr(i->ifa_addr);
+		if (address_is_same_host(&own, &local))
 			(void)snprintf(ret, 64, "%s", i->ifa_name);
 	}
 	freeifaddrs(all);
