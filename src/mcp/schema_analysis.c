@@ -227,8 +227,10 @@ static bool restricts_directly(struct walk *walk, const json_t *schema, size_t l
 		return (is_last && schema_restricts_value(schema)) ||
 		       restricts_members(walk, schema, level) ||
 		       restricts_items(walk, schema, level);
-	if (type == NULL)
-		type = implied = schema_implied_types(schema);
+	if (type == NULL) {
+		implied = schema_implied_types(schema);
+		type = implied;
+	}
 	if (!json_is_array(type))
 		return restricts_type(walk, schema, level, type);
 	for (size_t i = 0; i < json_array_size(type); i++) {
