@@ -74,14 +74,15 @@ static void open_follower(void)
 	                             .send = on_send,
 	                             .persist = on_persist,
 	                             .on_event = on_event};
-	const struct identity id = {
-	    .state = IDENTITY_BOOTSTRAPPED,
-	    .cluster_id = 77,
-	    .raft_id = SELF,
-	    .boot = 1,
-	    .promise_max_ms = 1000,
-	    .n_members = 3,
-	    .members = {{"erlmcp@a", SELF}, {"erlmcp@b", SECOND}, {"erlmcp@c", THIRD}}};
+	const struct identity id = {.state = IDENTITY_BOOTSTRAPPED,
+	                            .cluster_id = 77,
+	                            .raft_id = SELF,
+	                            .boot = 1,
+	                            .promise_max_ms = 1000,
+	                            .n_members = 3,
+	                            .members = {{.name = "erlmcp@a", .raft_id = SELF},
+	                                        {.name = "erlmcp@b", .raft_id = SECOND},
+	                                        {.name = "erlmcp@c", .raft_id = THIRD}}};
 	const struct core_config config = {
 	    .cluster = {.self = "erlmcp@a",
 	                .n_expected = 3,
