@@ -516,7 +516,9 @@ static void on_sweeper_exit(void *arg, const struct subprocess_result *result)
 {
 	const struct upstream_set *set = arg;
 
-	(void)result; /* the next sweep continues where this one stopped */
+	if (result->reason == SUBPROCESS_TIMED_OUT)
+		set->ops.log(set->ops.arg, UPSTREAM_LOG_WARNING,
+		             "sandbox: deleting unused homes timed out; continuing within an hour");
 	set->confinement->sweeper = NULL;
 }
 

@@ -1,16 +1,24 @@
 /* The walk names each file relative to a descriptor of its directory. It keeps only the current
- * directory open, so the limits on paths and descriptors do not restrict its depth. */
+ * directory and the top open, so the limits on paths and descriptors do not restrict its depth.
+ *
+ * Landlock examines all ancestors in each operation, so a descent takes quadratic time, and a sweep
+ * could time out before it deletes anything. Deep subtrees are therefore moved to the top, where
+ * the next walk finds them. Landlock ABI 1 forbids that, and the walk then descends after all. */
 #include "upstream/sandbox/deletion.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+enum { DEPTH_MAX = 64 };
 
 struct directory {
 	struct directory *parent;
@@ -24,6 +32,9 @@ struct directory {
 struct walk {
 	struct directory *current;
 	int fd; /* of current */
+	int top_fd;
+	unsigned depth;
+	bool moved_subtree;
 	int error;
 };
 
@@ -74,6 +85,7 @@ static int push_directory(struct walk *walk, int fd)
 	if (directory->n_items < 0)
 		note_error(walk, errno);
 	walk->current = directory;
+	walk->depth++;
 	return 0;
 }
 
@@ -82,10 +94,26 @@ static void pop_directory(struct walk *walk)
 	struct directory *directory = walk->current;
 
 	walk->current = directory->parent;
+	walk->depth--;
 	for (int i = 0; i < directory->n_items; i++)
 		free(directory->items[i]);
 	free((void *)directory->items);
 	free(directory);
+}
+
+/* The new name is random, so that the tree's owner cannot occupy it in advance. */
+static bool move_to_top(struct walk *walk, const char *name)
+{
+	char new_name[32];
+	uint64_t number;
+
+	if (getrandom(&number, sizeof number, 0) != (ssize_t)sizeof number)
+		return false;
+	(void)snprintf(new_name, sizeof new_name, "deep.%" PRIx64, number);
+	if (renameat(walk->fd, name, walk->top_fd, new_name) != 0)
+		return false;
+	walk->moved_subtree = true;
+	return true;
 }
 
 /* Delete a file of the current directory, or enter it if it is a directory. */
@@ -102,6 +130,11 @@ static void visit(struct walk *walk, const char *name)
 	error = push_directory(walk, fd);
 	if (error != 0) {
 		note_error(walk, error);
+		(void)close(fd);
+		return;
+	}
+	if (walk->depth > DEPTH_MAX && move_to_top(walk, name)) {
+		pop_directory(walk);
 		(void)close(fd);
 		return;
 	}
@@ -136,23 +169,37 @@ static bool ascend(struct walk *walk)
 	return true;
 }
 
-int deletion_empty_directory(const char *path)
+static void walk_tree(struct walk *walk)
 {
-	struct walk walk = {.fd = open_directory(AT_FDCWD, path)};
-
-	if (walk.fd < 0)
-		return errno == ENOENT || errno == ENOTDIR ? 0 : errno;
-	note_error(&walk, push_directory(&walk, walk.fd));
-	while (walk.current != NULL) {
-		struct directory *directory = walk.current;
+	walk->fd = fcntl(walk->top_fd, F_DUPFD_CLOEXEC, 0);
+	if (walk->fd < 0) {
+		note_error(walk, errno);
+		return;
+	}
+	note_error(walk, push_directory(walk, walk->fd));
+	while (walk->current != NULL) {
+		struct directory *directory = walk->current;
 
 		if (directory->n_visited < directory->n_items)
-			visit(&walk, directory->items[directory->n_visited++]->d_name);
-		else if (!ascend(&walk))
+			visit(walk, directory->items[directory->n_visited++]->d_name);
+		else if (!ascend(walk))
 			break;
 	}
-	while (walk.current != NULL)
-		pop_directory(&walk);
-	(void)close(walk.fd);
+	while (walk->current != NULL)
+		pop_directory(walk);
+	(void)close(walk->fd);
+}
+
+int deletion_empty_directory(const char *path)
+{
+	struct walk walk = {.top_fd = open_directory(AT_FDCWD, path)};
+
+	if (walk.top_fd < 0)
+		return errno == ENOENT || errno == ENOTDIR ? 0 : errno;
+	do {
+		walk.moved_subtree = false;
+		walk_tree(&walk);
+	} while (walk.moved_subtree);
+	(void)close(walk.top_fd);
 	return walk.error;
 }
