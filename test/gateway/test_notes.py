@@ -50,7 +50,7 @@ for (const [schema, value] of JSON.parse(process.argv[1]))
 
 
 class TypedHandler(Handler):
-    """Each tool counts the calls of its session, or returns its argument `result` or `error`."""
+    """Each tool counts the calls of its session, or returns its `result`, `error` or `status`."""
 
     def answer(self, message, result, **headers):
         if message["method"] == "initialize":
@@ -68,6 +68,9 @@ class TypedHandler(Handler):
     def call(self, message):
         if error := message.get("params", {}).get("arguments", {}).get("error"):
             self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "error": error})
+            return
+        if status := message.get("params", {}).get("arguments", {}).get("status"):
+            self.respond(status, {})
             return
         calls = self.server.sessions[self.headers["Mcp-Session-Id"]]
         calls += [message] if message["method"] == "tools/call" else []
@@ -191,6 +194,21 @@ def test_large_results_and_errors(web):
         assert f"{LOST} The call's error: no such cursor" in error["message"]
         assert (error["code"], error["data"]) == (-32602, [1])
         assert LOST not in json.dumps(call(user, "web_open"))
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [{"error": {"code": -32603, "message": "failed halfway"}}, {"status": 500}],
+    ids=["error", "unknown outcome"],
+)
+def test_loss_after_a_failure(web, arguments):
+    """a call that failed may have changed the state, so the loss of its session is reported"""
+    with gateway(web={"url": web.url, "state": "user"}).serve("web") as lab:
+        user = team.User(lab.nodes[0], "alice")
+        response = user.request("tools/call", name="web_remember", arguments=arguments)
+        assert "error" in response or response["result"]["isError"]
+        web.sessions.clear()
+        assert LOST in json.dumps(call(user, "web_open"))
 
 
 @pytest.mark.parametrize("cause", ["crash", "idle", "changed_entry"])

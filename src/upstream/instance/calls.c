@@ -106,6 +106,17 @@ static bool lacks_input(const struct upstream_call *pending)
 	       pending->call->input_withdrawn;
 }
 
+/* A tool can change the server's state even if it returns no result. */
+static void assume_state_changed(const struct upstream_call *pending)
+{
+	struct instance *inst = pending->instance;
+
+	if (pending->call->entry->kind != CATALOG_TOOL || !instance_is_ready(inst))
+		return;
+	if (inst->transport != NULL && transport_has_state(inst->transport))
+		inst->has_state = true;
+}
+
 /* A call that stands at its own input request gets an error for it, and then ends or asks again.
  * If it is read-only, it can do no harm with an answer from its own client. */
 void upstream_call_abandon(const struct upstream_call *pending)
@@ -116,6 +127,8 @@ void upstream_call_abandon(const struct upstream_call *pending)
 
 	if (pending->request_id == 0)
 		return;
+	if (!pending->call->entry->read_only)
+		assume_state_changed(pending);
 	inst->settling_request = UINT64_MAX;
 	if (!upstream_call_stands_at_input(pending) ||
 	    (pending->input_id != 0 && may_belong_to_another_call(pending, false))) {
@@ -452,6 +465,7 @@ void upstream_call_handle_error(struct upstream_call *pending, json_t *error)
 		handle_timeout(pending);
 		return;
 	}
+	assume_state_changed(pending);
 	call->unanswered = lacks_input(pending);
 	if (!call->unanswered)
 		upstream_count_error(pending->instance->upstream, call, error);
