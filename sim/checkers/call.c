@@ -17,7 +17,7 @@ enum {
 	DEADLINE_SLACK_US = 2000000, /* for ticks, elections and commits on slow disks */
 	BACKOFF_US = 8000000, /* a node may delay restarting a failed upstream for this long */
 	/* The reads and commits that place an instance and record its session, at a follower. */
-	FIRST_CALL_ROUND_TRIPS = 16,
+	PLACEMENT_ROUND_TRIPS = 16,
 };
 
 static const struct tool *called_tool(const struct tool_call *t)
@@ -405,21 +405,24 @@ static bool all_served_since(const struct world *w, int64_t since_us)
 }
 
 /* Return true if the call may have to place a stateful instance: its session has not had a result
- * from that upstream yet. */
-static bool is_first_call(const struct tool_call *t)
+ * from that upstream yet, or the call has outlived a node's failure and its tool is now running. */
+static bool may_place_instance(const struct tool_call *t)
 {
 	const struct world *w = t->caller->world;
+	const bool node_failed = w->mcp_clients->not_serving_us >= t->started_us;
+	const struct ledger_entry *entry = tools_ledger_entry(w, t->number);
+	const bool tool_is_active = entry->active_us > w->now_us - CALL_IDLE_MAX_US;
 
-	return called_tool(t)->upstream && t->previous_server == 0 &&
-	       w->plan.upstreams[tools_ledger_entry(w, t->number)->upstream].state !=
-	           PLAN_STATE_SHARED;
+	if (!entry->tool->upstream || w->plan.upstreams[entry->upstream].state == PLAN_STATE_SHARED)
+		return false;
+	return t->previous_server == 0 || (node_failed && tool_is_active);
 }
 
 void check_call_not_stuck(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 	const struct node *n = sim_http_serving_node(&t->conn);
-	const int round_trips = is_first_call(t) ? FIRST_CALL_ROUND_TRIPS : 0;
+	const int round_trips = may_place_instance(t) ? PLACEMENT_ROUND_TRIPS : 0;
 	const int idle_max_us = CALL_IDLE_MAX_US + round_trips * (int)w->plan.rtt_ms * 1000;
 	const int64_t since_us = w->now_us - idle_max_us;
 
