@@ -139,6 +139,15 @@ static void execute_here(struct gateway_call *call)
 	gateway_call_dispatch(call);
 }
 
+/* An internal session expires with the journal that was written last, so it must have only one.
+ * Otherwise the end of an abandoned attempt would shorten the life of the current one. */
+static void choose_new_journal(struct gateway_call *call)
+{
+	if (call->client.sessionless)
+		call->session.id = (struct session_id){{0}};
+	gateway_call_set_stream(call, 0);
+}
+
 /* Attempts of a read-only call are independent, so each has its own journal. Attempts of any other
  * call share one, and the store accepts only the first BEGIN. */
 static void prepare_attempt(struct gateway_call *call)
@@ -146,7 +155,7 @@ static void prepare_attempt(struct gateway_call *call)
 	const struct frontend *f = call->gateway->frontend;
 
 	if (!gateway_call_needs_journal(call)) {
-		gateway_call_set_stream(call, 0);
+		choose_new_journal(call);
 	} else if (call->begin.after == 0) {
 		call->begin.id[0] = frontend_random(f) | 1;
 		call->begin.id[1] = frontend_random(f);
@@ -326,7 +335,7 @@ void forward_retry(struct gateway_call *call, enum forward_failure failure)
 			gateway_call_fail_exhausted(call);
 			return;
 		}
-		gateway_call_set_stream(call, 0);
+		choose_new_journal(call);
 	}
 	/* The previous target may still begin the call, so only the journal can prove otherwise. */
 	if (!call->retryable)
