@@ -127,6 +127,10 @@ void upstream_import_lists(struct provider *provider, json_t *lists)
 	login_import(up, lists);
 	if (upstream_sync_lists(up, lists))
 		upstream_recompute_overrides(up);
+	/* These lists make the node ready. Until the next tick, it would call their tools without
+	 * the user's token. */
+	if (lists != NULL)
+		upstream_apply_login(up);
 }
 
 void upstream_overrides_stored(struct provider *provider, const struct affinity_key *key,

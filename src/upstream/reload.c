@@ -17,6 +17,7 @@
 #include "upstream/core/state.h"
 #include "upstream/document.h"
 #include "upstream/instance/assignment.h"
+#include "upstream/instance/login.h"
 #include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/provider.h"
@@ -373,7 +374,7 @@ static void apply_config(struct upstream_set *set, struct upstream_file *parsed,
 	}
 }
 
-static void apply_login(struct upstream *up)
+static void restart_for_login(struct upstream *up)
 {
 	const uint64_t timeouts = path_io_history()->timeouts;
 	struct upstream_set *set = up->set;
@@ -411,16 +412,23 @@ static void apply_login(struct upstream *up)
 	upstream_rebuild_catalog(next);
 }
 
+void upstream_apply_login(struct upstream *up)
+{
+	if (up->removed || !up->config->allows_login)
+		return;
+	/* An upstream without lists cannot be called, so it waits for login_tick(). If users could
+	 * connect it earlier, the "connect" tool that each node publishes would replace theirs. */
+	if (upstream_lists(up) != NULL)
+		login_adopt_configured(up);
+	if (up->config->needs_login !=
+	    json_is_string(json_object_get(up->set->logins, up->config->name)))
+		restart_for_login(up);
+}
+
 void upstream_set_apply_logins(struct upstream_set *set)
 {
-	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next) {
-		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
-
-		if (!up->removed && up->config->allows_login &&
-		    up->config->needs_login !=
-		        json_is_string(json_object_get(set->logins, up->config->name)))
-			apply_login(up);
-	}
+	for (struct queue *pos = set->upstreams.next; pos != &set->upstreams; pos = pos->next)
+		upstream_apply_login(CONTAINER_OF(pos, struct upstream, link));
 }
 
 static void report_tool_set_changes(const struct upstream_set *set, json_t *previous)
@@ -473,6 +481,7 @@ static enum status apply_file(struct upstream_set *set, struct upstream_file *pa
 	SWAP(file->skipped, parsed->skipped);
 	SWAP(file->tool_sets, parsed->tool_sets);
 	SWAP(file->invalid_tool_sets, parsed->invalid_tool_sets);
+	upstream_set_apply_logins(set); /* before an entry that has gained "oauth" is called */
 	report_tool_set_changes(set, parsed->tool_sets);
 	file->skipped_ms = upstream_set_now_ms(set);
 	upstream_file_log_skipped(file);

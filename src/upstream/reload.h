@@ -11,6 +11,7 @@
 #include "upstream/upstream.h"
 
 struct queue;
+struct upstream;
 struct upstream_file;
 struct upstream_reload;
 struct upstream_set;
@@ -62,8 +63,10 @@ const char *upstream_set_definitions(const struct upstream_set *set);
 /* Read all entries again if one needed a file that was not responding, and may be now. */
 void upstream_set_retry_files(struct upstream_set *set);
 
-/* Read the entries of the upstreams again that have begun or ceased to need a login
- * (instance/login.h), and restart them. */
+/* If the upstream has begun or ceased to need a login (instance/login.h), read its entry again and
+ * restart it. up stays valid, but may be marked as removed in favor of a successor. */
+void upstream_apply_login(struct upstream *up);
+/* Call upstream_apply_login() for every upstream of the set. */
 void upstream_set_apply_logins(struct upstream_set *set);
 
 #endif

@@ -3,7 +3,9 @@
 import contextlib
 import json
 import os
+import time
 import types
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -12,11 +14,12 @@ from connection_cluster import PUBLIC_URL, Cluster, Person, ProjectsHandler
 from cookie_browser import CookieBrowser
 from gateway import rewrite
 from http_upstream import HttpUpstream
-from lab import wait_until
+from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
 from stalls import RELAXED_TIMEOUTS
 
 PROTECTED = ("notes", "registered", "document", "hostile", "hidden", "moved", "private", "internal")
+OPEN_CALLS_MAX = 32
 
 
 class NotesHandler(OAuthHandler):
@@ -261,3 +264,48 @@ def test_changed_url(site):
         == "c"
     )
     assert not any("Authorization" in headers for _, headers in site.public.received)
+
+
+def first_responses(node, user, tool):
+    """Start a node, and return its responses to the calls that arrive while it becomes ready."""
+    responses = []
+
+    def call():
+        with contextlib.suppress(ConnectionRefusedError):
+            response = user.post("tools/call", name=tool)
+            if response.status not in (429, 503):
+                responses.append(team.last_message(response))
+
+    node.start()
+    deadline = time.monotonic() + WAIT_TIMEOUT_S
+    calls = []
+    with ThreadPoolExecutor(OPEN_CALLS_MAX) as pool:
+        while not responses and time.monotonic() < deadline:
+            if sum(not earlier.done() for earlier in calls) < OPEN_CALLS_MAX:
+                calls.append(pool.submit(call))
+            time.sleep(0.02)  # several calls in each tick of the gateway
+    for finished in calls:
+        finished.result()
+    return responses
+
+
+@pytest.mark.parametrize("entry", [{}, {"oauth": {}}], ids=["detected", "configured"])
+def test_calls_after_restart(entry):
+    """a restarted node sends the user's token from its very first call"""
+    with (
+        ProtectedUpstream() as notes,
+        Cluster(1, provider=False, notes={"url": notes.url, **entry}) as lab,
+    ):
+        lab.settings.update(RELAXED_TIMEOUTS)
+        lab.enable_audit().serve("notes")
+        alice = Person(lab, "alice")
+        wait_until(lambda: "notes_connect" in alice.tools(), WAIT_TIMEOUT_S, "a login is needed")
+        alice.connect("notes")
+        for _ in range(3):
+            lab.nodes[0].stop()
+            responses = first_responses(lab.nodes[0], alice, "notes_whoami")
+            assert responses
+            for response in responses:
+                assert "result" in response, response
+                assert response["result"]["content"][0]["text"] == "alice"
+        assert not lab.nodes[0].log.grep("HTTP 401")

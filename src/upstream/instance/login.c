@@ -62,12 +62,18 @@ static json_t *placeholder_lists(const struct upstream *up)
 	return lists;
 }
 
+void login_adopt_configured(struct upstream *up)
+{
+	if (may_ask_for_login(up) && up->config->login != NULL &&
+	    !json_is_string(known_challenge(up)))
+		(void)json_object_set_new(up->set->logins, up->config->name, json_string(""));
+}
+
 void login_tick(struct upstream *up)
 {
 	if (!may_ask_for_login(up))
 		return;
-	if (up->config->login != NULL && !json_is_string(known_challenge(up)))
-		(void)json_object_set_new(up->set->logins, up->config->name, json_string(""));
+	login_adopt_configured(up);
 	if (!up->config->needs_login || !upstream_lists_are_synced(up))
 		return;
 	if (!json_is_array(json_object_get(upstream_lists(up), "tools")))
@@ -124,7 +130,15 @@ bool login_explains_failure(struct instance *inst, const char *reason)
 		inst->disposal = INSTANCE_DISCARD;
 		return true;
 	}
-	if (inst->role == INSTANCE_ASSIGNED || inst->challenge == NULL)
+	if (inst->role == INSTANCE_ASSIGNED)
+		return false;
+	/* Another node's lists can reveal the need for a login before this instance's challenge
+	 * does, and the upstream has a successor by then. */
+	if (up->removed && up->config->allows_login && json_is_string(known_challenge(up))) {
+		inst->disposal = INSTANCE_DISCARD;
+		return true;
+	}
+	if (inst->challenge == NULL)
 		return false;
 	(void)json_object_set_new(up->set->logins, up->config->name, inst->challenge);
 	inst->challenge = NULL;

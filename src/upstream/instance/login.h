@@ -20,6 +20,8 @@ struct call;
 struct instance;
 struct upstream;
 
+/* Record that an upstream whose entry has "oauth" needs a login, even without a challenge. */
+void login_adopt_configured(struct upstream *up);
 /* Publish the challenge and, if no tools are known, the "connect" tool. Call it on every tick. */
 void login_tick(struct upstream *up);
 /* Return whether an HTTP upstream's request for a login could also mean that it rejects an API key
