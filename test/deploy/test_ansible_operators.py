@@ -107,6 +107,31 @@ def test_a_permission_is_withdrawn_while_a_host_is_down(ann):
         assert changes(bob.play()) == 0
 
 
+def test_an_operator_settles_runs_that_each_claimed_one_host(ann):
+    bob = ann.colleague()
+    record = json.loads((ann.directory / "revision.json").read_text())
+    rival = {**record["deployment"], "id": "0" * 16, "by": "bob"}
+    bob.write("revision.json", {**record, "deployment": rival})
+    for host, deployment in (2, rival), (3, {}):
+        ann.hosts.ssh(host, f"echo '{json.dumps(deployment)}' >/var/lib/erlmcp-ansible/deployment")
+    with changing_nothing(ann):
+        bob.play(fails=OUTDATED)
+    ann.play("-e", f"erlmcp_if_deployment={rival['number']}")
+    bob.play(fails=OUTDATED)
+    assert changes(ann.play()) == 0
+
+
+def test_an_interrupted_replacement_of_a_deployment_resumes(ann):
+    bob = ann.colleague()
+    record = json.loads((bob.directory / "revision.json").read_text())
+    replaced = record["deployment"]
+    # Ann's run with erlmcp_if_deployment has saved its record, but reached no host.
+    unclaimed = {"number": replaced["number"] + 1, "id": "1" * 16, "parent": replaced["id"]}
+    ann.write("revision.json", {**record, "deployment": unclaimed})
+    assert f"replace those of deployment {replaced['number']}" in ann.play()
+    bob.play(fails=OUTDATED)
+
+
 def interrupt(site, *options, task, occurrence):
     """Kill a run when it has reported a task that many times."""
     command = site.hosts.command(*site.command(*options))

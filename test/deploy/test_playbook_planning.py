@@ -1,10 +1,15 @@
-"""The playbook's decisions, without Ansible or hosts."""
+"""The playbook's decisions, without hosts."""
 
 import itertools
+import json
+import os
 import pathlib
+import re
+import shlex
 import shutil
 import subprocess
 import sys
+import tarfile
 
 import pytest
 
@@ -139,29 +144,36 @@ def test_unusable_certificates_are_rejected(secrets):
         certificates.check_public(chain, "public.pem", NAME, [authority])
 
 
-def hosts_with(*known):
-    return {index: {"deployment": deployment} for index, deployment in enumerate(known)}
+def check_current(ours, known, override=""):
+    """`known` has the deployments on three nodes and then on balancers, or None if a host is down."""
+    hosts = {host: {"deployment": each} for host, each in enumerate(known) if each is not None}
+    return deployments.check_current(ours, hosts, range(3), override)
 
 
 def test_only_files_that_record_the_latest_deployment_are_current():
     first = deployments.successor({})
     second, rival = deployments.successor(first), deployments.successor(first)
-    for known in ({}, {}), (first, second), (rival, second):
-        assert deployments.check_current(second, hosts_with(*known), "") == second
-    assert deployments.check_current(second, hosts_with(first, first), "") == first
+    for known in ({}, {}), (first, second):
+        assert check_current(second, known) == second
+    assert check_current(second, (first, first)) == first
     ahead = deployments.successor(rival)
     for ours, override in ({}, ""), (first, ""), (rival, ""), (ahead, ""), (first, 1):
         with pytest.raises(PlanError, match="outdated"):
-            deployments.check_current(ours, hosts_with(first, second), override)
-    assert deployments.check_current(first, hosts_with(first, second), 2) == second
+            check_current(ours, (first, second), override)
+    assert check_current(first, (first, second), 2) == second
 
 
-def test_a_run_that_claimed_fewer_hosts_than_its_rival_is_outdated():
+def test_of_two_simultaneous_runs_only_one_with_a_majority_of_the_nodes_is_current():
     winner, loser = deployments.successor({}), deployments.successor({})
-    hosts = hosts_with(loser, winner, winner)
-    assert deployments.check_current(winner, hosts, "") == winner
-    with pytest.raises(PlanError, match="outdated"):
-        deployments.check_current(loser, hosts, "")
+    for known in (loser, winner, winner), (loser, winner, winner, loser, loser):
+        assert check_current(winner, known) == winner
+        with pytest.raises(PlanError, match="outdated"):
+            check_current(loser, known)
+    undecided = loser, winner, None
+    for ours in winner, loser:
+        with pytest.raises(PlanError, match="outdated"):
+            check_current(ours, undecided)
+    assert check_current(winner, undecided, 1) == loser
 
 
 def test_a_downgrade_is_found_whatever_the_files_name(tmp_path):
@@ -189,3 +201,127 @@ def test_a_host_cannot_set_a_variable_that_selects_files(name):
     reported[name] = "erlmcp@ca"
     with pytest.raises(PlanError, match="compromised"):
         facts.check(variables)
+
+
+@pytest.mark.parametrize("host", ["ca", "CA", "secrets", "previous/ca"])
+def test_a_host_name_cannot_select_another_secret(secrets, host):
+    with pytest.raises(PlanError, match="another secret's file"):
+        secrets.prepare_certificates({host}, NAME)
+
+
+INJECTIONS = ["10.0.0.1'$(id)'", "10.0.0.1\n", "fe80::1%'$(id)'", "10.0.0.1,0.0.0.0/0"]
+
+
+@pytest.mark.parametrize("host", [*INJECTIONS, "b", "B", "a@b", ""])
+def test_node_names_must_be_plain_and_distinct(host):
+    names = {"a": "erlmcp@node-1.example.com", "b": "erlmcp@b", "c": "erl_mcp3@fd00::3"}
+    members.check_names(names)
+    with pytest.raises(PlanError, match="erlmcp_node_name"):
+        members.check_names({**names, "a": f"other@{host}"})
+
+
+@pytest.mark.parametrize(
+    "field, address",
+    [*itertools.product(["sources", "proxies"], [*INJECTIONS, 1]), ("sources", "0.0.0.0/0")],
+)
+def test_a_host_cannot_add_text_to_the_settings_of_others(field, address):
+    hosts = {"a": {"sources": ["10.0.0.1", "fd00::1"], "proxies": ["10.1.0.0/16"]}}
+    assert members.find_proxies(hosts, hosts, False) == ["10.0.0.1", "fd00::1"]
+    assert members.find_proxies(hosts, hosts, True) == ["10.0.0.1", "10.1.0.0/16", "fd00::1"]
+    hosts["a"][field].append(address)
+    with pytest.raises(PlanError, match="^a reports .* compromised"):
+        members.find_proxies(hosts, hosts, True)
+
+
+# Satisfies the plan as the result of both erlmcp_inspect and erlmcp_compare.
+EMPTY_HOST = {
+    **dict.fromkeys(["has_data", "active", "restart"], False),
+    **dict.fromkeys(["node_name", "version", "package", "http_port"], ""),
+    **dict.fromkeys(["manual_settings", "missing_packages", "paths"], []),
+    **dict.fromkeys(["status", "deployment"], {}),
+    "fingerprints": dict.fromkeys(ALL, []),
+}
+DERIVED_NAMES = """
+erlmcp:
+  hosts: {a: {label: a}, b: {label: b}, c: {label: c}}
+  vars:
+    erlmcp_node_name: erlmcp@{{ ansible_local.label | default(label) }}
+    erlmcp_settings: {ZONE: "{{ ansible_local.zone | default('west') }}"}
+    erlmcp_public_name: mcp.example.com
+    erlmcp_package: erlmcp.tar
+    erlmcp_bootstrap: true
+"""
+SHOW_FILES = """
+- hosts: erlmcp
+  connection: local
+  gather_facts: false
+  tasks:
+    - import_role: {name: erlmcp, tasks_from: plan}
+    - debug:
+        msg: "{{ inventory_hostname }} gets {{ erlmcp_key_files | map(attribute='src') | map('basename') | join(' ') }}"
+    - debug:
+        msg: "{{ erlmcp_join_settings | combine(erlmcp_node_settings) | erlmcp_environment }}"
+"""
+
+
+def plan_with_facts(tmp_path, hostile_module, reported, **environment):
+    """Run the role's plan, in which one module returns the facts `reported`. Returns the output."""
+    if not shutil.which("ansible-playbook"):
+        pytest.skip("not installed: ansible-playbook")
+    site = shutil.copytree(pathlib.Path(TOP, "deploy"), tmp_path / "deploy") / "ansible"
+    shutil.copytree(site / "example", site, dirs_exist_ok=True)
+    (tmp_path / "scripts").symlink_to(pathlib.Path(TOP, "scripts"))
+    (site / "inventory.yml").write_text(DERIVED_NAMES)
+    (site / "show.yml").write_text(SHOW_FILES)
+    with tarfile.open(site / "erlmcp.tar", "w") as package:
+        package.addfile(tarfile.TarInfo("erlmcp-1.0.0/install.sh"))
+    for module in "erlmcp_inspect", "erlmcp_compare":
+        module_facts = reported if module == hostile_module else {}
+        reply = json.dumps({**EMPTY_HOST, "ansible_facts": module_facts})
+        script = f"#!/bin/sh\n# WANT_JSON\necho {shlex.quote(reply)}\n"
+        (site / f"roles/erlmcp/library/{module}.py").write_text(script)
+
+    result = subprocess.run(
+        ["ansible-playbook", "show.yml"],
+        cwd=site,
+        env={
+            "PATH": os.environ["PATH"],
+            "HOME": tmp_path,
+            "LC_ALL": "C.UTF-8",
+            "ANSIBLE_REMOTE_TMP": tmp_path,
+            **environment,
+        },
+        input="",
+        capture_output=True,
+        text=True,
+        timeout=120,
+    )
+    return result.stdout + result.stderr
+
+
+@pytest.mark.needs("third-party program")
+@pytest.mark.parametrize(
+    "module, reported",
+    [
+        pytest.param("erlmcp_inspect", {"label": "b"}, id="before the plan"),
+        pytest.param("erlmcp_compare", {"ansible_local": {"label": "ca"}}, id="after the plan"),
+    ],
+)
+def test_a_host_cannot_choose_its_key_with_a_fact(tmp_path, module, reported):
+    output = plan_with_facts(tmp_path, module, reported)
+    assert re.findall(r"\ba gets (.*)", output) == ["secrets.key a.pem a.key"], output
+    assert set(re.findall(r"erlmcp@(\w+)", output)) == {"a", "b", "c"}, output
+
+
+@pytest.mark.needs("third-party program")
+def test_a_host_cannot_add_a_command_with_a_fact(tmp_path):
+    output = plan_with_facts(tmp_path, "erlmcp_compare", {"ansible_local": {"zone": "'$(id)'"}})
+    assert "ZONE must be one line of text" in " ".join(output.split())
+    assert "$(id)" not in output
+
+
+@pytest.mark.needs("third-party program")
+def test_facts_must_not_become_variables(tmp_path):
+    output = plan_with_facts(tmp_path, "erlmcp_inspect", {}, ANSIBLE_INJECT_FACT_VARS="1")
+    assert "inject_facts_as_vars = false" in output
+    assert "Inspect the hosts" not in output

@@ -122,6 +122,7 @@ class ActionModule(ActionBase):
             len(self.nodes) > len(nodes_down),
             f"Cannot reach {', '.join(nodes_down)}. The playbook needs a majority of the nodes.",
         )
+        members.check_names(self.names)
         members.check_members(self.nodes, self.names)
         unlisted = members.find_unlisted(self.nodes, self.names)
         for name in unlisted:
@@ -137,13 +138,6 @@ class ActionModule(ActionBase):
             not self.missing,
             f"{option} needs all hosts, but cannot reach {', '.join(self.missing)}.",
         )
-
-    def find_proxies(self):
-        proxies = {source for found in self.balancers.values() for source in found["sources"]}
-        # A missing host cannot report its addresses, and dropping them would need a restart.
-        if self.missing:
-            proxies.update(proxy for found in self.nodes.values() for proxy in found["proxies"])
-        return sorted(proxies)
 
     def describe_inputs(self):
         for name in ("erlmcp_public_name", "erlmcp_package"):
@@ -305,11 +299,9 @@ class ActionModule(ActionBase):
             self.variable("erlmcp_revision_file")
         )
         bootstrap = self.should_bootstrap(self.nodes, record)
-        deployment = deployments.check_current(
-            deployments.read_record(record).get("deployment", {}),
-            hosts,
-            self.variable("erlmcp_if_deployment"),
-        )
+        ours = deployments.read_record(record).get("deployment", {})
+        override = self.variable("erlmcp_if_deployment")
+        deployment = deployments.check_current(ours, hosts, self.names, override)
         inputs = self.describe_inputs()
         if not self.flag("erlmcp_allow_downgrade"):
             deployments.check_no_downgrade(inputs["package"]["version"], self.nodes)
@@ -329,14 +321,16 @@ class ActionModule(ActionBase):
             "await_restore": await_restore,
             "serving": serving,
             "serves_before_restarts": serving or starting,
+            "names": self.names,
             "order": members.restart_order(self.nodes),
             "reachable": list(hosts),
             "unreachable_hosts": self.unreachable,
             "missing_nodes": self.missing_nodes,
-            "proxies": self.find_proxies(),
+            "proxies": members.find_proxies(self.nodes, self.balancers, bool(self.missing)),
             "notices": self.notices,
             "record": str(record),
             "deployment": deployment,
+            "replaces_deployment": deployment != ours,
         }
 
     def run(self, tmp=None, task_vars=None):

@@ -111,13 +111,17 @@ class ActionModule(ActionBase):
                 f"{host} is unreachable, and stays as it is" for host in plan["unreachable_hosts"]
             ],
         }
+        base = plan["deployment"]
+        if plan["replaces_deployment"]:
+            sections["Deployment"] = [f"your files replace those of deployment {base['number']}"]
         if postponed:
             sections["Pending"].append(
                 f"the restarts, and what needs them, wait for {', '.join(plan['missing_nodes'])}"
             )
 
         accepted = preview.get("outcome") == "accepted"
-        changed = any(steps.values()) or accepted
+        # The files of a replaced deployment must become outdated, even if the hosts stay as they are.
+        changed = any(steps.values()) or accepted or plan["replaces_deployment"]
         # The old version could give the new files another meaning. But if a node is down, the
         # upgrade may be stuck.
         all_serve = all(found[host]["status"].get("serving") for host in plan["order"])
@@ -126,7 +130,6 @@ class ActionModule(ActionBase):
             and all_serve
             and any(found[host]["package"] != plan["package"]["checksum"] for host in restarts)
         )
-        base = plan["deployment"]
         return {
             "changed": changed,
             "text": format_plan(sections),

@@ -25,11 +25,13 @@ erlmcp_public_ca: ""
 
 # Environment variables of the nodes: any setting, and the variables that your servers file uses.
 # They override the playbook's own, which are in ../vars/main.yml.
+# Do not use facts here: a host could change a value, or cause an error that prints all of them.
 erlmcp_settings: {}
 # Further files that settings or servers refer to. They are installed in /etc/erlmcp.
 erlmcp_extra_files: []
 
 # For each host: its node name. The other hosts must reach it under the part after the @.
+# That part also selects its private key, so never derive it from facts, which the host controls.
 # erlmcp_node_name: erlmcp@INVENTORY_HOSTNAME
 
 # How long to wait for `may-stop`, and for a node to become ready.

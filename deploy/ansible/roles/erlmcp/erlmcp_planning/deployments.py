@@ -38,14 +38,22 @@ def number(deployment):
     return deployment.get("number", 0)
 
 
-def check_current(ours, hosts, override):
+def check_current(ours, hosts, nodes, override):
     """Require that no host has seen a deployment that the operator's files do not know.
 
-    `override` is erlmcp_if_deployment. Returns the deployment that this run continues.
+    `hosts` are the reachable ones, `nodes` names all of the inventory's nodes, and `override` is
+    erlmcp_if_deployment. Returns the deployment that this run continues.
     """
     known = [found["deployment"] for found in hosts.values()]
-    # Two runs can have the same number. The one that claimed fewer hosts stopped at that point.
-    latest = max(known, key=lambda each: (number(each), known.count(each), each == ours))
+    on_nodes = [found["deployment"] for host, found in hosts.items() if host in nodes]
+
+    def rank(deployment):
+        # Of two runs with the same number, only one that claimed a majority of the nodes went on.
+        # If that cannot be seen, assume that it was the other one.
+        has_majority = on_nodes.count(deployment) > len(nodes) / 2
+        return number(deployment), has_majority, deployment != ours
+
+    latest = max(known, key=rank)
     if not latest or ours == latest:
         return ours
     if ours.get("parent") == latest["id"]:  # our last run stopped before it reached a host

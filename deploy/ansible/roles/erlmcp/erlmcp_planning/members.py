@@ -1,5 +1,7 @@
 """Checks that the hosts form one cluster, and that enough of it is left to change it."""
 
+import re
+
 from . import require
 
 RB_007 = "RB-007 (doc/runbooks/RB-007-full-cluster-outage.md)"
@@ -9,6 +11,42 @@ ADOPTION_NEEDS = (
     "ERLMCP_DIST_TLS_CA_FILE",
     "ERLMCP_HTTP_TLS_CERT_FILE",
 )
+# These end up in every node's erlmcp.env, which a shell reads.
+NODE_NAME = re.compile(r"[\w.-]+@([\w.:-]+)", re.ASCII)
+ADDRESS = re.compile(r"[0-9a-f.:]+")
+TRUSTED_PROXY = re.compile(r"[\w.:/-]+", re.ASCII)
+
+
+def check_names(names):
+    """Require that each node has a host name of its own, because that selects its private key."""
+    owners = {}
+    for host, name in names.items():
+        match = NODE_NAME.fullmatch(name)
+        require(match, f"erlmcp_node_name of {host} is {name!r}, but must have the form NAME@HOST.")
+        owner = owners.setdefault(match[1].lower(), host)
+        require(
+            owner == host,
+            f"The node names of {owner} and {host} both end in @{match[1]}. Correct erlmcp_node_name.",
+        )
+
+
+def reported_addresses(hosts, field, pattern):
+    for host, found in hosts.items():
+        for address in found[field]:
+            require(
+                isinstance(address, str) and pattern.fullmatch(address),
+                f"{host} reports {address!r} as the address of a load balancer. It may be compromised.",
+            )
+            yield address
+
+
+def find_proxies(nodes, balancers, any_host_missing):
+    """Return the entries of ERLMCP_HTTP_TRUSTED_PROXIES."""
+    proxies = set(reported_addresses(balancers, "sources", ADDRESS))
+    # A missing host cannot report its addresses, and dropping them would need a restart.
+    if any_host_missing:
+        proxies.update(reported_addresses(nodes, "proxies", TRUSTED_PROXY))
+    return sorted(proxies)
 
 
 def check_members(nodes, names):

@@ -235,6 +235,11 @@ class SecretsDirectory:
         """Issue the certificates that are missing, invalid or due, and the CA if there is none."""
         can_issue = self.read("ca.key") or not self.read("ca.pem")
         for host in sorted(hosts):
+            require(
+                "/" not in host and host.lower() not in ("ca", "secrets"),
+                f"Cannot use the host name {host}, because {host}.key would be another secret's "
+                "file. Use a fully qualified name.",
+            )
             problem = self.certificate_problem(host)
             due = problem or certificates.expires_within(self.read(f"{host}.pem"), RENEWAL_DAYS)
             if due and can_issue:

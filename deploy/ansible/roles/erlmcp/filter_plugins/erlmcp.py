@@ -17,6 +17,9 @@ def environment(settings):
     """Format settings in the syntax that systemd and deploy/debian/with-settings have in common."""
     text = HEADER
     for name, value in sorted(settings.items()):
+        # The plan has checked the settings, but one that uses a host's facts can change afterward.
+        if not re.fullmatch(r"\w+", name) or re.search("['\r\n]", str(value)):
+            raise AnsibleFilterError(f"{name} must be one line of text without single quotes")
         text += f"{name}='{str(value).lower() if isinstance(value, bool) else value}'\n"
     return text
 

@@ -1,5 +1,13 @@
 # Nothing here changes a host or the operator's files.
 
+- name: Check Ansible's configuration
+  ansible.builtin.fail:
+    msg: >-
+      Add inject_facts_as_vars = false to [defaults] in your ansible.cfg, as in deploy/ansible/example.
+      Otherwise, a compromised host can change Ansible's variables, including its SSH options.
+  when: lookup('config', 'INJECT_FACTS_AS_VARS')
+  run_once: true
+
 # Ansible's own error for a bad template would print all of the settings, with Vault's values decrypted.
 - name: Evaluate the settings
   ansible.builtin.assert:

@@ -1,6 +1,7 @@
 # Derived values. erlmcp_found and erlmcp_plan are the results of the tasks in ../tasks/plan.yml.
 erlmcp_nodes: "{{ groups.erlmcp | erlmcp_node_names(hostvars) }}"
-erlmcp_host: "{{ erlmcp_nodes[inventory_hostname].split('@')[1] }}"
+# This selects a private key, so it comes from the names that the plan has checked.
+erlmcp_host: "{{ erlmcp_plan.names[inventory_hostname].split('@')[1] }}"
 erlmcp_url: "https://{{ erlmcp_public_name }}{{ '' if erlmcp_public_port | int == 443 else ':' ~ erlmcp_public_port }}"
 erlmcp_nodejs_dir: /usr/local/lib/erlmcp-nodejs/{{ erlmcp_plan.nodejs.checksum[:12] }}
 erlmcp_certbot_dir: /etc/letsencrypt/live/{{ erlmcp_public_name }}
@@ -18,7 +19,7 @@ erlmcp_watches_public: >-
      else erlmcp_public_certificate != '' or groups.erlmcp_balancers | default([]) | length > 0 }}
 
 erlmcp_base_settings:
-  ERLMCP_NODE_NAME: "{{ erlmcp_nodes[inventory_hostname] }}"
+  ERLMCP_NODE_NAME: "{{ erlmcp_plan.names[inventory_hostname] }}"
   ERLMCP_HTTP_TLS_CERT_FILE: /etc/erlmcp/tls/node.pem
   ERLMCP_HTTP_TLS_KEY_FILE: /etc/erlmcp/tls/node.key
   ERLMCP_DIST_TLS_CERT_FILE: /etc/erlmcp/tls/node.pem
@@ -44,7 +45,7 @@ erlmcp_node_settings: >-
 # Only an empty node uses these, so a change needs no restart. With "voter", hosts that have all lost
 # their data never form a new cluster by themselves.
 erlmcp_join_settings:
-  ERLMCP_SEED_NODES: "{{ erlmcp_nodes.values() | join(',') }}"
+  ERLMCP_SEED_NODES: "{{ erlmcp_plan.names.values() | join(',') }}"
   ERLMCP_JOIN: "{{ 'no' if erlmcp_forming | default(false) else 'voter' }}"
   # The playbook of 0.6.0 cannot tell that its files are outdated, but stops at an unknown variable.
   NEEDS_PLAYBOOK_0_7_0_OR_LATER: true
