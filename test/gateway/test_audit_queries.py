@@ -72,10 +72,13 @@ def check_changes(lab, bob):
         key_id
         in lab.wait_record(method="(ADMIN)", tool="erlmcp_auth:revoke_key", outcome="ok")["detail"]
     )
-    record = lab.wait_record(request_id=call(bob, "read"))
-    assert (record["user"], record["key_id"]) == (None, key_id) and "revoked" in record[
-        "reason"
-    ], record
+    # Bob's node may learn of the revocation only while it confirms the first request.
+    for possible_users in (("bob", None), (None,)):
+        record = lab.wait_record(request_id=call(bob, "read"))
+        assert record["outcome"] == "unauthenticated", record
+        assert "revoked" in record["reason"], record
+        assert record["key_id"] == key_id, record
+        assert record["user"] in possible_users, record
     assert bob.key.split("_")[2] not in json.dumps(lab.records())
 
     shell = f"shell@{lab.fabric.address(first.host)}"

@@ -116,6 +116,9 @@ def guide_script(transcript):
         f'{json.dumps(NODE)}, "args": {json.dumps([EVERYTHING])}',
     )
     assert "npx" not in script
+    # A node that learns of the revocation during a request rejects it with a different message.
+    rejected = 'call 3 "$bob" demo_echo'
+    script = replace_once(script, rejected, f"{rejected} '{{}}' | grep -q revoked\n{rejected}")
     # The call after the crash can succeed before the node has noticed the loss.
     status = "on 2 erlmcp-admin status"
     script = replace_once(
