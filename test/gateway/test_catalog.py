@@ -250,6 +250,8 @@ def test_each_session_has_its_own_catalog():
             ),
             60,
         )
+        for url in lab.url.split(","):
+            Session(url).names()  # a list waits until its node has announced the catalogs
         alice = Session(lab.url, capabilities={**capabilities, "roots": {}}).listen()
         bob = Session(lab.url).listen()
         for client in (alice, bob):

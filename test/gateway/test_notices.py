@@ -177,6 +177,8 @@ def test_roots_notifications_leave_no_backlog():
 @pytest.mark.parametrize("loss", ["emptied", "deleted"])
 def test_change_stream_starts_over(loss):
     """changes arrive after their stream was emptied or deleted, and only the latter counts as a gap"""
+    # A restarted node also announces the lists that it loads, but this server has no prompts.
+    gap = "prompts/list_changed"
     with cluster(1) as lab:
         node = lab.nodes[0]
         user = team.User(node, "alice").initialize()
@@ -197,13 +199,12 @@ def test_change_stream_starts_over(loss):
         messages = collect(user.send("GET"))
         if loss == "deleted":
             node.eval(f'erlmcp_session:delete(<<"{CHANGES}">>).')
-            wait_until(
-                lambda: "tools/list_changed" in str(messages), WAIT_TIMEOUT_S, "the gap is reported"
-            )
+            wait_until(lambda: gap in str(messages), WAIT_TIMEOUT_S, "the gap is reported")
+            wait_until(lambda: "busy://b" in str(messages), WAIT_TIMEOUT_S, "it covers resources")
             messages.clear()
         user.call("update", tag="done", rounds=1)
         wait_until(lambda: "busy://b" in str(messages), WAIT_TIMEOUT_S, "the next change arrives")
-        assert "list_changed" not in str(messages)
+        assert gap not in str(messages)
 
 
 class LegacyClient:
