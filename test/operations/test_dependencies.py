@@ -368,7 +368,7 @@ def test_package_registry(fault):
         rewrite(lab, old=servers["old"])
         user = team.User(lab.following_files().serve().nodes[0], "alice")
         for node in lab.nodes:
-            eventually(lambda: node.log.grep("MCP server old: 2 tools"), "it is installed")
+            eventually(lambda: node.log.grep("MCP server old: installed"), "it is installed")
         with outage:
             rewrite(lab, **servers)
             restart_all(lab)
