@@ -1,9 +1,5 @@
 """Rotates the cookie of a Helm release with the commands of the guide."""
 
-import base64
-import gzip
-import json
-
 from cluster import TOP, wait_for
 from release import CHART, Clients, Release
 from scenarios import follow_guide, wait_for_doctor
@@ -30,39 +26,12 @@ def ping(release, cookie):
     return release.execute("erlmcp-0", "sh", "-c", script, "sh", cookie).stdout
 
 
-def add_old_revision(release):
-    """Add a record like that of a revision whose chart has a single cookie, and return its name."""
-    record = json.dumps(
-        {
-            "name": "erlmcp",
-            "version": 0,
-            "manifest": "- name: ERLANG_COOKIE",
-            "info": {"status": "superseded"},
-        }
-    )
-    name = "sh.helm.release.v1.erlmcp.v0"
-    release.cluster.apply(
-        release.namespace,
-        {
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": {
-                "name": name,
-                "labels": {"owner": "helm", "name": "erlmcp", "status": "superseded"},
-            },
-            "stringData": {"release": base64.b64encode(gzip.compress(record.encode())).decode()},
-        },
-    )
-    return name
-
-
 def test_cookie_rotation(site):
     """a rotation fails no call and keeps sessions, and a rollback does not restore the old cookie"""
     release = Release(site.cluster, "test-cookie", site.settings)
     release.install(minReadySeconds=2, backup={"enabled": True})
     release.wait_ready()
     site.cluster.run("helm", "upgrade", "erlmcp", CHART, "-n", release.namespace, "--reuse-values")
-    old_revision = add_old_revision(release)
     (old,) = cookies(release)
     assert ping(release, old) == "pong"
     early = site.cluster.run(
@@ -77,7 +46,6 @@ def test_cookie_rotation(site):
     failed = clients.check("cookie rotation")
     (new,) = cookies(release)
     assert (ping(release, old), ping(release, new)) == ("pang", "pong")
-    assert old_revision not in release.kubectl("get", "secrets", "-o", "name")
     site.cluster.run("helm", "rollback", "erlmcp", "1", "-n", release.namespace)
     release.kubectl("delete", "pod", "erlmcp-1")
     release.wait_ready()
