@@ -4,6 +4,7 @@ It is a minimal Debian whose APT and pip install from directories in the image. 
 from this machine's mirror, and the wheel of uv is made from the uv in PATH.
 """
 
+import hashlib
 import pathlib
 import re
 import shutil
@@ -18,6 +19,18 @@ EXTRA_PACKAGE = "git"  # for the build argument PACKAGES
 LOCAL_WHEELS = (
     r"""printf '[global]\nno-index = true\nfind-links = /srv/wheels\n' >"$1"/etc/pip.conf"""
 )
+# tools/deps/private-apt.sh accepts only signed sources, so sign this one with a throwaway key.
+SIGN_PACKAGES = r"""
+    set -e
+    cd "$1/srv/packages"
+    export GNUPGHOME="$(mktemp -d)"
+    trap 'gpgconf --kill gpg-agent; rm -rf "$GNUPGHOME"' EXIT
+    gpg --batch --quiet --passphrase '' --quick-generate-key offline ed25519 sign never
+    gpg --export >key.gpg
+    printf 'Date: %s\nSHA256:\n %s %s Packages\n' "$(date -Ru)" \
+        "$(sha256sum Packages | cut -d ' ' -f 1)" "$(wc -c <Packages)" | gpg --clearsign >InRelease
+    sed -i 's|trusted=yes|signed-by=/srv/packages/key.gpg|' "$1/etc/apt/sources.list"
+"""
 
 
 def packages():
@@ -47,8 +60,10 @@ def write_uv_wheel(directory):
 
 
 def root_archive():
-    """Return the archive of the root file system, which is created once."""
-    archive = DIRECTORY / f"{SUITE}-offline.tar"
+    """Return the archive of the root file system, which is created once for each list of packages."""
+    options = [*offline_options(packages()), f"--customize-hook={SIGN_PACKAGES}"]
+    digest = hashlib.sha256(repr(options).encode()).hexdigest()
+    archive = DIRECTORY / f"{SUITE}-offline-{digest[:8]}.tar"
     if archive.exists():
         return archive
     with tempfile.TemporaryDirectory() as wheels:
@@ -57,6 +72,6 @@ def root_archive():
         return create(
             archive,
             SUITE,
-            *offline_options(packages()),
+            *options,
             *(f"--customize-hook={hook}" for hook in hooks),
         )
