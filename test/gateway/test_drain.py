@@ -185,13 +185,14 @@ def test_drain_does_not_block_session(state):
 
 
 @pytest.mark.retry_on_stall
-def test_call_is_held_near_the_deadline():
+@pytest.mark.parametrize("role", [Cluster.follower, Cluster.leader])
+def test_call_is_held_near_the_deadline(role):
     """in the last 30 seconds of a drain, a new call waits for the instance's replacement"""
     with ThreadPoolExecutor() as pool, Cluster(
         ERLMCP_DRAIN_TIMEOUT="30", **RELAXED_TIMEOUTS
     ).up() as lab:
         client = RoamingClient(lab)
-        first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
+        first, owner = start_gated(lab, pool, client, role(lab), "write", "first")
         owner.signal(signal.SIGTERM)
         wait_for_log(owner, "Draining: waiting")
         second = pool.submit(

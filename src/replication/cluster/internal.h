@@ -98,6 +98,8 @@ struct member {
 	int64_t clock_us;          /* when the offset was measured */
 	struct peer_report reported;
 	uint64_t reported_run; /* run ID of the process that sent the reported state */
+	int64_t served_us;     /* when that process last reported that it serves */
+	uint64_t served_term;  /* the term of that report, or 0 if there was none */
 
 	/* reason for the latest connection rejection; see refused.h */
 	enum node_refusal rejection;

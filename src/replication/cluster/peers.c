@@ -3,6 +3,20 @@
 #include "replication/cluster/internal.h"
 #include "replication/cluster/view.h"
 
+/* A change of leader fences every node for a moment. The first to serve again must not conclude
+ * that it is alone, or it would keep calls that it should pass on. */
+static bool counts_as_serving(const struct member *m, const struct raft_view *raft, int64_t now_us)
+{
+	const enum cluster_state state = m->reported.state;
+	const bool served_in_earlier_term = m->served_term != 0 && m->served_term < raft->term;
+
+	if (m->reported_run != m->header.run_id)
+		return false;
+	if (state == CLUSTER_FENCED || state == CLUSTER_SYNCING)
+		return served_in_earlier_term && now_us - m->served_us < PROCESS_TIMEOUT_US;
+	return state == CLUSTER_SERVING || state == CLUSTER_DEGRADED;
+}
+
 size_t cluster_peers(const struct cluster *c, const struct raft_view *raft, int64_t now_us,
                      struct cluster_peer ret[MEMBERS_MAX])
 {
@@ -20,9 +34,7 @@ size_t cluster_peers(const struct cluster *c, const struct raft_view *raft, int6
 		    .liveness =
 		        cluster_run_liveness(c, m->header.run_id, now_us, PROCESS_TIMEOUT_US),
 		    .connected = m->linked && view_mutually_reachable(c, m),
-		    .serving = m->reported_run == m->header.run_id &&
-		               (m->reported.state == CLUSTER_SERVING ||
-		                m->reported.state == CLUSTER_DEGRADED),
+		    .serving = counts_as_serving(m, raft, now_us),
 		    .exited = view_is_dead(c, m),
 		};
 	}

@@ -14,7 +14,7 @@ struct cluster_peer {
 	uint64_t process; /* its cluster_run_id() */
 	enum run_liveness liveness;
 	bool connected; /* a link is up and heartbeats flow in both directions */
-	bool serving;   /* it last reported that it serves clients */
+	bool serving;   /* it serves clients, or did until a change of leader a moment ago */
 	bool exited;    /* its host reported that the process exited */
 };
 

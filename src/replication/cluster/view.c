@@ -331,6 +331,12 @@ void view_on_heartbeat(struct cluster *c, struct member *m, const struct wire_he
 	m->arrived_us = c->now_us;
 	m->sent_us = heartbeat->sent_us;
 	m->reply_due |= heartbeat->reply_requested;
+	if (heartbeat->state == CLUSTER_SERVING || heartbeat->state == CLUSTER_DEGRADED) {
+		m->served_us = c->now_us;
+		m->served_term = heartbeat->term;
+	} else if (m->reported_run != m->header.run_id) {
+		m->served_term = 0;
+	}
 	m->reported_run = m->header.run_id;
 	m->reported = (struct peer_report){
 	    .state = heartbeat->state,

@@ -23,7 +23,7 @@ struct peer_route {
 	uint64_t
 	    next_hop; /* Raft ID of the member to send to: the process's own, or the leader's */
 	bool relayed;
-	bool serving; /* it serves clients and can write its log */
+	bool serving; /* cluster_peer.serving is set, and it can write its log */
 };
 
 /* The processes that a leader is connected to. `connected` is set in every entry. */
