@@ -416,8 +416,7 @@ void upstream_apply_login(struct upstream *up)
 {
 	if (up->removed || !up->config->allows_login)
 		return;
-	/* An upstream without lists cannot be called, so it waits for login_tick(). If users could
-	 * connect it earlier, the "connect" tool that each node publishes would replace theirs. */
+	/* An upstream without lists cannot be called, so it waits for login_tick(). */
 	if (upstream_lists(up) != NULL)
 		login_adopt_configured(up);
 	if (up->config->needs_login !=

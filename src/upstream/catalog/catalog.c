@@ -370,6 +370,17 @@ static size_t count_members(const json_t *lists)
 	return json_object_size(lists) + json_object_size(json_object_get(lists, "modern"));
 }
 
+/* Return whether lists has the "connect" tool of a node that had yet to receive the real ones. */
+static bool is_outdated_placeholder(const struct upstream *up, const json_t *lists)
+{
+	const json_t *known = json_array_get(list_of(up->catalog->lists, CATALOG_TOOL), 0);
+	json_auto_t *placeholder = json_pack("[o]", upstream_connect_tool_new(up));
+
+	if (known == NULL || upstream_is_connect_tool(known))
+		return false;
+	return json_equal(list_of(lists, CATALOG_TOOL), placeholder) == 1;
+}
+
 bool upstream_sync_lists(struct upstream *up, json_t *lists)
 {
 	bool entries_changed = false;
@@ -382,6 +393,10 @@ bool upstream_sync_lists(struct upstream *up, json_t *lists)
 	if (up->removed) { /* it may be added again, and these lists are not delivered twice */
 		json_decref(up->catalog->lists);
 		up->catalog->lists = json_incref(lists);
+		return false;
+	}
+	if (is_outdated_placeholder(up, lists)) {
+		publish_lists(up);
 		return false;
 	}
 	if (!up->lists_fetched)

@@ -11,6 +11,7 @@
 #include "mcp/capabilities.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog.h"
+#include "upstream/catalog/entries.h"
 #include "upstream/config/config.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/state.h"
@@ -305,6 +306,7 @@ struct fixture {
 	json_t *capabilities;  /* of every client; NULL for the defaults */
 	bool stores_overrides; /* the test reports the outcome of each store_overrides() */
 	unsigned store_attempts;
+	size_t published_tools; /* their number in the latest publish_lists() */
 	struct call call;
 	char result[512]; /* empty until the call completes */
 };
@@ -332,9 +334,10 @@ static void on_placement(void *arg, struct provider *p, bool here)
 
 static void on_lists(void *arg, struct provider *p, json_t *lists)
 {
-	(void)arg;
+	struct fixture *w = arg;
+
 	(void)p;
-	(void)lists;
+	w->published_tools = json_array_size(json_object_get(lists, "tools"));
 }
 
 static bool on_store_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
@@ -647,6 +650,24 @@ TEST(lists_that_arrive_while_an_upstream_is_removed_are_kept)
 	teardown(&w);
 }
 
+TEST(connect_tool_of_a_slower_node_does_not_replace_known_tools)
+{
+	json_auto_t *lists = json_pack("{s:[{s:s}, {s:s}]}", "tools", "name", "a", "name", "b");
+	json_auto_t *placeholder = NULL;
+	struct upstream *up;
+	struct fixture w;
+
+	setup(&w);
+	up = CONTAINER_OF(w.config.upstreams->upstreams.next, struct upstream, link);
+	placeholder = json_pack("{s:[o]}", "tools", upstream_connect_tool_new(up));
+	upstream_import_lists(&up->provider, lists);
+	w.published_tools = 0;
+	upstream_import_lists(&up->provider, placeholder);
+	assert_non_null(catalog_find(upstream_entries(up), CATALOG_TOOL, "b"));
+	assert_int_equal(w.published_tools, 2);
+	teardown(&w);
+}
+
 TEST(spare_is_handed_over_only_if_its_capabilities_match)
 {
 	for (int match = 0; match < 2; match++) {
@@ -716,6 +737,7 @@ int main(void)
 	    cmocka_unit_test(overrides_are_retried_promptly_while_a_result_waits),
 	    cmocka_unit_test(expired_failure_of_cluster_upstream_is_still_advertised),
 	    cmocka_unit_test(lists_that_arrive_while_an_upstream_is_removed_are_kept),
+	    cmocka_unit_test(connect_tool_of_a_slower_node_does_not_replace_known_tools),
 	    cmocka_unit_test(spare_is_handed_over_only_if_its_capabilities_match),
 	    cmocka_unit_test(desktop_client_config_is_accepted_unmodified),
 	    cmocka_unit_test(login_is_never_used_by_a_shared_instance),
