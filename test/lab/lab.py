@@ -445,6 +445,15 @@ class Node:
         """Return the node's status, retrying until it responds."""
         return wait_until(self.status, timeout, f"{self} reports its status")
 
+    def wait_stored(self):
+        """Wait until the node's own disk has the entries that it has applied."""
+        applied = self.wait_status()["raft"]["applied"]
+        wait_until(
+            lambda: self.wait_status()["raft"]["stored"] >= applied,
+            WAIT_TIMEOUT_S,
+            f"{self} stores its log",
+        )
+
     def status(self, timeout=15):
         """erlmcp-admin cluster status --json; {} when the node gives none."""
         try:

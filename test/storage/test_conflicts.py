@@ -191,6 +191,7 @@ def test_majority_of_disks_lost():
         survivor = c.nodes[0]
         c.wait_put(c.leader(), 7)
         assert c.read(survivor) == 7
+        wait_commit_saved(survivor)  # a node can apply an entry before it has stored it
         for node in c.nodes:
             node.kill9()
         for node in c.others(survivor):

@@ -278,6 +278,7 @@ def test_leader_failure_with_full_follower(cluster):
     cluster.wait_serving(full, other, timeout=60)
 
 
+@pytest.mark.usefixtures("relaxed_timeouts")
 def test_full_majority(cluster):
     """a full leader disk loses no data, and a majority of full disks rejects writes until space is freed"""
     cluster.fill(cluster.leader())

@@ -40,6 +40,8 @@ def write_closed_and_open_segment(c):
     for value in OLD, NEW:
         c.wait_put(1, value)
         c.assert_value_on_all_nodes(value)
+        for node in c.nodes:
+            node.wait_stored()
         kill(*c.nodes)
         c.start()  # closes the open segments
         c.wait_fully_connected()

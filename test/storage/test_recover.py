@@ -48,6 +48,12 @@ def join_node(first, node):
         raise AssertionError(f"{first}: join {node}: {last}") from None
 
 
+def wait_all_writes_stored(node):
+    """Wait until this node's own disk has all acknowledged writes. The other two may have committed them."""
+    sessions(node)  # a confirmed read makes the node apply them
+    node.wait_stored()
+
+
 def confirmed_backup(node, file):
     """Create a backup confirmed by a quorum and return the command's output."""
     output = [node.admin("backup", file).output]
@@ -169,6 +175,7 @@ def test_fetch_and_salvage(cluster):
     )
     assert "kubernetes-backups.md" in in_pod.stderr and "erlmcp stop" not in in_pod.stderr, in_pod
 
+    wait_all_writes_stored(survivor)
     for node in cluster.nodes:
         node.kill9()
     checkpoint = os.path.join(survivor.data, "raft", "state", "committed")
@@ -375,6 +382,7 @@ def test_recover(cluster):
     )
     cluster.wait_put(1, 7)
     fill(first, 100)
+    wait_all_writes_stored(first)
     expect_rejection(first, "a node is running in", "cluster", "recover")
     first.stop(timeout=60)
     output = expect_rejection(
@@ -498,6 +506,7 @@ def test_quorum_size_after_recovery(cluster):
     """a recovered cluster waives its configured size only until it has reached that size again"""
     first, second, third = cluster.nodes
     cluster.wait_put(1, 7)
+    wait_all_writes_stored(first)
     for node in cluster.nodes:
         node.kill9()
     first.admin("cluster", "recover", "--yes")
@@ -547,6 +556,7 @@ def fill_logs(c):
         c.wait_put(c.nodes[0], value)
         for node in c.nodes:
             assert c.read(node) == value
+            wait_all_writes_stored(node)
 
 
 def damage_log(node):
