@@ -170,15 +170,17 @@ def test_upstream_restart_is_reported_to_client():
     with Gateway(good=python("good", prefix="")).serve("good") as lab:
         client = lab.stdio_client()
         assert client.call("remember", word="a") == "a"
+        gate = os.path.join(lab.directory, "gate")
         client.number += 1
         client.send(
             id=client.number,
             method="tools/call",
-            params={"name": "slow", "_meta": {"progressToken": 1}},
+            params={"name": "slow", "arguments": {"gate": gate}, "_meta": {"progressToken": 1}},
         )
         client.notified("progress")
         for pid in processes(SERVER, lab):
             os.kill(pid, signal.SIGKILL)
+        os.mkdir(gate)
         result = client.wait_message(lambda message: message.get("id") == client.number)["result"]
         assert [part["text"][:37] for part in result["content"]] == [
             "done",

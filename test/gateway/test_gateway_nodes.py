@@ -62,8 +62,9 @@ def test_older_versions_resume(lab):
     for version in ("2025-03-26", "2025-06-18"):
         client = RoamingClient(lab, version)
         assert client.texts(0, "remember", word="a") == ["a"]
+        gate = os.path.join(lab.directory, f"gate-{version}")
         with client.request(
-            1, "tools/call", name="slow", arguments={}, _meta={"progressToken": 1}
+            1, "tools/call", name="slow", arguments={"gate": gate}, _meta={"progressToken": 1}
         ) as broken:
             first = dict(
                 line.decode().strip().split(": ", 1) for line in iter(broken.readline, b"\n")
@@ -72,7 +73,9 @@ def test_older_versions_resume(lab):
             json.loads(first["data"])["method"].startswith("notifications/") and "id" in first
         ), first
         client.headers["Last-Event-ID"] = first["id"]
-        assert client.listen(2, client.stream(2))["result"]["content"][0]["text"] == "done"
+        resumed = client.stream(2)
+        os.mkdir(gate)
+        assert client.listen(2, resumed)["result"]["content"][0]["text"] == "done"
 
 
 def test_elicitation_avoids_disconnected_call():

@@ -55,6 +55,12 @@ def request_input(method, params):
         deferred.append(line)
 
 
+def wait_for_file(path):
+    deadline = time.monotonic() + 60
+    while not os.path.exists(path) and time.monotonic() < deadline:
+        time.sleep(0.02)
+
+
 def call(name, arguments, meta):
     """Run a tool and return its result text."""
     if KIND == "crashes":
@@ -86,6 +92,8 @@ def call(name, arguments, meta):
                 },
             )
             time.sleep(0.1)
+        if arguments and "gate" in arguments:
+            wait_for_file(arguments["gate"])
     if name == "greet":
         answer = request_input(
             "elicitation/create",
