@@ -1,6 +1,7 @@
 """API keys, blocked users and the revocation guarantee (doc/guides/authentication.md)."""
 
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -176,7 +177,8 @@ def test_keys_and_blocks():
         assert b"expired" in short_lived.post("tools/list").read()
         for directory, _, files in os.walk(lab.directory):
             for path in filter(os.path.isfile, (os.path.join(directory, name) for name in files)):
-                with open(path, "rb") as file:
+                # The node renames temporary files.
+                with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
                     assert bob.key[-64:].encode() not in file.read(), path
         node.restart()
         lab.wait_serving()

@@ -1,6 +1,7 @@
 """Codes and tokens of MCP clients: redemption, rotation, revocation and restore."""
 
 import concurrent.futures
+import contextlib
 import glob
 import os
 import re
@@ -186,9 +187,10 @@ def test_no_secret_is_written(lab):
     logs = glob.glob(lab.leader().data + "/raft/*")
     assert logs
     for path in filter(os.path.isfile, logs + glob.glob(lab.directory + "/*.log")):
-        with open(path, "rb") as file:
+        # The node renames temporary files.
+        with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
             content = file.read().rstrip(b"\0")  # segments are preallocated
-        assert not [needle for needle in needles if needle in content], path
+            assert not [needle for needle in needles if needle in content], path
 
 
 @pytest.mark.usefixtures("relaxed_timeouts")

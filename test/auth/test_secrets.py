@@ -206,6 +206,15 @@ def environment(pid):
         return b""
 
 
+def read_files(paths):
+    """Return the concatenated contents of the files that still exist."""
+    contents = []
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):  # the nodes rename temporary files
+            contents.append(path.read_bytes())
+    return b"".join(contents)
+
+
 def read_until(stream, text):
     """Return the next line of an event stream that contains text. Keep-alive comments would prevent a timeout."""
     deadline = time.monotonic() + 45
@@ -247,7 +256,7 @@ def test_echoed_secret_is_not_stored(lab):
     backup = pathlib.Path(lab.directory, "echoed.backup")
     lab.nodes[0].admin("backup", str(backup))
     for path in (backup, *pathlib.Path(lab.nodes[0].data, "raft").iterdir()):
-        assert not path.is_file() or secret.encode() not in path.read_bytes().lower(), path
+        assert not path.is_file() or secret.encode() not in read_files([path]).lower(), path
 
 
 def test_member_without_http_keeps_results_sealed():
@@ -387,7 +396,7 @@ def test_cookies_follow_their_session(lab):
         for path in pathlib.Path(lab.directory).rglob("*")
         if path.is_file() and path.name != "secrets.key"
     ]
-    stored = b"".join(path.read_bytes() for path in files)
+    stored = read_files(files)
     assert stored.count(b'"upstream":"web"') > 3, "the replicas' files can be searched"
     key = pathlib.Path(lab.key_file).read_text(encoding="ascii").split()[-1]
     for text in (
@@ -439,11 +448,7 @@ def state_of(lab):
         for path in pathlib.Path(node.data, "raft").rglob("*")
         if path.is_file()
     ]
-    state = backup.read_bytes()
-    for path in files:
-        with contextlib.suppress(FileNotFoundError):  # the nodes rename temporary files
-            state += path.read_bytes()
-    return state
+    return backup.read_bytes() + read_files(files)
 
 
 def wait_for_version(lab, version):
