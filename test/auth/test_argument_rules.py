@@ -593,6 +593,11 @@ def test_renamed_tools_and_continuations(lab):
             lab.write("sets.json", mcpServers={"git": {"url": web.url}}, toolSets={"set": renamed}),
         )
         lab.enforce(ONLY_DOCS, {**FREE, "tools": ["log"]})
+        wait_until(
+            lambda: "state per session" not in str(call(arguments=PROD)),
+            60,
+            "the handshake shows that the new server is sessionless",
+        )
         assert DENIED in text_of(call(arguments=PROD))
         answer = start()
         assert "Access denied" in text_of(call(arguments=PROD, **answer))

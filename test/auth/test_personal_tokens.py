@@ -102,6 +102,7 @@ def test_tokens_of_the_previous_release():
             node.release = previous_release()
         configure(lab, "server@1")
         lab.serve()
+        lab.wait_adopted()  # an edit just before the adoption would be neither followed nor applied
         people = {name: Person(lab, name) for name in ("before", "old", "new")}
         assert people["before"].save(secret="token-of-before") == 200
         upgrade(first)
@@ -111,7 +112,6 @@ def test_tokens_of_the_previous_release():
         update("server@2")
         for node in others:
             upgrade(node)
-        lab.wait_adopted()
         update("server@3")
 
 

@@ -63,6 +63,13 @@ def list_status(url):
         return response.status
 
 
+def is_ready(url):
+    connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=60)
+    with contextlib.closing(connection):
+        connection.request("GET", "/readyz")
+        return connection.getresponse().status == 200
+
+
 def discovery_error(url):
     """Return the message of an error after which the specification prescribes `initialize`."""
     response = HttpClient(url, SESSIONLESS).request("server/discover")
@@ -144,6 +151,8 @@ def test_other_upstreams_do_not_disturb_clients(revisions):
         wait_until(
             lambda: all(list_status(url) == 200 for url in urls), 30, "all nodes list the tools"
         )
+        # A node lists the replicated catalog before its own upstream has started.
+        wait_until(lambda: all(map(is_ready, urls)), 30, "all nodes are ready")
         clients = [HttpClient(url, version) for url in urls for version in (SESSION, SESSIONLESS)]
         stop = threading.Event()
 

@@ -541,6 +541,11 @@ def test_trial_evicts_nobody():
         )
         base = {"a": server("get", state="user")}
         apply(lab.serve(), base)
+        wait_until(
+            lambda: any(one["working"] for one in lab.nodes[0].wait_status()["upstreams"]),
+            WAIT_TIMEOUT_S,
+            "the node has fetched the lists, for which it would evict a user's process",
+        )
         users = [team.User(lab.nodes[0], name) for name in ("alice", "bob", "carol")]
         before = [user.call("a_get") for user in users]
         assert all(result.startswith("VERSION") for result in before)

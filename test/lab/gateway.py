@@ -63,6 +63,7 @@ class Gateway(Lab):
         """Start the nodes and wait until the named upstreams have listed their tools."""
         self.start()
         self.wait_serving()
+        self.wait_state_version()
         if self.edited_while_stopped:
             self.edited_while_stopped = False
             apply_edit(self.nodes, "servers", self.file)
@@ -75,6 +76,15 @@ class Gateway(Lab):
         if not self.follows_files and all(map(can_seed, self.nodes)):
             self.seed_revision()
         return self
+
+    def wait_state_version(self):
+        """A new cluster serves before it has a state version, without which it rejects revisions."""
+        for node in self.nodes:
+            wait_until(
+                lambda: node.wait_status().get("health", {}).get("reason") != "bootstrapping",
+                60,
+                f"{node} has a state version",
+            )
 
     def following_files(self):
         """Make this a cluster for tests of what happens before the first revision."""

@@ -10,6 +10,7 @@ import sys
 
 from diagnostics import LONG_TIMEOUTS, examine, member, text
 from lab import COOKIE, WAIT_TIMEOUT_S, Lab, boottime, wait_until
+from rollout import wait_ready
 from store import Cluster
 
 FILES = 134  # a descriptor limit that leaves 16 HTTP connection slots
@@ -148,6 +149,7 @@ def test_connection_limit_alarm():
         for node in lab.nodes:
             node.start(under=("prlimit", f"--nofile={FILES}:{FILES}") if node is victim else ())
         lab.wait_fully_connected()
+        wait_ready(victim)
         assert "limits" in examine(victim)[1]
         assert examine(victim)[1]["limits"] == {"warning"}
         assert victim.log.grep(
