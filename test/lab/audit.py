@@ -67,6 +67,9 @@ def send_calls(lab, number, stop, ids, replies):
         name, node = f"call{number}x{sequence}", random.randrange(3)
         try:
             client = client or RoamingClient(lab)
+            if client.headers["Mcp-Session-Id"] is None:  # the node has rejected `initialize`
+                client = None
+                continue
             response = request(client, node, "write", name=name)
             if response.status == 200:
                 ids[name] = response.getheader("X-Request-Id")
@@ -78,8 +81,6 @@ def send_calls(lab, number, stop, ids, replies):
                 lab.send(node, "DELETE", None, headers).read()
         except (OSError, http.client.HTTPException):
             pass
-        if client is not None and client.headers["Mcp-Session-Id"] is None:
-            client = None
 
 
 def run_kills(kills, clients):
