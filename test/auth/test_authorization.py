@@ -377,6 +377,7 @@ def test_client_with_a_login_is_fetched_during_a_flood(lab):
         client_id,
         browser.submit(browser.open(authorization_url(client_id), lab.nodes[1]), "Allow"),
     )
+    browser.open("/account", lab.nodes[2], follow=False)  # a confirmed read, so it has the login
     assert any(
         browser.open(authorization_url(f"https://127.0.0.9:1/{n}"), lab.nodes[2]).status == 429
         for n in range(100)

@@ -1,5 +1,6 @@
 """What the audit log can answer: changes, reasons, groups and usage. See doc/operations/audit-log.md."""
 
+import glob
 import json
 import os
 import shutil
@@ -58,6 +59,18 @@ def counts(rows, *columns):
         tuple(row[column] for column in columns): (row["calls"], row["errors"], row["denied"])
         for row in rows
     }
+
+
+def read_until(user, padding, condition, what):
+    """Make read-only calls until a condition holds: only a later write rotates a full file."""
+
+    def holds_or_read():
+        if condition():
+            return True
+        call(user, "read", padding=padding)
+        return False
+
+    wait_until(holds_or_read, 30, what)
 
 
 def check_changes(lab, bob):
@@ -230,10 +243,13 @@ def test_floods():
             30,
             "the other records are in the main file",
         )
-        assert {name for name in os.listdir(lab.directory) if name.startswith("audit")} == {
-            os.path.basename(path) + suffix
-            for suffix in ("", ".overflow", ".overflow.1", ".overflow-mutating")
-        }
+        files = {path + suffix for suffix in ("", ".overflow", ".overflow.1", ".overflow-mutating")}
+        read_until(
+            bob,
+            padding,
+            lambda: set(glob.glob(os.path.join(lab.directory, "audit*"))) == files,
+            "only the overflow file has been rotated",
+        )
 
         def mutating_call_overflows():
             request_id = call(bob, "write", padding=padding)
@@ -270,7 +286,8 @@ def test_own_record_cannot_be_rotated_away():
             lab.wait_record(request_id=call(*args))["outcome"]
             for args in ((bob, "read"), (alice, "write"))
         ] == ["ok"] * 2
-        assert os.path.exists(path + ".overflow.1") and executed[-1] + '"' not in Log(path).text()
+        read_until(bob, padding, lambda: os.path.exists(path + ".overflow.1"), "rotation")
+        assert executed[-1] + '"' not in Log(path).text()
         kept = Log(path).text() + Log(path + ".overflow-mutating").text()
         assert all(f'"{request_id}"' in kept for request_id in executed)
 

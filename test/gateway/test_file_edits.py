@@ -207,7 +207,10 @@ def test_edits_of_a_stopped_node():
         wait_files(third, "the servers file is missing")
         wait_alarm(third, "line 1")
         lab.expect(3, "carol", "a")
-        assert not {"rules_invalid", "upstreams_invalid", "access_denied"} & set(alarms(third))
+        startup_alarms = {"rules_invalid", "upstreams_invalid", "access_denied"}
+        wait_until(
+            lambda: not startup_alarms & set(alarms(third)), 60, "the revision ends the alarms"
+        )
 
 
 @pytest.mark.parametrize("command", ["restore", "recover"])

@@ -1,7 +1,4 @@
-"""Cases with official MCP clients that must run alone, because those clients have short timers of their own.
-
-After a node failure, a client reconnects only a few times, so the nodes keep their default timeouts.
-"""
+"""Cases with official MCP clients, which have short timers of their own."""
 
 import json
 import os

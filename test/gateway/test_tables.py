@@ -68,6 +68,11 @@ def test_clock_ahead_deletes_nothing(lab):
         3
     ):  # up to the callback, which writes the row of alice's browser sessions although it looks expired
         url = other.open(url, node=lab.wrong, follow=False).location
+    wait_until(
+        lambda: lab.rows("logins") >= len([*clients, leaver, pending]),
+        WAIT_TIMEOUT_S,
+        "the healthy node has every login",
+    )
     before = lab.rows("logins")
     lab.wrong.admin("user", "remove", "leaver@example.com")
     wait_until(

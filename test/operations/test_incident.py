@@ -69,6 +69,8 @@ def test_explain_a_fence(lab):
         60,
         f"{leader} reports that it is in a minority",
     )
+    # The lease ends lease_guard_ms before the last promise, which counts until then.
+    lab.wait_until(lambda: admin_json(leader, "explain")["counted"] == 1, 60, "all promises expire")
     report = admin_json(leader, "explain")
     assert report["state"] == "fenced" and report["counted"] == 1 and report["needed"] == 2, report
     assert report["lease_left_ms"] < 0 and report["countdown_left_ms"] > 0, report

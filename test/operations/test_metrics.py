@@ -209,9 +209,9 @@ def test_manual_recovery_metrics(lab):
     first, second, third = lab.nodes
     lab.isolate(third)
     lab.wait_until(
-        lambda: Metrics(first).value("erlmcp_partition_active") == 1,
+        lambda: all(Metrics(n).value("erlmcp_partition_active") == 1 for n in (first, second)),
         60,
-        f"{first} has lost {third}",
+        f"{first} and {second} have lost {third}",
     )
     first.eval("erlmcp_cluster_coordinator:reset_cluster_state().")
     lab.heal()

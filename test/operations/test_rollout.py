@@ -148,8 +148,8 @@ def test_hanging_start():
         wait_may_stop(first, second, 1, f"{last.name} cannot yet serve all")
         wait_may_stop(first, last, 0)
         second.kill9()  # the held node's vote is now needed
-        lab.wait_states([first, last], ("degraded",))
         lab.leader_without(second)
+        lab.wait_states([first, last], ("degraded",))
         lab.check_calls(last)
         wait_unready(last, "checking_upstreams")
 

@@ -67,6 +67,7 @@ for request in map(json.loads, sys.stdin):
 """
 # A background thread writes the audit log, possibly after the call has returned.
 AUDITED = """eventually 'grep -h get-env secrets/node*/audit.jsonl | grep alice'\n"""
+COUNTED = """eventually 'erlmcp-admin usage --by user | grep ^carol'\n"""
 HELM_BLOCKS = ("erlmcp-admin() ", "helm ", "build/erlmcp-admin ", "kubectl ")
 # The operator works on copies. All nodes share the files that scp replaces.
 WORKSTATION = """set -a; . secrets/node1/env; set +a
@@ -138,6 +139,7 @@ def daily_script(transcript):
             before={
                 "erlmcp-admin apply": EDIT,
                 "erlmcp-admin upstreams": APPLIED,
+                "erlmcp-admin calls --user carol": COUNTED,
                 "erlmcp-admin user remove": ROTATED,
             },
         )

@@ -408,6 +408,16 @@ def test_block_stops_processes():
             WAIT_TIMEOUT_S,
             "the majority stops the processes",
         )
+        # An open link would deliver the next entries after the partition, without a snapshot.
+        wait_until(
+            lambda: not any(
+                member["name"] == isolated.name and member["linked"]
+                for node in lab.others(isolated)
+                for member in node.wait_status()["members"]
+            ),
+            WAIT_TIMEOUT_S,
+            "the majority closes its links to the other node",
+        )
         for _ in range(60):
             team.User(first, "alice", alice.key).initialize()
         lab.heal()
