@@ -163,6 +163,28 @@ def test_full_session(lab):
     assert "did not run" in text and "too many" in text and tag not in busy.effects(lab), text
 
 
+class WiredGateway(Gateway):
+    mode = "wire"
+
+
+@pytest.mark.partitions
+@pytest.mark.usefixtures("relaxed_timeouts")
+def test_full_session_with_slow_commits():
+    """the wait for room ends before the deadline for commits, after which the outcome would be unknown"""
+    with WiredGateway(3, busy=busy.upstream(prefix="")) as lab, lab.on_bridge():
+        lab.settings["ERLMCP_MCP_ALLOW_ANONYMOUS"] = "true"
+        client = Caller(lab.serve("busy").nodes[0], VERSION)
+        with holding_calls(lab):
+            for _ in range(STREAMS_MAX):
+                abandon(lab.nodes[0], client, "write")
+            lab.shape(delay_ms=110)
+            tag, message = call_message(client, "write")
+            _, text = client.send(lab.nodes[1], message)
+        assert "did not run" in text
+        assert "too many" in text
+        assert tag not in busy.effects(lab)
+
+
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_journals_of_a_failed_node(lab):
     """calls that nobody resumes after their node has failed do not occupy the session"""
