@@ -376,7 +376,7 @@ static bool is_outdated_placeholder(const struct upstream *up, const json_t *lis
 	const json_t *known = json_array_get(list_of(up->catalog->lists, CATALOG_TOOL), 0);
 	json_auto_t *placeholder = json_pack("[o]", upstream_connect_tool_new(up));
 
-	if (known == NULL || upstream_is_connect_tool(known))
+	if (!up->config->allows_login || known == NULL || upstream_is_connect_tool(known))
 		return false;
 	return json_equal(list_of(lists, CATALOG_TOOL), placeholder) == 1;
 }

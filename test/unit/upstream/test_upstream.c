@@ -659,6 +659,7 @@ TEST(connect_tool_of_a_slower_node_does_not_replace_known_tools)
 
 	setup(&w);
 	up = CONTAINER_OF(w.config.upstreams->upstreams.next, struct upstream, link);
+	up->config->allows_login = true;
 	placeholder = json_pack("{s:[o]}", "tools", upstream_connect_tool_new(up));
 	upstream_import_lists(&up->provider, lists);
 	w.published_tools = 0;
