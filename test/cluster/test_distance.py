@@ -3,7 +3,6 @@
 import concurrent.futures
 import contextlib
 import json
-import os
 import re
 
 import pytest
@@ -18,10 +17,6 @@ DOCUMENTED = {
     "ERLMCP_DETECTION_MS": "1000",
     "ERLMCP_PEER_IDLE_TIMEOUT_MS": "3000",
 }
-
-pytestmark = pytest.mark.skipif(
-    not os.path.exists("/dev/net/tun"), reason="this machine has no TAP devices"
-)
 
 
 @contextlib.contextmanager

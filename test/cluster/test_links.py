@@ -5,7 +5,6 @@ the election timeout, so a transfer that fills the buffer makes heartbeats arriv
 """
 
 import json
-import os
 import time
 
 import pytest
@@ -29,8 +28,6 @@ class SlowLinkCluster(Cluster):
     """A cluster in which one follower's links can be throttled."""
 
     def __init__(self, **settings):
-        if not os.path.exists("/dev/net/tun"):
-            pytest.skip("this machine has no TAP devices")
         super().__init__(mode="wire", **settings)
         for host in self.fabric.hosts():
             # Reno fills buffers as most senders do. The default on some kernels does not.

@@ -60,8 +60,6 @@ class Probe:
 
 
 def make_lab(mode, **options):
-    if mode == "wire" and not os.path.exists("/dev/net/tun"):
-        pytest.skip("this machine has no TAP devices")
     lab = Lab(3, mode=mode, **options)
     if not lab.fabric.can_partition:
         lab.close()

@@ -1,7 +1,6 @@
 """The number of round trips between members that each kind of request takes."""
 
 import itertools
-import os
 import time
 
 import pytest
@@ -20,7 +19,6 @@ class DistantGateway(Gateway):
     mode = "wire"
 
 
-@pytest.mark.skipif(not os.path.exists("/dev/net/tun"), reason="this machine has no TAP devices")
 @pytest.mark.usefixtures("relaxed_timeouts")
 def test_user_upstream():
     """a request is confirmed by a quorum once: not again, and not never"""

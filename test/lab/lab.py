@@ -543,6 +543,8 @@ class Lab:
         if reason := fabric.why_no_namespaces():
             return fabric.Loopback(n_nodes, reason, self.program("epmd"))
         if mode == "wire":
+            if not os.access("/dev/net/tun", os.R_OK | os.W_OK):
+                raise SkipTest("this machine has no TAP devices")
             return fabric.Wire(n_nodes, os.path.join(self.build, "test", "lab", "wire"), seed)
         assert mode == "bridge", f"no such mode: {mode}"
         return fabric.Bridge(n_nodes)
