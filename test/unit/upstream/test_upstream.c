@@ -661,9 +661,9 @@ TEST(connect_tool_of_a_slower_node_does_not_replace_known_tools)
 	up = CONTAINER_OF(w.config.upstreams->upstreams.next, struct upstream, link);
 	up->config->allows_login = true;
 	placeholder = json_pack("{s:[o]}", "tools", upstream_connect_tool_new(up));
-	upstream_import_lists(&up->provider, lists);
+	assert_true(upstream_sync_lists(up, lists));
 	w.published_tools = 0;
-	upstream_import_lists(&up->provider, placeholder);
+	assert_false(upstream_sync_lists(up, placeholder));
 	assert_non_null(catalog_find(upstream_entries(up), CATALOG_TOOL, "b"));
 	assert_int_equal(w.published_tools, 2);
 	teardown(&w);
