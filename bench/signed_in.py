@@ -178,7 +178,7 @@ def main():
     options = parser.parse_args()
     AuthorizationServer.request_queue_size, OAuthHandler.disable_nagle_algorithm = 128, True
     with contextlib.ExitStack() as stack:
-        stack.enter_context(stalls.relaxed_timeouts())
+        os.environ.update(stalls.RELAXED_TIMEOUTS)
         many, few = Company(stack, options.users), Company(stack, ACTIVE_USERS)
         for company in (few, many) * ROUNDS:
             company.run_round()

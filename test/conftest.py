@@ -6,7 +6,6 @@ import random
 import pytest
 
 import fabric
-import stalls
 from lab import THOROUGH, build_directory
 
 
@@ -56,10 +55,3 @@ def pytest_runtest_setup(item):
 def fixed_seed(request):
     """Make the same random choices in every run, except in the long forms."""
     random.seed(None if THOROUGH else request.node.name)
-
-
-@pytest.fixture
-def relaxed_timeouts():
-    """For a test that is not about failure detection: a stall of the machine does not fence its nodes."""
-    with stalls.relaxed_timeouts():
-        yield

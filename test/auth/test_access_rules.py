@@ -309,7 +309,6 @@ def check_revocation(lab, bob, revisions):
         ).read()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 @pytest.mark.parametrize("revisions", [True, False])
 def test_rules_are_enforced_on_every_path(revisions):
     """callers list and reach only what the current rules of both the entry node and the owner grant"""

@@ -5,8 +5,6 @@ import json
 import re
 import time
 
-import pytest
-
 import team
 from account_cluster import AccountCluster
 from cookie_browser import CookieBrowser
@@ -239,7 +237,6 @@ def check_only_own_keys_are_revoked(lab, alice, bob):
     )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_account_page_behind_a_path_prefix():
     with AccountCluster(3, public_url=f"http://localhost:{PORT}/team") as lab:
         lab.settings["ERLMCP_COMPANY_NAME"] = "R&D <Labs>"
@@ -266,7 +263,6 @@ class Failing(Handler):
         self.wfile.write(body)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_only_trusted_urls_become_links():
     description = "See the manual (https://wiki.example/web), not javascript:alert(1)."
     with HttpUpstream() as web, SignInCluster(
@@ -299,7 +295,6 @@ def test_only_trusted_urls_become_links():
         assert f"localhost:{PORT} MCP gateway" in page.text
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_search_for_failures_commits_no_revision():
     """no node takes the page's query for a report about files"""
     with SignInCluster(3, provider=False) as lab:

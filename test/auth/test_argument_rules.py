@@ -16,8 +16,6 @@ from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import CLIENTS, NODE, Client
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 FILESYSTEM = f"{CLIENTS}/node_modules/@modelcontextprotocol/server-filesystem/dist/index.js"
 TASKS = {
     "io.modelcontextprotocol/clientCapabilities": {

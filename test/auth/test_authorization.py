@@ -19,7 +19,6 @@ from login_client import Client
 from mcp import CLIENTS, NODE, PORT, SUITE
 from oauth_servers import pkce_challenge, with_query
 from sign_in_cluster import SignInCluster
-from stalls import RELAXED_TIMEOUTS
 from team import create_key
 
 ORIGIN = "https://mcp.example.com"
@@ -81,7 +80,6 @@ class Documents(http.server.ThreadingHTTPServer):
 @pytest.fixture(scope="module", name="lab")
 def three_nodes():
     with Cluster(3, public_url=BASE) as lab:
-        lab.settings.update(RELAXED_TIMEOUTS)
         authority = Authority(os.path.join(lab.directory, "ca"))
         clients = os.path.join(lab.directory, "clients.json")
         with open(clients, "w", encoding="utf-8") as file:

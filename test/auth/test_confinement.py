@@ -171,7 +171,6 @@ def test_preview_escapes_names(lab):
     assert "\u009b" not in report
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_costly_schemas_hide_nothing(tmp_path):
     """schemas that exhaust the comparison neither hide another server's flaw nor clear the alarm"""
 
@@ -201,7 +200,6 @@ def test_costly_schemas_hide_nothing(tmp_path):
         wait_until(lambda: "no longer" in alarms(node).get("rule_ineffective", ""), 60, "it stays")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_alarm_follows_the_catalog(tmp_path):
     """a rule for unknown tools gets a warning, and the alarm if they turn out not to fit"""
 

@@ -10,7 +10,6 @@ import time
 
 import pytest
 
-import stalls
 import team
 from gateway import rewrite
 from identity_provider import AuthRouter
@@ -118,7 +117,7 @@ class Site:
 
 @pytest.fixture(name="lab", scope="module")
 def lab_fixture():
-    with stalls.relaxed_timeouts(), ProtectedUpstream() as first, SignInCluster(
+    with ProtectedUpstream() as first, SignInCluster(
         3, provider=False, first={"url": first.url}
     ) as lab:
         lab.serve("first")

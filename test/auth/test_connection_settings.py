@@ -4,15 +4,12 @@ import json
 import pathlib
 import re
 
-import pytest
-
 import team
 from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 LINK = "then retry: "
 
 

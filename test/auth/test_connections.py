@@ -16,7 +16,6 @@ from gateway import rewrite
 from http_upstream import HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
-from stalls import RELAXED_TIMEOUTS
 
 PROTECTED = ("notes", "registered", "document", "hostile", "hidden", "moved", "private", "internal")
 OPEN_CALLS_MAX = 32
@@ -78,7 +77,6 @@ def site_fixture():
         site.lab = lab = stack.enter_context(
             Cluster(3, provider=False, public_url=PUBLIC_URL, **site.entries)
         )
-        lab.settings.update(RELAXED_TIMEOUTS)
         rules = os.path.join(lab.directory, "rules.json")
         with open(rules, "w", encoding="utf-8") as file:
             json.dump({"rules": [{"users": ["*"], "upstreams": ["*", "!hidden"]}]}, file)
@@ -296,7 +294,6 @@ def test_calls_after_restart(entry):
         ProtectedUpstream() as notes,
         Cluster(1, provider=False, notes={"url": notes.url, **entry}) as lab,
     ):
-        lab.settings.update(RELAXED_TIMEOUTS)
         lab.enable_audit().serve("notes")
         alice = Person(lab, "alice")
         wait_until(lambda: "notes_connect" in alice.tools(), WAIT_TIMEOUT_S, "a login is needed")

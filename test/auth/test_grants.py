@@ -15,7 +15,6 @@ from audit import Audited
 from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster, new_key_line, write_private
-from stalls import RELAXED_TIMEOUTS
 
 CALLS = 100
 NOT_CONNECTED = "The call did not run. Open this link"
@@ -50,7 +49,6 @@ def cluster_fixture():
     ) as lab:
         notes.RequestHandlerClass = LateRejectionHandler
         notes.socket.listen(2 * CALLS)
-        lab.settings.update(RELAXED_TIMEOUTS)
         lab.settings["ERLMCP_PRINCIPAL_CALLS_MAX"] = str(2 * CALLS)
         lab.enable_audit().serve("notes")
         wait_until(

@@ -43,7 +43,6 @@ def test_every_recipe_has_an_imitation():
     assert len(guides.blocks(PAGE, "json")) == len(set(HEADINGS.values()))
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 @pytest.mark.parametrize("imitation", HEADINGS)
 def test_recipe(imitation, tmp_path):
     """a user connects, their first call succeeds, tokens are refreshed, and a revoked login yields a new link"""

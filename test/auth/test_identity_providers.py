@@ -10,7 +10,6 @@ import pytest
 
 import guides
 import scrape
-import stalls
 from audit import Audited
 from cookie_browser import CookieBrowser
 from identity_vendors import VENDORS
@@ -19,8 +18,6 @@ from login_client import Client
 from oauth_servers import OAuthHandler, with_query
 from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, SignInCluster
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 class Cluster(Audited, SignInCluster):
     pass
@@ -28,7 +25,7 @@ class Cluster(Audited, SignInCluster):
 
 @pytest.fixture(scope="module", name="lab")
 def shared_cluster():
-    with stalls.relaxed_timeouts(), Cluster(3) as lab:
+    with Cluster(3) as lab:
         lab.settings["ERLMCP_OIDC_ALLOW"] = "group:dev,user:listed@example.com"
         yield lab.enable_audit().serve()
 

@@ -8,8 +8,6 @@ import pathlib
 import re
 import socket
 
-import pytest
-
 import busy
 import team
 from gateway import Gateway, processes, python
@@ -237,7 +235,6 @@ def test_public_endpoints_name_no_users():
         assert user.key.split("_")[1] not in text
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_revocation_during_a_partition():
     """a node that has not learned of a revocation serves no request with the key, and closes its streams"""
     with Team(3, "bridge") as lab, lab.on_bridge():

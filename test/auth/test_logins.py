@@ -8,7 +8,6 @@ import re
 
 import pytest
 
-import stalls
 from audit import Audited
 from gateway import python
 from lab import wait_until
@@ -32,9 +31,7 @@ def at_once(function, nodes):
 
 @pytest.fixture(scope="module")
 def lab():
-    with stalls.relaxed_timeouts(), AuditedCluster(
-        3, words=python("words"), other=python("words")
-    ) as cluster:
+    with AuditedCluster(3, words=python("words"), other=python("words")) as cluster:
         yield cluster.enable_audit().serve()
 
 
@@ -193,7 +190,6 @@ def test_no_secret_is_written(lab):
             assert not [needle for needle in needles if needle in content], path
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_key_rotation_and_restore():
     """a login outlives the key that it was sealed with, but not a restore"""
     with SignInCluster(1) as lab:
@@ -249,7 +245,6 @@ def test_key_rotation_and_restore():
         ) == (400, "invalid_grant")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_api_key_logins():
     """without a provider a login ends with its API key, and a user has a limited number of logins"""
     with SignInCluster(1, provider=False) as lab:

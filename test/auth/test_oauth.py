@@ -6,8 +6,6 @@ import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
 import team
 from balancer import Balancer
 from gateway import Gateway
@@ -42,7 +40,6 @@ def get_alarm(node):
     )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_login_flow():
     """official clients log in, call and refresh through three nodes while one is killed, until they are blocked"""
     with contextlib.ExitStack() as stack:

@@ -5,8 +5,6 @@ import json
 import os
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
 import team
 from audit import Audited
 from gateway import processes, python
@@ -94,7 +92,6 @@ def processes_of(user, lab):
     return list(filter(belongs, processes("mcp_server", lab)))
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_remove():
     """removing a user ends their credentials and processes on every node, even during a call, and spares others"""
     with ProtectedUpstream() as notes, Cluster(

@@ -2,15 +2,12 @@
 
 import pathlib
 
-import pytest
-
 import team
 from gateway import rewrite
 from host import previous_release
 from lab import WAIT_TIMEOUT_S, server_path, wait_until
 from sign_in_cluster import SignInCluster
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 CHANGED = "URL or command has changed"
 
 

@@ -21,7 +21,6 @@ from host import previous_release
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, Log, server_path, wait_until
 from sign_in_cluster import SignInCluster, new_key_line, write_private
-from stalls import RELAXED_TIMEOUTS
 
 
 class Balanced(Handler):
@@ -123,7 +122,6 @@ def lab_fixture():
             threading.Event(),
         )
         lab.web, lab.pasted = web, []
-        lab.settings.update(RELAXED_TIMEOUTS)
         for node in lab.nodes:
             node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(lab.directory, f"audit{node.host}")
         os.unlink(lab.key_file)
@@ -265,7 +263,6 @@ def test_member_without_http_keeps_results_sealed():
         3, provider=False, echo=servers(web.url)["echo"]
     ) as lab:
         web.RequestHandlerClass, web.cookies, lab.pasted = Balanced, {}, []
-        lab.settings.update(RELAXED_TIMEOUTS)
         first, _, last = lab.nodes
         lab.serve("echo")
         erin = Person(lab, "erin").initialize()
@@ -424,7 +421,7 @@ def keyed_cluster(n_nodes, **states):
         confidential=confidential,
         **{name: busy.upstream(state=state, prefix=f"{name}_") for name, state in states.items()},
     )
-    lab.settings.update(RELAXED_TIMEOUTS, **team.SETTINGS, ERLMCP_AUDIT_LOG_ARGUMENTS="true")
+    lab.settings.update(team.SETTINGS, ERLMCP_AUDIT_LOG_ARGUMENTS="true")
     lab.key = new_key_line()
     for node in lab.nodes:
         node.key_file = write_private(os.path.join(lab.directory, f"key{node.host}"), lab.key)

@@ -8,7 +8,6 @@ import time
 
 import pytest
 
-import stalls
 import team
 from audit import Audited
 from cookie_browser import CookieBrowser
@@ -37,7 +36,7 @@ class Cluster(Audited, SignInCluster):
 
 @pytest.fixture(scope="module", name="lab")
 def provider_cluster():
-    with stalls.relaxed_timeouts(), Cluster(3) as lab:
+    with Cluster(3) as lab:
         lab.settings.update(
             ERLMCP_OIDC_ALLOW="domain:example.com, group:Outside Staff, group:partners, user:Una@example.org",
             ERLMCP_OAUTH_ISSUER=lab.provider.issuer,
@@ -353,7 +352,6 @@ def test_no_quorum(lab):
     assert SESSION in browser.cookies
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_api_key():
     """without a provider, a valid key from this browser's form signs in, until it is revoked"""
     with Cluster(1, provider=False) as lab:
@@ -392,7 +390,6 @@ def test_api_key():
         )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_name_of_key_holder():
     """an account whose name is not its verified address cannot take over the name of an API key"""
     with Cluster(1) as lab:
@@ -411,7 +408,6 @@ def test_name_of_key_holder():
         )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_different_user_claims():
     """validate and the page for another user's link name the settings that give one person two names"""
     advice = "oauth_user_claim and oidc_user_claim"

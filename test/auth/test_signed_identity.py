@@ -18,7 +18,6 @@ from http_upstream import HttpUpstream, free_port, running
 from lab import wait_until
 from mcp import CLIENTS, NODE, PORT
 from sign_in_cluster import SignInCluster, write_private
-from stalls import RELAXED_TIMEOUTS
 
 JWKS = "/.well-known/jwks.json"
 SIGNED = {"Authorization": "Bearer ${user:jwt}"}
@@ -34,7 +33,6 @@ def lab_fixture():
     with SignInCluster(3, provider=False, good=python("good", state="shared")) as lab:
         rules = {"groups": {"admins": ["alice"]}, "rules": [{"users": ["*"], "upstreams": ["*"]}]}
         lab.settings.update(
-            RELAXED_TIMEOUTS,
             ERLMCP_MCP_RULES_FILE=write_private(
                 os.path.join(lab.directory, "rules"), json.dumps(rules)
             ),

@@ -3,8 +3,6 @@
 import pathlib
 import tempfile
 
-import pytest
-
 import team
 from gateway import Gateway, python
 from http_upstream import HttpUpstream
@@ -21,7 +19,6 @@ def env_server(secrets, **settings):
     }
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_environment():
     """each user's process gets that user's secret on any node, and one bad secret affects nobody else"""
     with tempfile.TemporaryDirectory() as top:

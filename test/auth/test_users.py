@@ -7,7 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-import stalls
 import team
 from audit import Audited
 from cookie_browser import CookieBrowser
@@ -16,8 +15,6 @@ from lab import WAIT_TIMEOUT_S, server_path, wait_until
 from login_client import Client
 from oauth_servers import OpenIdProvider, ProtectedUpstream
 from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, SignInCluster, write_private
-
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 TRACKER = {
     "command": "python3",
@@ -116,7 +113,7 @@ class Cluster(Audited, SignInCluster):
 
 @pytest.fixture(scope="module", name="lab")
 def shared_cluster():
-    with stalls.relaxed_timeouts(), Cluster(3) as lab:
+    with Cluster(3) as lab:
         lab.settings.update(
             ERLMCP_MCP_RULES_FILE=write_private(
                 os.path.join(lab.directory, "rules.json"), json.dumps(RULES)

@@ -21,7 +21,6 @@ from mcp import NODE, PORT
 from outcomes import NO_RESPONSE, Reply
 from sign_in_cluster import new_key_line, write_private
 from sign_in_deployment import CLIENT_DOCUMENTS
-from stalls import RELAXED_TIMEOUTS
 
 PUBLIC_URL = f"http://127.0.0.1:{HAPROXY_PORT}"
 URL = PUBLIC_URL + "/mcp"
@@ -109,7 +108,6 @@ class Site(Deployment):
         self.effects = pathlib.Path(self.write("effects", ""))
         self.expired = self.write("expired", "")
         self.settings.update(
-            RELAXED_TIMEOUTS,
             ERLMCP_UPSTREAM_SANDBOX="off",
             ERLMCP_PRINCIPAL_CALLS_MAX="1",
             ERLMCP_ACCOUNT_URL=PUBLIC_URL,

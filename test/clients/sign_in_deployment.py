@@ -23,7 +23,6 @@ from lab import WAIT_TIMEOUT_S, NoResponse, wait_until
 from mcp import PORT
 from real_providers import Notes, OidcProvider
 from sign_in_cluster import SignInCluster, write_private
-from stalls import RELAXED_TIMEOUTS
 
 PUBLIC_URL = "https://localhost:8443"
 # Stand-ins for the clients' metadata documents, which are on the internet.
@@ -125,7 +124,6 @@ class Site(SignInCluster):
         del self.settings["ERLMCP_MCP_API_KEYS"]
         self.front = certificates.Authority(os.path.join(self.directory, "front"))
         self.settings.update(
-            RELAXED_TIMEOUTS,
             ERLMCP_ACCOUNT_CLIENTS_FILE=write_private(
                 os.path.join(self.directory, "clients.json"), json.dumps(CLIENT_DOCUMENTS)
             ),

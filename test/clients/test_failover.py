@@ -27,7 +27,7 @@ VICTIMS = {"entry": "Entry node", "owner": "Owner", "both": "Node with both role
 
 outcomes = {}  # for each row of the table, the outcomes by client and kind of call
 
-pytestmark = pytest.mark.needs("third-party program")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
 
 @pytest.fixture(scope="module")

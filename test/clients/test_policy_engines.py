@@ -203,7 +203,6 @@ EVASIONS = [
 ]
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_example_cannot_be_evaded(name):
     """the example permits only its tools and arguments, and no value that leads to another repository"""
     tools = ["log", "push", "search", "create_repository", "read_media_file"]

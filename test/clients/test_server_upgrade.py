@@ -12,7 +12,7 @@ from gateway import ERLMCP, Gateway
 from lab import wait_until
 from mcp import NODE, Client
 
-pytestmark = [pytest.mark.needs("third-party program"), pytest.mark.usefixtures("relaxed_timeouts")]
+pytestmark = pytest.mark.needs("third-party program")
 MODULES = pathlib.Path(__file__).resolve().parent / "node_modules"
 OLD, NEW = "server-everything-previous", "@modelcontextprotocol/server-everything"
 

@@ -11,7 +11,7 @@ from lab import WAIT_TIMEOUT_S, wait_until
 
 THOUGHT = {"thought": "a", "thoughtNumber": 1, "totalThoughts": 9, "nextThoughtNeeded": True}
 
-pytestmark = pytest.mark.needs("third-party program")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
 
 class ThinkingDeployment(Deployment):

@@ -13,7 +13,6 @@ import mcp
 from http_upstream import Handler, HttpUpstream
 from lab import Lab, wait_until
 from recording_agents import CLIENTS, STARTUP_TIMEOUT_S
-from stalls import RELAXED_TIMEOUTS
 
 NEWEST = agents.HERE / "newest/node_modules"
 LOST = "state was lost"
@@ -45,7 +44,7 @@ def site():
         pytest.skip("the clients are not installed: make test-system AREA=clients")
     if reason := fabric.why_no_namespaces():
         pytest.skip(f"network namespaces are not available: {reason}")
-    lab = Lab(1, ERLMCP_MCP_ALLOW_ANONYMOUS="true", **RELAXED_TIMEOUTS)
+    lab = Lab(1, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
     with lab, lab.on_bridge(), HttpUpstream(host=lab.fabric.address(0)) as lab.web:
         node = lab.nodes[0]
         lab.web.RequestHandlerClass = PageHandler

@@ -114,7 +114,6 @@ def check_erlang_interop(lab, kind):
         process.kill()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_ipv6_only():
     """clustering, MCP, Erlang distribution, fencing and recovery work on IPv6-only hosts"""
     with Hosts(6) as lab:
@@ -148,6 +147,7 @@ def test_ipv6_only():
         lab.wait_fully_connected()
 
 
+@pytest.mark.default_timeouts
 def test_dual_stack():
     """links between dual-stack hosts reconnect over the other IP version when one is blocked"""
     with Hosts(4, 6) as lab:
@@ -218,6 +218,7 @@ def wait_doctor(node, *findings):
 @pytest.mark.parametrize(
     "interface", [GATEWAY, ELSEWHERE, None], ids=["gateway", "elsewhere", "own"]
 )
+@pytest.mark.default_timeouts
 def test_new_addresses(interface):
     """with dist_interface set, the cluster recovers after every host has changed its address"""
     with MovingHosts(interface) as lab:
@@ -245,6 +246,7 @@ def wait_link_error(node, peer, error):
         )
 
 
+@pytest.mark.default_timeouts
 def test_names_stop_resolving():
     """nodes use the last known addresses, and do not mistake another node there for the member"""
     with MovingHosts(None) as lab:
@@ -276,6 +278,7 @@ def test_names_stop_resolving():
         lab.wait_fully_connected()
 
 
+@pytest.mark.default_timeouts
 def test_start_while_disconnected():
     """a node that starts without an address or a name that resolves keeps its name, listens only on loopback, and rejoins"""
     with MovingHosts(ELSEWHERE) as lab:
@@ -303,6 +306,7 @@ def test_start_while_disconnected():
         lab.wait_fully_connected()
 
 
+@pytest.mark.default_timeouts
 def test_restriction_is_kept():
     """a node that loses the address it was given does not listen on another network, and returns to that address"""
     with MovingHosts(None) as lab:
@@ -326,6 +330,7 @@ def test_restriction_is_kept():
         assert not node.log.grep(f"Listening for other nodes on {OTHER_NETWORK}")
 
 
+@pytest.mark.default_timeouts
 def test_wider_network_is_not_the_same():
     """a node that loses its address does not move to an interface whose wider network contains that address"""
     with MovingHosts(None) as lab:
@@ -338,6 +343,7 @@ def test_wider_network_is_not_the_same():
         assert not node.log.grep("Listening for other nodes on 10.0.3.7")
 
 
+@pytest.mark.default_timeouts
 def test_nonlocal_bind():
     """a node follows its address on a host that lets it bind any address, as hosts with keepalived do"""
     with MovingHosts(None) as lab:

@@ -17,6 +17,8 @@ from channel import Channel, Refused, create, put
 from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
 from stalls import premise
 
+pytestmark = pytest.mark.default_timeouts
+
 PORT = 9260
 RESULT_OK = 0
 

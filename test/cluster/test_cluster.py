@@ -17,6 +17,8 @@ from lab import TOP, WAIT_TIMEOUT_S, NoResponse, boottime, wait_until
 from stalls import premise
 from store import FENCED, Cluster
 
+pytestmark = pytest.mark.default_timeouts
+
 
 @pytest.fixture
 def cluster():

@@ -14,6 +14,8 @@ from lab import WAIT_TIMEOUT_S, wait_until
 from stalls import premise
 from store import NAME, Cluster
 
+pytestmark = pytest.mark.default_timeouts
+
 VALUE = "a-value-that-is-nowhere-else-"
 SESSIONS = 6
 

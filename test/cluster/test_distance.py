@@ -121,6 +121,7 @@ def test_members_reconnect_over_a_path_that_became_slow():
         call_everywhere(lab.nodes)
 
 
+@pytest.mark.default_timeouts
 def test_following_doctors_advice_restores_service():
     with distant_cluster(rtt_ms=4) as lab:
         node = lab.follower()

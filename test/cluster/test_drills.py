@@ -4,7 +4,7 @@ import pytest
 
 from lab import run_script
 
-pytestmark = pytest.mark.timing
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.timing]
 
 
 def test_drill(tmp_path):

@@ -9,6 +9,8 @@ from lab import THOROUGH
 from registers import FREQUENT_SNAPSHOTS, NotLinearizable, Registers
 from store import Cluster
 
+pytestmark = pytest.mark.default_timeouts
+
 ROUNDS = 10 if THOROUGH else 1
 UNSTABLE_S = 1.5  # several election timeouts
 

@@ -21,7 +21,7 @@ VALUE = 60000
 TRAFFIC_RATIO_MAX = 1.4
 FAILURE_PATTERN = r"-> fenced|' lost: |MINORITY"
 
-pytestmark = pytest.mark.timing
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.timing]
 
 
 class SlowLinkCluster(Cluster):

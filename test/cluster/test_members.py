@@ -15,6 +15,8 @@ from lab import WAIT_TIMEOUT_S, NoResponse, wait_until
 from members import Members
 from stalls import premise
 
+pytestmark = pytest.mark.default_timeouts
+
 
 @pytest.fixture
 def cluster():

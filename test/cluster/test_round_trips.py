@@ -3,8 +3,6 @@
 import itertools
 import time
 
-import pytest
-
 import busy
 import team
 from gateway import Gateway
@@ -19,7 +17,6 @@ class DistantGateway(Gateway):
     mode = "wire"
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_user_upstream():
     """a request is confirmed by a quorum once: not again, and not never"""
     with DistantGateway(3, user=busy.upstream(state="user", prefix="")) as lab, lab.on_bridge():

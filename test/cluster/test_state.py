@@ -41,7 +41,6 @@ def cluster():
         yield cluster
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_wall_clocks():
     """wall clock steps and a new leader with a wrong clock do not affect session expiry"""
     with Clocks() as c:
@@ -88,7 +87,6 @@ def test_wall_clocks():
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_ready_means_ready():
     """a node in a new cluster accepts writes as soon as it reports ready"""
     with Lab(3) as lab:

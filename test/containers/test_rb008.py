@@ -17,7 +17,7 @@ NAMES = ["erlmcp", "erlmcp-node2", "erlmcp-node3"]
 DETECT = "./scripts/runbooks/detect-and-shutdown-minority.sh"
 IMAGE_MAX = 40e6
 
-pytestmark = pytest.mark.needs("container engine")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("container engine")]
 
 
 def test_image(boxes):

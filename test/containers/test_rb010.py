@@ -37,7 +37,7 @@ VM_ARGS = """\
 -kernel net_setup intensely
 """
 
-pytestmark = pytest.mark.needs("container engine")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("container engine")]
 
 
 def test_up(boxes):

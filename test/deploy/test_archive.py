@@ -195,6 +195,7 @@ def web(tmp_path):
         yield upstream
 
 
+@pytest.mark.default_timeouts
 def test_call_survives_a_killed_node(tarball, web):
     """an official client's call to a sandboxed upstream completes although the node that runs it is killed"""
     with MinimalHost(tarball, 3) as host:

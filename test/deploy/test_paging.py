@@ -12,7 +12,6 @@ from alert_rules import PROMETHEUS, rules
 from alerting import MEMBER_STOPPED, Alerting
 from lab import WAIT_TIMEOUT_S, Lab, wait_until
 from mcp import PORT
-from stalls import RELAXED_TIMEOUTS
 
 DELIVERY_MAX_S = 180
 
@@ -21,7 +20,7 @@ DELIVERY_MAX_S = 180
 def lab():
     if fabric.why_no_namespaces():
         pytest.skip("network namespaces are not allowed here")
-    with Lab(3, **RELAXED_TIMEOUTS) as cluster:
+    with Lab(3) as cluster:
         cluster.start()
         cluster.wait_fully_connected()
         yield cluster

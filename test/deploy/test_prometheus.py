@@ -15,6 +15,8 @@ import fabric
 from lab import TOP, Lab, boottime, server_path, wait_until
 from roaming_client import RoamingClient
 
+pytestmark = pytest.mark.default_timeouts
+
 RULES = os.path.join(TOP, "deploy", "prometheus", "rules", "*.yml")
 DASHBOARDS = sorted(glob.glob(os.path.join(TOP, "deploy", "grafana", "*.json")))
 UPSTREAM = server_path("forwarding_server.py")

@@ -16,6 +16,8 @@ import pytest
 from debian_package import SERVERS
 from lab import TOP
 
+pytestmark = pytest.mark.default_timeouts
+
 UNIT = os.path.join(TOP, "deploy", "systemd", "erlmcp.service")
 DROP_IN = os.path.join(TOP, "deploy", "systemd", "erlmcp-minority-stays-down.conf")
 HELLO = os.path.join(TOP, "test", "sdk", "hello", "index.js")

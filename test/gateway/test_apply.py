@@ -15,8 +15,6 @@ from host import KERNEL_ABI
 from lab import wait_until
 from scrape import Metrics
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 def tools(user, node):
     user.node = node

@@ -13,7 +13,6 @@ from identity_provider import Provider
 from lab import WAIT_TIMEOUT_S, wait_until
 from sign_in_cluster import SignInCluster
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 DEV = {"groups": ["dev"], "upstreams": ["notes"]}
 
 

@@ -5,7 +5,6 @@ import os
 
 import pytest
 
-import stalls
 import team
 from audit import Audited
 from catalog import upstream
@@ -71,7 +70,7 @@ def start_cluster():
         "plain": upstream("plain", ["common"], {"state": "cluster", "prefix": ""}),
         "other": upstream("other", ["tick", "alone"], {"state": "cluster"}),
     }
-    with stalls.relaxed_timeouts(), AuditedGateway(3, **upstreams).enable_audit() as lab:
+    with AuditedGateway(3, **upstreams).enable_audit() as lab:
         lab.settings.update(
             team.SETTINGS, ERLMCP_MCP_RULES_FILE=os.path.join(lab.directory, "rules.json")
         )

@@ -244,7 +244,6 @@ def test_blocked_log():
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_survivors_write_missing_records():
     """a call is logged after its owner is killed, even without its client, its session or its outcome in the file"""
     with ThreeNodes().enable_audit(ERLMCP_AUDIT_LOG_ON_FAILURE="drop") as lab:

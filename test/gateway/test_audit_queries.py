@@ -138,7 +138,7 @@ def check_changes(lab, bob):
     assert {r["method"] for r in lab.calls("--admin")["calls"]} == {"(ADMIN)"}
 
 
-def test_questions(relaxed_timeouts):
+def test_questions():
     """changes, reasons, groups and usage can be queried on three nodes, for keys and tokens, after a restart"""
     with Team(3) as lab, Provider(lab, "https://gw.example/mcp") as provider:
         first, second, third = lab.serve("work").nodes

@@ -10,7 +10,6 @@ from apply_cluster import CONFLICT, REJECTED, UNSUPPORTED, Cluster, allow, histo
 from host import previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 BASE = "baseRevision"
 FOREIGN_BASE = "1-0123456789abcdef-0123456789abcdef"
 HISTORY_MAX = 20

@@ -112,7 +112,6 @@ def lab():
         yield lab
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_parallel_calls(lab):
     """32 parallel calls never exhaust a session, nor evict a result that its client has yet to receive"""
     first, second, third = lab.serve("busy").nodes
@@ -130,7 +129,6 @@ def test_parallel_calls(lab):
             assert busy.outcome(client.open(third, headers={"Last-Event-ID": event}).read()) == tag
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_small_quota():
     """parallel requests and results that fill session_bytes_max fail no call"""
     with cluster(ERLMCP_SESSION_BYTES_MAX="1M") as lab:
@@ -143,7 +141,6 @@ def test_small_quota():
         )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_full_session(lab):
     """a call waits for room in a full session, and is reported as not executed if there is none"""
     client = Caller(lab.serve("busy").nodes[0], VERSION)
@@ -168,7 +165,6 @@ class WiredGateway(Gateway):
 
 
 @pytest.mark.partitions
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_full_session_with_slow_commits():
     """the wait for room ends before the deadline for commits, after which the outcome would be unknown"""
     with WiredGateway(3, busy=busy.upstream(prefix="")) as lab, lab.on_bridge():
@@ -185,7 +181,6 @@ def test_full_session_with_slow_commits():
         assert tag not in busy.effects(lab)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_journals_of_a_failed_node(lab):
     """calls that nobody resumes after their node has failed do not occupy the session"""
     first, *others = lab.serve("busy").nodes
@@ -235,7 +230,6 @@ def colliding_calls(key, client):
             return other, call
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_colliding_streams():
     """of two concurrent calls that select the same journal stream, one fails instead of getting the other's result"""
     with cluster() as lab, ThreadPoolExecutor() as pool:
@@ -275,7 +269,6 @@ def change_events(node):
     return int(re.fullmatch(r"{ok,(\d+)}", result).group(1))
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_noisy_session(lab):
     """another session's update does not wait for one event per update of a noisy session"""
     first, second, _ = lab.serve("busy").nodes
@@ -288,7 +281,6 @@ def test_noisy_session(lab):
     assert change_events(first) < len(noisy.uris)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_trimmed_changes(lab):
     """a node that misses changes reports all lists and subscribed resources as changed"""
     leader, follower = lab.serve("busy").leader(), lab.follower()
@@ -334,7 +326,6 @@ def bursts(url, more):
 
 
 @pytest.mark.thorough
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_sustained_load():
     """a session sustains 32 parallel calls for longer than the retention of journals"""
     with cluster() as lab, ThreadPoolExecutor() as pool:

@@ -73,7 +73,6 @@ def test_invalid_meta_is_rejected_and_not_leaked():
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_forwarded_call_gets_three_attempts():
     """a forwarded call loses three nodes in turn: it runs three times, then fails permanently at every node"""
     with Cluster(3).serve("upstream") as lab:

@@ -11,7 +11,6 @@ import team
 from catalog import messages
 from gateway import Gateway
 from lab import server_path
-from stalls import RELAXED_TIMEOUTS
 
 PREFIX = "io.modelcontextprotocol/"
 PLAIN = {"elicitation": {}, "sampling": {}}
@@ -72,7 +71,7 @@ def shared_cluster():
             ),
             encoding="utf-8",
         )
-        lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules), **RELAXED_TIMEOUTS)
+        lab.settings.update(team.SETTINGS, ERLMCP_MCP_RULES_FILE=str(rules))
         lab.serve(*servers).wait_fully_connected()
         lab.keys = {name: team.create_key(lab.nodes[0], name) for name in ("alice", "bob")}
         yield lab

@@ -10,8 +10,6 @@ import queue
 import threading
 from urllib.parse import urlsplit
 
-import pytest
-
 from catalog import FILES, NUMBERS, messages, upstream
 from gateway import Gateway
 from isolation import META, SESSION, SESSIONLESS, serve
@@ -110,7 +108,6 @@ class Session:
         return list(iter(lambda: self.notifications.get(timeout=60), {"jsonrpc": "2.0", **marker}))
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_conflicts_follow_the_configuration():
     """early requests wait for starting upstreams, and names and URIs have the same owner on every node"""
     gate = pathlib.Path(FILES.name, "gate")
@@ -229,7 +226,6 @@ def test_conflicts_follow_the_configuration():
         )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_each_session_has_its_own_catalog():
     """a session's lists, notifications and capabilities are its own, on every node and after failover"""
     capabilities = {
@@ -330,7 +326,6 @@ def test_each_session_has_its_own_catalog():
         )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_user_catalog_behind_the_local_proxy():
     """with `serve --nodes 3 --state user`, /mcp/NAME works and a user's clients share one catalog"""
     config = pathlib.Path(FILES.name, "user.json")

@@ -34,7 +34,6 @@ def fill_session(node, session):
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_blocked_owner():
     """calls are taken over from an owner that sends heartbeats while its HTTP thread is blocked"""
     with Cluster(ERLMCP_MCP_PARTITION_GRACE="6").serve("upstream") as lab:
@@ -54,7 +53,6 @@ def test_blocked_owner():
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_blocked_entry_node():
     """a node whose main loop is blocked closes its streams, and the client gets its result elsewhere"""
     with Cluster().serve("upstream") as lab:
@@ -70,7 +68,6 @@ def test_blocked_entry_node():
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_call_held_by_a_drain():
     """a call that a node holds near the end of its drain for longer than its timeout is rejected, and never runs"""
     with set_timeout(Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_DRAIN_TIMEOUT="30"), 5).serve(
@@ -96,7 +93,6 @@ def test_call_held_by_a_drain():
 
 
 @pytest.mark.retry_on_stall
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_takeover_in_a_full_session():
     """a call ends if its owner fails and its session has no room for the takeover"""
     with Cluster(ERLMCP_MCP_PARTITION_GRACE="1", ERLMCP_SESSION_BYTES_MAX="1M").serve(

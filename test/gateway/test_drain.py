@@ -15,13 +15,9 @@ from mcp import PORT
 from roaming_client import Call, RoamingClient
 from rolling import SERVER, Cluster
 from scrape import readiness_agrees
-from stalls import RELAXED_TIMEOUTS, premise
+from stalls import premise
 
-# A busy machine must not fence a node, which would end its drain.
-LONG = {
-    **RELAXED_TIMEOUTS,
-    "ERLMCP_DRAIN_TIMEOUT": "1h",
-}  # a node that waits for its deadline fails the test
+LONG = {"ERLMCP_DRAIN_TIMEOUT": "1h"}  # a node that waits for its deadline fails the test
 
 
 def open_gate(lab, name):
@@ -91,6 +87,7 @@ def test_sigterm_finishes_calls():
 
 
 @pytest.mark.retry_on_stall
+@pytest.mark.default_timeouts
 def test_stop_is_announced_to_load_balancers():
     """an idle node that is polled returns 404 before it exits, but not after init:stop(), when fenced or when unpolled"""
     notice = "giving load balancers"
@@ -158,7 +155,7 @@ def test_instance_moves_when_its_calls_finish():
 @pytest.mark.parametrize("state", ["session", "cluster"])
 def test_drain_does_not_block_session(state):
     """by default, `erlmcp stop` waits for minutes, names the call that it waits for, and lets others run beside it"""
-    with ThreadPoolExecutor() as pool, Cluster(state=state, **RELAXED_TIMEOUTS).up() as lab:
+    with ThreadPoolExecutor() as pool, Cluster(state=state).up() as lab:
         client = RoamingClient(lab)
         first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")
         other = lab.nodes.index(lab.others(owner)[0])
@@ -188,9 +185,7 @@ def test_drain_does_not_block_session(state):
 @pytest.mark.parametrize("role", [Cluster.follower, Cluster.leader])
 def test_call_is_held_near_the_deadline(role):
     """in the last 30 seconds of a drain, a new call waits for the instance's replacement"""
-    with ThreadPoolExecutor() as pool, Cluster(
-        ERLMCP_DRAIN_TIMEOUT="30", **RELAXED_TIMEOUTS
-    ).up() as lab:
+    with ThreadPoolExecutor() as pool, Cluster(ERLMCP_DRAIN_TIMEOUT="30").up() as lab:
         client = RoamingClient(lab)
         first, owner = start_gated(lab, pool, client, role(lab), "write", "first")
         owner.signal(signal.SIGTERM)
@@ -298,7 +293,7 @@ def test_tasks_and_questions_get_a_short_wait():
 def test_drain_timeout_aborts_nothing():
     """after drain_timeout, waiting calls use the old instance, which exits before its replacement starts"""
     with ThreadPoolExecutor() as pool, Cluster(
-        state="cluster", ERLMCP_DRAIN_TIMEOUT="1", **RELAXED_TIMEOUTS
+        state="cluster", ERLMCP_DRAIN_TIMEOUT="1"
     ).up() as lab:
         client = RoamingClient(lab)
         first, owner = start_gated(lab, pool, client, lab.nodes[0], "write", "first")

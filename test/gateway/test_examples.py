@@ -10,8 +10,6 @@ import pytest
 from lab import WAIT_TIMEOUT_S
 from mcp import CLIENTS, NODE, PORT, Tools
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 EXAMPLES = os.path.join(os.path.dirname(os.path.dirname(CLIENTS)), "examples")
 
 

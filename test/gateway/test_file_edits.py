@@ -12,8 +12,6 @@ from gateway import Gateway, python
 from lab import wait_until
 from scrape import Metrics
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 def path(node, part):
     return pathlib.Path(node.settings[f"ERLMCP_MCP_{part.upper()}_FILE"])

@@ -13,8 +13,6 @@ from mcp import PORT
 from roaming_client import HEADERS, Call, RoamingClient
 from stalls import premise
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 @pytest.fixture
 def lab():

@@ -190,7 +190,6 @@ def test_upstream_restart_is_reported_to_client():
         client.close()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_a_session_outlives_its_node():
     """a read-only call fails over within the same session when its owner is killed"""
     with Gateway(3, good=python("good", prefix="")).serve("good") as lab:
@@ -285,7 +284,6 @@ class Serve(subprocess.Popen):
         self.directory.cleanup()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_serve_command():
     """`erlmcp serve -- COMMAND` with one or three nodes prints its URL, serves unprefixed tools and cleans up"""
     for words in ((), ("--nodes", "3")):
@@ -343,12 +341,14 @@ def test_restart_in_directory_named_like_serve():
 
 
 @pytest.mark.retry_on_stall
+@pytest.mark.default_timeouts
 def test_session_clients_survive_node_failures():
     """killing each node of `erlmcp serve --nodes 3` under load causes no client errors or duplicate execution"""
     kill_nodes_under_load("session", "--negotiate")
 
 
 @pytest.mark.retry_on_stall
+@pytest.mark.default_timeouts
 def test_sessionless_clients_survive_node_failures():
     """each node of `erlmcp serve --nodes 3 --state user` is killed while half of the clients use 2026-07-28"""
     kill_nodes_under_load("user", "--no-elicitation")  # prompts of overlapping clients are rejected

@@ -16,8 +16,6 @@ from mcp import CLIENTS, NODE, PORT, run_conformance
 from roaming_client import RoamingClient
 from stalls import premise
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 def parent(pid):
     with open(f"/proc/{pid}/stat", encoding="utf-8") as stat:
@@ -106,7 +104,6 @@ def test_calls_wait_for_confirmation():
                 },
                 file,
             )
-        lab.settings["ERLMCP_ELECTION_MS"] = "2000"
         lab.serve("notes")
         for version in ("2025-11-25", "2025-06-18"):
             client = RoamingClient(lab, version)

@@ -11,7 +11,6 @@ from gateway import Gateway, processes
 from http_upstream import free_port, running
 from lab import server_path, wait_until
 from mcp import CLIENTS, NODE
-from stalls import relaxed_timeouts
 
 CONFORMING = os.path.join(CLIENTS, "conforming.mjs")
 SESSIONLESS_TOOL = "test_input_required_result_multiple_inputs"
@@ -52,9 +51,7 @@ def serve_upstreams():
             "args": [server_path("probed_server.py"), flaw],
             "state": "shared",
         }
-    with running([NODE, CONFORMING, str(port)], port), relaxed_timeouts(), Gateway(
-        **servers
-    ) as lab:
+    with running([NODE, CONFORMING, str(port)], port), Gateway(**servers) as lab:
         yield lab.serve(*servers)
 
 

@@ -5,7 +5,7 @@ import pytest
 from forwarding import ENTRY, OWNER, THIRD, Cluster, request, text_of
 from roaming_client import Call
 
-pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeouts")]
+pytestmark = pytest.mark.retry_on_stall
 # Each point, and how often a mutating call has run when it gets there.
 POINTS = {"after_begin_commit": 0, "before_outcome_write": 1}
 

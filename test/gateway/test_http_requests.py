@@ -12,7 +12,6 @@ import team
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 SCHEMA = {"type": "object", "properties": {"repo": {"type": "string", "x-mcp-header": "repo"}}}
 POOLED = 16
 

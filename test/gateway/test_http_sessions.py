@@ -17,7 +17,6 @@ from everything import official
 from gateway import ERLMCP, Gateway, apply_edit, rewrite
 from http_upstream import Handler, HttpUpstream, free_port
 from lab import WAIT_TIMEOUT_S, wait_until
-from stalls import RELAXED_TIMEOUTS
 from stdio_client import StdioClient
 
 NOTE = 'Note: the server "web" was restarted since your last call. Its in-memory state was lost.'
@@ -119,7 +118,7 @@ class CounterHandler(Handler):
 class Cluster(Gateway):
     def __init__(self, **servers):
         super().__init__(3, **servers)
-        self.settings.update(RELAXED_TIMEOUTS, **team.SETTINGS)
+        self.settings.update(team.SETTINGS)
 
     def ready(self, **servers):
         if servers:
@@ -419,7 +418,7 @@ def test_upstream_outage():
     """a session survives an outage of the upstream that outlasts the retries of a call"""
     port = free_port()
     with Gateway(web={"url": f"http://127.0.0.1:{port}/mcp"}) as lab:
-        lab.settings.update(RELAXED_TIMEOUTS, **team.SETTINGS)
+        lab.settings.update(team.SETTINGS)
         with HttpUpstream(port=port) as web:
             node = lab.serve("web").nodes[0]
             alice = team.User(node, "alice").initialize()

@@ -24,8 +24,6 @@ MNT_DETACH = 2
 NOT_RESPONDING = "the file system is not responding"
 LIBC = ctypes.CDLL(None)
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 @pytest.fixture(name="mount")
 def private_mount_point(tmp_path):

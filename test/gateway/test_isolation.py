@@ -133,7 +133,6 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
             assert set(processes("notes", lab)) <= running_before
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 @pytest.mark.parametrize("revisions", [True, False])
 def test_other_upstreams_do_not_disturb_clients(revisions):
     """adding, changing and breaking upstreams fails no call, list or readiness check for another"""
@@ -234,7 +233,6 @@ def test_official_client_negotiates_a_session():
         assert '"good"' in discovery_error(f"{lab.url}/good")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_user_state_shares_one_instance():
     """with `serve --state user`, all clients reach one process through any node, with or without a session"""
     with serve_with_state("user", "--nodes", "3") as (url, _):

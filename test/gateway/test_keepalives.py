@@ -9,8 +9,6 @@ from gateway import Gateway
 from lab import wait_until, server_path
 from roaming_client import RoamingClient
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 @pytest.fixture(name="lab")
 def cluster():

@@ -12,7 +12,6 @@ from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 SESSION = "2025-11-25"
 TOKEN = "token-for-the-list-change-tests"
 

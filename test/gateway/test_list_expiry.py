@@ -10,7 +10,6 @@ from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster
-from stalls import RELAXED_TIMEOUTS
 
 REFRESH_S = 300
 SERVER = str(pathlib.Path(__file__).resolve().parents[1] / "servers/silent_server.py")
@@ -83,7 +82,7 @@ def test_every_kind_of_list(tmp_path):
             "shared": {**process, "state": "shared"},
         }
         with SignInCluster(1, provider=False, public_url="https://localhost", **entries) as lab:
-            lab.settings.update(RELAXED_TIMEOUTS, ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32")
+            lab.settings.update(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32")
             alice = team.User(lab.serve(*entries).nodes[0], "alice").initialize()
             browser = lab.sign_in("alice", key=alice.key)
             for name in "connected", "called":

@@ -14,8 +14,6 @@ from team import User
 
 INITIALIZE = '{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{}}}'
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 @pytest.fixture
 def lab():

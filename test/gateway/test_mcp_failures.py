@@ -41,17 +41,18 @@ def check_failover(inject_fault, repair):
 
 
 @pytest.mark.partitions
+@pytest.mark.default_timeouts
 def test_owner_partitioned():
     """official clients receive the result from another node when the owner is partitioned"""
     check_failover(lambda lab, node: lab.isolate(node), lambda lab, node: lab.heal())
 
 
+@pytest.mark.default_timeouts
 def test_owner_paused():
     """official clients receive the result from another node when the owner is paused"""
     check_failover(lambda lab, node: node.pause(), lambda lab, node: node.cont())
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_elicitation_survives_rolling_restart():
     """a pending elicitation and its session survive a rolling restart"""
     with Tools() as lab:
@@ -70,6 +71,7 @@ def test_elicitation_survives_rolling_restart():
 
 
 @pytest.mark.partitions
+@pytest.mark.default_timeouts
 def test_fenced_node_keeps_streams_resumable():
     """a fenced node rejects new calls with a reason and keeps existing streams resumable"""
     with Tools(mode="bridge") as lab:
@@ -102,7 +104,6 @@ def test_fenced_node_keeps_streams_resumable():
         assert curl_mcp(other, *session, body=call(3, "slow", steps=1))[0] == 200
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_idempotency_key_after_delivery():
     """a call resent with its Idempotency-Key after delivery returns the same result on every node"""
     with Tools() as lab:

@@ -9,8 +9,6 @@ import pytest
 from lab import wait_until
 from mcp import CLIENTS, CONFORMANCE_SETTINGS, FIXTURES, NODE, Client, Tools, run_conformance
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 STEPS = 4
 INSPECTOR = os.path.join(CLIENTS, "node_modules", ".bin", "mcp-inspector")
 

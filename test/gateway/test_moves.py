@@ -3,7 +3,6 @@
 import contextlib
 
 from lab import WAIT_TIMEOUT_S, wait_until
-from stalls import RELAXED_TIMEOUTS
 from tagged import AWAY_S, OK, Session, TaggedCluster, stdio
 from team import SESSIONLESS
 
@@ -15,9 +14,7 @@ def cluster(state):
     """Yield a lab and a session. The upstream's timeout and the grace period outlast every wait, so
     neither can end a call that was lost."""
     with TaggedCluster(up=stdio(state)) as lab, lab.on_bridge():
-        lab.settings.update(
-            RELAXED_TIMEOUTS, ERLMCP_MCP_PARTITION_GRACE="300", ERLMCP_DRAIN_TIMEOUT="2"
-        )
+        lab.settings.update(ERLMCP_MCP_PARTITION_GRACE="300", ERLMCP_DRAIN_TIMEOUT="2")
         yield lab, Session(lab.ready(), "alice")
         lab.check()
 

@@ -14,7 +14,6 @@ from host import previous_release
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import CLIENTS, NODE
-from stalls import RELAXED_TIMEOUTS
 
 pytestmark = pytest.mark.skipif(not NODE, reason="the SDK is not installed")
 
@@ -90,7 +89,7 @@ def web():
 
 def gateway(n_nodes=1, **servers):
     lab = Gateway(n_nodes, **servers)
-    lab.settings.update(RELAXED_TIMEOUTS, **team.SETTINGS)
+    lab.settings.update(team.SETTINGS)
     return lab
 
 

@@ -18,7 +18,6 @@ from host import KERNEL_ABI
 from http_upstream import Handler, HttpUpstream
 from lab import server_path, wait_until
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 READ_ONLY = {"annotations": {"readOnlyHint": True}}
 ENFORCED = {"file": "web.pins.json", "enforce": True}
 REVIEWED_TOOLS, REVIEWED_TEXT = {"read": READ_ONLY, "send": {}, "same": {}}, "reviewed"

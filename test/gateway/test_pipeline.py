@@ -225,7 +225,6 @@ def test_reverse_proxy_with_a_path_prefix():
         )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_forwarded_headers():
     """only allowlisted headers reach an upstream, also from another node and after its owner dies"""
     with HttpUpstream() as web, HttpUpstream() as other, Gateway(

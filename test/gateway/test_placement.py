@@ -8,7 +8,6 @@ import signal
 from gateway import Gateway, processes
 from lab import server_path, wait_until
 from roaming_client import RoamingClient
-from stalls import RELAXED_TIMEOUTS
 
 
 class Cluster(Gateway):
@@ -26,7 +25,7 @@ class Cluster(Gateway):
             },
         )
         # Only the faults that a test injects may make a node unreachable, even on a loaded machine.
-        self.settings.update(RELAXED_TIMEOUTS, ERLMCP_MCP_ALLOW_ANONYMOUS="true")
+        self.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true")
         for index, node in enumerate(self.nodes):
             node.settings["NODE_INDEX"] = str(index)
         self.has_spares = entry.get("state") != "cluster"

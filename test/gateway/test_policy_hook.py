@@ -15,7 +15,6 @@ from diagnostics import alarms
 from gateway import REJECTED, Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import Log, server_path, wait_until
-from stalls import RELAXED_TIMEOUTS
 
 DENIED, BLOCKED = "Denied by policy", "The call ran, but its result was blocked by policy"
 PERMIT = b'{"decision": true}'
@@ -88,7 +87,7 @@ def site():
     with Cluster(3) as lab, http.server.ThreadingHTTPServer(("127.0.0.1", 0), Engine) as lab.engine:
         lab.engine.requests, lab.engine.held, lab.engine.denied = [], [], ["prod", "CONFIDENTIAL"]
         threading.Thread(target=lab.engine.serve_forever, daemon=True).start()
-        lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS, ENGINE_TOKEN="engine-token")
+        lab.settings.update(team.SETTINGS, ENGINE_TOKEN="engine-token")
         lab.write_servers(
             lab.file,
             {
@@ -431,7 +430,7 @@ def test_late_outcomes(site):
     with Cluster(
         3, git={"command": "sh", "args": ["-c", script, "${LAB}"], "policy": policy}
     ) as lab:
-        lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS, ERLMCP_MCP_PARTITION_GRACE="1")
+        lab.settings.update(team.SETTINGS, ERLMCP_MCP_PARTITION_GRACE="1")
         owner, other, _ = lab.enable_audit().serve("git").nodes
         lab.key = team.create_key(owner, "alice")
         slow, gate = (pathlib.Path(lab.directory, name) for name in ("slow", "runs.secret-error"))
@@ -468,7 +467,7 @@ def test_late_outcomes(site):
 def test_rejected_arguments_in_the_audit_log(site, logs_arguments):
     """the reason for a rejection quotes arguments and URIs only with audit_log_arguments"""
     with Cluster(1).enable_audit() as lab:
-        lab.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS)
+        lab.settings.update(team.SETTINGS)
         lab.settings["ERLMCP_AUDIT_LOG_ARGUMENTS"] = str(logs_arguments).lower()
         engine = f"http://127.0.0.1:{site.engine.server_port}/"
         lab.write_servers(

@@ -4,8 +4,6 @@ import itertools
 import json
 import re
 
-import pytest
-
 import team
 from catalog import messages, upstream
 from gateway import Gateway
@@ -133,7 +131,6 @@ def check_stored_bytes(user):
     assert user.call("all__echo", seconds=0.1) == "x"
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_each_limit_affects_only_its_user():
     """each limit is enforced with a retry hint, and another user is served meanwhile"""
     with Gateway(3, all={**SERVER, "state": "user", "prefix": "all__"}) as lab:

@@ -16,8 +16,6 @@ from isolation import CLIENT_INFO, META, SESSION, SESSIONLESS, serve
 from lab import server_path, wait_until
 from scrape import Metrics
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 SERVER = server_path("prompt_server.py")
 SSE = "2024-11-05"
 CAPABILITIES = {"elicitation": {}, "sampling": {}, "roots": {}}

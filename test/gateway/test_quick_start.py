@@ -20,7 +20,7 @@ from mcp import CLIENTS, NODE, Client
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 
-pytestmark = pytest.mark.timing
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.timing]
 
 
 def quick_start_commands():

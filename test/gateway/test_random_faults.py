@@ -1,6 +1,10 @@
 """One seed of test/drills/random_faults.py."""
 
+import pytest
+
 import random_faults
+
+pytestmark = pytest.mark.default_timeouts
 
 
 def test_calls_end_once():

@@ -18,7 +18,6 @@ from catalog import messages
 from gateway import Gateway
 from lab import Log, server_path, wait_until
 from mcp import PORT
-from stalls import RELAXED_TIMEOUTS
 
 UNPRIMED, PRIMED, BATCHING = "2025-06-18", "2025-11-25", "2025-03-26"
 VERSIONS = [UNPRIMED, PRIMED, team.SESSIONLESS]
@@ -59,7 +58,6 @@ def serve(n_nodes, **settings):
     with Cluster(n_nodes, git=git) as lab, concurrent.futures.ThreadPoolExecutor() as lab.pool:
         lab.settings.update(
             team.SETTINGS,
-            **RELAXED_TIMEOUTS,
             **settings,
             ERLMCP_MCP_RULES_FILE=lab.write_rules("rules.json", RULES),
         )

@@ -12,7 +12,7 @@ from gateway import python
 from lab import wait_until
 from roaming_client import Call, RoamingClient, assert_error
 
-pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeouts")]
+pytestmark = pytest.mark.retry_on_stall
 
 
 @pytest.fixture

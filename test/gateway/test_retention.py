@@ -21,9 +21,6 @@ from busy import Caller
 from diagnostics import alarms
 from gateway import Gateway
 from lab import THOROUGH, WAIT_TIMEOUT_S, Lab, server_path, wait_until
-from stalls import RELAXED_TIMEOUTS
-
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 VERSION = "2025-11-25"
 RESULT_BYTES = 100000
@@ -88,7 +85,6 @@ def node_fixture():
     with Gateway(busy=busy.upstream(prefix="", state="user")) as lab:
         lab.settings.update(
             team.SETTINGS,
-            **RELAXED_TIMEOUTS,
             ERLMCP_AUDIT_LOG=f"{lab.directory}/audit.log",
             ERLMCP_MCP_REPLAY_BYTES_MAX="4K",
         )

@@ -29,8 +29,6 @@ WRITE_HEADERS = (
     "Mcp-Name: write",
 )
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 class FaultyHandler(Handler):
     """Fails the first delivery of each call in the way that its `fault` argument names."""
@@ -291,8 +289,6 @@ def test_fenced_after_forwarding(role):
         3, busy=busy.upstream(prefix="")
     ) as lab, concurrent.futures.ThreadPoolExecutor() as pool:
         lab.settings["ERLMCP_MCP_ALLOW_ANONYMOUS"] = "true"
-        # The entry node must not give up on the paused owner before the partition is in place.
-        lab.settings.update(ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="6000")
         leader = lab.serve("busy").leader()
         owner, follower = lab.others(leader)
         entry = leader if role == "leader" else follower

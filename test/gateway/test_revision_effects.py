@@ -4,15 +4,12 @@ import json
 import pathlib
 import sys
 
-import pytest
-
 import team
 from catalog import upstream
 from gateway import Gateway
 from lab import WAIT_TIMEOUT_S, server_path, wait_until
 from sign_in_cluster import new_key_line, write_private
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 TASKS = {
     "io.modelcontextprotocol/clientCapabilities": {
         "extensions": {"io.modelcontextprotocol/tasks": {}}

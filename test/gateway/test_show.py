@@ -16,7 +16,6 @@ from apply_cluster import CONFLICT, REJECTED, Cluster, allow, history
 from host import KERNEL_ABI, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 MASK = "<masked>"
 URL = "http://127.0.0.1:1/mcp"
 # Every secret contains "hush".

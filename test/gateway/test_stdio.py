@@ -17,8 +17,6 @@ from stdio_client import StdioClient
 STEPS = 4
 ERLMCP = os.path.join(build_directory(), "src", "cmd", "erlmcp")
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 
 def node_urls(lab):
     """Return a --connect list with one unreachable URL followed by the nodes' URLs."""

@@ -7,7 +7,6 @@ import urllib.parse
 
 import pytest
 
-import stalls
 import team
 from cookie_browser import CookieBrowser
 from gateway import python
@@ -43,7 +42,7 @@ class Cluster(SignInCluster):
 
 @pytest.fixture(name="cluster", scope="module")
 def cluster_fixture():
-    with stalls.relaxed_timeouts(), Cluster() as cluster:
+    with Cluster() as cluster:
         yield cluster.serve()
 
 

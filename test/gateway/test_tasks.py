@@ -11,7 +11,6 @@ import pytest
 import team
 from gateway import Gateway, apply_edit
 from lab import server_path, wait_until
-from stalls import relaxed_timeouts
 
 META = "io.modelcontextprotocol/"
 RELATED = META + "related-task"
@@ -136,7 +135,7 @@ def write_rules(lab, *rules):
 
 @pytest.fixture(scope="module")
 def lab():
-    with relaxed_timeouts(), Gateway(3, **UPSTREAMS) as gateway:
+    with Gateway(3, **UPSTREAMS) as gateway:
         gateway.settings.update(
             team.SETTINGS, ERLMCP_MCP_RULES_FILE=os.path.join(gateway.directory, "rules.json")
         )

@@ -102,9 +102,6 @@ def call(client, node, tool, **params):
 def test_trace_across_forwarding_and_failover():
     """one trace covers a forwarded call and its failover, in both encodings"""
     with Collector() as collector, Cluster(
-        ERLMCP_ELECTION_MS="1000",
-        ERLMCP_DETECTION_MS="1000",
-        ERLMCP_PEER_IDLE_TIMEOUT_MS="4000",
         OTEL_EXPORTER_OTLP_ENDPOINT=collector.url,
         OTEL_EXPORTER_OTLP_HEADERS="x-key=a%20b",
         OTEL_SERVICE_NAME="gateway",

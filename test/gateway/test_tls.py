@@ -25,7 +25,6 @@ from gateway import ERLMCP, Gateway
 from lab import COOKIE, THOROUGH, WAIT_TIMEOUT_S, Lab, wait_until
 from mcp import PORT
 from roaming_client import RoamingClient
-from stalls import RELAXED_TIMEOUTS
 from stdio_client import StdioClient
 
 
@@ -213,7 +212,7 @@ def test_cluster():
     ) as lab, lab.on_bridge():
         lab.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true")
         if not THOROUGH:  # the long form checks that the default timeouts cause no election
-            lab.settings.update(RELAXED_TIMEOUTS, ERLMCP_LOG_LEVEL="debug")
+            lab.settings.update(ERLMCP_LOG_LEVEL="debug")
         lab.enable_tls()
         one, two, three = lab.serve("large").nodes
         lab.wait_fully_connected()

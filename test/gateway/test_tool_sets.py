@@ -5,8 +5,6 @@ import json
 import os
 import re
 
-import pytest
-
 import team
 from audit import Audited
 from catalog import messages, upstream
@@ -421,7 +419,6 @@ def check_reloading(lab):
     wait_until(lambda: "upstreams_invalid" not in alarms(node), 30, "the alarm ends")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_tool_sets():
     """a tool set serves only its selection, in every version, under the rules and across reloads"""
     with cluster() as lab:

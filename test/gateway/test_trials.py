@@ -20,8 +20,6 @@ from oauth_servers import ProtectedUpstream
 from registries import NpmRegistry
 from sign_in_cluster import SignInCluster
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 # Its arguments name its tools, which return its version and PID. "hold" creates a file, and waits for its removal.
 SERVER = """#!/usr/bin/python3 -BS
 import json, os, sys, time

@@ -9,7 +9,6 @@ import team
 from audit import Audited
 from forwarding import SERVER
 from gateway import Gateway
-from stalls import RELAXED_TIMEOUTS
 
 MARCH = ("--since", "2020-03-01", "--until", "2020-03-31")
 
@@ -24,7 +23,7 @@ class Site(Audited, Gateway):
         servers["toolSets"] = {"few": {"upstreams": {"work": renaming}}}
         with open(self.file, "w", encoding="utf-8") as file:
             json.dump(servers, file)
-        self.enable_audit(ERLMCP_AUDIT_LOG_FILES="3", **{**team.SETTINGS, **RELAXED_TIMEOUTS})
+        self.enable_audit(ERLMCP_AUDIT_LOG_FILES="3", **team.SETTINGS)
         self.admin = self.nodes[0].admin
 
     def write_logs(self, *files):

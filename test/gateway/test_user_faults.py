@@ -3,14 +3,10 @@
 import pathlib
 import tempfile
 
-import pytest
-
 import team
 from gateway import Gateway
 from lab import server_path, wait_until
 from scrape import Metrics
-
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 
 def fragile_lab(size, env=None, **entry):

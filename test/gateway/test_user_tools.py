@@ -13,7 +13,6 @@ from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster
-from stalls import RELAXED_TIMEOUTS
 
 ENTRIES = {
     "db": {},
@@ -126,7 +125,6 @@ def site_fixture():
         lab = stack.enter_context(
             Cluster(3, provider=False, public_url="https://localhost", **entries)
         )
-        lab.settings.update(RELAXED_TIMEOUTS)
         lab.enable_audit(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32").serve(*entries)
         wait_until(
             lambda: all(

@@ -248,7 +248,6 @@ def upstreams(node, wanted):
     return wait_until(matches, 60)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_member_survives_a_broken_file():
     """a broken or different file is reported, and a member that restarts with one votes but does not serve"""
 

@@ -5,8 +5,6 @@ import json
 import pathlib
 import re
 
-import pytest
-
 import team
 from diagnostics import alarms
 from gateway import NO_REVISION, BridgedGateway, python
@@ -14,7 +12,6 @@ from lab import wait_until
 from sign_in_cluster import new_key_line, write_private
 from team import User
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 WAIT_TIMEOUT_S = 30
 TOKEN = "token-for-the-withdrawal-tests"
 EVERYTHING = {"rules": [{"token": True, "upstreams": ["*"], "operator": True}]}

@@ -15,6 +15,8 @@ from deployment_clients import Load, User
 from lab import TOP
 from matrix_clients import Call
 
+pytestmark = pytest.mark.default_timeouts
+
 RESULT = b'data: {"result": {"content": [{"text": "a"}]}}\n\n'
 PRIMING = b"id: 1\nretry: 1\ndata: \n\n"
 

@@ -8,8 +8,6 @@ import pytest
 import scrape
 from lab import WAIT_TIMEOUT_S, Lab, NodeExited, wait_until
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 WAITS = {
     "state": lambda lab, node: lab.wait_serving(),
     "status": lambda lab, node: node.wait_status(),

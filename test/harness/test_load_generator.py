@@ -12,6 +12,8 @@ import pytest
 
 from lab import WAIT_TIMEOUT_S, build_directory, wait_until
 
+pytestmark = pytest.mark.default_timeouts
+
 PROGRAM = os.path.join(build_directory(), "bench", "erlmcp-bench")
 RATE = 200
 STALL_S = 1.5

@@ -15,7 +15,6 @@ import team
 from evasions import ESCAPING_PATHS
 from gateway import Gateway
 from lab import server_path
-from stalls import RELAXED_TIMEOUTS
 
 SECRET = "the payroll"
 TRAVERSALS = [
@@ -45,7 +44,7 @@ class ConfinedServers(Gateway):
             pytest.skip("server-github is not installed: tools/deps/node.sh")
         github["args"][:0] = ["--import", server_path("github_api.mjs")]
         super().__init__(files=files, github=github)
-        self.settings.update(team.SETTINGS, **RELAXED_TIMEOUTS)
+        self.settings.update(team.SETTINGS)
         self.settings.update(ERLMCP_UPSTREAM_SANDBOX="off", ERLMCP_PRINCIPAL_RATE_MAX="100000")
         self.reset()
 

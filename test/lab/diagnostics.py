@@ -5,11 +5,10 @@ import os
 import tarfile
 import tempfile
 
-from stalls import RELAXED_TIMEOUTS
 
 WIDTH = 80
-# Keep machine stalls from looking like partitions, and the shutdown countdown from expiring.
-LONG_TIMEOUTS = {**RELAXED_TIMEOUTS, "SHUTDOWN_DELAY": "300"}
+# Keeps the shutdown countdown from expiring.
+LONG_COUNTDOWN = {"SHUTDOWN_DELAY": "300"}
 
 
 def examine(node, **settings):

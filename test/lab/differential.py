@@ -9,7 +9,6 @@ import threading
 from gateway import Gateway
 from generated_server import Handler
 from lab import wait_until
-from stalls import relaxed_timeouts
 
 
 @contextlib.contextmanager
@@ -21,7 +20,7 @@ def cluster(n_nodes, commands=None, **upstreams):
             if "url" in entry:
                 entry["url"] = f"http://127.0.0.1:{server.server_port}{entry['url']}"
         try:
-            with relaxed_timeouts(), Gateway(n_nodes, **upstreams) as lab:
+            with Gateway(n_nodes, **upstreams) as lab:
                 if commands:
                     lab.settings["ERLMCP_MCP_TOOLS_FILE"] = os.path.join(
                         lab.directory, "tools.json"

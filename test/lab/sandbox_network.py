@@ -83,9 +83,6 @@ def cluster(n_nodes, *names):
             team.SETTINGS,
             ERLMCP_UPSTREAM_SANDBOX="auto",
             ERLMCP_UPSTREAM_SANDBOX_ABI_MAX="2",
-            ERLMCP_DETECTION_MS="3000",
-            ERLMCP_ELECTION_MS="1000",
-            ERLMCP_PEER_IDLE_TIMEOUT_MS="15000",  # a stall must not fence a node
             HOME=os.path.join(lab.directory, "user"),
         )
         os.mkdir(lab.settings["HOME"])

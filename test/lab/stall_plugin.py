@@ -1,4 +1,6 @@
-"""The pytest marker retry_on_stall. See stalls.py for when to use it."""
+"""The pytest markers default_timeouts and retry_on_stall. See stalls.py for when to use them."""
+
+import os
 
 from _pytest.runner import (
     runtestprotocol,
@@ -8,6 +10,17 @@ import pytest
 import stalls
 
 ATTEMPTS = 5
+# The caller can choose others, as test/release/arm64.py does for an emulated machine.
+TIMEOUTS = {name: os.environ.get(name, value) for name, value in stalls.RELAXED_TIMEOUTS.items()}
+
+
+@pytest.hookimpl(tryfirst=True)  # before fixtures of any scope start their nodes
+def pytest_runtest_setup(item):
+    """Pass the timeouts in the environment, so that they also reach nodes that no Lab starts."""
+    os.environ.update(TIMEOUTS)
+    if item.get_closest_marker("default_timeouts"):
+        for name in TIMEOUTS:
+            del os.environ[name]
 
 
 @pytest.hookimpl(hookwrapper=True)

@@ -14,13 +14,12 @@ inspects the processes under test, so a node that blocks cannot excuse itself. A
 another attempt: a test that never passes fails. A hypervisor that takes a large share of the
 processors in short slices delays the probe too little, so that share is measured as well.
 
-Give a test that is not about failure detection the fixture relaxed_timeouts, so that a stall does
-not fence its nodes in the first place.
+Most tests need none of this. Unless they are marked default_timeouts, their nodes have
+RELAXED_TIMEOUTS, so that a stall does not fence them in the first place.
 
 Run as a program, this file is that probe. It prints the duration of each stall in seconds.
 """
 
-import contextlib
 import os
 import subprocess
 import sys
@@ -39,11 +38,11 @@ THROTTLED_SHARE = 0.2  # of all processor time
 CALM_S = 2
 CALM_MAX_S = 20
 CALM_STALL_S = 0.15
-# Long enough that a stall on a busy machine is not mistaken for a partition.
+# Long enough that a stall of 1.5 s on a busy machine is not mistaken for a partition.
 RELAXED_TIMEOUTS = {
-    "ERLMCP_DETECTION_MS": "1000",
-    "ERLMCP_ELECTION_MS": "1000",
-    "ERLMCP_PEER_IDLE_TIMEOUT_MS": "2000",
+    "ERLMCP_DETECTION_MS": "3000",
+    "ERLMCP_ELECTION_MS": "3000",
+    "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000",
 }
 
 
@@ -54,19 +53,6 @@ class Premise(AssertionError):
 def premise(condition, why):
     if not condition:
         raise Premise(str(why))
-
-
-@contextlib.contextmanager
-def relaxed_timeouts():
-    """Give all nodes that start during a block RELAXED_TIMEOUTS, unless their settings differ."""
-    previous = {name: os.environ[name] for name in RELAXED_TIMEOUTS if name in os.environ}
-    os.environ.update(RELAXED_TIMEOUTS)
-    try:
-        yield
-    finally:
-        for name in RELAXED_TIMEOUTS:
-            del os.environ[name]
-        os.environ.update(previous)
 
 
 def stolen():

@@ -21,7 +21,7 @@ from lab import WAIT_TIMEOUT_S, Log, wait_until
 from mcp import CLIENTS, NODE, PORT, Tools
 from outcomes import Reply
 from rolling import Cluster
-from stalls import RELAXED_TIMEOUTS, premise
+from stalls import premise
 
 CALLS_PER_SECOND = 20
 CALL_MAX_S = 90  # longer than the clients' timeout
@@ -135,6 +135,7 @@ def cluster(mode="bridge", **settings):
 @pytest.mark.retry_on_stall
 @pytest.mark.parametrize("fault", [kill, partition, freeze, restart, init_stop])
 @pytest.mark.parametrize("name", FAULT_CASES)
+@pytest.mark.default_timeouts
 def test_fault(name, fault):
     """no call fails, hangs or runs twice, and only an unplanned fault leaves an outcome unknown"""
     with cluster() as lab, balancers.balanced(lab, name) as url:
@@ -151,7 +152,7 @@ def test_fault(name, fault):
 @pytest.mark.parametrize("name", HAPROXY_CASES)
 def test_remote_nodes_stay_up(name):
     """HAProxy keeps healthy nodes in rotation at a round-trip time of 250 ms"""
-    with cluster("wire", **RELAXED_TIMEOUTS) as lab:
+    with cluster("wire") as lab:
         lab.fabric.shape(
             [pair for node in lab.nodes for pair in ((0, node.host), (node.host, 0))], delay_ms=125
         )
@@ -171,7 +172,7 @@ def test_remote_nodes_stay_up(name):
 @pytest.mark.parametrize("name", FAULT_CASES)
 def test_dead_idle_connection(name):
     """a request on a pooled connection that has died silently is retried, although the node is healthy"""
-    with cluster(**RELAXED_TIMEOUTS) as lab, balancers.balanced(lab, name) as url:
+    with cluster() as lab, balancers.balanced(lab, name) as url:
 
         def statuses():
             urls = ["-o", os.devnull, url.replace("/mcp", "/livez")] * 6  # on one connection
@@ -212,7 +213,7 @@ def test_stopping_proxy_serves_open_connections():
     def listening():
         return "erlmcp-route" in fabric.run("ss", "-xl")
 
-    with cluster(**RELAXED_TIMEOUTS) as lab, subprocess.Popen(
+    with cluster() as lab, subprocess.Popen(
         balancers.START["haproxy"](balancers.configure(lab, "chart", PORT))
     ) as proxy:
         try:
@@ -268,7 +269,7 @@ def test_listening_stream_is_last_on_its_connection(name):
             *arguments,
         )
 
-    with cluster(**RELAXED_TIMEOUTS) as lab, balancers.balanced(lab, name) as url:
+    with cluster() as lab, balancers.balanced(lab, name) as url:
         opened = post(
             "initialize",
             {
@@ -307,7 +308,7 @@ def test_listening_stream_is_last_on_its_connection(name):
 
 def test_haproxy_stops_gracefully():
     """a request that is still arriving when HAProxy closes its listeners reaches a node"""
-    with cluster(**RELAXED_TIMEOUTS) as lab, balancers.balanced(lab), contextlib.closing(
+    with cluster() as lab, balancers.balanced(lab), contextlib.closing(
         http.client.HTTPConnection("127.0.0.1", balancers.BALANCER_PORT, timeout=WAIT_TIMEOUT_S)
     ) as connection:
         body = json.dumps(
@@ -352,7 +353,7 @@ def test_resend_to_fenced_node(name):
         "Mcp-Name: write",
     ]
     with (
-        Tools(mode="bridge", **RELAXED_TIMEOUTS) as lab,
+        Tools(mode="bridge") as lab,
         lab.on_bridge(),
         balancers.balanced(lab, name) as url,
         subprocess.Popen(

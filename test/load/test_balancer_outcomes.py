@@ -21,7 +21,6 @@ from host import previous_release, previous_tree
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
 from outcomes import Reply
-from stalls import RELAXED_TIMEOUTS
 from stdio_client import StdioClient
 from tagged import TaggedCluster, stdio
 
@@ -137,7 +136,6 @@ def lab(request):
     release = previous_release() if getattr(request, "param", None) == "previous" else "erlmcp"
     with TaggedCluster(up=stdio("session", prefix="")) as lab, lab.on_bridge():
         lab.settings.update(
-            RELAXED_TIMEOUTS,
             ERLMCP_PRINCIPAL_CALLS_MAX=str(CALLS_MAX),
             ERLMCP_MCP_RULES_FILE=allow(lab, "*"),
         )

@@ -16,6 +16,8 @@ from mcp import Tools
 from outcomes import Reply
 from stalls import premise
 
+pytestmark = pytest.mark.default_timeouts
+
 KILLS = 4
 CLIENTS = 8  # half of them with sessions, half without
 UNAVAILABLE = ("502", "503")  # no node had a quorum

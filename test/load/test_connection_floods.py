@@ -15,6 +15,8 @@ from lab import TOP, WAIT_TIMEOUT_S, wait_until
 from stalls import premise
 from store import Cluster
 
+pytestmark = pytest.mark.default_timeouts
+
 DIST, EPMD, HTTP = 9100, 4369, 8080
 FLOOD = 40000  # total connections
 CONCURRENT = 3000  # open connections per port

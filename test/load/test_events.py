@@ -87,6 +87,7 @@ def cluster():
 
 
 @pytest.mark.retry_on_stall
+@pytest.mark.default_timeouts
 def test_stream_resumes_at_another_node(cluster):
     """a reader whose node is killed resumes at another node without lost or duplicate events"""
     first, second, third = cluster.nodes
@@ -117,7 +118,6 @@ def test_stream_resumes_at_another_node(cluster):
     )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_fenced_node_closes_streams(cluster):
     """a node that loses its quorum closes its streams, because it may be missing events"""
     first, *others = cluster.nodes
@@ -136,6 +136,7 @@ def test_fenced_node_closes_streams(cluster):
         node.cont()
 
 
+@pytest.mark.default_timeouts
 def test_probes_report_stalled_loop():
     """an event loop stall fails /readyz immediately and /livez after the stall timeout"""
     with Events(ERLMCP_LIVENESS_STALL_TIMEOUT="3") as c:
@@ -197,6 +198,7 @@ def connect_burst(address, path):
 
 @pytest.mark.timing
 @pytest.mark.retry_on_stall
+@pytest.mark.default_timeouts
 def test_connection_burst_does_not_delay_heartbeats(cluster):
     """5,000 clients that fail over at once are all served, and no peer becomes unreachable"""
     first, second, third = cluster.nodes

@@ -29,9 +29,7 @@ def bystander(request):
             "http": {"url": f"http://127.0.0.1:{web.server_port}"},
         }[request.param]
         with Gateway(up={**entry, "prefix": ""}) as lab:
-            lab.settings.update(
-                team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="32M", ERLMCP_ELECTION_MS="2000"
-            )
+            lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="32M")
             alice = team.User(lab.serve("up").nodes[0], "alice").initialize()
             assert alice.call("echo") == "1"
             yield alice

@@ -4,8 +4,12 @@ import contextlib
 import itertools
 import time
 
+import pytest
+
 from echo_cluster import EchoCluster, Session
 from lab import WAIT_TIMEOUT_S, wait_until
+
+pytestmark = pytest.mark.default_timeouts
 
 HEARTBEAT_MS = 500
 TIMERS = {"ERLMCP_HEARTBEAT_MS": str(HEARTBEAT_MS), "ERLMCP_ELECTION_MS": str(5 * HEARTBEAT_MS)}

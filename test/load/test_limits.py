@@ -259,7 +259,6 @@ def watchdog_messages(manager):
     return count
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_stalled_http_thread_is_detected():
     """a stalled HTTP thread stops the watchdog, fails cluster status everywhere and does not block SIGTERM"""
     with Cluster(3) as c, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:

@@ -24,9 +24,10 @@ from payloads import MB, call, finish, initialize, payload_server, post, send
 from token_cluster import next_event
 
 FLOOD = 100 if THOROUGH else 20
-RELAXED_TIMEOUTS = {} if THOROUGH else {"ERLMCP_ELECTION_MS": "2000"}
 
-pytestmark = pytest.mark.timing
+pytestmark = [pytest.mark.timing]
+if THOROUGH:
+    pytestmark.append(pytest.mark.default_timeouts)
 
 
 def metric(node, name):
@@ -158,7 +159,6 @@ def limited_cluster(web):
                 3, stdio=payload_server(), shared=payload_server(state="shared"), http={"url": web}
             )
         )
-        lab.settings.update(RELAXED_TIMEOUTS)
         for node, group in zip(lab.nodes, groups):
             node.start(under=("sh", "-c", f'echo $$ >{group}/cgroup.procs && exec "$@"', "sh"))
         lab.wait_fully_connected()

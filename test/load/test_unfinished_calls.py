@@ -25,9 +25,7 @@ META = {
 def hostile_user(*args, timeout=120):
     entry = {"command": sys.executable, "args": ["-BS", server_path("lingering_server.py"), *args]}
     with Gateway(up={**entry, "prefix": "", "state": "user", "timeout": timeout}) as lab:
-        lab.settings.update(
-            team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="256M", ERLMCP_ELECTION_MS="2000"
-        )
+        lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_BUFFER_BYTES_MAX="256M")
         yield team.User(lab.serve("up").nodes[0], "bob")
 
 

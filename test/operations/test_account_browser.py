@@ -132,7 +132,6 @@ def check_other_pages(lab, browser):
         check_page(browser, name, text)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_keyboard_phone_and_color_schemes():
     with BridgedCluster(1, TRACKER) as lab, ExitStack() as stack:
         lab.settings.update(ERLMCP_HTTP_INTERFACE="0.0.0.0", ERLMCP_COMPANY_NAME="Example Corp")

@@ -139,7 +139,6 @@ def add_shared_tokens(reader, search):
 
 
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock")
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_add_a_server(tmp_path):
     """the guide adds an npx package and servers with personal and shared tokens, and shows their real output"""
     if not installed() or not shutil.which("npx"):

@@ -64,7 +64,6 @@ def refresh(browser, urls, tool):
     return browser.text("#server-time")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_example_app():
     """on /mcp and in a tool set, the app is displayed although another upstream lists its page, and reaches its server"""
     host = bundle_host()

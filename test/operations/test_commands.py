@@ -3,16 +3,12 @@
 import json
 import re
 
-import pytest
-
 import team
 from apply_cluster import Cluster
 from catalog import upstream
 from diagnostics import bug_report
 from gateway import Gateway
 from lab import wait_until
-
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 
 def expect(node, command, text, code=0):

@@ -19,7 +19,6 @@ from host import KERNEL_ABI
 from lab import TOP, build_directory, server_path
 from mcp import NODE
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 UNSHARE = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
 MODULES = pathlib.Path(TOP, "test/clients/node_modules")
 VERSIONS = (

@@ -215,7 +215,6 @@ def test_archive_omits_cookie_length():
         assert not re.search(r"(?m)^\w+ +cookie", bug_report(node)[f"{node}/doctor.txt"])
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_archive_omits_private_values():
     """planted secrets, arguments, results, output, users and addresses reach the node, but not the archive"""
     address = "127.99.88.77"

@@ -85,6 +85,7 @@ def isolate_and_check(lab, node, browser):
     )
 
 
+@pytest.mark.default_timeouts
 def test_live():
     """the dashboard shows a partition within a second, shows recovery, and stays accessible"""
     tools = os.path.join(TOP, "examples", "mcp.json")
@@ -210,7 +211,6 @@ def test_service():
     search = {"command": "python3", "args": ["-c", UNRELIABLE], "prefix": ""}
     with Loopback(3, notes=python("good", prefix=""), search=search) as lab:
         node, other, lost = lab.nodes
-        lab.settings["ERLMCP_ELECTION_MS"] = "2000"  # the browser can starve the nodes
         lab.settings["ERLMCP_AUDIT_LOG_ARGUMENTS"] = "true"  # for the text of the errors
         lab.serve("notes", "search")
         lab.wait_fully_connected()
@@ -295,7 +295,6 @@ def test_service_in_majority():
     """during a partition, the dashboard of the majority shows the lost node, and that calls still succeed"""
     with Loopback(3, notes=python("good", prefix="")) as lab:
         node, _, lost = lab.nodes
-        lab.settings["ERLMCP_ELECTION_MS"] = "2000"  # the browser can starve the nodes
         lab.serve("notes")
         lab.wait_fully_connected()
         browser = Browser(node)
@@ -420,6 +419,7 @@ def await_limited_view(lab, node, browser):
     assert "payroll" not in browser.text()
 
 
+@pytest.mark.default_timeouts
 def test_without_a_quorum():
     """a node that cannot verify viewers shows its state and connectivity, and recovers with the quorum"""
     with BridgedSignIn(3, provider=False, payroll=python("good")) as lab:
@@ -468,6 +468,7 @@ def test_without_a_quorum():
 
 
 @pytest.mark.parametrize("name", ["haproxy", "chart", "nginx"])
+@pytest.mark.default_timeouts
 def test_without_a_quorum_behind_a_balancer(name):
     """the last node shows its state and connectivity through a load balancer, which refuses /metrics"""
     with Lab(mode="bridge", ERLMCP_MCP_API_KEYS="true") as lab:
@@ -488,6 +489,7 @@ def test_without_a_quorum_behind_a_balancer(name):
         browser.close()
 
 
+@pytest.mark.default_timeouts
 def test_token_without_a_quorum():
     """without rules, the shared token needs no quorum, so the page still asks for it"""
     with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_TOKEN="secret") as lab:

@@ -15,7 +15,7 @@ from roaming_client import Call, RoamingClient
 
 ARGUMENT = "planted-argument"  # which the tools also return
 
-pytestmark = [pytest.mark.retry_on_stall, pytest.mark.usefixtures("relaxed_timeouts")]
+pytestmark = pytest.mark.retry_on_stall
 
 
 class Cluster(Gateway):

@@ -27,7 +27,7 @@ WITHOUT_NAMESPACES = (
 )
 
 pytestmark = [
-    pytest.mark.usefixtures("relaxed_timeouts"),
+    pytest.mark.default_timeouts,
     pytest.mark.skipif(
         subprocess.run([*AS_USER, "true"], capture_output=True, check=False).returncode != 0,
         reason="this host allows no user namespaces",

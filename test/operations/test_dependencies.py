@@ -27,8 +27,6 @@ from registries import NpmRegistry
 from scrape import get
 from sign_in_cluster import SignInCluster, write_private
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 DAY_S = 86400
 TIMEOUT_S = 180
 RESPONSES = {

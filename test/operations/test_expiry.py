@@ -14,8 +14,6 @@ from gateway import Gateway
 from lab import WAIT_TIMEOUT_S, Lab, wait_until
 from scrape import Metrics
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 DAY_S = 86400
 PUBLIC_EXPIRY = "erlmcp_public_certificate_expiry_timestamp_seconds"
 

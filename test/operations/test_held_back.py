@@ -16,7 +16,6 @@ from rollout import wait_may_stop, wait_ready, wait_unready
 from scrape import get
 from sign_in_cluster import CLIENT_ID, SignInCluster, new_key_line, write_private
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 RULES = {"rules": [{"users": ["*"], "upstreams": ["*"]}]}
 NOTES = busy.upstream(env={"TOKEN": "${TOKEN}"})
 TYPO = {"rules": [{"user": ["*"], "upstreams": ["*"]}]}

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from diagnostics import LONG_TIMEOUTS, WIDTH, examine
+from diagnostics import LONG_COUNTDOWN, WIDTH, examine
 from lab import Lab, boottime, wait_until
 
 PAUSE_S = 0.5
@@ -49,7 +49,7 @@ def wait_healthy_leader(lab):
 
 @pytest.fixture
 def lab():
-    with Lab(3, **LONG_TIMEOUTS) as lab:
+    with Lab(3, **LONG_COUNTDOWN) as lab:
         yield lab
 
 
@@ -251,7 +251,7 @@ def doctor(target, code, settings=None, **wanted):
 
 def test_doctor():
     """doctor passes a healthy cluster and reports each fault with a remedy, even if the node is down"""
-    with Lab(3, ERLANG_COOKIE="ABCDEFGHIJKLMNOPQRST", **LONG_TIMEOUTS) as lab:
+    with Lab(3, ERLANG_COOKIE="ABCDEFGHIJKLMNOPQRST", **LONG_COUNTDOWN) as lab:
         first, second, third = lab.nodes
         doctor(first, 2, node="warning", ports="ok", peers="failure", quorum="failure")
         lab.start()

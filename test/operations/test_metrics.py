@@ -12,7 +12,6 @@ import pytest
 from host import needs_strace
 from lab import Lab, wait_until
 from scrape import OPENMETRICS, Metrics, get, readiness_agrees
-from stalls import RELAXED_TIMEOUTS
 
 HOSTILE_CLIENT = """
 import socket, sys
@@ -164,7 +163,7 @@ def promtool(text):
 
 @pytest.fixture
 def lab():
-    with Lab(3, **RELAXED_TIMEOUTS) as lab:
+    with Lab(3) as lab:
         yield lab
 
 

@@ -13,8 +13,6 @@ import pathlib
 import re
 import subprocess
 
-import pytest
-
 import balancers
 import team
 from diagnostics import alarms, bug_report
@@ -23,8 +21,6 @@ from lab import server_path, wait_until
 from team import User
 
 TOKEN = "shared-token-0123456789"
-
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 
 class Cluster(Gateway):

@@ -11,7 +11,6 @@ import pytest
 
 import guides
 from lab import build_directory
-from stalls import RELAXED_TIMEOUTS
 
 HOSTS = """set -e
 ip link set lo up
@@ -86,7 +85,7 @@ def test_two_lost_disks(tmp_path):
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         check=False,
-        env={**os.environ, **RELAXED_TIMEOUTS, "PATH": path},
+        env={**os.environ, "PATH": path},
     )
     print(done.stdout)
     assert done.returncode == 0, f"the guide's commands failed with status {done.returncode}"

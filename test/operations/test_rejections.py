@@ -8,7 +8,7 @@ import json
 import subprocess
 import sys
 
-from diagnostics import LONG_TIMEOUTS, examine, member, text
+from diagnostics import LONG_COUNTDOWN, examine, member, text
 from lab import COOKIE, WAIT_TIMEOUT_S, Lab, boottime, wait_until
 from rollout import wait_ready
 from store import Cluster
@@ -50,7 +50,7 @@ def restart_with(node, **settings):
 
 def test_wrong_cookie():
     """all nodes report a cookie mismatch, and a restart with the correct cookie clears it"""
-    with Lab(3, **LONG_TIMEOUTS) as lab:
+    with Lab(3, **LONG_COUNTDOWN) as lab:
         lab.start()
         lab.wait_fully_connected()
         victim = lab.follower()
@@ -125,7 +125,7 @@ def test_cookie_rotation():
 
 def test_duplicate_name():
     """a node with a live member's name reports the duplicate rather than unreachable peers"""
-    with Lab(4, **LONG_TIMEOUTS) as lab:
+    with Lab(4, **LONG_COUNTDOWN) as lab:
         first, second, third, duplicate = lab.nodes
         names = ",".join(node.name for node in (first, second, third))
         lab.settings.update(ERLMCP_SEED_NODES=names, ERLMCP_QUORUM_SIZE="3")
@@ -144,7 +144,7 @@ def test_duplicate_name():
 
 def test_connection_limit_alarm():
     """every node shows the connection limit alarm, which names the cause and the top client address"""
-    with Lab(3, **LONG_TIMEOUTS) as lab:
+    with Lab(3, **LONG_COUNTDOWN) as lab:
         victim, other, _ = lab.nodes
         for node in lab.nodes:
             node.start(under=("prlimit", f"--nofile={FILES}:{FILES}") if node is victim else ())

@@ -5,8 +5,6 @@ import os
 import pathlib
 import sys
 
-import pytest
-
 import busy
 import team
 from busy import Caller
@@ -18,8 +16,6 @@ from rollout import wait_may_stop, wait_ready, wait_unready
 from scrape import get, readiness_agrees
 
 STATES = ("session", "user", "shared", "cluster")
-
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 
 
 class Cluster(Gateway):

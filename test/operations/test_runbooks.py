@@ -11,6 +11,8 @@ import pytest
 import fabric
 from lab import TOP, Lab, wait_until
 
+pytestmark = pytest.mark.default_timeouts
+
 # The runbooks must work with any cookie, so these cases run with the weak_cookie alarm active.
 WEAK_COOKIE = "secret"
 

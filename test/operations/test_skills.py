@@ -53,7 +53,6 @@ def conformance(url):
         yield re.search(r"Passed: .*|$", done.stdout).group(0) or done.stdout
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_skills_conform():
     """an upstream's skills pass the official client's checks, with and without a session"""
     if not os.path.exists(NODE):

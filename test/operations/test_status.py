@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from diagnostics import LONG_TIMEOUTS, member, text
+from diagnostics import LONG_COUNTDOWN, member, text
 from disks import SmallDisks
 from lab import Lab, wait_until
 from scrape import Metrics
@@ -33,11 +33,10 @@ def wait_may_not_stop(asked, node, reason):
 
 @pytest.fixture
 def lab():
-    with Lab(3, **LONG_TIMEOUTS) as lab:
+    with Lab(3, **LONG_COUNTDOWN) as lab:
         yield lab
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_alarms_are_visible_cluster_wide():
     """every member reports a peer's full disk, with its alarm, free space and storage state"""
     with SmallDisks() as c:
@@ -94,7 +93,6 @@ def test_alarms_are_visible_cluster_wide():
         )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_deleted_data_directory():
     """a deleted data directory raises a cluster-wide alarm and fails readiness until a restart"""
     with Cluster() as c:
@@ -248,7 +246,7 @@ def test_pause_is_not_a_partition(lab):
 
 def test_only_majority_logs_majority():
     """only nodes on the majority side log that they are in the majority"""
-    with Lab(3, **LONG_TIMEOUTS) as lab:
+    with Lab(3, **LONG_COUNTDOWN) as lab:
         lab.start()
         lab.wait_fully_connected()
         victim = lab.leader()

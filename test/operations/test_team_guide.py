@@ -147,7 +147,6 @@ def daily_script(transcript):
     )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_deploy_for_a_team():
     """the team guide leads to three nodes with TLS, two users with different rights and an audit trail, and hides its secrets"""
     if not NODE or not os.path.isdir(os.path.join(CLIENTS, "node_modules")):

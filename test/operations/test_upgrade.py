@@ -222,7 +222,6 @@ def cluster():
         yield cluster
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_from_previous_release():
     """a rolling upgrade from the previous release keeps sessions, keys and blocks, and fails no call"""
     release = previous_release()
@@ -298,7 +297,6 @@ class Account:
             self.user.headers["Authorization"] = f"Bearer {self.client.tokens['access_token']}"
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_keeps_accounts():
     """keys, logins, secrets and connections from before and during an upgrade work on every node, also after a rollback"""
     release = previous_release()
@@ -351,7 +349,6 @@ def test_upgrade_keeps_accounts():
         wait_consistent(lab)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_upgrade_keeps_connections_at_another_host():
     """connections refresh during and after an upgrade, and survive rotating a client secret"""
     with ProtectedUpstream(
@@ -439,7 +436,6 @@ def check_cookie(node, cookie, accepted):
     assert done.stdout == ("pong" if accepted else "pang"), done
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_cookie_rotation():
     """rotating the cookie after an upgrade fails no call, and keeps sessions and deduplication"""
     new_cookie = COOKIE + "-rotated"

@@ -7,8 +7,6 @@ import pytest
 from diagnostics import examine
 from lab import COOKIE, Lab, wait_until
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 PUBLISHED = "replace-with-your-secret"
 DO_NOT_PUBLISH = "shows that the cookie is weak"
 

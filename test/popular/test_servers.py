@@ -32,7 +32,7 @@ pytestmark = pytest.mark.needs("third-party program")
 
 
 @pytest.fixture(name="site")
-def running_site(monkeypatch, relaxed_timeouts):
+def running_site(monkeypatch):
     for name in list(os.environ):
         if not KEPT_VARIABLES.fullmatch(name):
             monkeypatch.delenv(name)

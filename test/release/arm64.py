@@ -40,7 +40,7 @@ NEED_KERNEL = {
     },
 }
 PAGE_BYTES_MAX = 64 << 10
-RELAXED = [f"{name}={value}0" for name, value in stalls.RELAXED_TIMEOUTS.items()]
+RELAXED = [f"{name}={4 * int(value)}" for name, value in stalls.RELAXED_TIMEOUTS.items()]
 SERVERS = {
     "mcpServers": {
         "confined": {

@@ -113,6 +113,7 @@ def previous_haproxy(lab, relaxed):
     [(False, False), (True, True)],
     ids=["leader_last", "leader_first_with_tls"],
 )
+@pytest.mark.default_timeouts
 def test_under_load(pytestconfig, leader_first, tls):
     """upgrading and rolling back one node, and then all, and then upgrading for good fails no call, and keeps sessions,
     keys, blocks, logins and connected accounts"""
@@ -212,7 +213,6 @@ def write(client, tag):
     return client.message("tools/call", name="write", arguments={"tag": tag})
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_resend_and_crash():
     """a call that is resent to a node of the other release runs once, even if its first node was killed"""
     with Gateway(

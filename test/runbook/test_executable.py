@@ -15,6 +15,8 @@ from deployment import COOKIE, VERSION, ComposeDeployment
 from engine import NoEngine
 from stalls import report_retry
 
+pytestmark = pytest.mark.default_timeouts
+
 BLOCK_MAX_S = 150
 WITHIN_MAX_S = 45
 RETRY_MAX_S = (

@@ -211,7 +211,6 @@ def test_failed_and_interrupted_installations(registry):
         assert not interrupted.exists()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_update(registry):
     """one command updates every node, while running instances keep their version until they stop"""
     with cluster(2) as lab:

@@ -116,8 +116,6 @@ def test_addresses_of_a_new_member():
             ERLMCP_QUORUM_SIZE="1",
             ERLMCP_HTTP_INTERFACE="::",
             ERLMCP_DIST_INTERFACE="::",
-            ERLMCP_DETECTION_MS="3000",
-            ERLMCP_PEER_IDLE_TIMEOUT_MS="15000",
         )
         node.start()
         wait_until(lambda: node.serving() and lab.log.grep("MCP server a: 1 tool"), 60, "a is up")

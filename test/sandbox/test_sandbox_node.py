@@ -76,9 +76,7 @@ def run(user, code):
 def node_with_alice(under=(), **settings):
     """Yield a node and a bystander, whose instance must survive the test."""
     with sandboxed(lambda top: {"a": hostile(top)}, DEBIAN_12_ABI) as lab:
-        lab.settings.update(
-            settings, ERLMCP_DETECTION_MS="3000", ERLMCP_PEER_IDLE_TIMEOUT_MS="15000"
-        )
+        lab.settings.update(settings)
         node = start(lab, under, "a")
         alice = team.User(node, "alice").initialize()
         pid = run(alice, "result = os.getpid()")

@@ -105,7 +105,6 @@ def test_private_configuration_of_an_installation():
         ] == ["etc/npmrc", "pip.conf"]
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_note_about_the_home():
     """the note mentions the home after a move to another node, but not after a crash"""
 

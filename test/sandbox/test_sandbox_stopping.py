@@ -5,8 +5,6 @@ import os
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import pytest
-
 import team
 from gateway import BridgedGateway, Gateway, apply_edit, rewrite
 from identity_provider import Provider
@@ -16,7 +14,6 @@ from oauth_servers import pkce_challenge, with_query
 from sandbox_cluster import prepare_hostile_server
 from sign_in_cluster import SignInCluster, write_private
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
 CALLBACK, VERIFIER = "http://127.0.0.1:1/callback", "v" * 43
 
 

@@ -61,7 +61,6 @@ def run(user, upstream, code):
     return user.call(f"{upstream}_run", code=code)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_node_never_reaches_an_instance():
     """an instance that holds a port before the node needs it receives nothing, is stopped, and cannot take it again"""
     with BridgedGateway(1) as lab, lab.on_bridge():
@@ -140,7 +139,6 @@ def test_node_never_reaches_an_instance():
         assert run(carol, "box", "socket.create_server(('', 7020)).close()") == "ok "
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_rule_in_the_ephemeral_range():
     """the kernel's choice of a port gives an instance neither a rule's port nor its traffic"""
     with BridgedGateway(1) as lab, lab.on_bridge(), HttpUpstream(host="0.0.0.0") as web:
@@ -185,7 +183,6 @@ def test_rule_in_the_ephemeral_range():
         assert run(bob, "control", "socket.create_server(('', 50007)).close()") == "ok "
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_user_values_grant_nothing():
     """a proxy, registry or PATH is granted if the operator wrote it, but not if it has a user's value"""
     with Gateway() as lab, HttpUpstream() as service:
@@ -216,7 +213,6 @@ def test_user_values_grant_nothing():
             assert (run(bob, "box", code)[:6], run(bob, "control", code)) == ("denied", "ok "), code
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_instance_never_reaches_another():
     """a rule for this host reaches services and the instance itself, but no other instance; named ports are reserved for all"""
     with BridgedGateway(1) as lab, lab.on_bridge():
@@ -280,7 +276,6 @@ def test_instance_never_reaches_another():
             assert "in use" in run(carol, "box", f"socket.socket().bind(('127.0.0.9', {port}))")
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_results_and_advice_are_accurate():
     """listen() succeeds only if the socket listens, a socket's mode needs no grant, and advice names a credential's path"""
     with Gateway() as lab:
@@ -320,7 +315,6 @@ def redirected(entry, base):
     }
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_links_of_users_grant_nothing():
     """no grant follows a link or a "#!" line that a user has left, even in a path that is no longer writable"""
     with Gateway() as lab:
@@ -380,7 +374,6 @@ def test_links_of_users_grant_nothing():
                 assert run(bob, name, read).startswith("denied"), name
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_block_stops_processes():
     """a block kills a user's processes on every node, even one that learns of it from a snapshot, and keeps their homes"""
     with BridgedGateway(3) as lab, lab.on_bridge():
@@ -432,7 +425,6 @@ def test_block_stops_processes():
         assert run(team.User(first, "bob", key).initialize(), "box", "open('kept')") == "ok "
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_block_stops_an_instance_without_calls():
     """a block also stops the instances that only a subscription has started, for an API key or an OAuth token"""
     with Gateway() as lab, contextlib.ExitStack() as stack:
@@ -471,7 +463,6 @@ def test_block_stops_an_instance_without_calls():
             )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_cgroups_are_read_only_without_delegation():
     """no grant makes a cgroup of either version writable, even if the node only samples its quotas"""
     files = [
@@ -497,7 +488,6 @@ def test_cgroups_are_read_only_without_delegation():
             assert opened == [True, False], upstream
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_settings_of_the_installation_are_protected():
     """a grant of the installation's directory excludes the files that can hold the cookie"""
     with Gateway() as lab:

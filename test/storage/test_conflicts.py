@@ -10,8 +10,6 @@ from lab import WAIT_TIMEOUT_S, wait_until
 from store import Cluster
 
 SETTINGS = {
-    "ERLMCP_DETECTION_MS": "1000",
-    "ERLMCP_ELECTION_MS": "1000",
     "ERLMCP_SNAPSHOT_THRESHOLD": "128",
     "ERLMCP_SNAPSHOT_TRAILING": "16",
 }

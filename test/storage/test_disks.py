@@ -19,7 +19,7 @@ from gateway import processes
 from host import KERNEL_ABI
 from lab import WAIT_TIMEOUT_S, build_directory, wait_until
 from scrape import readiness_agrees
-from stalls import RELAXED_TIMEOUTS, premise
+from stalls import premise
 from store import Cluster
 from tagged import OK, Session, TaggedCluster, stdio
 
@@ -34,6 +34,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.default_timeouts
 def test_log_lost():
     """a member that lost its log does not start, so its vote cannot discard acknowledged writes"""
     with Cluster() as c:
@@ -56,6 +57,7 @@ def test_log_lost():
         c.assert_value_on_all_nodes(7)
 
 
+@pytest.mark.default_timeouts
 def test_identity_lost():
     """a node with a log but no identity does not start or join a new bootstrap"""
     with Cluster() as c:
@@ -81,6 +83,7 @@ def slow_fsync(ms):
     return {"LD_PRELOAD": library, "SLOWSYNC_MS": str(ms)}
 
 
+@pytest.mark.default_timeouts
 def test_election_with_slow_fsync():
     """a cluster forms and replaces its leader when storing a vote takes longer than the network timeouts"""
     with Cluster(mode="loopback", **slow_fsync(40)) as c:
@@ -96,6 +99,7 @@ def test_election_with_slow_fsync():
         assert c.read(c.others(leader)[1]) == 9
 
 
+@pytest.mark.default_timeouts
 def test_all_disks_slow():
     """with 200 ms per fsync, the cluster survives a paused and a killed leader, and blames the disk"""
     with Cluster(mode="loopback", FORCE_SHUTDOWN="true", **slow_fsync(200)) as c:
@@ -113,6 +117,7 @@ def test_all_disks_slow():
         wait_until(lambda: "slow_disk" in alarms_of(first, second), WAIT_TIMEOUT_S, "the alarm")
 
 
+@pytest.mark.default_timeouts
 def test_election_with_one_slow_voter():
     """the only node that can win an election waits for a voter whose disk is much slower than its own"""
     with Cluster(mode="loopback") as c:
@@ -192,6 +197,7 @@ def transfers_leadership(c, leader):
     return bool(leader.log.grep("slow disk: a majority stored entries"))
 
 
+@pytest.mark.default_timeouts
 def test_slow_leader():
     """a leader whose disk is limited to three writes per second transfers leadership"""
     with SmallDisks() as c:
@@ -300,23 +306,27 @@ def check_disk_stall(c, victim):
     ), "the event loop blocked on the disk"
 
 
+@pytest.mark.default_timeouts
 def test_leader_with_a_stuck_device():
     """a leader with a stalled device raises a cluster-wide alarm, rejects requests and is replaced"""
     with StuckDevices() as c:
         check_disk_stall(c, c.leader())
 
 
+@pytest.mark.default_timeouts
 def test_follower_with_a_stuck_device():
     """a follower with a stalled device blocks neither writes nor elections"""
     with StuckDevices() as c:
         check_disk_stall(c, c.follower())
 
 
+@pytest.mark.default_timeouts
 def test_frozen_file_system(cluster):
     """a leader is replaced when the file system with its data and log file is frozen"""
     check_disk_stall(cluster, cluster.leader())
 
 
+@pytest.mark.default_timeouts
 def test_alone_with_a_frozen_member(cluster):
     """`explain` blames the disk when the only remaining peer cannot persist a vote"""
     frozen = cluster.leader()
@@ -336,6 +346,7 @@ def test_alone_with_a_frozen_member(cluster):
     )
 
 
+@pytest.mark.default_timeouts
 def test_rejoin_with_a_frozen_leader(cluster):
     """recording a member's return on a frozen disk does not block heartbeats"""
     leader = cluster.leader()
@@ -351,6 +362,7 @@ def test_rejoin_with_a_frozen_leader(cluster):
 
 
 @pytest.mark.retry_on_stall
+@pytest.mark.default_timeouts
 def test_frozen_with_nothing_to_store(cluster):
     """a frozen but up-to-date member adds no failure tolerance, and a write does not clear its alarm"""
     leader = cluster.leader()
@@ -393,12 +405,12 @@ class FrozenHomes(FrozenGateway):
         super().__init__(**servers)
         for node in self.nodes:
             node.settings.update(
-                RELAXED_TIMEOUTS,
                 ERLMCP_DATA_DIR=node.data + ".raft",
                 ERLMCP_UPSTREAM_HOME_DIR=node.data + "/homes",
             )
 
 
+@pytest.mark.default_timeouts
 def test_first_call_on_a_frozen_disk():
     """a session whose first call reaches a node with a frozen data directory continues on another node"""
     with FrozenGateway(up=stdio("session")) as c, c.on_bridge():
@@ -412,7 +424,6 @@ def test_first_call_on_a_frozen_disk():
         c.check()
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_no_instance_starts_on_a_frozen_disk():
     """a node that has raised disk_hangs places new instances elsewhere, even if it could start them"""
     with FrozenGateway(up=stdio("session", sandbox=False)) as c, c.on_bridge():

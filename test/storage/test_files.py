@@ -217,7 +217,6 @@ def accepts_write(c, value):
         return False  # the node has just exited or is still starting
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_full_follower(cluster):
     """a follower with a full disk blocks no writes, raises an alarm, and catches up once space is freed"""
     full = cluster.follower()
@@ -249,7 +248,6 @@ def test_full_follower(cluster):
     )
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_leader_failure_with_full_follower(cluster):
     """losing the leader while a follower's disk is full stops service, and diagnostics give the fix"""
     full = cluster.follower()
@@ -278,7 +276,6 @@ def test_leader_failure_with_full_follower(cluster):
     cluster.wait_serving(full, other, timeout=60)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_full_majority(cluster):
     """a full leader disk loses no data, and a majority of full disks rejects writes until space is freed"""
     cluster.fill(cluster.leader())

@@ -72,6 +72,7 @@ def empty_open_segments(node):
 @pytest.mark.parametrize(
     "role, damage", [("leader", lose_closed_segment), ("follower", empty_open_segments)]
 )
+@pytest.mark.default_timeouts
 def test_loss_during_outage(role, damage):
     """a member notices lost entries by itself when all members restart, and only that member is replaced"""
     with Cluster(mode="loopback") as c:
@@ -86,6 +87,7 @@ def test_loss_during_outage(role, damage):
         assert not [node for node in c.others(victim) if node.log.grep(DATA_LOSS)]
 
 
+@pytest.mark.default_timeouts
 def test_segment_put_back():
     """a single node does not start without a segment, and has all its data once the file is back"""
     with Cluster(1, mode="loopback") as c:
@@ -104,6 +106,7 @@ def test_segment_put_back():
         assert c.read(node, key="other") == 9
 
 
+@pytest.mark.default_timeouts
 def test_salvage_without_end_of_log(tmp_path):
     """a single node that lost the end of its log does not start, and `backup salvage` keeps the rest"""
     with Cluster(1, mode="loopback") as c:
@@ -123,6 +126,7 @@ def test_salvage_without_end_of_log(tmp_path):
         c.assert_value_on_all_nodes(NEW)
 
 
+@pytest.mark.default_timeouts
 def test_every_log_moved_aside():
     """if all members lose the end of their logs, the documented remedy keeps the rest"""
     with Cluster(mode="loopback") as c:
@@ -175,7 +179,6 @@ def copy_disk_and_write(c, node):
     return restore
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_rolled_back_leader():
     """followers notice that the leader's disk was rolled back"""
     with Cluster(mode="loopback") as c:
@@ -193,6 +196,7 @@ def test_rolled_back_leader():
         c.assert_value_on_all_nodes(NEW)
 
 
+@pytest.mark.default_timeouts
 def test_rollback_during_outage():
     """a rolled-back and an outdated member wait for the intact one, although it may vote only after them"""
     with Cluster(mode="loopback", ERLMCP_ELECTION_MAX_MS="3000") as c:
@@ -209,6 +213,7 @@ def test_rollback_during_outage():
         c.assert_value_on_all_nodes(NEW)
 
 
+@pytest.mark.default_timeouts
 def test_alternating_releases():
     """logs that both releases have written to are not mistaken for damaged ones"""
     previous = previous_release()

@@ -11,8 +11,6 @@ from lab import THOROUGH, WAIT_TIMEOUT_S, wait_until
 from power import VolatileDisks
 from registers import FREQUENT_SNAPSHOTS, NotLinearizable, Registers
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 ROUNDS = 10 if THOROUGH else 1
 FILLER_BYTES = 40000
 # The probability that an unflushed sector is lost.

@@ -149,6 +149,7 @@ def test_backup_and_restore(cluster):
     cluster.assert_value_on_all_nodes(8)
 
 
+@pytest.mark.default_timeouts
 def test_fetch_and_salvage(cluster):
     """a fetched backup is complete and needs a quorum; a salvaged one has the writes that a restarted survivor has not applied"""
     survivor, *others = cluster.nodes
@@ -349,7 +350,6 @@ def test_data_directory_of_another_user():
         assert not os.listdir(node.data)
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_recover_while_empty_nodes_run(cluster):
     """recover asks to stop members that have lost their data, and lists each of them once"""
     cluster.wait_put(1, 7)
@@ -371,7 +371,6 @@ def test_recover_while_empty_nodes_run(cluster):
     assert "certainly committed" not in output, output
 
 
-@pytest.mark.usefixtures("relaxed_timeouts")
 def test_recover(cluster):
     """the last of three members recovers as a new cluster and rejects the old members"""
     first, second, third = cluster.nodes
@@ -484,6 +483,7 @@ def resolve(c, first, second, third):
         join_node(first, node)
 
 
+@pytest.mark.default_timeouts
 def test_resolve_unrelated_clusters(cluster):
     """resolve rejects unrelated clusters, and the other cluster keeps serving its data"""
     first, second = cluster.nodes[0], cluster.nodes[1]
@@ -502,6 +502,7 @@ def test_resolve_unrelated_clusters(cluster):
     assert second.serving() and sessions(second) == 5
 
 
+@pytest.mark.default_timeouts
 def test_quorum_size_after_recovery(cluster):
     """a recovered cluster waives its configured size only until it has reached that size again"""
     first, second, third = cluster.nodes
@@ -570,6 +571,7 @@ def damage_log(node):
     raise AssertionError("no open segment with entries")
 
 
+@pytest.mark.default_timeouts
 def test_damaged_log(cluster):
     """a member with a corrupt log preserves it, does not vote, and rejoins automatically"""
     victim = cluster.follower()
@@ -601,6 +603,7 @@ def test_damaged_log(cluster):
     cluster.assert_value_on_all_nodes(3)
 
 
+@pytest.mark.default_timeouts
 def test_damaged_state():
     """a corrupt snapshot chunk is reported, set aside and fetched again"""
     with Cluster(ERLMCP_SNAPSHOT_THRESHOLD="16", ERLMCP_SNAPSHOT_TRAILING="1") as c:
@@ -625,6 +628,7 @@ def test_damaged_state():
         assert victim.log.grep(r"corrupted: chunk-\d+-\S+: .*offset")
 
 
+@pytest.mark.default_timeouts
 def test_all_damaged(cluster):
     """if all three logs are corrupt, the nodes wait for an operator instead of bootstrapping"""
     fill_logs(cluster)

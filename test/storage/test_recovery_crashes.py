@@ -23,6 +23,8 @@ from lab import THOROUGH, WAIT_TIMEOUT_S, wait_until
 from recovery import fill, sessions
 from store import Cluster
 
+pytestmark = pytest.mark.default_timeouts
+
 # The commit happens within the first few calls to rename, fsync, mkdir and rmdir. strace counts
 # per thread, so the tests keep the state small to stop other threads from reaching the count first.
 KILL_POINTS = {

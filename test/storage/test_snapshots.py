@@ -8,8 +8,6 @@ from lab import WAIT_TIMEOUT_S, wait_until
 from scrape import Metrics
 from store import State
 
-pytestmark = pytest.mark.usefixtures("relaxed_timeouts")
-
 MARKER = "rarely_changed"
 
 
