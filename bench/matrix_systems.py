@@ -92,7 +92,6 @@ class ErlmcpCluster:
 
     async def begin(self):
         self.lab.start()
-        self.lab.wait_fully_connected()
         self.lab.wait_until(
             lambda: all(node.log.grep("MCP server matrix: 2 tools") for node in self.lab.nodes),
             START_MAX_S,

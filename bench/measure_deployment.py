@@ -111,7 +111,6 @@ def start(lab, effects):
     for node in lab.nodes:
         node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(lab.directory, f"audit{node.host}.jsonl")
     lab.start()
-    lab.wait_fully_connected()
     certificate, key = lab.authority.issue(ADDRESS)
     os.rename(key, certificate + ".key")  # where HAProxy looks for it
     path = pathlib.Path(lab.directory, "haproxy.cfg")

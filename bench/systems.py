@@ -235,7 +235,6 @@ class Erlmcp:
                 self.lab.directory, f"audit{node.host}.jsonl"
             )
         self.lab.start()
-        self.lab.wait_serving()
         self.leader = self.lab.leader()
 
     def pids(self):

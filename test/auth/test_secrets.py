@@ -127,7 +127,6 @@ def lab_fixture():
         os.unlink(lab.key_file)
         lab.nodes[0].admin("secrets-key", "create", lab.key_file)
         lab.start()
-        lab.wait_serving()
         client = team.User(lab.nodes[0], "waiting")
         for client.node in lab.nodes:
             wait_until(

@@ -94,7 +94,6 @@ class Deployment(Lab):
             self.gate = Server(self.fabric.address(0), self.hold)
             self.configure_upstreams()
             self.start()
-            self.wait_fully_connected()
             self.key = team.create_key(self.nodes[0], "alice")
             with open(self.proxy_log.path, "wb") as log, subprocess.Popen(
                 balancers.START["haproxy"](self.configure_haproxy()),

@@ -134,7 +134,6 @@ class Site(Lab):
             with open(self.settings["ERLMCP_MCP_SERVERS_FILE"], "w", encoding="utf-8") as file:
                 json.dump({"mcpServers": self.servers}, file)
             self.start()
-            self.wait_fully_connected()
             wait_until(
                 lambda: all(
                     self.nodes[0].log.grep(f"MCP server {name}: [0-9]+ tool")

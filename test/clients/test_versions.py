@@ -53,7 +53,6 @@ def site():
         lab.settings["ERLMCP_MCP_SERVERS_FILE"] = str(file)
         lab.url = f"http://{lab.fabric.address(node.host)}:{mcp.PORT}/mcp"
         lab.start()
-        lab.wait_serving()
         wait_until(lambda: node.log.grep("MCP server web: 2 tool"), STARTUP_TIMEOUT_S, "web is up")
         yield lab
 

@@ -54,7 +54,6 @@ class Hosts(Lab):
 
     def __enter__(self):
         self.start()
-        self.wait_fully_connected()
         return self
 
     def link_families(self):

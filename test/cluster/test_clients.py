@@ -34,7 +34,6 @@ class Clients(Lab):
             node.release = channel.PROGRAM
             node.settings["ERLMCP_CLIENT_INTERFACE"] = self.fabric.address(node.host)
         self.start()
-        self.wait_serving()
 
     def open(self, node, cookie=COOKIE):
         return Channel(self.fabric.address(self.node(node).host), PORT, cookie)

@@ -176,7 +176,7 @@ def test_kill_all(cluster):
     cluster.wait_put(1, 7)
     for node in cluster.nodes:
         node.kill9()
-    cluster.start()
+    cluster.start(wait=False)
     cluster.assert_value_on_all_nodes(7)
 
 

@@ -30,7 +30,6 @@ def distant_cluster(n_nodes=3, rtt_ms=RTT_MS, one_remote=False, **settings):
         else:
             lab.shape(delay_ms=rtt_ms / 2)
         lab.start()
-        wait_ready(*lab.nodes)
         yield lab
 
 
@@ -95,7 +94,6 @@ def test_administration():
     with EchoCluster(5, mode="wire", tls=True, **DOCUMENTED) as lab, lab.on_bridge():
         lab.shape(delay_ms=RTT_MS / 2)
         lab.start()
-        lab.wait_fully_connected()
         node, leaving = lab.others(lab.leader())[:2]
         assert not problems(node, "timing")
         # At this distance, a brief stall uses up the rest of doctor's time for a handshake.

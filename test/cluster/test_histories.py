@@ -138,11 +138,11 @@ def test_rollback_is_detected(tmp_path):
         all_killed(cluster, None, None)
         for node in cluster.nodes:
             shutil.copytree(node.data, node.data + ".copy", ignore=shutil.ignore_patterns("*.sock"))
-        cluster.start()
+        cluster.start(wait=False)
         clients.wait_writes(count=30)
         all_killed(cluster, None, None)
         for node in cluster.nodes:
             node.wipe()
             shutil.move(node.data + ".copy", node.data)
-        cluster.start()
+        cluster.start(wait=False)
         clients.wait_writes()

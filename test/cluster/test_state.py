@@ -90,7 +90,7 @@ def test_wall_clocks():
 def test_ready_means_ready():
     """a node in a new cluster accepts writes as soon as it reports ready"""
     with Lab(3) as lab:
-        lab.start()
+        lab.start(wait=False)
         for node in lab.nodes:
             wait_until(
                 lambda n=node: get(n, "/readyz")[0] == 200, WAIT_TIMEOUT_S, f"{node} is ready"
@@ -239,7 +239,6 @@ def test_unsupported_function():
         pytest.skip("Erlang is not installed")
     with Lab(1) as lab:
         lab.start()
-        lab.wait_serving()
         node = lab.nodes[0]
         done = node.run("erlmcp", "eval", 'string:trim(" a").')
         assert done.returncode == 1 and "undefined function string:trim/1" in done.stderr, done

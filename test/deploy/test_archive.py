@@ -140,7 +140,6 @@ class MinimalHost(Lab):
     def serve(self, **servers):
         self.write(f"{HOME}/mcp.json", json.dumps({"mcpServers": servers}))
         self.start()
-        self.wait_serving()
 
     def wait_log(self, pattern):
         wait_until(

@@ -7,7 +7,6 @@ import pytest
 
 import balancers
 import fabric
-import scrape
 from alert_rules import PROMETHEUS, rules
 from alerting import MEMBER_STOPPED, Alerting
 from lab import WAIT_TIMEOUT_S, Lab, wait_until
@@ -22,7 +21,6 @@ def lab():
         pytest.skip("network namespaces are not allowed here")
     with Lab(3) as cluster:
         cluster.start()
-        cluster.wait_fully_connected()
         yield cluster
 
 
@@ -108,12 +106,6 @@ def test_partition(lab, alerting):
 @pytest.mark.parametrize("name", ["haproxy", "haproxy-tls", "chart"])
 def test_proxy_reports_failures(lab, name):
     """HAProxy counts and logs a failed request, without its query, and does not log a successful one"""
-    # HAProxy would retry a request to a node that is not ready yet, and therefore log it.
-    wait_until(
-        lambda: all(scrape.get(node, "/readyz")[0] == 200 for node in lab.nodes),
-        WAIT_TIMEOUT_S,
-        "all nodes are ready",
-    )
     with lab.on_bridge(), balancers.balanced(lab, name, log_format=None) as url:
 
         def count_errors():

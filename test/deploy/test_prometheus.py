@@ -58,7 +58,6 @@ class MonitoredCluster:
         try:
             self.lab.write_node_scripts()
             self.lab.start()
-            self.lab.wait_fully_connected(timeout=60)
             self.start_prometheus()
         except BaseException:
             self.close()

@@ -86,7 +86,7 @@ async def disrupt_once(state, seconds):
 
 async def play(state, authority, seconds):
     lab = state.lab
-    lab.start()
+    lab.start(wait=False)
     for user in (*USERS, PROBE_USER):
         state.keys[user] = await operators.create_key(state, user)
     for _ in range(CLIENTS):

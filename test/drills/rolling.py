@@ -64,8 +64,8 @@ class Cluster(Gateway):
         )
         return int(done.stdout)
 
-    def wait_ready(self):
-        self.wait_fully_connected()
+    def poll_readiness(self):
+        """Wait for /readyz, after which the nodes expect a load balancer when they stop."""
         wait_until(
             lambda: all(self.readyz(node) == 200 for node in self.nodes),
             WAIT_TIMEOUT_S,
@@ -74,7 +74,7 @@ class Cluster(Gateway):
 
     def up(self):
         self.start()
-        self.wait_ready()
+        self.poll_readiness()
         client = RoamingClient(self)
         wait_until(
             lambda: all("write" in client.tools(number) for number in range(len(self.nodes))),

@@ -258,7 +258,6 @@ def test_lost_secrets_key():
 
     with lab:
         serve_with_new_key("old.key")
-        wait_until(lambda: node.log.grep("now encrypts with"), 30, "the old key is in use")
         assert "warning" not in node.admin("apply", *lab.servers()).output
         node.stop()
         serve_with_new_key("new.key")

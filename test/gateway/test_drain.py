@@ -92,8 +92,7 @@ def test_stop_is_announced_to_load_balancers():
     """an idle node that is polled returns 404 before it exits, but not after init:stop(), when fenced or when unpolled"""
     notice = "giving load balancers"
     with Cluster(5, **LONG) as lab:
-        lab.start()
-        lab.wait_fully_connected()  # up() would poll every node
+        lab.start()  # up() would poll every node
         polled, unpolled, evaluated, fenced, _ = lab.nodes
         wait_until(lambda: lab.readyz(polled) == 200, WAIT_TIMEOUT_S, "the node is ready")
         polled.signal(signal.SIGTERM)

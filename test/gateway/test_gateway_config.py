@@ -355,7 +355,6 @@ def test_cors_in_a_browser():
             os.path.join(lab.directory, "tools.json"), {"tools": {"echo": tool}}
         )
         lab.start()
-        lab.wait_serving()
         with closing(Browser(lab.nodes[0])) as browser:
             browser.open(f"http://localhost:{PORT}/livez")
             response = browser.run(CROSS_ORIGIN_CALL, url, "secret")
@@ -391,5 +390,5 @@ def test_busy_port_is_reported():
     with Lab(1, mode="loopback") as lab, socket.create_server(
         (lab.fabric.address(lab.nodes[0].host), PORT)
     ):
-        lab.start()
+        lab.start(wait=False)
         wait_logged(lab, f"port {PORT}: address already in use")

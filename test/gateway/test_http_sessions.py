@@ -125,21 +125,9 @@ class Cluster(Gateway):
             rewrite(self, **servers)
         self.start()
         if servers:
-            self.wait_serving()
             apply_edit(self.nodes, "servers", self.file)
-        self.wait_ready()
+            self.wait_ready()
         return self
-
-    def wait_ready(self):
-        def is_ready(node):
-            with contextlib.suppress(OSError):
-                connection = self.connect(self.fabric.address(node.host), team.PORT)
-                connection.request("GET", "/readyz")
-                return connection.getresponse().status == 200
-            return False
-
-        self.wait_fully_connected()
-        wait_until(lambda: all(map(is_ready, self.nodes)), WAIT_TIMEOUT_S, "all nodes are ready")
 
     def bring_back(self, node):
         node.start()

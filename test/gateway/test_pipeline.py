@@ -139,7 +139,6 @@ def test_only_local_clients_by_default():
     """a node without settings rejects clients on other hosts, also behind a local proxy"""
     with Lab(1, ERLMCP_HTTP_INTERFACE="0.0.0.0") as lab, lab.on_bridge():
         lab.start()
-        lab.wait_serving()
         node = lab.nodes[0]
         response = post(node, message("initialize", **INITIALIZE))
         assert response.status == 403
@@ -165,7 +164,6 @@ def test_browser_checks_without_a_token():
         if not lab.fabric.can_partition:
             pytest.skip("needs a non-loopback address")
         lab.start()
-        lab.wait_serving()
         node = lab.nodes[0]
         for host in (
             "10.1.2.3:8080",

@@ -264,7 +264,6 @@ def test_certificate_without_node_name():
     with Lab(2, mode="loopback", tls=True) as lab:
         peer, node = lab.nodes
         lab.start()
-        lab.wait_fully_connected()
         for new, kind in zip(lab.authority.issue("mcp.example.com"), ("CERT", "KEY")):
             os.rename(new, node.settings[f"ERLMCP_DIST_TLS_{kind}_FILE"])
         refusal = f"would be rejected by peers that connect to {address(node)}"
@@ -471,7 +470,6 @@ def test_clients():
         ERLMCP_HTTP_BUFFER_BYTES_MAX="32M",
     ) as lab:
         lab.start()
-        lab.wait_serving()
         check_stdio(lab.nodes[0])
         check_stalled_handshakes(lab.nodes[0])
         if shutil.which("erl") is None:

@@ -223,7 +223,6 @@ def test_keys_and_history():
                 node.settings["ERLMCP_SECRETS_KEY_FILE"] = key_file
             if restart:
                 lab.start()
-                lab.wait_serving()
 
         old, new = new_key_line(), new_key_line()
         first.settings["ERLMCP_SECRETS_KEY_FILE"] = write_private(key_file, old)

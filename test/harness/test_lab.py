@@ -83,10 +83,8 @@ def test_killed_node(lab):
 def test_labs_do_not_share_an_epmd(lab):
     """commands keep working while the lab that started first is unresponsive"""
     lab.start()
-    lab.wait_serving()
     with Lab(1, mode="loopback") as second:
         second.start()
-        second.wait_serving()
         lab.nodes[0].pause()
         names = second.nodes[0].run("epmd", "-names")
         assert names.stdout.count("name erlmcp1 at port") == 1, names

@@ -45,17 +45,6 @@ class Cluster(Gateway):
         connection.request(method, path, body, headers)
         return connection.getresponse()
 
-    def wait_ready(self):
-        self.wait_fully_connected()
-        wait_until(
-            lambda: all(
-                self.send(node, "GET", None, {}, "/readyz").status == 200
-                for node in range(len(self.nodes))
-            ),
-            30,
-            "all nodes are ready",
-        )
-
     def crash(self, node=0):
         self.nodes[node].restart()
         self.wait_ready()

@@ -60,10 +60,15 @@ class Gateway(Lab):
         self.log = self.nodes[0].log
 
     def serve(self, *up):
-        """Start the nodes and wait until the named upstreams have listed their tools."""
+        """Start the nodes, and wait for the first revision and the named upstreams' tools."""
+        is_new = not self.log.text()
         self.start()
-        self.wait_serving()
-        self.wait_state_version()
+        if is_new and self.settings.get("ERLMCP_SECRETS_KEY_FILE"):
+            wait_until(
+                lambda: any(node.log.grep("now encrypts with") for node in self.nodes),
+                60,
+                "the cluster has chosen its secrets key",
+            )
         if self.edited_while_stopped:
             self.edited_while_stopped = False
             apply_edit(self.nodes, "servers", self.file)
@@ -75,16 +80,10 @@ class Gateway(Lab):
             )
         if not self.follows_files and all(map(can_seed, self.nodes)):
             self.seed_revision()
+        if self.nodes[0].is_seeded:
+            self.wait_adopted()
+            self.wait_ready()
         return self
-
-    def wait_state_version(self):
-        """A new cluster serves before it has a state version, without which it rejects revisions."""
-        for node in self.nodes:
-            wait_until(
-                lambda: node.wait_status().get("health", {}).get("reason") != "bootstrapping",
-                60,
-                f"{node} has a state version",
-            )
 
     def following_files(self):
         """Make this a cluster for tests of what happens before the first revision."""

@@ -2,7 +2,6 @@
 
     with Lab(3) as lab:                          # or Lab(3, mode="wire", seed=7)
         lab.start()
-        lab.wait_serving()
         leader = lab.leader()
         lab.isolate(leader)
         lab.wait_until(lambda: leader.state() == "fenced", 5, "the old leader is fenced")
@@ -482,7 +481,8 @@ class Node:
         seen = [member["name"] for member in status.get("members", []) if member.get("hears_us")]
         return (
             f"{self}: {'paused' if self.paused else status.get('state', 'unresponsive')}, "
-            f"leader {status.get('leader')}, reaches {' '.join(seen)}, {status.get('why')}"
+            f"leader {status.get('leader')}, reaches {' '.join(seen)}, {status.get('why')}, "
+            f"health {status.get('health', {}).get('reason')}"
         )
 
     def rss_kib(self):
@@ -648,9 +648,15 @@ class Lab:
 
     # The cluster
 
-    def start(self):
+    def start(self, wait=True):
+        """Start all nodes, and wait until they have finished starting.
+
+        Pass wait=False only to test the startup itself, or if a node is not meant to become ready.
+        """
         for node in self.nodes:
             node.start()
+        if wait:
+            self.wait_ready()
 
     def node(self, which):
         """Look up a node by object, 1-based number or name."""
@@ -673,6 +679,20 @@ class Lab:
     def wait_fully_connected(self, timeout=WAIT_TIMEOUT_S):
         """Wait until every node is serving and can reach every member."""
         self.wait_states((), ("serving",), timeout)
+
+    def wait_ready(self, *nodes, timeout=WAIT_TIMEOUT_S):
+        """Wait until these nodes (default: all) reach every member and are ready for clients.
+
+        A node is in the state "serving" earlier, before it has a state version or has started its
+        upstreams. This avoids /readyz, whose callers a stopping node would take for load balancers.
+        """
+        nodes = [self.node(node) for node in nodes] or self.nodes
+
+        def is_ready(node):
+            status = node.status()
+            return status.get("state") == "serving" and status["serving"]
+
+        wait_until(lambda: all(map(is_ready, nodes)), timeout, f"{nodes} are ready")
 
     def wait_states(self, nodes, wanted, timeout=WAIT_TIMEOUT_S):
         """Wait until each of these nodes (default: all) is in one of these states."""

@@ -186,7 +186,6 @@ class Tools(Lab):
 
     def serve(self):
         self.start()
-        self.wait_fully_connected()  # so that the followers can replace a killed leader
         self.balancer = Balancer(
             "127.0.0.1:0",
             [f"{self.fabric.address(node.host)}:{PORT}" for node in self.nodes],

@@ -35,7 +35,7 @@ class Members(Sessions, Lab):
         try:
             for node in self.initial_members:
                 node.start()
-            self.wait_healthy(*self.initial_members)
+            self.wait_ready(*self.initial_members)
             self.make_session()
         except BaseException:
             self.show_logs()

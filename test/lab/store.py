@@ -89,7 +89,6 @@ class Cluster(Sessions, Lab):
     def __enter__(self):
         try:
             self.start()
-            self.wait_fully_connected()
             self.make_session()
         except BaseException:
             self.show_logs()

@@ -359,20 +359,7 @@ class TaggedCluster(Lab):
         """Start the nodes and wait until each is ready, which includes having listed the tools."""
         self.write_servers()
         self.start()
-        self.wait_ready()
         return self
-
-    def wait_ready(self):
-        def is_ready(node):
-            try:
-                connection = self.connect(self.fabric.address(node.host), PORT)
-                connection.request("GET", "/readyz")
-                return connection.getresponse().status == 200
-            except (OSError, http.client.HTTPException):
-                return False
-
-        self.wait_fully_connected()
-        wait_until(lambda: all(map(is_ready, self.nodes)), WAIT_TIMEOUT_S, "all nodes are ready")
 
     def key_of(self, user):
         if user not in self.keys:

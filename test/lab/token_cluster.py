@@ -30,11 +30,6 @@ class Cluster(Lab):
                 path.write_text(json.dumps(content), encoding="utf-8")
                 self.settings["ERLMCP_MCP_" + key] = str(path)
         self.start()
-        wait_until(
-            lambda: self.first.serving() and self.send("GET", "/readyz").status == 200,
-            60,
-            "readiness",
-        )
         for name in servers:
             wait_until(
                 lambda name=name: self.first.log.grep(f"MCP server {name}: 1 tool,"),

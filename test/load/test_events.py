@@ -30,7 +30,6 @@ class Events(Lab):
         for node in self.nodes:
             node.release = "../../test/lab/erlmcp-events"
         self.start()
-        self.wait_serving()
 
     def address(self, node):
         return self.fabric.address(node.host)

@@ -174,7 +174,6 @@ def test_released_symbols(tmp_path):
             ["strip", "--strip-unneeded", "-o", node.release, lab.program("erlmcp")], check=True
         )
         lab.start()
-        lab.wait_serving()
         node.signal(signal.SIGABRT)
         node.wait_exit()
         report = wait_report(node, "crash-report.0")
@@ -192,7 +191,6 @@ def test_archive_without_quorum():
         node, old, frozen, *stopped = lab.nodes
         old.release = previous_release()
         lab.start()
-        lab.wait_serving()
         frozen.pause()
         for other in stopped:
             other.kill9()

@@ -91,7 +91,6 @@ def test_live():
     tools = os.path.join(TOP, "examples", "mcp.json")
     with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_TOOLS_FILE=tools) as lab:
         lab.start()
-        lab.wait_fully_connected()
         node = lab.follower()
         browser = Browser(node)
         browser.size(**DESKTOP)
@@ -352,7 +351,6 @@ def test_authentication():
     basic = base64.b64encode(f"anybody:{secret}".encode()).decode()
     with Lab(1, ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_TOKEN=secret) as lab:
         lab.start()
-        lab.wait_serving()
         node = lab.nodes[0]
         host_header = "Host: localhost:8080"
         for path in ("/", "/page/live.js", "/page/events", "/page/offers"):
@@ -473,7 +471,6 @@ def test_without_a_quorum_behind_a_balancer(name):
     """the last node shows its state and connectivity through a load balancer, which refuses /metrics"""
     with Lab(mode="bridge", ERLMCP_MCP_API_KEYS="true") as lab:
         lab.start()
-        lab.wait_serving()
         node = lab.follower()
         browser = Browser(node)
         port = balancers.BALANCER_PORT
@@ -494,7 +491,6 @@ def test_token_without_a_quorum():
     """without rules, the shared token needs no quorum, so the page still asks for it"""
     with Lab(ERLMCP_HTTP_INTERFACE="127.0.0.1", ERLMCP_MCP_TOKEN="secret") as lab:
         lab.start()
-        lab.wait_serving()
         node = lab.follower()
         lab.isolate(node)
         wait_until(lambda: node.wait_status()["state"] == "fenced", 30, "the node is fenced")
@@ -524,7 +520,6 @@ def test_runbook_pages():
     """the runbook sections that the status page refers to exist"""
     with Lab(1, ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
         lab.start()
-        lab.wait_serving()
         browser = Browser(lab.nodes[0])
         browser.size(**DESKTOP)
         for runbook, titles in sections().items():
@@ -547,7 +542,6 @@ def test_revision(tmp_path):
     """the page shows the revision, its author as plain text, and whether it was forced or a rollback"""
     with Lab(1, ERLMCP_HTTP_INTERFACE="127.0.0.1") as lab:
         lab.start()
-        lab.wait_fully_connected()
         node = lab.nodes[0]
         browser = Browser(node)
         browser.size(**DESKTOP)

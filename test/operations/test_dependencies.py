@@ -95,8 +95,6 @@ def restart_all(lab):
     for node in lab.nodes:
         node.kill9()
     lab.start()
-    lab.wait_serving()
-    wait_ready(lab)
 
 
 def eventually(condition, what):
@@ -109,10 +107,6 @@ def wait_works(user, tool):
 
 def wait_fails(user, tool, text):
     eventually(lambda: text in call(user, tool), f"{tool} fails with: {text}")
-
-
-def wait_ready(lab):
-    eventually(lambda: all(get(node, "/readyz")[0] == 200 for node in lab.nodes), "all are ready")
 
 
 def wait_alarm(node, *words, provoke=lambda: None):
@@ -343,7 +337,7 @@ def test_audit_collector(web, fault):
                 wait_alarm(user.node, "audit_log", provoke=lambda: call(user, "web_read"))
             wait_fails(user, "web_remember", "audit record cannot be written")
             wait_works(user, "web_read")
-            wait_ready(lab)
+            lab.wait_ready()
 
 
 @pytest.mark.timing
@@ -384,7 +378,7 @@ def test_all_clocks(web, days):
             LD_PRELOAD=os.path.join(lab.build, "test/lab/libwallclock.so"), WALLCLOCK=clock
         )
         node = lab.serve("web").nodes[0]
-        wait_ready(lab)
+        lab.wait_ready()
         client = Client(lab, "alice").redeem()
         permanent = team.User(node, "permanent").initialize()
         expiring = [client.user(node), team.User(node, "temporary", expires="1d")]

@@ -56,7 +56,6 @@ def lab():
 def test_explain_a_fence(lab):
     """`explain` on a fenced node reports its votes, lease, rule, runbook and remedy"""
     lab.start()
-    lab.wait_fully_connected(timeout=60)
     leader, report = wait_healthy_leader(lab)
     assert report["counted"] == 3 and len(report["clock"]["others"]) == 2, report
     for clock in report["clock"]["others"]:
@@ -130,7 +129,6 @@ def wait_complete_timeline(node, *arguments):
 def test_timeline_of_a_partition(lab):
     """the timeline of a partition shows the fence, the election and the downtime, and does not blame a brief pause"""
     lab.start()
-    lab.wait_fully_connected(timeout=60)
     leader, _ = wait_healthy_leader(lab)
     cut_us = boottime() * 1e6
     lab.isolate(leader)
@@ -224,7 +222,6 @@ def test_timeline_arguments():
         done = node.run("erlmcp-admin", "timeline")
         assert done.returncode == 2 and "no node responded" in done.stderr, done.stderr
         lab.start()
-        lab.wait_serving()
         done = node.run("erlmcp-admin", "timeline", "--node", "nobody")
         assert done.returncode == 64 and node.name in done.stderr, done.stderr
         assert read_timeline(node, "--since", "2100-01-01T00:00:00")["events"] == []
@@ -255,7 +252,6 @@ def test_doctor():
         first, second, third = lab.nodes
         doctor(first, 2, node="warning", ports="ok", peers="failure", quorum="failure")
         lab.start()
-        lab.wait_fully_connected(timeout=60)
         levels, _ = doctor(first, 0)
         assert all(level == {"ok"} for level in levels.values()), levels
         assert len(levels) == 14, levels
@@ -308,7 +304,6 @@ def test_doctor():
 def test_functions_of_the_cluster(lab):
     """a follower runs the session functions, and help() documents the cluster's"""
     lab.start()
-    lab.wait_fully_connected(timeout=60)
     leader, _ = wait_healthy_leader(lab)
     other = lab.others(leader)[0]
     done = other.eval(

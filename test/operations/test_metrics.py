@@ -170,7 +170,6 @@ def lab():
 def test_partition_metrics(lab):
     """metrics report partition detection, fencing, failover and recovery"""
     lab.start()
-    lab.wait_fully_connected(timeout=60)
     leader = lab.leader()
     others = lab.others(leader)
     before = {node: check_healthy(lab, node) for node in lab.nodes}
@@ -204,7 +203,6 @@ def test_partition_metrics(lab):
 def test_manual_recovery_metrics(lab):
     """operator intervention during a partition counts as a manual recovery"""
     lab.start()
-    lab.wait_fully_connected(timeout=60)
     first, second, third = lab.nodes
     lab.isolate(third)
     lab.wait_until(
@@ -236,7 +234,6 @@ def test_http_endpoint():
     """the HTTP port serves OpenMetrics and withstands hostile clients"""
     with Lab(1, ERLMCP_HTTP_MAX_CONNECTIONS="1") as lab:
         lab.start()
-        lab.wait_serving(timeout=60)
         node = lab.nodes[0]
         code, text = get(node, "/metrics", OPENMETRICS)
         assert code == 200 and text.endswith("\n# EOF\n"), text[-200:]
@@ -299,7 +296,6 @@ except (OSError, http.client.HTTPException):
 def test_health_during_shutdown(lab):
     """a stopping node reports live but not ready until it exits"""
     lab.start()
-    lab.wait_fully_connected()
     node = lab.leader()
     done = node.shell(
         sys.executable,
@@ -382,7 +378,6 @@ def slow_to_open(path):
 def restart_slowly(lab):
     """Start the only node, restart it with a log that is slow to load, and return it."""
     lab.start()
-    lab.wait_serving(timeout=60)
     node = lab.nodes[0]
     node.stop()
     log = os.path.join(node.data, "raft")

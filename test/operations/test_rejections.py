@@ -52,7 +52,6 @@ def test_wrong_cookie():
     """all nodes report a cookie mismatch, and a restart with the correct cookie clears it"""
     with Lab(3, **LONG_COUNTDOWN) as lab:
         lab.start()
-        lab.wait_fully_connected()
         victim = lab.follower()
         others = lab.others(victim)
         restart_with(victim, ERLANG_COOKIE=OTHER_COOKIE)

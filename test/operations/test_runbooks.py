@@ -67,7 +67,6 @@ class FakeDockerLab(Lab):
                 file.write(DOCKER.replace("@LAB@", self.directory).replace("@TOP@", TOP))
             os.chmod(path, 0o755)
             self.start()
-            self.wait_fully_connected(timeout=60)
         except BaseException:
             self.show_logs()
             self.close()

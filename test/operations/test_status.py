@@ -219,7 +219,6 @@ def test_unresolvable_host_name():
 def test_pause_is_not_a_partition(lab):
     """a paused node reports the pause instead of blaming its peers for missed heartbeats"""
     lab.start()
-    lab.wait_fully_connected()
     victim = lab.follower()
     mark = victim.log.mark()
     victim.pause()
@@ -248,7 +247,6 @@ def test_only_majority_logs_majority():
     """only nodes on the majority side log that they are in the majority"""
     with Lab(3, **LONG_COUNTDOWN) as lab:
         lab.start()
-        lab.wait_fully_connected()
         victim = lab.leader()
         marks = {node: node.log.mark() for node in lab.nodes}
         lab.isolate(victim)
@@ -271,7 +269,6 @@ def test_only_majority_logs_majority():
 def test_may_stop(lab):
     """may-stop allows one of three nodes to stop, and no other until it returns"""
     lab.start()
-    lab.wait_fully_connected()
     first, second, third = lab.nodes
     wait_until(
         lambda: all(node.status()["health"]["reason"] == "ok" for node in lab.nodes),
@@ -304,7 +301,6 @@ def test_may_stop(lab):
 def test_partial_partition(lab):
     """all nodes report a partial partition and advise against restarts, and the connecting node may not stop"""
     lab.start()
-    lab.wait_fully_connected()
     first, bridge, third = lab.nodes
     lab.partition_oneway(first, third)
     diagnosis = f"{first.name} and {third.name} are up but cannot reach each other"
@@ -355,7 +351,6 @@ def test_partial_partition(lab):
 def test_doctor_without_dns(lab):
     """doctor finishes promptly on an isolated node without DNS, and does not blame the host names"""
     lab.start()
-    lab.wait_fully_connected()
     victim, other, _ = lab.nodes
     lab.isolate(victim)
     wait_until(

@@ -55,7 +55,6 @@ def test_rotation_clears_the_alarm():
         if lab.fabric.address(node.host).startswith("127."):
             pytest.skip("network namespaces are not allowed here")
         lab.start()
-        lab.wait_serving()
         check_reported(node, "cookie", "the cookie is a published example")
         assert DO_NOT_PUBLISH in node.admin("bug-report", lab.directory + "/1", code=None).stderr
 
@@ -74,7 +73,6 @@ def test_loopback():
     with Lab(1, mode="loopback", ERLANG_COOKIE="short") as lab:
         node = lab.nodes[0]
         lab.start()
-        lab.wait_serving()
         assert not alarm_texts(node)
         assert not validation_problems(node)
         assert validation_problems(node, ERLMCP_DIST_INTERFACE="0.0.0.0")

@@ -195,7 +195,7 @@ def test_majority_of_disks_lost():
         for node in c.others(survivor):
             node.wipe()
         pathlib.Path(survivor.data, "raft", "state", "committed").unlink(missing_ok=True)
-        c.start()
+        c.start(wait=False)
         wait_alarm(c.nodes, "majority_of_disks_lost")
         for node in c.nodes[:2]:
             assert_one_remedy(node, "cluster recover", "RB-007, Recovering from quorum loss")

@@ -68,7 +68,7 @@ def test_identity_lost():
         os.remove(os.path.join(old.data, "identity"))
         for node in rest:
             node.wipe()
-        c.start()
+        c.start(wait=False)
         assert old.wait_exit(60) == 70
         assert old.log.grep("raft contains a Raft log, but .*identity is missing")
         old.wipe()

@@ -44,7 +44,6 @@ def write_closed_and_open_segment(c):
             node.wait_stored()
         kill(*c.nodes)
         c.start()  # closes the open segments
-        c.wait_fully_connected()
     for value in range(10):
         c.wait_put(1, value, key="other")
     c.assert_value_on_all_nodes(NEW)
@@ -81,7 +80,7 @@ def test_loss_during_outage(role, damage):
         wait_checkpoint(victim)
         kill(*c.nodes)
         message = damage(victim)
-        c.start()
+        c.start(wait=False)
         c.assert_value_on_all_nodes(NEW)
         assert victim.log.grep(message)
         assert not [node for node in c.others(victim) if node.log.grep(DATA_LOSS)]
@@ -136,7 +135,7 @@ def test_every_log_moved_aside():
         kill(*c.nodes)
         for node in c.nodes:
             empty_open_segments(node)
-        c.start()
+        c.start(wait=False)
         wait_until(
             lambda: all(
                 "recover a log that was moved aside"
@@ -226,6 +225,6 @@ def test_alternating_releases():
             kill(*c.nodes)
             for node in c.nodes:
                 node.release = release
-            c.start()
+            c.start(wait=False)
             c.assert_value_on_all_nodes(value)
         assert not [node for node in c.nodes if node.log.grep(DATA_LOSS)]
