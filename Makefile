@@ -43,8 +43,10 @@ selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
-# Builds the release that tests upgrade from. If its commit is missing, those tests are skipped.
-previous_release = tools/release/release-before.sh erlmcp-admin >/dev/null || [ $$? = 77 ]
+# Builds the release that tests upgrade from, and OLD_FORMATS of test/lab/host.py. If a commit is
+# missing, its tests are skipped.
+previous_release = for version in '' 0.6.0; do \
+	LAB_RELEASE=$$version tools/release/release-before.sh erlmcp-admin >/dev/null || [ $$? = 77 ] || exit; done
 
 # Used by the scripts in tools/.
 export BUILD CROSS_ROOT JOBS

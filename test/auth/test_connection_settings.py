@@ -5,7 +5,7 @@ import pathlib
 import re
 
 import team
-from host import previous_release
+from host import OLD_FORMATS, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import ProtectedUpstream
 from sign_in_cluster import SignInCluster
@@ -111,7 +111,7 @@ def test_scope_and_issuer():
 
 
 def test_connections_of_the_previous_release():
-    """a connection made with the previous release works until its scope is narrowed"""
+    """a connection made with release 0.6.0 works until its scope is narrowed"""
     with ProtectedUpstream() as notes, Cluster(1, notes) as lab:
 
         def restart(release):
@@ -121,7 +121,7 @@ def test_connections_of_the_previous_release():
             lab.wait_serving()
 
         (node,) = lab.nodes
-        current, node.release = node.release, previous_release()
+        current, node.release = node.release, previous_release(version=OLD_FORMATS)
         lab.serve().configure(scope="read write")
         alice, idle = Person(lab, "alice").connect(), Person(lab, "idle").connect()
         restart(current)

@@ -6,7 +6,7 @@ import pytest
 
 from busy_deployment import BusyDeployment
 from debian_package import STEP_MAX_S, package
-from host import previous_tree
+from host import OLD_FORMATS, previous_tree
 from lab import wait_until
 from playbook import ANSIBLE, changes, skip_reason
 from systemd_hosts import SystemdHosts, name
@@ -34,7 +34,7 @@ class Lifecycle(BusyDeployment):
     def upgrade(self, new_package):
         running = "sha256sum </proc/$(systemctl show erlmcp --property MainPID --value)/exe"
         before = self.on_all(running)
-        old_package, old_playbook = self.variables["erlmcp_package"], self.playbook
+        old_package = self.variables["erlmcp_package"]
         self.variables["erlmcp_package"], self.playbook = str(new_package), ANSIBLE / "site.yml"
         assert " in place of " in self.play("--check", "--diff")
         assert self.on_all(running) == before
@@ -44,7 +44,7 @@ class Lifecycle(BusyDeployment):
 
         downgrade = "-e", f"erlmcp_package={old_package}"
         assert changes(self.play(*downgrade, fails="erlmcp_allow_downgrade=true")) == 0
-        self.playbook = old_playbook
+        self.playbook = previous_tree(version=OLD_FORMATS) / "deploy/ansible/site.yml"
         assert changes(self.play(*downgrade, fails="NEEDS_PLAYBOOK")) == 0
         self.playbook = ANSIBLE / "site.yml"
 

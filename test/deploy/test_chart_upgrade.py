@@ -15,7 +15,6 @@ from rendered_chart import helm_template
 
 CHART = os.path.join("deploy", "helm", "erlmcp")
 CREDENTIAL = {"auth": {"apiKeys": True}}
-FORMER_DEFAULTS = {"drainTimeoutSeconds": 30}  # which this release has changed
 
 pytestmark = pytest.mark.needs("third-party program")
 
@@ -60,8 +59,7 @@ def test_reused_values(tmp_path):
     shutil.copytree(current, tmp_path / "chart")
     shutil.copy(previous_tree() / CHART / "values.yaml", tmp_path / "chart")
     reused, previous = render(tmp_path / "chart"), render(previous_tree() / CHART)
-    (tmp_path / "changed.yaml").write_text(json.dumps(FORMER_DEFAULTS))
-    expected = render(current, tmp_path / "changed.yaml")
+    expected = render(current)
     for key in ("StatefulSet", "erlmcp"), ("Service", "erlmcp"), ("Service", "erlmcp-direct"):
         assert reused[key] == expected[key]
     assert {key for key in previous if key[0] != "Job"} <= reused.keys()

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from apply_cluster import CONFLICT, REJECTED, UNSUPPORTED, Cluster, allow, history
-from host import previous_release
+from host import OLD_FORMATS, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
 
 BASE = "baseRevision"
@@ -132,10 +132,10 @@ def test_message(node):
 
 
 def test_previous_release():
-    """the previous release keeps lineage and messages, and is not asked to check a base"""
+    """release 0.6.0 keeps lineage and messages, and is not asked to check a base"""
     lab = Cluster()
     new, old, _ = lab.nodes
-    old.release = previous_release("erlmcp-admin")
+    old.release = previous_release("erlmcp-admin", version=OLD_FORMATS)
     with lab.serve("notes"):
         dry_run = "erlmcp-admin", "apply", "--dry-run", "--force", *lab.rules("bob")
         wait_until(

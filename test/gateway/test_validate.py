@@ -461,11 +461,8 @@ def test_previous_examples():
                 )
                 .stdout
             )
-            # One example did admit "..", and whoever copied it must be warned.
             return {
-                (problem["severity"], problem["line"])
-                for problem in json.loads(output)["problems"]
-                if 'the pattern for "branch" admits' not in problem["message"]
+                (problem["severity"], problem["line"]) for problem in json.loads(output)["problems"]
             }
 
         for option, text in examples:

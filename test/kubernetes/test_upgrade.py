@@ -10,7 +10,7 @@ import pytest
 
 import images
 from cluster import TOP, WAIT_S, wait_for
-from host import previous_tree
+from host import OLD_FORMATS, previous_tree
 from release import (
     CHART,
     CLIENT_NAMESPACE,
@@ -320,9 +320,8 @@ def test_upgrade_without_a_credential(site):
     site.cluster.load(images.write("previous", tree, site.cluster.directory))
     release = Release(site.cluster, f"test-anonymous-{secrets.token_hex(2)}", site.settings)
     common = {"haproxy": previous_values(site)["haproxy"], "auth": {}}
-    release.install(
-        chart=tree / "deploy" / "helm" / "erlmcp", image=image_values("previous"), **common
-    )
+    chart = previous_tree(version=OLD_FORMATS) / "deploy" / "helm" / "erlmcp"
+    release.install(chart=chart, image=image_values("previous"), **common)
     release.wait_ready()
 
     def upgrade(*options):

@@ -11,6 +11,9 @@ from unittest import SkipTest
 from lab import TOP, wait_until
 
 KERNEL_ABI = ctypes.CDLL(None).syscall(444, None, ctypes.c_size_t(0), 1)  # landlock_create_ruleset
+# The last release that wrote state versions 1 and 2 and did not mark resends. Clusters that have
+# been upgraded since still have its data and its load balancer configurations.
+OLD_FORMATS = "0.6.0"
 MEMORY_CGROUPS = "/sys/fs/cgroup/memory"
 
 
@@ -49,10 +52,14 @@ def needs_strace():
         raise SkipTest("strace is not allowed here")
 
 
-def previous_release(*programs):
-    """Return the path of the previous release's erlmcp. The other named programs are built beside it."""
+def previous_release(*programs, version=""):
+    """Return the path of the previous release's erlmcp. The other named programs are built beside it.
+
+    `version` selects an older release.
+    """
     found = subprocess.run(
         [os.path.join(TOP, "tools", "release", "release-before.sh"), *programs],
+        env={**os.environ, "LAB_RELEASE": version},
         capture_output=True,
         text=True,
         check=False,
@@ -63,7 +70,7 @@ def previous_release(*programs):
     return found.stdout.strip()
 
 
-def previous_tree(installable=False):
+def previous_tree(installable=False, version=""):
     """Return the source directory of that release. If installable, its `build` has all programs."""
     programs = ("erlmcp-admin", "epmd", "erl") if installable else ()
-    return pathlib.Path(previous_release(*programs)).parents[3]
+    return pathlib.Path(previous_release(*programs, version=version)).parents[3]

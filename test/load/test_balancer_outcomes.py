@@ -17,7 +17,7 @@ import outcomes
 import team
 from balancer import copy
 from gateway import apply_edit
-from host import previous_release, previous_tree
+from host import OLD_FORMATS, previous_release, previous_tree
 from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
 from outcomes import Reply
@@ -133,7 +133,11 @@ def allow(lab, *tools):
 
 @pytest.fixture(scope="module")
 def lab(request):
-    release = previous_release() if getattr(request, "param", None) == "previous" else "erlmcp"
+    release = (
+        previous_release(version=OLD_FORMATS)
+        if getattr(request, "param", None) == "previous"
+        else "erlmcp"
+    )
     with TaggedCluster(up=stdio("session", prefix="")) as lab, lab.on_bridge():
         lab.settings.update(
             ERLMCP_PRINCIPAL_CALLS_MAX=str(CALLS_MAX),
@@ -264,7 +268,11 @@ def test_balancer_loses_all_nodes(lab, name):
 @pytest.mark.parametrize("sender", ["own key", "previous configuration"])
 def test_unmarked_attempts_keep_their_status(lab, name, sender):
     """sign-in and reinitialization work although the node cannot tell that an attempt is the first"""
-    folder = balancers.FOLDER if sender == "own key" else previous_tree() / "deploy/balancers"
+    folder = (
+        balancers.FOLDER
+        if sender == "own key"
+        else previous_tree(version=OLD_FORMATS) / "deploy/balancers"
+    )
     headers = {"Idempotency-Key": "mine"} if sender == "own key" else {}
     caller = Caller(lab)
     with behind(lab, name, folder=folder):
@@ -321,9 +329,9 @@ def test_bridge(lab, change):
 @pytest.mark.parametrize("change", [key_revoked, rule_withdrawn])
 def test_bridge_behind_previous_configuration(lab, change):
     """the bridge's mark proves nothing once a load balancer may have copied it into a resend"""
-    with behind(lab, "haproxy", folder=previous_tree() / "deploy/balancers") as relay, bridged(
-        lab, f"127.0.0.1:{balancers.BALANCER_PORT}"
-    ) as (caller, write):
+    with behind(
+        lab, "haproxy", folder=previous_tree(version=OLD_FORMATS) / "deploy/balancers"
+    ) as relay, bridged(lab, f"127.0.0.1:{balancers.BALANCER_PORT}") as (caller, write):
         call = caller.begin(write)
         with change(caller):
             relay.lose_entry()

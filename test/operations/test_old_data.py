@@ -1,6 +1,6 @@
 """Data from before state version 3: "Data that is too old" in doc/operations/upgrading.md.
 
-The previous release writes it while ERLMCP_STATE_VERSION_MAX holds it back.
+Release 0.6.0 writes it while ERLMCP_STATE_VERSION_MAX holds it back.
 """
 
 import os
@@ -10,7 +10,7 @@ import pytest
 import busy
 import team
 from gateway import Gateway
-from host import previous_release
+from host import OLD_FORMATS, previous_release
 from lab import WAIT_TIMEOUT_S, server_path, wait_until
 from recovery import files_of
 from scrape import get
@@ -28,7 +28,7 @@ TRACKER = {
 
 
 def hold_back(node, version, **settings):
-    node.release = previous_release("erlmcp-admin")
+    node.release = previous_release("erlmcp-admin", version=OLD_FORMATS)
     node.settings.update(settings, **{HOLD: str(version)})
 
 

@@ -16,7 +16,6 @@ import time
 import pytest
 
 import busy
-import outcomes
 import team
 from balancers import BALANCER_PORT, balanced
 from gateway import Gateway
@@ -204,7 +203,7 @@ def test_under_load(pytestconfig, leader_first, tls):
         executions = busy.effects(lab) + collections.Counter(web.effects)
         failed = [call for call in clients.calls() if "error" in call]
         print(f"# {len(clients.calls())} calls, {len(failed)} failed")
-        clients.check(executions, outcomes.UNMARKED)  # the previous release may ignore the marks
+        clients.check(executions)
         failed += colleagues.failed()
         premise(not failed, failed)
 
