@@ -2,6 +2,8 @@
 
 import os
 import resource
+import secrets
+import subprocess
 
 import pytest
 
@@ -40,6 +42,11 @@ needs_marks = pytest.mark.skipif(
 )
 
 
+def failure(summary):
+    (line,) = (line for line in summary if line.startswith("failed: "))
+    return line
+
+
 def test_no_defect(run_pytest):
     """a node without a defect passes"""
     output, summary = run_pytest(CASE.format("none"))
@@ -69,8 +76,8 @@ def test_late_report(run_pytest):
         LATE_CASE + "def test_first(): start_late_defect()\ndef test_second(): pass"
     )
     assert summary[-1] == "1 passed, 1 failed", output
-    assert "test_first" in summary[-2]
-    assert "heap-use-after-free" in summary[-2]
+    assert "test_first" in failure(summary)
+    assert "heap-use-after-free" in failure(summary)
 
 
 def test_late_report_with_shared_fixture(run_pytest):
@@ -92,7 +99,7 @@ def test_second(cluster): pass
 """
     )
     assert summary[-1] == "1 passed, 1 failed", output
-    assert "heap-use-after-free" in summary[-2]
+    assert "heap-use-after-free" in failure(summary)
 
 
 def test_stall_probe_is_not_awaited(run_pytest):
@@ -115,7 +122,24 @@ def test_case():
 """
     )
     assert summary[-1] == "0 passed, 1 failed", output
-    assert "sleep 600" in summary[-2]
+    assert "sleep 600" in failure(summary)
+
+
+@needs_marks
+def test_process_in_execve():
+    """a process that is replacing its program has no command line, but has not exited"""
+    mark = secrets.randbits(62)
+    limits = mark, resource.RLIM_INFINITY
+    script = '[ $1 = 0 ] || exec sh -c "$0" "$0" $(($1 - 1))'
+    with subprocess.Popen(
+        ["sh", "-c", script, script, "1000000"],
+        preexec_fn=lambda: resource.setrlimit(sanitizers.RLIMIT_LOCKS, limits),
+    ) as process:
+        try:
+            for _ in range(300):
+                assert process.pid in sanitizers.marked_processes({mark})
+        finally:
+            process.kill()
 
 
 def test_fixed_address():
