@@ -6,18 +6,25 @@ another tier. The last line is
 
 A program that prints TAP counts once per case, any other program once. A program that crashed or
 timed out without a failed case counts as one failure, as does a part that did not complete
-(NAME.broken) and a directory without results.
+(NAME.broken) and a directory without results. A failure is followed by the command that repeats it.
+
+With --no-skips, every skip is a failure. With REQUIRE_INSTALLED=1 in the environment, as in CI, so
+is a skip for lack of something that the Makefile installs.
 """
 
 import collections
 import json
+import os
 import pathlib
 import re
+import shlex
 import sys
 
 SKIPPED = re.compile(r"^ok\b(?: \d+)?(?: -)? ?(.*?) ?# SKIP ?(.*)$", re.MULTILINE)
 RETRIED = re.compile(r"^# RETRY (.*)$", re.MULTILINE)
 EXCLUDED = re.compile(r"^# EXCLUDED (\d+) (.*)$", re.MULTILINE)  # from test/lab/selection_plugin.py
+HINT = re.compile(r"# (LOGS|REPEAT) (.*)")  # from test/lab/report_plugin.py
+NOT_INSTALLED = re.compile(r"not installed|not built|tools/deps/|make deps")
 NO_CASES = re.compile(r"^1\.\.0$", re.MULTILINE)
 CASE = re.compile(r"^(not )?ok\b(?!.*# SKIP)(?: \d+)?(?: - )?(.*)$")
 PYTEST_DETAILS = re.compile(
@@ -36,11 +43,14 @@ def output_summary(test):
 
 
 def parse_cases(test):
-    """The number of passed cases, and name and reason of each failed one."""
+    """The number of passed cases, and the name, reason and hints of each failed one."""
     if test["result"] == "SKIP":
         return 0, []
     passed, failed, note, after_failure = 0, [], "", False
     for line in test["stdout"].splitlines():
+        if failed and (hint := HINT.match(line)):
+            failed[-1][2][hint[1].lower()] = hint[2]
+            continue
         case = CASE.match(line)
         if case is None:
             note = line[1:].strip() if line.startswith("#") else note
@@ -49,14 +59,14 @@ def parse_cases(test):
             after_failure = False
             continue
         if case[1]:
-            failed.append([case[2], note])
+            failed.append([case[2], note, {}])
         else:
             passed += 1
         note, after_failure = "", bool(case[1])
     if test["result"] == "OK":
         prints_tap = passed or failed or skips(test) or NO_CASES.search(test["stdout"])
         return passed if prints_tap else 1, failed
-    return passed, failed or [["the program", output_summary(test)]]
+    return passed, failed or [["the program", output_summary(test), {}]]
 
 
 def skips(test):
@@ -70,18 +80,37 @@ def read_log(path):
     return [{**test, "stdout": PYTEST_DETAILS.split(test.get("stdout") or "")[0]} for test in tests]
 
 
+def program_name(test):
+    return test["name"].split(" / ")[-1]
+
+
+def program_hints(log, test):
+    """Say how to examine a whole program. tools/test.sh records the build beside Meson's log."""
+    build = log.with_suffix(".build")
+    if not build.exists():
+        return {}
+    command = ["meson", "test", "-C", build.read_text().strip(), "-v", program_name(test)]
+    return {"logs": log.with_suffix(".txt"), "repeat": shlex.join(command)}
+
+
+def is_allowed(skip):
+    return not (os.environ.get("REQUIRE_INSTALLED") == "1" and NOT_INSTALLED.search(skip))
+
+
 def report(directories, allow_skips):
     """Print the summary and return the exit code."""
     passed = 0
     retried, skipped, failures, times = [], [], [], []
+    hints = {}
     excluded = collections.Counter()
     for directory in map(pathlib.Path, directories):
         tests = [
-            (f"{log.stem.removeprefix('testlog-')}, {test['name'].split(' / ')[-1]}", test)
+            (log, test)
             for log in sorted(directory.glob("testlog-*.json"))
             for test in read_log(log)
         ]
-        for program, test in tests:
+        for log, test in tests:
+            program = f"{log.stem.removeprefix('testlog-')}, {program_name(test)}"
             good, bad = parse_cases(test)
             passed += good
             times.append((test["duration"], program))
@@ -89,18 +118,18 @@ def report(directories, allow_skips):
             for count, reason in EXCLUDED.findall(test["stdout"]):
                 excluded[reason] += int(count)
             skipped += [f"{program}: {name}: {reason}" for name, reason in skips(test)]
-            failures += [
-                f"{program}: {name}: {reason or 'no reason given'}" for name, reason in bad
-            ]
+            for name, reason, case_hints in bad:
+                failures.append(f"{program}: {name}: {reason or 'no reason given'}")
+                hints[failures[-1]] = case_hints or program_hints(log, test)
         broken = sorted(directory.glob("*.broken"))
         failures += [
             f"{part.stem}: could not be built or run, see its output above" for part in broken
         ]
         if not tests and not broken:
             failures.append(f"{directory.name}: nothing was run")
-    if not allow_skips:
-        failures += [f"skip not allowed: {skip}" for skip in skipped]
-        skipped = []
+    allowed = [skip for skip in skipped if allow_skips and is_allowed(skip)]
+    failures += [f"skip not allowed: {skip}" for skip in skipped if skip not in allowed]
+    skipped = allowed
     for seconds, name in sorted(times, reverse=True)[:SLOWEST]:
         print(f"slowest: {seconds:5.0f} s  {name}")
     if excluded:
@@ -111,6 +140,8 @@ def report(directories, allow_skips):
     for label, lines in (("retried", retried), ("skipped", skipped), ("failed", failures)):
         for line in lines:
             print(f"{label}: {line[:LONGEST_REASON]}")
+            for kind, hint in hints.get(line, {}).items():
+                print(f"  {kind}: {hint}")
     print(
         f"{passed} passed, {len(failures)} failed"
         + (f", {len(skipped)} skipped" if skipped else "")

@@ -250,7 +250,11 @@ class Serve(subprocess.Popen):
 
     def wait_message(self, words):
         """Return the next stderr line that contains `words`, skipping others such as stall warnings."""
-        return next(line for line in self.stderr if words in line)
+        for line in self.stderr:
+            print(line, end="")  # for the report of a failure
+            if words in line:
+                return line
+        raise AssertionError(f"serve exited before it printed {words!r}")
 
     def admin(self, *words):
         """Return the output of erlmcp-admin, which is given only TMPDIR to find this instance."""
@@ -278,6 +282,8 @@ class Serve(subprocess.Popen):
         return found + [name for name in os.listdir(self.directory.name) if name != "written.txt"]
 
     def __exit__(self, *what):
+        os.set_blocking(self.stderr.fileno(), False)
+        print((self.stderr.buffer.read() or b"").decode(errors="replace"))
         self.kill()
         super().__exit__(*what)
         wait_until(lambda: not self.left(), 30, "no processes or directories remain")

@@ -152,18 +152,9 @@ def frozen_gateway(**settings):
     return lab
 
 
-def wait_for_tools(lab):
-    wait_until(
-        lambda: all(node.log.grep("MCP server good: [0-9]+ tool") for node in lab.nodes),
-        30,
-        "the tools are listed",
-    )
-
-
 def test_operations_with_frozen_disk():
     """evaluation, backup and configuration reload work while a frozen disk blocks all storage threads"""
     with frozen_gateway(UV_THREADPOOL_SIZE="1") as lab:
-        wait_for_tools(lab)
         frozen = lab.follower()
         wait_until(lambda: frozen.wait_status().get("revision"), 60, "the file is adopted")
         lab.freeze_disk(frozen)
@@ -187,7 +178,6 @@ def test_operations_with_frozen_disk():
 def test_owner_with_frozen_disk():
     """a reachable owner with a frozen disk rejects requests, and its instance fails over"""
     with frozen_gateway() as lab:
-        wait_for_tools(lab)
         client, frozen = RoamingClient(lab), lab.follower()
         frozen_index, other = lab.nodes.index(frozen), lab.nodes.index(lab.others(frozen)[0])
         assert client.texts(frozen_index, "remember", word="a") == ["a"]

@@ -148,6 +148,21 @@ def test_skips(summarize):
         assert (code, lines[-1]) == (1, f"{passed} passed, 1 failed"), lines
 
 
+@pytest.mark.parametrize(
+    "required, reason, expected",
+    [
+        ("1", "the official clients are not installed: tools/deps/node.sh", 1),
+        ("", "the official clients are not installed: tools/deps/node.sh", 0),
+        ("1", "commit 1a2b of release 0.7.0 is missing from this copy of the repository", 0),
+        ("1", "this kernel has no Landlock ABI 2", 0),
+    ],
+)
+def test_failed_installation(summarize, monkeypatch, required, reason, expected):
+    """in CI, a failed installation is an error, unlike a shallow clone or an old kernel"""
+    monkeypatch.setenv("REQUIRE_INSTALLED", required)
+    assert summarize(f"ok 1 - case # SKIP {reason}")[0] == expected
+
+
 def test_pytest_outcomes(run_pytest):
     """each pytest case counts once, whatever it prints, and a helper without pytest can skip it"""
     output, lines = run_pytest(

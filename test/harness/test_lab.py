@@ -1,11 +1,13 @@
-"""Waits notice nodes that have exited, and labs on loopback addresses are independent."""
+"""How labs start, their timeouts and independence, and waits that notice nodes that have exited."""
 
 import os
+import re
 import signal
 
 import pytest
 
 import scrape
+from gateway import SERVER, Gateway
 from lab import WAIT_TIMEOUT_S, Lab, NodeExited, wait_until
 
 WAITS = {
@@ -89,3 +91,20 @@ def test_labs_do_not_share_an_epmd(lab):
         names = second.nodes[0].run("epmd", "-names")
         assert names.stdout.count("name erlmcp1 at port") == 1, names
         assert second.nodes[0].eval("1 + 1.") == "2"
+
+
+def test_startup_is_complete():
+    """every node has its upstream and the revision, although the upstream starts late"""
+    late = {"command": "sh", "args": ["-c", 'sleep 2; exec python3 "$0" good', SERVER]}
+    with Gateway(3, late=late).serve() as lab:
+        for node in lab.nodes:
+            assert node.log.grep("MCP server late: [0-9]+ tool")
+            assert node.wait_status()["revision"] == 1
+
+
+@pytest.mark.parametrize("expected", [3000, pytest.param(250, marks=pytest.mark.default_timeouts)])
+def test_timeouts(lab, expected):
+    """nodes tolerate a pause, unless the case asks for the product's defaults"""
+    settings = lab.nodes[0].run("erlmcp", "config").stdout
+    for name in "detection_ms", "election_ms":
+        assert re.search(rf"^{name} += {expected}\b", settings, re.MULTILINE), settings

@@ -138,6 +138,12 @@ def build_directory(build=None):
     )
 
 
+def logs_directory(build=None):
+    """Return the directory for the logs of failures: LAB_LOGS, or build/results/logs."""
+    default = os.path.join(os.path.dirname(build_directory(build)), "results", "logs")
+    return os.environ.get("LAB_LOGS", default)
+
+
 def server_path(name):
     """Return the path of a fake server."""
     return os.path.join(TOP, "test", "servers", name)
@@ -597,6 +603,8 @@ class Lab:
     def close(self):
         if self in open_labs:
             open_labs.remove(self)
+            if "LAB_LOGS" in os.environ:  # the case can still fail (report_plugin.py)
+                self.save_logs()
         for node in self.nodes:
             node.kill9()
         self.fabric.close()
@@ -606,8 +614,26 @@ class Lab:
         if not self.keep:
             shutil.rmtree(self.directory, ignore_errors=True)
 
+    def save_logs(self):
+        """Copy the logs of the nodes and of their helpers, and return the directory of the copies.
+
+        Other files are left alone, because a test may have made them block their readers.
+        """
+        target = pathlib.Path(logs_directory(self.build), os.path.basename(self.directory))
+        logs = {path.name: path for path in pathlib.Path(self.directory).glob("*.log")}
+        logs.update({f"node{node.host}.log": pathlib.Path(node.log.path) for node in self.nodes})
+        for name, path in logs.items():
+            try:
+                if not path.is_symlink() and path.is_file():
+                    target.mkdir(parents=True, exist_ok=True)
+                    shutil.copyfile(path, target / name)
+            except OSError as error:
+                print(f"cannot keep {path}: {error}")
+        return target
+
     def show_logs(self, lines=50):
-        """Add each node's state and last log lines to the failure diagnostics."""
+        """Print each node's state and last log lines, and keep the complete logs."""
+        saved = self.save_logs()
         for node in self.nodes:
             print(node.summary())
         for node in self.nodes:
@@ -620,6 +646,7 @@ class Lab:
                 # Omit the date and the default level for brevity.
                 line = re.sub(r"^\d{4}-\d\d-\d\dT([0-9:.]+)Z (\[info\] )?", r"\1 ", line)
                 print(f"{node.host}: {line}")
+        print(f"The complete logs are in {saved}")
 
     def write_node_scripts(self, in_user_namespace=False):
         """Write a script per node that runs a command in its environment. Return the paths."""

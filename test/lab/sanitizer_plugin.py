@@ -5,7 +5,7 @@ import os
 import pytest
 
 import sanitizers
-from lab import build_directory
+from lab import build_directory, open_labs
 
 shared_fixtures = set()
 
@@ -27,15 +27,25 @@ def pytest_collection_finish(session):
                 shared_fixtures.add(name)
 
 
+def close_abandoned_labs(earlier=()):
+    """Close the labs that failed while they started, before a `with` statement could own them."""
+    for lab in reversed([lab for lab in open_labs if lab not in earlier]):
+        lab.close()
+
+
 @pytest.fixture(autouse=True, scope="session")
 def all_sanitizer_reports():
     with sanitizers.collected() as reports, reports.checked(wait=is_sanitized()):
         yield reports
+        close_abandoned_labs()
 
 
 @pytest.fixture(autouse=True)
 def sanitizer_reports(request, all_sanitizer_reports):
     """A test may restart the nodes of a shared cluster, so its processes are then awaited after the last test."""
     shares_processes = bool(shared_fixtures.intersection(request.fixturenames))
+    earlier = list(open_labs)
     with all_sanitizer_reports.checked(wait=is_sanitized() and not shares_processes):
         yield
+        if not shares_processes:
+            close_abandoned_labs(earlier)
