@@ -14,29 +14,32 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  lint:
+    uses: ./.github/workflows/make.yml
+    with:
+      target: lint
+
   test:
+    needs: lint
     strategy:
       fail-fast: false
       matrix:
         debian: ['12', '13']
     uses: ./.github/workflows/make.yml
     with:
-      target: test
+      target: test REQUIRE_INSTALLED=1
       debian: ${{ matrix.debian }}
       user: ordinary
 
   run:
+    needs: lint
     uses: ./.github/workflows/make.yml
     with:
       target: run
       user: ordinary
 
-  lint:
-    uses: ./.github/workflows/make.yml
-    with:
-      target: lint
-
   test-ci:
+    needs: lint
     uses: ./.github/workflows/make.yml
     with:
-      target: test-ci
+      target: test-ci REQUIRE_INSTALLED=1

@@ -32,7 +32,7 @@ on:
       findings:
         description: The files to keep if the target fails
         type: string
-        default: ''
+        default: build/results
 
 permissions:
   contents: read
@@ -82,8 +82,8 @@ jobs:
         with:
           path: build/fuzz/corpus
           key: corpus-${{ github.run_id }}-${{ github.run_attempt }}
-      - if: failure() && inputs.findings != ''
+      - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: findings of ${{ inputs.target }}
+          name: findings of ${{ inputs.target }} on Debian ${{ inputs.debian }}
           path: ${{ inputs.findings }}
