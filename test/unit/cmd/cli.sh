@@ -17,11 +17,11 @@ trap cleanup EXIT
 trap 'exit 1' INT TERM
 
 # Reserve ten free ports below the ephemeral range. A lock held until this script exits keeps
-# concurrent runs from using the same ports.
+# concurrent runs from using the same ports. The order is random, for runs that share no lock directory.
 lock_dir=${TMPDIR:-/tmp}/erlmcp-cli-ports-$(id -u)
 mkdir -p "$lock_dir"
 port=
-for base_port in $(seq 30000 10 32750); do
+for base_port in $(seq 30000 10 32750 | shuf); do
 	exec 9>"$lock_dir/$base_port"
 	flock -n 9 || continue
 	[ -z "$(ss -Hltn "sport >= $base_port and sport < $((base_port + 10))")" ] && port=$base_port && break

@@ -5,6 +5,6 @@ foreach name : ['admission', 'change', 'clocks', 'conflict', 'refused', 'crash_d
   'partitions', 'path_rtt', 'peers', 'plan', 'quorum', 'random', 'rounds', 'slow_disk', 'standby', 'status', 'stalled_disk', 'wire']
   test(name, executable('test_' + name, 'test_' + name + '.c', dependencies: [cluster_dep, cmocka_dep],
     link_with: sim_lib, include_directories: [src_inc, test_inc]),
-    suite: ['unit', 'cluster'] + (name in ['change', 'random'] ? long_suites : []),
+    suite: ['unit', 'cluster'] + (name in ['change', 'clocks', 'random'] ? long_suites : []),
     protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'], timeout: 180)
 endforeach
