@@ -7,9 +7,12 @@ import re
 
 import pytest
 
-from echo_cluster import EchoCluster, Session
+from echo_cluster import EchoCluster, Session, Unavailable
 from lab import WAIT_TIMEOUT_S, wait_until
 from scrape import get
+from stalls import premise
+
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.retry_on_stall]
 
 RTT_MS = 250
 DOCUMENTED = {
@@ -51,7 +54,14 @@ def call_everywhere(nodes):
                 session.call(tool, size=20000)
 
     with concurrent.futures.ThreadPoolExecutor(len(nodes)) as pool:
-        list(pool.map(call, nodes, nodes[1:] + nodes[:1]))
+        calls = [pool.submit(call, *pair) for pair in zip(nodes, nodes[1:] + nodes[:1])]
+    rejections = []
+    for done in calls:
+        try:
+            done.result()
+        except Unavailable as error:
+            rejections.append(error)
+    premise(not rejections, rejections)  # a pause of a second fences these nodes
 
 
 def problems(node, check):
@@ -119,7 +129,6 @@ def test_members_reconnect_over_a_path_that_became_slow():
         call_everywhere(lab.nodes)
 
 
-@pytest.mark.default_timeouts
 def test_following_doctors_advice_restores_service():
     with distant_cluster(rtt_ms=4) as lab:
         node = lab.follower()

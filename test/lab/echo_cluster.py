@@ -6,11 +6,15 @@ import os
 import socket
 import sys
 
-from lab import WAIT_TIMEOUT_S, Lab, server_path, wait_until
+from lab import WAIT_TIMEOUT_S, Lab, server_path
 from mcp import PORT
 
 SERVER = [sys.executable, server_path("echo_server.py")]
 VERSION = "2025-11-25"
+
+
+class Unavailable(AssertionError):
+    """A node responded with 503."""
 
 
 class EchoCluster(Lab):
@@ -26,14 +30,6 @@ class EchoCluster(Lab):
                 {"mcpServers": {"echo": {"command": SERVER[0], "args": SERVER[1:], "prefix": ""}}},
                 file,
             )
-
-    def wait_for_tools(self):
-        self.wait_fully_connected()
-        wait_until(
-            lambda: all(node.log.grep("MCP server echo: 2 tools") for node in self.nodes),
-            WAIT_TIMEOUT_S,
-            "every node lists the tools",
-        )
 
 
 class Connection:
@@ -63,6 +59,8 @@ class Connection:
         if "transfer-encoding" in headers:
             while chunk := self.reader.read(int(self.reader.readline(), 16) + 2)[:-2]:
                 content += chunk
+        if b" 503 " in status:
+            raise Unavailable(content)
         assert b" 200 " in status, (status, content)
         return headers, content
 

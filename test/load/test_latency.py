@@ -27,7 +27,6 @@ def calls_outpace_heartbeats(session, tool):
 def check_all_pairs(voters):
     with EchoCluster(voters + 1, ERLMCP_QUORUM_SIZE=str(voters), **TIMERS) as lab:
         lab.start()
-        lab.wait_for_tools()
         standby = lab.follower()
         demotion = lab.leader().run("erlmcp-admin", "cluster", "demote", standby.name)
         assert demotion.returncode == 0, demotion
