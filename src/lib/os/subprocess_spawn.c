@@ -107,6 +107,19 @@ static int execute_program(const struct spawn *spawn)
 	return was_denied ? EACCES : errno;
 }
 
+#define NOT_IN_PATH "no such program in this node's PATH"
+
+static const char *describe_missing_program(const char *program)
+{
+	if (strchr(program, '/') != NULL)
+		return "the program or its interpreter does not exist";
+	if (strcmp(program, "npx") == 0)
+		return NOT_IN_PATH "; install Node.js and npm, for example with `apt install npm`";
+	if (strcmp(program, "uvx") == 0)
+		return NOT_IN_PATH "; install uv, for example with `pipx install uv`";
+	return NOT_IN_PATH;
+}
+
 /* Returns only after a failure. It must not share the stack frame of the caller of vfork(). */
 __attribute__((noinline)) static void run_child(struct spawn *spawn)
 {
@@ -121,9 +134,7 @@ __attribute__((noinline)) static void run_child(struct spawn *spawn)
 		set_error(spawn, "cannot execute", execute_program(spawn));
 		if (spawn->error == ENOENT)
 			(void)snprintf(spawn->errmsg, sizeof spawn->errmsg, "%s",
-			               strchr(spawn->argv[0], '/') == NULL
-			                   ? "no such program in this node's PATH"
-			                   : "the program or its interpreter does not exist");
+			               describe_missing_program(spawn->argv[0]));
 	}
 	(void)!write(STDERR_FILENO, spawn->errmsg, strlen(spawn->errmsg));
 }
