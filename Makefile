@@ -5,8 +5,8 @@
 #   build/demo     unoptimized, for `make run`      build/coverage  clang with counters
 #   build/checked  asan, with libraft's assertions   build/seeds  the optimized simulator, with them
 #
-# BUILD sets their parent directory. AREA, CASES, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR and
-# PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
+# BUILD sets their parent directory. AREA, CASES, CONFIG, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR
+# and PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
 # With ARCH=arm64, `build`, `package`, `image` and `dist` cross-compile, and write to build/arm64.
 
 BUILD ?= build
@@ -38,6 +38,12 @@ override BUILD := $(BUILD)/$(ARCH)
 CROSS_ROOT = $(BUILD)/root
 endif
 
+# CONFIG, quoted for the shell. As with ARCH, only the command line counts. Of the common shells, only
+# Bash expands the tilde in CONFIG=~/FILE.
+ifeq ($(origin CONFIG),command line)
+config_file = '$(subst ','\'',$(patsubst ~/%,$(HOME)/%,$(value CONFIG)))'
+endif
+
 # Not empty if AREA selects one of the given areas. An empty AREA selects all.
 selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 
@@ -53,7 +59,7 @@ export BUILD CROSS_ROOT JOBS
 
 .PHONY: help help-all deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-timing test-system \
 	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants coverage soak soak-team soak-files bench bench-mcp fuzz \
-	fuzz-nodes bench-deployment install image engine package dist release release-assets publish format clean
+	fuzz-nodes bench-deployment install image engine package dist release release-assets publish format clean config-exists
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
@@ -88,9 +94,18 @@ deps-system: deps-test ## also install those for the system tests, fuzzing and m
 build: $(if $(CROSS_ROOT),deps) ## build build/release
 	@tools/build.sh release
 
-run: deps ## three nodes and a guided network partition
+run: $(if $(config_file),config-exists) deps ## a guided partition and crash on three nodes; CONFIG=FILE serves your MCP servers instead
 	@tools/build.sh demo
+ifdef config_file
+	@exec "$(BUILD)/demo/src/cmd/erlmcp" serve --nodes 3 --config $(config_file)
+else
 	@scripts/run-demo "$(BUILD)/demo"
+endif
+
+config-exists:
+	@file=$(config_file); [ -f "$$file" ] && [ -r "$$file" ] || { \
+		echo "run: CONFIG=$$file is not a readable file. Name a JSON file with \"mcpServers\"," \
+			"by its absolute path or relative to $$PWD" >&2; exit 66; }
 
 check: ## the part of `make test` that needs neither root nor network namespaces; installs nothing
 	@tools/test.sh check
