@@ -183,6 +183,7 @@ def recover(c, survivor):
     c.wait_serving(survivor)
 
 
+@pytest.mark.default_timeouts
 def test_majority_of_disks_lost():
     """after two disks are lost, every output gives the remedy that keeps the third"""
     with Cluster() as c:
