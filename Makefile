@@ -97,6 +97,7 @@ build: $(if $(CROSS_ROOT),deps) ## build build/release
 run: $(if $(config_file),config-exists) deps ## a guided partition and crash on three nodes; CONFIG=FILE serves your MCP servers instead
 	@tools/build.sh demo
 ifdef config_file
+	@echo "run: erlmcp and erlmcp-admin, which the hints below use, are in $(BUILD)/demo/src/cmd"
 	@exec "$(BUILD)/demo/src/cmd/erlmcp" serve --nodes 3 --config $(config_file)
 else
 	@scripts/run-demo "$(BUILD)/demo"

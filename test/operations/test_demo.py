@@ -133,12 +133,10 @@ def test_violation_fails_the_run(tmp_path):
         ticket = job.expect(r'ticket \d+: "(call \d+)" \(process \d+\)')
         with ledger.open("a") as file:
             file.write(ticket[0] + "\n")
-        # Until its process is reaped, no other lab removes the demo's directory.
-        flags = os.WEXITED | os.WNOWAIT | os.WNOHANG
-        wait_until(lambda: os.waitid(os.P_PID, job.pid, flags), 300, "the demo exits")
-        assert ledger.with_name("node1.log").exists()
-        shutil.rmtree(ledger.parent)
-    assert job.returncode == 1
+        assert job.wait(300) == 1
+    logs = pathlib.Path(job.expect(r"The logs are in (.+)")[1])
+    assert (logs / "node1.log").exists()
+    assert (logs / "ledger").exists()
     assert f"{ticket[1]} ran 2 times" in job.text()
 
 
