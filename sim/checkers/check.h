@@ -45,9 +45,9 @@
 	  "a node wins an election while an earlier leader's lease (on that leader's "             \
 	  "clock), or a confirmation based on it, is still valid")                                 \
 	X(SHUTDOWN, "shutdown",                                                                    \
-	  "a shutdown countdown continues after healing, or expires early, late, in a "            \
-	  "majority or within the startup period of a node that never served; or a member "        \
-	  "stops without a countdown")                                                             \
+	  "a shutdown countdown continues after healing, is extended on a running node that is "   \
+	  "cut off, or expires early, late, in a majority or within the startup period of a "      \
+	  "node that never served; or a member stops without a countdown")                         \
 	X(EPOCH, "epoch", "the epoch of a session goes back, or does not grow with a new owner")   \
 	X(DUPLICATE, "duplicate",                                                                  \
 	  "a session is created twice without a delete, or exists without having been created")    \
@@ -200,6 +200,9 @@ void check_on_vote(struct node *node, raft_term term, raft_id vote);
 /* Allow the node to vote again in the terms whose votes its rolled-back disk lacks. During an
  * outage, nothing reveals that loss. Two leaders in one term remain a failure. */
 void check_on_votes_rolled_back(struct node *node);
+
+/* Record that node is about to process a message from a peer, for the shutdown checker. */
+void check_on_receive(const struct node *node, const struct node *from);
 
 /* Run the periodic liveness and expiry checks. Called every SIM_NET_TICK_US. */
 void check_tick(struct world *w);

@@ -67,12 +67,22 @@ struct member_ids {
 	size_t n;
 };
 
+/* What may justify the extension of a node's shutdown countdown, as the simulator has observed it.
+ * Times are on that node's clock, and 0 means not since its process started. */
+struct extension_evidence {
+	int64_t received_us[SIM_NODES_MAX];  /* when it last received a message from each peer */
+	int64_t delivered_us[SIM_NODES_MAX]; /* when each peer last received one from it */
+	int64_t due_us;                      /* when its next loop iteration should run */
+	bool was_paused;                     /* since the countdown started or was last extended */
+};
+
 /* Checker state for one simulated node. */
 struct node_watch {
 	uint64_t led_term; /* latest term in which the node was leader */
 	int64_t led_us;    /* when it was first seen as leader in led_term */
 	raft_index commit; /* highest committed index checked so far */
 	struct leader_ack acks[LEADER_ACKS_MAX];
+	struct extension_evidence extension;
 	int64_t config_us; /* time of the last configuration change */
 	uint64_t config_hash;
 	struct member_ids voters;      /* voters of the current configuration */

@@ -2,7 +2,9 @@
  * node's own clock, and must never run while the node is part of a healthy majority. */
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "replication/cluster/limits.h"
 #include "sim/checkers/internal.h"
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"
@@ -35,12 +37,50 @@ static void on_countdown_changed(struct node *node, bool running)
 
 	node->countdown = running;
 	watch->shutdown_reported = false;
+	watch->extension.was_paused = false;
 	/* The countdown started between the beginning of this loop iteration and now. */
 	watch->countdown_from_us = clock_read(node, node->world->now_us);
 	watch->countdown_to_us = clock_read(node, process_now(node));
 }
 
-/* An extension moves the latest permitted expiry, by no more than a new countdown would. */
+void check_on_receive(const struct node *node, const struct node *from)
+{
+	struct node_watch *watches = node->world->checks->watches;
+	const int64_t now_us = process_now(node);
+
+	watches[node->index].extension.received_us[from->index] = clock_read(node, now_us);
+	watches[from->index].extension.delivered_us[node->index] = clock_read(from, now_us);
+}
+
+/* Return true if, for the whole shutdown delay, the node has exchanged messages with too few peers
+ * for a majority. Simulated kernels do not respond for a paused peer, so only messages count. */
+static bool was_cut_off(const struct node *node)
+{
+	const struct world *w = node->world;
+	const struct extension_evidence *evidence = &w->checks->watches[node->index].extension;
+	const int64_t since_us =
+	    clock_read(node, w->now_us) - node->config.cluster.shutdown_delay_us;
+	size_t connected = 1;
+
+	for (unsigned i = 0; i < w->n; i++) {
+		if (evidence->received_us[i] > since_us && evidence->delivered_us[i] > since_us)
+			connected++;
+	}
+	return connected <= core_raft_view(node->core)->n_voters / 2;
+}
+
+/* A node takes a long gap between two steps for a pause. It sleeps by choice for only a part of it.
+ */
+static void record_pause(const struct node *node, struct extension_evidence *evidence)
+{
+	const int64_t late_us = clock_read(node, process_now(node)) - evidence->due_us;
+
+	if (late_us >= PAUSE_THRESHOLD_US - IDLE_TICK_US)
+		evidence->was_paused = true;
+}
+
+/* An extension moves the latest permitted expiry, by no more than a new countdown would. It needs a
+ * cause (decision 0050), for which the node's own report is no evidence. */
 static void on_countdown_extended(struct node *node, int64_t left_us)
 {
 	struct node_watch *watch = &node->world->checks->watches[node->index];
@@ -50,6 +90,13 @@ static void on_countdown_extended(struct node *node, int64_t left_us)
 		world_fail(node->world, CHECK_SHUTDOWN,
 		           "%s wrongly extended its countdown by %" PRId64 " us", node->name,
 		           left_us);
+	record_pause(node, &watch->extension);
+	if (!watch->extension.was_paused && was_cut_off(node))
+		world_fail(node->world, CHECK_SHUTDOWN,
+		           "%s extended its countdown although it was running and cut off for the "
+		           "whole delay",
+		           node->name);
+	watch->extension.was_paused = false;
 	watch->countdown_to_us = clock_read(node, process_now(node)) - elapsed_us;
 }
 
@@ -131,8 +178,10 @@ void check_event(struct node *node, const struct core_event *ev)
 void shutdown_check_node(struct node *node)
 {
 	struct world *w = node->world;
-	const struct node_watch *watch = &w->checks->watches[node->index];
+	struct node_watch *watch = &w->checks->watches[node->index];
 
+	record_pause(node, &watch->extension);
+	watch->extension.due_us = MAX(clock_read(node, w->now_us), core_deadline_us(node->core));
 	if (!node->countdown)
 		return;
 	if (core_state(node->core) == CLUSTER_SERVING || core_state(node->core) == CLUSTER_DEGRADED)
@@ -170,5 +219,6 @@ void shutdown_check_on_start(struct node *node)
 		           node->name);
 	watch->stopped = false;
 	watch->served = false;
+	watch->extension = (struct extension_evidence){.was_paused = false};
 	watch->shutdown_reported = false;
 }

@@ -336,6 +336,7 @@ static void deliver_input(struct node *node, const struct input *in)
 		break;
 	case INPUT_MESSAGE:
 		network_reset_idle_timer(node->world, node->index, in->from, in->epoch);
+		check_on_receive(node, &node->world->nodes[in->from]);
 		core_receive(node->core, peer, in->epoch, in->bytes, in->len);
 		break;
 	}

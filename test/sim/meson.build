@@ -20,7 +20,7 @@ foreach name : [
   'removed-during-input', 'subscriptions-backoff', 'subscriptions-reset', 'transfer-to-syncing',
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'policy-hook',
   'upstreams-flap',
-  'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'withdrawn-claim',
+  'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'minority-shuts-down',
   'syncing-unknown-keys', 'distant-catch-up']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 120)
 endforeach
