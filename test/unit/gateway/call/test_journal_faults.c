@@ -760,6 +760,49 @@ TEST(client_stops_waiting_for_a_claim_that_has_no_room)
 	assert_never_runs("no room to record a takeover");
 }
 
+static void claim_from_lost_owner(bool read_only)
+{
+	store_begin(read_only, read_only ? "{\"id\":7,\"method\":\"tools/call\"}" : "");
+	resume_call();
+	reply_to_read(IPC_OWNER_LOST);
+	assert_int_equal(pending_event().type, JOURNAL_CLAIM);
+}
+
+/* It was this node that was cut off, and the owner is still running the call. */
+TEST(fenced_node_withdraws_its_claim_of_a_read_only_call)
+{
+	claim_from_lost_owner(true);
+	finish_append(ST_FENCED, RESULT_OK);
+	assert_int_equal(fixture.n_appends, 0);
+	store_event((struct journal_event){.type = JOURNAL_END, .payload = text_view(RESPONSE)});
+	assert_never_runs(RESPONSE);
+}
+
+/* The journal then names this node, so no other would end the call. The stored request is
+ * unusable, so that the takeover needs no catalog. */
+TEST(withdrawn_claim_that_is_committed_takes_the_call_over)
+{
+	store_begin(true, "");
+	resume_call();
+	reply_to_read(IPC_OWNER_LOST);
+	store_encoded(buf_view(&fixture.appends[0]->event));
+	finish_append(ST_UNKNOWN, RESULT_OK);
+	finish_append(ST_FENCED, RESULT_OK);
+	assert_int_equal(fixture.n_appends, 0);
+	assert_never_runs("send it again");
+}
+
+TEST(other_failed_claims_are_retried)
+{
+	claim_from_lost_owner(true);
+	finish_append(ST_NO_LEADER, RESULT_OK);
+	assert_int_equal(pending_event().type, JOURNAL_CLAIM);
+	reset();
+	claim_from_lost_owner(false);
+	finish_append(ST_FENCED, RESULT_OK);
+	assert_never_runs("Outcome unknown");
+}
+
 TEST(read_only_call_is_not_restarted_without_end)
 {
 	store_begin(true, "{\"id\":7,\"method\":\"tools/call\"}");
@@ -859,6 +902,9 @@ int main(void)
 	    CASE(input_of_a_removed_key_ends_the_call),
 	    CASE(journal_that_cannot_record_its_delivery_is_deleted),
 	    CASE(provider_does_not_wait_for_a_question_that_was_not_stored),
+	    CASE(fenced_node_withdraws_its_claim_of_a_read_only_call),
+	    CASE(withdrawn_claim_that_is_committed_takes_the_call_over),
+	    CASE(other_failed_claims_are_retried),
 	};
 
 	return RUN_TESTS(tests);
