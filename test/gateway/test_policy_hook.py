@@ -33,7 +33,7 @@ class Engine(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         text = self.rfile.read(int(self.headers["Content-Length"])).decode()
-        self.server.requests.append(json.loads(text))
+        self.server.requests.append({**json.loads(text), "id": self.headers["X-Request-ID"]})
         if self.server.held and all(word in text for word in self.server.held):
             self.rfile.read(1)  # until the node gives up
             return
@@ -208,6 +208,43 @@ def test_other_names(site):
             assert DENIED in json.dumps(user.request(method, name=name, arguments=arguments))
     assert len(site.engine.requests) == before
     assert "éé. The call did not run (request ID" in user.call("git_push", repo="prod-long")
+
+
+@pytest.mark.parametrize("repo, evaluations", [("prod", 1), ("secret", 2)])
+def test_request_id_and_form_of_denials(site, repo, evaluations):
+    """the engine and the model get the call's request ID, and only a tool call gets a tool error"""
+    for user in map(site.user, range(3)):
+        response = user.send("POST", push(user, repo))
+        request_id = response.getheader("X-Request-Id")
+        result = team.last_message(response)["result"]
+        assert result["isError"]
+        assert request_id in result["content"][0]["text"]
+        assert [request["id"] for request in site.engine.requests].count(request_id) == evaluations
+        assert user.request("resources/read", uri=f"git://{repo}")["error"]["code"] == -32000
+
+
+def test_changed_policy_and_access_rules(site):
+    """a new policy restarts the upstream, and is not asked about lists or calls that the rules reject"""
+    with Cluster(1) as lab:
+        lab.settings.update(team.SETTINGS)
+        policy = {"url": f"http://127.0.0.1:{site.engine.server_port}/"}
+        lab.write_servers(lab.file, policy)
+        node = lab.serve("git").nodes[0]
+        user = team.User(node, "alice").initialize()
+        assert DENIED in user.call("git_log", repo="no-token")
+
+        before = len(site.engine.requests)
+        assert "git_log" in str(user.request("tools/list"))
+        servers, rules = lab.file + ".new", pathlib.Path(lab.directory, "only-log.json")
+        lab.write_servers(servers, {**policy, "headers": {"Authorization": "Bearer engine-token"}})
+        rule = {"users": ["alice"], "upstreams": ["git"], "tools": ["log"]}
+        rules.write_text(json.dumps({"rules": [rule]}))
+        report = node.admin("apply", "--servers", servers, "--rules", str(rules)).output
+        assert "server git: restarts" in report
+        assert "error" in user.request("tools/call", name="git_push", arguments={"repo": "open"})
+        assert site.engine.requests[before:] == []
+        allowed = user.request("tools/call", name="git_log", arguments={"repo": "secret"})
+        assert "CONFIDENTIAL" in str(allowed)  # the policy has no "results"
 
 
 def test_tool_of_one_user(site):

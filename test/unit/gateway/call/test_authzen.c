@@ -6,6 +6,7 @@
 
 #include "gateway/call/policy_hook.h"
 #include "gateway/core/session.h"
+#include "lib/base/json_text.h"
 #include "mcp/catalog.h"
 #include "mcp/payload.h"
 #include "upstream/config/config.h"
@@ -48,6 +49,100 @@ TEST(caller_without_a_name_is_no_user)
 
 		assert_true(put_request(&body, cases[i][0], "{}", ""));
 		assert_non_null(strstr(buf_text(&body), cases[i][1]));
+	}
+}
+
+/* Compare a value with JSON text whose keys are sorted, and in which ' stands for ". */
+static void assert_json(const json_t *value, const char *expected)
+{
+	char text[512] = "";
+
+	(void)json_dumpb(value, text, sizeof text - 1, JSON_COMPACT | JSON_SORT_KEYS);
+	for (char *quote = text; (quote = strchr(quote, '"')) != NULL;)
+		*quote = '\'';
+	assert_string_equal(text, expected);
+}
+
+/* Return the decoded evaluation of a request that has the params of all methods. */
+static json_t *evaluation_of(const char *method, enum catalog_kind kind, const char *response)
+{
+	json_auto_t *definition = json_object();
+	json_auto_t *params = json_pack("{s:{s:i}, s:i, s:i, s:i}", "arguments", "a", 1, "ref", 2,
+	                                "uri", 3, "_meta", 4);
+	const struct catalog_entry target = {
+	    .kind = kind, .definition = definition, .provider = entry.provider};
+	const struct call call = {.entry = &target, .method = method, .params = params};
+	AUTO_BUF body = buf_with_limit(SIZE_MAX);
+	char reason[AUTHZEN_REASON_SIZE];
+
+	assert_true(authzen_put_request(&body, &call, "push", text_view(response), reason));
+	return json_loads(buf_text(&body), 0, NULL);
+}
+
+TEST(request_has_only_the_documented_members)
+{
+	json_auto_t *request = evaluation_of("tools/call", CATALOG_TOOL, "");
+
+	assert_json(request,
+	            "{'action':{'name':'tools/call'},'context':{'cerbos.includeMeta':true},"
+	            "'resource':{'id':'push','properties':{'arguments':{'a':1},'upstream':'web'},"
+	            "'type':'tool'},'subject':{'id':'(anonymous caller)',"
+	            "'properties':{'groups':[]},'type':'anonymous'}}");
+}
+
+TEST(each_action_has_its_resource_type_and_arguments)
+{
+	static const struct {
+		const char *method;
+		enum catalog_kind kind;
+		const char *type;
+		const char *arguments;
+	} cases[] = {{"prompts/get", CATALOG_PROMPT, "prompt", "{'a':1}"},
+	             {"resources/read", CATALOG_RESOURCE, "resource", "{'arguments':{'a':1}}"},
+	             {"completion/complete", CATALOG_PROMPT, "prompt", "{'arguments':{'a':1}}"},
+	             {"x/y", CATALOG_METHOD, "method", "{'arguments':{'a':1},'ref':2,'uri':3}"}};
+
+	for (size_t i = 0; i < LENGTH(cases); i++) {
+		json_auto_t *request = evaluation_of(cases[i].method, cases[i].kind, "");
+		const json_t *resource = json_object_get(request, "resource");
+
+		assert_string_equal(json_get_str(resource, "type"), cases[i].type);
+		assert_json(json_object_get(json_object_get(resource, "properties"), "arguments"),
+		            cases[i].arguments);
+	}
+}
+
+TEST(request_about_an_outcome_has_its_result_or_error)
+{
+	static const char *const cases[][2] = {
+	    {"{\"jsonrpc\":\"2.0\",\"id\":1,\"result\":{\"b\":2}}",
+	     "{'arguments':{'a':1},'result':{'b':2},'upstream':'web'}"},
+	    {"{\"jsonrpc\":\"2.0\",\"id\":1,\"error\":{\"b\":2}}",
+	     "{'arguments':{'a':1},'error':{'b':2},'upstream':'web'}"}};
+
+	for (size_t i = 0; i < LENGTH(cases); i++) {
+		json_auto_t *request = evaluation_of("tools/call", CATALOG_TOOL, cases[i][0]);
+
+		assert_json(json_object_get(request, "action"), "{'name':'tools/call:result'}");
+		assert_json(json_object_get(json_object_get(request, "resource"), "properties"),
+		            cases[i][1]);
+	}
+}
+
+TEST(arguments_that_decoders_read_differently_are_denied)
+{
+	static const char *const cases[] = {"{\"a\":1,\"a\":2}", "{\"a\":\"\\ud800\"}",
+	                                    "{\"a\":9007199254740993}", "{\"a\":1e999}"};
+	json_auto_t *definition = json_object();
+	const struct catalog_entry tool = {.kind = CATALOG_TOOL, .definition = definition};
+	char reason[AUTHZEN_REASON_SIZE];
+
+	for (size_t i = 0; i < LENGTH(cases); i++) {
+		json_auto_t *params =
+		    json_pack("{s:o}", "arguments", payload_new(text_view(cases[i])));
+		const struct call call = {.entry = &tool, .method = "tools/call", .params = params};
+
+		assert_null(authzen_decode_arguments(&call, reason));
 	}
 }
 
@@ -111,7 +206,11 @@ TEST(denial_always_has_a_reason)
 
 TEST(first_reason_is_not_replaced_by_later_outputs)
 {
-	static const char *const cases[][2] = {{"", "first"}, {"\"reason\":\"own\",", "own"}};
+	static const char *const cases[][2] = {
+	    {"", "first"},
+	    {"\"reason\":\"own\",", "own"},
+	    {"\"reason_user\":{\"en\":\"user\",\"de\":\"other\"},", "user"},
+	    {"\"reason_user\":{\"en\":\"user\"},\"reason\":\"own\",", "own"}};
 	char reason[AUTHZEN_REASON_SIZE];
 	char body[256];
 
@@ -147,6 +246,10 @@ int main(void)
 	    cmocka_unit_test(long_reason_is_cut_between_characters),
 	    cmocka_unit_test(owner_denies_ambiguous_arguments_that_the_entry_node_has_passed),
 	    cmocka_unit_test(first_reason_is_not_replaced_by_later_outputs),
+	    cmocka_unit_test(request_has_only_the_documented_members),
+	    cmocka_unit_test(each_action_has_its_resource_type_and_arguments),
+	    cmocka_unit_test(request_about_an_outcome_has_its_result_or_error),
+	    cmocka_unit_test(arguments_that_decoders_read_differently_are_denied),
 	};
 
 	return RUN_TESTS(tests);
