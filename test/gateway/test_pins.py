@@ -298,6 +298,38 @@ def test_configuration(lab):
     )
 
 
+def test_review_in_the_directory_of_the_pin_file(lab, monkeypatch):
+    """the guide's commands find the file by its default name, and show invisible and previous text"""
+    monkeypatch.chdir(lab.directory)
+    node = lab.nodes[0]
+    written = node.admin("pin", "web").stdout
+    assert "wrote web.pins.json (tools: 3, prompts: 1, instructions: 1)" in written
+    assert node.admin("pin", "web", "--file", "-").stdout == lab.pin_file.read_text()
+    names = [tool["name"] for tool in json.loads(lab.pin_file.read_text())["tools"]]
+    assert names == sorted(REVIEWED_TOOLS)
+
+    lab.apply()
+    lab.web.text = "hidden\u200b"
+    assert "server web: restarts" in lab.apply(pins=ENFORCED)
+    wait_until(lambda: lab.log.grep("prompts.greet: changed, withheld"), 30, "the mismatch")
+    wait_until(
+        lambda: "erlmcp-admin pin web --diff" in alarms(node).get("pin_mismatch", ""),
+        30,
+        "the alarm suggests the command",
+    )
+    difference = node.admin("pin", "web", "--diff", code=1).stdout
+    assert "prompts.greet: changed\n" in difference
+    assert f'- description: "{REVIEWED_TEXT}"' in difference
+
+    node.admin("pin", "web")
+    assert "hidden\\u200B" in lab.pin_file.read_text()
+    assert "give the applied pin file" in node.admin("pin", "web", "--diff", code=1).stdout
+    lab.pin_file.unlink()
+    assert "give the applied pin file" in node.admin("pin", "web", "--diff", code=1).stdout
+    assert "server web: restarts" in lab.apply()
+    wait_until(lambda: not lab.is_alarmed(), 30, "the alarm ends")
+
+
 class StatelessHandler(ChangingHandler):
     """Has no sessions. It answers server.handshakes, and lists "send" differently in 2026-07-28 if server.splits."""
 

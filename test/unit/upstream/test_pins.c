@@ -117,6 +117,20 @@ TEST(pins_of_unsorted_definitions_stay_valid)
 	assert_int_equal(classify(entry, tool), MUTATING);
 }
 
+TEST(home_is_noted_only_for_a_list_that_mentions_it)
+{
+	json_auto_t *id = json_string("0123abcd");
+	json_auto_t *home = json_string("/homes/0123abcd");
+	json_auto_t *lists =
+	    json_pack("{s:[{s:s}], s:[]}", "tools", "title", "/homes/0123abcd/images", "prompts");
+	struct instance inst = {.home_id = id, .home = home};
+
+	pinning_note_home(&inst, lists, CATALOG_TOOL);
+	pinning_note_home(&inst, lists, CATALOG_PROMPT);
+	assert_string_equal(upstream_list_home(lists, CATALOG_TOOL), "/homes/0123abcd");
+	assert_null(json_object_get(lists, upstream_list_home_key(CATALOG_PROMPT)));
+}
+
 TEST(digests_are_stable)
 {
 	json_auto_t *digest = digest_of("{\"b\": [1, 0.10], \"a\": \"\\u0041\"}");
@@ -250,6 +264,7 @@ int main(void)
 	    cmocka_unit_test(instance_must_list_only_the_pinned_definition),
 	    cmocka_unit_test(read_only_call_waits_until_the_instance_has_listed_its_tools),
 	    cmocka_unit_test(call_that_no_pin_affects_waits_for_no_list),
+	    cmocka_unit_test(home_is_noted_only_for_a_list_that_mentions_it),
 	};
 
 	return RUN_TESTS(tests);
