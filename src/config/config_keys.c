@@ -38,7 +38,7 @@ static const struct config_key core_keys[] = {
 	  .help = "How long a node stays fenced in a minority partition before it shuts down, if force_shutdown is enabled." },
 	{ .name = "force_shutdown", .type = CONFIG_BOOL, .offset = FIELD(force_shutdown),
 	  .default_value = "false", .env = "FORCE_SHUTDOWN",
-	  .help = "If true, a node that is fenced for longer than shutdown_delay exits with code 76. If false, it keeps rejecting requests and only logs that it would have shut down." },
+	  .help = "If true, a node that is fenced for longer than shutdown_delay exits with code 76. If false, it keeps rejecting requests and only logs that it would have shut down. The shutdown is postponed while a quorum is connected but paused or slow." },
 	{ .name = "start_period", .type = CONFIG_DURATION, .offset = FIELD(start_period_ms), .min = 0,
 	  .max = DAY_MS, .default_value = "60", .env = "ERLMCP_START_PERIOD",
 	  .help = "Startup grace period for force_shutdown. The shutdown_delay countdown does not begin until the node has served or this period has elapsed, so the first node to start after a total outage can wait for the others." },
