@@ -113,6 +113,8 @@ def update_copy(tree):
         [str(ROOT / "tools" / "files.sh")], capture_output=True, text=True, check=True
     ).stdout.split("\n")
     wanted = {name for name in listed if name and not name.startswith("test/fuzz/corpus/")}
+    # The source of a library that has no package is not tracked, and Meson unpacks it in the copy.
+    wanted |= {str(path.relative_to(ROOT)) for path in ROOT.glob("subprojects/packagecache/*.gz")}
     for name in wanted:
         source, copy = ROOT / name, tree / name
         if copy.exists() and filecmp.cmp(source, copy, shallow=False):
@@ -121,7 +123,8 @@ def update_copy(tree):
         shutil.copyfile(source, copy)
         shutil.copymode(source, copy)
     for path in tree.rglob("*"):
-        if path.is_file() and str(path.relative_to(tree)) not in wanted:
+        name = str(path.relative_to(tree))
+        if path.is_file() and name not in wanted and not name.startswith("subprojects/"):
             path.unlink()
 
 

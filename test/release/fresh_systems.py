@@ -256,13 +256,10 @@ def test_interrupted_installation(create_system):
 def test_other_distributions(create_system):
     """without a libraft package, and without APT, the demo runs with libraft built from its archive"""
     system = create_system("debian12", "root")
-    system.as_root(
-        f"""echo 'deb-src {mirror()} trixie main' >/etc/apt/sources.list.d/raft.list && apt-get -qq update &&
-        apt-get -qq source --tar-only raft && rm /etc/apt/sources.list.d/raft.list && mkdir subprojects/packagecache &&
-        mv raft_0.22.1.orig.tar.gz subprojects/packagecache/raft-0.22.1.tar.gz && rm -f raft_* &&
-        sed -i s/bookworm/unknown/ /usr/lib/os-release"""
-    )
-    assert "will download and compile" in system.run("tools/deps/static-libraries.sh")
+    system.as_root("sed -i s/bookworm/unknown/ /usr/lib/os-release")  # which has no backports
+    system.run("tools/deps/static-libraries.sh")
+    system.run("test ! -e build/libraft")
+    system.run("test -e subprojects/packagecache/raft-0.22.1.tar.gz")
 
     system.as_root("mv /usr/bin/apt-get /usr/bin/other-package-manager")
     missing = re.findall(r"^  (\S+) +\w+:", system.run("make run", code=2), re.MULTILINE)

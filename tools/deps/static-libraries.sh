@@ -4,18 +4,20 @@
 #
 # The packages come from the machine's own APT mirror, and APT checks their signatures. Each must have
 # the version of its wrap in subprojects/. If no package does, Meson builds the library from that wrap.
-#
-# With --raft-source, it also puts Debian's copy of libraft's source where Meson looks before it downloads.
+# For libraft, this script then puts Debian 13's copy of the source where Meson looks before it
+# downloads. With --raft-source, it always does. Debian's source of llhttp lacks the generated C code.
 set -eu
 cd "$(dirname "$0")/../.."
 . tools/deps/private-apt.sh
 command -v apt-get >/dev/null || exit 0
 
-# Edits of the machine's sources, for Debian 12. Its backports have libraft. Its own llhttp is 8.1.0,
-# which allows request smuggling, but the library of Debian 13 needs nothing from a newer glibc.
+# Edits of the machine's sources, for Debian 12. Its backports have libraft for as long as the mirrors
+# keep them, and Debian 13's libraft needs a newer glibc. Its own llhttp is 8.1.0, which allows request
+# smuggling, but the library of Debian 13 needs nothing from a newer glibc.
 codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release | tr -d '"')
 backports="s/([[:space:]])($codename|(old)*stable)([[:space:]]|\$)/\\1$codename-backports\\4/"
 debian13='s/([[:space:]])(bookworm|(old)+stable)\b/\1trixie/g'
+source_packages='s/^(Types:[[:space:]]*)?deb([[:space:]]|$)/\1deb-src\2/'
 scratch=
 
 start_apt() {
@@ -26,10 +28,33 @@ start_apt() {
 	fi
 }
 
+# select_library NAME sets the variables that describe a library to the other functions.
+select_library() {
+	name=$1
+	stem=${name#lib}
+	package=lib$stem-dev
+	library=lib$stem.a
+	target=${BUILD:-build}/$name
+	source_directory=$(sed -n 's/^directory = //p' "subprojects/$stem.wrap")
+	source_archive=subprojects/packagecache/$source_directory.tar.gz
+	version=${source_directory##*[!0-9.]}
+}
+
+has_source() {
+	[ -e "$source_archive" ] || [ -d "subprojects/$source_directory" ]
+}
+
+has_library_or_source() {
+	[ -e "$target/$library" ] || has_source
+}
+
+# download PACKAGE COMMAND... runs that command of apt-get on the wrap's version of the package.
 download() {
-	offered=$(private_apt apt-cache madison "$package" 2>>"$scratch/log" |
-		awk -v wanted="$version" '{ split($3, part, /[-~+]/) } part[1] == wanted { print $3; exit }')
-	[ -n "$offered" ] && (cd "$scratch" && private_apt apt-get -q download "$package=$offered" >>log 2>&1)
+	wanted=$1
+	shift
+	offered=$(private_apt apt-cache madison "$wanted" 2>>"$scratch/log" |
+		awk -v version="$version" '{ split($3, part, /[-~+]/) } part[1] == version { print $3; exit }')
+	[ -n "$offered" ] && (cd "$scratch" && private_apt apt-get -q "$@" "$wanted=$offered" >>log 2>&1)
 }
 
 unpack() {
@@ -42,54 +67,46 @@ unpack() {
 	mv "$target/$library.new" "$target/$library"
 }
 
-# obtain NAME EDIT tries the machine's sources, and then a copy of them with that edit.
-obtain() {
-	stem=${1#lib}
-	package=lib$stem-dev
-	library=lib$stem.a
-	target=${BUILD:-build}/$1
-	source_directory=$(sed -n 's/^directory = //p' "subprojects/$stem.wrap")
-	version=${source_directory##*[!0-9.]}
-	if [ -e "$target/$library" ] || [ -d "subprojects/$source_directory" ]; then
-		return
-	fi
-	echo "deps: downloading $1 $version"
+# obtain_package EDIT tries the machine's sources, and then a copy of them with that edit.
+obtain_package() {
+	echo "deps: downloading $name $version"
 	[ -n "$scratch" ] || start_apt
 	: >"$scratch/log"
-	for edit in "" "$2"; do
+	for edit in "" "$1"; do
 		use_sources "$edit"
-		if download; then
+		if download "$package" download; then
 			unpack
-			echo "deps: unpacked $1 $offered in $target"
+			echo "deps: unpacked $name $offered in $target"
 			return
 		fi
 	done
+}
+
+report_failure() {
 	print_apt_errors
-	echo "deps: could not get $1 $version from APT, so the build will download and compile its source"
+	echo "deps: could not get $name $version from APT, so the build will download and compile its source"
 }
 
-# Meson verifies the archive against the hash in the wrap.
-obtain_raft_source() {
-	name=$(sed -n 's/^directory = //p' subprojects/raft.wrap)
-	cached=subprojects/packagecache/$name.tar.gz
-	if [ -e "$cached" ] || [ -d "subprojects/$name" ]; then
-		return
-	fi
-	echo "deps: downloading the source of $name"
+# Meson also verifies the archive against the hash in the wrap.
+obtain_source() {
+	echo "deps: downloading Debian's source of $name $version, which the build will compile"
 	[ -n "$scratch" ] || start_apt
-	archive=$scratch/raft_${name#raft-}.orig.tar.gz
-	for edit in "$backports" ""; do
-		use_sources "s/^(Types: *)?deb( |\$)/\\1deb-src\\2/; $edit"
-		(cd "$scratch" && private_apt apt-get -q source --download-only --tar-only raft >>log 2>&1) || :
-		if [ -e "$archive" ]; then
-			mkdir -p subprojects/packagecache
-			mv "$archive" "$cached"
-			return
-		fi
-	done
-	echo "deps: could not get the source of $name from APT, so the build will download it"
+	use_sources "$source_packages; $debian13"
+	if download "$stem" source --download-only --tar-only; then
+		mkdir -p "${source_archive%/*}"
+		cp "$scratch/${stem}_$version.orig.tar.gz" "$source_archive.new"
+		mv "$source_archive.new" "$source_archive"
+	else
+		report_failure
+	fi
 }
 
-obtain libraft "$backports"
-obtain llhttp "$debian13"
-[ "${1:-}" != --raft-source ] || obtain_raft_source
+select_library libraft
+has_library_or_source || obtain_package "$backports"
+if [ ! -e "$target/$library" ] || [ "${1:-}" = --raft-source ]; then
+	has_source || obtain_source
+fi
+
+select_library llhttp
+has_library_or_source || obtain_package "$debian13"
+has_library_or_source || report_failure
