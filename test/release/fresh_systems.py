@@ -209,12 +209,13 @@ def test_commands(create_system, release, kind):
     else:
         summary = system.run("make test")
     reasons = [
-        re.search("namespace|ptrace|IPv6|$", line)[0]
+        re.search("namespace|IPv6|$", line)[0]
         for line in re.findall(r"^skipped: .*", summary, re.MULTILINE)
     ]
-    assert set(reasons) == (
-        {"namespace", "ptrace", "IPv6"} if kind == "container" else set()
-    ), summary[-4000:]
+    assert set(reasons) == ({"namespace", "IPv6"} if kind == "container" else set()), summary[
+        -4000:
+    ]
+    assert ("this host denies ptrace" in summary) == (kind == "container")
     assert system.host_state() == before
     assert system.run("ldd build/demo/src/cmd/erlmcp").count("libraft") == 0
     system.run("test -e build/llhttp/libllhttp.a")
