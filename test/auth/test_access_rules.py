@@ -17,6 +17,7 @@ from catalog import messages, upstream
 from diagnostics import alarms
 from gateway import NO_REVISION, Gateway, apply_edit
 from lab import wait_until
+from rollout import wait_unready
 
 TASKS = {
     "io.modelcontextprotocol/clientCapabilities": {
@@ -347,7 +348,9 @@ def test_rules_are_enforced_on_every_path(revisions):
             node.settings["ERLMCP_MCP_RULES_FILE"] = os.path.join(lab.directory, f"rules{i}.json")
         for node in first, second:
             write_rules(node, OPERATORS, READERS, OWN_TOOLS)
-        lab.serve("files", "vault")
+        lab.start(wait=False)
+        lab.wait_ready(first, second)
+        wait_unready(third, "held_back")  # it has no rules file
 
         alice = team.User(third, "alice", groups="sre").initialize()
         assert names(alice) == [] and "all access is denied" in alarms(third)["rules_invalid"]
