@@ -52,6 +52,7 @@ NOT_CRASHES = {0, *range(os.EX_USAGE, os.EX_CONFIG + 1), -signal.SIGKILL, -signa
 EXIT_LOG_LINES = 20
 
 open_labs = []
+discarded_exits = []
 queried_nodes = contextvars.ContextVar(
     "the nodes that the condition of the innermost wait has queried"
 )
@@ -71,6 +72,14 @@ class NodeExited(AssertionError):
                 [f"{node} exited with {node.process.returncode} while waiting until: {what}", *log]
             )
         )
+
+
+def keep_discarded_exit(unraisable):
+    """Python discards the exception of a signal that arrives during fork(). The next wait raises it."""
+    if unraisable.exc_type is SystemExit:
+        discarded_exits.append(unraisable.exc_value)
+    else:
+        sys.__unraisablehook__(unraisable)
 
 
 def unexpected_exits():
@@ -124,6 +133,8 @@ def wait_until(condition, timeout, what="the condition"):
             last = f" ({reason})"
         finally:
             queried_nodes.reset(outer)
+            if discarded_exits:
+                raise discarded_exits.pop()
         check_exits(exited, what, queried)
         if time.monotonic() > end:
             raise AssertionError(f"timed out after {timeout} s waiting until: {what}{last}")
@@ -561,6 +572,7 @@ class Lab:
         def interrupted(number, _frame):
             raise SystemExit(128 + number)
 
+        sys.unraisablehook = keep_discarded_exit
         for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
             self.handlers[number] = signal.signal(number, interrupted)
 

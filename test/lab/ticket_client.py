@@ -55,6 +55,7 @@ class TicketClient:
         self.caller = Caller(url)
         self.ledger = ledger
         self.numbers = itertools.count(1)
+        self.sent = []  # titles
         self.replies = {}
         self.stopping = threading.Event()
         self.threads = [
@@ -68,6 +69,7 @@ class TicketClient:
 
     def create(self, title, delay=0, **options):
         """Call the tool with the options of Caller.call(). Record and return the reply."""
+        self.sent.append(title)
         self.replies[title] = self.caller.call(TOOL, {"title": title, "delay": delay}, **options)
         return self.replies[title]
 
@@ -87,9 +89,9 @@ class TicketClient:
             thread.join()
 
     def calls(self):
-        """Return every Call, after stop()."""
+        """Return every Call, after stop(). Raises KeyError if a thread died during its call."""
         entries = read_ledger(self.ledger)
         return [
-            Call(title, reply, [entry[0] for entry in entries[title]])
-            for title, reply in self.replies.items()
+            Call(title, self.replies[title], [entry[0] for entry in entries[title]])
+            for title in self.sent
         ]
