@@ -546,7 +546,7 @@ INCIDENTS = {
 
 def promtool(*words):
     if not shutil.which("promtool"):
-        pytest.skip("no promtool here")
+        pytest.skip("promtool is not installed")
     return subprocess.run(
         ["promtool", *words], capture_output=True, text=True, check=False, timeout=200
     )

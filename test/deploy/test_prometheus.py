@@ -33,7 +33,7 @@ class MonitoredCluster:
         if fabric.why_no_namespaces():
             pytest.skip("network namespaces are not allowed here")
         if not shutil.which("prometheus"):
-            pytest.skip("no prometheus here")
+            pytest.skip("prometheus is not installed")
         self.lab = Lab(3)
         servers = os.path.join(self.lab.directory, "servers.json")
         with open(servers, "w", encoding="utf-8") as file:

@@ -37,7 +37,7 @@ def test_unit():
     """systemd-analyze has no complaint about the unit with its drop-ins"""
     analyze = shutil.which("systemd-analyze")
     if not analyze:
-        pytest.skip("no systemd here")
+        pytest.skip("systemd is not installed")
     with tempfile.TemporaryDirectory(prefix="erlmcp-unit-") as directory:
         path = os.path.join(directory, "erlmcp.service")
         program = os.path.join(os.environ["LAB_BUILD"], "src", "cmd", "erlmcp")
@@ -123,7 +123,7 @@ def serve_sandboxed(directory, *units):
 def test_mcp_servers():
     """MCP servers for Node.js run with the drop-in for them, and not without it"""
     if not shutil.which("systemd-analyze") or not shutil.which("node"):
-        pytest.skip("no systemd or no Node.js here")
+        pytest.skip("systemd or Node.js is not installed")
     with tempfile.TemporaryDirectory(prefix="erlmcp-sandbox-") as directory:
         assert "1 tool" in serve_sandboxed(directory, UNIT, SERVERS)
         refused = serve_sandboxed(directory, UNIT)

@@ -86,9 +86,8 @@ def load(users, tool):
             loop.result()
 
 
-@pytest.mark.skipif(
-    KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx"
-)
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+@pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 def test_package_versions_under_load():
     """a mistyped version fails the change and no call, and a correct one is installed once, before it serves"""
     with NpmRegistry() as registry, Gateway(3) as lab:
@@ -124,9 +123,8 @@ def test_package_versions_under_load():
         assert not any(node.log.grep("installing|using the installed") for node in lab.nodes)
 
 
-@pytest.mark.skipif(
-    KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx"
-)
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+@pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 def test_repair_of_a_stuck_installation():
     """an installation that hangs does not delay the trial of its replacement"""
     with NpmRegistry() as stuck, NpmRegistry() as working, Gateway(1) as lab:
@@ -149,9 +147,8 @@ def test_repair_of_a_stuck_installation():
         ) and not lab.log.grep("installed version")
 
 
-@pytest.mark.skipif(
-    KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx"
-)
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+@pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 def test_installation_in_progress():
     """a trial waits for the node's own installation of the same package"""
     with concurrent.futures.ThreadPoolExecutor() as pool, NpmRegistry() as registry, Gateway(
@@ -554,9 +551,8 @@ def test_trial_evicts_nobody():
 
 
 @pytest.mark.timing
-@pytest.mark.skipif(
-    KERNEL_ABI < 2 or not shutil.which("npx"), reason="needs Landlock ABI 2 and npx"
-)
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+@pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 def test_trial_leaves_no_files():
     """only a committed change leaves a package, a home directory and a record of its writable paths"""
     with NpmRegistry() as registry, Gateway(1) as lab:

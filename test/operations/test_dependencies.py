@@ -341,7 +341,8 @@ def test_audit_collector(web, fault):
 
 
 @pytest.mark.timing
-@pytest.mark.skipif(not shutil.which("npx") or KERNEL_ABI < 2, reason="needs npx and Landlock")
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+@pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
 @pytest.mark.parametrize("fault", RESPONSES)
 def test_package_registry(fault):
     """only installations stop, also after a restart"""
