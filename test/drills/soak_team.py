@@ -182,7 +182,7 @@ def operate(lab, stop):
         else:
             leader = lab.leader()
             leader.pause()
-            stop.wait(5)
+            stop.wait(8)  # long enough for an election
             leader.cont()
             counts["pauses"] += 1
     return counts

@@ -275,7 +275,7 @@ def test_idle_timeout():
         a, b, c = lab.ready(web={"url": web.url}).nodes
         # Only the isolated node has the short timeout, so that the others need not hurry.
         a.stop()
-        a.settings["ERLMCP_UPSTREAM_IDLE_TIMEOUT"] = "3"
+        a.settings["ERLMCP_UPSTREAM_IDLE_TIMEOUT"] = "5"  # longer than its lease
         lab.bring_back(a)
         alice, bob = (team.User(a, name).initialize() for name in ("alice", "bob"))
         assert call(bob, a, word="bob") == ["1"]
@@ -293,7 +293,7 @@ def test_idle_timeout():
             )
             lab.isolate(a)
             web.released.set()
-        lab.pass_time(4)  # beyond the idle timeout
+        lab.pass_time(6)  # beyond the idle timeout
         assert call(alice, b) == ["2"]
         assert call(bob, c) == ["1", NOTE]
         lab.heal()

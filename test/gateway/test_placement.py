@@ -24,7 +24,6 @@ class Cluster(Gateway):
                 **entry,
             },
         )
-        # Only the faults that a test injects may make a node unreachable, even on a loaded machine.
         self.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true")
         for index, node in enumerate(self.nodes):
             node.settings["NODE_INDEX"] = str(index)

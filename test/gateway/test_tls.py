@@ -204,6 +204,7 @@ def check_reconnecting(lab):
         assert leader.wait_status()["raft"]["term"] == term, "there was an election"
 
 
+@pytest.mark.default_timeouts(THOROUGH)  # the long form checks that they cause no election
 @pytest.mark.retry_on_stall
 def test_cluster():
     """HTTPS, forwarding, the tools and crash detection work with TLS, and untrusted peers are rejected"""
@@ -211,7 +212,7 @@ def test_cluster():
         3, large={"command": "python3", "args": [SERVER], "prefix": ""}
     ) as lab, lab.on_bridge():
         lab.settings.update(ERLMCP_MCP_ALLOW_ANONYMOUS="true")
-        if not THOROUGH:  # the long form checks that the default timeouts cause no election
+        if not THOROUGH:
             lab.settings.update(ERLMCP_LOG_LEVEL="debug")
         lab.enable_tls()
         one, two, three = lab.serve("large").nodes

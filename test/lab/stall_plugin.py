@@ -18,7 +18,8 @@ TIMEOUTS = {name: os.environ.get(name, value) for name, value in stalls.RELAXED_
 def pytest_runtest_setup(item):
     """Pass the timeouts in the environment, so that they also reach nodes that no Lab starts."""
     os.environ.update(TIMEOUTS)
-    if item.get_closest_marker("default_timeouts"):
+    marker = item.get_closest_marker("default_timeouts")
+    if marker and all(marker.args):
         for name in TIMEOUTS:
             del os.environ[name]
 

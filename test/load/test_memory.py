@@ -25,9 +25,7 @@ from token_cluster import next_event
 
 FLOOD = 100 if THOROUGH else 20
 
-pytestmark = [pytest.mark.timing]
-if THOROUGH:
-    pytestmark.append(pytest.mark.default_timeouts)
+pytestmark = [pytest.mark.timing, pytest.mark.default_timeouts(THOROUGH)]
 
 
 def metric(node, name):
