@@ -351,6 +351,7 @@ def test_rules_are_enforced_on_every_path(revisions):
         lab.start(wait=False)
         lab.wait_ready(first, second)
         wait_unready(third, "held_back")  # it has no rules file
+        lab.wait_listed("files", "vault")
 
         alice = team.User(third, "alice", groups="sre").initialize()
         assert names(alice) == [] and "all access is denied" in alarms(third)["rules_invalid"]

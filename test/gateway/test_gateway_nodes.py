@@ -155,6 +155,7 @@ def frozen_gateway(**settings):
 def test_operations_with_frozen_disk():
     """evaluation, backup and configuration reload work while a frozen disk blocks all storage threads"""
     with frozen_gateway(UV_THREADPOOL_SIZE="1") as lab:
+        lab.wait_listed("good")
         frozen = lab.follower()
         wait_until(lambda: frozen.wait_status().get("revision"), 60, "the file is adopted")
         lab.freeze_disk(frozen)
@@ -178,6 +179,7 @@ def test_operations_with_frozen_disk():
 def test_owner_with_frozen_disk():
     """a reachable owner with a frozen disk rejects requests, and its instance fails over"""
     with frozen_gateway() as lab:
+        lab.wait_listed("good")
         client, frozen = RoamingClient(lab), lab.follower()
         frozen_index, other = lab.nodes.index(frozen), lab.nodes.index(lab.others(frozen)[0])
         assert client.texts(frozen_index, "remember", word="a") == ["a"]

@@ -96,7 +96,7 @@ def test_labs_do_not_share_an_epmd(lab):
 def test_startup_is_complete():
     """every node has its upstream and the revision, although the upstream starts late"""
     late = {"command": "sh", "args": ["-c", 'sleep 2; exec python3 "$0" good', SERVER]}
-    with Gateway(3, late=late).serve() as lab:
+    with Gateway(3, late=late).serve("late") as lab:
         for node in lab.nodes:
             assert node.log.grep("MCP server late: [0-9]+ tool")
             assert node.wait_status()["revision"] == 1

@@ -31,6 +31,10 @@ class EchoCluster(Lab):
                 file,
             )
 
+    def start(self):
+        super().start()
+        self.wait_listed("echo")
+
 
 class Connection:
     """A keep-alive HTTP connection. http.client would cost as much CPU time as the call itself."""

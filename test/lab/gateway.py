@@ -72,12 +72,7 @@ class Gateway(Lab):
         if self.edited_while_stopped:
             self.edited_while_stopped = False
             apply_edit(self.nodes, "servers", self.file)
-        for name in up:
-            wait_until(
-                lambda name=name: self.log.grep(f"MCP server {name}: [0-9]+ tool"),
-                30,
-                f"{name} is up",
-            )
+        self.wait_listed(*up)
         if not self.follows_files and all(map(can_seed, self.nodes)):
             self.seed_revision()
         if self.nodes[0].is_seeded:

@@ -17,6 +17,7 @@ import contextlib
 import contextvars
 import functools
 import http.client
+import itertools
 import json
 import os
 import pathlib
@@ -722,8 +723,8 @@ class Lab:
     def wait_ready(self, *nodes, timeout=WAIT_TIMEOUT_S):
         """Wait until these nodes (default: all) reach every member and are ready for clients.
 
-        A node is in the state "serving" earlier, before it has a state version or has started its
-        upstreams. This avoids /readyz, whose callers a stopping node would take for load balancers.
+        A node is in the state "serving" earlier, before it has a state version. This avoids
+        /readyz, whose callers a stopping node would take for load balancers.
         """
         nodes = [self.node(node) for node in nodes] or self.nodes
 
@@ -732,6 +733,18 @@ class Lab:
             return status.get("state") == "serving" and status["serving"]
 
         wait_until(lambda: all(map(is_ready, nodes)), timeout, f"{nodes} are ready")
+
+    def wait_listed(self, *upstreams):
+        """Wait until every node has the tools of these upstreams.
+
+        Readiness does not imply that, because a new cluster waits only briefly for a slow upstream.
+        """
+        for node, name in itertools.product(self.nodes, upstreams):
+            wait_until(
+                functools.partial(node.log.grep, f"MCP server {name}: [0-9]+ tool"),
+                WAIT_TIMEOUT_S,
+                f"{node} has the tools of {name}",
+            )
 
     def wait_states(self, nodes, wanted, timeout=WAIT_TIMEOUT_S):
         """Wait until each of these nodes (default: all) is in one of these states."""

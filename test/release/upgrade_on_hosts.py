@@ -7,7 +7,6 @@ test/operations/test_upgrade.py has the short form, and test/kubernetes/test_upg
 import collections
 import concurrent.futures
 import contextlib
-import itertools
 import json
 import pathlib
 import re
@@ -61,13 +60,7 @@ class WriteHandler(Handler):
 def start_previous(lab, *upstreams):
     for node in lab.nodes:
         node.release = previous_release()
-    lab.serve()
-    for node, name in itertools.product(lab.nodes, upstreams):
-        wait_until(
-            lambda log=node.log, name=name: log.grep(f"MCP server {name}: [0-9]+ tool"),
-            WAIT_TIMEOUT_S,
-            f"{name} is up",
-        )
+    lab.serve(*upstreams)
 
 
 def install(node, release):
