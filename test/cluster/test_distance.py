@@ -77,7 +77,8 @@ def problems(node, check):
 
 def make_leader(lab, node):
     if lab.leader() is not node:
-        node.admin("cluster", "transfer-leader", node.name)
+        done = node.admin("cluster", "transfer-leader", node.name, code=None)
+        premise(done.returncode == 0, done.output)  # it has only one election timeout
     wait_until(lambda: lab.leader() is node, WAIT_TIMEOUT_S, f"{node} leads")
     wait_ready(*lab.nodes)
 
