@@ -14,7 +14,7 @@ VERSION = "2025-11-25"
 
 
 class Unavailable(AssertionError):
-    """A node responded with 503."""
+    """A node responded with 503, or ended a stream for the client to resume elsewhere."""
 
 
 class EchoCluster(Lab):
@@ -123,7 +123,10 @@ class Session(Client):
     def exchange(self, request):
         headers, content = self.connections[next(self.entries)].post(request, self.session_id)
         self.session_id = self.session_id or headers["mcp-session-id"]
-        return content.rsplit(b"data: ", 1)[-1]
+        data = content.rsplit(b"data: ", 1)[-1]
+        if not data.strip():
+            raise Unavailable(content)
+        return data
 
     def close(self):
         for connection in self.connections.values():
