@@ -91,18 +91,27 @@ static void messages_arrive_in_order_and_urgent_ones_first(void **state)
 {
 	static uint8_t big[3 * 1024 * 1024] = "B";
 	struct fixture *w = *state;
+	struct net_conn *link;
+	bool was_writing;
 
 	node_start(w, 0, 'a', "b", "cookie");
 	node_start(w, 1, 'b', "a", "cookie");
 	AWAIT(w, w->nodes[0].up == 1 && w->nodes[1].up == 1);
 	assert_int_equal(net_send(w->nodes[0].net, "b@127.0.0.1", NET_BULK, big, sizeof big),
 	                 ST_OK);
+	/* Keep the link busy. Otherwise, a delayed ACK could open the send window, and a digit
+	 * would be sent before the urgent message exists. */
+	link = peer_find(w->nodes[0].net, "b@127.0.0.1")->link;
+	was_writing = link->writing;
+	link->writing = true;
 	for (char c = '0'; c <= '9'; c++)
 		assert_int_equal(
 		    net_send(w->nodes[0].net, "b@127.0.0.1", NET_NORMAL, (const uint8_t *)&c, 1),
 		    ST_OK);
 	assert_int_equal(
 	    net_send(w->nodes[0].net, "b@127.0.0.1", NET_URGENT, (const uint8_t *)"!", 1), ST_OK);
+	link->writing = was_writing;
+	link_flush(link);
 	AWAIT(w, w->nodes[1].n_received == 12);
 	assert_memory_equal(w->nodes[1].received, "!0123456789B", 12);
 	assert_int_equal(w->nodes[1].bytes, sizeof big + 11);
