@@ -3,6 +3,7 @@
 import itertools
 import json
 import os
+import re
 import socket
 import sys
 
@@ -123,10 +124,9 @@ class Session(Client):
     def exchange(self, request):
         headers, content = self.connections[next(self.entries)].post(request, self.session_id)
         self.session_id = self.session_id or headers["mcp-session-id"]
-        data = content.rsplit(b"data: ", 1)[-1]
-        if not data.strip():
+        if re.search(rb"retry: \d+\ndata: \n\n$", content):
             raise Unavailable(content)
-        return data
+        return content.rsplit(b"data: ", 1)[-1]
 
     def close(self):
         for connection in self.connections.values():
