@@ -4,7 +4,7 @@ import json
 import os
 import re
 
-from lab import Lab, build_directory, server_path, wait_until
+from lab import STARTUP_POLL_S, Lab, build_directory, server_path, wait_until
 from mcp import PORT
 from stdio_client import StdioClient
 
@@ -107,13 +107,14 @@ class Gateway(Lab):
             first.is_seeded = done.returncode == 0
             return done.returncode in (0, REJECTED)
 
-        wait_until(is_settled, 60, "the first revision")
+        wait_until(is_settled, 60, "the first revision", STARTUP_POLL_S)
 
     def wait_adopted(self):
         wait_until(
             lambda: all(node.wait_status().get("revision") for node in self.nodes),
             60,
             "the files are adopted",
+            STARTUP_POLL_S,
         )
 
     def stdio_client(self):

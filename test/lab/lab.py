@@ -44,6 +44,7 @@ COOKIE = "lab-cookie-7f3a9c1e5b"  # a short one would raise an alarm
 HTTP_PORT = int(os.environ.get("LAB_HTTP_PORT", 8080))
 POLL_S = 0.01
 POLL_MAX_S = 0.2
+STARTUP_POLL_S = 0.15  # a startup takes seconds, and polling would cost more than the nodes
 POLL_BACKOFF = 0.05  # the polling interval, as a share of the time waited so far
 WAIT_TIMEOUT_S = 90  # default timeout, generous enough for a heavily loaded machine
 LONG_S = 20  # longer waits are logged
@@ -108,11 +109,12 @@ def boottime():
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def wait_until(condition, timeout, what="the condition"):
+def wait_until(condition, timeout, what="the condition", poll_s=POLL_S):
     """Poll a condition and return its first true value. On timeout, fail with `what`.
 
     An unresponsive node counts as the condition being false. Most conditions start a process, so
-    the interval grows: a long wait would otherwise take a processor from the nodes.
+    the interval grows: a long wait would otherwise take a processor from the nodes. `poll_s` is the
+    shortest pause between two polls.
     """
     since = time.monotonic()
     end = since + timeout
@@ -140,7 +142,7 @@ def wait_until(condition, timeout, what="the condition"):
         if time.monotonic() > end:
             raise AssertionError(f"timed out after {timeout} s waiting until: {what}{last}")
         interval = min((polled - since) * POLL_BACKOFF, POLL_MAX_S)
-        time.sleep(max(POLL_S, polled + interval - time.monotonic()))
+        time.sleep(max(poll_s, polled + interval - time.monotonic()))
 
 
 def build_directory(build=None):
@@ -732,7 +734,7 @@ class Lab:
             status = node.status()
             return status.get("state") == "serving" and status["serving"]
 
-        wait_until(lambda: all(map(is_ready, nodes)), timeout, f"{nodes} are ready")
+        wait_until(lambda: all(map(is_ready, nodes)), timeout, f"{nodes} are ready", STARTUP_POLL_S)
 
     def wait_listed(self, *upstreams):
         """Wait until every node has the tools of these upstreams.
