@@ -77,7 +77,7 @@ class Gateway(Lab):
             self.seed_revision()
         if self.nodes[0].is_seeded:
             self.wait_adopted()
-            self.wait_ready()
+            self.wait_started()
         return self
 
     def following_files(self):

@@ -698,7 +698,7 @@ class Lab:
         for node in self.nodes:
             node.start()
         if wait:
-            self.wait_ready()
+            self.wait_started()
 
     def node(self, which):
         """Look up a node by object, 1-based number or name."""
@@ -722,17 +722,27 @@ class Lab:
         """Wait until every node is serving and can reach every member."""
         self.wait_states((), ("serving",), timeout)
 
-    def wait_ready(self, *nodes, timeout=WAIT_TIMEOUT_S):
+    def wait_started(self):
+        """Wait until every node is ready, or is held back because it lacks what another has.
+
+        Whether such a node is held back depends on which of them started first.
+        """
+        self.wait_ready(or_reasons=("held_back", "upstream_missing"))
+
+    def wait_ready(self, *nodes, timeout=WAIT_TIMEOUT_S, or_reasons=()):
         """Wait until these nodes (default: all) reach every member and are ready for clients.
 
         A node is in the state "serving" earlier, before it has a state version. This avoids
-        /readyz, whose callers a stopping node would take for load balancers.
+        /readyz, whose callers a stopping node would take for load balancers. A node whose health
+        has one of or_reasons counts as ready.
         """
         nodes = [self.node(node) for node in nodes] or self.nodes
 
         def is_ready(node):
             status = node.status()
-            return status.get("state") == "serving" and status["serving"]
+            if status.get("state") != "serving":
+                return False
+            return status["serving"] or status.get("health", {}).get("reason") in or_reasons
 
         wait_until(lambda: all(map(is_ready, nodes)), timeout, f"{nodes} are ready", STARTUP_POLL_S)
 
