@@ -8,11 +8,13 @@
 #include "mcp/apps.h"
 #include "mcp/definition.h"
 #include "mcp/jsonrpc.h"
+#include "mcp/list_hash.h"
 
 struct entry_list {
 	struct catalog_entry **items; /* sorted by name; each holds a reference */
 	size_t n;
 	size_t cap;
+	uint64_t hash; /* the sum of hash_entry() */
 };
 
 struct catalog {
@@ -74,16 +76,32 @@ void catalog_free(struct catalog *c)
 	free(c);
 }
 
+static uint64_t hash_entry(const struct catalog_entry *entry)
+{
+	return list_hash_bytes(entry->kind, buf_view(&entry->text.json));
+}
+
+uint64_t catalog_hash(const struct catalog *c)
+{
+	uint64_t sum = 0;
+
+	for (size_t kind = 0; kind < CATALOG_KINDS; kind++)
+		sum += c->entries[kind].hash;
+	return sum;
+}
+
 void catalog_remove(struct catalog *c, enum catalog_kind kind, const struct provider *provider)
 {
 	struct entry_list *list = &c->entries[kind];
 	size_t kept = 0;
 
 	for (size_t i = 0; i < list->n; i++) {
-		if (list->items[i]->provider == provider)
+		if (list->items[i]->provider == provider) {
+			list->hash -= hash_entry(list->items[i]);
 			catalog_entry_unref(list->items[i]);
-		else
+		} else {
 			list->items[kept++] = list->items[i];
+		}
 	}
 	list->n = kept;
 }
@@ -294,6 +312,7 @@ static enum status insert_entry(struct entry_list *list, struct catalog_entry *e
 	memmove(list->items + at + 1, list->items + at,
 	        (list->n - at) * sizeof(struct catalog_entry *));
 	list->items[at] = entry;
+	list->hash += hash_entry(entry);
 	list->n++;
 	return ST_OK;
 }

@@ -124,6 +124,9 @@ const struct catalog_entry *catalog_find(const struct catalog *c, enum catalog_k
 const struct catalog_entry *catalog_at(const struct catalog *c, enum catalog_kind kind,
                                        size_t index);
 
+/* Return a hash of the definitions of all entries (mcp/list_hash.h), in constant time. */
+uint64_t catalog_hash(const struct catalog *c);
+
 /* Return the number of entries of the given kind. */
 size_t catalog_count(const struct catalog *c, enum catalog_kind kind);
 /* Return the JSON key that holds entries of this kind in a list result, such as "tools" or

@@ -627,28 +627,68 @@ static void place_item(struct catalog_view *view, struct catalog_item *item, str
 	}
 }
 
-enum status catalog_view_items(struct catalog_view *view, enum catalog_kind kind,
-                               struct catalog_item **ret, size_t *ret_n)
+/* Return whether find_name() could assign one of the source's names to another source. */
+static bool may_lose_names(const struct catalog_view *view, const struct catalog_source *source,
+                           enum catalog_kind kind)
 {
-	struct catalog_item *items;
-	AUTO_BUF scratch = buf_with_limit(SIZE_MAX);
-	size_t n = 1; /* calloc(0) may return NULL */
-
-	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++)
-		n += catalog_count(s->catalog, kind) +
-		     (s->overrides == NULL ? 0 : catalog_count(s->overrides, kind));
-	items = calloc(n, sizeof *items);
-	if (items == NULL)
-		return ST_NOMEM;
-	n = 0;
 	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
 		const struct catalog_entry *entry;
 		size_t position = 0;
 
-		while ((entry = source_next(s, kind, &position)) != NULL) {
-			items[n] = (struct catalog_item){.source = s, .entry = entry};
-			place_item(view, &items[n++], &scratch);
+		if (s->selection != NULL) /* a tool set can give a tool any name */
+			return true;
+		if (s != source && text_starts_with(s->prefix, source->prefix))
+			return true;
+		while (s->name == NULL && (entry = source_next(s, kind, &position)) != NULL) {
+			if (text_starts_with(entry->name, source->prefix))
+				return true;
 		}
+	}
+	return false;
+}
+
+/* Store the listed entries of the source in items, and return their number. */
+static size_t collect_items(struct catalog_view *view, struct catalog_source *source,
+                            enum catalog_kind kind, struct catalog_item *items)
+{
+	/* Most prefixes are unique, and their names need not be compared with every source. */
+	struct catalog_view alone = {.sources = source, .n = 1};
+	const bool has_rivals =
+	    (RESOURCE_KINDS & 1U << kind) != 0 || may_lose_names(view, source, kind);
+	struct catalog_view *rivals = has_rivals ? view : &alone;
+	AUTO_BUF scratch = buf_with_limit(SIZE_MAX);
+	const struct catalog_entry *entry;
+	size_t position = 0;
+	size_t n = 0;
+
+	while ((entry = source_next(source, kind, &position)) != NULL) {
+		struct catalog_item item = {.source = source, .entry = entry};
+
+		if (view->is_listed != NULL && !view->is_listed(view->is_listed_arg, source, entry))
+			continue;
+		place_item(rivals, &item, &scratch);
+		items[n++] = item;
+	}
+	return n;
+}
+
+enum status catalog_view_items(struct catalog_view *view, enum catalog_kind kind,
+                               struct catalog_item **ret, size_t *ret_n)
+{
+	struct catalog_item *items;
+	size_t n = 1; /* malloc(0) may return NULL */
+
+	for (const struct catalog_source *s = view->sources; s < view->sources + view->n; s++)
+		n += catalog_count(s->catalog, kind) +
+		     (s->overrides == NULL ? 0 : catalog_count(s->overrides, kind));
+	items = malloc(n * sizeof *items);
+	if (items == NULL)
+		return ST_NOMEM;
+	n = 0;
+	for (struct catalog_source *s = view->sources; s < view->sources + view->n; s++) {
+		if (view->is_source_listed == NULL ||
+		    view->is_source_listed(view->is_listed_arg, s))
+			n += collect_items(view, s, kind, items + n);
 	}
 	*ret = items;
 	*ret_n = n;
@@ -773,9 +813,7 @@ enum status catalog_view_list(struct catalog_view *view, enum catalog_kind kind,
 	cursor = cursor == NULL ? "" : cursor + strlen(cursor_prefix);
 	for (size_t i = 0; i < n; i++) {
 		if (items[i].prefix != NULL &&
-		    compare_joined(items[i].prefix, items[i].name, cursor, "") > 0 &&
-		    (view->is_listed == NULL ||
-		     view->is_listed(view->is_listed_arg, items[i].source, items[i].entry)))
+		    compare_joined(items[i].prefix, items[i].name, cursor, "") > 0)
 			items[visible++] = items[i];
 	}
 	qsort(items, visible, sizeof *items, compare_items);

@@ -77,13 +77,15 @@ struct catalog_view {
 	 * longer match, and the URIs given to the client are qualified as a precaution. */
 	size_t budget;
 	struct catalog_access access;
-	/* Return whether catalog_view_list() includes an entry. NULL includes all. */
+	/* Return whether lists may include any entry of a source. NULL includes all. */
+	bool (*is_source_listed)(const void *arg, const struct catalog_source *source);
+	/* Return whether lists include an entry of such a source. NULL includes all. */
 	bool (*is_listed)(const void *arg, const struct catalog_source *source,
 	                  const struct catalog_entry *entry);
 	/* Called for each entry that catalog_view_list() appends, in order. May be NULL. */
 	void (*on_listed)(const void *arg, const struct catalog_source *source,
 	                  const struct catalog_entry *entry);
-	const void *is_listed_arg; /* passed to both */
+	const void *is_listed_arg; /* passed to all three */
 };
 
 /* The result of a lookup. Pointers are borrowed from the view and from the name looked up. */
@@ -136,7 +138,7 @@ struct catalog_item {
 	const struct catalog_source *rival;
 };
 
-/* Collect the entries of one kind from all sources, in source order. On success, the caller frees
+/* Collect the listed entries of one kind, in source order. On success, the caller frees
  * *ret, whose *ret_n items borrow from the view. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status catalog_view_items(struct catalog_view *view, enum catalog_kind kind,
                                        struct catalog_item **ret, size_t *ret_n);

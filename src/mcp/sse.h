@@ -6,7 +6,8 @@
  *
  * STREAM and NUMBER identify an event in one of the session's streams. PROGRESS is the last
  * progress value sent, which is not replicated; a call that is retried on another node suppresses
- * lower values. SUFFIX gives distinct IDs to the same position, because some clients give up after
+ * lower values. On a session's standalone stream, it is the version of the client's lists instead.
+ * SUFFIX gives distinct IDs to the same position, because some clients give up after
  * five events with the same ID. */
 #ifndef MCP_SSE_H
 #define MCP_SSE_H

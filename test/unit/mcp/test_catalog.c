@@ -98,6 +98,48 @@ TEST(lists_are_sorted_and_paginated_by_size)
 	catalog_free(c);
 }
 
+static unsigned entries_checked;
+
+static bool is_first_source(const void *arg, const struct catalog_source *source)
+{
+	return source == arg;
+}
+
+static bool count_entry(const void *arg, const struct catalog_source *source,
+                        const struct catalog_entry *entry)
+{
+	(void)arg;
+	(void)source;
+	(void)entry;
+	entries_checked++;
+	return true;
+}
+
+TEST(sources_that_are_not_listed_cost_no_checks_but_keep_their_names)
+{
+	struct catalog *db = catalog_of(CATALOG_PROMPT, "own prod_write x");
+	struct catalog *own = catalog_of(CATALOG_PROMPT, "db_own");
+	struct catalog *prod = catalog_of(CATALOG_PROMPT, "write");
+	struct catalog_source sources[] = {{.name = "db", .prefix = "db_", .catalog = db},
+	                                   {.name = "prod", .prefix = "prod_", .catalog = prod}};
+	struct catalog_view view = {.sources = sources,
+	                            .n = 2,
+	                            .is_source_listed = is_first_source,
+	                            .is_listed = count_entry,
+	                            .is_listed_arg = sources};
+	char cursor[64] = "";
+
+	assert_string_equal(list_page(&view, CATALOG_PROMPT, cursor), "db_own db_prod_write db_x");
+	assert_int_equal(entries_checked, 3);
+	sources[1].prefix = "db_prod_";
+	assert_string_equal(list_page(&view, CATALOG_PROMPT, cursor), "db_own db_x");
+	sources[1] = (struct catalog_source){.prefix = "", .catalog = own};
+	assert_string_equal(list_page(&view, CATALOG_PROMPT, cursor), "db_prod_write db_x");
+	catalog_free(db);
+	catalog_free(own);
+	catalog_free(prod);
+}
+
 TEST(names_belong_to_the_longest_prefix_then_the_first_source)
 {
 	struct catalog *db = catalog_of(CATALOG_PROMPT, "prod_write prod_own x");
@@ -381,6 +423,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 	    cmocka_unit_test(lists_are_sorted_and_paginated_by_size),
+	    cmocka_unit_test(sources_that_are_not_listed_cost_no_checks_but_keep_their_names),
 	    cmocka_unit_test(names_belong_to_the_longest_prefix_then_the_first_source),
 	    cmocka_unit_test(qualified_skill_waits_for_its_upstream_to_start),
 	    cmocka_unit_test(overlapping_templates_are_qualified),
