@@ -6,6 +6,7 @@
 
 #include "lib/base/budget.h"
 #include "lib/base/json_text.h"
+#include "mcp/list_hash.h"
 #include "mcp/payload.h"
 #include "mcp/skill.h"
 #include "upstream/catalog/entries.h"
@@ -41,6 +42,14 @@ struct upstream_catalog {
 	bool report_pending;                     /* a change has not been logged yet */
 	int64_t changed_ms;                      /* when report_pending was set */
 	bool slow_start_logged;
+
+	/* Derived from lists by summarize_lists(), because every request needs them. */
+	unsigned known_kinds;
+	bool has_resources;
+	bool has_skills;
+
+	json_t *hashed_entry; /* the configuration from which entry_hash was computed; owned */
+	uint64_t entry_hash;
 };
 
 /* Returns false if out of memory. */
@@ -76,6 +85,7 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 	if (catalog == NULL)
 		return;
 	json_decref(catalog->lists);
+	json_decref(catalog->hashed_entry);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_decref(catalog->notes[false][kind]);
 		json_decref(catalog->notes[true][kind]);
@@ -151,6 +161,15 @@ static unsigned unknown_kinds(const json_t *lists)
 	if (capabilities_of(lists) != NULL && !skill_extension_is_declared(capabilities_of(lists)))
 		kinds &= ~(1U << CATALOG_SKILL);
 	return kinds;
+}
+
+static void summarize_lists(struct upstream_catalog *catalog)
+{
+	const json_t *capabilities = capabilities_of(catalog->lists);
+
+	catalog->known_kinds = ALL_LISTS & ~unknown_kinds(catalog->lists);
+	catalog->has_resources = json_object_get(capabilities, "resources") != NULL;
+	catalog->has_skills = skill_extension_is_declared(capabilities);
 }
 
 static const char *handshake_version(const json_t *lists)
@@ -263,6 +282,7 @@ static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_c
 		up->catalog->has_changed = true;
 		up->pins_reviewed = false;
 	}
+	summarize_lists(up->catalog);
 	return changed;
 }
 
@@ -393,6 +413,7 @@ bool upstream_sync_lists(struct upstream *up, json_t *lists)
 	if (up->removed) { /* it may be added again, and these lists are not delivered twice */
 		json_decref(up->catalog->lists);
 		up->catalog->lists = json_incref(lists);
+		summarize_lists(up->catalog);
 		return false;
 	}
 	if (is_outdated_placeholder(up, lists)) {
@@ -414,6 +435,7 @@ void upstream_inherit_lists(struct upstream *up, const struct upstream *from)
 		return;
 	json_decref(up->catalog->lists);
 	up->catalog->lists = json_deep_copy(from->catalog->lists);
+	summarize_lists(up->catalog);
 }
 
 void upstream_rebuild_catalog(struct upstream *up)
@@ -512,23 +534,22 @@ struct page_qualifier upstream_page_qualifier(const struct upstream *up)
 
 static struct catalog_source source_of(struct upstream *up, bool merged)
 {
-	const json_t *capabilities = capabilities_of(up->catalog->lists);
-	const unsigned unknown = unknown_kinds(up->catalog->lists);
+	const unsigned unknown = ALL_LISTS & ~up->catalog->known_kinds;
 
-	return (struct catalog_source){
-	    .name = up->config->name,
-	    .prefix = merged ? up->config->prefix : "",
-	    .uri_prefix = merged ? upstream_uri_prefix(up) : NULL,
-	    .pages = merged ? upstream_page_qualifier(up) : (struct page_qualifier){.prefix = NULL},
-	    .catalog = up->catalog->entries,
-	    .unknown_kinds = unknown,
-	    .starting = unknown != 0 && upstream_is_starting(up),
-	    .added_later = merged && up->added_later,
-	    .serves_unlisted = json_object_get(capabilities, "resources") != NULL,
-	    .has_skills = skill_extension_is_declared(capabilities),
-	    .provider = &up->provider,
-	    .allows_uri = allows_uri,
-	    .hides_tool = hides_tool};
+	return (struct catalog_source){.name = up->config->name,
+	                               .prefix = merged ? up->config->prefix : "",
+	                               .uri_prefix = merged ? upstream_uri_prefix(up) : NULL,
+	                               .pages = merged ? upstream_page_qualifier(up)
+	                                               : (struct page_qualifier){.prefix = NULL},
+	                               .catalog = up->catalog->entries,
+	                               .unknown_kinds = unknown,
+	                               .starting = unknown != 0 && upstream_is_starting(up),
+	                               .added_later = merged && up->added_later,
+	                               .serves_unlisted = up->catalog->has_resources,
+	                               .has_skills = up->catalog->has_skills,
+	                               .provider = &up->provider,
+	                               .allows_uri = allows_uri,
+	                               .hides_tool = hides_tool};
 }
 
 struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
@@ -679,6 +700,19 @@ void upstream_trim_overrides(struct upstream *up, int64_t now_ms)
 	QUEUE_EACH (const struct upstream, other, &up->set->upstreams, link)
 		caches += other != up && other->catalog->override_cache != NULL;
 	override_cache_trim(&up->catalog->override_cache, budget->stats.limit / caches, now_ms);
+}
+
+uint64_t upstream_hash_entry(struct provider *provider)
+{
+	struct upstream *up = (struct upstream *)provider;
+	struct upstream_catalog *catalog = up->catalog;
+
+	if (catalog->hashed_entry != up->config->entry) {
+		json_decref(catalog->hashed_entry);
+		catalog->hashed_entry = json_incref(up->config->entry);
+		catalog->entry_hash = list_hash_json(0, up->config->entry);
+	}
+	return catalog->entry_hash;
 }
 
 const struct catalog *upstream_entries(const struct upstream *up)

@@ -109,6 +109,10 @@ const char *upstream_endpoint_prefix(const struct upstream *up, const char *endp
 struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
                                       const char *endpoint);
 
+/* Return a hash of an upstream's entry in the configuration (mcp/list_hash.h). It must not be
+ * revealed, because the entry may contain secrets. */
+uint64_t upstream_hash_entry(struct provider *provider);
+
 /* Turn a view from upstream_set_view() into that of a 2026-07-28 client. Apply overrides next. This
  * asks for the upstreams' companions if for_client is set. */
 void upstream_view_select_sessionless(struct catalog_view *view, bool for_client);
