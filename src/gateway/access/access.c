@@ -7,6 +7,7 @@
 
 #include "auth/identity/caller.h"
 #include "gateway/access/rules.h"
+#include "gateway/access/selection_cache.h"
 #include "gateway/access/tool_check.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
@@ -26,6 +27,7 @@ struct access {
 	char error[LOAD_ERROR_MAX]; /* why the last load failed, or empty */
 	bool error_changed;         /* since the last report */
 	bool rules_changed;
+	struct selection_cache selections;
 	json_t *verdicts; /* under these rules: a boolean for each digest of a question; owned */
 	json_t *compared_status; /* upstream_set_catalog_status() at the last comparison; owned */
 	char ineffective[FRONTEND_LOG_MAX]; /* what that comparison found, or empty */
@@ -47,6 +49,7 @@ static void replace_rules(struct access *a, struct access_rules *rules)
 {
 	if (rules_differ(rules, a->rules))
 		a->rules_changed = true;
+	selection_cache_clear(&a->selections);
 	if (a->rules != a->deny_all)
 		access_rules_free(a->rules);
 	a->rules = rules;
@@ -184,6 +187,11 @@ const uint8_t *access_digest(const struct gateway *gw)
 	return gw->access->rules == NULL ? none : access_rules_digest(gw->access->rules);
 }
 
+bool access_has_unreported_change(const struct gateway *gw)
+{
+	return gw->access->rules_changed;
+}
+
 bool access_tick(struct gateway *gw)
 {
 	const bool changed = gw->access->rules_changed;
@@ -210,6 +218,11 @@ void access_describe_rules(const struct gateway *gw, char *ret, size_t cap)
 bool access_has_rules(const struct gateway *gw)
 {
 	return gw->access->rules != NULL;
+}
+
+static const struct access_rules *rules_for(const struct gateway *gw, const struct caller *caller)
+{
+	return selection_cache_find(&gw->access->selections, gw->access->rules, caller);
 }
 
 static const char *find_prefix(const struct gateway *gw, const char *upstream)
@@ -262,15 +275,24 @@ bool access_check(const struct gateway *gw, const struct caller *caller,
 	struct access_target prefixed = *target;
 
 	prefixed.prefix = access_has_rules(gw) ? find_prefix(gw, target->upstream) : NULL;
-	return access_rules_check(gw->access->rules, caller, &prefixed, ret);
+	return access_rules_check(rules_for(gw, caller), caller, &prefixed, ret);
+}
+
+bool access_allows_entry(const struct gateway *gw, const struct caller *caller,
+                         const struct catalog_source *source, enum catalog_kind kind,
+                         const char *name)
+{
+	struct access_target target = {.kind = kind, .upstream = source->name, .name = name};
+
+	if (source->provider != NULL)
+		target.prefix = upstream_prefix(source->provider);
+	return access_rules_allow(rules_for(gw, caller), caller, &target);
 }
 
 static bool allows_in_view(const struct catalog_access *access, const struct catalog_source *source,
                            enum catalog_kind kind, const char *name)
 {
-	return access_allows(
-	    access->rules, access->caller,
-	    &(struct access_target){.kind = kind, .upstream = source->name, .name = name});
+	return access_allows_entry(access->rules, access->caller, source, kind, name);
 }
 
 void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
@@ -281,7 +303,13 @@ void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
 
 bool access_allows_some(const struct gateway *gw, const struct caller *caller, const char *upstream)
 {
-	return access_rules_allow_some(gw->access->rules, caller, upstream);
+	return access_rules_allow_some(rules_for(gw, caller), caller, upstream);
+}
+
+uint64_t access_hash_grants(const struct gateway *gw, const struct caller *caller,
+                            const char *upstream)
+{
+	return access_rules_hash_grants(rules_for(gw, caller), caller, upstream);
 }
 
 bool access_explain(const struct gateway *gw, const struct caller *caller,
@@ -304,7 +332,7 @@ json_t *access_list_groups(const struct gateway *gw, const struct user_identity 
 
 bool access_is_operator(const struct gateway *gw, const struct caller *caller)
 {
-	return access_rules_is_operator(gw->access->rules, caller);
+	return access_rules_is_operator(rules_for(gw, caller), caller);
 }
 
 const json_t *access_document(const struct gateway *gw)

@@ -8,12 +8,14 @@
 
 #include "lib/base/cursor.h"
 #include "lib/base/json.h"
+#include "mcp/catalog.h"
 
 struct access;
 struct access_target;
 struct buf;
 struct caller;
 struct catalog_access;
+struct catalog_source;
 struct gateway;
 struct user_identity;
 
@@ -29,6 +31,8 @@ void access_free(struct access *access);
 
 /* Update the alarms on every gateway tick. Returns true once after the rules have changed. */
 bool access_tick(struct gateway *gw);
+/* Return whether the next access_tick() will return true. */
+bool access_has_unreported_change(const struct gateway *gw);
 
 /* Put a borrowed document in force, and return whether it is valid. source names its file or
  * revision or, if document is NULL, says why it cannot be read. A failure raises an alarm and keeps
@@ -50,6 +54,11 @@ bool access_allows(const struct gateway *gw, const struct caller *caller,
 /* Like access_allows(), with the text of access_rules_check() in ret. */
 bool access_check(const struct gateway *gw, const struct caller *caller,
                   const struct access_target *target, struct buf *ret);
+/* Like access_allows(), for the source's own name or URI of an entry, or for all of its entries of
+ * that kind if name is NULL. */
+bool access_allows_entry(const struct gateway *gw, const struct caller *caller,
+                         const struct catalog_source *source, enum catalog_kind kind,
+                         const char *name);
 /* Make a catalog view follow the rules for the caller, which must outlive it. */
 void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
                           struct catalog_access *ret);
@@ -57,6 +66,9 @@ void access_apply_to_view(const struct gateway *gw, const struct caller *caller,
  * upstream is NULL. */
 bool access_allows_some(const struct gateway *gw, const struct caller *caller,
                         const char *upstream);
+/* Like access_rules_hash_grants(), for the rules in force. */
+uint64_t access_hash_grants(const struct gateway *gw, const struct caller *caller,
+                            const char *upstream);
 /* Like access_rules_explain(), for the rules in force. Also reports a failed load. */
 bool access_explain(const struct gateway *gw, const struct caller *caller,
                     const struct access_target *target, struct buf *ret);

@@ -14,6 +14,7 @@
 #include "lib/base/spelling.h"
 #include "lib/base/text.h"
 #include "mcp/ambiguity.h"
+#include "mcp/list_hash.h"
 #include "mcp/schema.h"
 #include "mcp/schema_lint.h"
 
@@ -56,19 +57,25 @@ static const struct {
 };
 
 struct rule {
-	const json_t *values[RULE_KEYS];   /* borrowed from the file; NULL if absent or false */
-	const json_t *local_groups;        /* the file's top-level "groups", or NULL */
-	const struct caller *selected_for; /* see access_rules_select(); only compared */
-	json_t *arguments;                 /* the schema in the file, or NULL */
-	struct schema *schema;             /* compiled from it; owned unless selected_for is set */
+	const json_t *values[RULE_KEYS]; /* borrowed from the file; NULL if absent or false */
+	const json_t *local_groups;      /* the file's top-level "groups", or NULL */
+	json_t *arguments;               /* the schema in the file, or NULL */
+	struct schema *schema;           /* compiled from it; owned */
+	uint64_t names_hash;             /* of the patterns for tools, prompts and resources */
 };
 
 struct access_rules {
 	json_t *file;
 	uint8_t digest[ACCESS_DIGEST_BYTES];
+	struct rule *parsed; /* owned; NULL in a selection, whose rules are all for its caller */
 	size_t n;
-	struct rule rules[];
+	const struct rule *rules[];
 };
+
+static size_t size_with_rules(size_t n)
+{
+	return sizeof(struct access_rules) + n * sizeof(struct rule *);
+}
 
 /* --- Parsing --------------------------------------------------------------------------------- */
 
@@ -219,6 +226,8 @@ static bool parse_rule(struct rule *rule, json_t *object, char error[ACCESS_ERRO
 		return invalid(
 		    error, "\"upstreams\" is missing: list upstream names, \"" ACCESS_OWN_PROVIDERS
 		           "\" for the node's own tools, or \"*\" for all");
+	for (enum rule_key key = KEY_TOOLS; key <= KEY_RESOURCES; key++)
+		rule->names_hash = list_hash_json(rule->names_hash, rule->values[key]);
 	rule->arguments = json_object_get(object, "arguments");
 	return rule->arguments == NULL || compile_arguments(rule, error);
 }
@@ -286,19 +295,23 @@ enum status access_rules_parse(json_t *file, struct access_rules **ret,
 	if (!check_top_level(file, error) || !check_groups(json_object_get(file, "groups"), error))
 		return ST_INVALID;
 	(void)invalid(error, "out of memory");
-	rules = calloc(1, sizeof *rules + json_array_size(list) * sizeof rules->rules[0]);
+	rules = calloc(1, size_with_rules(json_array_size(list)));
 	if (rules == NULL)
 		return ST_NOMEM;
 	rules->file = json_incref(file);
-	for (; rules->n < json_array_size(list); rules->n++) {
-		rules->rules[rules->n].local_groups = json_object_get(file, "groups");
-		if (parse_rule(&rules->rules[rules->n], json_array_get(list, rules->n), problem))
+	rules->parsed = calloc(json_array_size(list) + 1, sizeof *rules->parsed);
+	for (; rules->parsed != NULL && rules->n < json_array_size(list); rules->n++) {
+		struct rule *rule = &rules->parsed[rules->n];
+
+		rules->rules[rules->n] = rule;
+		rule->local_groups = json_object_get(file, "groups");
+		if (parse_rule(rule, json_array_get(list, rules->n), problem))
 			continue;
 		(void)invalid(error, "rule %zu: %s", rules->n + 1, problem);
 		access_rules_free(rules);
 		return ST_INVALID;
 	}
-	if (!compute_digest(rules)) {
+	if (rules->parsed == NULL || !compute_digest(rules)) {
 		access_rules_free(rules);
 		return ST_NOMEM;
 	}
@@ -310,10 +323,9 @@ void access_rules_free(struct access_rules *rules)
 {
 	if (rules == NULL)
 		return;
-	for (size_t i = 0; i < rules->n; i++) {
-		if (rules->rules[i].selected_for == NULL)
-			schema_free(rules->rules[i].schema);
-	}
+	for (size_t i = 0; rules->parsed != NULL && i < rules->n; i++)
+		schema_free(rules->parsed[i].schema);
+	free(rules->parsed);
 	json_decref(rules->file);
 	free(rules);
 }
@@ -421,24 +433,29 @@ static enum verdict match_caller(const struct rule *rule, const struct caller *c
 bool access_rules_apply_to(const struct access_rules *rules, size_t index,
                            const struct caller *caller)
 {
-	return match_caller(&rules->rules[index], caller) == GRANTED;
+	return rules->parsed == NULL || match_caller(rules->rules[index], caller) == GRANTED;
 }
 
 struct access_rules *access_rules_select(const struct access_rules *rules,
                                          const struct caller *caller)
 {
-	struct access_rules *own =
-	    rules == NULL ? NULL : calloc(1, sizeof *own + rules->n * sizeof own->rules[0]);
+	struct access_rules *own = rules == NULL ? NULL : calloc(1, size_with_rules(rules->n));
+	struct access_rules *smaller;
 
 	if (own == NULL)
 		return NULL;
 	own->file = json_incref(rules->file);
 	for (size_t i = 0; i < rules->n; i++) {
-		own->rules[own->n] = rules->rules[i];
-		if (match_caller(&rules->rules[i], caller) == GRANTED)
-			own->rules[own->n++].selected_for = caller;
+		if (access_rules_apply_to(rules, i, caller))
+			own->rules[own->n++] = rules->rules[i];
 	}
-	return own;
+	smaller = realloc(own, size_with_rules(own->n));
+	return smaller == NULL ? own : smaller;
+}
+
+size_t access_rules_selection_bytes(const struct access_rules *selection)
+{
+	return size_with_rules(selection->n);
 }
 
 static bool names_upstream(const struct rule *rule, const char *upstream)
@@ -517,17 +534,14 @@ static enum verdict match_target(const struct rule *rule, const struct access_ta
 bool access_rules_cover(const struct access_rules *rules, size_t index,
                         const struct access_target *target)
 {
-	return match_target(&rules->rules[index], target) == GRANTED;
+	return match_target(rules->rules[index], target) == GRANTED;
 }
 
 /* Test everything but the arguments. */
-static enum verdict match_rule(const struct rule *rule, const struct caller *caller,
-                               const struct access_target *t)
+static bool rule_matches(const struct access_rules *rules, size_t index,
+                         const struct caller *caller, const struct access_target *t)
 {
-	const enum verdict verdict =
-	    rule->selected_for == caller ? GRANTED : match_caller(rule, caller);
-
-	return verdict == GRANTED ? match_target(rule, t) : verdict;
+	return access_rules_apply_to(rules, index, caller) && access_rules_cover(rules, index, t);
 }
 
 /* Return whether the target's arguments satisfy a rule's schema, or else append the reason to ret,
@@ -560,9 +574,9 @@ static size_t find_constrained_grant(const struct access_rules *rules, const str
 	size_t work_left = 0;
 
 	for (size_t i = 0; i < rules->n; i++) {
-		const struct rule *rule = &rules->rules[i];
+		const struct rule *rule = rules->rules[i];
 
-		if (rule->schema == NULL || match_rule(rule, caller, t) != GRANTED)
+		if (rule->schema == NULL || !rule_matches(rules, i, caller, t))
 			continue;
 		if (violations != NULL && violations->len >= VIOLATIONS_TEXT_MAX)
 			violations = NULL;
@@ -584,22 +598,18 @@ static bool needs_operator(const struct access_target *t)
 	return is_command_tool && t->name != NULL && text_starts_with(t->name, "erlmcp_");
 }
 
-static bool grants_operator_role(const struct rule *rule, const struct caller *caller)
-{
-	return rule->values[KEY_OPERATOR] != NULL && match_caller(rule, caller) == GRANTED;
-}
-
 /* Return the index of the first rule that grants the target or, if it is NULL, the operator role.
  * Rules without "arguments" come first. Returns rules->n if there is none. */
 static size_t find_grant(const struct access_rules *rules, const struct caller *caller,
                          const struct access_target *t, struct buf *violations)
 {
 	for (size_t i = 0; i < rules->n; i++) {
-		const struct rule *rule = &rules->rules[i];
+		const struct rule *rule = rules->rules[i];
 
-		if (t == NULL && grants_operator_role(rule, caller))
+		if (t == NULL && rule->values[KEY_OPERATOR] != NULL &&
+		    access_rules_apply_to(rules, i, caller))
 			return i;
-		if (t != NULL && rule->schema == NULL && match_rule(rule, caller, t) == GRANTED)
+		if (t != NULL && rule->schema == NULL && rule_matches(rules, i, caller, t))
 			return i;
 	}
 	return t == NULL ? rules->n : find_constrained_grant(rules, caller, t, violations);
@@ -632,18 +642,31 @@ bool access_rules_allow_some(const struct access_rules *rules, const struct call
                              const char *upstream)
 {
 	for (size_t i = 0; rules != NULL && i < rules->n; i++) {
-		if (match_caller(&rules->rules[i], caller) == GRANTED &&
-		    names_upstream(&rules->rules[i], upstream))
+		if (access_rules_apply_to(rules, i, caller) &&
+		    names_upstream(rules->rules[i], upstream))
 			return true;
 	}
 	return rules == NULL;
+}
+
+uint64_t access_rules_hash_grants(const struct access_rules *rules, const struct caller *caller,
+                                  const char *upstream)
+{
+	uint64_t sum = 0;
+
+	for (size_t i = 0; rules != NULL && i < rules->n; i++) {
+		if (access_rules_apply_to(rules, i, caller) &&
+		    names_upstream(rules->rules[i], upstream))
+			sum += rules->rules[i]->names_hash;
+	}
+	return sum;
 }
 
 /* --- Explanations ---------------------------------------------------------------------------- */
 
 static void put_rule_label(struct buf *b, const struct access_rules *rules, size_t i)
 {
-	const char *name = json_string_value(rules->rules[i].values[KEY_NAME]);
+	const char *name = json_string_value(rules->rules[i]->values[KEY_NAME]);
 
 	buf_printf(b, "  rule %zu", i + 1);
 	if (name != NULL)
@@ -685,8 +708,10 @@ static void explain_denial(const struct access_rules *rules, const struct caller
 	size_t others = 0;
 
 	for (size_t i = 0; i < rules->n; i++) {
-		const enum verdict verdict = match_rule(&rules->rules[i], caller, t);
+		enum verdict verdict = match_caller(rules->rules[i], caller);
 
+		if (verdict == GRANTED)
+			verdict = match_target(rules->rules[i], t);
 		others += verdict == OTHER_CALLER;
 		if (verdict == OTHER_CALLER)
 			continue;
@@ -697,11 +722,11 @@ static void explain_denial(const struct access_rules *rules, const struct caller
 			buf_printf(b, " does not cover \"%s\"\n",
 			           t->upstream == NULL ? ACCESS_OWN_PROVIDERS : t->upstream);
 		else if (verdict == GRANTED)
-			explain_arguments(&rules->rules[i], t, b);
+			explain_arguments(rules->rules[i], t, b);
 		else if (verdict == OTHER_KIND)
 			buf_printf(b, " grants no %s\n", key_name(key_of_kind(t->kind)));
 		else
-			explain_name(rules->rules[i].values[key_of_kind(t->kind)], t, b);
+			explain_name(rules->rules[i]->values[key_of_kind(t->kind)], t, b);
 	}
 	if (others == rules->n)
 		buf_printf(b, "  no rule applies to this caller\n");
@@ -726,7 +751,7 @@ bool access_rules_explain(const struct access_rules *rules, const struct caller 
 	} else if (allowed) {
 		put_rule_label(ret, rules, grant);
 		buf_printf(ret, " grants %s%s\n", admin ? "the operator role" : "it",
-		           rules->rules[grant].schema != NULL && target->arguments == NULL
+		           rules->rules[grant]->schema != NULL && target->arguments == NULL
 		               ? ", but only with some arguments: check them with --arguments"
 		               : "");
 	} else if (admin) {

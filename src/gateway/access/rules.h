@@ -76,6 +76,14 @@ bool access_rules_cover(const struct access_rules *rules, size_t index,
 struct access_rules *access_rules_select(const struct access_rules *rules,
                                          const struct caller *caller);
 
+/* Return the memory that a result of access_rules_select() takes. */
+size_t access_rules_selection_bytes(const struct access_rules *selection);
+
+/* Return a hash of the names that the caller is granted at the upstream, which is NULL for the
+ * node's own providers. It does not depend on other rules, their order or their "arguments". */
+uint64_t access_rules_hash_grants(const struct access_rules *rules, const struct caller *caller,
+                                  const char *upstream);
+
 /* Return whether the caller may use the target. */
 bool access_rules_allow(const struct access_rules *rules, const struct caller *caller,
                         const struct access_target *target);

@@ -323,14 +323,6 @@ static struct resolution resolve_method(const struct gateway *gw, const struct c
 
 /* --- Access rules ---------------------------------------------------------------------------- */
 
-static bool may_use(const struct gateway *gw, const struct caller *caller,
-                    const struct catalog_source *source, enum catalog_kind kind, const char *name)
-{
-	return access_allows(
-	    gw, caller,
-	    &(struct access_target){.kind = kind, .upstream = source->name, .name = name});
-}
-
 /* An upstream may accept spellings of a name that an exclusion does not match, so only a caller who
  * may use every tool or prompt can use an unlisted one. The same goes for a completion that could
  * refer to either a prompt or a template. */
@@ -342,11 +334,11 @@ static bool may_use_target(const struct gateway *gw, const struct caller *caller
 
 	if (t->is_completion && by_name &&
 	    json_object_get(json_object_get(params, "ref"), "uri") != NULL &&
-	    !may_use(gw, caller, found->source, CATALOG_RESOURCE, NULL))
+	    !access_allows_entry(gw, caller, found->source, CATALOG_RESOURCE, NULL))
 		return false;
 	if (by_name && resolved && found->entry == NULL)
-		return may_use(gw, caller, found->source, t->kind, NULL);
-	return may_use(gw, caller, found->source, t->kind, found->name);
+		return access_allows_entry(gw, caller, found->source, t->kind, NULL);
+	return access_allows_entry(gw, caller, found->source, t->kind, found->name);
 }
 
 /* Give a result the error that an unknown target of the same kind has. */
@@ -408,7 +400,7 @@ static bool uses_listed_skills(const struct gateway *gw, const struct catalog_cl
 	return client->endpoint == NULL ||
 	       (only != NULL && only->has_skills &&
 	        !(may_pass_through(only->provider, method) &&
-	          may_use(gw, client->caller, only, CATALOG_METHOD, method)));
+	          access_allows_entry(gw, client->caller, only, CATALOG_METHOD, method)));
 }
 
 static struct resolution resolve(const struct gateway *gw, const struct catalog_client *client,

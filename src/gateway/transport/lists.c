@@ -42,6 +42,15 @@ static struct access_target listed_target(const struct catalog_source *source,
 	                              .name = entry->name};
 }
 
+/* The operator role grants some of the node's own tools without naming their source. */
+static bool is_source_listed(const void *arg, const struct catalog_source *source)
+{
+	const struct mcp_request *request = arg;
+
+	return source->name == NULL ||
+	       access_allows_some(request->gateway, request->caller, source->name);
+}
+
 static bool is_listed(const void *arg, const struct catalog_source *source,
                       const struct catalog_entry *entry)
 {
@@ -52,7 +61,8 @@ static bool is_listed(const void *arg, const struct catalog_source *source,
 	if ((request->session.capabilities & CLIENT_CAP_APPS) == 0 && entry->kind == CATALOG_TOOL &&
 	    capabilities_tool_is_app_only(entry->definition))
 		return false;
-	return access_allows(request->gateway, request->caller, &target);
+	return access_allows_entry(request->gateway, request->caller, source, target.kind,
+	                           target.name);
 }
 
 static void label_entry(const void *arg, const struct catalog_source *source,
@@ -75,6 +85,7 @@ void lists_send(struct response *response, enum catalog_kind kind)
 	AUTO_BUF result = buf_with_limit(SIZE_MAX);
 	enum status st;
 
+	view.is_source_listed = is_source_listed;
 	view.is_listed = is_listed;
 	view.on_listed = label_entry;
 	view.is_listed_arg = response->request;
