@@ -6,6 +6,9 @@ enum {
 	/* A connection that was opened or used this recently may have a request in flight. */
 	SETTLE_US = 50000,
 	SLOW_REQUEST_US = 1000000, /* a request this old is at risk of missing the deadline */
+	STREAM_BATCH = 100,        /* listening streams that are ended in one tick */
+	STREAM_BATCHES_MAX = 50,
+	STREAM_DEADLINE_MARGIN_US = 1000000,
 };
 
 /* The client requests in progress. A request is late if it arrived after DRAIN_NOTICE_US. */
@@ -88,8 +91,9 @@ static void set_phase(struct frontend *f, enum drain_phase phase)
 	}
 }
 
-/* End the listening streams properly. Clients report a broken connection as an error. */
-static void end_listening_streams(struct frontend *f)
+/* End up to `max` listening streams properly, and return whether none is left. Clients report a
+ * broken connection as an error. */
+static bool end_listening_streams(struct frontend *f, size_t max)
 {
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
 		QUEUE_EACH (struct frontend_client, c, &f->clients[i], link) {
@@ -97,10 +101,22 @@ static void end_listening_streams(struct frontend *f)
 
 			if (!c->listening)
 				continue;
+			if (max-- == 0)
+				return false;
 			frontend_abandon_response(f, connection);
 			frontend_end_stream(f, connection);
 		}
 	}
+	return true;
+}
+
+/* Thousands of clients should not arrive at the other nodes at once. The number of batches is
+ * limited, because clients without a load balancer come back to this node. */
+static size_t next_stream_batch(struct frontend_drain *d, int64_t now_us)
+{
+	const bool is_urgent = d->status.deadline_us - now_us < STREAM_DEADLINE_MARGIN_US;
+
+	return is_urgent || ++d->stream_batches > STREAM_BATCHES_MAX ? SIZE_MAX : STREAM_BATCH;
 }
 
 static void close_when_idle(struct frontend *f, const struct request_count *count)
@@ -119,7 +135,8 @@ static void close_when_idle(struct frontend *f, const struct request_count *coun
 	if (count->now_us - d->busy_us < SETTLE_US &&
 	    http_server_expects_request(f->http, count->now_us - SETTLE_US))
 		return;
-	end_listening_streams(f);
+	if (!end_listening_streams(f, next_stream_batch(d, count->now_us)))
+		return;
 	http_server_disconnect_all(f->http);
 	set_phase(f, DRAIN_CLOSED);
 }
