@@ -12,6 +12,7 @@
 #include "gateway/call/subscriber.h"
 #include "gateway/call/timeout.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/queue_watch.h"
 
 enum {
 	/* A longer interval between ticks means that this process was paused, which says nothing
@@ -48,8 +49,17 @@ static int64_t client_delay_us(const struct gateway_call *call)
 	return delay_us < DELAY_MIN_US ? 0 : delay_us;
 }
 
+/* The awaited reply may have reached this node already. If the quorum is really lost, the node is
+ * fenced, or the replica fails the write. */
+static bool replies_are_queued(const struct gateway_call *call)
+{
+	return frontend_message_delay_us(call->gateway->frontend) >= QUEUE_WATCH_DELAY_US;
+}
+
 static void wait_for_commit(struct gateway_call *call, int64_t elapsed_us)
 {
+	if (replies_are_queued(call))
+		return;
 	if (call->waits.commit_us == 0)
 		gateway_call_shorten_commit_wait(call, client_delay_us(call));
 	call->waits.commit_us += elapsed_us;
@@ -72,7 +82,8 @@ static int64_t executor_grace_us(const struct gateway_call *call)
  * every tick, because it also declines while the call is changing hands. */
 static void wait_for_executor(struct gateway_call *call, int64_t elapsed_us)
 {
-	call->waits.executor_us += elapsed_us;
+	if (!replies_are_queued(call))
+		call->waits.executor_us += elapsed_us;
 	if (call->waits.executor_us >= executor_grace_us(call)) {
 		gateway_call_claim(call, call->journal.owner, call->journal.claims, true);
 		gateway_call_shorten_commit_wait(call, call->waits.executor_us);

@@ -228,18 +228,27 @@ static bool is_standalone(void *arg, uint64_t connection)
 	return c != NULL && c->standalone;
 }
 
+int64_t frontend_message_delay_us(const struct frontend *f)
+{
+	/* Messages also wait for a loop that is blocked, which is not overload. */
+	if (frontend_replica_stall_us(f) > 0)
+		return 0;
+	return (int64_t)loop_thread_queue_delay_ms(f->thread) * 1000;
+}
+
+int64_t frontend_queue_delay_us(const struct frontend *f)
+{
+	return http_server_queue_delay_us(f->http) + frontend_message_delay_us(f);
+}
+
 static void watch_queues(struct frontend *f)
 {
 	static const char detail[] =
 	    "this node receives more requests than it can serve, so calls are slow. Look for a "
 	    "runaway client (`erlmcp-admin in-flight`), or give the nodes more CPU";
-	int64_t delay_us = http_server_queue_delay_us(f->http);
-	bool queuing;
+	const bool queuing =
+	    queue_watch_sample(&f->queue_watch, frontend_now_us(f), frontend_queue_delay_us(f));
 
-	/* Messages also wait for a loop that is blocked, which is not overload. */
-	if (frontend_replica_stall_us(f) == 0)
-		delay_us += (int64_t)loop_thread_queue_delay_ms(f->thread) * 1000;
-	queuing = queue_watch_sample(&f->queue_watch, frontend_now_us(f), delay_us);
 	frontend_set_alarm(f, ALARM_QUEUING, queuing ? detail : NULL);
 }
 
