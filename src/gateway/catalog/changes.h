@@ -12,6 +12,7 @@
 #ifndef GATEWAY_CATALOG_CHANGES_H
 #define GATEWAY_CATALOG_CHANGES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "lib/base/cursor.h"
@@ -42,6 +43,13 @@ void catalog_changes_free(struct catalog_changes *changes);
 
 /* Publish waiting changes, and start following the stream unless a read is already pending. */
 void catalog_changes_tick(struct gateway *gw);
+
+/* Return the number of the last event of the change stream that this node has applied. */
+uint64_t catalog_changes_position(const struct gateway *gw);
+
+/* Return whether an event after that position may have announced a list change to a recipient (see
+ * below). That includes the events that this node has not seen. */
+bool catalog_changes_may_affect(const struct gateway *gw, uint64_t position, json_int_t recipient);
 
 /* Return the value of "session" or "principal" for the first eight bytes of such an ID. */
 json_int_t catalog_change_recipient(const uint8_t *id);

@@ -19,7 +19,7 @@ static void on_stream_events(struct replica_request *follow, const struct ipc_re
 	const bool uses_event_ids =
 	    response->names_session || mcp_supports_resumption(response->version);
 	struct cursor events = cursor_of(reply->bytes, reply->len);
-	struct sse_event_id position = {0, listener->cursor.after, -1};
+	struct sse_event_id position = change_listener_event_id(listener);
 	struct bytes_view event;
 	INPUT_SCOPE(request_source(response->request));
 
@@ -33,7 +33,9 @@ static void on_stream_events(struct replica_request *follow, const struct ipc_re
 	} else {
 		/* An event ID and a delay make the client resume on another node. */
 		if (reply->outcome == IPC_REJECTED && mcp_supports_priming(response->version))
-			response_send_event(response, &position, UNAVAILABLE_RETRY_MIN_MS,
+			response_send_event(response, &position,
+			                    UNAVAILABLE_RETRY_MIN_MS +
+			                        listeners_reconnect_jitter_ms(response->gateway),
 			                    (struct bytes_view){NULL, 0});
 		response_close(response);
 		return;
@@ -64,13 +66,19 @@ static void on_stream_gap(struct replica_request *follow, uint64_t after)
 	frontend_read_events(response->gateway->frontend, follow, &listener->cursor);
 }
 
-/* Nodes announce a revision only on open streams, and nothing records which one a client has seen.
- * A client that gets no event IDs reconnects just as it connects for the first time. */
-static bool may_have_missed_revision(const struct mcp_request *request)
+/* Nodes announce changes only on open streams. A client without priming events may have received no
+ * event ID, and then reconnects just as it connects for the first time. */
+static bool may_have_missed_change(const struct change_listener *listener,
+                                   struct ipc_session stored)
 {
-	return revision_current(request->gateway).number > 1 &&
-	       (request->last_event.progress > GET_NOT_RESUMED ||
-	        (!request->legacy_sse && !mcp_supports_priming(request->session.version)));
+	const struct mcp_request *request = listener->response->request;
+
+	if (request->last_event.progress > GET_NOT_RESUMED)
+		return !change_listener_is_current(listener, &request->last_event);
+	if (request->legacy_sse) /* this request has created the session */
+		return false;
+	return !mcp_supports_priming(request->session.version) ||
+	       revision_replaced_ms(request->gateway) > stored.created_ms;
 }
 
 /* A session has one such stream on a node. The client has disconnected from the previous one, or no
@@ -78,8 +86,7 @@ static bool may_have_missed_revision(const struct mcp_request *request)
 static void open_session_stream(struct response *response, struct ipc_session stored)
 {
 	const struct mcp_request *request = response->request;
-	const struct sse_event_id position = {0, request->last_event.number, -1};
-	const bool is_outdated = may_have_missed_revision(request);
+	struct sse_event_id position;
 	struct change_listener *listener =
 	    change_listener_of_session(response->gateway, &request->session.id);
 
@@ -89,15 +96,18 @@ static void open_session_stream(struct response *response, struct ipc_session st
 	listener = change_listener_open(response, NULL);
 	if (listener == NULL)
 		return;
+	listener->cursor.stream = MCP_STREAM_SESSION;
+	listener->cursor.after = request->last_event.number;
+	if (may_have_missed_change(listener, stored))
+		change_listener_invalidate_lists(listener);
+	position = change_listener_event_id(listener);
 	if (request->legacy_sse)
 		legacy_sse_send_endpoint(response, &position);
 	else if (mcp_supports_priming(response->version))
-		response_send_event(response, &position, SSE_RETRY_MS,
+		response_send_event(response, &position,
+		                    SSE_RETRY_MS + listeners_reconnect_jitter_ms(response->gateway),
 		                    (struct bytes_view){NULL, 0});
-	if (is_outdated)
-		change_listener_announce_lists(listener);
-	listener->cursor.stream = MCP_STREAM_SESSION;
-	listener->cursor.after = position.number;
+	listeners_announce(response->gateway);
 	listener->follow.on_reply = on_stream_events;
 	listener->follow.on_gap = on_stream_gap;
 	frontend_read_events(response->gateway->frontend, &listener->follow, &listener->cursor);

@@ -21,6 +21,12 @@ enum {
 	REFRESH_SCAN_US = 15000000,
 	RESTORE_RETRY_US = 1000000,
 	TRIM_BYTES_MIN = 64 << 10, /* less is not worth a write */
+	/* A client responds to a notification by fetching its lists, which can be megabytes. */
+	ANNOUNCEMENTS_PER_TICK = 5,
+	BUSY_QUEUE_DELAY_US = 50000, /* if requests wait this long, a tick has one announcement */
+	REVIEWS_PER_TICK = 100,
+	RECONNECTS_PER_STEP = 100,
+	RECONNECT_STEP_MS = 100,
 };
 
 struct listeners {
@@ -28,9 +34,15 @@ struct listeners {
 	struct queue by_session[GATEWAY_BUCKETS]; /* those without a filter */
 	bool unflushed; /* a listener has yet to read or restore its subscriptions */
 	int64_t scanned_us;
+	size_t count;
+	struct queue unreviewed;
+	struct queue unannounced;
+	unsigned announcements_left; /* until the next tick */
 };
 
-static void send_notification(struct change_listener *listener, const char *method, json_t *params)
+/* id may be NULL. Takes ownership of params, which may also be NULL. */
+static void send_notification(struct change_listener *listener, const struct sse_event_id *id,
+                              const char *method, json_t *params)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
@@ -43,8 +55,7 @@ static void send_notification(struct change_listener *listener, const char *meth
 	}
 	rpc_put_request(&text, NULL, method, params);
 	if (buf_status(&text) == ST_OK)
-		response_send_event(listener->response, NULL, -1,
-		                    (struct bytes_view){text.base, text.len});
+		response_send_event(listener->response, id, -1, buf_view(&text));
 }
 
 /* Return whether the client may use an entry of an upstream, which is NULL for the node's own
@@ -162,7 +173,7 @@ static void notify_subscription(struct change_listener *listener, struct bytes_v
 	    json_object_get(listener->changed_uris, ANY_TARGET) == NULL)
 		return;
 	if (may_use_target(listener, target))
-		send_notification(listener, "notifications/resources/updated",
+		send_notification(listener, NULL, "notifications/resources/updated",
 		                  json_pack("{s:s%}", "uri", (const char *)uri.at, uri.len));
 }
 
@@ -264,6 +275,173 @@ static void collect_changed_uri(struct change_listener *listener, const char *up
 		    listener->changed_uris, (const char *)target.base, target.len, json_true());
 }
 
+/* --- List changes ---------------------------------------------------------------------------- */
+
+static const struct {
+	const char *list;
+	const char *wanted;
+	const char *method;
+} lists[] = {
+    {"tools", "toolsListChanged", "notifications/tools/list_changed"},
+    {"prompts", "promptsListChanged", "notifications/prompts/list_changed"},
+    {"resources", "resourcesListChanged", "notifications/resources/list_changed"},
+};
+
+enum { LISTS = sizeof lists / sizeof lists[0], ALL_LISTS = (1U << LISTS) - 1 };
+
+/* Return the bit for a change's "list", or 0 if it names none of the above. */
+static unsigned list_bit(const char *list)
+{
+	for (size_t i = 0; list != NULL && i < LISTS; i++) {
+		if (strcmp(lists[i].list, list) == 0)
+			return 1U << i;
+	}
+	return 0;
+}
+
+static uint32_t current_digest(const struct change_listener *listener)
+{
+	const struct mcp_request *request = listener->response->request;
+
+	return list_version_digest(listener->gateway, request->caller,
+	                           request_endpoint_name(request));
+}
+
+struct sse_event_id change_listener_event_id(const struct change_listener *listener)
+{
+	struct sse_event_id id = {.number = listener->cursor.after, .progress = -1};
+
+	if (listener->unannounced == 0)
+		id.progress = list_version_encode(listener->version);
+	return id;
+}
+
+bool change_listener_is_current(const struct change_listener *listener,
+                                const struct sse_event_id *last_event)
+{
+	const struct gateway *gw = listener->gateway;
+	const json_int_t session = catalog_change_recipient(listener->cursor.session.bytes);
+	const json_int_t principal = (json_int_t)listener->response->principal;
+	struct list_version seen;
+
+	if (!list_version_decode(last_event->progress, catalog_changes_position(gw), &seen))
+		return false;
+	return seen.digest == listener->version.digest &&
+	       !catalog_changes_may_affect(gw, seen.position, session) &&
+	       !catalog_changes_may_affect(gw, seen.position, principal);
+}
+
+/* Only the last notification has the new version, in case the connection breaks before it. */
+static void send_list_changes(struct change_listener *listener, unsigned changed)
+{
+	const struct response *response = listener->response;
+	const bool uses_ids =
+	    listener->filter == NULL &&
+	    (response->names_session || mcp_supports_resumption(response->version));
+	struct sse_event_id id;
+
+	listener->version.position = catalog_changes_position(listener->gateway);
+	id = change_listener_event_id(listener);
+	for (size_t i = 0; i < LISTS; i++) {
+		const bool has_id = uses_ids && changed >> i == 1;
+
+		if ((changed & 1U << i) == 0)
+			continue;
+		if (listener->filter == NULL || json_get_bool(listener->filter, lists[i].wanted))
+			send_notification(listener, has_id ? &id : NULL, lists[i].method, NULL);
+	}
+}
+
+/* A listener keeps its place in the queue, so that frequent changes starve nobody. */
+static void announce_later(struct change_listener *listener, unsigned changed)
+{
+	if (listener->unannounced == 0) {
+		queue_remove(&listener->turn_link);
+		queue_push(&listener->gateway->listeners->unannounced, &listener->turn_link);
+	}
+	listener->unannounced |= listener->needs_review ? ALL_LISTS : changed;
+	listener->needs_review = false;
+}
+
+void change_listener_invalidate_lists(struct change_listener *listener)
+{
+	announce_later(listener, ALL_LISTS);
+}
+
+void listeners_announce(struct gateway *gw)
+{
+	struct listeners *listeners = gw->listeners;
+
+	/* A digest must not cover new rules before the listener has been compared with them. */
+	if (access_has_unreported_change(gw))
+		return;
+	for (; listeners->announcements_left > 0; listeners->announcements_left--) {
+		struct change_listener *listener =
+		    QUEUE_FIRST(struct change_listener, &listeners->unannounced, turn_link);
+		unsigned changed;
+
+		if (listener == NULL)
+			return;
+		changed = listener->unannounced;
+		queue_remove(&listener->turn_link);
+		listener->unannounced = 0;
+		listener->version.digest = current_digest(listener);
+		send_list_changes(listener, changed);
+	}
+}
+
+void listeners_review_lists(struct gateway *gw)
+{
+	QUEUE_EACH (struct change_listener, listener, &gw->listeners->all, link) {
+		/* If these rules undo the previous ones, the client may have listed in between. */
+		if (listener->needs_review || listener->unannounced != 0) {
+			announce_later(listener, ALL_LISTS);
+			continue;
+		}
+		listener->needs_review = true;
+		queue_push(&gw->listeners->unreviewed, &listener->turn_link);
+	}
+}
+
+static void review_next_listeners(struct listeners *listeners)
+{
+	for (unsigned i = 0; i < REVIEWS_PER_TICK; i++) {
+		struct change_listener *listener =
+		    QUEUE_FIRST(struct change_listener, &listeners->unreviewed, turn_link);
+
+		if (listener == NULL)
+			return;
+		queue_remove(&listener->turn_link);
+		listener->needs_review = false;
+		if (current_digest(listener) != listener->version.digest)
+			announce_later(listener, ALL_LISTS);
+	}
+}
+
+/* A node knows nothing of the changes before its start. With an old position, every client that
+ * moves to it during a rolling restart would be told to fetch its lists. */
+static void advance_position(struct change_listener *listener)
+{
+	const uint64_t position = catalog_changes_position(listener->gateway);
+	struct sse_event_id id;
+
+	if (listener->filter != NULL || !mcp_supports_priming(listener->response->version))
+		return;
+	if (listener->response->names_session || listener->version.position == position)
+		return;
+	listener->version.position = position;
+	id = change_listener_event_id(listener);
+	response_send_event(listener->response, &id, -1, (struct bytes_view){NULL, 0});
+}
+
+/* --- Delivering changes ---------------------------------------------------------------------- */
+
+static bool has_one_recipient(const json_t *change)
+{
+	return json_object_get(change, "session") != NULL ||
+	       json_object_get(change, "principal") != NULL;
+}
+
 /* Return whether a change of an upstream, which may be NULL, can be visible in the tool set. */
 static bool affects_tool_set(const struct gateway *gw, const char *tool_set, const char *upstream,
                              const char *list)
@@ -292,6 +470,9 @@ static bool is_recipient(const struct change_listener *listener, const json_t *c
 
 	if (json_object_get(change, "all") != NULL)
 		return true;
+	if (principal != NULL &&
+	    (uint64_t)json_integer_value(principal) != listener->response->principal)
+		return false;
 	if (changed_set != NULL)
 		return tool_set != NULL && strcmp(tool_set, changed_set) == 0;
 	if (tool_set != NULL &&
@@ -307,15 +488,13 @@ static bool is_recipient(const struct change_listener *listener, const json_t *c
 		return listener->filter == NULL &&
 		       json_integer_value(session) ==
 		           catalog_change_recipient(listener->cursor.session.bytes);
-	return principal == NULL ||
-	       (uint64_t)json_integer_value(principal) == listener->response->principal;
+	return true;
 }
 
 /* An unknown notification from a shared instance could be about anything that it serves. */
 static bool may_receive_unknown(const struct change_listener *listener, const json_t *change)
 {
-	return json_object_get(change, "session") != NULL ||
-	       json_object_get(change, "principal") != NULL ||
+	return has_one_recipient(change) ||
 	       may_use(listener, json_opt_str(change, "upstream"), CATALOG_METHOD, NULL);
 }
 
@@ -332,22 +511,6 @@ static void send_task_message(struct change_listener *listener, const json_t *ch
 		response_send_event(listener->response, NULL, -1,
 		                    (struct bytes_view){(const uint8_t *)json_string_value(text),
 		                                        json_string_length(text)});
-}
-
-static const struct {
-	const char *list;
-	const char *wanted;
-	const char *method;
-} lists[] = {
-    {"tools", "toolsListChanged", "notifications/tools/list_changed"},
-    {"prompts", "promptsListChanged", "notifications/prompts/list_changed"},
-    {"resources", "resourcesListChanged", "notifications/resources/list_changed"},
-};
-
-void change_listener_announce_lists(struct change_listener *listener)
-{
-	for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
-		send_notification(listener, lists[i].method, NULL);
 }
 
 /* On /mcp, the client could not tell which upstream an unknown notification is from. */
@@ -373,14 +536,18 @@ static void notify_client(struct change_listener *listener, const json_t *change
 		schedule_restore(listener, 0);
 	if (method != NULL && listener->filter == NULL && may_receive_unknown(listener, change) &&
 	    is_attributable(listener, method))
-		send_notification(listener, method, json_incref(json_object_get(change, "params")));
+		send_notification(listener, NULL, method,
+		                  json_incref(json_object_get(change, "params")));
 	if (uri != NULL || json_object_get(change, "resources") != NULL)
 		collect_changed_uri(listener, json_opt_str(change, "upstream"), uri);
-	for (size_t i = 0; list != NULL && i < sizeof lists / sizeof lists[0]; i++) {
-		if (strcmp(lists[i].list, list) == 0 &&
-		    (listener->filter == NULL || json_get_bool(listener->filter, lists[i].wanted)))
-			send_notification(listener, lists[i].method, NULL);
-	}
+	if (list_bit(list) == 0)
+		return;
+	/* A client's own lists usually change because of its own call, so it is waiting for them.
+	 */
+	if (has_one_recipient(change))
+		send_list_changes(listener, list_bit(list));
+	else
+		announce_later(listener, list_bit(list));
 }
 
 /* A session's stream is found by its ID, so that its changes cost other listeners nothing. */
@@ -409,6 +576,8 @@ enum status listeners_new(struct gateway *gw)
 	if (gw->listeners == NULL)
 		return ST_NOMEM;
 	queue_init(&gw->listeners->all);
+	queue_init(&gw->listeners->unreviewed);
+	queue_init(&gw->listeners->unannounced);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
 		queue_init(&gw->listeners->by_session[i]);
 	return ST_OK;
@@ -451,6 +620,7 @@ static void refresh_sessions(struct gateway *gw, int64_t now_us)
 	gw->listeners->scanned_us = now_us;
 	QUEUE_EACH (struct change_listener, listener, &gw->listeners->all, link) {
 		trim_delivered(listener);
+		advance_position(listener);
 		if (listener->filter != NULL ||
 		    now_us - listener->refreshed_us < SESSION_REFRESH_US)
 			continue;
@@ -462,7 +632,11 @@ static void refresh_sessions(struct gateway *gw, int64_t now_us)
 void listeners_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
+	const bool is_busy = frontend_queue_delay_us(gw->frontend) >= BUSY_QUEUE_DELAY_US;
 
+	review_next_listeners(gw->listeners);
+	gw->listeners->announcements_left = is_busy ? 1 : ANNOUNCEMENTS_PER_TICK;
+	listeners_announce(gw);
 	if (gw->listeners->unflushed)
 		flush_listeners(gw);
 	if (now_us - gw->listeners->scanned_us >= REFRESH_SCAN_US)
@@ -475,6 +649,8 @@ static void free_listener(struct cleanup *cleanup)
 
 	queue_remove(&listener->link);
 	queue_remove(&listener->session_link);
+	queue_remove(&listener->turn_link);
+	listener->gateway->listeners->count--;
 	frontend_cancel_request(listener->gateway->frontend, &listener->follow);
 	frontend_cancel_request(listener->gateway->frontend, &listener->session_read);
 	notice_group_cancel(&listener->notices);
@@ -494,6 +670,7 @@ static struct queue *session_bucket(const struct gateway *gw, const struct sessi
 struct change_listener *change_listener_open(struct response *response, json_t *filter)
 {
 	struct change_listener *listener = calloc(1, sizeof *listener);
+	struct frontend *frontend = response->gateway->frontend;
 
 	if (listener == NULL) {
 		request_send_unavailable(response_detach(response), NULL, ST_NOMEM);
@@ -503,19 +680,26 @@ struct change_listener *change_listener_open(struct response *response, json_t *
 	listener->gateway = response->gateway;
 	listener->filter = json_incref(filter);
 	listener->cursor.session = response->request->session.id;
-	listener->refreshed_us = frontend_now_us(response->gateway->frontend);
+	/* Streams that arrive together after a failover should not renew their sessions together.
+	 */
+	listener->refreshed_us = frontend_now_us(frontend) -
+	                         (int64_t)(frontend_random(frontend) % (SESSION_REFRESH_US / 2));
+	listener->version.digest = current_digest(listener);
+	listener->version.position = catalog_changes_position(response->gateway);
 	listener->cleanup.run = free_listener;
 	notice_group_init(&listener->notices);
 	response->source = &listener->cleanup;
 	response->request->client.listening = true;
 	queue_push(&response->gateway->listeners->all, &listener->link);
+	response->gateway->listeners->count++;
 	queue_init(&listener->session_link);
+	queue_init(&listener->turn_link);
 	response_start_sse(response);
 	if (filter == NULL)
 		queue_push(session_bucket(response->gateway, &listener->cursor.session),
 		           &listener->session_link);
 	else
-		send_notification(listener, "notifications/subscriptions/acknowledged",
+		send_notification(listener, NULL, "notifications/subscriptions/acknowledged",
 		                  json_pack("{s:O}", "notifications", filter));
 	catalog_changes_tick(response->gateway);
 	return listener;
@@ -531,6 +715,13 @@ struct change_listener *change_listener_of_session(const struct gateway *gw,
 			return listener;
 	}
 	return NULL;
+}
+
+int listeners_reconnect_jitter_ms(const struct gateway *gw)
+{
+	const size_t steps = 1 + gw->listeners->count / RECONNECTS_PER_STEP;
+
+	return (int)(frontend_random(gw->frontend) % steps) * RECONNECT_STEP_MS;
 }
 
 size_t listeners_count_targets(const struct gateway *gw, uint64_t principal)

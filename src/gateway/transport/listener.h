@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "gateway/catalog/changes.h"
+#include "gateway/catalog/list_version.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/outbox.h"
 #include "gateway/transport/request.h"
@@ -38,6 +39,12 @@ struct change_listener {
 	struct notice_group notices; /* subscriptions on their way to instances */
 	int64_t restore_us;          /* when to send the subscriptions again, or 0 */
 	bool restoring;              /* session_read is for that purpose */
+
+	struct list_version version; /* of the lists, as of the client's last notification */
+	unsigned
+	    unannounced;   /* a bit for each changed list that the client has yet to be told of */
+	bool needs_review; /* the rules have changed, possibly not for this client */
+	struct queue turn_link; /* in the queue for either, of which at most one is set */
 };
 
 /* Set gw->listeners, which must be passed to free() after the loop has stopped. Returns ST_OK or
@@ -47,7 +54,12 @@ CHECKED enum status listeners_new(struct gateway *gw);
 /* Passes changes on to the listeners. */
 extern const struct change_observer listeners_observer;
 
-/* Renew the sessions of listeners, and retry failed reads. Called on every tick. */
+/* After a change of the rules, notify the clients whose lists it may affect, over the next ticks.
+ */
+void listeners_review_lists(struct gateway *gw);
+
+/* Announce changed lists to the next few clients, renew the sessions of listeners, and retry failed
+ * reads. Called on every tick. */
 void listeners_tick(struct gateway *gw);
 
 /* Switch the response to SSE and send change notifications on it until it ends. filter is an object
@@ -64,8 +76,23 @@ void change_listener_subscribe(struct change_listener *listener, json_t *targets
  * They may have lost some while the session had no listener that could have been asked. */
 void change_listener_restore(struct change_listener *listener, struct ipc_session session);
 
-/* Tell the client of a session's stream that its tools, prompts and resources may have changed. */
-void change_listener_announce_lists(struct change_listener *listener);
+/* Return whether the lists of a session's client are still as they were when it received the event
+ * with this ID, on any node. */
+bool change_listener_is_current(const struct change_listener *listener,
+                                const struct sse_event_id *last_event);
+
+/* Queue notifications that the client's tools, prompts and resources may have changed. */
+void change_listener_invalidate_lists(struct change_listener *listener);
+
+/* Send as many queued notifications as the current tick still allows. */
+void listeners_announce(struct gateway *gw);
+
+/* Return the ID for an event at the cursor of a session's stream. */
+struct sse_event_id change_listener_event_id(const struct change_listener *listener);
+
+/* Return a random addition to a reconnection delay, in milliseconds, so that this node's listeners
+ * would not all arrive at the other nodes at once. It is 0 if there are few. */
+int listeners_reconnect_jitter_ms(const struct gateway *gw);
 
 /* Return the session's stream on this node, or NULL. */
 struct change_listener *change_listener_of_session(const struct gateway *gw,

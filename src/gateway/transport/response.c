@@ -99,7 +99,8 @@ void response_start_sse(struct response *response)
 static void send_tagged_event(struct response *response, const struct sse_event_id *position,
                               const char *tag, int retry_ms, struct bytes_view data)
 {
-	const bool priming = data.len == 0; /* needs a unique ID for a position already sent */
+	/* Priming events and list changes need a unique ID for a position already sent. */
+	const bool may_repeat = data.len == 0 || (position != NULL && position->stream == 0);
 	struct frontend *f = response->gateway->frontend;
 	char salt[SESSION_ID_STR_SIZE] = "";
 	char id[SSE_EVENT_ID_MAX];
@@ -107,7 +108,7 @@ static void send_tagged_event(struct response *response, const struct sse_event_
 
 	if (response->names_session)
 		session_id_format(&response->request->session.id, salt);
-	else if (priming)
+	else if (may_repeat)
 		(void)snprintf(salt, sizeof salt, "%" PRIx32 "%s", (uint32_t)frontend_random(f),
 		               tag);
 	else

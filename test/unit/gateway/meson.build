@@ -1,7 +1,11 @@
 gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wall_ms,--wrap=frontend_random',
   '-Wl,--wrap=frontend_read_events,--wrap=frontend_cancel_request,--wrap=append_begin,--wrap=backlog_send'],
   'quorum_errors': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_cancel_request,--wrap=frontend_read_session',
-    '-Wl,--wrap=placement_find,--wrap=response_send_error,--wrap=frontend_is_rejecting'],
+    '-Wl,--wrap=placement_find,--wrap=response_send_error,--wrap=frontend_is_rejecting',
+    '-Wl,--wrap=frontend_message_delay_us'],
+  'selection_cache': ['-Wl,--wrap=access_rules_select'],
+  'listener': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_random,--wrap=frontend_queue_delay_us,--wrap=frontend_log',
+    '-Wl,--wrap=response_start_sse,--wrap=response_send_event,--wrap=catalog_changes_tick'],
   'policy_hook': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_set_alarm,--wrap=http_pool_open,--wrap=http_fetch_start'],
   'retention': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_is_serving',
     '-Wl,--wrap=frontend_table_submit,--wrap=append_begin,--wrap=append_backlog'],
@@ -17,7 +21,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
 foreach name, directory : {'access_rules': 'access', 'change_queue': 'catalog', 'revision_files': 'revision', 'eviction': 'call',
   'forwarded': 'call', 'journal': 'call', 'quorum_errors': 'call', 'quota': 'limits', 'retention': 'core', 'session': 'core',
   'auth_check': 'auth', 'authzen': 'call', 'journal_faults': 'call', 'sealed_messages': 'core', 'tool_check': 'access',
-  'policy_hook': 'call'}
+  'policy_hook': 'call', 'selection_cache': 'access', 'listener': 'transport'}
   exe = executable('test_' + name, directory / 'test_' + name + '.c',
     dependencies: [gateway_dep, cmocka_dep], include_directories: [src_inc, test_inc],
     link_args: gateway_test_args.get(name, []))

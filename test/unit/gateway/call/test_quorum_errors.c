@@ -25,12 +25,14 @@ static const struct mcp_session session = {.id = {{1}}, .version = MCP_2025_11_2
 static uv_loop_t loop;
 static struct gateway gateway;
 static struct mcp_request request;
-static char error[512]; /* that the client has received */
+static int64_t queued_ms; /* for how much longer replies wait in the node's own queue */
+static char error[512];   /* that the client has received */
 
 /* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
 
 int64_t __wrap_frontend_now_us(const struct frontend *f);
 bool __wrap_frontend_is_rejecting(const struct frontend *f);
+int64_t __wrap_frontend_message_delay_us(const struct frontend *f);
 void __wrap_frontend_cancel_request(struct frontend *f, struct replica_request *req);
 void __wrap_frontend_read_session(struct frontend *f, struct replica_request *req,
                                   const struct session_id *id, const char *key_prefix,
@@ -56,6 +58,12 @@ int64_t __wrap_frontend_now_us(const struct frontend *f)
 {
 	(void)f;
 	return 1;
+}
+
+int64_t __wrap_frontend_message_delay_us(const struct frontend *f)
+{
+	(void)f;
+	return queued_ms > 0 ? 1000000 : 0;
 }
 
 bool __wrap_frontend_is_rejecting(const struct frontend *f)
@@ -242,8 +250,10 @@ static int64_t claim_wait_ms(int64_t delay_ms)
 	call->state = CALL_CLAIMING;
 	call->replication = CALL_JOURNALED;
 	gateway_call_subscribe(call, &client);
-	for (; client.call != NULL && waited_ms < WAIT_MAX_MS; waited_ms += TICK_MS)
+	for (; client.call != NULL && waited_ms < WAIT_MAX_MS; waited_ms += TICK_MS) {
 		gateway_call_check_deadlines(&gateway, (int64_t)TICK_MS * 1000);
+		queued_ms -= TICK_MS;
+	}
 	gateway_call_enter(call, CALL_DONE);
 	gateway_call_unref(call);
 	return waited_ms;
@@ -256,6 +266,12 @@ TEST(delay_of_a_request_counts_toward_the_stall_limit)
 	assert_int_equal(claim_wait_ms(5000), 2500);
 }
 
+TEST(queued_replies_do_not_count_toward_the_stall_limit)
+{
+	queued_ms = 20000;
+	assert_int_equal(claim_wait_ms(0), 25000);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -265,6 +281,7 @@ int main(void)
 	    cmocka_unit_test(failed_read_warns_a_client_that_continues_a_call),
 	    cmocka_unit_test(failed_read_does_not_warn_a_client_that_polls_a_task),
 	    cmocka_unit_test(delay_of_a_request_counts_toward_the_stall_limit),
+	    cmocka_unit_test(queued_replies_do_not_count_toward_the_stall_limit),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

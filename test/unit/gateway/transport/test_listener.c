@@ -1,0 +1,241 @@
+/* How many clients a node tells in each tick that their lists have changed, and which ones. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "auth/identity/caller.h"
+#include "gateway/access/access.h"
+#include "gateway/core/state.h"
+#include "gateway/transport/listener.h"
+#include "gateway/transport/response.h"
+#include "lib/base/prng.h"
+
+#include "testing.h" /* must follow headers with a struct member named "fail" */
+
+enum { CLIENTS = 1000, TEAM = 40, PER_TICK = 5 };
+
+static struct gateway gateway;
+static struct catalog *catalog;
+static struct client {
+	struct caller caller; /* the last TEAM clients hold the token; the others are anonymous */
+	struct mcp_request request;
+	struct response response;
+	struct change_listener *listener;
+	unsigned told;
+} clients[CLIENTS];
+static unsigned told; /* in this tick */
+static int64_t queue_delay_us;
+
+/* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
+
+int64_t __wrap_frontend_now_us(const struct frontend *f);
+uint64_t __wrap_frontend_random(struct frontend *f);
+int64_t __wrap_frontend_queue_delay_us(const struct frontend *f);
+void __wrap_frontend_log(struct frontend *f, enum log_level level, const char *format, ...);
+void __wrap_catalog_changes_tick(struct gateway *gw);
+void __wrap_response_start_sse(struct response *response);
+void __wrap_response_send_event(struct response *response, const struct sse_event_id *position,
+                                int retry_ms, struct bytes_view data);
+
+int64_t __wrap_frontend_now_us(const struct frontend *f)
+{
+	(void)f;
+	return 1;
+}
+
+uint64_t __wrap_frontend_random(struct frontend *f)
+{
+	static struct prng generator;
+
+	(void)f;
+	return prng_next(&generator);
+}
+
+int64_t __wrap_frontend_queue_delay_us(const struct frontend *f)
+{
+	(void)f;
+	return queue_delay_us;
+}
+
+void __wrap_frontend_log(struct frontend *f, enum log_level level, const char *format, ...)
+{
+	(void)f;
+	(void)level;
+	(void)format;
+}
+
+void __wrap_catalog_changes_tick(struct gateway *gw)
+{
+	(void)gw;
+}
+
+void __wrap_response_start_sse(struct response *response)
+{
+	(void)response;
+}
+
+void __wrap_response_send_event(struct response *response, const struct sse_event_id *position,
+                                int retry_ms, struct bytes_view data)
+{
+	(void)position;
+	(void)retry_ms;
+	if (memmem(data.at, data.len, "/tools/", strlen("/tools/")) == NULL)
+		return;
+	CONTAINER_OF(response, struct client, response)->told++;
+	told++;
+}
+
+/* Grant one tool to the team and one to the others. */
+static void apply(const char *for_team, const char *for_others)
+{
+	json_auto_t *file = json_pack("{s:[{s:b, s:[s], s:[s]}, {s:b, s:[s], s:[s]}]}", "rules",
+	                              "token", true, "upstreams", "*", "tools", for_team,
+	                              "anonymous", true, "upstreams", "*", "tools", for_others);
+
+	assert_true(access_apply(&gateway, file, "test", true));
+	assert_true(access_tick(&gateway));
+	listeners_review_lists(&gateway);
+}
+
+/* Return the number of clients that were told in n ticks. */
+static unsigned tick(unsigned n)
+{
+	told = 0;
+	while (n-- > 0)
+		listeners_tick(&gateway);
+	return told;
+}
+
+static int setup(void **state)
+{
+	(void)state;
+	queue_delay_us = 0;
+	assert_int_equal(catalog_new(&catalog), ST_OK);
+	gateway.config.catalog = catalog;
+	assert_int_equal(access_open(&gateway), ST_OK);
+	assert_int_equal(listeners_new(&gateway), ST_OK);
+	assert_int_equal(catalog_changes_new(&gateway, &listeners_observer), ST_OK);
+	apply("a", "a");
+	for (size_t i = 0; i < CLIENTS; i++) {
+		struct client *client = &clients[i];
+
+		*client =
+		    (struct client){.caller.principal = i < CLIENTS - TEAM ? "anonymous" : "token",
+		                    .request.caller = &client->caller,
+		                    .response = {.gateway = &gateway, .request = &client->request}};
+		client->listener = change_listener_open(&client->response, NULL);
+	}
+	return 0;
+}
+
+static int teardown(void **state)
+{
+	(void)state;
+	for (size_t i = 0; i < CLIENTS; i++)
+		clients[i].response.source->run(clients[i].response.source);
+	catalog_changes_free(gateway.changes);
+	free(gateway.listeners);
+	access_free(gateway.access);
+	catalog_free(catalog);
+	return 0;
+}
+
+/* --- Tests ----------------------------------------------------------------------------------- */
+
+TEST(only_clients_with_other_grants_are_told)
+{
+	apply("b", "a");
+	assert_int_equal(tick(CLIENTS), TEAM);
+	for (size_t i = CLIENTS - TEAM; i < CLIENTS; i++)
+		assert_int_equal(clients[i].told, 1);
+}
+
+TEST(change_for_everyone_is_spread_over_ticks)
+{
+	apply("b", "b");
+	for (unsigned i = 0; i < CLIENTS / PER_TICK; i++)
+		assert_int_equal(tick(1), PER_TICK);
+	assert_int_equal(tick(CLIENTS), 0);
+}
+
+TEST(busy_node_tells_fewer_clients)
+{
+	queue_delay_us = 1000000;
+	apply("b", "b");
+	assert_int_equal(tick(10), 10);
+}
+
+TEST(frequent_changes_starve_nobody)
+{
+	json_auto_t *change = json_pack("{s:s}", "list", "tools");
+
+	for (unsigned i = 0; i < CLIENTS / PER_TICK; i++) {
+		catalog_change_notify_local(&gateway, change);
+		assert_int_equal(tick(1), PER_TICK);
+	}
+	for (size_t i = 0; i < CLIENTS; i++)
+		assert_int_equal(clients[i].told, 1);
+}
+
+TEST(change_that_is_undone_is_still_announced)
+{
+	apply("b", "a");
+	apply("a", "a");
+	(void)tick(CLIENTS);
+	assert_int_equal(clients[CLIENTS - 1].told, 1);
+}
+
+TEST(event_id_has_no_version_until_the_client_is_told)
+{
+	struct change_listener *listener = clients[0].listener;
+
+	change_listener_invalidate_lists(listener);
+	assert_true(change_listener_event_id(listener).progress < 0);
+	assert_int_equal(tick(1), 1);
+	assert_true(change_listener_event_id(listener).progress >= 0);
+}
+
+TEST(reconnections_are_spread)
+{
+	unsigned immediate = 0;
+
+	for (size_t i = 0; i < CLIENTS; i++)
+		immediate += listeners_reconnect_jitter_ms(&gateway) == 0;
+	assert_in_range(immediate, 50, 150);
+}
+
+TEST(version_survives_an_event_id)
+{
+	const struct list_version sent = {UINT32_MAX, (UINT64_C(1) << 40) - 1};
+	struct sse_event_id id = {.progress = list_version_encode(sent)};
+	struct list_version received;
+	char text[SSE_EVENT_ID_MAX];
+
+	sse_event_id_format(&id, "", text);
+	assert_true(sse_event_id_parse(text, strlen(text), &id));
+	assert_true(list_version_decode(id.progress, sent.position + 1000, &received));
+	assert_int_equal(received.digest, sent.digest);
+	assert_int_equal(received.position, sent.position);
+	assert_false(list_version_decode(id.progress, 7, &received));
+	assert_false(list_version_decode(-1, 7, &received));
+	assert_false(list_version_decode(1e300, 7, &received));
+}
+
+int main(void)
+{
+	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test_setup_teardown(only_clients_with_other_grants_are_told, setup,
+	                                    teardown),
+	    cmocka_unit_test_setup_teardown(change_for_everyone_is_spread_over_ticks, setup,
+	                                    teardown),
+	    cmocka_unit_test_setup_teardown(busy_node_tells_fewer_clients, setup, teardown),
+	    cmocka_unit_test_setup_teardown(frequent_changes_starve_nobody, setup, teardown),
+	    cmocka_unit_test_setup_teardown(change_that_is_undone_is_still_announced, setup,
+	                                    teardown),
+	    cmocka_unit_test_setup_teardown(event_id_has_no_version_until_the_client_is_told, setup,
+	                                    teardown),
+	    cmocka_unit_test_setup_teardown(reconnections_are_spread, setup, teardown),
+	    cmocka_unit_test(version_survives_an_event_id),
+	};
+
+	return cmocka_run_group_tests(tests, NULL, NULL);
+}
