@@ -191,6 +191,10 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	queue_init(&up->link);
 	queue_init(&up->instances);
 	queue_init(&up->credential_waits);
+	queue_init(&up->awake);
+	queue_init(&up->dozing);
+	queue_init(&up->awaiting_turn);
+	queue_init(&up->turn_link);
 	up->set = set;
 	up->config = config;
 	up->affinity =

@@ -237,7 +237,6 @@ static struct upstream_trial *start_trial(struct upstream_set *set, json_t *docu
 	                             .options = set->options,
 	                             .ops = {.arg = set->ops.arg,
 	                                     .log = upstream_discard_log,
-	                                     .is_serving = set->ops.is_serving,
 	                                     .now_us = set->ops.now_us,
 	                                     .buffers = set->ops.buffers},
 	                             .loop = set->loop,

@@ -22,6 +22,7 @@
 #include "upstream/instance/instance.h"
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/remote_session.h"
+#include "upstream/instance/schedule.h"
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
 #include "upstream/package/package.h"
@@ -47,6 +48,7 @@ static struct upstream_set *upstream_set_new(const char *path,
 	set->ops = *ops;
 	queue_init(&set->upstreams);
 	queue_init(&set->trials);
+	queue_init(&set->awaiting_turn);
 	set->file = upstream_file_new(set, path);
 	set->reload = upstream_reload_new();
 	set->conflicts = catalog_conflicts_new();
@@ -116,6 +118,9 @@ void upstream_set_tick(struct upstream_set *set)
 	const int64_t now_ms = upstream_set_now_ms(set);
 
 	set->last_tick_ms = now_ms;
+	if (set->ops.is_serving != NULL && set->ops.is_serving(set->ops.arg))
+		set->serving_ms = now_ms;
+	schedule_grant_turns(set);
 	upstream_set_retry_files(set);
 	upstream_set_apply_logins(set);
 	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {

@@ -416,6 +416,26 @@ void mcp_client_refresh_lists(struct mcp_client *c)
 		c->lists[i].stale = c->sessionless_lists[i].stale = true;
 }
 
+bool mcp_client_refresh_is_due(const struct mcp_client *c, int64_t now_ms)
+{
+	for (size_t i = 0; i < MCP_LISTS; i++) {
+		if (mcp_list_is_due(&c->lists[i], now_ms) ||
+		    mcp_list_is_due(&c->sessionless_lists[i], now_ms))
+			return true;
+	}
+	return false;
+}
+
+bool mcp_client_has_current_lists(const struct mcp_client *c)
+{
+	for (size_t i = 0; i < MCP_LISTS; i++) {
+		if (!mcp_list_is_current(&c->lists[i]) ||
+		    !mcp_list_is_current(&c->sessionless_lists[i]))
+			return false;
+	}
+	return true;
+}
+
 void mcp_client_roots_changed(struct mcp_client *c)
 {
 	/* An uninitialized server has not listed roots yet, and a 2026-07-28 server requests them

@@ -223,6 +223,10 @@ uint64_t mcp_client_late_result(const struct mcp_client *c);
 /* Schedule a refresh of the server's tool, prompt and resource lists. Needed for servers that
  * cannot send list_changed notifications. */
 void mcp_client_refresh_lists(struct mcp_client *c);
+/* Return whether mcp_client_tick() would start to fetch a list at the monotonic time now_ms. */
+bool mcp_client_refresh_is_due(const struct mcp_client *c, int64_t now_ms);
+/* Return whether no list is being fetched or waiting for that. */
+bool mcp_client_has_current_lists(const struct mcp_client *c);
 /* Return whether the server has announced a list change that is still being fetched, and if so,
  * fetch it without the usual delay. A list stops counting MCP_LIST_CHANGE_WAIT_MS after that. */
 bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms);

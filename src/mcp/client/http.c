@@ -389,13 +389,15 @@ void mcp_http_skip_backoff(struct mcp_http *h)
 
 struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h)
 {
-	struct mcp_http_backlog backlog = {0};
+	struct mcp_http_backlog backlog = {.stream_due_ms = INT64_MAX};
 
 	QUEUE_EACH (const struct http_message, m, &h->messages, link) {
 		backlog.bytes += m->text.len;
 		backlog.messages++;
 		backlog.awaited = backlog.awaited || http_message_is_awaited(m);
 		backlog.needs_tick = backlog.needs_tick || m->http_id == 0 || m->missed_events;
+		if (m->is_server_stream && m->http_id == 0 && !m->held && !h->muted)
+			backlog.stream_due_ms = m->due_ms;
 	}
 	return backlog;
 }

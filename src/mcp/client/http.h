@@ -187,6 +187,7 @@ struct mcp_http_backlog {
 	unsigned messages; /* including streams; each needs its own connection */
 	bool awaited;      /* some message is expected to finish, unlike a notification stream */
 	bool needs_tick;   /* some message is waiting for a timer */
+	int64_t stream_due_ms; /* when the GET stream is to be opened, or INT64_MAX */
 };
 
 /* Summarize the messages that have not finished. Takes time linear in their number. */

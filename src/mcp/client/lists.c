@@ -83,9 +83,19 @@ bool mcp_lists_expedite(struct mcp_list lists[MCP_LISTS], int64_t now_ms)
 	return changing;
 }
 
+bool mcp_list_is_due(const struct mcp_list *list, int64_t now_ms)
+{
+	return list->declared && list->stale && list->items == NULL && now_ms >= list->due_ms;
+}
+
+bool mcp_list_is_current(const struct mcp_list *list)
+{
+	return !list->declared || (!list->stale && list->items == NULL);
+}
+
 bool mcp_list_begin(struct mcp_list *list, int64_t now_ms)
 {
-	if (!list->declared || !list->stale || list->items != NULL || now_ms < list->due_ms)
+	if (!mcp_list_is_due(list, now_ms))
 		return false;
 	list->stale = false;
 	list->started_ms = now_ms;

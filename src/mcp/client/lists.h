@@ -56,6 +56,12 @@ bool mcp_lists_on_notification(struct mcp_list lists[MCP_LISTS], const char *met
  * immediately. */
 bool mcp_lists_expedite(struct mcp_list lists[MCP_LISTS], int64_t now_ms);
 
+/* Return whether mcp_list_begin() would start a fetch. */
+bool mcp_list_is_due(const struct mcp_list *list, int64_t now_ms);
+
+/* Return whether the list is neither being fetched nor waiting for that. */
+bool mcp_list_is_current(const struct mcp_list *list);
+
 /* Start a fetch if one is due. If this returns true, request the first page. */
 bool mcp_list_begin(struct mcp_list *list, int64_t now_ms);
 

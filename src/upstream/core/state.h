@@ -43,6 +43,11 @@ struct upstream_set {
 	int64_t last_tick_ms;   /* used to detect event loop stalls */
 	bool held;              /* see upstream_set_hold() */
 	bool committed;         /* see upstream_set_apply() */
+	int64_t serving_ms;     /* the last tick at which this node had a quorum */
+
+	/* See instance/schedule.h. */
+	struct queue awaiting_turn; /* upstreams that have such instances */
+	unsigned chore_cost;        /* spent since the last tick began */
 
 	/* The set of a trial (upstream/trial.h) has no callbacks that reach clients or other nodes.
 	 */
@@ -98,6 +103,12 @@ struct upstream {
 	struct queue instances; /* least recently used first */
 	unsigned n_instances;
 	struct queue credential_waits; /* see instance/credential.h */
+
+	/* Instances again, longest there first; see instance/schedule.h. */
+	struct queue awake;
+	struct queue dozing;
+	struct queue awaiting_turn;
+	struct queue turn_link; /* in set->awaiting_turn, or unlinked */
 
 	/* A client can make its own instance fail, so that says nothing about the upstream. It only
 	 * asks for a probe: the start of an instance that belongs to no client. */

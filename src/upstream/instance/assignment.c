@@ -7,6 +7,7 @@
 
 #include "lib/base/json_text.h"
 #include "lib/base/principal.h"
+#include "lib/base/prng.h"
 #include "lib/os/path_io.h"
 #include "mcp/client/client.h"
 #include "upstream/catalog/catalog.h"
@@ -21,6 +22,7 @@
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/remote_session.h"
+#include "upstream/instance/schedule.h"
 #include "upstream/instance/state.h"
 #include "upstream/package/package.h"
 #include "upstream/process/pool.h"
@@ -30,7 +32,7 @@ enum {
 	PROBE_INTERVAL_MS = 1000, /* least time between probes, which any client can cause */
 	SECRETS_MAX = 256, /* of an instance, counting each encoding and its user's former ones */
 	USER_NAMES_MAX = 50000, /* in upstream_set.user_names */
-	ACCESS_CHECK_INTERVAL_MS = 1000,
+	ACCESS_CHECK_INTERVAL_MS = DOZE_MS,
 	/* Checks that must agree, because a call can reach this node before its new key does. */
 	ACCESS_DENIALS_MIN = 4,
 };
@@ -41,6 +43,7 @@ void instance_free(struct instance *inst)
 	inst->disposal = INSTANCE_DISCARD; /* leaves a recorded session to its next instance */
 	instance_stop(inst);
 	queue_remove(&inst->link);
+	schedule_remove(inst);
 	inst->upstream->n_instances--;
 	json_decref(inst->input_requests);
 	json_decref(inst->subscriptions);
@@ -76,6 +79,7 @@ static struct instance *instance_new(struct upstream *up)
 	inst->last_used_ms = upstream_set_now_ms(up->set);
 	queue_init(&inst->calls);
 	queue_push(&up->instances, &inst->link);
+	schedule_add(inst);
 	up->n_instances++;
 	return inst;
 }
@@ -189,6 +193,9 @@ struct instance *upstream_assign_instance(struct upstream *up, const struct affi
 	queue_push(&up->instances, &inst->link);
 	if (inst->role != INSTANCE_ASSIGNED && !upstream_config_is_shared(up->config))
 		assign_instance(inst, key);
+	if (inst->role == INSTANCE_ASSIGNED)
+		instance_catch_up(inst);
+	schedule_wake(inst);
 	return inst;
 }
 
@@ -426,6 +433,16 @@ static bool lister_has_finished(const struct instance *inst)
 
 enum { FAILED_LIST_REFRESH_MS = 30000 };
 
+/* All upstreams start together. Different intervals keep them from refreshing together. */
+static int64_t refresh_interval_ms(const struct upstream *up)
+{
+	struct prng random = {0};
+
+	for (const char *at = up->config->name; *at != '\0'; at++)
+		random.state = prng_next(&random) + (uint8_t)*at;
+	return UPSTREAM_REFRESH_MS - prng_range(&random, 0, UPSTREAM_REFRESH_MS / 10);
+}
+
 static bool needs_instance_here(const struct upstream *up, bool lists_stale, bool must_start)
 {
 	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER)
@@ -443,7 +460,7 @@ static void discover(struct upstream *up, int64_t now_ms)
 {
 	static const struct affinity_key no_client;
 	const int64_t age_ms = now_ms - up->refreshed_ms;
-	const bool lists_stale = (up->config->url != NULL && age_ms >= UPSTREAM_REFRESH_MS) ||
+	const bool lists_stale = (up->config->url != NULL && age_ms >= refresh_interval_ms(up)) ||
 	                         (age_ms >= FAILED_LIST_REFRESH_MS && upstream_has_failed_list(up));
 	const bool probing = up->needs_probe && now_ms - up->probed_ms >= PROBE_INTERVAL_MS;
 	const bool must_start = probing || up->backoff.failures > 0;
@@ -469,6 +486,7 @@ static void discover(struct upstream *up, int64_t now_ms)
 		if (instance_is_ready(inst) && lists_stale) {
 			up->refreshed_ms = now_ms;
 			mcp_client_refresh_lists(inst->client);
+			schedule_wake(inst);
 		}
 		return;
 	}
@@ -545,6 +563,29 @@ static void track_refusal(struct upstream *up, int64_t now_ms)
 	up->is_refused = refusal != NULL;
 }
 
+static void tick_instances(struct upstream *up, int64_t now_ms)
+{
+	struct instance *inst;
+	struct queue due;
+
+	schedule_collect_due(up, now_ms, &due);
+	while ((inst = schedule_begin_tick(&due)) != NULL) {
+		bool awaits_access_check;
+
+		instance_tick(inst, now_ms);
+		stop_if_access_is_lost(inst, now_ms);
+		awaits_access_check =
+		    inst->state != INSTANCE_STOPPED && inst->access_checked_ms != now_ms;
+		if (instance_is_lister(inst) && lister_has_finished(inst))
+			inst->disposal = INSTANCE_DISCARD;
+		if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))
+			instance_free(inst);
+		else
+			schedule_end_tick(inst, now_ms,
+			                  !awaits_access_check && instance_may_doze(inst, now_ms));
+	}
+}
+
 void upstream_tick(struct upstream *up, int64_t now_ms)
 {
 	char ignored[UPSTREAM_REASON_MAX];
@@ -560,15 +601,18 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	upstream_trim_overrides(up, now_ms);
 	if (!up->removed && companion_is_due(up))
 		(void)upstream_start_companion(up, ignored);
-	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc): instances are unlinked first */
-	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		instance_tick(inst, now_ms);
-		stop_if_access_is_lost(inst, now_ms);
-		if (instance_is_lister(inst) && lister_has_finished(inst))
-			inst->disposal = INSTANCE_DISCARD;
-		if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))
-			instance_free(inst);
-	}
+	tick_instances(up, now_ms);
+}
+
+/* Ending an HTTP session takes a commit and a request. */
+static void retire_in_turn(struct instance *inst)
+{
+	const bool is_http = instance_is_ready(inst) && inst->process == NULL;
+
+	if (!is_http || schedule_take_turn(inst, CHORE_STOP))
+		instance_retire(inst);
+	else if (inst->disposal == INSTANCE_KEEP)
+		inst->disposal = INSTANCE_RESTART;
 }
 
 void upstream_retire_instances(struct upstream *up)
@@ -577,8 +621,9 @@ void upstream_retire_instances(struct upstream *up)
 		upstream_backoff_reset(&inst->backoff);
 		/* They may be for another program or URL. */
 		json_decref(inst->token);
-		inst->token = NULL;
-		instance_drop_user_values(inst);
+		json_decref(inst->user_values);
+		inst->token = inst->user_values = NULL;
+		retire_in_turn(inst);
 		inst->superseded = up->set->committed && instance_is_running(inst);
 	}
 }

@@ -28,6 +28,7 @@
 #include "upstream/instance/memory.h"
 #include "upstream/instance/pinning.h"
 #include "upstream/instance/remote_session.h"
+#include "upstream/instance/schedule.h"
 #include "upstream/instance/state.h"
 #include "upstream/instance/subscriptions.h"
 #include "upstream/package/package.h"
@@ -90,6 +91,7 @@ static void enter_state(struct instance *inst, enum instance_state next)
 	assert(next != INSTANCE_STARTING || !has_sent_calls(inst));
 	inst->state = next;
 	assert(invariant_holds(inst));
+	schedule_wake(inst);
 }
 
 static void release_process(struct instance *inst)
@@ -793,6 +795,54 @@ static bool is_restart_due(const struct instance *inst)
 	       CONTAINER_OF(call, struct upstream_call, link)->awaits_restart;
 }
 
+static bool is_stop_due(const struct instance *inst, int64_t now_ms)
+{
+	return instance_is_running(inst) && instance_is_idle(inst) &&
+	       (inst->disposal == INSTANCE_RESTART || idle_timeout_expired(inst, now_ms));
+}
+
+/* Return when the GET stream is to be opened again, or INT64_MAX. */
+static int64_t stream_due_ms(const struct instance *inst)
+{
+	const struct mcp_http *http = transport_http_state(inst->transport);
+
+	return http == NULL ? INT64_MAX : mcp_http_get_backlog(http).stream_due_ms;
+}
+
+static enum chore find_chore(const struct instance *inst, int64_t now_ms)
+{
+	if (!instance_is_ready(inst))
+		return CHORE_NONE;
+	if (is_stop_due(inst, now_ms))
+		return inst->process == NULL ? CHORE_STOP : CHORE_NONE;
+	if (mcp_client_refresh_is_due(inst->client, now_ms))
+		return CHORE_REFRESH;
+	return stream_due_ms(inst) <= now_ms ? CHORE_RECONNECT : CHORE_NONE;
+}
+
+bool instance_may_doze(const struct instance *inst, int64_t now_ms)
+{
+	if (!instance_is_idle(inst) || instance_is_lister(inst))
+		return false;
+	if (inst->state == INSTANCE_STOPPED || !queue_empty(&inst->schedule.turn_link))
+		return true;
+	return instance_is_ready(inst) && stream_due_ms(inst) >= now_ms + DOZE_MS;
+}
+
+/* Pins and read-only hints must not be checked against lists that are only kept for lack of time.
+ */
+void instance_catch_up(struct instance *inst)
+{
+	struct instance_lists *lists = &inst->lists;
+
+	if (inst->disposal == INSTANCE_RESTART && inst->process == NULL && instance_is_idle(inst))
+		instance_stop(inst);
+	if (lists->postponed && instance_is_ready(inst) &&
+	    (lists->unwatched || !mcp_client_has_current_lists(inst->client)))
+		instance_expect_tools(inst);
+	lists->postponed = lists->unwatched = false;
+}
+
 void instance_tick(struct instance *inst, int64_t now_ms)
 {
 	INPUT_SCOPE(instance_source(inst));
@@ -817,6 +867,12 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 	instance_store_overrides(inst, now_ms);
 	instance_flush_held_results(inst, now_ms);
 	instance_watch_input(inst, now_ms);
+	if (!schedule_take_turn(inst, find_chore(inst, now_ms))) {
+		inst->lists.postponed = true;
+		inst->lists.unwatched |= stream_due_ms(inst) <= now_ms;
+		instance_process_events(inst);
+		return; /* it has no calls, so its timers can wait as well */
+	}
 	if (inst->client != NULL)
 		mcp_client_tick(inst->client, now_ms);
 	instance_process_events(inst);
@@ -825,8 +881,7 @@ void instance_tick(struct instance *inst, int64_t now_ms)
 		                         now_ms);
 	if (inst->transport != NULL)
 		transport_tick(inst->transport);
-	if (instance_is_running(inst) && instance_is_idle(inst) &&
-	    (inst->disposal == INSTANCE_RESTART || idle_timeout_expired(inst, now_ms)))
+	if (is_stop_due(inst, now_ms))
 		instance_stop(inst);
 }
 
@@ -1082,6 +1137,7 @@ void instance_process_events(struct instance *inst)
 {
 	struct mcp_client_event event;
 
+	schedule_wake(inst);
 	if (inst->processing)
 		return;
 	inst->processing = true;

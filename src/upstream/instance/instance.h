@@ -41,6 +41,10 @@ void instance_call_finished(struct instance *inst);
 /* Run an instance's periodic work: reset its output budget, publish resource updates, check
  * timeouts, and stop it if it is idle or outdated. now_ms is monotonic time. */
 void instance_tick(struct instance *inst, int64_t now_ms);
+/* Return whether the instance needs no tick for DOZE_MS after now_ms, unless it is woken. */
+bool instance_may_doze(const struct instance *inst, int64_t now_ms);
+/* Make up for the chores that the instance has postponed (schedule.h), before it gets a call. */
+void instance_catch_up(struct instance *inst);
 /* Handle all queued events of the instance's MCP client, and dispatch its input requests. A
  * reentrant call returns immediately. */
 void instance_process_events(struct instance *inst);

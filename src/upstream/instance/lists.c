@@ -12,12 +12,14 @@
 #include "upstream/config/pins.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/pinning.h"
+#include "upstream/instance/schedule.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/transport.h"
 
 enum {
 	TOOLS_WAIT_MS = 10000,
 	BUSY_REFRESH_MS = 2 * UPSTREAM_REFRESH_MS,
+	CATALOG_CHECK_INTERVAL_MS = 10000,
 	STORE_RETRY_MS = 1000,
 	STORE_RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
 };
@@ -167,6 +169,16 @@ static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *l
 		up->refreshed_ms = upstream_set_now_ms(up->set) - UPSTREAM_REFRESH_MS;
 }
 
+/* A change that many instances are waiting to fetch is probably the same for all. Through the
+ * catalog, it reaches their clients at once, and they need not store it as overrides. */
+static bool may_be_common_change(const struct instance *inst)
+{
+	const struct upstream *up = inst->upstream;
+
+	return inst->lists.unsaved && !queue_empty(&up->awaiting_turn) &&
+	       upstream_set_now_ms(up->set) - up->refreshed_ms >= CATALOG_CHECK_INTERVAL_MS;
+}
+
 bool instance_has_all_lists(const struct instance *inst)
 {
 	return received_lists(inst) == (1U << UPSTREAM_LIST_KINDS) - 1;
@@ -265,14 +277,15 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	}
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));
+		const bool is_refetched = json_is_array(list) && (*received & 1U << kind) != 0;
 
 		if ((inst->role == INSTANCE_ASSIGNED || instance_is_lister(inst)) &&
 		    json_is_array(list) && needs_overrides)
 			update_overrides(inst, kind, list, sessionless);
 		if (list != NULL && !json_is_array(list))
 			mark_failed_refresh(inst, kind, sessionless);
-		if (stateless && inst->role == INSTANCE_ASSIGNED && json_is_array(list) &&
-		    (*received & 1U << kind) != 0)
+		if (inst->role == INSTANCE_ASSIGNED && is_refetched &&
+		    (stateless || may_be_common_change(inst)))
 			check_catalog(up, kind, list, sessionless);
 		*received |= list == NULL ? 0 : 1U << kind;
 	}
@@ -303,8 +316,10 @@ static bool may_have_overrides(const struct instance *inst)
 void upstream_recompute_overrides(struct upstream *up)
 {
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (instance_is_ready(inst) && may_have_overrides(inst))
-			mcp_client_refresh_lists(inst->client);
+		if (!instance_is_ready(inst) || !may_have_overrides(inst))
+			continue;
+		mcp_client_refresh_lists(inst->client);
+		schedule_wake(inst);
 	}
 }
 

@@ -11,6 +11,7 @@
 #include "mcp/footprint.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
+#include "upstream/instance/schedule.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/http.h"
 
@@ -62,6 +63,7 @@ static void reclaim_memory(struct instance *inst, const char *cause)
 	const size_t bytes = inst->memory.bytes;
 	const size_t shed = mcp_client_shed_lists(inst->client);
 
+	schedule_wake(inst);
 	inst->memory.evicted = shed < bytes / 2;
 	inst->memory.bytes = 0;
 	budget_hold(&inst->memory.holder, 0);

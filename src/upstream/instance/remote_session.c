@@ -503,7 +503,6 @@ bool remote_session_advance(struct instance *inst)
 
 void remote_session_tick(struct instance *inst, int64_t now_ms)
 {
-	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
 	struct remote_session *remote = &inst->remote;
 
 	if (remote->unsaved && remote->retry_ms != 0 && now_ms >= remote->retry_ms &&
@@ -511,8 +510,8 @@ void remote_session_tick(struct instance *inst, int64_t now_ms)
 		submit_record(inst);
 	if (remote->session == NULL || http_of(inst) == NULL)
 		return;
-	if (ops->is_serving(ops->arg))
-		remote->serving_ms = now_ms;
+	if (inst->upstream->set->serving_ms > remote->serving_ms)
+		remote->serving_ms = inst->upstream->set->serving_ms;
 	mcp_http_set_listening(http_of(inst), !instance_is_released(inst) &&
 	                                          now_ms - remote->serving_ms < STREAM_RELEASE_MS);
 }

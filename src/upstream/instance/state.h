@@ -14,6 +14,7 @@
 #include "upstream/core/state.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/remote_session.h"
+#include "upstream/instance/schedule.h"
 #include "upstream/instance/token.h"
 #include "upstream/provider/limit_error.h"
 #include "upstream/provider/provider.h"
@@ -74,6 +75,8 @@ struct instance_lists {
 	json_t *overrides;    /* see upstream/catalog.h; owned; NULL if there are none */
 	size_t bytes;         /* footprint of the hints and the overrides */
 	bool is_refresh;      /* they replace expired lists of the same credentials */
+	bool postponed;       /* since the last call, a chore has had to wait for its turn */
+	bool unwatched;       /* likewise the GET stream, so a change may have been missed */
 	bool unsaved;         /* the stored overrides may differ from these */
 	bool storing;         /* store_overrides() is in progress */
 	int64_t failed_ms;    /* when the last attempt to store them failed; 0 if it succeeded */
@@ -91,6 +94,7 @@ struct instance_memory {
  * process or session, so that its client can be notified of lost state after a restart. */
 struct instance {
 	struct queue link;
+	struct instance_schedule schedule;
 	struct upstream *upstream;
 	enum instance_state state;
 	enum instance_disposal disposal;

@@ -1,0 +1,66 @@
+/* When instances get their ticks, and when idle ones may do work that no call waits for. No I/O.
+ *
+ * A node has thousands of instances, and most of them wait for their next call. Those doze: they
+ * get one tick per second, until an event wakes them.
+ *
+ * One event, such as a server's list_changed, can give all of them the same chore. A node does
+ * only a few chores per tick. The other instances wait for their turn, in the order of their
+ * arrival. Upstreams alternate, so that a popular one does not hold up the others. */
+#ifndef UPSTREAM_INSTANCE_SCHEDULE_H
+#define UPSTREAM_INSTANCE_SCHEDULE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "lib/base/queue.h"
+
+struct instance;
+struct upstream;
+struct upstream_set;
+
+/* Work that can wait for a turn. Each value is its relative cost. */
+enum chore {
+	CHORE_NONE = 0,
+	CHORE_RECONNECT = 1, /* open the GET stream again */
+	CHORE_STOP = 2,      /* end an HTTP session that is outdated or unused */
+	CHORE_REFRESH = 4,   /* fetch lists again */
+};
+
+enum {
+	CHORE_COST_PER_TICK = 20,
+	DOZE_MS = 1000, /* between the ticks of a dozing instance */
+};
+
+/* The part of an instance that schedule.c manages. */
+struct instance_schedule {
+	struct queue tick_link; /* in upstream.awake or upstream.dozing */
+	struct queue turn_link; /* in upstream.awaiting_turn, or unlinked */
+	enum { SCHEDULE_AWAKE, SCHEDULE_TICKING, SCHEDULE_DOZING } state;
+	unsigned awake_ticks; /* that must pass before it may doze */
+	int64_t ticked_ms;
+	enum chore chore; /* for which it awaits a turn */
+	bool has_turn;    /* until the end of its next tick */
+};
+
+/* Add a new instance, which is awake. */
+void schedule_add(struct instance *inst);
+/* Remove an instance that is about to be freed. */
+void schedule_remove(struct instance *inst);
+/* Give the instance every tick for the next second. Has no effect during its own tick. */
+void schedule_wake(struct instance *inst);
+
+/* Start a tick of the set, by giving turns to the instances that are next. */
+void schedule_grant_turns(struct upstream_set *set);
+/* Return whether the instance may do a chore now. If not, it is woken for its turn, and must ask
+ * again during that tick. Only a client's instance without calls ever waits. */
+bool schedule_take_turn(struct instance *inst, enum chore chore);
+
+/* Initialize ret_due with the upstream's instances that need a tick at the monotonic now_ms. */
+void schedule_collect_due(struct upstream *up, int64_t now_ms, struct queue *ret_due);
+/* Remove the next instance from that queue and return it, or NULL. After its tick, either free it
+ * or call schedule_end_tick(). */
+struct instance *schedule_begin_tick(struct queue *due);
+/* End the instance's tick. It dozes if may_doze is set and it has not been woken recently. */
+void schedule_end_tick(struct instance *inst, int64_t now_ms, bool may_doze);
+
+#endif
