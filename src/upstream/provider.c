@@ -195,6 +195,9 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	queue_init(&up->dozing);
 	queue_init(&up->awaiting_turn);
 	queue_init(&up->turn_link);
+	for (size_t i = 0; i < UPSTREAM_OWNER_BUCKETS; i++)
+		queue_init(&up->by_owner[i]);
+	queue_init(&up->unassigned);
 	up->set = set;
 	up->config = config;
 	up->affinity =

@@ -84,6 +84,8 @@ enum companion_state {
 	COMPANION_NONE,
 };
 
+enum { UPSTREAM_OWNER_BUCKETS = 256 };
+
 /* One MCP server behind the gateway. */
 struct upstream {
 	struct provider provider; /* must be first */
@@ -147,6 +149,9 @@ struct upstream {
 	struct health_tracker *health;
 	struct output_history *output;
 	struct package *package;
+
+	struct queue by_owner[UPSTREAM_OWNER_BUCKETS]; /* the assigned instances, hashed */
+	struct queue unassigned;                       /* those with any other role */
 };
 
 /* A sandboxed process's access to a package; see SANDBOX_PACKAGE. The paths are borrowed. */

@@ -43,6 +43,7 @@ void instance_free(struct instance *inst)
 	inst->disposal = INSTANCE_DISCARD; /* leaves a recorded session to its next instance */
 	instance_stop(inst);
 	queue_remove(&inst->link);
+	queue_remove(&inst->owner_link);
 	schedule_remove(inst);
 	inst->upstream->n_instances--;
 	json_decref(inst->input_requests);
@@ -78,26 +79,39 @@ static struct instance *instance_new(struct upstream *up)
 	inst->updated_uris = json_object();
 	inst->last_used_ms = upstream_set_now_ms(up->set);
 	queue_init(&inst->calls);
+	queue_push(&up->unassigned, &inst->owner_link);
 	queue_push(&up->instances, &inst->link);
 	schedule_add(inst);
 	up->n_instances++;
 	return inst;
 }
 
+/* A key is a random session ID or a keyed digest. */
+static struct queue *owner_bucket(struct upstream *up, const struct affinity_key *key)
+{
+	size_t sum = 0;
+
+	for (size_t i = 0; i < sizeof key->id; i++)
+		sum += key->id[i];
+	return &up->by_owner[sum % UPSTREAM_OWNER_BUCKETS];
+}
+
 struct instance *upstream_find_instance(struct upstream *up, const struct affinity_key *key)
 {
+	const struct queue *bucket = owner_bucket(up, key);
 	struct instance *spare = NULL;
 
-	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (inst->disposal == INSTANCE_DISCARD || inst->role == INSTANCE_COMPANION ||
-		    instance_is_lister(inst))
-			continue;
-		if (upstream_config_is_shared(up->config) ||
-		    (inst->role == INSTANCE_ASSIGNED &&
-		     memcmp(&inst->owner, key, sizeof *key) == 0))
+	QUEUE_EACH (struct instance, inst, bucket, owner_link) {
+		if (inst->disposal != INSTANCE_DISCARD &&
+		    memcmp(&inst->owner, key, sizeof *key) == 0)
 			return inst;
-		if (inst->role != INSTANCE_ASSIGNED)
-			spare = inst;
+	}
+	QUEUE_EACH (struct instance, inst, &up->unassigned, owner_link) {
+		if (inst->disposal == INSTANCE_DISCARD || inst->role != INSTANCE_UNASSIGNED)
+			continue;
+		if (upstream_config_is_shared(up->config))
+			return inst;
+		spare = inst;
 	}
 	return spare;
 }
@@ -146,6 +160,8 @@ static void assign_instance(struct instance *inst, const struct affinity_key *ke
 {
 	inst->role = INSTANCE_ASSIGNED;
 	inst->owner = *key;
+	queue_remove(&inst->owner_link);
+	queue_push(owner_bucket(inst->upstream, key), &inst->owner_link);
 	remote_session_load(inst);
 	inst->lists.unsaved = true; /* an earlier instance may have stored overrides */
 	instance_store_overrides(inst, upstream_set_now_ms(inst->upstream->set));
@@ -388,7 +404,7 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 
 struct instance *upstream_find_lister(const struct upstream *up, const struct affinity_key *key)
 {
-	QUEUE_EACH (struct instance, inst, &up->instances, link) {
+	QUEUE_EACH (struct instance, inst, &up->unassigned, owner_link) {
 		if (instance_is_lister(inst) && inst->disposal != INSTANCE_DISCARD &&
 		    memcmp(&inst->owner, key, sizeof *key) == 0)
 			return inst;
@@ -475,7 +491,7 @@ static void discover(struct upstream *up, int64_t now_ms)
 		return;
 	if (up->is_refused || !needs_instance_here(up, lists_stale, must_start))
 		return;
-	QUEUE_EACH (struct instance, instance, &up->instances, link) {
+	QUEUE_EACH (struct instance, instance, &up->unassigned, owner_link) {
 		inst = instance;
 		if (inst->role != INSTANCE_UNASSIGNED || inst->state == INSTANCE_STOPPED)
 			continue;

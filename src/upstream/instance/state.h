@@ -94,6 +94,7 @@ struct instance_memory {
  * process or session, so that its client can be notified of lost state after a restart. */
 struct instance {
 	struct queue link;
+	struct queue owner_link; /* in upstream.by_owner or upstream.unassigned */
 	struct instance_schedule schedule;
 	struct upstream *upstream;
 	enum instance_state state;

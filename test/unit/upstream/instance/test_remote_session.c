@@ -58,9 +58,9 @@ static void setup(struct fixture *f, const char *patch)
 	f->config = (struct upstream_config){.url = f->url, .entry = json_object()};
 	f->up = (struct upstream){.set = &f->set, .config = &f->config};
 	f->inst = (struct instance){.upstream = &f->up, .role = INSTANCE_ASSIGNED};
-	queue_init(&f->up.instances);
+	queue_init(&f->up.by_owner[0]);
 	queue_init(&f->inst.calls);
-	queue_push(&f->up.instances, &f->inst.link);
+	queue_push(&f->up.by_owner[0], &f->inst.owner_link); /* its key is zero */
 	assert_int_equal(remote_session_start(&f->inst), 0); /* computes the identity */
 	f->stored = json_pack("{s:{s:s, s:s, s:s}, s:i}", "session", "identity",
 	                      f->inst.remote.identity, "id", "s", "version", "v", "lastId", BLOCK);
