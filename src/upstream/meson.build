@@ -2,7 +2,7 @@
 upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c', 'provider.c', 'reload.c',
   'stats.c', 'upstream.c',
   'withdrawal.c', 'auth/credentials.c', 'auth/secrets.c', 'catalog/catalog.c',
-  'catalog/client_limits.c', 'catalog/instructions.c', 'catalog/list_notes.c',
+  'catalog/client_limits.c', 'catalog/instructions.c', 'catalog/list_notes.c', 'catalog/stamps.c',
   'catalog/conflicts.c', 'catalog/entries.c', 'catalog/links.c', 'catalog/overrides.c',
   'config/config.c', 'config/entry.c', 'config/file.c', 'config/forward_headers.c', 'config/http.c',
   'config/secret_mask.c', 'config/secret_text.c', 'config/policy.c',

@@ -12,6 +12,7 @@
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/list_notes.h"
 #include "upstream/catalog/overrides.h"
+#include "upstream/catalog/stamps.h"
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
 #include "upstream/config/tool_sets.h"
@@ -28,6 +29,7 @@ enum {
 
 struct upstream_catalog {
 	json_t *lists;                        /* see upstream_lists(); owned */
+	json_t *stamps;                       /* see stamps.h; owned */
 	struct catalog *entries;              /* filtered and repaired, without prefix; owned */
 	struct catalog *sessionless_entries;  /* the same for upstream_sessionless_lists(); owned */
 	json_t *notes[2][CATALOG_KINDS];      /* about each of the two; see list_notes.h; owned */
@@ -71,6 +73,7 @@ struct upstream_catalog *upstream_catalog_new(const char *name)
 
 	if (catalog == NULL)
 		return NULL;
+	catalog->stamps = json_object();
 	if (init_qualifier(&catalog->uri_prefix, CATALOG_URI_SCHEME, name, "/") &&
 	    init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END) &&
 	    catalog_new(&catalog->entries) == ST_OK &&
@@ -86,6 +89,7 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 		return;
 	json_decref(catalog->lists);
 	json_decref(catalog->hashed_entry);
+	json_decref(catalog->stamps);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_decref(catalog->notes[false][kind]);
 		json_decref(catalog->notes[true][kind]);
@@ -206,7 +210,7 @@ static void merge_homes(json_t *lists, const json_t *update)
 		const char *key = upstream_list_home_key(kind);
 		const json_t *list = list_of(update, kind);
 
-		if (key == NULL || !(json_is_array(list) || json_is_true(list)))
+		if (key == NULL || !json_is_array(list))
 			continue;
 		if (strcmp(json_get_str(lists, key), json_get_str(update, key)) == 0)
 			continue;
@@ -216,8 +220,7 @@ static void merge_homes(json_t *lists, const json_t *update)
 }
 
 /* Merge the members of update into the lists of one generation. A null list keeps its previous
- * contents, and true stands for the list of the other generation. Returns true if anything changed,
- * and sets *ret_entries_changed if a list did. */
+ * contents. Returns true if anything changed, and sets *ret_entries_changed if a list did. */
 static bool merge_generation(struct upstream *up, json_t *update, bool sessionless,
                              bool *ret_entries_changed)
 {
@@ -230,9 +233,7 @@ static bool merge_generation(struct upstream *up, json_t *update, bool sessionle
 	json_object_foreach (update, key, value) {
 		const json_t *previous = json_object_get(lists, key);
 
-		if (sessionless && json_is_true(value))
-			value = json_object_get(up->catalog->lists, key);
-		if (value == NULL || strcmp(key, "modern") == 0 ||
+		if (strcmp(key, "modern") == 0 ||
 		    (previous != NULL && (json_is_null(value) || json_equal(previous, value) == 1)))
 			continue;
 		changed = true;
@@ -299,17 +300,23 @@ static void publish_lists(struct upstream *up)
 	}
 	if (sessionless != NULL)
 		(void)json_object_set_new(lists, "modern", sessionless);
+	(void)json_object_set_new(lists, LIST_STAMPS_KEY, json_deep_copy(up->catalog->stamps));
 	if (lists != NULL && up->set->served == NULL)
 		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, lists);
 }
 
 bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless)
 {
+	const struct upstream_set_ops *ops = &up->set->ops;
 	json_auto_t *whole =
 	    sessionless ? json_pack("{s:O}", "modern", update) : json_incref(update);
 	bool entries_changed = false;
 
-	if (!up->removed && merge_lists(up, whole, &entries_changed))
+	if (up->removed)
+		return false;
+	list_stamps_advance(up->catalog->stamps, up->catalog->lists, whole,
+	                    ops->wall_ms == NULL ? 0 : ops->wall_ms(ops->arg));
+	if (merge_lists(up, whole, &entries_changed))
 		publish_lists(up);
 	return entries_changed;
 }
@@ -390,6 +397,12 @@ static size_t count_members(const json_t *lists)
 	return json_object_size(lists) + json_object_size(json_object_get(lists, "modern"));
 }
 
+static bool has_placeholder(const struct upstream *up)
+{
+	return upstream_is_connect_tool(
+	    json_array_get(list_of(up->catalog->lists, CATALOG_TOOL), 0));
+}
+
 /* Return whether lists has the "connect" tool of a node that had yet to receive the real ones. */
 static bool is_outdated_placeholder(const struct upstream *up, const json_t *lists)
 {
@@ -403,28 +416,33 @@ static bool is_outdated_placeholder(const struct upstream *up, const json_t *lis
 
 bool upstream_sync_lists(struct upstream *up, json_t *lists)
 {
+	const json_t *known = up->removed || has_placeholder(up) ? NULL : up->catalog->lists;
+	json_auto_t *update = NULL;
 	bool entries_changed = false;
+	bool is_stale;
 
 	if (!up->catalog->synced)
 		up->catalog->synced_ms = upstream_set_now_ms(up->set);
 	up->catalog->synced = true;
 	if (!json_is_object(lists))
 		return false;
-	if (up->removed) { /* it may be added again, and these lists are not delivered twice */
-		json_decref(up->catalog->lists);
-		up->catalog->lists = json_incref(lists);
-		summarize_lists(up->catalog);
+	if (!up->removed && is_outdated_placeholder(up, lists)) {
+		publish_lists(up);
 		return false;
 	}
-	if (is_outdated_placeholder(up, lists)) {
-		publish_lists(up);
+	update = list_stamps_filter(up->catalog->stamps, known, lists, &is_stale);
+	if (up->removed) { /* it may be added again, and these lists are not delivered twice */
+		json_decref(up->catalog->lists);
+		up->catalog->lists = json_incref(update);
+		summarize_lists(up->catalog);
 		return false;
 	}
 	if (!up->lists_fetched)
 		up->stateless_http = json_get_bool(lists, "sessionless");
-	(void)merge_lists(up, lists, &entries_changed);
-	/* Only the latest publication is kept, and its sender is still waiting for some lists. */
-	if (up->lists_fetched && count_members(lists) < count_members(up->catalog->lists))
+	(void)merge_lists(up, update, &entries_changed);
+	/* Only the latest publication is kept, and its sender lacks some of the current lists. */
+	if (is_stale ||
+	    (up->lists_fetched && count_members(update) < count_members(up->catalog->lists)))
 		publish_lists(up);
 	return entries_changed;
 }
@@ -447,10 +465,6 @@ void upstream_rebuild_catalog(struct upstream *up)
 		json_t *list = list_of(up->catalog->lists, kind);
 		INPUT_SCOPE(upstream_source(up));
 
-		/* A removed upstream keeps a publication as it was received. */
-		if (json_is_true(list_of(upstream_sessionless_lists(up), kind)))
-			(void)json_object_set(upstream_sessionless_lists(up),
-			                      catalog_kind_name(kind), list);
 		replace_entries(up, kind, up->removed ? NULL : list, false);
 		replace_entries(up, kind,
 		                up->removed ? NULL : list_of(upstream_sessionless_lists(up), kind),

@@ -34,7 +34,8 @@ void upstream_catalog_free(struct upstream_catalog *catalog);
 bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless);
 /* Merge the borrowed lists that another node has published, which are NULL if none has. If they
  * would replace known tools with "connect" (instance/login.h), publish the known lists instead.
- * Returns true if a list has changed. */
+ * Known lists that are newer (stamps.h) are kept, and published again. Returns true if a list has
+ * changed. */
 bool upstream_sync_lists(struct upstream *up, json_t *lists);
 /* Record the result of an instance's handshake in the replicated lists. has_client is true if it is
  * a client's own instance. home is the instance's home directory if the result mentions it, or

@@ -81,6 +81,7 @@ struct upstream_set_ops {
 	                     json_t *record);
 	bool (*is_serving)(void *arg); /* false while this node has no quorum */
 	int64_t (*now_us)(void *arg);  /* a monotonic clock */
+	int64_t (*wall_ms)(void *arg); /* Unix time; optional without other nodes */
 	struct budget *buffers;        /* for transports; must outlive the loop, or be NULL */
 	/* Return the keys that encrypt cookies, or NULL. Optional. */
 	const struct keyring *(*keyring)(void);
