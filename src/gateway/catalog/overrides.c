@@ -100,18 +100,21 @@ static void restore_generation(json_t *overrides, const json_t *stored)
 		if (!json_is_null(json_object_get(overrides, catalog_kind_name(kind))))
 			continue;
 		restore_member(overrides, stored, catalog_kind_name(kind));
+		restore_member(overrides, stored, upstream_list_home_key(kind));
 		if (kind == CATALOG_TOOL)
 			restore_member(overrides, stored, OVERRIDES_HINTS);
 	}
 }
 
-/* Replace each list that a lister failed to refresh, which is null, with the stored one. */
-static void restore_failed_lists(json_t *overrides, struct bytes_view stored_text)
+/* Replace each list that the instance does not know, which is null, with the stored one. */
+static void restore_unknown_lists(json_t *overrides, struct bytes_view stored_text)
 {
 	json_auto_t *stored = overrides_load(stored_text);
 
 	restore_generation(overrides, stored);
 	restore_generation(json_object_get(overrides, "modern"), json_object_get(stored, "modern"));
+	if (json_object_size(json_object_get(overrides, "modern")) == 0)
+		(void)json_object_del(overrides, "modern");
 }
 
 static void write_overrides(struct override_write *w, const struct ipc_key *stored)
@@ -168,8 +171,7 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 		return;
 	}
 	stored = upstream_key_find(session, MCP_KEY_LISTS, upstream_name(w->key.provider));
-	if (w->is_lister)
-		restore_failed_lists(w->overrides, stored.value);
+	restore_unknown_lists(w->overrides, stored.value);
 	/* A former owner must not overwrite the lists of its successor. */
 	if (w->is_lister || placement_is_current(w->gateway, &w->key, session))
 		w->changed = find_changes(w->overrides, stored.value);

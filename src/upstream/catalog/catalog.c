@@ -121,7 +121,19 @@ static json_t *list_of(const json_t *lists, enum catalog_kind kind)
 	return json_object_get(lists, catalog_kind_name(kind));
 }
 
-static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list,
+/* Return a new array of the definitions that clients see, in the order in which they do. */
+static json_t *listed_definitions(const struct catalog *entries, enum catalog_kind kind)
+{
+	json_t *definitions = json_array();
+
+	for (size_t i = 0; i < catalog_count(entries, kind); i++)
+		(void)json_array_append(definitions, catalog_at(entries, kind, i)->definition);
+	return definitions;
+}
+
+/* Clients are notified if the entries differ, which a list in another order does not cause. Returns
+ * whether they were. */
+static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list,
                             bool sessionless)
 {
 	struct catalog *entries =
@@ -129,7 +141,8 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 	json_t **notes = &up->catalog->notes[sessionless][kind];
 	const json_t *lists = sessionless ? upstream_sessionless_lists(up) : up->catalog->lists;
 	const char *home = upstream_list_home(lists, kind);
-	const size_t before = catalog_count(entries, kind);
+	json_auto_t *before = listed_definitions(entries, kind);
+	json_auto_t *after = NULL;
 	json_t *item;
 	size_t i;
 
@@ -144,8 +157,11 @@ static void replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 		upstream_log_trusted_hints(up, entries);
 	if (kind == CATALOG_TOOL && !sessionless)
 		upstream_warn_unmatched_filters(up->config, list);
-	if (before + catalog_count(entries, kind) > 0)
-		notify_change(up, kind);
+	after = listed_definitions(entries, kind);
+	if (json_equal(before, after) == 1)
+		return false;
+	notify_change(up, kind);
+	return true;
 }
 
 /* --- Updates --------------------------------------------------------------------------------- */
@@ -241,7 +257,7 @@ static bool merge_generation(struct upstream *up, json_t *update, bool sessionle
 		for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 			if (strcmp(key, catalog_kind_name(kind)) != 0)
 				continue;
-			replace_entries(up, kind, value, sessionless);
+			(void)replace_entries(up, kind, value, sessionless);
 			if (!sessionless)
 				schedule_report(up);
 			*ret_entries_changed = true;
@@ -264,7 +280,7 @@ static bool merge_sessionless(struct upstream *up, json_t *update, bool *ret_ent
 		return false;
 	(void)json_object_set(up->catalog->lists, "modern", update);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
-		replace_entries(up, kind, NULL, true);
+		(void)replace_entries(up, kind, NULL, true);
 	return true;
 }
 
@@ -456,19 +472,26 @@ void upstream_inherit_lists(struct upstream *up, const struct upstream *from)
 	summarize_lists(up->catalog);
 }
 
+/* Even with the same entries, the settings may change their prefix or a client's overrides. */
+static void rebuild_entries(struct upstream *up, enum catalog_kind kind, bool sessionless)
+{
+	const json_t *lists = sessionless ? upstream_sessionless_lists(up) : up->catalog->lists;
+	json_t *list = up->removed ? NULL : list_of(lists, kind);
+
+	if (!replace_entries(up, kind, list, sessionless) && json_array_size(list) > 0)
+		notify_change(up, kind);
+}
+
 void upstream_rebuild_catalog(struct upstream *up)
 {
 	up->lists_fetched = false;
 	up->pins_reviewed = false;
 	(void)json_object_clear(up->mismatches);
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		json_t *list = list_of(up->catalog->lists, kind);
 		INPUT_SCOPE(upstream_source(up));
 
-		replace_entries(up, kind, up->removed ? NULL : list, false);
-		replace_entries(up, kind,
-		                up->removed ? NULL : list_of(upstream_sessionless_lists(up), kind),
-		                true);
+		rebuild_entries(up, kind, false);
+		rebuild_entries(up, kind, true);
 	}
 	if (!up->removed && (unknown_kinds(up->catalog->lists) | 1U << CATALOG_SKILL) != ALL_LISTS)
 		schedule_report(up);

@@ -139,16 +139,38 @@ static bool is_attempt_due(const struct instance *inst, int64_t now_ms)
 	return inst->lists.failed_ms == 0 || now_ms - inst->lists.failed_ms >= delay_ms;
 }
 
+/* Return a copy of the overrides with null for each list that has yet to arrive. That keeps what an
+ * earlier process has stored, which the client would otherwise lose and regain. */
+static json_t *overrides_to_store(const struct instance *inst)
+{
+	struct instance_lists copy = {.overrides = json_deep_copy(inst->lists.overrides)};
+	const bool is_dual =
+	    inst->client != NULL && json_is_object(mcp_client_discovery(inst->client));
+
+	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		const char *key = catalog_kind_name(kind);
+
+		if (!inst->sessionless_only && (inst->lists.received & 1U << kind) == 0)
+			(void)json_object_set_new(open_overrides(&copy, false), key, json_null());
+		if (is_dual && (inst->lists.sessionless_received & 1U << kind) == 0)
+			(void)json_object_set_new(open_overrides(&copy, true), key, json_null());
+	}
+	return copy.overrides;
+}
+
 void instance_store_overrides(struct instance *inst, int64_t now_ms)
 {
 	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
 	struct instance_lists *state = &inst->lists;
+	json_auto_t *overrides = NULL;
 
 	if (!has_unsaved_overrides(inst) || state->storing || !is_attempt_due(inst, now_ms))
 		return;
+	overrides = overrides_to_store(inst);
 	state->unsaved = false;
+	state->incomplete = !instance_has_all_lists(inst);
 	state->storing = ops->store_overrides(ops->arg, &inst->upstream->provider, &inst->owner,
-	                                      instance_is_lister(inst), state->overrides);
+	                                      instance_is_lister(inst), overrides);
 }
 
 void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms)
@@ -291,6 +313,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	}
 	if (!instance_is_private(inst))
 		note_lists_fetched(inst, tools, sessionless);
+	inst->lists.unsaved |= inst->lists.incomplete;
 	measure_lists(&inst->lists);
 	instance_store_overrides(inst, now_ms);
 }

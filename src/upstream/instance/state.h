@@ -78,6 +78,7 @@ struct instance_lists {
 	bool postponed;       /* since the last call, a chore has had to wait for its turn */
 	bool unwatched;       /* likewise the GET stream, so a change may have been missed */
 	bool unsaved;         /* the stored overrides may differ from these */
+	bool incomplete;      /* they were last stored before all lists had arrived */
 	bool storing;         /* store_overrides() is in progress */
 	int64_t failed_ms;    /* when the last attempt to store them failed; 0 if it succeeded */
 };
