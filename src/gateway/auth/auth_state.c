@@ -735,8 +735,8 @@ void auth_state_tick(struct gateway *gw)
 {
 	expire_table_waits(&gw->auth->confirming, frontend_now_us(gw->frontend));
 	expire_table_waits(&gw->auth->next_read, frontend_now_us(gw->frontend));
-	last_use_flush(&gw->auth->uses);
-	last_use_flush(&gw->auth->key_uses);
+	last_use_tick(&gw->auth->uses);
+	last_use_tick(&gw->auth->key_uses);
 	if (frontend_is_serving(gw->frontend))
 		gw->auth->serving_us = frontend_now_us(gw->frontend);
 	if (!queue_empty(&gw->auth->open) &&

@@ -9,6 +9,7 @@
 #define KEPT_MS     (365 * 86400000LL)
 
 enum { ROW_MAX = 2048 }; /* bytes; fits about 50 groups that are named by UUIDs */
+enum { BURST_MAX = 64 }; /* rows that are written without a pause */
 
 void last_use_init(struct last_use *uses, struct frontend *frontend, const struct table *table)
 {
@@ -33,6 +34,8 @@ static bool drop_claims(json_t *use)
 	return json_object_del(use, "jwt_scopes") == 0 || had_groups;
 }
 
+static void write_next(struct last_use *uses);
+
 static void on_written(struct replica_request *write, const struct ipc_reply *reply)
 {
 	struct last_use *uses = CONTAINER_OF(write, struct last_use, write);
@@ -44,10 +47,10 @@ static void on_written(struct replica_request *write, const struct ipc_reply *re
 	if (st != ST_LIMIT || !drop_claims(json_object_iter_value(json_object_iter(uses->pending))))
 		(void)json_object_del(uses->pending,
 		                      json_object_iter_key(json_object_iter(uses->pending)));
-	last_use_flush(uses);
+	write_next(uses);
 }
 
-void last_use_flush(struct last_use *uses)
+static void write_next(struct last_use *uses)
 {
 	void *oldest = json_object_iter(uses->pending);
 	const json_t *use = json_object_iter_value(oldest);
@@ -61,13 +64,23 @@ void last_use_flush(struct last_use *uses)
 
 	if (oldest == NULL || uses->write.id != 0 || !frontend_is_serving(uses->frontend))
 		return;
+	if (uses->recent_writes >= BURST_MAX)
+		return;
 	put.value.len = json_dumpb(use, text, sizeof text, JSON_COMPACT);
 	if (put.value.len == 0 || put.value.len > sizeof text)
 		return;
+	uses->recent_writes++;
 	uses->write.on_reply = on_written;
 	if (uses->table == &last_use_table)
 		(void)table_request_unless_blocked(&put, put.key);
 	frontend_table_submit(uses->frontend, &uses->write, &put);
+}
+
+void last_use_tick(struct last_use *uses)
+{
+	if (uses->recent_writes > 0)
+		uses->recent_writes--;
+	write_next(uses);
 }
 
 static json_t *describe_use(const struct user_identity *jwt, json_int_t now_ms)
@@ -98,5 +111,5 @@ void last_use_note(struct last_use *uses, const char *name, const struct user_id
 	(void)json_object_set_new(uses->noted, name, json_null());
 	(void)json_object_set_new(uses->pending, name,
 	                          describe_use(jwt, frontend_agreed_wall_ms(uses->frontend)));
-	last_use_flush(uses);
+	write_next(uses);
 }

@@ -17,6 +17,7 @@ struct last_use {
 	json_t *noted;   /* the names since noted_us; clear it to write their rows again */
 	json_t *pending; /* the rows that are still to be written, by name */
 	int64_t noted_us;
+	unsigned recent_writes; /* each tick forgets one */
 	struct replica_request write;
 };
 
@@ -31,7 +32,8 @@ void last_use_close(struct last_use *uses);
  * "jwt": true and, if they fit, "jwt_groups" and "jwt_scopes". */
 void last_use_note(struct last_use *uses, const char *name, const struct user_identity *jwt);
 
-/* Write the next pending row. Call it on every tick, to retry after a failure. */
-void last_use_flush(struct last_use *uses);
+/* Write the next pending row. After a burst, as when the clients of a failed node arrive, only one
+ * is written per tick. */
+void last_use_tick(struct last_use *uses);
 
 #endif

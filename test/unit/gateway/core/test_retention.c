@@ -20,6 +20,7 @@
 
 static struct lifetime appended; /* the lifetime of the last event */
 static struct table_request put; /* the last write to a table; its pointers are invalid */
+static unsigned n_puts;
 
 /* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
 
@@ -56,6 +57,7 @@ void __wrap_frontend_table_submit(struct frontend *f, struct replica_request *re
 	(void)f;
 	(void)req;
 	put = *request;
+	n_puts++;
 }
 
 void __wrap_append_begin(struct append *a)
@@ -138,6 +140,28 @@ TEST(key_use_lasts_14_days)
 	assert_int_equal(put.expires_ms, NOW_MS + kept_ms);
 }
 
+TEST(last_uses_of_a_crowd_are_written_one_per_tick)
+{
+	enum { USERS = 100, BURST = 64 };
+	const struct ipc_reply written = {.st = ST_OK};
+	struct last_use uses;
+
+	n_puts = 0;
+	last_use_init(&uses, NULL, &key_uses_table);
+	for (unsigned i = 0; i < USERS; i++) {
+		last_use_note(&uses, (char[]){(char)(i + 1), '\0'}, NULL);
+		if (n_puts > i)
+			uses.write.on_reply(&uses.write, &written);
+	}
+	for (unsigned i = BURST; i < USERS; i++) {
+		assert_int_equal(n_puts, i);
+		last_use_tick(&uses);
+		uses.write.on_reply(&uses.write, &written);
+	}
+	assert_int_equal(n_puts, USERS);
+	last_use_close(&uses);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -146,6 +170,7 @@ int main(void)
 	    cmocka_unit_test(notice_of_a_subscription_lasts_five_minutes),
 	    cmocka_unit_test(last_use_lasts_a_year),
 	    cmocka_unit_test(key_use_lasts_14_days),
+	    cmocka_unit_test(last_uses_of_a_crowd_are_written_one_per_tick),
 	};
 
 	return RUN_TESTS(tests);
