@@ -26,6 +26,8 @@
  * that cannot be resent, its outcome is unknown. libcurl may round the idle time down. */
 enum { AT_MOST_ONCE_IDLE_MAX_S = 3 };
 
+enum { TRANSFER_BUCKETS = 251 }; /* a prime, because pointers are aligned */
+
 struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
@@ -43,11 +45,17 @@ struct http_client {
 	size_t decoded;       /* bytes decompressed since callbacks last ran */
 	bool paused;
 	bool draining; /* close after the last transfer finishes */
+
+	/* The transfers again, hashed by their ID and by their original callback argument. */
+	struct queue by_id[TRANSFER_BUCKETS];
+	struct queue by_arg[TRANSFER_BUCKETS];
 };
 
 /* One in-flight HTTP request and its response. */
 struct http_transfer {
 	struct queue link;
+	struct queue id_link;
+	struct queue arg_link;
 	struct queue pending_link; /* in client->pending, or unlinked */
 	struct http_client *client;
 	void *arg; /* callback argument; NULL disables the callbacks */
@@ -102,6 +110,8 @@ static void transfer_free(struct http_transfer *t)
 	curl_easy_cleanup(t->easy);
 	curl_slist_free_all(t->headers);
 	queue_remove(&t->link);
+	queue_remove(&t->id_link);
+	queue_remove(&t->arg_link);
 	queue_remove(&t->pending_link);
 	buf_close(&t->request);
 	buf_close(&t->body);
@@ -120,11 +130,16 @@ static void mark_pending(struct http_transfer *t)
 
 static struct http_transfer *find_transfer(const struct http_client *c, uint64_t id)
 {
-	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
+	QUEUE_EACH (struct http_transfer, t, &c->by_id[id % TRANSFER_BUCKETS], id_link) {
 		if (t->id == id)
 			return t;
 	}
 	return NULL;
+}
+
+static struct queue *bucket_of_arg(struct http_client *c, const void *arg)
+{
+	return &c->by_arg[(uintptr_t)arg % TRANSFER_BUCKETS];
 }
 
 static const char *get_response_header(const struct http_transfer *t, const char *name)
@@ -879,6 +894,8 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 	buf_init(&t->body, SIZE_MAX);
 	queue_init(&t->pending_link);
 	queue_push(&c->transfers, &t->link);
+	queue_push(&c->by_id[t->id % TRANSFER_BUCKETS], &t->id_link);
+	queue_push(bucket_of_arg(c, t->arg), &t->arg_link);
 	if (t->easy != NULL && set_header_options(t, request)) {
 		set_request_options(t, request);
 		if (set_ca_options(t, request) && set_guard_options(t, request) &&
@@ -900,7 +917,7 @@ void http_client_cancel(struct http_client *c, uint64_t request_id)
 
 void http_client_cancel_by_arg(struct http_client *c, const void *arg)
 {
-	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
+	QUEUE_EACH (struct http_transfer, t, bucket_of_arg(c, arg), arg_link) {
 		if (t->arg == arg)
 			transfer_free(t);
 	}
@@ -959,6 +976,10 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 	c->loop = loop;
 	queue_init(&c->transfers);
 	queue_init(&c->pending);
+	for (size_t i = 0; i < TRANSFER_BUCKETS; i++) {
+		queue_init(&c->by_id[i]);
+		queue_init(&c->by_arg[i]);
+	}
 	(void)uv_timer_init(loop, &c->timer);
 	c->timer.data = c;
 	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_socket_update);
