@@ -226,6 +226,10 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 
 	if (cs == NULL || !find_session(cs))
 		return;
+	/* Each tick polls the upstreams in the same order, so this brings the next one to the
+	 * front. */
+	queue_remove(&cs->link);
+	queue_push(&gw->catalog_syncs, &cs->link);
 	revisit_skipped_catalog(cs, now_us);
 	if (cs->read.id == 0 && (cs->read_us == 0 || now_us - cs->read_us >= SESSION_REFRESH_US)) {
 		cs->read_us = now_us;
