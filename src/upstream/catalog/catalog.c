@@ -847,12 +847,15 @@ static void log_slow_start(struct upstream *up, int64_t now_ms)
 
 bool upstream_report_catalog(struct upstream *up, int64_t now_ms)
 {
-	const unsigned unknown = unknown_kinds(up->catalog->lists);
+	const bool has_news = up->catalog->report_pending || up->catalog->has_changed;
+	unsigned unknown;
 
+	if (!has_news && up->has_started)
+		return false;
+	unknown = unknown_kinds(up->catalog->lists);
 	if ((unknown & 1U << CATALOG_TOOL) != 0)
 		log_slow_start(up, now_ms);
-	if (!(up->catalog->report_pending || up->catalog->has_changed) ||
-	    (unknown & 1U << CATALOG_TOOL) != 0 ||
+	if (!has_news || (unknown & 1U << CATALOG_TOOL) != 0 ||
 	    (unknown != 0 && now_ms - up->catalog->changed_ms < REPORT_DELAY_MS))
 		return false;
 	if (up->catalog->report_pending)
