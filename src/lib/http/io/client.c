@@ -86,9 +86,7 @@ struct http_transfer {
 	bool finished;
 	CURLcode result;
 	char error[CURL_ERROR_SIZE];
-	json_t *ca_pem; /* references to what libcurl borrows, or NULL */
-	json_t *proxy_ca_pem;
-	const struct ca_file *ca_file; /* NULL unless it uses TLS with an operator's CA file */
+	const struct ca_file *ca_file; /* NULL unless it uses TLS with a CA file */
 	char ca_error[TLS_ERROR_MAX];  /* why ca_file cannot be used, or empty */
 	bool has_certificate;          /* a TLS client certificate is configured */
 	/* What this transfer has seen of the server's client authentication. */
@@ -117,8 +115,6 @@ static void transfer_free(struct http_transfer *t)
 	buf_close(&t->body);
 	json_decref(t->cookies);
 	json_decref(t->loaded_cookies);
-	json_decref(t->ca_pem);
-	json_decref(t->proxy_ca_pem);
 	free(t);
 }
 
@@ -687,17 +683,25 @@ static void find_trust_store(struct http_client *c)
 	}
 }
 
-/* Give libcurl a copy of a CA file, which takes precedence over the path. *ret_pem keeps it alive.
- */
-static void set_ca_copy(CURL *easy, CURLoption option, const struct ca_file *file, json_t **ret_pem)
+static CURLcode on_tls_context(CURL *easy, void *ctx, void *ca_files)
 {
-	const char *text = file->pem == NULL ? "\n" : json_string_value(file->pem);
-	struct curl_blob blob = {.len = file->pem == NULL ? 1 : json_string_length(file->pem),
-	                         .flags = CURL_BLOB_NOCOPY};
+	(void)easy;
+	ca_cache_attach(ca_files, ctx);
+	return CURLE_OK;
+}
 
-	*ret_pem = json_incref(file->pem);
+/* Give libcurl the placeholder of a CA file, which takes precedence over the path. Returns false if
+ * out of memory. */
+static bool set_ca_placeholder(struct http_transfer *t, CURLoption option,
+                               const struct ca_file *file)
+{
+	const char *text = file->placeholder;
+	struct curl_blob blob = {.len = strlen(text), .flags = CURL_BLOB_COPY};
+
 	memcpy((void *)&blob.data, (const void *)&text, sizeof blob.data); /* drops const */
-	(void)curl_easy_setopt(easy, option, &blob);
+	(void)curl_easy_setopt(t->easy, CURLOPT_SSL_CTX_FUNCTION, on_tls_context);
+	(void)curl_easy_setopt(t->easy, CURLOPT_SSL_CTX_DATA, &t->client->ca_files);
+	return curl_easy_setopt(t->easy, option, &blob) != CURLE_OUT_OF_MEMORY;
 }
 
 /* OpenSSL searches these directories during a handshake, so they are left out while one hangs. */
@@ -717,6 +721,13 @@ static const char *responsive_ca_directories(const struct http_client *c)
 	return c->host_ca_directories;
 }
 
+static bool is_proxy_configured(const struct http_client_request *q)
+{
+	if (q->guard != NULL)
+		return q->guard->proxy != NULL;
+	return environment_has_proxy() || proxy_variable("http_proxy", "HTTP_PROXY")[0] != '\0';
+}
+
 /* Only libcurl knows whether there is a proxy with TLS. Returns false if out of memory. */
 static bool set_proxy_ca_options(struct http_transfer *t, const char *directories)
 {
@@ -726,11 +737,11 @@ static bool set_proxy_ca_options(struct http_transfer *t, const char *directorie
 	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAPATH, directories);
 	(void)curl_easy_setopt(t->easy, CURLOPT_PROXY_CAINFO,
 	                       c->has_custom_ca_file ? NULL : c->host_ca_file);
-	if (!c->has_custom_ca_file)
+	if (c->host_ca_file == NULL)
 		return true;
 	file = ca_cache_get(&c->ca_files, c->host_ca_file, uv_now(c->loop));
 	if (file != NULL && file->cause == NULL)
-		set_ca_copy(t->easy, CURLOPT_PROXY_CAINFO_BLOB, file, &t->proxy_ca_pem);
+		return set_ca_placeholder(t, CURLOPT_PROXY_CAINFO_BLOB, file);
 	return file != NULL;
 }
 
@@ -739,7 +750,7 @@ static bool set_ca_options(struct http_transfer *t, const struct http_client_req
 {
 	struct http_client *c = t->client;
 	const char *path = q->ca_file != NULL ? q->ca_file : c->config.ca_file;
-	const bool may_use_proxy = !bypasses_proxy(q->url);
+	const bool may_use_proxy = is_proxy_configured(q) && !bypasses_proxy(q->url);
 	const char *directories;
 
 	if (!url_is_https(q->url) && !may_use_proxy)
@@ -747,16 +758,14 @@ static bool set_ca_options(struct http_transfer *t, const struct http_client_req
 	directories = responsive_ca_directories(c);
 	if (may_use_proxy && !set_proxy_ca_options(t, directories))
 		return false;
-	if (path == NULL && c->has_custom_ca_file)
+	if (path == NULL)
 		path = c->host_ca_file;
-	(void)curl_easy_setopt(t->easy, CURLOPT_CAINFO, path != NULL ? path : c->host_ca_file);
+	(void)curl_easy_setopt(t->easy, CURLOPT_CAINFO, path);
 	(void)curl_easy_setopt(t->easy, CURLOPT_CAPATH, q->ca_file == NULL ? directories : NULL);
 	if (path == NULL || !url_is_https(q->url))
 		return true;
 	t->ca_file = ca_cache_get(&c->ca_files, path, uv_now(c->loop));
-	if (t->ca_file != NULL)
-		set_ca_copy(t->easy, CURLOPT_CAINFO_BLOB, t->ca_file, &t->ca_pem);
-	return t->ca_file != NULL;
+	return t->ca_file != NULL && set_ca_placeholder(t, CURLOPT_CAINFO_BLOB, t->ca_file);
 }
 
 /* libcurl reuses a connection or TLS session only for the same blob. With a path instead, a
