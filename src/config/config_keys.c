@@ -112,7 +112,7 @@ static const struct config_key core_keys[] = {
 	  .min = 0, .max = 365LL * DAY_MS, .default_value = "504h", .env = "ERLMCP_TLS_EXPIRY_WARNING",
 	  .help = "How long before a certificate or its CA expires the node raises the certificate_expiring alarm. The default is 21 days. The alarm never starts before the last quarter of that certificate's lifetime, so short-lived certificates need no other value." },
 	{ .name = "http_max_connections", .type = CONFIG_INT, .offset = FIELD(http_max_connections), .min = 1,
-	  .max = 60000, .default_value = "10000", .env = "ERLMCP_HTTP_MAX_CONNECTIONS", .unit = "connections",
+	  .max = 60000, .default_value = "14000", .env = "ERLMCP_HTTP_MAX_CONNECTIONS", .unit = "connections",
 	  .help = "Maximum number of concurrent HTTP client requests and event streams. Further requests are rejected with 503. Health probes and metrics have separate slots. Each connection needs a file descriptor, and 5,500 more are reserved for the rest of the node; the limit is reduced if ulimit -n is too low." },
 	{ .name = "http_buffer_bytes_max", .type = CONFIG_SIZE, .offset = FIELD(http_buffer_bytes_max),
 	  .min = 0, .max = 1024LL * GIBI, .default_value = "0", .env = "ERLMCP_HTTP_BUFFER_BYTES_MAX",

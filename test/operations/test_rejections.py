@@ -152,7 +152,7 @@ def test_connection_limit_alarm():
         assert "limits" in examine(victim)[1]
         assert examine(victim)[1]["limits"] == {"warning"}
         assert victim.log.grep(
-            "open file limit is 134, which allows only 16 HTTP connections instead of 10256"
+            "open file limit is 134, which allows only 16 HTTP connections instead of 14256"
         )
         flood_script = (
             "import socket, sys\n"

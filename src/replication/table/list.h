@@ -7,12 +7,12 @@
 /* X(name, rows_max, bytes_max) defines the struct table NAME_table. All tables share one session,
  * and test_table.c checks that they fit into it when each is full. */
 #define TABLE_MAP(X)                         \
-	X(api_keys, 10000, 11 << 20)         \
+	X(api_keys, 25000, 11 << 20)         \
 	X(blocked_users, 10000, 4 << 20)     \
 	X(browser_sessions, 10000, 6 << 20)  \
 	X(provider_users, 10000, 8 << 20)    \
 	X(last_use, 20000, 2 << 20)          \
-	X(key_uses, 10000, 384 << 10)        \
+	X(key_uses, 20000, 768 << 10)        \
 	X(logins, 20000, 20 << 20)           \
 	X(grants, 30000, 32 << 20)           \
 	X(revocations, 5000, 6 << 20)        \

@@ -21,7 +21,7 @@ struct upstream_policy;
 enum {
 	UPSTREAM_NAME_MAX = 128,        /* bytes */
 	UPSTREAM_ARGS_MAX = 256,        /* entries in argv, and in the environment */
-	UPSTREAM_INSTANCES_MAX = 4096,  /* running or stopped instances per upstream */
+	UPSTREAM_INSTANCES_MAX = 16384, /* running or stopped instances per upstream */
 	UPSTREAM_LOG_WINDOW_MS = 10000, /* window of the log rate limit */
 };
 

@@ -30,6 +30,7 @@ enum {
 	TIMEOUT_MAX_S = 24 * 3600,           /* largest configurable call timeout */
 	IDLE_TIMEOUT_MAX_S = 30 * 24 * 3600, /* the longest life of an idle session */
 	PROCESSES_DEFAULT = 256,             /* of "maxProcesses" */
+	PROCESSES_MAX = 4096,                /* largest "maxProcesses" */
 	DEFAULT_PREFIX_MAX = 24,             /* bytes; leaves 40 of a 64-character tool name */
 	PREFIX_STEM_MAX = 16, /* bytes of the name in a prefix that ends with a hash */
 };
@@ -135,8 +136,8 @@ static enum status read_process_limits(struct upstream_config *config, char *rea
 	const json_t *processes = json_object_get(config->entry, "maxProcesses");
 	const json_t *idle = json_object_get(config->entry, "idleTimeout");
 
-	if (processes != NULL && (json_integer_value(processes) < 1 ||
-	                          json_integer_value(processes) > UPSTREAM_INSTANCES_MAX))
+	if (processes != NULL &&
+	    (json_integer_value(processes) < 1 || json_integer_value(processes) > PROCESSES_MAX))
 		return upstream_config_error(
 		    reason, "\"maxProcesses\" must be an integer from 1 to 4096", "");
 	if (idle != NULL && (!json_is_number(idle) || json_number_value(idle) < 0 ||

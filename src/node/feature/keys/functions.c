@@ -45,7 +45,7 @@ static void on_changed(void *arg, enum status st, const struct table_row *row)
 		api_reject(call, "not_found", state->missing);
 	else if (st == ST_LIMIT)
 		api_reject(call, "limit",
-		           "the limit of 10000 API keys is reached: revoke unused or expired keys");
+		           "the table of API keys is full: revoke unused or expired keys");
 	else if (st == ST_UNKNOWN)
 		api_reject(call, "unknown",
 		           "the change may not have taken effect: repeat it on a serving node");
