@@ -46,17 +46,46 @@ static bool has_room_for_tool(const struct call_stats *stats, const char *server
 {
 	size_t n = 0;
 
-	if (stats->n_series >= CALL_SERIES_NAMED)
+	if (stats->n_series >= CALL_SERIES_MAX)
 		return false;
 	for (size_t i = 0; i < stats->n_series; i++)
 		n += strcmp(stats->series[i].server, server) == 0;
 	return n < CALL_SERIES_SERVER;
 }
 
+static void count_label(struct label_count counts[CALL_OUTCOMES_MAX], const char *label,
+                        uint64_t count)
+{
+	for (size_t i = 0; i < CALL_OUTCOMES_MAX; i++) {
+		if (counts[i].label == NULL)
+			counts[i].label = label;
+		if (strcmp(counts[i].label, label) == 0) {
+			counts[i].count += count;
+			return;
+		}
+	}
+}
+
+/* Add the summary if necessary. The last one is for all upstreams that do not fit. */
+static struct call_summary *get_summary(struct call_stats *stats, const char *server)
+{
+	struct call_summary *summary;
+
+	for (size_t i = 0; i < stats->n_summaries; i++) {
+		if (i == CALL_SUMMARIES_MAX - 1 || strcmp(stats->summaries[i].server, server) == 0)
+			return &stats->summaries[i];
+	}
+	summary = &stats->summaries[stats->n_summaries++];
+	(void)snprintf(summary->server, sizeof summary->server, "%s",
+	               stats->n_summaries < CALL_SUMMARIES_MAX ? server : CALL_LABEL_OTHER);
+	summary->duration.scale = SCALE_CALL;
+	return summary;
+}
+
 void call_stats_add_call(struct call_stats *stats, const struct call_labels *labels,
                          int64_t duration_us)
 {
-	struct call_labels key = {plain_or_other(labels->server), plain_or_other(labels->method),
+	struct call_labels key = {labels->server, plain_or_other(labels->method),
 	                          plain_or_other(labels->tool), labels->outcome};
 	uint16_t *slot = find_slot(stats, &key);
 
@@ -64,11 +93,14 @@ void call_stats_add_call(struct call_stats *stats, const struct call_labels *lab
 		key.tool = CALL_LABEL_OTHER;
 		slot = find_slot(stats, &key);
 	}
-	if (*slot == 0 && stats->n_series >= CALL_SERIES_UPSTREAM) {
-		key.server = key.method = key.tool = CALL_LABEL_OTHER;
-		slot = find_slot(stats, &key);
+	if (*slot == 0 && stats->n_series == CALL_SERIES_MAX) {
+		struct call_summary *summary = get_summary(stats, key.server);
+
+		count_label(summary->outcomes, key.outcome, 1);
+		histogram_add(&summary->duration, duration_us);
+		return;
 	}
-	if (*slot == 0 && stats->n_series < CALL_SERIES_MAX) {
+	if (*slot == 0) {
 		struct call_series *s = &stats->series[stats->n_series++];
 
 		(void)snprintf(s->server, sizeof s->server, "%s", key.server);
@@ -78,23 +110,18 @@ void call_stats_add_call(struct call_stats *stats, const struct call_labels *lab
 		s->duration.scale = SCALE_CALL;
 		*slot = (uint16_t)stats->n_series;
 	}
-	if (*slot != 0)
-		histogram_add(&stats->series[*slot - 1].duration, duration_us);
+	histogram_add(&stats->series[*slot - 1].duration, duration_us);
 }
 
 void call_stats_add_denials(struct call_stats *stats, const char *reason, uint64_t count)
 {
-	for (size_t i = 0; i < CALL_OUTCOMES_MAX; i++) {
-		if (stats->denials[i].reason == NULL)
-			stats->denials[i].reason = reason;
-		if (strcmp(stats->denials[i].reason, reason) == 0) {
-			stats->denials[i].count += count;
-			return;
-		}
-	}
+	count_label(stats->denials, reason, count);
 }
 
 size_t call_stats_size(const struct call_stats *stats)
 {
+	if (stats->n_summaries > 0)
+		return offsetof(struct call_stats, summaries) +
+		       stats->n_summaries * sizeof stats->summaries[0];
 	return offsetof(struct call_stats, series) + stats->n_series * sizeof stats->series[0];
 }

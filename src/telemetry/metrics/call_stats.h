@@ -13,12 +13,12 @@
 #define CALL_LABEL_OTHER "(other)"
 
 enum {
-	CALL_LABEL_SIZE = 65,       /* including the NUL */
-	CALL_SERIES_NAMED = 400,    /* series after which new ones lose their tool */
-	CALL_SERIES_SERVER = 200,   /* the same, for the series of one upstream */
-	CALL_SERIES_UPSTREAM = 480, /* series after which new ones also lose upstream and method */
-	CALL_OUTCOMES_MAX = 32,     /* distinct outcomes, and distinct reasons for denials */
-	CALL_SERIES_MAX = CALL_SERIES_UPSTREAM + CALL_OUTCOMES_MAX,
+	CALL_LABEL_SIZE = 65,     /* including the NUL */
+	CALL_SERVER_SIZE = 129,   /* the same, for the name of an upstream */
+	CALL_SERIES_MAX = 400,    /* calls that fit none of the series go into a summary */
+	CALL_SERIES_SERVER = 200, /* series of one upstream, after which new ones lose their tool */
+	CALL_SUMMARIES_MAX = 320, /* for 256 upstreams, and some that have been removed */
+	CALL_OUTCOMES_MAX = 32,   /* distinct outcomes, and distinct reasons for denials */
 	CALL_INDEX_SLOTS = 2 * CALL_SERIES_MAX,
 };
 
@@ -30,12 +30,26 @@ struct call_labels {
 	const char *outcome; /* a static string, one of at most CALL_OUTCOMES_MAX */
 };
 
+/* How often a value of a label has occurred. */
+struct label_count {
+	const char *label; /* static; NULL if the entry is unused */
+	uint64_t count;
+};
+
 /* The calls that have the same labels. */
 struct call_series {
-	char server[CALL_LABEL_SIZE];
+	char server[CALL_SERVER_SIZE];
 	char method[CALL_LABEL_SIZE];
 	char tool[CALL_LABEL_SIZE];
 	const char *outcome;
+	struct histogram duration;
+};
+
+/* The calls of one upstream that have no series. They share one histogram, which takes 19 lines of
+ * a scrape, so that there is room to name every upstream with every outcome. */
+struct call_summary {
+	char server[CALL_SERVER_SIZE];
+	struct label_count outcomes[CALL_OUTCOMES_MAX];
 	struct histogram duration;
 };
 
@@ -52,16 +66,15 @@ struct span_stats {
  * reading. */
 struct call_stats {
 	struct span_stats spans;
-	struct {
-		const char *reason; /* static; NULL if the entry is unused */
-		uint64_t count;
-	} denials[CALL_OUTCOMES_MAX];
+	struct label_count denials[CALL_OUTCOMES_MAX]; /* by reason */
 	uint16_t index[CALL_INDEX_SLOTS]; /* private: hash table of positions in series, from 1 */
 	size_t n_series;
+	size_t n_summaries;
 	struct call_series series[CALL_SERIES_MAX];
+	struct call_summary summaries[CALL_SUMMARIES_MAX];
 };
 
-/* Count a call that took duration_us. A name with characters other than ASCII letters, digits and
+/* Count a call that took duration_us. A tool with characters other than ASCII letters, digits and
  * "_-./" is counted as CALL_LABEL_OTHER, as are names beyond the limits above. */
 void call_stats_add_call(struct call_stats *stats, const struct call_labels *labels,
                          int64_t duration_us);

@@ -69,6 +69,24 @@ static const struct call_stats *latest_stats(void)
 	return &state->stats;
 }
 
+static void write_summary(struct exposition *x, const struct call_summary *summary)
+{
+	struct exposition_label labels[] = {{"server", summary->server},
+	                                    {"method", CALL_LABEL_OTHER},
+	                                    {"tool", CALL_LABEL_OTHER},
+	                                    {"outcome", CALL_LABEL_OTHER}};
+	const size_t n_labels = sizeof labels / sizeof labels[0];
+
+	if (x->metric->type == METRIC_HISTOGRAM) {
+		exposition_write_histogram(x, labels, n_labels, &summary->duration);
+		return;
+	}
+	for (size_t i = 0; i < CALL_OUTCOMES_MAX && summary->outcomes[i].label != NULL; i++) {
+		labels[n_labels - 1].value = summary->outcomes[i].label;
+		exposition_write_sample(x, labels, n_labels, (double)summary->outcomes[i].count);
+	}
+}
+
 /* Write the histogram of each series or, for the counter, its count. */
 static void write_calls(struct exposition *x)
 {
@@ -87,6 +105,8 @@ static void write_calls(struct exposition *x)
 		else
 			exposition_write_sample(x, labels, n_labels, (double)s->duration.n);
 	}
+	for (size_t i = 0; i < stats->n_summaries; i++)
+		write_summary(x, &stats->summaries[i]);
 }
 
 static void write_denials(struct exposition *x)
@@ -94,8 +114,8 @@ static void write_denials(struct exposition *x)
 	const struct call_stats *stats = latest_stats();
 
 	for (size_t i = 0; i < CALL_OUTCOMES_MAX; i++) {
-		if (stats->denials[i].reason != NULL)
-			exposition_write_value(x, "reason", stats->denials[i].reason,
+		if (stats->denials[i].label != NULL)
+			exposition_write_value(x, "reason", stats->denials[i].label,
 			                       (double)stats->denials[i].count);
 	}
 }

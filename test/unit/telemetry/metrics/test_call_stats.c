@@ -43,15 +43,26 @@ TEST(one_upstream_cannot_take_all_series)
 	assert_string_equal(stats.series[CALL_SERIES_SERVER + 1].tool, "get");
 }
 
-/* The page for /metrics is limited to 4 MiB (gateway/frontend/probes.c). */
-TEST(overflow_loses_no_call_and_fits_in_a_scrape)
+static void render(struct buf *ret)
 {
 	struct feature_host host = {.config = NULL};
 	static struct metrics recorded;
 	static struct metrics_view view;
+
+	metrics_view_init(&view, &recorded);
+	view.loading = 0;
+	assert_int_equal(features_open(&host), ST_OK);
+	telemetry_store_call_stats(&stats, call_stats_size(&stats));
+	metrics_render(&view, FORMAT_PROMETHEUS, "erlmcp_call", ret);
+	assert_int_equal(buf_status(ret), ST_OK);
+	features_close();
+}
+
+TEST(overflow_loses_no_call_and_fits_in_a_scrape)
+{
+	AUTO_BUF page = buf_with_limit(3 << 20);
 	char name[CALL_LABEL_SIZE];
 	uint64_t total = 0;
-	struct buf b;
 
 	memset(&stats, 0, sizeof stats);
 	for (int i = 0; i < 3000; i++) {
@@ -60,19 +71,35 @@ TEST(overflow_loses_no_call_and_fits_in_a_scrape)
 	}
 	for (size_t i = 0; i < stats.n_series; i++)
 		total += stats.series[i].duration.n;
+	for (size_t i = 0; i < stats.n_summaries; i++)
+		total += stats.summaries[i].duration.n;
 	assert_int_equal(total, 3000);
-	assert_int_equal(stats.n_series, CALL_SERIES_UPSTREAM + 2);
-	metrics_view_init(&view, &recorded);
-	view.loading = 0;
-	feature_register(&telemetry_feature);
-	assert_int_equal(features_open(&host), ST_OK);
-	telemetry_store_call_stats(&stats, call_stats_size(&stats));
-	buf_init(&b, 3 << 20);
-	metrics_render(&view, FORMAT_PROMETHEUS, "erlmcp_call", &b);
-	assert_int_equal(buf_status(&b), ST_OK);
-	assert_non_null(strstr(buf_text(&b), "erlmcp_call_duration_seconds_bucket{"));
-	buf_close(&b);
-	features_close();
+	assert_int_equal(stats.n_series, CALL_SERIES_MAX);
+	assert_string_equal(stats.summaries[CALL_SUMMARIES_MAX - 1].server, CALL_LABEL_OTHER);
+	render(&page);
+	assert_non_null(strstr(buf_text(&page), "erlmcp_call_duration_seconds_bucket{"));
+}
+
+TEST(last_server_to_fail_is_named)
+{
+	static const char *const outcomes[] = {"ok", "tool_error", "invalid", "timeout", "error"};
+	AUTO_BUF page = buf_with_limit(3 << 20);
+	char server[32];
+
+	memset(&stats, 0, sizeof stats);
+	for (size_t k = 0; k < sizeof outcomes / sizeof outcomes[0]; k++) {
+		for (int i = 1; i <= UPSTREAMS_MAX; i++) {
+			(void)snprintf(server, sizeof server, "Server %d", i);
+			add(server, "get", outcomes[k]);
+			add(server, "set", outcomes[k]);
+		}
+	}
+	render(&page);
+	assert_null(strstr(buf_text(&page), "server=\"(other)\""));
+	assert_non_null(strstr(buf_text(&page), "total{server=\"Server 256\",method=\"(other)\","
+	                                        "tool=\"(other)\",outcome=\"error\"} 2\n"));
+	assert_non_null(strstr(buf_text(&page), "count{server=\"Server 256\",method=\"(other)\","
+	                                        "tool=\"(other)\",outcome=\"(other)\"} 10\n"));
 }
 
 int main(void)
@@ -81,7 +108,9 @@ int main(void)
 	    cmocka_unit_test(unusual_names_share_one_series),
 	    cmocka_unit_test(one_upstream_cannot_take_all_series),
 	    cmocka_unit_test(overflow_loses_no_call_and_fits_in_a_scrape),
+	    cmocka_unit_test(last_server_to_fail_is_named),
 	};
 
+	feature_register(&telemetry_feature);
 	return RUN_TESTS(tests);
 }
