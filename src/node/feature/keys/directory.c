@@ -25,8 +25,62 @@ const struct user_table user_tables[USER_TABLES] = {
 
 /* --- Rows ------------------------------------------------------------------------------------ */
 
+static void copy_row(void *arg, const struct table_row *row)
+{
+	table_row_encode(arg, row);
+}
+
+static bool copy_table(const struct store *store, const struct table *table, struct buf *ret)
+{
+	buf_init(ret, SIZE_MAX);
+	table_foreach(store, table, INT64_MIN, copy_row, ret);
+	return buf_status(ret) == ST_OK;
+}
+
+enum status directory_open(struct directory *directory, const struct store *store)
+{
+	*directory = (struct directory){0};
+	for (enum user_table_id id = 0; id < USER_TABLES; id++) {
+		if (!copy_table(store, user_tables[id].table, &directory->rows[id]))
+			return ST_NOMEM;
+	}
+	return copy_table(store, &key_uses_table, &directory->key_uses) ? ST_OK : ST_NOMEM;
+}
+
+enum status directory_open_keys(struct directory *directory, const struct store *store)
+{
+	*directory = (struct directory){0};
+	if (!copy_table(store, &key_uses_table, &directory->key_uses))
+		return ST_NOMEM;
+	if (directory->key_uses.len == 0)
+		return ST_OK;
+	if (!copy_table(store, &api_keys_table, &directory->rows[USER_KEYS]) ||
+	    !copy_table(store, &blocked_users_table, &directory->rows[USER_BLOCKS]))
+		return ST_NOMEM;
+	return ST_OK;
+}
+
+void directory_close(struct directory *directory)
+{
+	for (enum user_table_id id = 0; id < USER_TABLES; id++)
+		buf_close(&directory->rows[id]);
+	buf_close(&directory->key_uses);
+}
+
+/* Like table_foreach(), for the result of copy_table(). */
+static void visit_table(const struct buf *rows, int64_t now_ms, table_row_cb cb, void *arg)
+{
+	struct cursor in = {rows->base, rows->len};
+	struct table_row row;
+
+	while (table_row_decode(&in, &row)) {
+		if (table_row_is_live(&row, now_ms))
+			cb(arg, &row);
+	}
+}
+
 /* Return a new reference to a member of a row that is a flat JSON object, or NULL. Parsing all of
- * everyone's rows, with their groups, would stall the replica's loop. */
+ * everyone's rows, with their groups, would take seconds. */
 static json_t *read_member(const struct table_row *row, const char *name)
 {
 	char label[32];
@@ -74,29 +128,29 @@ static void visit_row(void *arg, const struct table_row *row)
 }
 
 /* Takes ownership of scan.known. */
-static void scan_tables(const struct store *store, int64_t now_ms, struct scan scan)
+static void scan_tables(const struct directory *directory, int64_t now_ms, struct scan scan)
 {
 	char digest[GRANT_DIGEST_SIZE];
 	const char *name;
 	json_t *unused;
 
 	for (scan.id = 0; scan.id < USER_GRANTS; scan.id++)
-		table_foreach(store, user_tables[scan.id].table, now_ms, visit_row, &scan);
+		visit_table(&directory->rows[scan.id], now_ms, visit_row, &scan);
 	scan.digests = json_object();
 	json_object_foreach (scan.known, name, unused) {
 		grant_digest(name, digest);
 		(void)json_object_set_new(scan.digests, digest, json_string(name));
 	}
 	for (; scan.id < USER_TABLES; scan.id++)
-		table_foreach(store, user_tables[scan.id].table, now_ms, visit_row, &scan);
+		visit_table(&directory->rows[scan.id], now_ms, visit_row, &scan);
 	json_decref(scan.digests);
 	json_decref(scan.known);
 }
 
-void directory_foreach(const struct store *store, json_t *names, int64_t now_ms, user_row_cb cb,
-                       void *arg)
+void directory_foreach(const struct directory *directory, json_t *names, int64_t now_ms,
+                       user_row_cb cb, void *arg)
 {
-	scan_tables(store, now_ms,
+	scan_tables(directory, now_ms,
 	            (struct scan){.known = names == NULL ? json_object() : json_incref(names),
 	                          .adds_names = names == NULL,
 	                          .cb = cb,
@@ -104,12 +158,13 @@ void directory_foreach(const struct store *store, json_t *names, int64_t now_ms,
 }
 
 /* Visit all rows, and recognize the digest of this user's name even if no other row has it. */
-static void search_for(const struct store *store, const char *user, user_row_cb cb, void *arg)
+static void search_for(const struct directory *directory, const char *user, user_row_cb cb,
+                       void *arg)
 {
 	char folded[USER_NAME_MAX];
 	json_t *known = json_pack("{s:n, s:n}", user, user_name_fold(user, folded, sizeof folded));
 
-	scan_tables(store, INT64_MIN,
+	scan_tables(directory, INT64_MIN,
 	            (struct scan){.known = known, .adds_names = true, .cb = cb, .arg = arg});
 }
 
@@ -139,14 +194,14 @@ static bool belongs_to(json_t *names, const char *candidate, const json_t *accou
 	return false;
 }
 
-json_t *directory_find_names(const struct store *store, const char *user)
+json_t *directory_find_names(const struct directory *directory, const char *user)
 {
 	json_auto_t *everyone = json_object();
 	json_t *names = json_object();
 	const char *name;
 	json_t *account;
 
-	search_for(store, user, collect_principals, everyone);
+	search_for(directory, user, collect_principals, everyone);
 	for (size_t before = SIZE_MAX; before != json_object_size(names);) {
 		before = json_object_size(names);
 		json_object_foreach (everyone, name, account) {
@@ -155,6 +210,29 @@ json_t *directory_find_names(const struct store *store, const char *user)
 		}
 	}
 	return names;
+}
+
+struct block_search {
+	const char *user;
+	bool is_found;
+};
+
+static void match_block(void *arg, const struct table_row *row)
+{
+	struct block_search *search = arg;
+	char user[USER_NAME_MAX];
+
+	(void)snprintf(user, sizeof user, "%.*s", (int)row->key.len, row->key.at);
+	if (user_names_equal(user, search->user))
+		search->is_found = true;
+}
+
+bool directory_is_blocked(const struct store *store, const char *user)
+{
+	struct block_search search = {.user = user};
+
+	table_foreach(store, &blocked_users_table, INT64_MIN, match_block, &search);
+	return search.is_found;
 }
 
 struct spelling {
@@ -177,10 +255,11 @@ static void rank_spelling(void *arg, enum user_table_id id, const struct table_r
 	}
 }
 
-void directory_find_spelling(const struct store *store, const char *user, char ret[USER_NAME_MAX])
+void directory_find_spelling(const struct directory *directory, const char *user,
+                             char ret[USER_NAME_MAX])
 {
 	if (user_name_fold(user, ret, USER_NAME_MAX) == ret)
-		search_for(store, user, rank_spelling, &(struct spelling){user, ret, 0});
+		search_for(directory, user, rank_spelling, &(struct spelling){user, ret, 0});
 	else
 		(void)snprintf(ret, USER_NAME_MAX, "%s", user);
 }
@@ -326,10 +405,10 @@ static void add_to_description(void *arg, enum user_table_id id, const struct ta
 		append_to(arg, user_tables[id].section, json_incref(item));
 }
 
-json_t *directory_describe(const struct store *store, const char *user, int64_t now_ms)
+json_t *directory_describe(const struct directory *directory, const char *user, int64_t now_ms)
 {
 	char folded[USER_NAME_MAX];
-	json_auto_t *names = directory_find_names(store, user);
+	json_auto_t *names = directory_find_names(directory, user);
 	json_t *person = NULL;
 	const char *name;
 	json_t *unused;
@@ -341,13 +420,13 @@ json_t *directory_describe(const struct store *store, const char *user, int64_t 
 		person = json_pack("{s:s, s:b, s:[], s:[], s:[], s:[], s:[]}", "user",
 		                   user_name_fold(user, folded, sizeof folded), "blocked", false,
 		                   "groups", "keys", "clients", "connections", "secrets");
-		directory_foreach(store, names, now_ms, keep_newest_groups, &newest);
+		directory_foreach(directory, names, now_ms, keep_newest_groups, &newest);
 		directory_add_groups(json_object_get(person, "groups"), newest.groups);
 		json_decref(newest.groups);
 		directory_foreach(
-		    store, names, now_ms, add_client_groups,
+		    directory, names, now_ms, add_client_groups,
 		    &(struct client_groups){accounts, json_object_get(person, "groups")});
-		directory_foreach(store, names, now_ms, add_to_description, person);
+		directory_foreach(directory, names, now_ms, add_to_description, person);
 	}
 	json_object_foreach (names, name, unused) {
 		if (!user_names_equal(name, user))
@@ -431,7 +510,7 @@ static bool is_key_in_use(const struct expiry_scan *scan, const char *id, const 
 	return used_ms >= newest_ms && used_ms > scan->now_ms - REPLACED_AFTER_MS;
 }
 
-json_t *directory_find_expiring_keys(const struct store *store, int64_t now_ms)
+json_t *directory_find_expiring_keys(const struct directory *directory, int64_t now_ms)
 {
 	json_auto_t *uses = json_object();
 	json_auto_t *candidates = json_object();
@@ -442,11 +521,11 @@ json_t *directory_find_expiring_keys(const struct store *store, int64_t now_ms)
 	const char *id;
 	json_t *key;
 
-	table_foreach(store, &key_uses_table, now_ms, collect_key_use, uses);
+	visit_table(&directory->key_uses, now_ms, collect_key_use, uses);
 	if (json_object_size(uses) == 0)
 		return expiring;
-	table_foreach(store, &api_keys_table, now_ms, classify_key, &scan);
-	table_foreach(store, &blocked_users_table, now_ms, collect_blocked_user, blocked);
+	visit_table(&directory->rows[USER_KEYS], now_ms, classify_key, &scan);
+	visit_table(&directory->rows[USER_BLOCKS], now_ms, collect_blocked_user, blocked);
 	json_object_foreach (candidates, id, key) {
 		if (is_key_in_use(&scan, id, key))
 			(void)json_object_set_new(expiring, id, json_null());
@@ -493,7 +572,7 @@ static int compare_names(const void *a, const void *b)
 	return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-json_t *directory_list_users(const struct store *store, int64_t now_ms)
+json_t *directory_list_users(const struct directory *directory, int64_t now_ms)
 {
 	struct listing listing = {json_object(), NULL};
 	json_t *sorted = NULL;
@@ -501,7 +580,7 @@ json_t *directory_list_users(const struct store *store, int64_t now_ms)
 	json_t *unused;
 	size_t n = 0;
 
-	directory_foreach(store, NULL, now_ms, add_to_listing, &listing);
+	directory_foreach(directory, NULL, now_ms, add_to_listing, &listing);
 	names = (const char **)calloc(json_object_size(listing.users) + 1, sizeof *names);
 	if (names != NULL) {
 		const char *name;
@@ -518,14 +597,14 @@ json_t *directory_list_users(const struct store *store, int64_t now_ms)
 	return sorted;
 }
 
-json_t *directory_list_keys(const struct store *store, int64_t now_ms)
+json_t *directory_list_keys(const struct directory *directory, int64_t now_ms)
 {
 	struct listing listing = {json_object(), json_array()};
-	json_auto_t *expiring = directory_find_expiring_keys(store, now_ms);
+	json_auto_t *expiring = directory_find_expiring_keys(directory, now_ms);
 	json_t *key;
 	size_t i;
 
-	directory_foreach(store, NULL, now_ms, add_to_listing, &listing);
+	directory_foreach(directory, NULL, now_ms, add_to_listing, &listing);
 	json_array_foreach (listing.keys, i, key) {
 		const json_t *person = json_object_get(listing.users, json_get_str(key, "user"));
 

@@ -98,52 +98,99 @@ static void on_auth(struct feature_context *self, uint64_t id, const char *const
 	}
 }
 
-/* Reads the local replica, so that it needs no quorum. */
-static size_t count_expiring_keys(const struct feature_context *self)
+/* A worker counts the expiring keys in a copy of the local replica, which needs no quorum. */
+struct expiry_count {
+	size_t latest;
+	int64_t fresh_until_us;
+	json_t *waiting; /* IDs of control requests; NULL unless the worker has the fields below */
+	struct directory directory;
+	int64_t now_ms;
+	size_t result;
+};
+
+static void count_on_worker(void *arg)
+{
+	const struct feature_context *self = arg;
+	struct expiry_count *count = self->state;
+	json_auto_t *expiring = directory_find_expiring_keys(&count->directory, count->now_ms);
+
+	count->result = json_object_size(expiring);
+}
+
+static void on_counted(void *arg)
+{
+	const struct feature_context *self = arg;
+	struct expiry_count *count = self->state;
+	json_auto_t *waiting = count->waiting;
+	char text[32];
+	json_t *id;
+	size_t i;
+
+	directory_close(&count->directory);
+	count->waiting = NULL;
+	count->latest = count->result;
+	(void)snprintf(text, sizeof text, "%zu", count->latest);
+	json_array_foreach (waiting, i, id)
+		control_reply_text(self->host->control, (uint64_t)json_integer_value(id), CLI_OK,
+		                   text, "");
+}
+
+/* Returns whether a count is in progress afterward. */
+static bool start_count(struct feature_context *self)
 {
 	const struct api_host *api = self->host->api;
-	json_auto_t *expiring =
-	    directory_find_expiring_keys(state_store(api->state), api->ops->wall_ms(api->arg));
+	struct expiry_count *count = self->state;
 
-	return json_object_size(expiring);
+	if (count->waiting != NULL)
+		return true;
+	count->now_ms = api->ops->wall_ms(api->arg);
+	if (api->closed ||
+	    directory_open_keys(&count->directory, state_store(api->state)) != ST_OK ||
+	    loop_queue_work(api->loop, count_on_worker, on_counted, self) != ST_OK) {
+		directory_close(&count->directory);
+		return false;
+	}
+	count->waiting = json_array();
+	return true;
 }
 
 /* Handle `count-expiring-keys`, which `erlmcp-admin doctor` sends. */
 static void on_count_expiring_keys(struct feature_context *self, uint64_t id,
                                    const char *const *args, size_t n_args)
 {
-	char text[32];
+	struct expiry_count *count = self->state;
 
 	(void)args;
 	(void)n_args;
-	(void)snprintf(text, sizeof text, "%zu", count_expiring_keys(self));
-	control_reply_text(self->host->control, id, CLI_OK, text, "");
+	if (start_count(self))
+		(void)json_array_append_new(count->waiting, json_integer((json_int_t)id));
+	else
+		control_reply_text(self->host->control, id, CLI_FAILED, "",
+		                   "cannot count the keys: out of memory\n");
 }
 
 static const struct feature_control controls[] = {
     {"auth", on_auth}, {"count-expiring-keys", on_count_expiring_keys}, {0}};
 
-/* The count is cached, because it scans all keys, and scrapes need no credential. */
+/* A scrape starts the count for the next one. Scrapes need no credential, so the rate is limited.
+ */
 static void write_expiring_keys(struct exposition *x)
 {
-	enum { CACHE_US = 3 * 1000 * 1000 };
-	static int64_t valid_until_us;
-	static size_t count;
-	const struct feature_context *self = feature_context(&keys_feature);
+	enum { FRESH_US = 3 * 1000 * 1000 };
+	struct feature_context *self = feature_context(&keys_feature);
+	struct expiry_count *count = self->state;
 	const struct api_host *api = self->host->api;
 	const int64_t now_us = api->ops->now_us(api->arg);
 
-	if (now_us >= valid_until_us) {
-		count = count_expiring_keys(self);
-		valid_until_us = now_us + CACHE_US;
-	}
-	exposition_write_value(x, NULL, NULL, (double)count);
+	if (now_us >= count->fresh_until_us && start_count(self))
+		count->fresh_until_us = now_us + FRESH_US;
+	exposition_write_value(x, NULL, NULL, (double)count->latest);
 }
 
 /* clang-format off */
 static const struct metric metrics[] = {
 	FEATURE_METRIC(GAUGE, "erlmcp_api_keys_expiring", "", "",
-		"API keys in the cluster that are in use and expire soon. `erlmcp-admin key list` shows them as expiring.",
+		"API keys in the cluster that are in use and expire soon, as of the previous scrape. `erlmcp-admin key list` shows them as expiring.",
 		write_expiring_keys),
 	{0},
 };
@@ -155,5 +202,6 @@ const struct feature keys_feature = {
     .functions = key_functions,
     .commands = key_commands,
     .controls = controls,
+    .state_size = sizeof(struct expiry_count),
     .start = start_keys,
 };

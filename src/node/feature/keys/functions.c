@@ -11,8 +11,8 @@
 #include "node/api/api_state.h"
 #include "node/api/host.h"
 #include "node/feature/keys/connections.h"
-#include "node/feature/keys/directory.h"
 #include "node/feature/keys/offboarding.h"
+#include "node/feature/keys/query.h"
 
 enum { MESSAGE_MAX = 512, LIFETIME_MAX_S = 20 * 366 * 86400 };
 
@@ -24,6 +24,7 @@ struct call_state {
 	const char *user;                              /* as given */
 	char spelling[USER_NAME_MAX];                  /* of that name in a new key */
 	bool blocked;                                  /* that user is blocked */
+	struct directory_query query;
 };
 
 static const struct term *ok_text(struct arena *a, const void *text, size_t len)
@@ -223,16 +224,6 @@ static bool parse_key_options(struct api_call *call, int64_t now_ms, struct user
 
 /* --- Handlers -------------------------------------------------------------------------------- */
 
-static void note_block(void *arg, enum user_table_id id, const struct table_row *row,
-                       const char *user)
-{
-	struct call_state *state = arg;
-
-	(void)row;
-	if (id == USER_BLOCKS && user_names_equal(user, state->user))
-		state->blocked = true;
-}
-
 static void reject_blocked_user(struct api_call *call, const char *user)
 {
 	char message[MESSAGE_MAX];
@@ -244,12 +235,11 @@ static void reject_blocked_user(struct api_call *call, const char *user)
 	api_reject(call, "blocked", message);
 }
 
-static void look_up_user(struct state_query *read, const struct store *store)
+static void look_up_block(struct state_query *read, const struct store *store)
 {
 	struct call_state *state = CONTAINER_OF(read, struct api_call, read)->handler_data;
 
-	directory_find_spelling(store, state->user, state->spelling);
-	directory_foreach(store, NULL, INT64_MIN, note_block, state);
+	state->blocked = directory_is_blocked(store, state->user);
 }
 
 static void create_key(struct state_query *read, enum status st)
@@ -279,11 +269,38 @@ static void create_key(struct state_query *read, enum status st)
 	json_decref(identity.scopes);
 }
 
+static void find_spelling(struct api_call *call, const struct directory *directory)
+{
+	struct call_state *state = call->handler_data;
+
+	directory_find_spelling(directory, state->user, state->spelling);
+}
+
+static void on_spelling_found(struct api_call *call, enum status st)
+{
+	call->read = (struct state_query){.on_read = look_up_block, .done = create_key};
+	if (st == ST_OK)
+		state_read(call->host->state, &call->read);
+	else
+		api_reject_status(call, st);
+}
+
 static void api_auth_create_key(struct api_host *host, struct api_call *call)
 {
-	call->read = (struct state_query){.on_read = look_up_user, .done = create_key};
-	if (keep_user(call, API_KEY_USER_MAX))
-		state_read(host->state, &call->read);
+	struct call_state *state;
+
+	(void)host;
+	if (!keep_user(call, API_KEY_USER_MAX))
+		return;
+	state = call->handler_data;
+	if (user_name_is_address(state->user)) {
+		state->query = (struct directory_query){
+		    .call = call, .search = find_spelling, .done = on_spelling_found};
+		directory_query_start(&state->query);
+	} else {
+		(void)snprintf(state->spelling, sizeof state->spelling, "%s", state->user);
+		on_spelling_found(call, ST_OK);
+	}
 }
 
 static void api_auth_revoke_key(struct api_host *host, struct api_call *call)
@@ -350,41 +367,64 @@ static const struct term *ok_json(struct api_call *call, json_t *value)
 	return result;
 }
 
-static const struct term *query_listing(struct api_call *call, const struct store *store)
+static void query_listing(struct api_call *call, const struct directory *directory)
 {
 	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
 
-	return ok_json(call, strcmp(call->entry->function, "list_users") == 0
-	                         ? directory_list_users(store, now_ms)
-	                         : directory_list_keys(store, now_ms));
+	call->query_result = ok_json(call, strcmp(call->entry->function, "list_users") == 0
+	                                       ? directory_list_users(directory, now_ms)
+	                                       : directory_list_keys(directory, now_ms));
 }
 
-static const struct term *query_user(struct api_call *call, const struct store *store)
+static void query_user(struct api_call *call, const struct directory *directory)
 {
 	const char *user = ((struct call_state *)call->handler_data)->user;
-	json_t *person = directory_describe(store, user, call->host->ops->wall_ms(call->host->arg));
+	json_t *person =
+	    directory_describe(directory, user, call->host->ops->wall_ms(call->host->arg));
 	struct arena *a = &call->arena;
 	char text[MESSAGE_MAX];
 
-	if (person != NULL)
-		return ok_json(call, person);
+	if (person != NULL) {
+		call->query_result = ok_json(call, person);
+		return;
+	}
 	(void)snprintf(text, sizeof text, DIRECTORY_UNKNOWN, user);
-	return term_tuple2(
+	call->query_result = term_tuple2(
 	    a, term_atom(a, "error"),
 	    term_tuple2(a, term_atom(a, "not_found"), term_binary(a, text, strlen(text))));
+}
+
+static void on_result_found(struct api_call *call, enum status st)
+{
+	if (st == ST_OK)
+		api_reply(call, call->query_result);
+	else
+		api_reject_status(call, st);
+}
+
+/* search sets call->query_result. */
+static void reply_with_search(struct api_call *call,
+                              void (*search)(struct api_call *, const struct directory *))
+{
+	struct call_state *state = call->handler_data;
+
+	state->query =
+	    (struct directory_query){.call = call, .search = search, .done = on_result_found};
+	directory_query_start(&state->query);
 }
 
 static void api_auth_show_user(struct api_host *host, struct api_call *call)
 {
 	(void)host;
 	if (keep_user(call, USER_NAME_MAX))
-		api_query_store(call, query_user);
+		reply_with_search(call, query_user);
 }
 
 static void api_auth_list(struct api_host *host, struct api_call *call)
 {
 	(void)host;
-	api_query_store(call, query_listing);
+	if (call_state_new(call) != NULL)
+		reply_with_search(call, query_listing);
 }
 
 /* clang-format off */

@@ -7,7 +7,7 @@
 #include "lib/base/user_name.h"
 #include "node/api/api_state.h"
 #include "node/api/host.h"
-#include "node/feature/keys/directory.h"
+#include "node/feature/keys/query.h"
 
 enum { MESSAGE_MAX = 512 };
 
@@ -25,7 +25,7 @@ struct offboarding {
 	enum offboarding_action action;
 	const char *user;
 	json_t *names; /* its keys have been blocked or unblocked, or will be by `steps`; owned */
-	struct state_query search;
+	struct directory_query search;
 	struct queue steps; /* the first is in flight */
 	size_t deleted[USER_TABLES];
 	char summary[MESSAGE_MAX];
@@ -108,10 +108,10 @@ static void plan_deletion(void *arg, enum user_table_id id, const struct table_r
 	                                .revision = row->revision});
 }
 
-static void plan_steps(struct state_query *search, const struct store *store)
+static void plan_steps(struct api_call *call, const struct directory *directory)
 {
-	struct offboarding *job = CONTAINER_OF(search, struct offboarding, search);
-	json_auto_t *names = directory_find_names(store, job->user);
+	struct offboarding *job = call->handler_data;
+	json_auto_t *names = directory_find_names(directory, job->user);
 	char folded[USER_NAME_MAX];
 	const char *name;
 	json_t *account;
@@ -127,7 +127,7 @@ static void plan_steps(struct state_query *search, const struct store *store)
 	if (names == NULL)
 		job->call->arena.failed = true;
 	else if (job->action == OFFBOARDING_UNBLOCK || job->action == OFFBOARDING_REMOVE)
-		directory_foreach(store, names, INT64_MIN, plan_deletion, job);
+		directory_foreach(directory, names, INT64_MIN, plan_deletion, job);
 }
 
 /* --- Executing ------------------------------------------------------------------------------- */
@@ -212,14 +212,14 @@ static void on_written(void *arg, enum status st, const struct table_row *row)
 		table_submit(host->tables, &first_step(job)->request, wall_ms(job), on_written,
 		             job);
 	else if (job->action == OFFBOARDING_REMOVE)
-		state_read(host->state, &job->search);
+		directory_query_start(&job->search);
 	else
 		finish(job, ST_OK);
 }
 
-static void on_planned(struct state_query *search, enum status st)
+static void on_planned(struct api_call *call, enum status st)
 {
-	struct offboarding *job = CONTAINER_OF(search, struct offboarding, search);
+	struct offboarding *job = call->handler_data;
 
 	if (st == ST_OK && job->call->arena.failed)
 		st = ST_NOMEM;
@@ -244,11 +244,13 @@ void offboarding_start(struct api_call *call, enum offboarding_action action, co
 		api_raise(call, NULL);
 		return;
 	}
-	*job = (struct offboarding){.call = call,
-	                            .action = action,
-	                            .user = user,
-	                            .names = json_object(),
-	                            .search = {.on_read = plan_steps, .done = on_planned}};
+	*job = (struct offboarding){
+	    .call = call,
+	    .action = action,
+	    .user = user,
+	    .names = json_object(),
+	    .search = {.call = call, .search = plan_steps, .done = on_planned}};
 	queue_init(&job->steps);
-	state_read(call->host->state, &job->search);
+	call->handler_data = job;
+	directory_query_start(&job->search);
 }
