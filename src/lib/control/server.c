@@ -1,5 +1,6 @@
 /* Control socket server. Each connection has at most one request in progress; further input is
- * buffered, up to CONTROL_REQUEST_MAX bytes. */
+ * buffered, up to CONTROL_REQUEST_MAX bytes. Requests that arrive together take turns with the rest
+ * of the loop, whose heartbeats would otherwise wait for all of them. */
 #include "lib/control/server.h"
 
 #include <assert.h>
@@ -18,6 +19,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/queue.h"
 #include "lib/control/wire.h"
 #include "lib/net/listener.h"
 
@@ -32,6 +34,7 @@ struct client {
 	struct buf in;                 /* the frame being received */
 	struct buf out;                /* the reply being written */
 	uint64_t request_id;           /* ID of the pending request, or 0 */
+	struct queue link;             /* in server->waiting, or empty */
 	bool authenticated;
 	bool closing;
 };
@@ -41,12 +44,14 @@ struct control_server {
 	struct listener *listener; /* NULL once the server stops accepting */
 	struct conn_limiter *limiter;
 	struct control_server_ops ops;
+	uv_idle_t turn;       /* active from a request until the next iteration of the loop */
+	struct queue waiting; /* clients whose request has arrived during that time */
 	uint64_t last_request_id;
 	const struct client *requester;                  /* during on_request, or NULL */
 	uint8_t secret_frame[CONTROL_SECRET_FRAME_SIZE]; /* what a client must send first */
 	int dir_fd;              /* keeps a /proc/self/fd/N address valid; -1 if unused */
 	struct sockaddr_un path; /* bound address; empty if another server owns the socket */
-	unsigned open_handles;   /* listener and clients not yet closed */
+	unsigned open_handles;   /* listener, turn and clients not yet closed */
 	bool closing;
 	void (*closed_cb)(void *arg);
 	void *closed_arg;
@@ -82,6 +87,7 @@ static void client_close(struct client *client)
 	if (client->closing)
 		return;
 	client->closing = true;
+	queue_remove(&client->link);
 	if (client->request_id != 0 && c->ops.on_disconnect != NULL && !c->closing)
 		c->ops.on_disconnect(c->ops.arg, client->request_id);
 	client->request_id = 0;
@@ -93,9 +99,10 @@ static void client_close(struct client *client)
  * has a pending request. */
 static void client_record_activity(struct client *client)
 {
+	const bool is_idle = client->request_id == 0 && queue_empty(&client->link);
+
 	conn_limiter_set_priority(client->server->limiter, &client->slot,
-	                          client->request_id == 0 ? CONN_PRIORITY_IDLE
-	                                                  : CONN_PRIORITY_PROTECTED,
+	                          is_idle ? CONN_PRIORITY_IDLE : CONN_PRIORITY_PROTECTED,
 	                          (int64_t)uv_now(client->pipe.loop));
 }
 
@@ -176,6 +183,35 @@ static bool authenticate(struct client *client)
 	return client->authenticated;
 }
 
+static void on_next_turn(uv_idle_t *turn)
+{
+	struct control_server *c = turn->data;
+
+	(void)uv_idle_stop(turn);
+	while (!queue_empty(&c->waiting) && !uv_is_active((uv_handle_t *)turn)) {
+		struct client *client = CONTAINER_OF(c->waiting.next, struct client, link);
+
+		queue_remove(&client->link);
+		client_record_activity(client);
+		dispatch_next_request(client);
+	}
+}
+
+/* Return whether the client's request may run now, or else make it wait. */
+static bool take_turn(struct client *client)
+{
+	struct control_server *c = client->server;
+
+	if (!uv_is_active((uv_handle_t *)&c->turn)) {
+		(void)uv_idle_start(&c->turn, on_next_turn);
+		return true;
+	}
+	if (queue_empty(&client->link))
+		queue_push(&c->waiting, &client->link);
+	client_record_activity(client);
+	return false;
+}
+
 /* Dispatch the next complete request in the input buffer, unless one is still in progress. */
 static void dispatch_next_request(struct client *client)
 {
@@ -188,7 +224,7 @@ static void dispatch_next_request(struct client *client)
 	    (!client->authenticated && !authenticate(client)))
 		return;
 	st = control_frame_length(client->in.base, client->in.len, CONTROL_REQUEST_MAX, &len);
-	if (st == ST_AGAIN)
+	if (st == ST_AGAIN || (st == ST_OK && !take_turn(client)))
 		return;
 	if (st == ST_OK)
 		st = control_request_decode(client->in.base, len, &request);
@@ -291,6 +327,7 @@ static enum status on_accept(void *arg, int fd, const union address *from)
 	rc = uv_pipe_open(&client->pipe, fd);
 	assert(rc == 0);
 	client->server = c;
+	queue_init(&client->link);
 	client->pipe.data = client;
 	buf_init(&client->in, (size_t)CONTROL_REQUEST_MAX + READ_BUFFER_SIZE);
 	buf_init(&client->out, CONTROL_REPLY_MAX);
@@ -358,7 +395,10 @@ static enum status start_accepting(struct control_server *c, struct uv_loop_s *l
 		conn_limiter_free(c->limiter);
 		return st;
 	}
-	c->open_handles = 1;
+	(void)uv_idle_init(loop, &c->turn);
+	c->turn.data = c;
+	queue_init(&c->waiting);
+	c->open_handles = 2;
 	return ST_OK;
 }
 
@@ -471,7 +511,7 @@ enum status control_server_share(const struct control_server *primary, struct uv
 	return st;
 }
 
-static void on_listener_closed(void *arg)
+static void on_handle_closed(void *arg)
 {
 	struct control_server *c = arg;
 
@@ -479,10 +519,15 @@ static void on_listener_closed(void *arg)
 	maybe_finish_close(c);
 }
 
+static void on_turn_closed(uv_handle_t *turn)
+{
+	on_handle_closed(turn->data);
+}
+
 void control_server_stop_accepting(struct control_server *c)
 {
 	if (c->listener != NULL)
-		listener_close(c->listener, on_listener_closed, c);
+		listener_close(c->listener, on_handle_closed, c);
 	c->listener = NULL;
 }
 
@@ -505,6 +550,7 @@ void control_server_close(struct control_server *c, void (*closed_cb)(void *arg)
 		(void)unlink(c->path.sun_path);
 	while ((slot = conn_limiter_next(c->limiter, &pos)) != NULL)
 		on_evict(c, slot);
+	uv_close((uv_handle_t *)&c->turn, on_turn_closed);
 	control_server_stop_accepting(c);
 }
 

@@ -338,6 +338,35 @@ TEST(idle_clients_do_not_block_new_clients)
 	tear_down(&f);
 }
 
+TEST(simultaneous_requests_take_turns_with_the_loop)
+{
+	struct sockaddr_un sa = {.sun_family = AF_UNIX};
+	AUTO_BUF request = buf_with_limit(256);
+	int fds[CONTROL_CLIENTS_MAX];
+	struct fixture f;
+
+	set_up(&f, "");
+	open_control(&f);
+	put_secret(&f, &request, 0);
+	control_request_encode(&request, "defer", NULL, 0);
+	(void)snprintf(sa.sun_path, sizeof sa.sun_path, "%.90s/control.sock", f.dir);
+	for (size_t i = 0; i < CONTROL_CLIENTS_MAX; i++) {
+		fds[i] = socket(AF_UNIX, SOCK_STREAM, 0);
+		assert_int_equal(connect(fds[i], (struct sockaddr *)&sa, sizeof sa), 0);
+		assert_int_equal(write(fds[i], request.base, request.len), request.len);
+	}
+	for (int i = 0; i < 4 * CONTROL_CLIENTS_MAX; i++) {
+		const uint64_t before = f.deferred_id;
+
+		(void)uv_run(&f.loop, UV_RUN_NOWAIT);
+		assert_in_range(f.deferred_id - before, 0, 1);
+	}
+	assert_int_equal(f.deferred_id, CONTROL_CLIENTS_MAX);
+	tear_down(&f);
+	for (size_t i = 0; i < CONTROL_CLIENTS_MAX; i++)
+		close(fds[i]);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -350,6 +379,7 @@ int main(void)
 	    cmocka_unit_test(request_without_the_secret_is_denied),
 	    cmocka_unit_test(malformed_request_gets_error_reply),
 	    cmocka_unit_test(idle_clients_do_not_block_new_clients),
+	    cmocka_unit_test(simultaneous_requests_take_turns_with_the_loop),
 	};
 
 	return RUN_TESTS(tests);
