@@ -1,5 +1,6 @@
 #include "node/feature/revisions/feature.h"
 
+#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +30,7 @@ struct job {
 	struct frontend_query query;
 	int64_t id; /* chosen by the command */
 	int64_t polled_us;
-	json_t *response; /* owned; set in JOB_DONE */
+	struct buf response; /* from send_response(); set in JOB_DONE */
 };
 
 /* --- HTTP thread ----------------------------------------------------------------------------- */
@@ -65,12 +66,15 @@ static void publish_revision(void *arg)
 	frontend_notify_node(gw->frontend, TO_NODE_REVISION, text.base, text.len);
 }
 
-/* Takes ownership of response. */
+/* Send a line with the member "checked" of response, and then all of it. It can have megabytes, so
+ * the node's loop parses only that line. Takes ownership of response. */
 static void send_response(struct frontend_request *message, json_t *response)
 {
 	AUTO_BUF text = buf_with_limit(API_MEMORY_MAX);
 
 	publish_revision(get_gateway());
+	json_write_line(&text,
+	                json_pack("{s:O*}", "checked", json_object_get(response, "checked")));
 	json_write(&text, response);
 	frontend_reply(message, ST_OK, &text);
 }
@@ -220,15 +224,24 @@ static json_t *list_unchecked(const struct api_host *api, const json_t *checked)
 	return names;
 }
 
-static json_t *take_response(const struct api_host *api, struct job *job)
+static void take_response(const struct api_host *api, struct job *job, struct buf *ret)
 {
-	json_t *response = job->response;
-	const json_t *checked = json_object_get(response, "checked");
+	const uint8_t *text = job->response.base;
+	const size_t line_len = strcspn(buf_text(&job->response), "\n");
+	const size_t members_start = line_len + strlen("\n{");
+	json_auto_t *line = json_parse((struct bytes_view){text, line_len});
+	const json_t *checked = json_object_get(line, "checked");
 
-	if (json_object_size(checked) > 0)
-		(void)json_object_set_new(response, "unchecked", list_unchecked(api, checked));
+	assert(members_start < job->response.len);
+	buf_u8(ret, '{');
+	if (json_object_size(checked) > 0) {
+		buf_printf(ret, "\"unchecked\":");
+		json_write(ret, list_unchecked(api, checked));
+		buf_u8(ret, ',');
+	}
+	buf_bytes(ret, text + members_start, job->response.len - members_start);
+	buf_close(&job->response);
 	*job = (struct job){.state = JOB_FREE};
-	return response;
 }
 
 /* Without a response, the change may or may not be committed. The command reports that when it
@@ -237,8 +250,9 @@ static void on_job_reply(struct frontend_query *query, const struct frontend_rep
 {
 	struct job *job = CONTAINER_OF(query, struct job, query);
 
-	job->response = reply->st == ST_OK ? json_parse(reply->body) : NULL;
-	job->state = job->response != NULL ? JOB_DONE : JOB_FREE;
+	buf_init(&job->response, API_MEMORY_MAX);
+	buf_bytes(&job->response, reply->body.at, reply->body.len);
+	job->state = reply->st == ST_OK && buf_text(&job->response) != NULL ? JOB_DONE : JOB_FREE;
 }
 
 static void cancel_job(struct job *job)
@@ -257,32 +271,21 @@ void revisions_cancel_abandoned(int64_t now_us)
 	}
 }
 
-static json_t *handle_request(int64_t id, struct bytes_view request,
-                              const struct api_caller *caller)
+/* Return the new response to a request whose ID no job has. */
+static json_t *start_job(int64_t id, struct bytes_view request, const struct api_caller *caller)
 {
 	const struct feature_host *host = feature_context(&revisions_feature)->host;
 	const int64_t now_us = host->api->ops->now_us(host->api->arg);
-	const bool cancels = request.len == strlen(REVISION_REQUEST_CANCEL) &&
-	                     memcmp(request.at, REVISION_REQUEST_CANCEL, request.len) == 0;
 	struct job *unused = NULL;
 	AUTO_BUF payload = buf_with_limit(API_MEMORY_MAX);
 
 	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
 		const enum job_state state = job->state;
 
-		if (state != JOB_FREE && job->id == id) {
-			job->polled_us = now_us;
-			if (cancels)
-				cancel_job(job);
-			return state == JOB_DONE ? take_response(host->api, job)
-			                         : json_pack("{s:b}", "pending", true);
-		}
 		if (state == JOB_FREE ||
 		    (state == JOB_DONE && now_us - job->polled_us > FORGOTTEN_US))
 			unused = job;
 	}
-	if (request.len == 0 || cancels)
-		return json_pack("{s:i}", "version", REVISION_REQUEST_VERSION);
 	if (host->frontend == NULL)
 		return unavailable("the node's HTTP port is not open: use another node");
 	if (unused == NULL)
@@ -291,12 +294,37 @@ static json_t *handle_request(int64_t id, struct bytes_view request,
 	buf_bytes(&payload, request.at, request.len);
 	if (buf_status(&payload) != ST_OK)
 		return unavailable("the node is out of memory");
-	json_decref(unused->response);
+	buf_close(&unused->response);
 	*unused = (struct job){
 	    .state = JOB_RUNNING, .query.on_reply = on_job_reply, .id = id, .polled_us = now_us};
 	frontend_send_query(host->frontend, &unused->query, TO_FRONTEND_REVISION, payload.base,
 	                    payload.len);
 	return json_pack("{s:b}", "pending", true);
+}
+
+static void handle_request(int64_t id, struct bytes_view request, const struct api_caller *caller,
+                           struct buf *ret)
+{
+	const struct api_host *api = feature_context(&revisions_feature)->host->api;
+	const bool cancels = request.len == strlen(REVISION_REQUEST_CANCEL) &&
+	                     memcmp(request.at, REVISION_REQUEST_CANCEL, request.len) == 0;
+
+	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
+		if (job->state == JOB_FREE || job->id != id)
+			continue;
+		job->polled_us = api->ops->now_us(api->arg);
+		if (cancels)
+			cancel_job(job);
+		if (job->state == JOB_DONE)
+			take_response(api, job, ret);
+		else
+			json_write(ret, json_pack("{s:b}", "pending", true));
+		return;
+	}
+	if (request.len == 0 || cancels)
+		json_write(ret, json_pack("{s:i}", "version", REVISION_REQUEST_VERSION));
+	else
+		json_write(ret, start_job(id, request, caller));
 }
 
 /* Handle `revisions ID REQUEST`. */
@@ -309,8 +337,7 @@ static void on_control(struct feature_context *self, uint64_t id, const char *co
 	control_get_operator(self->host->control, caller.operator_name,
 	                     sizeof caller.operator_name);
 	if (n_args == 2)
-		json_write(&b,
-		           handle_request(strtoll(args[0], NULL, 10), text_view(args[1]), &caller));
+		handle_request(strtoll(args[0], NULL, 10), text_view(args[1]), &caller, &b);
 	control_reply(self->host->control, id, n_args == 2 ? CLI_OK : CLI_USAGE, &b, NULL);
 }
 
@@ -338,8 +365,8 @@ static void api_request(struct api_host *host, struct api_call *call)
 		return;
 	}
 	text = term_binary_bytes(call->args[1]);
-	json_write(&b, handle_request(term_int_value(call->args[0]),
-	                              (struct bytes_view){text.base, text.len}, &call->caller));
+	handle_request(term_int_value(call->args[0]), (struct bytes_view){text.base, text.len},
+	               &call->caller, &b);
 	api_reply(call, term_tuple2(a, term_atom(a, "ok"), term_binary(a, b.base, b.len)));
 }
 
@@ -359,7 +386,7 @@ static void stop_revisions(struct feature_context *self)
 	json_decref(in_force);
 	in_force = NULL;
 	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
-		json_decref(job->response);
+		buf_close(&job->response);
 		*job = (struct job){.state = JOB_FREE};
 	}
 }
