@@ -90,6 +90,29 @@ uint64_t catalog_hash(const struct catalog *c)
 	return sum;
 }
 
+struct catalog *catalog_copy(const struct catalog *c)
+{
+	struct catalog *copy = calloc(1, sizeof *copy);
+
+	for (size_t kind = 0; copy != NULL && kind < CATALOG_KINDS; kind++) {
+		const struct entry_list *from = &c->entries[kind];
+		struct entry_list *to = &copy->entries[kind];
+
+		if (from->n == 0)
+			continue;
+		to->items = calloc(from->n, sizeof(struct catalog_entry *));
+		if (to->items == NULL) {
+			catalog_free(copy);
+			return NULL;
+		}
+		to->n = to->cap = from->n;
+		to->hash = from->hash;
+		for (size_t i = 0; i < from->n; i++)
+			to->items[i] = catalog_entry_ref(from->items[i])->self;
+	}
+	return copy;
+}
+
 void catalog_remove(struct catalog *c, enum catalog_kind kind, const struct provider *provider)
 {
 	struct entry_list *list = &c->entries[kind];

@@ -72,6 +72,10 @@ void catalog_free(struct catalog *c);
 /* Create an empty catalog, to be freed with catalog_free(). Returns ST_OK or ST_NOMEM. */
 CHECKED enum status catalog_new(struct catalog **ret);
 
+/* Return a new catalog that references the entries of c, or NULL if memory runs out. Another thread
+ * may read it, but the thread of c must free it. */
+struct catalog *catalog_copy(const struct catalog *c);
+
 /* Parameters for catalog_add(); the fields correspond to those of struct catalog_entry. definition
  * must contain "name" (tool, prompt), "uri" (resource, skill) or "uriTemplate". */
 struct catalog_entry_spec {

@@ -58,7 +58,8 @@ enum { COMMIT_CHECKPOINT_BYTES = 16 << 20 };
 #define NODE_THREADS "8"
 
 /* The most work that runs on worker threads at once: evaluations, plus one each for a backup, the
- * certificate reload, the data directory probe, the disk statistics and an audit search. */
+ * certificate reload, the data directory probe, the disk statistics and an audit search. Searches
+ * of the users and keys, and the review of a change, are brief and take idle ones. */
 enum { WORKER_THREADS = EVAL_JOBS_RUNNING_MAX + 5 };
 
 static void ops_send(void *arg, const char *peer, enum traffic_class traffic, const uint8_t *bytes,

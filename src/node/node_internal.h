@@ -109,6 +109,7 @@ struct node {
 	char files_status[ALARM_TEXT_MAX];             /* from TO_NODE_FILES_STATUS */
 	struct upstream_config_report upstream_config; /* latest copy from the HTTP thread */
 	json_t *catalog_status;                        /* likewise; owned; may be NULL */
+	struct review *review;                         /* lent by the HTTP thread; or NULL */
 	struct {
 		struct cluster_status cluster;
 		struct raft_view raft;

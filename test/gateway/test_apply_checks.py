@@ -2,6 +2,7 @@
 
 import json
 import tempfile
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -236,3 +237,36 @@ def test_validate_revision(release):
             "cannot check the revision in force"
             in node.run("erlmcp", "validate", "--online").stdout
         )
+
+
+def test_slow_commands_stall_no_loop():
+    """a node serves, and can stop, while it searches its users or reviews a change"""
+    with Gateway(notes=upstream("notes")) as lab, ThreadPoolExecutor() as pool:
+        lab.settings.update(team.SETTINGS)
+        node = lab.serve("notes").nodes[0]
+        team.create_key(node, "bob")
+        alice = team.User(node, "alice")
+        for point, *command in (
+            ("in_user_search", "key", "list"),
+            ("in_user_search", "key", "create", "--user", "Eve@example.com"),
+            ("in_user_search", "user", "list"),
+            ("in_user_search", "user", "show", "bob"),
+            ("in_user_search", "user", "remove", "bob"),
+            ("in_change_review", "apply", "--rules", save(lab, {"rules": only("alice")})),
+        ):
+            with node.hold(point) as held:
+                running = pool.submit(node.admin, *command)
+                held.wait_reached()
+                assert alice.request("tools/list")["result"]["tools"]
+                team.create_key(node, "carol")
+            running.result()
+
+        with node.hold("in_user_search") as search, node.hold("in_change_review") as review:
+            listing = pool.submit(node.admin, "key", "list", code=None)
+            applying = pool.submit(apply, lab, [DEV], code=None)
+            search.wait_reached()
+            review.wait_reached()
+            stopping = pool.submit(node.stop)
+            assert listing.result().returncode != 0
+            applying.result()
+        assert stopping.result() == 0

@@ -144,8 +144,8 @@ static void report_ineffective_rule(struct gateway *gw)
 	if (status != a->compared_status)
 		a->scan.is_incomplete = true;
 	view = upstream_set_view(upstreams, gw->config.catalog, NULL);
-	a->is_scanning =
-	    !tool_check_step(&(struct tool_check){&view, a->rules, NULL}, &a->scan, &finding);
+	a->is_scanning = !tool_check_step(&(struct tool_check){.view = &view, .rules = a->rules},
+	                                  &a->scan, &finding);
 	free(view.sources);
 	a->next_step_us = now_us + (int64_t)(a->scan.work / SCAN_WORK_PER_US);
 	if (!a->is_scanning)

@@ -7,7 +7,7 @@
 #include "mcp/path_traversal.h"
 #include "mcp/schema_lint.h"
 
-/* These bound the time for which the HTTP thread is busy. */
+/* These bound the time by which a change is delayed. */
 enum { EXAMPLES_MAX = 500000, PATTERN_WORK_MAX = 64 << 20 };
 
 /* A rule with "arguments" and one without. */

@@ -1,6 +1,7 @@
 #include "gateway/access/tool_check.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "auth/identity/caller.h"
@@ -16,7 +17,8 @@
 
 /* Work is in the units of mcp/schema_analysis.h. */
 enum {
-	UPSTREAM_WORK_MAX = 128 << 20, /* bounds the time for which the HTTP thread is busy */
+	UPSTREAM_WORK_MAX = 128 << 20, /* bounds the time by which one server delays a change */
+	WORK_PER_RULE = 2 << 20,       /* is added to that for each rule that names the server */
 	TOOL_WORK_MAX = 2 << 20,       /* so that one tool's schema cannot use all of it */
 	STEP_WORK = 4 << 20,           /* after this much, a step starts no other tool */
 	STEP_WORK_MAX = 16 << 20,
@@ -25,16 +27,45 @@ enum {
 	NAMES_SHOWN_MAX = 8,
 };
 
+/* The kinds of warnings, most serious first. */
+enum warning_kind {
+	INEFFECTIVE,
+	UNCOMPARED,
+	MISSING_ARGUMENT,
+	UNKNOWN_TOOLS,
+	OPEN_ARGUMENT,
+	WARNING_KINDS,
+	NO_WARNING = WARNING_KINDS
+};
+
+static const struct {
+	size_t shown_max;
+	const char *summary; /* of those that are not shown */
+} warning_kinds[WARNING_KINDS] = {
+    [INEFFECTIVE] = {100, "a rule does not confine a tool"},
+    [UNCOMPARED] = {100, "a server's tools cannot be compared"},
+    [MISSING_ARGUMENT] = {100, "a tool does not declare a constrained argument"},
+    [UNKNOWN_TOOLS] = {10, "the tools that a rule grants are not known"},
+    [OPEN_ARGUMENT] = {10, "a rule leaves some arguments of a tool open"},
+};
+
+/* The warnings of one kind. */
+struct warnings {
+	json_t *shown; /* owned */
+	size_t omitted;
+};
+
 struct comparison {
 	const struct tool_check *check;
 	size_t work_left;             /* for this upstream or step */
 	size_t inheritance_work_left; /* likewise, for the rules in force */
-	json_t *warnings;             /* NULL if only the first ineffective rule is wanted */
-	json_t *finding;              /* describes that one; owned */
-	json_t *uncompared;    /* describes the first tool that could not be compared; owned */
-	json_t *unchanged;     /* for each rule, whether it is also in force; owned, or NULL */
-	json_t *added_callers; /* caches adds_callers(); owned, or NULL */
-	size_t index;          /* of the rule that is being compared */
+	struct warnings *warnings; /* by kind; NULL if only the first ineffective rule is wanted */
+	json_t *finding;           /* describes that one; owned */
+	json_t *uncompared;        /* describes the first tool that could not be compared; owned */
+	json_t *unchanged;         /* for each rule, whether it is also in force; owned, or NULL */
+	json_t *added_callers;     /* caches adds_callers(); owned, or NULL */
+	json_t *shapes;            /* the result of number_shapes(); owned, or NULL */
+	size_t index;              /* of the rule that is being compared */
 };
 
 /* A tool's arguments. Nested ones have names such as "files.path". */
@@ -43,6 +74,9 @@ struct signature {
 	json_t *declared; /* the path of each argument, by its name; NULL until it is needed */
 	json_t *parents;  /* its keys are the arguments whose members are declared */
 	bool is_known;    /* the tool's schema could be read completely */
+	/* For each number from number_shapes(), the enum warning_kind of its fit: */
+	bool has_kind[ACCESS_RULES_MAX];
+	uint8_t kinds[ACCESS_RULES_MAX];
 };
 
 /* How a rule fits a tool. The objects are sets of names. */
@@ -242,6 +276,49 @@ static json_t *describe_fit(const struct fit *fit, size_t index)
 	return buf_text(&text) == NULL ? NULL : json_text(buf_text(&text));
 }
 
+/* --- Rules of the same shape ----------------------------------------------------------------- */
+
+static void blank_values(void *arg, const struct subschema *at)
+{
+	static const char *const keywords[] = {"const",   "enum",    "pattern",
+	                                       "minimum", "maximum", "description"};
+
+	(void)arg;
+	for (size_t i = 0; i < sizeof keywords / sizeof keywords[0]; i++) {
+		if (json_object_get(at->schema, keywords[i]) != NULL)
+			(void)json_object_set_new(at->schema, keywords[i], json_null());
+	}
+}
+
+/* A fit does not depend on which values a rule allows, and the rules of different teams often
+ * differ in nothing else. Return a new array that has, for each rule, the index of the first such
+ * rule. */
+static json_t *number_shapes(const struct access_rules *rules)
+{
+	json_auto_t *first = json_object();
+	json_t *shapes = json_array();
+
+	for (size_t i = 0; rule_at(rules, i) != NULL; i++) {
+		json_t *shape = json_deep_copy(arguments_at(rules, i));
+		json_auto_t *own = json_integer((json_int_t)i);
+		char *text = json_dumps(shape, JSON_COMPACT);
+		size_t work_left = TOOL_WORK_MAX;
+
+		/* A reference could lead into one of the values. */
+		if (text != NULL && strstr(text, "$ref") == NULL) {
+			free(text);
+			schema_walk(shape, blank_values, NULL, &work_left);
+			text = json_dumps(shape, JSON_COMPACT);
+		}
+		if (json_object_get(first, text) == NULL)
+			(void)json_object_set(first, text, own);
+		(void)json_array_append(shapes, text == NULL ? own : json_object_get(first, text));
+		json_decref(shape);
+		free(text);
+	}
+	return shapes;
+}
+
 /* --- Rules in force -------------------------------------------------------------------------- */
 
 static bool is_in_force(const struct tool_check *check, size_t index)
@@ -369,28 +446,83 @@ static bool is_inherited(struct comparison *comparison, const struct fit *fit)
 
 /* --- All rules and tools --------------------------------------------------------------------- */
 
-static void compare_rule(struct comparison *comparison, const struct signature *tool)
+/* Return whether one more warning of this kind is shown, or else count it as omitted. */
+static bool count_warning(struct comparison *comparison, enum warning_kind kind)
+{
+	struct warnings *warnings = &comparison->warnings[kind];
+
+	if (json_array_size(warnings->shown) < warning_kinds[kind].shown_max)
+		return true;
+	warnings->omitted++;
+	return false;
+}
+
+static enum warning_kind classify_fit(const struct fit *fit)
+{
+	if (!fit->is_known)
+		return UNCOMPARED;
+	if (is_ineffective(fit))
+		return INEFFECTIVE;
+	if (json_object_size(fit->missing) > 0)
+		return MISSING_ARGUMENT;
+	return json_object_size(fit->open) > 0 ? OPEN_ARGUMENT : NO_WARNING;
+}
+
+/* Return whether such a fit of the current rule is to be described. Otherwise, it may be counted.
+ */
+static bool needs_description(struct comparison *comparison, enum warning_kind kind)
+{
+	if (kind == UNCOMPARED)
+		return comparison->uncompared == NULL;
+	if (comparison->warnings == NULL)
+		return kind == INEFFECTIVE;
+	if (kind == NO_WARNING)
+		return false;
+	if (kind != INEFFECTIVE && is_unchanged(comparison, comparison->index))
+		return false;
+	return count_warning(comparison, kind);
+}
+
+static void report_fit(struct comparison *comparison, const struct fit *fit)
+{
+	json_t *text;
+
+	if (comparison->warnings == NULL && is_inherited(comparison, fit))
+		return;
+	text = describe_fit(fit, comparison->index);
+	if (!fit->is_known) {
+		json_decref(comparison->uncompared);
+		comparison->uncompared = text;
+	} else if (comparison->warnings == NULL) {
+		comparison->finding = text;
+	} else {
+		(void)json_array_append_new(comparison->warnings[classify_fit(fit)].shown, text);
+	}
+}
+
+static void compare_rule(struct comparison *comparison, struct signature *tool)
 {
 	const size_t index = comparison->index;
-	struct fit fit = compute_fit(arguments_at(comparison->check->rules, index), tool,
-	                             &comparison->work_left);
-	const bool warns = comparison->warnings != NULL;
+	const json_t *first = json_array_get(comparison->shapes, index);
+	const size_t shape = first == NULL ? index : (size_t)json_integer_value(first);
+	const bool is_repeated = tool->has_kind[shape];
+	struct fit fit;
 
-	if (!fit.is_known) {
-		if (comparison->uncompared == NULL && (warns || !is_inherited(comparison, &fit)))
-			comparison->uncompared = describe_fit(&fit, index);
-	} else if (warns) {
-		if (is_ineffective(&fit) || !is_unchanged(comparison, index))
-			(void)json_array_append_new(comparison->warnings,
-			                            describe_fit(&fit, index));
-	} else if (is_ineffective(&fit) && !is_inherited(comparison, &fit)) {
-		comparison->finding = describe_fit(&fit, index);
-	}
+	if (is_repeated && !needs_description(comparison, tool->kinds[shape]))
+		return;
+	fit = compute_fit(arguments_at(comparison->check->rules, index), tool,
+	                  &comparison->work_left);
+	tool->has_kind[shape] = true;
+	tool->kinds[shape] = (uint8_t)classify_fit(&fit);
+	if (is_repeated || needs_description(comparison, tool->kinds[shape]))
+		report_fit(comparison, &fit);
 	close_fit(&fit);
 }
 
 static bool should_continue(const struct comparison *comparison)
 {
+	if (comparison->check->is_canceled != NULL && atomic_load(comparison->check->is_canceled))
+		return false;
 	return comparison->finding == NULL &&
 	       (comparison->work_left > 0 || comparison->uncompared == NULL);
 }
@@ -447,7 +579,8 @@ static void compare_source(struct comparison *comparison, const struct catalog_s
 	bool knows_tools = (source->unknown_kinds & 1U << CATALOG_TOOL) == 0;
 	const struct catalog_entry *tool;
 
-	comparison->work_left = comparison->inheritance_work_left = UPSTREAM_WORK_MAX;
+	comparison->work_left = comparison->inheritance_work_left =
+	    UPSTREAM_WORK_MAX + WORK_PER_RULE * json_array_size(indexes);
 	for (size_t i = 0; (tool = catalog_at(source->catalog, CATALOG_TOOL, i)) != NULL; i++) {
 		if (upstream_is_connect_tool(tool->definition))
 			knows_tools = false;
@@ -455,14 +588,17 @@ static void compare_source(struct comparison *comparison, const struct catalog_s
 	}
 	if (comparison->warnings == NULL)
 		return;
-	(void)json_array_append_new(comparison->warnings, comparison->uncompared);
+	if (comparison->uncompared != NULL && count_warning(comparison, UNCOMPARED))
+		(void)json_array_append(comparison->warnings[UNCOMPARED].shown,
+		                        comparison->uncompared);
+	json_decref(comparison->uncompared);
 	comparison->uncompared = NULL;
 	for (size_t i = 0; !knows_tools && i < json_array_size(indexes); i++) {
 		const size_t index = (size_t)json_integer_value(json_array_get(indexes, i));
 
-		if (!is_unchanged(comparison, index))
+		if (!is_unchanged(comparison, index) && count_warning(comparison, UNKNOWN_TOOLS))
 			(void)json_array_append_new(
-			    comparison->warnings,
+			    comparison->warnings[UNKNOWN_TOOLS].shown,
 			    json_sprintf(
 			        "rule %zu: the tools of %s are not known, so check yourself that "
 			        "\"arguments\" fits each one that the rule grants",
@@ -476,6 +612,7 @@ static void compare_sources(struct comparison *comparison)
 
 	comparison->unchanged = json_array();
 	comparison->added_callers = json_object();
+	comparison->shapes = number_shapes(check->rules);
 	for (size_t i = 0; rule_at(check->rules, i) != NULL; i++)
 		(void)json_array_append_new(
 		    comparison->unchanged,
@@ -490,6 +627,7 @@ static void close_comparison(struct comparison *comparison)
 	json_decref(comparison->uncompared);
 	json_decref(comparison->unchanged);
 	json_decref(comparison->added_callers);
+	json_decref(comparison->shapes);
 }
 
 /* Return whether the step has passed the last tool of its source. */
@@ -543,8 +681,22 @@ bool tool_check_find_ineffective(const struct tool_check *check, struct buf *ret
 
 void tool_check_warn(const struct tool_check *check, json_t *warnings)
 {
-	struct comparison comparison = {.check = check, .warnings = warnings};
+	struct warnings found[WARNING_KINDS];
+	struct comparison comparison = {.check = check, .warnings = found};
 
+	for (size_t kind = 0; kind < WARNING_KINDS; kind++)
+		found[kind] = (struct warnings){.shown = json_array()};
 	compare_sources(&comparison);
 	close_comparison(&comparison);
+	for (size_t kind = 0; kind < WARNING_KINDS; kind++) {
+		const size_t omitted = found[kind].omitted;
+
+		(void)json_array_extend(warnings, found[kind].shown);
+		json_decref(found[kind].shown);
+		if (omitted > 0)
+			(void)json_array_append_new(warnings,
+			                            json_sprintf("in %zu more case%s, %s", omitted,
+			                                         omitted == 1 ? "" : "s",
+			                                         warning_kinds[kind].summary));
+	}
 }

@@ -7,6 +7,7 @@
 #ifndef GATEWAY_ACCESS_TOOL_CHECK_H
 #define GATEWAY_ACCESS_TOOL_CHECK_H
 
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
 
@@ -21,6 +22,7 @@ struct tool_check {
 	const struct catalog_view *view;
 	const struct access_rules *rules;    /* may be NULL */
 	const struct access_rules *in_force; /* the rules that they would replace; may be NULL */
+	const atomic_bool *is_canceled;      /* once set, the result is incomplete; may be NULL */
 };
 
 /* The progress of a comparison in steps. It starts as all zeros. */
@@ -40,7 +42,8 @@ bool tool_check_step(const struct tool_check *check, struct tool_scan *scan, str
 bool tool_check_find_ineffective(const struct tool_check *check, struct buf *ret);
 
 /* Append a string to the array warnings for each ineffective rule. For the rules that are not in
- * check->in_force, also report open arguments, missing ones, and tools that are not known. */
+ * check->in_force, also report open arguments, missing ones, and tools that are not known.
+ * The most serious come first. Beyond a limit for each kind, the warnings are only counted. */
 void tool_check_warn(const struct tool_check *check, json_t *warnings);
 
 #endif

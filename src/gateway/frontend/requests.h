@@ -35,6 +35,7 @@ enum node_request_type {
 	TO_NODE_FILES_STATUS,    /* a string about the servers and rules files, or "" */
 	TO_NODE_REVISION,        /* the revision in force, as its entry in revision_history() */
 	TO_NODE_PREREQUISITES,   /* struct prerequisites */
+	TO_NODE_REVIEW,          /* a pointer to a struct review; one at a time */
 
 	/* Queries for an HTTP response. The reply is its body, and the code is its status. */
 	TO_NODE_READYZ,
@@ -85,6 +86,7 @@ enum frontend_request_type {
 	TO_FRONTEND_LOG_LEVEL,       /* gateway_on_log_level() */
 	TO_FRONTEND_LIST_CALLS,      /* calls_on_list_request() */
 	TO_FRONTEND_LIST_NAMES,      /* catalog_names_on_request() */
+	TO_FRONTEND_REVIEWED,        /* revision_changes_on_reviewed() */
 	FRONTEND_REQUEST_TYPES
 };
 

@@ -15,7 +15,7 @@
 #include "upstream/catalog.h"
 
 enum {
-	/* Bounds the time for which the HTTP thread is busy, and the output. One unit of work is
+	/* Bounds the time by which a change is delayed, and the output. One unit of work is
 	 * the match of a pattern, or a byte of output. */
 	WORK_MAX = 8000000,
 	WORK_PER_ENTRY = 20,

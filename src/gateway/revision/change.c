@@ -22,6 +22,7 @@
 #include "gateway/revision/inspect.h"
 #include "gateway/revision/lockout.h"
 #include "gateway/revision/preview.h"
+#include "gateway/revision/review.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "upstream/config/secret_mask.h"
@@ -64,7 +65,7 @@ struct participant {
 };
 
 /* In PHASE_STORE, a callback of the store is pending, and only that may finish the change. */
-enum phase { PHASE_NEW, PHASE_STORE, PHASE_CHECK };
+enum phase { PHASE_NEW, PHASE_STORE, PHASE_CHECK, PHASE_REVIEW };
 
 /* A change that this node coordinates. It owns all JSON values. */
 struct change {
@@ -98,6 +99,9 @@ struct revision_changes {
 	struct queue changes;
 	struct queue checks; /* for other coordinators */
 	json_int_t last_id;
+	/* While it has a preview, a worker has it, for the change in PHASE_REVIEW or for one that
+	 * has ended since. */
+	struct review review;
 };
 
 static const char *node_name(const struct gateway *gw)
@@ -283,6 +287,8 @@ static void finish(struct change *change, enum revision_change_outcome outcome, 
 	    .missed = missed == NULL ? "" : missed};
 
 	queue_remove(&change->link);
+	if (change->phase == PHASE_REVIEW)
+		revision_preview_cancel(change->gw->revision_changes->review.preview);
 	upstream_trial_close(change->local.trial);
 	for (size_t i = 0; i < PARTICIPANTS_MAX && change->participants[i].process != 0; i++)
 		send_message(change->gw, change->participants[i].process,
@@ -573,17 +579,10 @@ static void describe_missing_paths(struct change *change)
 	}
 }
 
-/* This must precede the commit, after which the node serves the proposal. */
-static void describe_change(struct change *change)
+static void describe_change(struct change *change, const struct buf *preview)
 {
-	struct upstream_set *upstreams = change->gw->config.upstreams;
 	json_t *servers = change->proposed[REVISION_SERVERS];
 	json_t *replaced = change->replaced[REVISION_SERVERS];
-	/* This trial only loads the entries: it is closed before it can start anything. */
-	struct upstream_trial *loaded =
-	    change->request.force && servers != NULL && upstreams != NULL
-	        ? upstream_trial_start(upstreams, servers)
-	        : NULL;
 
 	describe_missing_paths(change);
 	if (change->request.rollback)
@@ -592,9 +591,7 @@ static void describe_change(struct change *change)
 	if (servers != NULL)
 		revision_difference(REVISION_SERVERS, replaced != NULL ? replaced : json_null(),
 		                    servers, &change->report);
-	revision_preview(change->gw, loaded != NULL ? loaded : change->local.trial,
-	                 change->proposed[REVISION_RULES], &change->report);
-	upstream_trial_close(loaded);
+	buf_bytes(&change->report, preview->base, preview->len);
 }
 
 /* A rule may name a server that does not exist yet, but a near miss would deny all of its calls. */
@@ -616,33 +613,22 @@ static bool check_spelling(struct change *change)
 	            buf_text(&shown) != NULL ? buf_text(&shown) : "", meant);
 }
 
-/* Files that are being adopted are in force already. */
-static bool check_confinement(struct change *change)
+static bool check_review(struct change *change, struct review *review)
 {
 	const struct revision_change *request = &change->request;
-	const json_t *rules = change->proposed[REVISION_RULES];
-	AUTO_BUF text = buf_with_limit(REPORT_MAX);
+	const char *text = buf_text(&review->problem);
+	const char *summary = text != NULL ? text : "out of memory";
 
-	if (rules == NULL || request->force || request->rollback || request->from_file)
+	if (!review->has_run)
+		return fail(change, CHANGE_UNAVAILABLE,
+		            "it cannot start a thread to check the change: try again");
+	if (review->has_ineffective_rule)
+		return fail(change, CHANGE_REJECTED,
+		            "%s. To keep the rule as it is, apply with --force", summary);
+	if (review->lockout == LOCKOUT_NONE)
 		return true;
-	if (!revision_preview_find_ineffective(change->gw, change->local.trial, rules, &text))
-		return true;
-	return fail(change, CHANGE_REJECTED, "%s. To keep the rule as it is, apply with --force",
-	            buf_text(&text) != NULL ? buf_text(&text) : "out of memory");
-}
-
-/* Clients delete their tokens when a refresh is refused, so a rollback cannot undo a lockout. */
-static bool check_lockout(struct change *change)
-{
-	const struct revision_change *request = &change->request;
-	AUTO_BUF text = buf_with_limit(REPORT_MAX);
-	const enum lockout lockout = lockout_check(change->gw, change->replaced, change->proposed,
-	                                           request->oidc_allow, &text);
-	const char *summary = buf_text(&text) != NULL ? buf_text(&text) : "out of memory";
-
-	if (lockout == LOCKOUT_NONE)
-		return true;
-	if (lockout != LOCKOUT_SOME && !request->allow_lockout && !request->force &&
+	/* Clients delete their tokens when a refresh is refused, so a rollback cannot undo this. */
+	if (review->lockout != LOCKOUT_SOME && !request->allow_lockout && !request->force &&
 	    !request->rollback)
 		return fail(change, CHANGE_REJECTED, "%s. If that is intended, add --allow-lockout",
 		            summary);
@@ -650,7 +636,7 @@ static bool check_lockout(struct change *change)
 	return true;
 }
 
-static void commit(struct change *change)
+static void commit(struct change *change, struct review *review)
 {
 	const struct revision_proposal proposal = {
 	    .base = change->base,
@@ -667,18 +653,97 @@ static void commit(struct change *change)
 	if (change->commits == 0)
 		change->description_start = change->report.len;
 	change->report.len = change->description_start;
-	if (!check_spelling(change) || !check_confinement(change) || !check_lockout(change))
+	if (!check_review(change, review))
 		return;
 	if (!change->request.force)
 		(void)json_object_set_new(change->checked, node_name(change->gw), json_true());
 	if (!change->request.from_file)
-		describe_change(change);
+		describe_change(change, &review->description);
 	if (change->request.dry_run) {
 		finish(change, CHANGE_APPLIED, "");
 		return;
 	}
 	change->phase = PHASE_STORE;
 	revision_commit(change->gw, &proposal, on_committed, change);
+}
+
+/* Before the first revision, an omitted part follows this node's file, which may be edited. */
+static bool is_plan_current(const struct change *change)
+{
+	return change->base != 0 && revision_current(change->gw).number == change->base;
+}
+
+/* If the base has changed during the review, a later tick starts another one. */
+static void commit_if_current(struct change *change, struct review *review)
+{
+	const uint64_t base = change->base;
+	const uint64_t fingerprint = change->fingerprint;
+
+	change->phase = PHASE_CHECK;
+	if (change->is_canceled)
+		return;
+	if (!is_plan_current(change) && !plan(change))
+		return;
+	if (change->base == base && change->fingerprint == fingerprint)
+		commit(change, review);
+}
+
+void revision_changes_on_reviewed(struct frontend_request *request)
+{
+	struct revision_changes *changes = gateway_of(request->frontend)->revision_changes;
+	struct review review = changes->review;
+
+	frontend_reply(request, ST_OK, NULL);
+	changes->review = (struct review){0};
+	QUEUE_EACH (struct change, change, &changes->changes, link) {
+		if (change->phase == PHASE_REVIEW) {
+			commit_if_current(change, &review);
+			break;
+		}
+	}
+	review_close(&review);
+}
+
+static struct revision_preview *new_preview(const struct change *change)
+{
+	struct upstream_set *upstreams = change->gw->config.upstreams;
+	json_t *servers = change->proposed[REVISION_SERVERS];
+	const bool lacks_trial = change->request.force && servers != NULL && upstreams != NULL;
+	struct upstream_trial *loaded = NULL;
+	struct revision_preview *preview;
+
+	/* This trial only loads the entries: it is closed before it can start anything. */
+	if (lacks_trial && !change->request.from_file)
+		loaded = upstream_trial_start(upstreams, servers);
+	preview = revision_preview_new(change->gw, loaded != NULL ? loaded : change->local.trial,
+	                               change->proposed[REVISION_RULES]);
+	upstream_trial_close(loaded);
+	return preview;
+}
+
+/* While another review runs, the change stays in PHASE_CHECK. */
+static void start_review(struct change *change)
+{
+	const struct revision_change *request = &change->request;
+	struct review *review = &change->gw->revision_changes->review;
+	/* Files that are being adopted are in force already. */
+	const bool may_be_ineffective = request->force || request->rollback || request->from_file;
+
+	if (review->preview != NULL || !check_spelling(change))
+		return;
+	review->preview = new_preview(change);
+	if (review->preview == NULL) {
+		fail_unavailable(change, ST_NOMEM);
+		return;
+	}
+	review->lockout_input =
+	    lockout_collect(change->gw, change->replaced, change->proposed, request->oidc_allow);
+	review->checks_confinement =
+	    change->proposed[REVISION_RULES] != NULL && !may_be_ineffective;
+	review->wants_description = !request->from_file;
+	change->phase = PHASE_REVIEW;
+	frontend_notify_node(change->gw->frontend, TO_NODE_REVIEW, (const void *)&review,
+	                     sizeof(struct review *));
 }
 
 /* Return the entry of a process, which is added if necessary, or NULL if there is no room. */
@@ -754,7 +819,7 @@ static void advance_checks(struct change *change)
 	if (change->local.state == CHECK_FAILED)
 		fail(change, CHANGE_REJECTED, "%s", change->local.cause);
 	else if (request->force || (poll_members(change) && change->local.state == CHECK_PASSED))
-		commit(change);
+		start_review(change);
 	else if (frontend_now_us(change->gw->frontend) > change->deadline_us)
 		fail(change, CHANGE_UNAVAILABLE, "the members' checks took over %d s",
 		     REVISION_CHANGE_TIMEOUT_S);
@@ -776,12 +841,6 @@ static void on_confirmed(void *arg, enum status st, uint64_t number)
 		advance_checks(change);
 }
 
-/* Before the first revision, an omitted part follows this node's file, which may be edited. */
-static bool is_plan_current(const struct change *change)
-{
-	return change->base != 0 && revision_current(change->gw).number == change->base;
-}
-
 static void advance(struct change *change)
 {
 	if (change->phase == PHASE_STORE)
@@ -794,6 +853,10 @@ static void advance(struct change *change)
 	} else if (change->phase == PHASE_NEW) {
 		change->phase = PHASE_STORE;
 		revision_confirm(change->gw, on_confirmed, change);
+	} else if (change->phase == PHASE_REVIEW) {
+		if (frontend_now_us(change->gw->frontend) > change->deadline_us)
+			fail(change, CHANGE_UNAVAILABLE, "its checks took over %d s",
+			     REVISION_CHANGE_TIMEOUT_S);
 	} else if (is_plan_current(change) || plan(change)) {
 		advance_checks(change);
 	}
@@ -873,6 +936,13 @@ enum status revision_changes_open(struct gateway *gw)
 	return ST_OK;
 }
 
+void revision_changes_free(struct revision_changes *changes)
+{
+	if (changes != NULL)
+		review_close(&changes->review);
+	free(changes);
+}
+
 void revision_changes_tick(struct gateway *gw)
 {
 	QUEUE_EACH (struct change, change, &gw->revision_changes->changes, link)
@@ -896,7 +966,7 @@ void revision_changes_on_message(struct gateway *gw, uint64_t from, struct bytes
 		end_check(find_check(gw, from, id));
 	QUEUE_EACH (struct change, change, &gw->revision_changes->changes, link) {
 		if (strcmp(type, "state") == 0 && change->local.id == id &&
-		    change->phase == PHASE_CHECK)
+		    (change->phase == PHASE_CHECK || change->phase == PHASE_REVIEW))
 			on_state(change, from, root);
 	}
 }

@@ -16,7 +16,9 @@
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 
+struct frontend_request;
 struct gateway;
+struct revision_changes;
 
 enum {
 	REVISION_CHANGE_TIMEOUT_S = 900, /* the longest that a change waits for its trials */
@@ -87,8 +89,13 @@ CHECKED enum status revision_change_start(struct gateway *gw, const struct revis
 /* Make the change that was started with arg fail soon, unless its commit has begun. */
 void revision_change_cancel(struct gateway *gw, const void *arg);
 
-/* Set gw->revision_changes, which free() releases. Returns ST_OK or ST_NOMEM. */
+/* Set gw->revision_changes. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status revision_changes_open(struct gateway *gw);
+/* Free that state, after the HTTP thread and the node's workers have ended. Accepts NULL. */
+void revision_changes_free(struct revision_changes *changes);
+/* Continue the change whose review has ended (review.h). There is no payload, and an empty reply.
+ */
+void revision_changes_on_reviewed(struct frontend_request *request);
 /* Advance the changes and trials. Called on every gateway tick, and once with gw->closing set,
  * which ends them. */
 void revision_changes_tick(struct gateway *gw);

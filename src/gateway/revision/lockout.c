@@ -70,11 +70,19 @@ static bool grants_anything(const json_t *rule, const json_t *servers)
 	return json_get_bool(rule, "operator") || (names_server && grants_some_kind(rule));
 }
 
-static void open_policy(struct policy *policy, json_t *servers, json_t *rules,
+/* Return a new object for open_policy(). */
+static json_t *pack_configuration(json_t *const parts[REVISION_PARTS])
+{
+	return json_pack("{s:o, s:O*}", "servers", revision_server_names(parts[REVISION_SERVERS]),
+	                 "rules", parts[REVISION_RULES]);
+}
+
+static void open_policy(struct policy *policy, const json_t *configuration,
                         const json_t *default_sign_in)
 {
+	json_t *rules = json_object_get(configuration, "rules");
 	const json_t *list = json_object_get(rules, "rules");
-	json_auto_t *names = revision_server_names(servers);
+	const json_t *names = json_object_get(configuration, "servers");
 	char error[ACCESS_ERROR_MAX];
 
 	*policy = (struct policy){.sign_in = json_object_get(rules, "signIn")};
@@ -229,40 +237,53 @@ static enum lockout summarize_tally(struct tally *tally, bool is_sample, struct 
 	return n >= LOCKED_OUT_MIN && 2 * n > tally->with_access ? LOCKOUT_MOST : LOCKOUT_SOME;
 }
 
-enum lockout lockout_check(struct gateway *gw, json_t *const current[REVISION_PARTS],
-                           json_t *const proposed[REVISION_PARTS], const char *oidc_allow,
-                           struct buf *ret)
+json_t *lockout_collect(struct gateway *gw, json_t *const current[REVISION_PARTS],
+                        json_t *const proposed[REVISION_PARTS], const char *oidc_allow)
 {
-	json_auto_t *default_sign_in = allow_list_split(oidc_allow == NULL ? "" : oidc_allow);
 	json_auto_t *users = list_active_users(gw);
 	const size_t stride = json_object_size(users) / SAMPLE_MAX + 1;
-	struct tally tally = {.names = buf_with_limit(SIZE_MAX)};
+	json_auto_t *sample = json_object();
+	json_auto_t *shared = NULL;
 	json_t *next[REVISION_PARTS];
-	struct policy before;
-	struct policy after;
-	enum lockout result;
 	const char *user;
 	size_t seen = 0;
 	json_t *use;
 
-	if (users == NULL || default_sign_in == NULL) {
+	if (users == NULL)
+		return NULL;
+	for (size_t part = 0; part < REVISION_PARTS; part++)
+		next[part] = proposed[part] != NULL ? proposed[part] : current[part];
+	json_object_foreach (users, user, use) {
+		if (seen++ % stride == 0)
+			(void)json_object_set_new(sample, user, list_credentials(gw, user, use));
+	}
+	shared =
+	    json_pack("{s:o, s:o, s:O, s:b, s:o}", "before", pack_configuration(current), "after",
+	              pack_configuration(next), "users", sample, "is_sample", stride > 1, "sign_in",
+	              allow_list_split(oidc_allow == NULL ? "" : oidc_allow));
+	return json_deep_copy(shared);
+}
+
+enum lockout lockout_check(const json_t *input, struct buf *ret)
+{
+	const json_t *default_sign_in = json_object_get(input, "sign_in");
+	struct tally tally = {.names = buf_with_limit(SIZE_MAX)};
+	struct policy before;
+	struct policy after;
+	enum lockout result;
+	json_t *credentials;
+	const char *user;
+
+	if (input == NULL) {
 		buf_printf(ret, "cannot check whom the change locks out: out of memory");
 		return LOCKOUT_UNKNOWN;
 	}
-	for (size_t part = 0; part < REVISION_PARTS; part++)
-		next[part] = proposed[part] != NULL ? proposed[part] : current[part];
-	open_policy(&before, current[REVISION_SERVERS], current[REVISION_RULES], default_sign_in);
-	open_policy(&after, next[REVISION_SERVERS], next[REVISION_RULES], default_sign_in);
-	json_object_foreach (users, user, use) {
-		json_auto_t *credentials = NULL;
-
-		if (seen++ % stride != 0)
-			continue;
-		credentials = list_credentials(gw, user, use);
+	open_policy(&before, json_object_get(input, "before"), default_sign_in);
+	open_policy(&after, json_object_get(input, "after"), default_sign_in);
+	json_object_foreach (json_object_get(input, "users"), user, credentials)
 		count_user(&tally, user, find_standing(&before, credentials),
 		           find_standing(&after, credentials));
-	}
-	result = summarize_tally(&tally, stride > 1, ret);
+	result = summarize_tally(&tally, json_get_bool(input, "is_sample"), ret);
 	access_rules_free(before.rules);
 	access_rules_free(after.rules);
 	buf_close(&tally.names);

@@ -1,5 +1,4 @@
-/* Checks a change of the configuration against the users who were active recently. HTTP thread
- * only. */
+/* Checks a change of the configuration against the users who were active recently. */
 #ifndef GATEWAY_REVISION_LOCKOUT_H
 #define GATEWAY_REVISION_LOCKOUT_H
 
@@ -17,11 +16,14 @@ enum lockout {
 	LOCKOUT_UNKNOWN, /* the users cannot be listed */
 };
 
-/* Compare two configurations, by their documents alone. A part of current is NULL if it is
- * unreadable, and a part of proposed if it stays. oidc_allow is that setting, or NULL. Unless the
- * result is LOCKOUT_NONE, appends a sentence without a newline to ret. */
-enum lockout lockout_check(struct gateway *gw, json_t *const current[REVISION_PARTS],
-                           json_t *const proposed[REVISION_PARTS], const char *oidc_allow,
-                           struct buf *ret);
+/* Return a new value for lockout_check(), with copies of two configurations and of the active
+ * users' credentials, or NULL if out of memory. A part of current is NULL if it is unreadable, and
+ * a part of proposed if it stays. oidc_allow is that setting, or NULL. HTTP thread only. */
+json_t *lockout_collect(struct gateway *gw, json_t *const current[REVISION_PARTS],
+                        json_t *const proposed[REVISION_PARTS], const char *oidc_allow);
+
+/* Compare the configurations in a result of lockout_collect(), by their documents alone. Unless
+ * the result is LOCKOUT_NONE, appends a sentence without a newline to ret. Any thread. */
+enum lockout lockout_check(const json_t *input, struct buf *ret);
 
 #endif

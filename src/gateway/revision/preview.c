@@ -19,19 +19,30 @@
 #include "upstream/reload.h"
 #include "upstream/trial.h"
 
-/* The current or the proposed configuration. */
+/* A copy of the current or the proposed configuration. */
 struct configuration {
-	const struct upstream_set *upstreams;
-	struct catalog_view view;
-	const json_t *document;     /* of the rules; borrowed; NULL denies everything */
+	struct catalog_view view;   /* has only names, prefixes, catalogs and unknown kinds */
+	json_t *document;           /* of the rules; NULL denies everything */
 	struct access_rules *rules; /* NULL if there are none */
+};
+
+struct revision_preview {
+	struct configuration before;
+	struct configuration after; /* borrows the view of before, unless changes_servers */
+	bool changes_servers;
+	json_t *servers;           /* the proposed document */
+	json_t *names;             /* owns the strings of the views */
+	struct catalog **catalogs; /* owns their catalogs */
+	size_t n_catalogs;
+	struct buf server_changes;
+	atomic_bool is_canceled;
 };
 
 /* --- Servers ---------------------------------------------------------------------------------- */
 
-static bool has_upstream(const struct configuration *config, const char *name)
+static bool has_upstream(const struct upstream_set *upstreams, const char *name)
 {
-	return upstream_set_find(config->upstreams, name, strlen(name)) != NULL;
+	return upstream_set_find(upstreams, name, strlen(name)) != NULL;
 }
 
 static bool knows_tools(const struct catalog_source *source)
@@ -58,24 +69,26 @@ static void describe_servers(const struct gateway *gw, const struct upstream_tri
                              const struct configuration *before, const struct configuration *after,
                              struct buf *ret)
 {
+	const struct upstream_set *current = gw->config.upstreams;
+	const struct upstream_set *proposed = upstream_trial_set(trial);
+
 	for (size_t i = 1; i < after->view.n; i++) {
 		const struct catalog_source *source = &after->view.sources[i];
 
-		if (!has_upstream(before, source->name))
+		if (!has_upstream(current, source->name))
 			buf_printf(ret, "server %s: added%s\n", source->name,
 			           knows_tools(source) ? "" : "; its tools are not known yet");
 	}
 	for (size_t i = 1; i < before->view.n; i++) {
 		const char *name = before->view.sources[i].name;
-		const bool stays = has_upstream(after, name);
+		const bool stays = has_upstream(proposed, name);
 
 		if (stays && !upstream_trial_restarts(trial, name))
 			continue;
 		buf_printf(ret, "server %s: %s\n", name, stays ? "restarts" : "removed");
-		describe_lost_credentials(gw, name, after->upstreams, ret);
+		describe_lost_credentials(gw, name, proposed, ret);
 	}
-	if (json_equal(upstream_set_tool_sets(before->upstreams),
-	               upstream_set_tool_sets(after->upstreams)) != 1)
+	if (json_equal(upstream_set_tool_sets(current), upstream_set_tool_sets(proposed)) != 1)
 		buf_printf(ret, "the tool sets change\n");
 }
 
@@ -122,26 +135,6 @@ static void describe_unmatched_tools(const struct catalog_view *view, const json
 	}
 }
 
-static struct configuration open_configuration(const struct gateway *gw,
-                                               const struct upstream_set *upstreams,
-                                               const json_t *rules)
-{
-	struct configuration config = {
-	    .upstreams = upstreams, .view = upstream_set_view(upstreams, gw->config.catalog, NULL)};
-	json_auto_t *copy = json_deep_copy(rules);
-	char error[ACCESS_ERROR_MAX];
-
-	if (json_is_null(rules) || access_rules_parse(copy, &config.rules, error) == ST_OK)
-		config.document = rules;
-	return config;
-}
-
-static void close_configuration(struct configuration *config)
-{
-	access_rules_free(config->rules);
-	free(config->view.sources);
-}
-
 static json_t *proposed_servers(const struct gateway *gw, const struct upstream_trial *trial)
 {
 	const struct upstream_set *set =
@@ -168,22 +161,17 @@ void revision_preview_server_warnings(const struct gateway *gw, json_t *servers,
 	append_warnings(warnings, ret);
 }
 
-static void describe_unmatched_rules(struct gateway *gw, const struct upstream_trial *trial,
-                                     const json_t *rules, struct buf *ret)
+static void describe_unmatched_rules(const struct revision_preview *preview, struct buf *ret)
 {
-	const struct catalog_view view =
-	    upstream_set_view(trial != NULL ? upstream_trial_set(trial) : gw->config.upstreams,
-	                      gw->config.catalog, NULL);
-	const json_t *document = rules != NULL ? rules : access_document(gw);
-	json_auto_t *warnings = revision_check_rules(document, proposed_servers(gw, trial));
+	const json_t *document = preview->after.document;
+	json_auto_t *warnings = revision_check_rules(document, preview->servers);
 	const json_t *list = json_object_get(document, "rules");
 	const json_t *rule;
 	size_t i;
 
 	append_warnings(warnings, ret);
 	json_array_foreach (list, i, rule)
-		describe_unmatched_tools(&view, rule, i + 1, ret);
-	free(view.sources);
+		describe_unmatched_tools(&preview->after.view, rule, i + 1, ret);
 }
 
 /* Return a new object whose keys and values are the patterns in the "upstreams" of any rule. */
@@ -221,47 +209,144 @@ const char *revision_preview_find_typo(struct gateway *gw, const struct upstream
 	return typo;
 }
 
-bool revision_preview_find_ineffective(struct gateway *gw, const struct upstream_trial *trial,
-                                       const json_t *rules, struct buf *ret)
-{
-	struct configuration before =
-	    open_configuration(gw, gw->config.upstreams, access_document(gw));
-	struct configuration after = open_configuration(
-	    gw, trial != NULL ? upstream_trial_set(trial) : before.upstreams, rules);
-	const bool is_found = tool_check_find_ineffective(
-	    &(struct tool_check){&after.view, after.rules, before.rules}, ret);
+/* --- Copying the configurations -------------------------------------------------------------- */
 
-	close_configuration(&before);
-	close_configuration(&after);
-	return is_found;
+static const char *copy_name(struct revision_preview *preview, const char *name)
+{
+	json_t *copy = json_string_nocheck(name);
+
+	(void)json_array_append_new(preview->names, copy);
+	return json_string_value(copy);
 }
 
-static void describe_tool_check(const struct configuration *config,
-                                const struct access_rules *reviewed, struct buf *ret)
+/* Returns false if out of memory. */
+static bool copy_view(struct revision_preview *preview, const struct gateway *gw,
+                      const struct upstream_set *upstreams, struct catalog_view *ret)
 {
+	struct catalog **catalogs;
+
+	*ret = upstream_set_view(upstreams, gw->config.catalog, NULL);
+	if (ret->n == 0)
+		return false;
+	catalogs =
+	    reallocarray(preview->catalogs, preview->n_catalogs + ret->n, sizeof(struct catalog *));
+	if (catalogs == NULL)
+		return false;
+	preview->catalogs = catalogs;
+	for (size_t i = 0; i < ret->n; i++) {
+		const struct catalog_source source = ret->sources[i];
+		struct catalog *catalog = catalog_copy(source.catalog);
+
+		if (catalog == NULL)
+			return false;
+		catalogs[preview->n_catalogs++] = catalog;
+		ret->sources[i] =
+		    (struct catalog_source){.name = copy_name(preview, source.name),
+		                            .prefix = copy_name(preview, source.prefix),
+		                            .catalog = catalog,
+		                            .unknown_kinds = source.unknown_kinds};
+	}
+	return true;
+}
+
+static void copy_rules(struct configuration *config, const json_t *rules)
+{
+	json_auto_t *copy = json_deep_copy(rules);
+	char error[ACCESS_ERROR_MAX];
+
+	if (json_is_null(copy) || access_rules_parse(copy, &config->rules, error) == ST_OK)
+		config->document = json_incref(copy);
+}
+
+struct revision_preview *revision_preview_new(struct gateway *gw,
+                                              const struct upstream_trial *trial,
+                                              const json_t *rules)
+{
+	struct revision_preview *preview = calloc(1, sizeof *preview);
+	bool is_copied;
+
+	if (preview == NULL)
+		return NULL;
+	preview->changes_servers = trial != NULL;
+	preview->names = json_array();
+	preview->servers = json_deep_copy(proposed_servers(gw, trial));
+	buf_init(&preview->server_changes, SIZE_MAX);
+	copy_rules(&preview->before, access_document(gw));
+	copy_rules(&preview->after, rules != NULL ? rules : preview->before.document);
+	is_copied = copy_view(preview, gw, gw->config.upstreams, &preview->before.view);
+	if (trial == NULL)
+		preview->after.view = preview->before.view;
+	else if (is_copied)
+		is_copied = copy_view(preview, gw, upstream_trial_set(trial), &preview->after.view);
+	if (!is_copied) {
+		revision_preview_free(preview);
+		return NULL;
+	}
+	if (trial != NULL)
+		describe_servers(gw, trial, &preview->before, &preview->after,
+		                 &preview->server_changes);
+	return preview;
+}
+
+void revision_preview_free(struct revision_preview *preview)
+{
+	if (preview == NULL)
+		return;
+	for (size_t i = 0; i < preview->n_catalogs; i++)
+		catalog_free(preview->catalogs[i]);
+	free(preview->catalogs);
+	free(preview->before.view.sources);
+	if (preview->changes_servers)
+		free(preview->after.view.sources);
+	access_rules_free(preview->before.rules);
+	access_rules_free(preview->after.rules);
+	json_decref(preview->before.document);
+	json_decref(preview->after.document);
+	json_decref(preview->servers);
+	json_decref(preview->names);
+	buf_close(&preview->server_changes);
+	free(preview);
+}
+
+/* --- Comparing the copies -------------------------------------------------------------------- */
+
+void revision_preview_cancel(struct revision_preview *preview)
+{
+	atomic_store(&preview->is_canceled, true);
+}
+
+static struct tool_check tool_check_of(const struct revision_preview *preview)
+{
+	return (struct tool_check){.view = &preview->after.view,
+	                           .rules = preview->after.rules,
+	                           .in_force = preview->before.rules,
+	                           .is_canceled = &preview->is_canceled};
+}
+
+bool revision_preview_find_ineffective(const struct revision_preview *preview, struct buf *ret)
+{
+	const struct tool_check check = tool_check_of(preview);
+
+	return tool_check_find_ineffective(&check, ret);
+}
+
+void revision_preview_describe(const struct revision_preview *preview, struct buf *ret)
+{
+	const struct configuration *before = &preview->before;
+	const struct configuration *after = &preview->after;
+	struct tool_check check = tool_check_of(preview);
 	json_auto_t *warnings = json_array();
 
-	tool_check_warn(&(struct tool_check){&config->view, config->rules, reviewed}, warnings);
-	append_warnings(warnings, ret);
-}
-
-void revision_preview(struct gateway *gw, const struct upstream_trial *trial, json_t *rules,
-                      struct buf *ret)
-{
-	struct configuration before =
-	    open_configuration(gw, gw->config.upstreams, access_document(gw));
-	struct configuration after =
-	    open_configuration(gw, trial != NULL ? upstream_trial_set(trial) : before.upstreams,
-	                       rules != NULL ? rules : before.document);
-
-	if (trial != NULL)
-		describe_servers(gw, trial, &before, &after, ret);
+	if (atomic_load(&preview->is_canceled))
+		return;
+	buf_bytes(ret, preview->server_changes.base, preview->server_changes.len);
 	access_diff_describe(
-	    &(struct access_diff_input){&before.view, before.document, before.rules},
-	    &(struct access_diff_input){&after.view, after.document, after.rules}, ret);
-	describe_unmatched_rules(gw, trial, rules, ret);
+	    &(struct access_diff_input){&before->view, before->document, before->rules},
+	    &(struct access_diff_input){&after->view, after->document, after->rules}, ret);
+	describe_unmatched_rules(preview, ret);
 	/* With other servers, the rules that stay need another look too. */
-	describe_tool_check(&after, trial != NULL ? NULL : before.rules, ret);
-	close_configuration(&before);
-	close_configuration(&after);
+	if (preview->changes_servers)
+		check.in_force = NULL;
+	tool_check_warn(&check, warnings);
+	append_warnings(warnings, ret);
 }

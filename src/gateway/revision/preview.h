@@ -1,5 +1,5 @@
 /* Describes what a change of the configuration would do, for `erlmcp-admin apply` and `rollback`.
- * HTTP thread only. */
+ * HTTP thread only, unless stated otherwise. */
 #ifndef GATEWAY_REVISION_PREVIEW_H
 #define GATEWAY_REVISION_PREVIEW_H
 
@@ -7,25 +7,35 @@
 
 struct buf;
 struct gateway;
+struct revision_preview;
 struct upstream_trial;
 
-/* Append lines to ret that compare a proposal with what this node serves: the servers that are
- * added, removed and restarted, the changes of access (access_diff.h), the rules that match
- * nothing or do not fit their tools, and the stored tokens and connections that would stop working.
+/* Return a new copy of what this node serves and of a proposal, or NULL if out of memory.
  *
  * trial is this node's open trial of the proposed servers, or NULL if they stay. If it has not
  * finished, the tools that are known now are assumed. rules is the borrowed, valid proposal, JSON
  * null for no rules, or NULL if they stay. */
-void revision_preview(struct gateway *gw, const struct upstream_trial *trial, json_t *rules,
-                      struct buf *ret);
+struct revision_preview *revision_preview_new(struct gateway *gw,
+                                              const struct upstream_trial *trial,
+                                              const json_t *rules);
+
+/* Free a preview that no other thread uses. Accepts NULL. */
+void revision_preview_free(struct revision_preview *preview);
+
+/* Make the comparisons on another thread end early, with results that must be discarded. */
+void revision_preview_cancel(struct revision_preview *preview);
+
+/* Append lines to ret that compare the two: the servers that are added, removed and restarted, the
+ * changes of access (access_diff.h), the rules that match nothing or do not fit their tools, and
+ * the stored tokens and connections that would stop working. Can take seconds. Any thread. */
+void revision_preview_describe(const struct revision_preview *preview, struct buf *ret);
 
 /* Append the warnings of `erlmcp validate` about a borrowed servers document, which may be NULL. */
 void revision_preview_server_warnings(const struct gateway *gw, json_t *servers, struct buf *ret);
 
-/* Return whether the proposal, given as for revision_preview(), adds or widens an ineffective rule
- * (gateway/access/tool_check.h). If so, append the problem and its fix to ret. */
-bool revision_preview_find_ineffective(struct gateway *gw, const struct upstream_trial *trial,
-                                       const json_t *rules, struct buf *ret);
+/* Return whether the proposal adds or widens an ineffective rule (gateway/access/tool_check.h). If
+ * so, append the problem and its fix to ret. Can take seconds. Any thread. */
+bool revision_preview_find_ineffective(const struct revision_preview *preview, struct buf *ret);
 
 /* Return a name in the "upstreams" of the proposed rules that is new, matches no server and is one
  * typo away from the server in *ret_meant, or NULL. Both are borrowed. Exclusions do not count,

@@ -95,7 +95,7 @@ static bool is_rejected(const struct rule_text *before, const struct rule_text *
 	const struct catalog_view view = {.sources = &source, .n = 1};
 	struct access_rules *in_force = before == NULL ? NULL : parse_rule(before);
 	struct access_rules *rules = parse_rule(after);
-	const struct tool_check check = {&view, rules, in_force};
+	const struct tool_check check = {&view, rules, in_force, NULL};
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	const bool rejected = tool_check_find_ineffective(&check, &text);
 
@@ -278,11 +278,64 @@ static void scans_take_short_steps(void **state)
 	(void)state;
 	for (size_t i = 0; i < COUNT(sources); i++)
 		sources[i] = (struct catalog_source){.name = "a", .prefix = "", .catalog = catalog};
-	for (; !tool_check_step(&(struct tool_check){&view, rules, NULL}, &scan, &text); pauses++)
+	for (; !tool_check_step(&(struct tool_check){&view, rules, NULL, NULL}, &scan, &text);
+	     pauses++)
 		assert_true(scan.work < 5 << 20);
 	assert_true(pauses > 1);
 	assert_false(scan.is_incomplete);
 	access_rules_free(rules);
+	catalog_free(catalog);
+}
+
+/* Return rules for 500 teams that all have every tool, and optionally one that is ineffective. */
+static struct access_rules *parse_company_rules(bool with_flaw)
+{
+	json_auto_t *file = json_pack("{s:[]}", "rules");
+	struct access_rules *rules = NULL;
+	char error[ACCESS_ERROR_MAX];
+
+	for (int i = 0; i < 500 + with_flaw; i++)
+		(void)json_array_append_new(
+		    json_object_get(file, "rules"),
+		    load("{'groups': ['t%d'], 'upstreams': ['*'], 'tools': ['%s'],"
+		         " 'arguments': {'properties': {'%s': {'const': 't%d'}}}}",
+		         i, i < 500 ? "*" : "t999", i < 500 ? "repo" : "const", i));
+	assert_int_equal(access_rules_parse(file, &rules, error), ST_OK);
+	return rules;
+}
+
+static void advice_is_summarized_after_the_flaws(void **state)
+{
+	struct catalog_source source = {.name = "git", .prefix = ""};
+	const struct catalog_view view = {.sources = &source, .n = 1};
+	struct access_rules *valid = parse_company_rules(false);
+	struct access_rules *flawed = parse_company_rules(true);
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	json_auto_t *warnings = json_array();
+	char reason[SCHEMA_REASON_MAX];
+	struct catalog *catalog = NULL;
+
+	(void)state;
+	assert_int_equal(catalog_new(&catalog), ST_OK);
+	source.catalog = catalog;
+	for (int i = 0; i < 5000; i++) {
+		json_auto_t *tool = load("{'name': 't%d', 'inputSchema': {'type': 'object',"
+		                         " 'properties': {'repo': {}, 'title': {}, 'body': {}}}}",
+		                         i);
+		const struct catalog_entry_spec spec = {
+		    .kind = CATALOG_TOOL, .definition = tool, .provider_validates = true};
+
+		assert_int_equal(catalog_add(catalog, &spec, reason), ST_OK);
+	}
+	assert_false(tool_check_find_ineffective(
+	    &(struct tool_check){.view = &view, .rules = valid}, &text));
+	tool_check_warn(&(struct tool_check){.view = &view, .rules = flawed}, warnings);
+	check_warning(0, warnings, "rule 501: tool \"t999\" of git is not confined");
+	assert_int_equal(json_array_size(warnings), 12);
+	assert_string_equal(json_string_value(json_array_get(warnings, 11)),
+	                    "in 2499990 more cases, a rule leaves some arguments of a tool open");
+	access_rules_free(valid);
+	access_rules_free(flawed);
 	catalog_free(catalog);
 }
 
@@ -292,6 +345,7 @@ int main(void)
 	    cmocka_unit_test(new_rules_are_compared),
 	    cmocka_unit_test(withdrawals_are_not_blocked),
 	    cmocka_unit_test(scans_take_short_steps),
+	    cmocka_unit_test(advice_is_summarized_after_the_flaws),
 	    cmocka_unit_test(candidates_are_charged),
 	    cmocka_unit_test(traversals_come_with_a_value),
 	};
