@@ -8,7 +8,6 @@
 #include <sys/param.h>
 
 #include "lib/base/json_text.h"
-#include "lib/base/patterns.h"
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
@@ -532,17 +531,10 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 		buf_printf(b, "tracestate: %s\n", call->context.tracestate);
 }
 
-/* Return whether the call was accepted as repeatable, but its user's own list does not confirm
- * that. The entry node may have used the list of "discovery", or that of an earlier credential. */
 static bool is_misclassified(const struct upstream_call *pending)
 {
-	const struct upstream_config *config = pending->instance->upstream->config;
-	const json_t *hints = pending->instance->lists.hints[uses_sessionless_lists(pending)];
-	const struct catalog_entry *entry = pending->call->entry;
-
-	return config->user_templates != NULL && entry->kind == CATALOG_TOOL && entry->read_only &&
-	       !json_get_bool(hints, entry->name) &&
-	       !patterns_match(json_object_get(config->entry, "readOnly"), entry->name);
+	return instance_contradicts_hint(pending->instance, pending->call->entry,
+	                                 uses_sessionless_lists(pending));
 }
 
 static const char *find_pin_refusal(const struct upstream_call *pending)
@@ -561,7 +553,7 @@ static bool waits_for_definition(const struct upstream_call *pending)
 	    instance_may_await_lists(inst))
 		return true;
 	return entry->kind == CATALOG_TOOL &&
-	       (inst->upstream->config->user_templates != NULL || entry->text.json.len == 0) &&
+	       (instance_checks_hints(inst) || entry->text.json.len == 0) &&
 	       instance_awaits_tools(inst);
 }
 

@@ -837,9 +837,13 @@ void instance_catch_up(struct instance *inst)
 
 	if (inst->disposal == INSTANCE_RESTART && inst->process == NULL && instance_is_idle(inst))
 		instance_stop(inst);
+	if (instance_is_idle(inst) && (!instance_is_ready(inst) || !instance_awaits_tools(inst)))
+		lists->catching_up = false;
 	if (lists->postponed && instance_is_ready(inst) &&
-	    (lists->unwatched || !mcp_client_has_current_lists(inst->client)))
+	    (lists->unwatched || !mcp_client_has_current_lists(inst->client))) {
+		lists->catching_up = true;
 		instance_expect_tools(inst);
+	}
 	lists->postponed = lists->unwatched = false;
 }
 

@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "lib/base/patterns.h"
 #include "mcp/catalog.h"
 #include "mcp/client/client.h"
 #include "mcp/footprint.h"
@@ -253,6 +254,25 @@ bool instance_awaits_tools(const struct instance *inst)
 	       upstream_set_now_ms(inst->upstream->set) - inst->lists.expected_ms < TOOLS_WAIT_MS;
 }
 
+bool instance_checks_hints(const struct instance *inst)
+{
+	return inst->upstream->config->user_templates != NULL || inst->lists.catching_up;
+}
+
+bool instance_contradicts_hint(const struct instance *inst, const struct catalog_entry *entry,
+                               bool sessionless)
+{
+	const struct upstream_config *config = inst->upstream->config;
+	const json_t *hint = json_object_get(inst->lists.hints[sessionless], entry->name);
+
+	if (!instance_checks_hints(inst) || entry->kind != CATALOG_TOOL || !entry->read_only)
+		return false;
+	if (patterns_match(json_object_get(config->entry, "readOnly"), entry->name))
+		return false;
+	/* If a mere refresh fails, the previous list stays in use. */
+	return config->user_templates != NULL ? !json_is_true(hint) : json_is_false(hint);
+}
+
 static void note_lists_fetched(struct instance *inst, const json_t *tools, bool sessionless)
 {
 	struct upstream *up = inst->upstream;
@@ -295,7 +315,7 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	if (json_is_array(tools) || (tools != NULL && inst->lists.hints[sessionless] == NULL)) {
 		json_decref(inst->lists.hints[sessionless]);
 		inst->lists.hints[sessionless] =
-		    overrides_hints(up, up->config->user_templates != NULL ? tools : NULL);
+		    overrides_hints(up, instance_checks_hints(inst) ? tools : NULL);
 	}
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
 		json_t *list = json_object_get(lists, catalog_kind_name(kind));

@@ -8,6 +8,7 @@
 
 #include "lib/base/json.h"
 
+struct catalog_entry;
 struct instance;
 struct upstream;
 
@@ -18,6 +19,13 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 /* Return whether a running instance has yet to list its tools with its current credentials. This
  * becomes false after ten seconds, or if the list fails. */
 bool instance_awaits_tools(const struct instance *inst);
+/* Return whether the instance's own list must be compared with a call's read-only hint. The entry
+ * node may have used the list of "discovery", that of an earlier credential, or one whose refresh
+ * has been postponed. */
+bool instance_checks_hints(const struct instance *inst);
+/* Return whether a call of entry was accepted as repeatable, but fails that comparison. */
+bool instance_contradicts_hint(const struct instance *inst, const struct catalog_entry *entry,
+                               bool sessionless);
 /* Forget which tools are read-only with the instance's credentials, and list them if it is ready.
  */
 void instance_expect_tools(struct instance *inst);

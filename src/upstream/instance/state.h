@@ -77,6 +77,7 @@ struct instance_lists {
 	bool is_refresh;      /* they replace expired lists of the same credentials */
 	bool postponed;       /* since the last call, a chore has had to wait for its turn */
 	bool unwatched;       /* likewise the GET stream, so a change may have been missed */
+	bool catching_up;     /* the current calls arrived while a refresh was postponed */
 	bool unsaved;         /* the stored overrides may differ from these */
 	bool incomplete;      /* they were last stored before all lists had arrived */
 	bool storing;         /* store_overrides() is in progress */

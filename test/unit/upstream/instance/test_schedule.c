@@ -13,6 +13,7 @@
 #include "upstream/catalog.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/instance.h"
+#include "upstream/instance/lists.h"
 #include "upstream/instance/pinning.h"
 #include "upstream/instance/state.h"
 #include "upstream/reload.h"
@@ -350,9 +351,27 @@ TEST(restart_keeps_the_stored_overrides_of_a_list_until_it_arrives)
 	assert_null(json_object_get(f.overrides, "prompts"));
 }
 
+TEST(postponed_list_can_withdraw_a_read_only_hint)
+{
+	const struct catalog_entry tool = {.kind = CATALOG_TOOL, .name = "t", .read_only = true};
+	const struct instance *inst;
+
+	f.tools = "{\"tools\":[{\"name\":\"t\"}]}";
+	announce_change(HERD);
+	(void)run(2, &f.lists);
+	inst = assign(HERD - 1);
+	assert_true(instance_checks_hints(inst));
+	assert_true(instance_awaits_tools(inst));
+	(void)run(HERD, &f.lists);
+	assert_true(instance_contradicts_hint(inst, &tool, false));
+	assert_false(instance_checks_hints(assign(HERD - 1)));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test_setup_teardown(postponed_list_can_withdraw_a_read_only_hint, setup,
+	                                    teardown),
 	    cmocka_unit_test_setup_teardown(idle_instance_gets_one_tick_per_second, setup,
 	                                    teardown),
 	    cmocka_unit_test_setup_teardown(dozing_instance_loses_access_after_four_checks, setup,
