@@ -220,7 +220,7 @@ static void withdraw_upstream(struct upstream *up)
 	up->removed = true;
 	package_configure(up->package);
 	upstream_rebuild_catalog(up);
-	upstream_retire_instances(up);
+	upstream_retire_instances(up, false);
 }
 
 /* Remove an upstream. successor is its replacement of the same name, or NULL; it inherits the lists
@@ -242,6 +242,9 @@ static void retire_upstream(struct upstream *up, struct upstream *successor)
 /* Apply the newly parsed settings in `up` to the existing upstream `old`, and free `up`. */
 static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 {
+	const bool has_same_url = old->config->url != NULL && up->config->url != NULL &&
+	                          strcmp(old->config->url, up->config->url) == 0;
+
 	upstream_config_update(old->config, up->config);
 	upstream_inherit_lists(old, up);
 	old->removed = false;
@@ -250,7 +253,7 @@ static void reconfigure_upstream(struct upstream *old, struct upstream *up)
 	old->needs_probe = old->discover_is_fatal = old->has_listed = old->program_found = false;
 	old->companion = COMPANION_UNDECIDED;
 	old->sessionless_wanted_ms = old->lister_ms = 0;
-	upstream_retire_instances(old);
+	upstream_retire_instances(old, has_same_url);
 	upstream_rebuild_catalog(old);
 	upstream_free(up);
 }

@@ -631,7 +631,7 @@ static void retire_in_turn(struct instance *inst)
 		inst->disposal = INSTANCE_RESTART;
 }
 
-void upstream_retire_instances(struct upstream *up)
+void upstream_retire_instances(struct upstream *up, bool has_same_url)
 {
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		upstream_backoff_reset(&inst->backoff);
@@ -639,7 +639,10 @@ void upstream_retire_instances(struct upstream *up)
 		json_decref(inst->token);
 		json_decref(inst->user_values);
 		inst->token = inst->user_values = NULL;
-		retire_in_turn(inst);
+		if (has_same_url)
+			retire_in_turn(inst);
+		else
+			instance_retire(inst);
 		inst->superseded = up->set->committed && instance_is_running(inst);
 	}
 }

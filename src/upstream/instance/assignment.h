@@ -43,8 +43,10 @@ void instance_free(struct instance *inst);
 
 /* Run discovery and the periodic work of the upstream's instances. now_ms is monotonic time. */
 void upstream_tick(struct upstream *up, int64_t now_ms);
-/* Retire all instances after a change of the settings; see instance_retire(). */
-void upstream_retire_instances(struct upstream *up);
+/* Retire all instances after a change of the settings; see instance_retire(). Idle HTTP sessions
+ * end in turns if has_same_url. Otherwise they end at once, because they could send new credentials
+ * to a server that is no longer trusted. */
+void upstream_retire_instances(struct upstream *up, bool has_same_url);
 /* Stop and free all instances, which must be idle. */
 void upstream_free_instances(struct upstream *up);
 

@@ -297,7 +297,7 @@ TEST(pinned_call_waits_for_a_postponed_list)
 
 TEST(outdated_sessions_end_in_turns_or_before_a_call)
 {
-	upstream_retire_instances(f.popular);
+	upstream_retire_instances(f.popular, true);
 	assert_int_equal(f.stops, CHORE_COST_PER_TICK / CHORE_STOP);
 	assert_int_equal(assign(HERD - 1)->state, INSTANCE_STOPPED);
 	instance_free(f.sessions[HERD - 2].inst);
@@ -367,9 +367,17 @@ TEST(postponed_list_can_withdraw_a_read_only_hint)
 	assert_false(instance_checks_hints(assign(HERD - 1)));
 }
 
+TEST(sessions_with_a_withdrawn_url_end_at_once)
+{
+	upstream_retire_instances(f.popular, false);
+	assert_int_equal(f.stops, HERD);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test_setup_teardown(sessions_with_a_withdrawn_url_end_at_once, setup,
+	                                    teardown),
 	    cmocka_unit_test_setup_teardown(postponed_list_can_withdraw_a_read_only_hint, setup,
 	                                    teardown),
 	    cmocka_unit_test_setup_teardown(idle_instance_gets_one_tick_per_second, setup,
