@@ -48,6 +48,7 @@ struct upstream_set {
 	/* See instance/schedule.h. */
 	struct queue awaiting_turn; /* upstreams that have such instances */
 	unsigned chore_cost;        /* spent since the last tick began */
+	unsigned discoveries;       /* likewise */
 
 	/* The set of a trial (upstream/trial.h) has no callbacks that reach clients or other nodes.
 	 */

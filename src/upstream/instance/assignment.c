@@ -506,6 +506,8 @@ static void discover(struct upstream *up, int64_t now_ms)
 		}
 		return;
 	}
+	if (!schedule_take_discovery(up))
+		return;
 	inst = upstream_find_instance(up, &no_client);
 	if (inst == NULL && ensure_instance_slot(up))
 		inst = instance_new(up);

@@ -1,5 +1,6 @@
 #include "upstream/instance/schedule.h"
 
+#include "upstream/config/config.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/state.h"
 
@@ -83,7 +84,7 @@ void schedule_end_tick(struct instance *inst, int64_t now_ms, bool may_doze)
 
 void schedule_grant_turns(struct upstream_set *set)
 {
-	set->chore_cost = 0;
+	set->chore_cost = set->discoveries = 0;
 	while (set->chore_cost < CHORE_COST_PER_TICK && !queue_empty(&set->awaiting_turn)) {
 		struct upstream *up =
 		    CONTAINER_OF(set->awaiting_turn.next, struct upstream, turn_link);
@@ -97,6 +98,11 @@ void schedule_grant_turns(struct upstream_set *set)
 		inst->schedule.has_turn = true;
 		schedule_wake(inst);
 	}
+}
+
+bool schedule_take_discovery(struct upstream *up)
+{
+	return up->config->url == NULL || up->set->discoveries++ < DISCOVERIES_PER_TICK;
 }
 
 bool schedule_take_turn(struct instance *inst, enum chore chore)

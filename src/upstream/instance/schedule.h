@@ -28,6 +28,7 @@ enum chore {
 
 enum {
 	CHORE_COST_PER_TICK = 20,
+	DISCOVERIES_PER_TICK = 5,
 	DOZE_MS = 1000, /* between the ticks of a dozing instance */
 };
 
@@ -54,6 +55,10 @@ void schedule_grant_turns(struct upstream_set *set);
 /* Return whether the instance may do a chore now. If not, it is woken for its turn, and must ask
  * again during that tick. Only a client's instance without calls ever waits. */
 bool schedule_take_turn(struct instance *inst, enum chore chore);
+
+/* Return whether the upstream may start an instance for its catalog now, or must ask again in the
+ * next tick. Hundreds of TLS handshakes at once would stall the HTTP thread of a starting node. */
+bool schedule_take_discovery(struct upstream *up);
 
 /* Initialize ret_due with the upstream's instances that need a tick at the monotonic now_ms. */
 void schedule_collect_due(struct upstream *up, int64_t now_ms, struct queue *ret_due);

@@ -373,9 +373,22 @@ TEST(sessions_with_a_withdrawn_url_end_at_once)
 	assert_int_equal(f.stops, HERD);
 }
 
+TEST(catalog_instance_waits_if_a_tick_has_started_enough)
+{
+	f.set->held = false;
+	for (int i = 0; i < DISCOVERIES_PER_TICK; i++)
+		assert_true(schedule_take_discovery(f.popular));
+	upstream_tick(f.popular, f.now_ms);
+	assert_int_equal(f.popular->n_instances, HERD);
+	tick();
+	assert_int_equal(f.popular->n_instances, HERD + 1);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test_setup_teardown(catalog_instance_waits_if_a_tick_has_started_enough,
+	                                    setup, teardown),
 	    cmocka_unit_test_setup_teardown(sessions_with_a_withdrawn_url_end_at_once, setup,
 	                                    teardown),
 	    cmocka_unit_test_setup_teardown(postponed_list_can_withdraw_a_read_only_hint, setup,
