@@ -369,7 +369,7 @@ static const struct term *ok_json(struct api_call *call, json_t *value)
 
 static void query_listing(struct api_call *call, const struct directory *directory)
 {
-	const int64_t now_ms = call->host->ops->wall_ms(call->host->arg);
+	const int64_t now_ms = ((struct call_state *)call->handler_data)->query.now_ms;
 
 	call->query_result = ok_json(call, strcmp(call->entry->function, "list_users") == 0
 	                                       ? directory_list_users(directory, now_ms)
@@ -378,9 +378,9 @@ static void query_listing(struct api_call *call, const struct directory *directo
 
 static void query_user(struct api_call *call, const struct directory *directory)
 {
-	const char *user = ((struct call_state *)call->handler_data)->user;
-	json_t *person =
-	    directory_describe(directory, user, call->host->ops->wall_ms(call->host->arg));
+	const struct call_state *state = call->handler_data;
+	const char *user = state->user;
+	json_t *person = directory_describe(directory, user, state->query.now_ms);
 	struct arena *a = &call->arena;
 	char text[MESSAGE_MAX];
 

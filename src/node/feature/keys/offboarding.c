@@ -61,8 +61,8 @@ static void add_step(struct offboarding *job, enum user_table_id id, struct tabl
 static void plan_block(struct offboarding *job, const char *name, json_t *account)
 {
 	const bool removes = job->action == OFFBOARDING_REMOVE;
-	json_auto_t *record =
-	    json_pack("{s:I, s:b}", "created_ms", (json_int_t)wall_ms(job), "removed", removes);
+	json_auto_t *record = json_pack("{s:I, s:b}", "created_ms", (json_int_t)job->search.now_ms,
+	                                "removed", removes);
 	char *text =
 	    json_object_update(record, account) == 0 ? json_dumps(record, JSON_COMPACT) : NULL;
 
@@ -100,7 +100,7 @@ static void plan_deletion(void *arg, enum user_table_id id, const struct table_r
 		(void)json_object_set_new(job->names, user, json_null());
 	if (id == USER_GRANTS)
 		add_step(job, USER_REVOCATIONS,
-		         revocation_request(key, row->value, wall_ms(job), revocation_key));
+		         revocation_request(key, row->value, job->search.now_ms, revocation_key));
 	add_step(job, id,
 	         (struct table_request){.action = TABLE_DELETE,
 	                                .key = key,

@@ -58,6 +58,7 @@ static void copy_directory(struct state_query *read, const struct store *store)
 {
 	struct directory_query *query = CONTAINER_OF(read, struct directory_query, read);
 
+	query->now_ms = query->call->host->ops->wall_ms(query->call->host->arg);
 	query->copied = directory_open(&query->directory, store);
 }
 

@@ -14,6 +14,8 @@ struct directory_query {
 	void (*search)(struct api_call *call, const struct directory *directory);
 	/* Called exactly once, on the replica's loop. search() has returned if st is ST_OK. */
 	void (*done)(struct api_call *call, enum status st);
+	int64_t
+	    now_ms; /* Unix time of the copy, for search(), which must not read the host's clock */
 
 	/* Private. */
 	struct queue link;
