@@ -195,6 +195,18 @@ static void check_sandbox_paths(struct upstream_trial *trial, const struct upstr
 		                          json_text(buf_text(&warning)));
 }
 
+/* Rebuilding the catalogs of 200 servers would stall every member for a second. */
+static void inherit_catalog(struct upstream *up, const struct upstream *old)
+{
+	const bool stays =
+	    !up->under_test && json_equal(old->config->entry, up->config->entry) == 1;
+
+	if (stays && upstream_share_catalog(up, old))
+		return;
+	upstream_inherit_lists(up, old);
+	upstream_rebuild_catalog(up);
+}
+
 static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 {
 	const struct upstream_file *served = trial->set.served->file;
@@ -204,8 +216,7 @@ static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 	if (old != NULL) {
 		up->under_test =
 		    upstream_trial_restarts(trial, name) || (trial->tests_all && !is_working(old));
-		upstream_inherit_lists(up, old);
-		upstream_rebuild_catalog(up);
+		inherit_catalog(up, old);
 	} else {
 		up->under_test =
 		    skipped_status(json_object_get(served->skipped, name)) != ST_NOT_FOUND ||

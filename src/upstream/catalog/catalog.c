@@ -482,6 +482,26 @@ static void rebuild_entries(struct upstream *up, enum catalog_kind kind, bool se
 		notify_change(up, kind);
 }
 
+bool upstream_share_catalog(struct upstream *up, const struct upstream *from)
+{
+	struct catalog *entries = catalog_copy(from->catalog->entries);
+	struct catalog *sessionless_entries = catalog_copy(from->catalog->sessionless_entries);
+
+	if (entries == NULL || sessionless_entries == NULL) {
+		catalog_free(entries);
+		catalog_free(sessionless_entries);
+		return false;
+	}
+	catalog_free(up->catalog->entries);
+	catalog_free(up->catalog->sessionless_entries);
+	json_decref(up->catalog->lists);
+	up->catalog->entries = entries;
+	up->catalog->sessionless_entries = sessionless_entries;
+	up->catalog->lists = json_copy(from->catalog->lists);
+	summarize_lists(up->catalog);
+	return true;
+}
+
 void upstream_rebuild_catalog(struct upstream *up)
 {
 	up->lists_fetched = false;

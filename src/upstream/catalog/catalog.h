@@ -54,6 +54,11 @@ bool upstream_record_omission(struct upstream *up, const json_t *lists, bool ses
 void upstream_inherit_lists(struct upstream *up, const struct upstream *from);
 /* Rebuild the catalog from the known lists after a configuration change, and refetch them. */
 void upstream_rebuild_catalog(struct upstream *up);
+
+/* Give an upstream of a trial that never starts the lists and entries of an identical one, which is
+ * much faster than rebuilding them. The entries' provider must not be used. Returns false, and
+ * changes nothing, if out of memory. */
+bool upstream_share_catalog(struct upstream *up, const struct upstream *from);
 /* Log a change of the catalog once it is complete, and then return true. Call this on every tick.
  */
 bool upstream_report_catalog(struct upstream *up, int64_t now_ms);
