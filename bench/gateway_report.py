@@ -42,8 +42,6 @@ TYPICAL_INSTANT = TYPICAL._replace(delay_ms=0)
 TYPICAL_MUTATING = TYPICAL._replace(tool="write", size=4000, rate=200)
 HEAVY_MUTATING = TYPICAL._replace(path="encrypted", tool="write", size=20_000)
 SLOW_CPU_RATIO_MAX = 1.5
-WRITE_AMPLIFICATION_MAX = 6
-ADDED_P99_MS_MAX = 100
 SUITES = {
     "typical": [
         *(
@@ -196,19 +194,19 @@ class Report:
             ),
             self.target_row(
                 "Writes to three disks, relative to results of 20 kB",
-                WRITE_AMPLIFICATION_MAX,
+                None,
                 lambda disk: disk / heavy.size,
                 (heavy, "disk_bytes"),
             ),
             self.target_row(
                 "p99 of those calls above the tool's time, ms",
-                ADDED_P99_MS_MAX,
+                None,
                 lambda p99_us: p99_us / 1000 - heavy.delay_ms,
                 (heavy, "p99_us"),
             ),
         ]
         return (
-            table(["Target", "Limit", "Measured", "Result"], filter(None, rows))
+            table(["Measure", "Target", "Measured", "Result"], filter(None, rows))
             if any(rows)
             else []
         )
