@@ -2,6 +2,8 @@
 
     random_faults.py [--seed N] [--seeds N] [--rounds N] [--nodes N] [--faults NAME,...] [--keep]
 
+The cluster first gets a history: several revisions, a snapshot and a failover.
+
 In each round, clients make calls during a fault, and during a second one that hits the recovery from
 the first. Then the clients start no more calls, and all of them must end before the next round, so no
 later fault or call can rescue one. Some faults even stay in place until then.
@@ -22,6 +24,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
+import aging
 import fabric
 import sanitizers
 import team
@@ -59,7 +62,11 @@ class Cluster(TaggedCluster):
                 for state in STATES
             }
         )
-        self.settings.update(ERLMCP_MCP_PARTITION_GRACE=str(GRACE_S), ERLMCP_DRAIN_TIMEOUT="2")
+        self.settings.update(
+            ERLMCP_MCP_PARTITION_GRACE=str(GRACE_S),
+            ERLMCP_DRAIN_TIMEOUT="2",
+            ERLMCP_SNAPSHOT_THRESHOLD=str(aging.WRITES_PER_POLL),
+        )
         self.web = None
         self.sessions = []
 
@@ -71,6 +78,18 @@ class Cluster(TaggedCluster):
             for name, server in self.servers.items()
             if not session.sessionless or server["state"] != "session"
         ]
+
+    def change_servers(self, rng):
+        """Apply a revision that changes half of the upstreams."""
+        for server in rng.sample(list(self.servers.values()), len(self.servers) // 2):
+            values = server.setdefault("env" if "command" in server else "headers", {})
+            values["Generation"] = str(rng.getrandbits(16))
+        self.write_servers()
+
+    def age(self, rng):
+        for node in self.nodes:
+            node.is_seeded = True  # makes write_servers() apply the file
+        aging.age(self, lambda: self.change_servers(rng))
 
     def restart_web(self):
         """Start the HTTP upstream, which loses its sessions if it was running."""
@@ -253,11 +272,7 @@ def drain(lab, node, _rng):
 
 
 def reload(lab, _node, rng):
-    for server in rng.sample(list(lab.servers.values()), len(lab.servers) // 2):
-        server.setdefault("env" if "command" in server else "headers", {})["Generation"] = str(
-            rng.getrandbits(16)
-        )
-    lab.write_servers()
+    lab.change_servers(rng)
     yield len(lab.nodes)
 
 
@@ -380,6 +395,7 @@ def run(seed, rounds, n_nodes=3, names=tuple(FAULTS), keep=False):
         lab.keep = keep
         lab.restart_web()
         lab.ready()
+        lab.age(random.Random(f"history {seed}"))
         lab.sessions = [
             Session(lab, user, version)
             for user, version in (
