@@ -1,6 +1,7 @@
-"""The users of measure_deployment.py, and the schedule of their calls."""
+"""The clients of measure_deployment.py, and the schedule of their calls."""
 
 import asyncio
+import collections
 import contextlib
 import itertools
 import json
@@ -16,15 +17,82 @@ TOOLS = ("read", "write")
 # The limits of the official TypeScript client.
 CALL_MAX_S = 60
 RESUMPTIONS_MAX = 2
-CONNECTIONS = 3  # that a user opens in advance, for calls that overlap
-OPENING_MAX = 10  # users that open their sessions at the same time
+RETRY_S = 1  # unless the server names a delay
+OLD_VERSION = "2025-06-18"
+CONNECTIONS = 3  # that Load opens in advance for each session, for calls that overlap
+PARALLEL = 10  # sessions that open at the same time
+PAUSE_S = 5  # after which a node no longer sends a mutating call on an idle connection
+HEAD_BYTES = 4096  # of a list, which is too long to parse thousands of times
+# Each takes a descriptor of this process, beside those of the streams.
+open_lists = asyncio.Semaphore(4000)
 
 
-class User:
-    """A session that behaves like an official client: it resumes a broken stream, but never resends a call."""
+async def for_each(function, items):
+    """Await function(item) for all items, PARALLEL at a time."""
+    remaining = iter(items)
 
-    def __init__(self, server, key):
+    async def work():
+        for item in remaining:
+            await function(item)
+
+    await asyncio.gather(*(work() for _ in range(PARALLEL)))
+
+
+class Stream:
+    """A session's listening stream, which reconnects whenever it ends."""
+
+    def __init__(self, session):
+        self.session = session
+        self.opened = asyncio.Event()
+        self.partial = b""
+        self.last_event, self.retry_s = None, RETRY_S
+
+    def extend(self, data):
+        """Receive a part of the response from Http.request()."""
+        if not data:
+            self.opened.set()
+        events, separator, self.partial = (self.partial + data).rpartition(b"\n\n")
+        if b"data:" not in events:
+            return
+        _, event, retry_s = parse_response(events + separator)
+        self.last_event, self.retry_s = event or self.last_event, retry_s or self.retry_s
+        if b"notifications/tools/list_changed" in events:
+            self.session.on_list_changed()
+
+    async def run(self):
+        session, failures = self.session, 0
+        while True:
+            headers = dict(session.headers)
+            if self.last_event and session.version != OLD_VERSION:
+                headers["Last-Event-ID"] = self.last_event
+            with contextlib.suppress(*BROKEN):
+                await session.server.request("GET", "/mcp", headers, "", self)
+            failures = 0 if self.opened.is_set() else failures + 1
+            self.opened.clear()
+            self.partial = b""
+            session.note("reconnections")
+            if failures == RESUMPTIONS_MAX:  # this one goes on, so that the load keeps its size
+                session.note("streams that an official client would give up")
+            await asyncio.sleep(self.retry_s)
+
+
+class Session:
+    """Behaves like an official client: it resumes a broken response, but never resends a call.
+
+    It calls one pair of tools of one upstream. If it listens, it holds a stream, and lists the tools
+    whenever it is told that they have changed.
+    """
+
+    def __init__(self, server, key, upstream="", pair=0, version=VERSION, listens=True):
         self.server = server
+        self.upstream, self.pair = upstream, pair
+        self.version = version
+        self.listens = listens
+        self.stream = None
+        self.listening = self.listing = None  # tasks
+        self.is_stale = False
+        self.counts = collections.Counter()
+        self.noted_at = 0
         self.headers = {
             "Authorization": f"Bearer {key}",
             "Content-Type": "application/json",
@@ -37,35 +105,76 @@ class User:
             "POST", "/mcp", self.headers, json.dumps({"jsonrpc": "2.0", **message}), content
         )
 
-    async def open_session(self):
-        """Replace the session, and make the first calls, which open connections and the upstream's session."""
+    def note(self, what):
+        self.counts[what] += 1
+        self.noted_at = boottime()
+
+    def is_quiet_since(self, since):
+        return self.noted_at < since and self.stream.opened.is_set() and not self.listing
+
+    def on_list_changed(self):
+        self.note("notifications")
+        self.is_stale = True
+        self.listing = self.listing or asyncio.create_task(self.refresh_tools())
+
+    async def refresh_tools(self):
+        while self.is_stale:
+            async with open_lists:
+                self.is_stale = False
+                self.note("lists" if await self.list_tools() else "failed lists")
+        self.listing = None
+
+    async def list_tools(self):
+        """Return the length of the list in bytes, or 0 after a failure."""
+        content = bytearray()
+        with contextlib.suppress(*BROKEN):
+            status, _ = await self.post(content, id=next(self.ids), method="tools/list")
+            if status == 200 and b'"tools"' in content[:HEAD_BYTES]:
+                return len(content)
+        return 0
+
+    async def close(self):
+        if self.listening:
+            self.listening.cancel()
         if "Mcp-Session-Id" in self.headers:
             await self.server.request("DELETE", "/mcp", self.headers, "", bytearray())
             del self.headers["Mcp-Session-Id"]
+
+    async def initialize(self):
+        """Make the handshake, and open the stream."""
         content = bytearray()
         status, headers = await self.post(
             content,
             id=0,
             method="initialize",
             params={
-                "protocolVersion": VERSION,
+                "protocolVersion": self.version,
                 "capabilities": {},
                 "clientInfo": {"name": "deployment", "version": "1"},
             },
         )
         assert status == 200, f"cannot open a session: {status} {content.decode()}"
-        self.headers.update(
-            {"Mcp-Session-Id": headers["mcp-session-id"], "Mcp-Protocol-Version": VERSION}
-        )
+        self.headers["Mcp-Protocol-Version"] = self.version
+        if "mcp-session-id" in headers:
+            self.headers["Mcp-Session-Id"] = headers["mcp-session-id"]
         await self.post(content, method="notifications/initialized")
+        if self.listens:
+            self.stream = Stream(self)
+            self.listening = asyncio.create_task(self.stream.run())
+            await asyncio.wait_for(self.stream.opened.wait(), CALL_MAX_S)
+
+    async def open(self, connections=1):
+        """Replace the session. Its first calls open connections, and the upstream's session."""
+        await self.close()
+        await self.initialize()
         for outcome, detail, _ in await asyncio.gather(
-            *(self.call("read", "first", {}) for _ in range(CONNECTIONS))
+            *(self.call("read", "first", {}) for _ in range(connections))
         ):
             assert outcome == "ok", f"the first call of a session failed: {detail}"
 
     async def call(self, tool, token, arguments):
         """Return the outcome of a call, its error text and its Reply."""
-        request_id = next(self.ids)
+        request_id, name = next(self.ids), f"{self.upstream}_{tool}{self.pair}"
         last_event, retry_s, failures = None, 0, 0
         while failures < RESUMPTIONS_MAX:
             content, status = bytearray(), None
@@ -79,7 +188,7 @@ class User:
                         content,
                         id=request_id,
                         method="tools/call",
-                        params={"name": tool, "arguments": {"token": token, **arguments}},
+                        params={"name": name, "arguments": {"token": token, **arguments}},
                     )
             response, event, delay_s = parse_response(content)
             reply = reply_of(status, content, request_id, bool(last_event))
@@ -90,7 +199,7 @@ class User:
             last_event, retry_s = event or last_event, delay_s or retry_s
             if not last_event:
                 break
-            await asyncio.sleep(retry_s or 1)
+            await asyncio.sleep(retry_s or RETRY_S)
         return (
             "error",
             ("cannot resume: " if last_event else "")
@@ -100,14 +209,14 @@ class User:
 
 
 class Load:
-    """Calls of random users and tools that arrive as a Poisson process, whether or not earlier ones have ended.
+    """Calls of random sessions and tools that arrive as a Poisson process, whether or not earlier ones have ended.
 
     A call is timed from when it was due, so a delay of this process or of a connection counts as latency.
     A call that is due while open_max others are open is left out.
     """
 
-    def __init__(self, users, rate, open_max=math.inf, tools=TOOLS, arguments=ARGUMENTS):
-        self.users = users
+    def __init__(self, sessions, rate, open_max=math.inf, tools=TOOLS, arguments=ARGUMENTS):
+        self.sessions = sessions
         self.rate = rate
         self.open_max = open_max
         self.tools = tools
@@ -117,15 +226,12 @@ class Load:
         self.calls = []  # of all runs
 
     async def open_sessions(self):
-        for first in range(0, len(self.users), OPENING_MAX):
-            await asyncio.gather(
-                *(user.open_session() for user in self.users[first : first + OPENING_MAX])
-            )
+        await for_each(lambda session: session.open(CONNECTIONS), self.sessions)
 
-    async def send(self, user, call):
+    async def send(self, session, call):
         try:
             call.outcome, call.detail, call.reply = await asyncio.wait_for(
-                user.call(call.tool, call.token, self.arguments), CALL_MAX_S
+                session.call(call.tool, call.token, self.arguments), CALL_MAX_S
             )
         except asyncio.TimeoutError:
             call.outcome, call.detail = "error", f"no response within {CALL_MAX_S} s"
@@ -138,7 +244,7 @@ class Load:
         first, tasks, due = len(self.calls), [], boottime()
         while not scenario.done():
             due += self.random.expovariate(self.rate)
-            user, call = self.random.choice(self.users), Call(
+            session, call = self.random.choice(self.sessions), Call(
                 self.random.choice(self.tools), uuid.uuid4().hex, None, due
             )
             if due > boottime():
@@ -147,6 +253,20 @@ class Load:
                 continue
             self.open += 1
             self.calls.append(call)
-            tasks.append(asyncio.create_task(self.send(user, call)))
+            tasks.append(asyncio.create_task(self.send(session, call)))
         await asyncio.gather(scenario, *tasks)
+        return self.calls[first:]
+
+    async def run_with_pauses(self, seconds):
+        """Call the upstreams in turn, so that each is idle for PAUSE_S before. Return the calls."""
+        sessions = {session.upstream: session for session in self.sessions}.values()
+        await asyncio.sleep(PAUSE_S)
+        first, end = len(self.calls), boottime() + seconds
+        for session in itertools.cycle(sessions):
+            if boottime() > end:
+                break
+            self.open += 1
+            self.calls.append(Call("write", uuid.uuid4().hex, None, boottime()))
+            await self.send(session, self.calls[-1])
+            await asyncio.sleep(PAUSE_S / len(sessions))
         return self.calls[first:]

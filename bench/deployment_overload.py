@@ -12,7 +12,6 @@ import sys
 import balancers
 import deployment_report
 from deployment_clients import ARGUMENTS, Load
-from flight import Flight
 from lab import WAIT_TIMEOUT_S, boottime, wait_until
 
 CGROUPS = pathlib.Path("/sys/fs/cgroup")
@@ -56,24 +55,21 @@ async def run_phase(lab, seconds, *loads):
         WAIT_TIMEOUT_S,
         "the alarms of the previous phase are cleared",
     )
-    balancer = balancers.log(lab)
-    since, balancer_mark = boottime(), balancer.mark()
+    since, balancer_mark = boottime(), balancers.log(lab).mark()
     marks = {node: node.log.mark() for node in lab.nodes}
     calls, *_ = await asyncio.gather(*(load.run(asyncio.sleep(seconds)) for load in loads))
     completed = sum(call.outcome == "ok" and call.until < since + seconds for call in calls)
     return {
         "calls": deployment_report.records(calls),
         "completed_per_s": completed / seconds,
-        "removed": len(balancer.grep(r"^Server nodes/\S+ is DOWN", balancer_mark)),
-        "fenced": sum(
-            Flight(node.data).first(since, "state", to="fenced") is not None for node in lab.nodes
-        ),
+        "removed": lab.removals_since(balancer_mark),
+        "fenced": len(lab.fenced_since(since)),
         "alarms": sum(bool(node.log.grep(ALARM, mark)) for node, mark in marks.items()),
     }
 
 
 async def measure(lab, gateway, agent, options):
-    """Return the phases by title, and add their calls to the Load `gateway`. agent is another User."""
+    """Return the phases by title, and add their calls to the Load `gateway`. agent is another Session."""
     phases = {}
 
     async def run(title, *loads):
@@ -84,8 +80,8 @@ async def measure(lab, gateway, agent, options):
         return phases[title]["completed_per_s"]
 
     await gateway.open_sessions()
-    await agent.open_session()
-    users = gateway.users
+    await agent.open()
+    sessions = gateway.sessions
     with contextlib.ExitStack() as quotas:
         try:
             for node in lab.nodes:
@@ -94,12 +90,12 @@ async def measure(lab, gateway, agent, options):
             print(f"bench: skipping overload: cannot set a CPU quota: {error}", file=sys.stderr)
             return None
         for _ in range(2):  # the first run only opens the connections
-            capacity = await run("Capacity", Load(users, SATURATING_RATE, SATURATING_CALLS))
-        await run(f"{TEAM_RATE} calls per second", Load(users, TEAM_RATE))
+            capacity = await run("Capacity", Load(sessions, SATURATING_RATE, SATURATING_CALLS))
+        await run(f"{TEAM_RATE} calls per second", Load(sessions, TEAM_RATE))
         runaway = Load(
             [agent], AGENT_FACTOR * capacity, OPEN_MAX, ("write",), {**ARGUMENTS, "delay_ms": 0}
         )
-        await run("The same, beside a runaway agent", Load(users, TEAM_RATE), runaway)
+        await run("The same, beside a runaway agent", Load(sessions, TEAM_RATE), runaway)
         for factor in FACTORS:
-            await run(f"{factor} times the capacity", Load(users, factor * capacity, OPEN_MAX))
+            await run(f"{factor} times the capacity", Load(sessions, factor * capacity, OPEN_MAX))
     return {"millicores": options.millicores, "seconds": options.overload_seconds, "phases": phases}

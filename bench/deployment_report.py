@@ -74,6 +74,8 @@ def latency_lines(result):
         medians = [added([each], tool, 0.5) for each in rounds]
         ranges.append(f"{min(medians):.1f} to {max(medians):.1f} ms for {title} calls")
     calls = [call for each in rounds for path in each.values() for call in path]
+    paused = latencies(rounds, "paused", "write")
+    paused_added = percentile(paused, 0.5) - percentile(latencies(rounds, "direct", "write"), 0.5)
     return [
         "### Added latency",
         "",
@@ -94,7 +96,8 @@ def latency_lines(result):
             rows,
         ),
         *paragraph(
-            f"In individual rounds, the added median was {' and '.join(ranges)}. Calls that did not succeed: "
+            f"In individual rounds, the added median was {' and '.join(ranges)}. "
+            f"For {len(paused)} mutating calls after a pause, it was **{paused_added:.1f}** ms. Calls that did not succeed: "
             f"{sum(call['outcome'] != 'ok' for call in calls)}. Nodes that were fenced: {result['fenced']}."
         ),
         *error_lines(calls),
@@ -206,15 +209,21 @@ def safety_lines(result):
     )
 
 
-def condition_lines(result):
+def machine_text(result):
     host = result["machine"]
+    return (
+        f"Measured on {result['date']} with erlmcp {result['version']} and HAProxy {result['haproxy']}. The three nodes, HAProxy, "
+        f"the clients and the upstreams shared one machine with {host['cpus']} processors ({host['cpu']}) and one "
+        f"{host['file_system']} disk, at an initial load average of {result['load_average']:.1f}."
+    )
+
+
+def condition_lines(result):
     return [
         "### Conditions",
         "",
         *paragraph(
-            f"Measured on {result['date']} with erlmcp {result['version']} and HAProxy {result['haproxy']}. The three nodes, HAProxy, "
-            f"the clients and the upstream shared one machine with {host['cpus']} processors ({host['cpu']}) and one "
-            f"{host['file_system']} disk, at an initial load average of {result['load_average']:.1f}. The nodes had the default "
+            f"{machine_text(result)} The nodes had the default "
             f"timeouts, TLS, API keys, {result['rules']} access rules, a secrets key and an audit log. {result['users']} users made "
             f"{result['rate']} calls per second in total, half of them mutating. The tool took {result['delay_ms']} ms and returned "
             f"{result['size'] / 1000:g} kB."

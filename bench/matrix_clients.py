@@ -27,8 +27,11 @@ class Http:
         self.idle = []
 
     async def request(self, method, path, headers, body, content):
-        """Return (status, headers) and append the body to `content`, even if it is interrupted."""
-        while self.idle and self.idle[-1][0].at_eof():
+        """Return (status, headers) and append the body to `content`, even if it is interrupted.
+
+        For a chunked body, content.extend() gets b"" after the headers, and then each chunk.
+        """
+        while self.idle and (self.idle[-1][0].at_eof() or self.idle[-1][1].is_closing()):
             self.idle.pop()[1].close()
         reader, writer = (
             self.idle.pop()
@@ -49,11 +52,11 @@ class Http:
             received = {
                 name.lower(): value for name, _, value in (line.partition(": ") for line in lines)
             }
-            content += await reader.readexactly(int(received.get("content-length", 0)))
+            content.extend(await reader.readexactly(int(received.get("content-length", 0))))
             while "transfer-encoding" in received and (
                 chunk := (await reader.readexactly(int(await reader.readline(), 16) + 2))[:-2]
             ):
-                content += chunk
+                content.extend(chunk)
         except BaseException:
             writer.close()
             raise

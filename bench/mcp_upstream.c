@@ -4,9 +4,7 @@
  *   read     returns a text of `size` bytes after `delay_ms`; has readOnlyHint
  *   write    the same without annotations, so gateways must treat it as mutating
  *   locate   returns "owner=ADDRESS;" with the address of the host that runs the gateway's end
- *
- * If a call has a `token`, its result starts with that text. `write` also prints the token to
- * stderr as its side effect, which shows how often the call ran. */
+ */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
@@ -61,22 +59,15 @@ static void call_tool(struct peer *p, const json_t *params, struct response *r)
 	const json_t *arguments = json_object_get(params, "arguments");
 	const size_t size = (size_t)json_integer_value(json_object_get(arguments, "size"));
 	const json_int_t delay_ms = json_integer_value(json_object_get(arguments, "delay_ms"));
-	const char *token = json_string_value(json_object_get(arguments, "token"));
 	const size_t used = strlen(r->head);
 	const bool locate = name == NULL || strcmp(name, "locate") == 0;
-	char token_item[PART_MAX / 4] = "";
 
-	if (token != NULL)
-		(void)snprintf(token_item, sizeof token_item,
-		               "{\"type\":\"text\",\"text\":\"%.64s\"},", token);
 	(void)snprintf(r->head + used, sizeof r->head - used,
-	               "{\"content\":[%s{\"type\":\"text\",\"text\":\"%s%s%s", token_item,
-	               locate ? "owner=" : "", locate ? p->owner : "", locate ? ";" : "");
+	               "{\"content\":[{\"type\":\"text\",\"text\":\"%s%s%s", locate ? "owner=" : "",
+	               locate ? p->owner : "", locate ? ";" : "");
 	(void)snprintf(r->tail, sizeof r->tail, "\"}]}}\n");
 	if (locate)
 		return;
-	if (token != NULL && strcmp(name, "write") == 0)
-		(void)dprintf(STDERR_FILENO, "%s\n", token);
 	if (delay_ms > 0)
 		(void)usleep((useconds_t)delay_ms * 1000);
 	r->text = result_text;

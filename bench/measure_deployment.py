@@ -1,142 +1,47 @@
-"""Measure what the clients of the recommended deployment see: the added latency, the loss of the leader, and overload.
+"""Measure what the clients of the recommended deployment see, at two sizes.
 
-Three nodes and HAProxy run with the settings of the Ansible playbook and the default timeouts. One
-run takes about 18 minutes and writes deployment.md, deployment.json with every call, and
-deployment.log with the logs of HAProxy and the nodes. See doc/internals/gateway-performance.md for
-the method. Exits with 1 if a call received another result, or broke a rule of test/lab/outcomes.py.
+team     the added latency, the loss of the leader, and overload (20 minutes)
+company  the cost of requests beside a team's, and events that affect everyone (10 minutes)
+
+Three nodes and HAProxy run with the settings of the Ansible playbook and the default timeouts. Each
+size writes SIZE.md, SIZE.json with every call, and SIZE.log with the logs of HAProxy and the nodes.
+See doc/internals/gateway-performance.md for the method. Exits with 1 if a call received another
+result or broke a rule of test/lab/outcomes.py, or if the company does not meet a requirement.
 """
 
 import argparse
 import asyncio
 import collections
-import contextlib
+import dataclasses
 import datetime
 import gc
 import json
 import os
 import pathlib
 import resource
-import subprocess
 import sys
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [os.path.join(TOP, "test", name) for name in ("lab", "drills")]
 
-import balancers
+import deployment_cluster
+import deployment_company
+import deployment_company_report
 import deployment_overload
 import deployment_report
 import fabric
-import team
 from compare import machine
-from compare_gateways import UPSTREAM_PORT, http_upstream_command, write_key_file
-from deployment_clients import ARGUMENTS, Load, User
-from flight import Flight
-from lab import WAIT_TIMEOUT_S, Lab, boottime, build_directory, wait_until
-from matrix_clients import MCP_PORT, Http
+from deployment_clients import ARGUMENTS, Load, Session
+from deployment_cluster import TEAM, progress, server_name
+from deployment_company import REJOIN_S
+from deployment_upstream import shrink_tls_buffers
+from lab import boottime, build_directory
 from matrix_systems import audit_calls
 
-ADDRESS = fabric.NET + str(fabric.OBSERVER)  # of the clients, HAProxy and the upstream
-PUBLIC_PORT = 443
-GROUPS = 20
+PAGE = os.path.join(TOP, "doc", "internals", "gateway-performance.md")
+REPORTS = {"team": deployment_report, "company": deployment_company_report}
 WARM_UP_S = 2
 FAULT_S = 47  # longer than mcp_partition_grace, so that no call is saved by the node's return
-REJOIN_S = 2  # after the node serves again; HAProxy checks it once a second
-
-
-def common_settings(directory):
-    """Write the nodes' files, and return the playbook's settings apart from TLS and the audit log, which differ by node."""
-    servers, rules = pathlib.Path(directory, "servers.json"), pathlib.Path(directory, "rules.json")
-    servers.write_text(
-        json.dumps(
-            {
-                "mcpServers": {
-                    "bench": {
-                        "url": f"http://{ADDRESS}:{UPSTREAM_PORT}/mcp",
-                        "type": "http",
-                        "prefix": "",
-                    }
-                }
-            }
-        )
-    )
-    rules.write_text(
-        json.dumps(
-            {
-                "rules": [
-                    {
-                        "groups": [f"team{number}"],
-                        "upstreams": ["bench"],
-                        "tools": ["read", "write"],
-                    }
-                    for number in range(GROUPS)
-                ]
-            }
-        )
-    )
-    return {
-        "ERLMCP_SECRETS_KEY_FILE": write_key_file(directory),
-        "ERLMCP_MCP_SERVERS_FILE": str(servers),
-        "ERLMCP_MCP_RULES_FILE": str(rules),
-        "ERLMCP_MCP_FILES_SEED_ONLY": "true",
-        "ERLMCP_MCP_API_KEYS": "true",
-        "ERLMCP_ACCOUNT_URL": f"https://{ADDRESS}",
-        "ERLMCP_MCP_ALLOWED_HOSTS": ADDRESS,
-        "ERLMCP_HTTP_TRUSTED_PROXIES": ADDRESS,
-    }
-
-
-def haproxy_configuration(addresses, ca_file, certificate):
-    """Return the configuration that the playbook installs."""
-    text = balancers.playbook_configuration(addresses, MCP_PORT, PUBLIC_PORT)
-    return text.replace("/etc/haproxy/erlmcp-ca.pem", ca_file).replace(
-        "/etc/haproxy/mcp.pem", certificate
-    )
-
-
-def start(lab, effects):
-    """Start the upstream, the nodes and HAProxy. They end with the lab's namespaces."""
-
-    def spawn(argv, output):
-        with open(output, "ab") as file:
-            subprocess.Popen(
-                argv,
-                stdin=subprocess.DEVNULL,
-                stdout=file,
-                stderr=file,
-                preexec_fn=fabric.die_with_parent,
-            )
-
-    spawn(http_upstream_command(os.path.join(lab.build, "bench", "erlmcp-bench"), ADDRESS), effects)
-    lab.settings.update(common_settings(lab.directory), no_proxy="*")
-    for node in lab.nodes:
-        node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(lab.directory, f"audit{node.host}.jsonl")
-    lab.start()
-    certificate, key = lab.authority.issue(ADDRESS)
-    os.rename(key, certificate + ".key")  # where HAProxy looks for it
-    path = pathlib.Path(lab.directory, "haproxy.cfg")
-    path.write_text(
-        haproxy_configuration(
-            [lab.fabric.address(node.host) for node in lab.nodes],
-            lab.authority.ca_file,
-            certificate,
-        )
-    )
-    spawn(balancers.START["haproxy"](path), balancers.log(lab).path)
-
-    def is_ready():
-        with contextlib.suppress(OSError), contextlib.closing(
-            lab.connect(ADDRESS, PUBLIC_PORT)
-        ) as connection:
-            connection.request("GET", "/readyz")
-            return connection.getresponse().status == 200
-        return False
-
-    wait_until(
-        lambda: all(node.log.grep("MCP server bench: 3 tools") for node in lab.nodes)
-        and is_ready(),
-        WAIT_TIMEOUT_S,
-        "the nodes list the tools, and HAProxy serves",
-    )
 
 
 def inject(lab, fault, seconds):
@@ -178,13 +83,10 @@ async def measure_latency(lab, gateway, direct, options):
             rounds[-1][path] = deployment_report.records(
                 await loads[path].run(asyncio.sleep(options.seconds))
             )
-        print(f"round {number + 1} of {options.rounds}", file=sys.stderr, flush=True)
-    return {
-        "rounds": rounds,
-        "fenced": sum(
-            Flight(node.data).first(since, "state", to="fenced") is not None for node in lab.nodes
-        ),
-    }
+        progress(f"round {number + 1} of {options.rounds}")
+    for each in rounds:
+        each["paused"] = deployment_report.records(await gateway.run_with_pauses(options.seconds))
+    return {"rounds": rounds, "fenced": len(lab.fenced_since(since))}
 
 
 async def measure_fault(lab, load, fault, seconds):
@@ -197,12 +99,7 @@ async def measure_fault(lab, load, fault, seconds):
     await load.open_sessions()
     injected = asyncio.ensure_future(scenario())
     calls = await load.run(injected)
-    print(
-        f"{fault}:",
-        dict(collections.Counter(call.outcome for call in calls)),
-        file=sys.stderr,
-        flush=True,
-    )
+    progress(f"{fault}: {dict(collections.Counter(call.outcome for call in calls))}")
     return {
         "fault": fault,
         "at": injected.result(),
@@ -212,30 +109,19 @@ async def measure_fault(lab, load, fault, seconds):
     }
 
 
-async def measure(lab, options):
-    effects = pathlib.Path(lab.directory, "effects")
-    lab.short_waits = {}
-    start(lab, effects)
+async def measure_team(lab, options):
+    lab.deploy()
     result = {
-        "date": datetime.date.today().isoformat(),
-        "machine": machine(),
-        "load_average": options.load_average,
-        "version": lab.nodes[0].run("erlmcp", "version").stdout.split()[-1],
-        "haproxy": fabric.run("haproxy", "-v").split()[2].split("-")[0],
-        "users": options.users,
+        "users": lab.size.users,
         "rate": options.rate,
-        "rules": GROUPS,
+        "rules": lab.size.rules,
         "seconds": options.seconds,
         "fault_s": options.fault_seconds,
         **ARGUMENTS,
     }
-    tls = lab.authority.client_context()
-    keys = [
-        team.create_key(lab.nodes[0], f"user{number}", groups=f"team{number % GROUPS}")
-        for number in range(options.users)
-    ]
-    gateway = Load([User(Http(ADDRESS, PUBLIC_PORT, tls), key) for key in keys], options.rate)
-    direct = Load([User(Http(ADDRESS, UPSTREAM_PORT), key) for key in keys], options.rate)
+    users = range(lab.size.users)
+    gateway = Load([lab.session(user, lab.to_proxy()) for user in users], options.rate)
+    direct = Load([lab.session(user) for user in users], options.rate)
     result.update(await measure_latency(lab, gateway, direct, options))
     result["trials"] = [
         await measure_fault(lab, gateway, fault, options.fault_seconds)
@@ -243,11 +129,10 @@ async def measure(lab, options):
         for fault in deployment_report.FAULTS
     ]
     if options.overload_seconds:
-        agent = User(
-            Http(ADDRESS, PUBLIC_PORT, tls), team.create_key(lab.nodes[0], "agent", groups="team0")
-        )
+        (key,) = lab.create_keys([lab.size.users])
+        agent = Session(lab.to_proxy(), key, server_name(0))
         result["overload"] = await deployment_overload.measure(lab, gateway, agent, options)
-    tokens = effects.read_text().split()
+    tokens = [token for token, _ in lab.effects()]
     result["executions"] = len(set(tokens) & {call.token for call in gateway.calls})
     result["failed_but_ran"] = len(
         set(tokens) & {call.token for call in gateway.calls if call.outcome == "error"}
@@ -256,13 +141,25 @@ async def measure(lab, options):
     return result
 
 
-def parse_options():
-    parser = argparse.ArgumentParser(
-        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
-    )
-    parser.add_argument("--build", help="build directory (default: build/release)")
-    parser.add_argument("--out", default="build/bench", help="output directory")
-    parser.add_argument("--users", type=int, default=200, help="each has a key and a session (200)")
+def measure(name, options):
+    """Return the result for the size of this name."""
+    erlmcp = os.path.join(build_directory(options.build), "src", "cmd", "erlmcp")
+    conditions = {
+        "name": name,
+        "date": datetime.date.today().isoformat(),
+        "machine": machine(),
+        "load_average": os.getloadavg()[0],
+        "version": fabric.run(erlmcp, "version").split()[-1],
+        "haproxy": fabric.run("haproxy", "-v").split()[2].split("-")[0],
+        "tls": options.tls,
+    }
+    if name == "company":
+        return conditions | deployment_company.measure(options)
+    size = dataclasses.replace(TEAM, users=options.users or TEAM.users)
+    return conditions | deployment_cluster.run(measure_team, size, options, name)
+
+
+def add_team_options(parser):
     parser.add_argument("--rate", type=int, default=100, help="calls per second of all users (100)")
     parser.add_argument(
         "--rounds", type=int, default=6, help="rounds of the latency measurement (6)"
@@ -283,52 +180,91 @@ def parse_options():
     parser.add_argument(
         "--millicores", type=int, default=150, help="CPU quota of each node in those phases (150)"
     )
+
+
+def add_company_options(parser):
+    parser.add_argument(
+        "--events",
+        nargs="*",
+        choices=deployment_company.EVENTS,
+        default=deployment_company_report.DEFAULT_EVENTS,
+        metavar="EVENT",
+        help="any of %(choices)s. The default is all but upgrade, which starts the cluster with the "
+        "previous release and implies --no-costs",
+    )
+    parser.add_argument(
+        "--no-costs", dest="costs", action="store_false", help="skip the comparison with a team"
+    )
+    parser.add_argument(
+        "--no-tls",
+        dest="tls",
+        action="store_false",
+        help="use haproxy.cfg, and TLS only to the upstreams",
+    )
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--build", help="build directory (default: build/release)")
+    parser.add_argument("--out", type=pathlib.Path, default="build/bench", help="output directory")
+    parser.add_argument("--size", choices=REPORTS, help="measure only this size")
+    parser.add_argument("--users", type=int, help="instead of 200 in a team and 5,000 in a company")
     parser.add_argument(
         "--publish", action="store_true", help="update doc/internals/gateway-performance.md"
     )
     parser.add_argument(
         "--report", metavar="JSON", help="format the results of an earlier run instead of measuring"
     )
+    add_team_options(parser.add_argument_group("team"))
+    add_company_options(parser.add_argument_group("company"))
     options = parser.parse_args()
-    if min(options.users, options.rate, options.rounds, options.seconds) < 1:
+    amounts = options.users, options.rate, options.rounds, options.seconds
+    if any(amount is not None and amount < 1 for amount in amounts):
         parser.error("--users, --rate, --rounds and --seconds must be at least 1")
-    options.load_average = os.getloadavg()[0]
+    if not options.tls and options.size != "company":
+        parser.error("--no-tls needs --size company")
+    if "upgrade" in options.events[1:]:
+        parser.error("upgrade must be the first of --events")
+    options.costs &= "upgrade" not in options.events
     return options
+
+
+def write_report(result, options):
+    """Return whether the run has passed."""
+    name = result["name"]
+    text = REPORTS[name].markdown(result)
+    (options.out / f"{name}.md").write_text(text)
+    print(text, flush=True)
+    for kind, description in result["violations"]:
+        print(f"{kind}: {description}", file=sys.stderr)
+    if options.publish:
+        REPORTS[name].publish(result, PAGE)
+    if name == "company" and deployment_company_report.failures(result):
+        return False
+    return not result["violations"]
 
 
 def main():
     options = parse_options()
-    out = pathlib.Path(options.out)
-    out.mkdir(parents=True, exist_ok=True)
+    options.out.mkdir(parents=True, exist_ok=True)
     if options.report:
         result = json.loads(pathlib.Path(options.report).read_text())
-    else:
-        if reason := fabric.why_no_namespaces():
-            sys.exit(f"bench: network namespaces are needed: {reason}")
-        _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
-        gc.disable()  # its pauses would count as latency
-        with Lab(3, build=build_directory(options.build), tls=True) as lab, lab.on_bridge():
-            try:
-                result = asyncio.run(measure(lab, options))
-            finally:
-                (out / "deployment.log").write_text(
-                    "".join(
-                        f"== {os.path.basename(log.path)}\n{log.text()}"
-                        for log in (balancers.log(lab), *(node.log for node in lab.nodes))
-                    )
-                )
-        (out / "deployment.json").write_text(json.dumps(result))
-    text = deployment_report.markdown(result)
-    (out / "deployment.md").write_text(text)
-    print(text)
-    if options.publish:
-        deployment_report.publish(
-            result, os.path.join(TOP, "doc", "internals", "gateway-performance.md")
-        )
-    for kind, description in result["violations"]:
-        print(f"{kind}: {description}", file=sys.stderr)
-    return 1 if result["violations"] else 0
+        return 0 if write_report(result, options) else 1
+    if reason := fabric.why_no_namespaces():
+        sys.exit(f"bench: network namespaces are needed: {reason}")
+    _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
+    shrink_tls_buffers()
+    gc.disable()  # its pauses would count as latency
+    passed = True
+    for name in [options.size] if options.size else REPORTS:
+        result = measure(name, options)
+        (options.out / f"{name}.json").write_text(json.dumps(result))
+        passed &= write_report(result, options)
+        gc.collect()  # closes the clients' connections
+    return 0 if passed else 1
 
 
 if __name__ == "__main__":

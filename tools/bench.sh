@@ -31,6 +31,12 @@ if [ "${1:-}" = users ]; then
 fi
 tools/deps/ensure.sh tools/deps/packages-bench.txt
 tools/build.sh release
+if [ "${1:-}" = deployment ]; then
+	shift
+	# Use OpenSSL's defaults. Where a host prefers P-384, a handshake costs six times as much.
+	export OPENSSL_CONF=/dev/null
+	exec python3 -B bench/measure_deployment.py --build "$build/release" --out "$build/bench" "$@"
+fi
 if [ ! -e "$build/release/bench/erlmcp-bench" ]; then
 	meson setup --reconfigure "$build/release" -Dbench=enabled >"$build/release/setup.log" 2>&1 || {
 		tail -n 20 "$build/release/setup.log" >&2
@@ -43,10 +49,6 @@ mcp)
 	tools/deps/node.sh bench/mcp
 	shift
 	exec python3 bench/compare_gateways.py --build "$build/release" --out "$build/bench" "$@"
-	;;
-deployment)
-	shift
-	exec python3 -B bench/measure_deployment.py --build "$build/release" --out "$build/bench" "$@"
 	;;
 sessions | nodes) exec python3 bench/scale.py --build "$build/release" --out "$build/bench" "$@" ;;
 *) exec python3 bench/compare.py --build "$build/release" --out "$build/bench" "$@" ;;

@@ -9,11 +9,14 @@ import time
 import pytest
 
 import certificates
+import deployment_cluster
+import deployment_company_report
 import deployment_report
 import measure_deployment
-from deployment_clients import Load, User
+from deployment_clients import OLD_VERSION, Load, Session, Stream
+from deployment_upstream import LIST_CHANGED
 from lab import TOP
-from matrix_clients import Call
+from matrix_clients import VERSION, Call
 
 pytestmark = pytest.mark.default_timeouts
 
@@ -49,7 +52,7 @@ class ScriptedServer:
 def test_client(responses, outcome):
     """a call is never resent, and its stream is resumed until two consecutive attempts fail"""
     server = ScriptedServer(responses)
-    assert asyncio.run(User(server, "key").call("write", "a", {}))[0] == outcome
+    assert asyncio.run(Session(server, "key").call("write", "a", {}))[0] == outcome
     assert server.methods == ["POST"] + ["GET"] * (len(responses) - 1)
 
 
@@ -64,14 +67,69 @@ def test_client(responses, outcome):
 def test_failure_of_a_call_that_ran(responses, kinds):
     """a response that denies a call that ran is a violation, unlike a failed resumption"""
     call = Call("write", "a", None, 0)
-    asyncio.run(Load([], 1).send(User(ScriptedServer(responses), "key"), call))
+    asyncio.run(Load([], 1).send(Session(ScriptedServer(responses), "key"), call))
     assert [kind for kind, _ in measure_deployment.audit_calls([call], ["a"])] == kinds
+
+
+@pytest.mark.parametrize("version, last_event", [(VERSION, "1"), (OLD_VERSION, None)])
+def test_stream(version, last_event):
+    """a session lists when it is told, and only the newer version names an event to resume from"""
+    requests = []
+
+    class Server:
+        async def request(self, method, _path, headers, _body, content):
+            requests.append((method, headers.get("Last-Event-ID")))
+            if len(requests) > 2:
+                raise NotImplementedError
+            events = b"", PRIMING + LIST_CHANGED[:50], LIST_CHANGED[50:]
+            for part in events if method == "GET" else [b'{"result":{"tools":[]}}']:
+                content.extend(part)
+            return 200, {}
+
+    session = Session(Server(), "key", version=version)
+    with pytest.raises(NotImplementedError):
+        asyncio.run(Stream(session).run())
+    assert requests == [("GET", None), ("POST", None), ("GET", last_event)]
+    assert session.counts == {"notifications": 1, "lists": 1, "reconnections": 1}
+
+
+def minute_of_calls(slow=(), outcome="ok"):
+    return [
+        {"due": due, "ms": 450 if due in slow else 150, "outcome": outcome} for due in range(60)
+    ]
+
+
+@pytest.mark.parametrize(
+    "changes, failure",
+    [
+        ({"calls": minute_of_calls(slow=range(10))}, None),
+        ({"calls": minute_of_calls(slow=range(20))}, "the median was 3.0 times the usual one"),
+        ({"calls": minute_of_calls(outcome="error")}, "60 calls failed"),
+        ({"ran_twice": 2}, "2 calls ran twice"),
+        ({"unknown_on": ["a", None]}, None),
+        ({"unknown_on": ["a", "b", "c"]}, "2 outcomes were unknown on healthy nodes"),
+        ({"unknown_on": ["a", None], "victim": None}, "2 outcomes were unknown on healthy nodes"),
+        ({"settled": False}, "the clients did not come to rest"),
+    ],
+)
+def test_requirements_of_an_event(changes, failure):
+    """only the first ten seconds may be slow, and only the lost node may leave outcomes unknown"""
+    event = {
+        "at": 0,
+        "calls": minute_of_calls(),
+        "ran_twice": 0,
+        "unknown_on": [],
+        "victim": "a",
+        "settled": True,
+    }
+    found = deployment_company_report.event_failures(event | changes, usual_ms=150)
+    assert found == ([failure] if failure else [])
 
 
 def test_stall_shows_in_p99():
     """calls that are due while the clients cannot run are sent afterwards, and timed from when they were due"""
 
-    class InstantUser:
+    class InstantSession:
         async def call(self, *_):
             return "ok", "", None
 
@@ -80,7 +138,7 @@ def test_stall_shows_in_p99():
         time.sleep(0.5)
         await asyncio.sleep(0.1)
 
-    calls = deployment_report.records(asyncio.run(Load([InstantUser()], 1000).run(stall())))
+    calls = deployment_report.records(asyncio.run(Load([InstantSession()], 1000).run(stall())))
     assert (
         len(calls) > 500
         and deployment_report.percentile([call["ms"] for call in calls], 0.99) > 400
@@ -93,7 +151,7 @@ def test_open_calls_are_limited():
     async def count_calls():
         release = asyncio.Event()
 
-        class SlowUser:
+        class SlowSession:
             async def call(self, *_):
                 await release.wait()
                 return "ok", "", None
@@ -105,7 +163,7 @@ def test_open_calls_are_limited():
             release.set()
             return len(load.calls)
 
-        load = Load([SlowUser()], 1000, open_max=3)
+        load = Load([SlowSession()], 1000, open_max=3)
         counted = asyncio.ensure_future(scenario())
         await load.run(counted)
         return counted.result()
@@ -118,12 +176,12 @@ def test_settings_of_the_playbook(tmp_path):
     playbook = pathlib.Path(TOP, "deploy/ansible/roles/erlmcp/vars/main.yml").read_text()
     base = re.search(r"erlmcp_base_settings:\n((?:  .*\n)+)", playbook)[1]
     assert set(re.findall(r"ERLMCP_\w+", base)) == {
-        *measure_deployment.common_settings(tmp_path),
+        *deployment_cluster.common_settings(tmp_path, deployment_cluster.TEAM),
         *certificates.Authority(tmp_path).settings("", ""),
         "ERLMCP_AUDIT_LOG",
         "ERLMCP_NODE_NAME",
     }
-    text = measure_deployment.haproxy_configuration(["192.0.2.1"], "CA", "CERTIFICATE")
+    text = deployment_cluster.haproxy_configuration(["192.0.2.1"], 443, "CA", "CERTIFICATE")
     assert (
         "ssl crt CERTIFICATE" in text
         and "ssl verify required ca-file CA" in text
@@ -142,7 +200,13 @@ def test_report():
         ]
 
     result = {
-        "rounds": [{"direct": calls(150, 150.2, 151), "gateway": calls(151, 151.5, 160)}],
+        "rounds": [
+            {
+                "direct": calls(150, 150.2, 151),
+                "gateway": calls(151, 151.5, 160),
+                "paused": calls(215),
+            }
+        ],
         "fenced": 0,
         "trials": [
             {
@@ -184,6 +248,7 @@ def test_report():
     }
     text = deployment_report.markdown(json.loads(json.dumps(result)))
     assert "| Read-only | 3 | 150.2 | 151.5 | **1.3** | 151.0 | 160.0 | **9.0** |" in text, text
+    assert "after a pause, it was **64.8** ms" in " ".join(text.split()), text
     assert "| Capacity | 310 | 200 | 900 | 2 | 0 | 1 | 3 |" in text, text
     assert "| Killed | Mutating | 5 | 3 | 1 | 1 | 2 | 400 / 500 | 9,000 |" in text, text
     assert "| 3 | mutating: HTTP 503 |" in text and "ran twice: 1." in " ".join(text.split()), text

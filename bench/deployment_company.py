@@ -1,0 +1,225 @@
+"""The company of measure_deployment.py: its costs beside a team's, and events that hit everyone."""
+
+import asyncio
+import collections
+import dataclasses
+import gc
+import random
+import signal
+import uuid
+
+import balancers
+import deployment_cluster
+import deployment_company_report as report
+from deployment_clients import ARGUMENTS, TOOLS, Load, Session, for_each
+from deployment_cluster import COMPANY, TEAM, progress
+from deployment_report import records
+from deployment_upstream import TOOL_NAMES
+from deployment_usage import CpuMeter, footprint
+from host import previous_release
+from lab import boottime
+from matrix_systems import audit_calls
+
+RATE = 30  # calls per second
+IDLE_S = 15  # the period of the streams' keep-alives
+USUAL_S = 5
+SAMPLES = {"call": 1000, "handshake": 300, "list": 400}
+LEAD_S = 1  # of load before an event
+DOWN_S = 20  # of a killed node
+PARTITION_S = 30
+REJOIN_S = 2  # HAProxy checks a node once a second
+QUIET_S = 5  # without a notification, a list or a closed stream, after which an event is over
+SETTLE_MAX_S = 180
+POLL_S = 0.5
+
+
+# Each event returns the time from which the recovery counts, and the node that it hit, if any.
+
+
+def apply(lab):
+    lab.change_rules()
+    return boottime(), None
+
+
+def list_changed(lab):
+    lab.upstream.send_signal(signal.SIGUSR1)
+    return boottime(), None
+
+
+def kill(lab):
+    leader, since = lab.leader(), boottime()
+    leader.kill9()
+    lab.pass_time(DOWN_S)
+    leader.start()
+    lab.wait_ready(leader)
+    return since, leader
+
+
+def partition(lab):
+    leader, since = lab.leader(), boottime()
+    lab.isolate(leader)
+    lab.pass_time(PARTITION_S)
+    lab.heal()
+    lab.wait_ready(leader)
+    return since, leader
+
+
+def restart(lab):
+    for node in lab.nodes:
+        code = node.stop(timeout=SETTLE_MAX_S)
+        assert code == 0, f"{node} exited with {code}"
+        node.start()
+        lab.wait_ready(node)
+        ready = boottime()
+        lab.pass_time(REJOIN_S)
+    return ready, None
+
+
+def upgrade(lab):
+    for node in lab.nodes:
+        node.release = "erlmcp"
+        del node.settings["SSL_CERT_FILE"]
+    return restart(lab)
+
+
+EVENTS = {
+    event.__name__: event for event in (upgrade, apply, list_changed, kill, partition, restart)
+}
+
+
+def use_previous_release(lab):
+    for node in lab.nodes:
+        node.release = previous_release()
+        # 0.7.0 parses the file for each connection, so the sessions would take minutes to open.
+        node.settings["SSL_CERT_FILE"] = lab.issuer.ca_file
+
+
+async def open_sessions(lab):
+    """The sessions of a proxy share their idle connections, to save this process's descriptors."""
+    proxies = [lab.to_proxy(port) for port in lab.ports]
+    count = lab.size.sessions
+    sessions = [
+        lab.session(number, proxies[number * len(proxies) // count]) for number in range(count)
+    ]
+    meter = CpuMeter(lab)
+    await for_each(Session.open, sessions)
+    progress(f"opened {count} sessions; processors: {meter.processors()}")
+    return sessions
+
+
+async def measure_costs(lab, sessions):
+    """Return the nodes' idle load, and the CPU time that each kind of request adds to it."""
+    rng, list_bytes = random.Random(1), []
+
+    async def call(session):
+        arguments = {**ARGUMENTS, "delay_ms": 0}
+        outcome, detail, _ = await session.call(rng.choice(TOOLS), uuid.uuid4().hex, arguments)
+        assert outcome == "ok", f"a call failed without a fault: {detail}"
+
+    async def list_tools(session):
+        list_bytes.append(await session.list_tools())
+        assert list_bytes[-1], "a list failed without a fault"
+
+    async def cost_ms(request, chosen):
+        meter = CpuMeter(lab)
+        await for_each(request, chosen)
+        return 1000 * (meter.processors()["nodes"] - idle) * meter.elapsed_s() / len(chosen)
+
+    meter = CpuMeter(lab)
+    await asyncio.sleep(IDLE_S)
+    idle = meter.processors()["nodes"]
+    numbers = rng.choices(range(len(sessions)), k=SAMPLES["handshake"])
+    newcomers = [lab.session(number, sessions[number].server) for number in numbers]
+    costs = {
+        **dataclasses.asdict(lab.size),
+        "sessions": len(sessions),
+        "tools": lab.size.servers * len(TOOL_NAMES),
+        "proxies": len(lab.proxies),
+        "footprint": footprint(lab),
+        "idle": 100 * idle / len(lab.nodes),
+        "call": await cost_ms(call, rng.choices(sessions, k=SAMPLES["call"])),
+        "list": await cost_ms(list_tools, rng.choices(sessions, k=SAMPLES["list"])),
+        "handshake": await cost_ms(Session.initialize, newcomers),
+        "list_kb": max(list_bytes) / 1000,
+    }
+    await for_each(Session.close, newcomers)
+    progress(f"costs: {costs}")
+    return costs
+
+
+async def observe(lab, sessions, event, meter):
+    """Run an event, and wait until the clients have been quiet for a while. Return its result."""
+    await asyncio.sleep(LEAD_S)
+    running = asyncio.ensure_future(asyncio.to_thread(event, lab))
+    while not running.done():
+        meter.sample()
+        await asyncio.sleep(POLL_S)
+    since, victim = running.result()
+    await asyncio.sleep(max(QUIET_S, since + report.RECOVERY_S + report.WINDOW_S - boottime()))
+    while boottime() < since + SETTLE_MAX_S:
+        quiet_from = boottime() - QUIET_S
+        if all(session.is_quiet_since(quiet_from) for session in sessions):
+            return since, victim, True
+        await asyncio.sleep(POLL_S)
+    return since, victim, False
+
+
+async def measure_event(lab, load, name):
+    gc.collect()
+    for session in load.sessions:
+        session.counts.clear()
+    meter, mark = CpuMeter(lab), balancers.log(lab).mark()
+    observed = asyncio.ensure_future(observe(lab, load.sessions, EVENTS[name], meter))
+    calls = await load.run(observed)
+    since, victim, settled = observed.result()
+    effects = lab.effects()
+    runs, ran_on = collections.Counter(token for token, _ in effects), dict(effects)
+    counts = collections.Counter()
+    for session in load.sessions:
+        counts.update(session.counts)
+    return {
+        "name": name,
+        "at": since,
+        "seconds": meter.elapsed_s(),
+        "settled": settled,
+        "victim": victim and lab.fabric.address(victim.host),
+        "calls": records(calls),
+        "ran_twice": sum(runs[call.token] > 1 for call in calls),
+        "unknown_on": [ran_on.get(call.token) for call in calls if call.outcome == "unknown"],
+        "told": sum(session.counts["notifications"] > 0 for session in load.sessions),
+        "clients": counts,
+        "processors": meter.processors(),
+        "footprint": footprint(lab),
+        "fenced": len(lab.fenced_since(meter.since)),
+        "removed": lab.removals_since(mark),
+    }
+
+
+async def measure_team(lab, _options):
+    lab.deploy()
+    return await measure_costs(lab, await open_sessions(lab))
+
+
+async def measure_company(lab, options):
+    if "upgrade" in options.events:
+        use_previous_release(lab)
+    lab.deploy()
+    load = Load(await open_sessions(lab), RATE)
+    result = {"rate": RATE, "events": [], **ARGUMENTS}
+    if options.costs:
+        result["company"] = await measure_costs(lab, load.sessions)
+    result["usual_ms"] = report.median_ms(records(await load.run(asyncio.sleep(USUAL_S))))
+    progress(f"the usual median is {result['usual_ms']:.0f} ms")
+    for name in options.events:
+        result["events"].append(await measure_event(lab, load, name))
+        progress(report.describe_event(result["events"][-1], result["usual_ms"]))
+    result["violations"] = audit_calls(load.calls, [token for token, _ in lab.effects()])
+    return result
+
+
+def measure(options):
+    size = dataclasses.replace(COMPANY, users=options.users or COMPANY.users)
+    result = {"users": size.users}
+    if options.costs:
+        result["team"] = deployment_cluster.run(measure_team, TEAM, options, "company-baseline")
+    return result | deployment_cluster.run(measure_company, size, options, "company")

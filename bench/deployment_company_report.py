@@ -1,0 +1,207 @@
+"""Judge the results of deployment_company.py, and format them as Markdown."""
+
+import collections
+import statistics
+import sys
+
+from deployment_report import error_lines, machine_text
+from gateway_report import number, replace_block, table
+from matrix_report import paragraph
+
+RECOVERY_S = 10  # after an event, until the median must be back
+WINDOW_S = 10
+MEDIAN_RATIO_MAX = 2
+SIZES = {
+    "users": "Users",
+    "sessions": "Sessions with streams",
+    "servers": "HTTPS servers",
+    "tools": "Tools",
+    "rules": "Access rules",
+    "proxies": "Proxies",
+    "list_kb": "A user's list of tools, kB",
+}
+# Each has a title, and the highest ratio between the company and the team.
+COSTS = {
+    "call": ("CPU time of a call, ms", 2),
+    "handshake": ("CPU time of a handshake, ms", 2),
+    "list": ("CPU time of a list, ms", 2),
+    "idle": ("Idle node, % of a processor", 4),
+}
+FOOTPRINTS = {
+    ("nodes", "mib"): "Memory of a node, MiB",
+    ("nodes", "descriptors"): "Descriptors of a node",
+    ("proxies", "mib"): "Memory of a proxy, MiB",
+    ("proxies", "descriptors"): "Descriptors of a proxy",
+}
+EVENTS = {
+    "upgrade": "Rolling upgrade",
+    "apply": "`apply` for everyone",
+    "list_changed": "Popular server changes",
+    "kill": "Leader killed",
+    "partition": "Leader cut off",
+    "restart": "Rolling restart",
+}
+DEFAULT_EVENTS = [name for name in EVENTS if name != "upgrade"]
+
+
+def median_ms(calls):
+    return statistics.median(call["ms"] for call in calls)
+
+
+def medians_ms(calls, since):
+    """Return the median of each WINDOW_S from a time on. A short remainder joins the last one."""
+    last = max(0, round((calls[-1]["due"] - since) / WINDOW_S) - 1)
+    windows = collections.defaultdict(list)
+    for call in calls:
+        if call["due"] >= since:
+            windows[min(last, (call["due"] - since) // WINDOW_S)].append(call)
+    return [median_ms(window) for window in windows.values()]
+
+
+def recovered_ms(event):
+    """Return the worst median after RECOVERY_S, so that a long observation hides nothing."""
+    return max(medians_ms(event["calls"], event["at"] + RECOVERY_S))
+
+
+def count_failed(event):
+    return sum(call["outcome"] not in ("ok", "unknown") for call in event["calls"])
+
+
+def count_unknown_elsewhere(event):
+    """A call that reached no upstream has no address, and is put down to the victim, if any."""
+    excused = (event["victim"], None) if event["victim"] else ()
+    return sum(address not in excused for address in event["unknown_on"])
+
+
+def event_failures(event, usual_ms):
+    counts = {
+        "calls failed": count_failed(event),
+        "calls ran twice": event["ran_twice"],
+        "outcomes were unknown on healthy nodes": count_unknown_elsewhere(event),
+    }
+    found = [f"{count} {text}" for text, count in counts.items() if count]
+    if recovered_ms(event) > MEDIAN_RATIO_MAX * usual_ms:
+        found.append(f"the median was {recovered_ms(event) / usual_ms:.1f} times the usual one")
+    if not event["settled"]:
+        found.append("the clients did not come to rest")
+    return found
+
+
+def failures(result):
+    """Return a line for each requirement that the run did not meet."""
+    found = [
+        f"{EVENTS[event['name']]}: {text}"
+        for event in result["events"]
+        for text in event_failures(event, result["usual_ms"])
+    ]
+    for name, (title, ratio_max) in COSTS.items():
+        if "team" in result and result["company"][name] > ratio_max * result["team"][name]:
+            found.append(f"{title}: more than {ratio_max} times the team's")
+    return found
+
+
+def describe_event(event, usual_ms):
+    """Return the details of an event, for the terminal."""
+    calls = event["calls"]
+    details = {
+        "outcomes": dict(collections.Counter(call["outcome"] for call in calls)),
+        "errors": collections.Counter(
+            call["detail"].partition(" (request ID")[0] for call in calls if call["detail"]
+        ).most_common(5),
+        f"median of each {WINDOW_S} s": [round(ms) for ms in medians_ms(calls, calls[0]["due"])],
+        "unknown outcomes by node": dict(collections.Counter(event["unknown_on"])),
+        **{
+            name: event[name]
+            for name in (
+                "victim",
+                "told",
+                "clients",
+                "fenced",
+                "removed",
+                "processors",
+                "footprint",
+            )
+        },
+    }
+    verdict = "; ".join(event_failures(event, usual_ms)) or "passed"
+    lines = [f"{name}: {value}" for name, value in details.items() if value]
+    return "\n          ".join([f"{event['name']}: {verdict}", *lines])
+
+
+def cost_lines(result):
+    if "team" not in result:
+        return []
+    sizes = team, company = result["team"], result["company"]
+    rows = [[title, *(number(size[name]) for size in sizes), ""] for name, title in SIZES.items()]
+    for name, (title, ratio_max) in COSTS.items():
+        ratio = f"{company[name] / team[name]:.1f} (at most {ratio_max})"
+        rows.append([title, *(number(size[name], 1) for size in sizes), ratio])
+    for (kind, name), title in FOOTPRINTS.items():
+        rows.append([title, *(number(size["footprint"][kind][name]) for size in sizes), ""])
+    return ["### Costs", "", *table(["", "Team", "Company", "Ratio"], rows)]
+
+
+def outcome_columns(event):
+    elsewhere = count_unknown_elsewhere(event)
+    return {
+        "Calls": number(len(event["calls"])),
+        "Failed": number(count_failed(event)),
+        "Ran twice": number(event["ran_twice"]),
+        "Unknown, lost node": number(len(event["unknown_on"]) - elsewhere),
+        "Unknown, other nodes": number(elsewhere),
+        "Sessions told": number(event["told"]),
+        "Median, ms": number(recovered_ms(event)),
+        "Longest call, ms": number(max(call["ms"] for call in event["calls"])),
+    }
+
+
+def usage_columns(event):
+    return {
+        "Observed for, s": number(event["seconds"]),
+        **{kind.capitalize(): number(used, 2) for kind, used in event["processors"].items()},
+        "Node, MiB": number(event["footprint"]["nodes"]["mib"]),
+        "Proxy, MiB": number(event["footprint"]["proxies"]["mib"]),
+    }
+
+
+def event_table(events, columns):
+    rows = [[EVENTS[event["name"]], *columns(event).values()] for event in events]
+    return table(["Event", *columns(events[0])], rows)
+
+
+def event_lines(result):
+    events = result["events"]
+    if not events:
+        return []
+    return [
+        "### Events",
+        "",
+        *paragraph(
+            f"{number(result['users'])} users made {result['rate']} calls per second in total, "
+            f"whose usual median was {number(result['usual_ms'])} ms. The table has the median of "
+            f"the worst {WINDOW_S} s, from {RECOVERY_S} s after the event."
+        ),
+        *event_table(events, outcome_columns),
+        *error_lines(call for event in events for call in event["calls"]),
+        *paragraph(
+            "The next table shows how many processors each kind of process used on average, and "
+            "the peak memory of the largest node and proxy since they started."
+        ),
+        *event_table(events, usage_columns),
+    ]
+
+
+def markdown(result):
+    lines = cost_lines(result) + event_lines(result)
+    if found := failures(result):
+        lines += ["The run did not meet these requirements:", ""]
+        lines += [*(f"- {text}" for text in found), ""]
+    tls = "All connections" if result["tls"] else "Only the connections to the upstreams"
+    return "\n".join(lines + paragraph(f"{machine_text(result)} {tls} had TLS."))
+
+
+def publish(result, page):
+    names = {event["name"] for event in result["events"]}
+    if "team" not in result or not names.issuperset(DEFAULT_EVENTS):
+        sys.exit("bench: not published: a run needs the costs and all default events")
+    replace_block(page, "company", markdown(result))
