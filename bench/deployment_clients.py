@@ -88,6 +88,7 @@ class Session:
         self.upstream, self.pair = upstream, pair
         self.version = version
         self.listens = listens
+        self.ignores_changes = False
         self.stream = None
         self.listening = self.listing = None  # tasks
         self.is_stale = False
@@ -114,6 +115,8 @@ class Session:
 
     def on_list_changed(self):
         self.note("notifications")
+        if self.ignores_changes:
+            return
         self.is_stale = True
         self.listing = self.listing or asyncio.create_task(self.refresh_tools())
 

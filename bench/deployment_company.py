@@ -12,7 +12,7 @@ import balancers
 import deployment_cluster
 import deployment_company_report as report
 from deployment_clients import ARGUMENTS, TOOLS, Load, Session, for_each
-from deployment_cluster import COMPANY, TEAM, progress
+from deployment_cluster import COMPANY, TEAM, Size, progress
 from deployment_report import records
 from deployment_upstream import TOOL_NAMES
 from deployment_usage import CpuMeter, footprint
@@ -94,6 +94,23 @@ def use_previous_release(lab):
         node.settings["SSL_CERT_FILE"] = lab.issuer.ca_file
 
 
+async def settle(sessions):
+    """Wait until the sessions have been quiet for QUIET_S. Return False if that takes too long."""
+    end = boottime() + SETTLE_MAX_S
+    while boottime() < end:
+        since = boottime() - QUIET_S
+        if all(session.is_quiet_since(since) for session in sessions):
+            return True
+        await asyncio.sleep(POLL_S)
+    return False
+
+
+def ignore_changes(sessions, ignored=True):
+    """A new stream of OLD_VERSION is told to list, because it looks like one that has reconnected."""
+    for session in sessions:
+        session.ignores_changes = ignored
+
+
 async def open_sessions(lab):
     """The sessions of a proxy share their idle connections, to save this process's descriptors."""
     proxies = [lab.to_proxy(port) for port in lab.ports]
@@ -102,8 +119,11 @@ async def open_sessions(lab):
         lab.session(number, proxies[number * len(proxies) // count]) for number in range(count)
     ]
     meter = CpuMeter(lab)
+    ignore_changes(sessions)
     await for_each(Session.open, sessions)
     progress(f"opened {count} sessions; processors: {meter.processors()}")
+    assert await settle(sessions), "the new sessions do not come to rest"
+    ignore_changes(sessions, False)
     return sessions
 
 
@@ -130,6 +150,7 @@ async def measure_costs(lab, sessions):
     idle = meter.processors()["nodes"]
     numbers = rng.choices(range(len(sessions)), k=SAMPLES["handshake"])
     newcomers = [lab.session(number, sessions[number].server) for number in numbers]
+    ignore_changes(newcomers)
     costs = {
         **dataclasses.asdict(lab.size),
         "sessions": len(sessions),
@@ -156,12 +177,7 @@ async def observe(lab, sessions, event, meter):
         await asyncio.sleep(POLL_S)
     since, victim = running.result()
     await asyncio.sleep(max(QUIET_S, since + report.RECOVERY_S + report.WINDOW_S - boottime()))
-    while boottime() < since + SETTLE_MAX_S:
-        quiet_from = boottime() - QUIET_S
-        if all(session.is_quiet_since(quiet_from) for session in sessions):
-            return since, victim, True
-        await asyncio.sleep(POLL_S)
-    return since, victim, False
+    return since, victim, await settle(sessions)
 
 
 async def measure_event(lab, load, name):
@@ -218,7 +234,7 @@ async def measure_company(lab, options):
 
 
 def measure(options):
-    size = dataclasses.replace(COMPANY, users=options.users or COMPANY.users)
+    size = Size(options.users or COMPANY.users, options.servers, options.rules)
     result = {"users": size.users}
     if options.costs:
         result["team"] = deployment_cluster.run(measure_team, TEAM, options, "company-baseline")

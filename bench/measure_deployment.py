@@ -32,7 +32,7 @@ import deployment_report
 import fabric
 from compare import machine
 from deployment_clients import ARGUMENTS, Load, Session
-from deployment_cluster import TEAM, progress, server_name
+from deployment_cluster import COMPANY, TEAM, progress, server_name
 from deployment_company import REJOIN_S
 from deployment_upstream import shrink_tls_buffers
 from lab import boottime, build_directory
@@ -184,6 +184,12 @@ def add_team_options(parser):
 
 def add_company_options(parser):
     parser.add_argument(
+        "--servers", type=int, default=COMPANY.servers, help="each has 25 tools (%(default)s)"
+    )
+    parser.add_argument(
+        "--rules", type=int, default=COMPANY.rules, help="access rules (%(default)s)"
+    )
+    parser.add_argument(
         "--events",
         nargs="*",
         choices=deployment_company.EVENTS,
@@ -223,6 +229,8 @@ def parse_options():
     amounts = options.users, options.rate, options.rounds, options.seconds
     if any(amount is not None and amount < 1 for amount in amounts):
         parser.error("--users, --rate, --rounds and --seconds must be at least 1")
+    if options.servers < TEAM.servers or options.rules < TEAM.rules:
+        parser.error(f"a company needs at least {TEAM.servers} servers and {TEAM.rules} rules")
     if not options.tls and options.size != "company":
         parser.error("--no-tls needs --size company")
     if "upgrade" in options.events[1:]:
