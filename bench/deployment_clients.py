@@ -20,7 +20,7 @@ RESUMPTIONS_MAX = 2
 RETRY_S = 1  # unless the server names a delay
 OLD_VERSION = "2025-06-18"
 CONNECTIONS = 3  # that Load opens in advance for each session, for calls that overlap
-PARALLEL = 10  # sessions that open at the same time
+PARALLEL = 24  # enough for the nodes to batch their commits
 PAUSE_S = 5  # after which a node no longer sends a mutating call on an idle connection
 HEAD_BYTES = 4096  # of a list, which is too long to parse thousands of times
 # Each takes a descriptor of this process, beside those of the streams.

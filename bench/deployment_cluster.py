@@ -1,6 +1,7 @@
 """What measure_deployment.py measures: three nodes, their upstreams and proxies, in two sizes."""
 
 import asyncio
+import concurrent.futures
 import contextlib
 import dataclasses
 import json
@@ -203,7 +204,7 @@ class Deployment(Lab):
         pairs = ",".join(
             f'{{<<"user{user}">>,<<"{self.size.groups_of(user)}">>}}' for user in users
         )
-        output = self.nodes[0].eval(
+        output = self.nodes[users[0] % len(self.nodes)].eval_with_retries(
             '[io:format("~s~n", [element(2, erlmcp_auth:create_key(User, #{groups => Groups}))])'
             f" || {{User, Groups}} <- [{pairs}]], ok."
         )
@@ -231,8 +232,9 @@ class Deployment(Lab):
         )
         progress(f"started: {self.size}")
         users = range(self.size.users)
-        for first in users[::KEYS_PER_COMMAND]:
-            self.keys += self.create_keys(users[first : first + KEYS_PER_COMMAND])
+        batches = [users[first : first + KEYS_PER_COMMAND] for first in users[::KEYS_PER_COMMAND]]
+        with concurrent.futures.ThreadPoolExecutor(len(self.nodes)) as pool:
+            self.keys = [key for keys in pool.map(self.create_keys, batches) for key in keys]
         progress("created the keys")
         aging.age(self, self.change_rules)
         progress("the cluster has revisions, a snapshot and a failover behind it")
