@@ -94,12 +94,13 @@ def use_previous_release(lab):
         node.settings["SSL_CERT_FILE"] = lab.issuer.ca_file
 
 
-async def settle(sessions):
-    """Wait until the sessions have been quiet for QUIET_S. Return False if that takes too long."""
+async def settle(sessions, notifications=0):
+    """Wait until each session has had that many notifications, and is quiet. False on timeout."""
     end = boottime() + SETTLE_MAX_S
     while boottime() < end:
         since = boottime() - QUIET_S
-        if all(session.is_quiet_since(since) for session in sessions):
+        are_told = all(session.counts["notifications"] >= notifications for session in sessions)
+        if are_told and all(session.is_quiet_since(since) for session in sessions):
             return True
         await asyncio.sleep(POLL_S)
     return False
@@ -177,7 +178,8 @@ async def observe(lab, sessions, event, meter):
         await asyncio.sleep(POLL_S)
     since, victim = running.result()
     await asyncio.sleep(max(QUIET_S, since + report.RECOVERY_S + report.WINDOW_S - boottime()))
-    return since, victim, await settle(sessions)
+    notifications = 1 if event in (apply, list_changed) else 0
+    return since, victim, await settle(sessions, notifications)
 
 
 async def measure_event(lab, load, name):

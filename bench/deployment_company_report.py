@@ -83,7 +83,7 @@ def event_failures(event, usual_ms):
     if recovered_ms(event) > MEDIAN_RATIO_MAX * usual_ms:
         found.append(f"the median was {recovered_ms(event) / usual_ms:.1f} times the usual one")
     if not event["settled"]:
-        found.append("the clients did not come to rest")
+        found.append("some sessions were not told, or did not come to rest")
     return found
 
 

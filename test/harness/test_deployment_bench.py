@@ -109,7 +109,7 @@ def minute_of_calls(slow=(), outcome="ok"):
         ({"unknown_on": ["a", None]}, None),
         ({"unknown_on": ["a", "b", "c"]}, "2 outcomes were unknown on healthy nodes"),
         ({"unknown_on": ["a", None], "victim": None}, "2 outcomes were unknown on healthy nodes"),
-        ({"settled": False}, "the clients did not come to rest"),
+        ({"settled": False}, "some sessions were not told, or did not come to rest"),
     ],
 )
 def test_requirements_of_an_event(changes, failure):
