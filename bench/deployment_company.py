@@ -18,6 +18,7 @@ from deployment_upstream import TOOL_NAMES
 from deployment_usage import CpuMeter, footprint
 from host import previous_release
 from lab import boottime
+from matrix_clients import BROKEN
 from matrix_systems import audit_calls
 
 RATE = 30  # calls per second
@@ -112,6 +113,16 @@ def ignore_changes(sessions, ignored=True):
         session.ignores_changes = ignored
 
 
+async def open_with_retry(session):
+    """Opening thousands of sessions saturates the machine, which can fence a node for a moment."""
+    try:
+        await session.open()
+    except (AssertionError, *BROKEN) as error:
+        progress(f"opening a session again after {error!r}")
+        await asyncio.sleep(REJOIN_S)
+        await session.open()
+
+
 async def open_sessions(lab):
     """The sessions of a proxy share their idle connections, to save this process's descriptors."""
     proxies = [lab.to_proxy(port) for port in lab.ports]
@@ -121,7 +132,7 @@ async def open_sessions(lab):
     ]
     meter = CpuMeter(lab)
     ignore_changes(sessions)
-    await for_each(Session.open, sessions)
+    await for_each(open_with_retry, sessions)
     progress(f"opened {count} sessions; processors: {meter.processors()}")
     assert await settle(sessions), "the new sessions do not come to rest"
     ignore_changes(sessions, False)
