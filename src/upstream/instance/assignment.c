@@ -33,6 +33,7 @@ enum {
 	SECRETS_MAX = 256, /* of an instance, counting each encoding and its user's former ones */
 	USER_NAMES_MAX = 50000, /* in upstream_set.user_names */
 	ACCESS_CHECK_INTERVAL_MS = DOZE_MS,
+	IDLE_SESSION_CHECK_INTERVAL_MS = 10 * DOZE_MS,
 	/* Checks that must agree, because a call can reach this node before its new key does. */
 	ACCESS_DENIALS_MIN = 4,
 };
@@ -550,14 +551,24 @@ static bool may_finish_calls(const struct instance *inst)
 	       MCP_CLIENT_TIMEOUT_FACTOR_MAX * inst->upstream->config->timeout_ms;
 }
 
+/* A node has thousands of idle HTTP sessions. Unlike a process, they run no code for their user. */
+static bool is_idle_session(const struct instance *inst, int64_t now_ms)
+{
+	return inst->process == NULL && instance_is_idle(inst) && inst->access_denials == 0 &&
+	       now_ms - inst->last_used_ms >= IDLE_SESSION_CHECK_INTERVAL_MS;
+}
+
 /* Access depends on rules, keys, logins, groups and the time. Polling cannot miss any of them. */
 static void stop_if_access_is_lost(struct instance *inst, int64_t now_ms)
 {
+	const int64_t interval_ms = is_idle_session(inst, now_ms) ? IDLE_SESSION_CHECK_INTERVAL_MS
+	                                                          : ACCESS_CHECK_INTERVAL_MS;
+
 	if (inst->state == INSTANCE_STOPPED) {
 		inst->access_denials = 0;
 		return;
 	}
-	if (now_ms - inst->access_checked_ms < ACCESS_CHECK_INTERVAL_MS)
+	if (now_ms - inst->access_checked_ms < interval_ms)
 		return;
 	inst->access_checked_ms = now_ms;
 	inst->access_denials = has_lost_access(inst) ? inst->access_denials + 1 : 0;
@@ -592,8 +603,9 @@ static void tick_instances(struct upstream *up, int64_t now_ms)
 
 		instance_tick(inst, now_ms);
 		stop_if_access_is_lost(inst, now_ms);
-		awaits_access_check =
-		    inst->state != INSTANCE_STOPPED && inst->access_checked_ms != now_ms;
+		awaits_access_check = inst->state != INSTANCE_STOPPED &&
+		                      inst->access_checked_ms != now_ms &&
+		                      !is_idle_session(inst, now_ms);
 		if (instance_is_lister(inst) && lister_has_finished(inst))
 			inst->disposal = INSTANCE_DISCARD;
 		if (inst->disposal == INSTANCE_DISCARD && instance_is_idle(inst))

@@ -44,6 +44,7 @@ static struct fixture {
 	json_t *overrides; /* stored last */
 	int64_t now_ms;
 	bool is_denied;
+	unsigned checks;
 	unsigned ticks;
 	unsigned lists;
 	unsigned stops;
@@ -69,6 +70,7 @@ static void on_publish(UNUSED void *arg, UNUSED struct provider *provider, UNUSE
 static bool has_lost_access(UNUSED void *arg, UNUSED const struct caller *owner,
                             UNUSED const char *upstream)
 {
+	f.checks++;
 	return f.is_denied;
 }
 
@@ -243,6 +245,18 @@ TEST(dozing_instance_loses_access_after_four_checks)
 	assert_int_equal(f.stops, HERD + 1);
 }
 
+TEST(idle_session_is_checked_every_ten_seconds)
+{
+	(void)run(10 * TICKS_PER_S, &f.checks);
+	f.checks = f.ticks = 0;
+	(void)run(20 * TICKS_PER_S, &f.checks);
+	assert_int_equal(f.checks, 2 * (HERD + 1));
+	assert_int_equal(f.ticks, 20 * (HERD + 1));
+	f.is_denied = true;
+	(void)run(13 * TICKS_PER_S, &f.stops);
+	assert_int_equal(f.stops, HERD + 1);
+}
+
 TEST(single_change_is_fetched_in_the_next_tick)
 {
 	for (int i = 0; i < 2; i++) {
@@ -387,6 +401,8 @@ TEST(catalog_instance_waits_if_a_tick_has_started_enough)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test_setup_teardown(idle_session_is_checked_every_ten_seconds, setup,
+	                                    teardown),
 	    cmocka_unit_test_setup_teardown(catalog_instance_waits_if_a_tick_has_started_enough,
 	                                    setup, teardown),
 	    cmocka_unit_test_setup_teardown(sessions_with_a_withdrawn_url_end_at_once, setup,
