@@ -22,7 +22,7 @@ enum {
 	RESTORE_RETRY_US = 1000000,
 	TRIM_BYTES_MIN = 64 << 10, /* less is not worth a write */
 	/* A client responds to a notification by fetching its lists, which can be megabytes. */
-	ANNOUNCEMENTS_PER_TICK = 5,
+	ANNOUNCEMENTS_PER_TICK = 3,
 	BUSY_QUEUE_DELAY_US = 50000, /* if requests wait this long, a tick has one announcement */
 	REVIEWS_PER_TICK = 100,
 	RECONNECTS_PER_STEP = 100,

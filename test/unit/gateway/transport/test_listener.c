@@ -11,7 +11,7 @@
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
-enum { CLIENTS = 1000, TEAM = 40, PER_TICK = 5 };
+enum { CLIENTS = 999, TEAM = 40, PER_TICK = 3 };
 
 static struct gateway gateway;
 static struct catalog *catalog;
