@@ -23,8 +23,8 @@ CONNECTIONS = 3  # that Load opens in advance for each session, for calls that o
 PARALLEL = 24  # enough for the nodes to batch their commits
 PAUSE_S = 5  # after which a node no longer sends a mutating call on an idle connection
 HEAD_BYTES = 4096  # of a list, which is too long to parse thousands of times
-# Each takes a descriptor of this process, beside those of the streams.
-open_lists = asyncio.Semaphore(4000)
+# Each needs a connection. With thousands, this process would fall ever further behind opening them.
+open_lists = asyncio.Semaphore(200)
 
 
 async def for_each(function, items):
