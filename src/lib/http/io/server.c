@@ -45,6 +45,7 @@ struct client {
 	bool write_blocked; /* the application is waiting for on_drain */
 	bool handshaking;   /* the TLS handshake has not finished */
 	bool shed;          /* evicted from the budget for the memory of its TLS stream */
+	bool is_probe;      /* its request is a health probe that has no response yet */
 	bool closing;
 	union address peer;
 	char peer_text[ADDRESS_TEXT_MAX];
@@ -179,11 +180,14 @@ static void update_wait_state(struct client *c)
 	                              1000);
 }
 
-/* Add the client to the ready queue unless it is already there. */
+/* Add the client to the ready queue unless it is already there. A probe goes to the front, because
+ * a load balancer that times it out moves all of this node's streams to the others. */
 static void schedule_client(struct client *c)
 {
+	struct queue *ready = &c->server->ready;
+
 	if (!c->closing && queue_empty(&c->ready_link))
-		queue_push(&c->server->ready, &c->ready_link);
+		queue_push(c->is_probe ? ready->next : ready, &c->ready_link);
 }
 
 static void run_ready_queue(struct http_server *s);
@@ -277,8 +281,8 @@ static void queue_handshake(struct client *c)
 		(void)uv_timer_start(&s->handshake_timer, run_handshakes, 0, 0);
 }
 
-/* Return whether all that an unscheduled client needs is to start a request other than a probe. */
-static bool is_ordinary_arrival(const struct client *c)
+/* Return whether all that an unscheduled client needs is to start a request. */
+static bool is_arrival(const struct client *c)
 {
 	const struct http_server *s = c->server;
 	size_t unsent;
@@ -287,9 +291,7 @@ static bool is_ordinary_arrival(const struct client *c)
 		return false;
 	if (c->conn.state != HTTP_CONN_HEAD || c->conn.in.len == 0)
 		return false;
-	if (http_conn_pending_output(&c->conn, &unsent) != NULL)
-		return false;
-	return !s->ops.is_probe(c->conn.in.base, c->conn.in.len);
+	return http_conn_pending_output(&c->conn, &unsent) == NULL;
 }
 
 static void queue_arrival(struct client *c)
@@ -302,6 +304,7 @@ static void queue_arrival(struct client *c)
 /* A pipelined request waits with the arrivals, even if it is a probe, or it could starve them. */
 static void schedule_next_turn(struct client *c)
 {
+	c->is_probe = false;
 	if (c->server->ops.is_probe != NULL && c->conn.state == HTTP_CONN_HEAD && !c->shed)
 		queue_arrival(c);
 	else
@@ -324,7 +327,9 @@ static void on_socket_event(uv_poll_t *poll, int status, int events)
 	     !http_socket_receive(&c->socket, &c->conn, server_now_us(s), s->read_buf)))
 		client_close(c);
 	account_memory(c);
-	if (is_ordinary_arrival(c))
+	if (is_arrival(c))
+		c->is_probe = s->ops.is_probe(c->conn.in.base, c->conn.in.len);
+	if (is_arrival(c) && !c->is_probe)
 		queue_arrival(c);
 	else
 		schedule_client(c);
@@ -541,7 +546,7 @@ void http_server_respond(struct http_server *s, uint64_t connection,
 
 	if (c == NULL)
 		return;
-	c->dispatched = c->deferred = false;
+	c->dispatched = c->deferred = c->is_probe = false;
 	/* The request may have been aborted in the meantime. */
 	if (c->conn.state == HTTP_CONN_HANDLING || c->conn.state == HTTP_CONN_HEAD_DONE)
 		http_conn_respond(&c->conn, server_now_us(s), response);

@@ -96,6 +96,57 @@ TEST(probe_passes_waiting_connections_and_requests)
 	fixture_close(&s);
 }
 
+static uint64_t deferred[3 * CONN_ACCEPT_BATCH_MAX];
+static size_t n_deferred;
+
+static void defer_first_requests(void *arg, uint64_t connection, const struct http_head *head,
+                                 struct http_request_limits *ret)
+{
+	struct http_fixture *s = arg;
+
+	if (n_deferred == sizeof deferred / sizeof deferred[0]) {
+		fixture_ops(s).on_headers(arg, connection, head, ret);
+		return;
+	}
+	deferred[n_deferred++] = connection;
+	http_server_defer_headers(s->server, connection);
+}
+
+TEST(probe_passes_requests_in_progress)
+{
+	static const char request[] = "HEAD /a HTTP/1.1\r\nHost: a\r\n\r\n";
+	const struct http_server_config config = {
+	    .interface = "127.0.0.1", .max_connections = PROTECTED_SLOTS, .dedicated_loop = true};
+	enum { WAITING = sizeof deferred / sizeof deferred[0] };
+	struct http_fixture s;
+	struct http_server_ops ops = fixture_ops(&s);
+	int waiting[WAITING];
+	int probe;
+
+	ops.is_probe = is_head_request;
+	ops.on_headers = defer_first_requests;
+	fixture_open_with(&s, config, &ops);
+	probe = connect_client(&s);
+	for (unsigned i = 0; i < WAITING; i++) {
+		waiting[i] = connect_client(&s);
+		send_requests(waiting[i], 1);
+	}
+	for (unsigned i = 0; i < 10000 && n_deferred < WAITING; i++)
+		uv_run(&s.loop, UV_RUN_ONCE);
+	assert_int_equal(n_deferred, WAITING);
+	assert_int_equal(send(probe, request, sizeof request - 1, 0), sizeof request - 1);
+	for (unsigned i = 0; i < WAITING; i++)
+		http_server_resume_headers(s.server, deferred[i]);
+	run_until_responses(&s, probe, 1);
+	assert_in_range(s.requests, 1, WAITING - 1);
+	for (unsigned i = 0; i < WAITING; i++) {
+		run_until_responses(&s, waiting[i], 1);
+		close(waiting[i]);
+	}
+	close(probe);
+	fixture_close(&s);
+}
+
 TEST(requests_sent_before_half_close_get_responses)
 {
 	struct http_fixture s;
@@ -241,6 +292,7 @@ int main(void)
 	    cmocka_unit_test(flooding_clients_do_not_starve_a_single_request),
 	    cmocka_unit_test(pipelined_requests_wait_behind_new_ones),
 	    cmocka_unit_test(probe_passes_waiting_connections_and_requests),
+	    cmocka_unit_test(probe_passes_requests_in_progress),
 	    cmocka_unit_test(requests_sent_before_half_close_get_responses),
 	    cmocka_unit_test(idle_connections_are_evictable),
 	    cmocka_unit_test(connections_with_incomplete_headers_are_evictable),
