@@ -236,9 +236,9 @@ int64_t frontend_message_delay_us(const struct frontend *f)
 	return (int64_t)loop_thread_queue_delay_ms(f->thread) * 1000;
 }
 
-int64_t frontend_queue_delay_us(const struct frontend *f)
+bool frontend_is_busy(const struct frontend *f)
 {
-	return http_server_queue_delay_us(f->http) + frontend_message_delay_us(f);
+	return frontend_now_us(f) < f->queue_watch.busy_until_us;
 }
 
 static void watch_queues(struct frontend *f)
@@ -246,8 +246,8 @@ static void watch_queues(struct frontend *f)
 	static const char detail[] =
 	    "this node receives more requests than it can serve, so calls are slow. Look for a "
 	    "runaway client (`erlmcp-admin in-flight`), or give the nodes more CPU";
-	const bool queuing =
-	    queue_watch_sample(&f->queue_watch, frontend_now_us(f), frontend_queue_delay_us(f));
+	const int64_t delay_us = http_server_queue_delay_us(f->http) + frontend_message_delay_us(f);
+	const bool queuing = queue_watch_sample(&f->queue_watch, frontend_now_us(f), delay_us);
 
 	frontend_set_alarm(f, ALARM_QUEUING, queuing ? detail : NULL);
 }

@@ -16,6 +16,7 @@ enum {
 struct queue_watch {
 	int64_t sampled_us; /* time of the latest sample */
 	int64_t level_us;   /* time with queuing minus time without, from 0 to the sustain time */
+	int64_t busy_until_us; /* until then, work that no client waits for should slow down */
 	bool raised;
 };
 

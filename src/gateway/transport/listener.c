@@ -23,9 +23,8 @@ enum {
 	TRIM_BYTES_MIN = 64 << 10, /* less is not worth a write */
 	/* A client responds to a notification by fetching its lists, which can be megabytes. */
 	ANNOUNCEMENTS_PER_TICK = 3,
-	BUSY_QUEUE_DELAY_US = 50000, /* if requests wait this long, a tick has one announcement */
 	REVIEWS_PER_TICK = 100,
-	RECONNECTS_PER_STEP = 100,
+	RECONNECTS_PER_STEP = 50,
 	RECONNECT_STEP_MS = 100,
 };
 
@@ -632,7 +631,7 @@ static void refresh_sessions(struct gateway *gw, int64_t now_us)
 void listeners_tick(struct gateway *gw)
 {
 	const int64_t now_us = frontend_now_us(gw->frontend);
-	const bool is_busy = frontend_queue_delay_us(gw->frontend) >= BUSY_QUEUE_DELAY_US;
+	const bool is_busy = frontend_is_busy(gw->frontend);
 
 	review_next_listeners(gw->listeners);
 	gw->listeners->announcements_left = is_busy ? 1 : ANNOUNCEMENTS_PER_TICK;

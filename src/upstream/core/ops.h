@@ -80,6 +80,7 @@ struct upstream_set_ops {
 	bool (*store_record)(void *arg, struct provider *p, const struct affinity_key *owner,
 	                     json_t *record);
 	bool (*is_serving)(void *arg); /* false while this node has no quorum */
+	bool (*is_busy)(void *arg);    /* true while requests are delayed; optional */
 	int64_t (*now_us)(void *arg);  /* a monotonic clock */
 	int64_t (*wall_ms)(void *arg); /* Unix time; optional without other nodes */
 	struct budget *buffers;        /* for transports; must outlive the loop, or be NULL */

@@ -84,7 +84,11 @@ void schedule_end_tick(struct instance *inst, int64_t now_ms, bool may_doze)
 
 void schedule_grant_turns(struct upstream_set *set)
 {
-	set->chore_cost = set->discoveries = 0;
+	const bool is_busy = set->ops.is_busy != NULL && set->ops.is_busy(set->ops.arg);
+
+	/* A busy node has room for one refresh and one discovery. */
+	set->chore_cost = is_busy ? CHORE_COST_PER_TICK - CHORE_REFRESH : 0;
+	set->discoveries = is_busy ? DISCOVERIES_PER_TICK - 1 : 0;
 	while (set->chore_cost < CHORE_COST_PER_TICK && !queue_empty(&set->awaiting_turn)) {
 		struct upstream *up =
 		    CONTAINER_OF(set->awaiting_turn.next, struct upstream, turn_link);

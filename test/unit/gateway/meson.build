@@ -4,7 +4,7 @@ gateway_test_args = {'eviction': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_wa
     '-Wl,--wrap=placement_find,--wrap=response_send_error,--wrap=frontend_is_rejecting',
     '-Wl,--wrap=frontend_message_delay_us'],
   'selection_cache': ['-Wl,--wrap=access_rules_select'],
-  'listener': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_random,--wrap=frontend_queue_delay_us,--wrap=frontend_log',
+  'listener': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_random,--wrap=frontend_is_busy,--wrap=frontend_log',
     '-Wl,--wrap=response_start_sse,--wrap=response_send_event,--wrap=catalog_changes_tick'],
   'policy_hook': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_set_alarm,--wrap=http_pool_open,--wrap=http_fetch_start'],
   'retention': ['-Wl,--wrap=frontend_now_us,--wrap=frontend_agreed_wall_ms,--wrap=frontend_is_serving',

@@ -23,13 +23,13 @@ static struct client {
 	unsigned told;
 } clients[CLIENTS];
 static unsigned told; /* in this tick */
-static int64_t queue_delay_us;
+static bool is_busy;
 
 /* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
 
 int64_t __wrap_frontend_now_us(const struct frontend *f);
 uint64_t __wrap_frontend_random(struct frontend *f);
-int64_t __wrap_frontend_queue_delay_us(const struct frontend *f);
+bool __wrap_frontend_is_busy(const struct frontend *f);
 void __wrap_frontend_log(struct frontend *f, enum log_level level, const char *format, ...);
 void __wrap_catalog_changes_tick(struct gateway *gw);
 void __wrap_response_start_sse(struct response *response);
@@ -50,10 +50,10 @@ uint64_t __wrap_frontend_random(struct frontend *f)
 	return prng_next(&generator);
 }
 
-int64_t __wrap_frontend_queue_delay_us(const struct frontend *f)
+bool __wrap_frontend_is_busy(const struct frontend *f)
 {
 	(void)f;
-	return queue_delay_us;
+	return is_busy;
 }
 
 void __wrap_frontend_log(struct frontend *f, enum log_level level, const char *format, ...)
@@ -108,7 +108,7 @@ static unsigned tick(unsigned n)
 static int setup(void **state)
 {
 	(void)state;
-	queue_delay_us = 0;
+	is_busy = false;
 	assert_int_equal(catalog_new(&catalog), ST_OK);
 	gateway.config.catalog = catalog;
 	assert_int_equal(access_open(&gateway), ST_OK);
@@ -159,7 +159,7 @@ TEST(change_for_everyone_is_spread_over_ticks)
 
 TEST(busy_node_tells_fewer_clients)
 {
-	queue_delay_us = 1000000;
+	is_busy = true;
 	apply("b", "b");
 	assert_int_equal(tick(10), 10);
 }
@@ -200,7 +200,7 @@ TEST(reconnections_are_spread)
 
 	for (size_t i = 0; i < CLIENTS; i++)
 		immediate += listeners_reconnect_jitter_ms(&gateway) == 0;
-	assert_in_range(immediate, 50, 150);
+	assert_in_range(immediate, 25, 75);
 }
 
 TEST(version_survives_an_event_id)

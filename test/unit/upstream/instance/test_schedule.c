@@ -273,6 +273,19 @@ TEST(announced_change_is_fetched_in_turns)
 	assert_int_equal(f.lists, HERD);
 }
 
+static bool is_busy(UNUSED void *arg)
+{
+	return true;
+}
+
+TEST(busy_node_fetches_one_list_per_tick)
+{
+	f.set->ops.is_busy = is_busy;
+	announce_change(HERD);
+	assert_int_equal(run(2 * HERD, &f.lists), 1);
+	assert_int_equal(f.lists, HERD);
+}
+
 TEST(expired_lists_are_fetched_in_turns)
 {
 	f.now_ms += UPSTREAM_REFRESH_MS;
@@ -401,6 +414,7 @@ TEST(catalog_instance_waits_if_a_tick_has_started_enough)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test_setup_teardown(busy_node_fetches_one_list_per_tick, setup, teardown),
 	    cmocka_unit_test_setup_teardown(idle_session_is_checked_every_ten_seconds, setup,
 	                                    teardown),
 	    cmocka_unit_test_setup_teardown(catalog_instance_waits_if_a_tick_has_started_enough,
