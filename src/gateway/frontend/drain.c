@@ -6,8 +6,7 @@ enum {
 	/* A connection that was opened or used this recently may have a request in flight. */
 	SETTLE_US = 50000,
 	SLOW_REQUEST_US = 1000000, /* a request this old is at risk of missing the deadline */
-	STREAM_BATCH = 100,        /* listening streams that are ended in one tick */
-	STREAM_BATCHES_MAX = 50,
+	STREAM_BATCH = 30,         /* listening streams that are ended in one tick */
 	STREAM_DEADLINE_MARGIN_US = 1000000,
 };
 
@@ -15,6 +14,7 @@ enum {
 struct request_count {
 	struct frontend *frontend;
 	int64_t now_us;
+	unsigned listening; /* streams, which are not among the total */
 	uint64_t total;
 	uint64_t late;
 	uint64_t late_and_slow;
@@ -54,8 +54,10 @@ static void count_request(void *arg, uint64_t connection, int64_t arrived_us)
 	const struct frontend_client *observer =
 	    frontend_find_observer(count->frontend, connection);
 
-	if ((client != NULL && client->listening) || (observer != NULL && observer->listening))
+	if ((client != NULL && client->listening) || (observer != NULL && observer->listening)) {
+		count->listening++;
 		return;
+	}
 	count->total++;
 	if (arrived_us - count->frontend->drain.since_us < DRAIN_NOTICE_US)
 		return;
@@ -110,13 +112,16 @@ static bool end_listening_streams(struct frontend *f, size_t max)
 	return true;
 }
 
-/* Thousands of clients should not arrive at the other nodes at once. The number of batches is
- * limited, because clients without a load balancer come back to this node. */
-static size_t next_stream_batch(struct frontend_drain *d, int64_t now_us)
+/* Thousands of clients should not arrive at the other nodes at once. The number of batches is fixed
+ * at the first one, because clients without a load balancer come back to this node. */
+static size_t next_stream_batch(struct frontend_drain *d, const struct request_count *count)
 {
-	const bool is_urgent = d->status.deadline_us - now_us < STREAM_DEADLINE_MARGIN_US;
+	const bool is_urgent = d->status.deadline_us - count->now_us < STREAM_DEADLINE_MARGIN_US;
 
-	return is_urgent || ++d->stream_batches > STREAM_BATCHES_MAX ? SIZE_MAX : STREAM_BATCH;
+	if (d->stream_batches == 0)
+		d->stream_batches = 1 + count->listening / STREAM_BATCH;
+	d->stream_batches--;
+	return is_urgent || d->stream_batches == 0 ? SIZE_MAX : STREAM_BATCH;
 }
 
 static void close_when_idle(struct frontend *f, const struct request_count *count)
@@ -135,7 +140,7 @@ static void close_when_idle(struct frontend *f, const struct request_count *coun
 	if (count->now_us - d->busy_us < SETTLE_US &&
 	    http_server_expects_request(f->http, count->now_us - SETTLE_US))
 		return;
-	if (!end_listening_streams(f, next_stream_batch(d, count->now_us)))
+	if (!end_listening_streams(f, next_stream_batch(d, count)))
 		return;
 	http_server_disconnect_all(f->http);
 	set_phase(f, DRAIN_CLOSED);

@@ -3,7 +3,7 @@
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
-enum { STREAMS = 250, SECOND_US = 1000000 };
+enum { STREAMS = 70, SECOND_US = 1000000 };
 
 static struct frontend frontend;
 static struct frontend_client streams[STREAMS];
@@ -12,7 +12,8 @@ static unsigned ended;
 /* The linker redirects the HTTP server and the node to these (--wrap). There are no requests. */
 int64_t __wrap_frontend_now_us(const struct frontend *f);
 int64_t __wrap_http_server_queue_delay_us(const struct http_server *server);
-void __wrap_http_server_each_long_running(struct http_server *server, void *visit, void *arg);
+void __wrap_http_server_each_long_running(struct http_server *server,
+                                          void (*visit)(void *, uint64_t, int64_t), void *arg);
 void __wrap_http_server_disconnect_all(struct http_server *server);
 void __wrap_frontend_end_stream(struct frontend *f, uint64_t connection);
 void __wrap_frontend_notify_node(struct frontend *f, enum node_request_type type,
@@ -30,11 +31,14 @@ int64_t __wrap_http_server_queue_delay_us(const struct http_server *server)
 	return 0;
 }
 
-void __wrap_http_server_each_long_running(struct http_server *server, void *visit, void *arg)
+void __wrap_http_server_each_long_running(struct http_server *server,
+                                          void (*visit)(void *, uint64_t, int64_t), void *arg)
 {
 	(void)server;
-	(void)visit;
-	(void)arg;
+	for (size_t i = 0; i < STREAMS; i++) {
+		if (streams[i].listening)
+			visit(arg, i, 0);
+	}
 }
 
 void __wrap_http_server_disconnect_all(struct http_server *server)
@@ -93,10 +97,10 @@ static unsigned tick(void)
 TEST(streams_end_in_batches)
 {
 	start_stopping(60);
-	assert_int_equal(tick(), 100);
-	assert_int_equal(tick(), 100);
+	assert_int_equal(tick(), 30);
+	assert_int_equal(tick(), 30);
 	assert_int_equal(frontend.drain.status.phase, DRAIN_STOPPING);
-	assert_int_equal(tick(), 50);
+	assert_int_equal(tick(), 10);
 	assert_int_equal(frontend.drain.status.phase, DRAIN_CLOSED);
 }
 
@@ -109,7 +113,7 @@ TEST(all_streams_end_before_the_deadline)
 TEST(clients_that_come_back_do_not_keep_the_node)
 {
 	start_stopping(60);
-	for (int i = 0; i < 60 && frontend.drain.status.phase != DRAIN_CLOSED; i++) {
+	for (int i = 0; i < 3 && frontend.drain.status.phase != DRAIN_CLOSED; i++) {
 		open_streams();
 		(void)tick();
 	}
