@@ -24,6 +24,7 @@ from matrix_systems import audit_calls
 RATE = 30  # calls per second
 IDLE_S = 15  # the period of the streams' keep-alives
 USUAL_S = 5
+PACED_S = 15
 SAMPLES = {"call": 1000, "handshake": 300, "list": 400}
 LEAD_S = 1  # of load before an event
 DOWN_S = 20  # of a killed node
@@ -157,6 +158,12 @@ async def measure_costs(lab, sessions):
         await for_each(request, chosen)
         return 1000 * (meter.processors()["nodes"] - idle) * meter.elapsed_s() / len(chosen)
 
+    async def paced_call_ms():
+        meter = CpuMeter(lab)
+        calls = await Load(sessions, RATE).run(asyncio.sleep(PACED_S))
+        assert all(call.outcome == "ok" for call in calls), "a call failed without a fault"
+        return 1000 * (meter.processors()["nodes"] - idle) * meter.elapsed_s() / len(calls)
+
     meter = CpuMeter(lab)
     await asyncio.sleep(IDLE_S)
     idle = meter.processors()["nodes"]
@@ -170,6 +177,7 @@ async def measure_costs(lab, sessions):
         "proxies": len(lab.proxies),
         "footprint": footprint(lab),
         "idle": 100 * idle / len(lab.nodes),
+        "paced_call": await paced_call_ms(),
         "call": await cost_ms(call, rng.choices(sessions, k=SAMPLES["call"])),
         "list": await cost_ms(list_tools, rng.choices(sessions, k=SAMPLES["list"])),
         "handshake": await cost_ms(Session.initialize, newcomers),

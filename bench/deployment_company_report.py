@@ -22,7 +22,8 @@ SIZES = {
 }
 # Each has a title, and the highest ratio between the company and the team.
 COSTS = {
-    "call": ("CPU time of a call, ms", 2),
+    "paced_call": ("CPU time of a call at 30 per second, ms", 2),
+    "call": ("CPU time of a call at saturation, ms", 2),
     "handshake": ("CPU time of a handshake, ms", 2),
     "list": ("CPU time of a list, ms", 2),
     "idle": ("Idle node, % of a processor", 4),
