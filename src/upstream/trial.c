@@ -430,7 +430,7 @@ static void advance(struct upstream_trial *trial, int64_t now_ms)
 	const struct queue *upstreams = &trial->set.upstreams;
 	bool pending = false;
 
-	trial->set.discoveries = 0;
+	trial->set.discoveries = trial->set.rediscoveries = 0;
 	for (struct queue *pos = upstreams->next; pos != upstreams; pos = pos->next) {
 		struct upstream *up = CONTAINER_OF(pos, struct upstream, link);
 

@@ -11,8 +11,9 @@ enum {
 bool queue_watch_sample(struct queue_watch *watch, int64_t now_us, int64_t delay_us)
 {
 	const int64_t elapsed_us = MIN(now_us - watch->sampled_us, SAMPLE_GAP_MAX_US);
+	const bool is_late = watch->sampled_us != 0 && elapsed_us == SAMPLE_GAP_MAX_US;
 
-	if (delay_us >= BUSY_DELAY_US || elapsed_us == SAMPLE_GAP_MAX_US)
+	if (delay_us >= BUSY_DELAY_US || is_late)
 		watch->busy_until_us = now_us + BUSY_MEMORY_US;
 	watch->sampled_us = now_us;
 	watch->level_us += delay_us >= QUEUE_WATCH_DELAY_US ? elapsed_us : -elapsed_us;

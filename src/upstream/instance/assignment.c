@@ -507,8 +507,12 @@ static void discover(struct upstream *up, int64_t now_ms)
 		}
 		return;
 	}
-	if (!schedule_take_discovery(up))
+	if (!schedule_take_discovery(up)) {
+		/* This wait is not a slow start. */
+		if (up->refreshed_ms == 0 && up->first_tick_ms != 0)
+			up->first_tick_ms = now_ms;
 		return;
+	}
 	inst = upstream_find_instance(up, &no_client);
 	if (inst == NULL && ensure_instance_slot(up))
 		inst = instance_new(up);
