@@ -657,6 +657,8 @@ void upstream_retire_instances(struct upstream *up, bool has_same_url)
 		json_decref(inst->token);
 		json_decref(inst->user_values);
 		inst->token = inst->user_values = NULL;
+		if (!has_same_url)
+			inst->schedule.skips_turns = !instance_is_idle(inst);
 		if (has_same_url)
 			retire_in_turn(inst);
 		else

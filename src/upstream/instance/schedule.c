@@ -114,7 +114,8 @@ bool schedule_take_discovery(struct upstream *up)
 bool schedule_take_turn(struct instance *inst, enum chore chore)
 {
 	struct upstream *up = inst->upstream;
-	const bool can_wait = inst->role == INSTANCE_ASSIGNED && instance_is_idle(inst);
+	const bool can_wait = inst->role == INSTANCE_ASSIGNED && instance_is_idle(inst) &&
+	                      !inst->schedule.skips_turns;
 
 	if (chore == CHORE_NONE || !can_wait || inst->schedule.has_turn) {
 		stop_awaiting_turn(inst);

@@ -40,6 +40,7 @@ struct instance_schedule {
 	unsigned awake_ticks; /* that must pass before it may doze */
 	int64_t ticked_ms;
 	enum chore chore; /* for which it awaits a turn */
+	bool skips_turns; /* it had calls when its URL was last withdrawn */
 	bool has_turn;    /* until the end of its next tick */
 };
 
