@@ -305,7 +305,8 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	                       up->config->user_templates == NULL;
 	/* Entry nodes must know every definition on which pinning_find_refusal() decides. */
 	const bool is_pinned = pins_of(up->config->entry) != NULL;
-	const bool needs_overrides = !stateless || is_pinned;
+	const bool needs_overrides =
+	    !stateless || is_pinned || json_object_size(inst->lists.overrides) > 0;
 	const int64_t now_ms = upstream_set_now_ms(up->set);
 	json_t *tools = json_object_get(lists, "tools");
 
