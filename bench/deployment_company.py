@@ -31,7 +31,7 @@ DOWN_S = 20  # of a killed node
 PARTITION_S = 30
 REJOIN_S = 2  # HAProxy checks a node once a second
 QUIET_S = 5  # without a notification, a list or a closed stream, after which an event is over
-SETTLE_MAX_S = 180
+SETTLE_MAX_S = 400  # one node may have to notify all streams
 POLL_S = 0.5
 
 
