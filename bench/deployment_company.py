@@ -22,7 +22,7 @@ from matrix_clients import BROKEN
 from matrix_systems import audit_calls
 
 RATE = 30  # calls per second
-IDLE_S = 15  # the period of the streams' keep-alives
+IDLE_S = 15  # the period of the streams' keep-alive comments
 USUAL_S = 5
 PACED_S = 15
 SAMPLES = {"call": 1000, "handshake": 300, "list": 400}
