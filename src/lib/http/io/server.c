@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 #include <uv.h>
 
@@ -26,6 +27,10 @@ enum {
 	 * flood of rejected ones hardly delays the others. */
 	UNFINISHED_ARRIVAL_WEIGHT = 4,
 };
+
+/* The lanes take turns, so that a call does not wait behind the thousands of listening streams that
+ * reconnect after another node has failed. */
+enum lane { LANE_OTHER, LANE_GET, LANES };
 
 struct client {
 	struct http_socket socket;
@@ -64,8 +69,9 @@ struct http_server {
 	struct queue ready;           /* clients that may have work, served round-robin */
 	struct handshake_pacer pacer; /* clients whose TLS handshake can continue */
 	uv_timer_t handshake_timer;
-	int64_t handshake_delay_us; /* how long the latest handshake waited for its first step */
-	struct queue arrivals; /* clients with a new request that is not a probe, oldest first */
+	int64_t handshake_delay_us;   /* how long the latest handshake waited for its first step */
+	struct queue arrivals[LANES]; /* clients with a new request but no probe, oldest first */
+	enum lane last_lane;
 	int64_t arrivals_spent_us; /* like spent_us, but weighted */
 	int64_t backlog_until_us;  /* advanced whenever a time slice leaves arrivals waiting */
 
@@ -296,9 +302,11 @@ static bool is_arrival(const struct client *c)
 
 static void queue_arrival(struct client *c)
 {
+	const bool is_get = c->conn.in.len >= 4 && memcmp(c->conn.in.base, "GET ", 4) == 0;
+
 	c->queued_us = server_now_us(c->server);
 	queue_remove(&c->ready_link);
-	queue_push(&c->server->arrivals, &c->ready_link);
+	queue_push(&c->server->arrivals[is_get ? LANE_GET : LANE_OTHER], &c->ready_link);
 }
 
 /* A pipelined request waits with the arrivals, even if it is a probe, or it could starve them. */
@@ -469,18 +477,31 @@ static int64_t take_turn(struct client *c)
 	return server_now_us(c->server) - since_us;
 }
 
+static bool has_arrivals(const struct http_server *s)
+{
+	return !queue_empty(&s->arrivals[LANE_OTHER]) || !queue_empty(&s->arrivals[LANE_GET]);
+}
+
+/* Requires has_arrivals(). */
+static struct client *next_arrival(struct http_server *s)
+{
+	const enum lane next = s->last_lane == LANE_GET ? LANE_OTHER : LANE_GET;
+
+	if (!queue_empty(&s->arrivals[next]))
+		s->last_lane = next;
+	return CONTAINER_OF(s->arrivals[s->last_lane].next, struct client, ready_link);
+}
+
 static void serve_arrivals(struct http_server *s)
 {
-	struct client *c;
-
-	while (s->arrivals_spent_us < HTTP_TIME_SLICE_US && !s->closing &&
-	       (c = QUEUE_FIRST(struct client, &s->arrivals, ready_link)) != NULL) {
+	while (s->arrivals_spent_us < HTTP_TIME_SLICE_US && !s->closing && has_arrivals(s)) {
+		struct client *c = next_arrival(s);
 		const int64_t took_us = take_turn(c);
 
 		s->arrivals_spent_us +=
 		    c->dispatched ? UNFINISHED_ARRIVAL_WEIGHT * took_us : took_us;
 	}
-	if (!queue_empty(&s->arrivals))
+	if (has_arrivals(s))
 		s->backlog_until_us = server_now_us(s) + BACKLOG_MEMORY_US;
 }
 
@@ -501,7 +522,7 @@ static void run_ready_queue(struct http_server *s)
 	if (s->closing)
 		return;
 	if (s->spent_us >= HTTP_TIME_SLICE_US || s->arrivals_spent_us >= HTTP_TIME_SLICE_US ||
-	    !queue_empty(&s->arrivals))
+	    has_arrivals(s))
 		yield_loop(s);
 }
 
@@ -729,7 +750,8 @@ static enum status server_create(struct uv_loop_s *loop, int fd,
 	budget_init(&s->buffers,
 	            config->buffer_bytes_max > 0 ? config->buffer_bytes_max : HTTP_BUFFERED_MAX);
 	queue_init(&s->ready);
-	queue_init(&s->arrivals);
+	for (enum lane lane = 0; lane < LANES; lane++)
+		queue_init(&s->arrivals[lane]);
 	handshake_pacer_init(&s->pacer, HANDSHAKE_TIME_DIVISOR);
 	for (enum http_wait wait = HTTP_WAIT_NONE; wait < HTTP_WAIT_COUNT; wait++)
 		queue_init(&s->timeouts[wait]);
@@ -862,11 +884,14 @@ int64_t http_server_queue_delay_us(const struct http_server *s)
 	const int64_t now_us = server_now_us(s);
 	int64_t delay_us = 0;
 
+	for (enum lane lane = 0; lane < LANES; lane++) {
+		const struct client *c = QUEUE_FIRST(struct client, &s->arrivals[lane], ready_link);
+
+		if (c != NULL && now_us - c->queued_us > delay_us)
+			delay_us = now_us - c->queued_us;
+	}
 	if (handshake_pacer_delay_ms(&s->pacer, now_us) >= 0)
 		delay_us += s->handshake_delay_us;
-	if (!queue_empty(&s->arrivals))
-		delay_us +=
-		    now_us - CONTAINER_OF(s->arrivals.next, struct client, ready_link)->queued_us;
 	return delay_us;
 }
 

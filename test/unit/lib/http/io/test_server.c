@@ -63,28 +63,28 @@ TEST(pipelined_requests_wait_behind_new_ones)
 	fixture_close(&s);
 }
 
-TEST(probe_passes_waiting_connections_and_requests)
+/* Check that a request is served before most of many copies of an earlier one. */
+static void assert_passes(const char *request, const char *earlier)
 {
-	static const char request[] = "HEAD /a HTTP/1.1\r\nHost: a\r\n\r\n";
 	const struct http_server_config config = {
 	    .interface = "127.0.0.1", .max_connections = PROTECTED_SLOTS, .dedicated_loop = true};
 	enum { WAITING = 3 * CONN_ACCEPT_BATCH_MAX };
 	struct http_fixture s;
 	struct http_server_ops ops = fixture_ops(&s);
 	int waiting[WAITING];
-	int probe;
+	int late;
 
 	ops.is_probe = is_head_request;
 	fixture_open_with(&s, config, &ops);
 	for (unsigned i = 0; i < WAITING; i++) {
 		waiting[i] = connect_client(&s);
-		send_requests(waiting[i], 1);
+		assert_int_equal(send(waiting[i], earlier, strlen(earlier), 0), strlen(earlier));
 	}
-	probe = connect_client(&s);
-	assert_int_equal(send(probe, request, sizeof request - 1, 0), sizeof request - 1);
+	late = connect_client(&s);
+	assert_int_equal(send(late, request, strlen(request), 0), strlen(request));
 	uv_run(&s.loop, UV_RUN_NOWAIT);
 	assert_true(connection_count(&s) > CONN_ACCEPT_BATCH_MAX);
-	run_until_responses(&s, probe, 1);
+	run_until_responses(&s, late, 1);
 	assert_in_range(s.requests, 1, WAITING / 2);
 	assert_true(http_server_queue_delay_us(s.server) > 0);
 	for (unsigned i = 0; i < WAITING; i++) {
@@ -92,8 +92,22 @@ TEST(probe_passes_waiting_connections_and_requests)
 		close(waiting[i]);
 	}
 	assert_int_equal(http_server_queue_delay_us(s.server), 0);
-	close(probe);
+	close(late);
 	fixture_close(&s);
+}
+
+TEST(probe_passes_waiting_connections_and_requests)
+{
+	assert_passes("HEAD /a HTTP/1.1\r\nHost: a\r\n\r\n", "POST /a HTTP/1.1\r\nHost: a\r\n\r\n");
+}
+
+TEST(calls_and_reconnecting_streams_take_turns)
+{
+	static const char get[] = "GET /a HTTP/1.1\r\nHost: a\r\n\r\n";
+	static const char post[] = "POST /a HTTP/1.1\r\nHost: a\r\n\r\n";
+
+	assert_passes(post, get);
+	assert_passes(get, post);
 }
 
 static uint64_t deferred[3 * CONN_ACCEPT_BATCH_MAX];
@@ -293,6 +307,7 @@ int main(void)
 	    cmocka_unit_test(pipelined_requests_wait_behind_new_ones),
 	    cmocka_unit_test(probe_passes_waiting_connections_and_requests),
 	    cmocka_unit_test(probe_passes_requests_in_progress),
+	    cmocka_unit_test(calls_and_reconnecting_streams_take_turns),
 	    cmocka_unit_test(requests_sent_before_half_close_get_responses),
 	    cmocka_unit_test(idle_connections_are_evictable),
 	    cmocka_unit_test(connections_with_incomplete_headers_are_evictable),
