@@ -10,6 +10,7 @@
 
 enum {
 	CHECK_INTERVAL_US = 100000,
+	UPSTREAMS_PER_INTERVAL = 25, /* a check of more takes longer, so it runs less often */
 	RESPONSE_WAIT_US = 30000000, /* after this, a member that does not respond is ignored */
 	SLOW_START_US = 60000000,    /* after this, an upstream that is starting raises the alarm */
 	PROBE_INTERVAL_US = 10000000,
@@ -158,11 +159,12 @@ static void check_upstreams(struct node *n, int64_t now_us)
 void rollout_watch_tick(struct node *n, int64_t now_us)
 {
 	struct rollout_watch *watch = &n->rollout;
+	const int64_t intervals = 1 + (int64_t)n->n_upstreams / UPSTREAMS_PER_INTERVAL;
 
 	if (!can_check(n))
 		return;
 	probe_for_held_peers(n, now_us);
-	if (has_passed(watch) || now_us - watch->checked_us < CHECK_INTERVAL_US)
+	if (has_passed(watch) || now_us - watch->checked_us < intervals * CHECK_INTERVAL_US)
 		return;
 	watch->checked_us = now_us;
 	if (watch->began_us == 0)
