@@ -68,6 +68,7 @@ struct node_drain {
 	int64_t hurried_wait_us;
 	bool logged_notice;
 	bool logged_wait;
+	bool logged_pacing;
 };
 
 /* A running node: the sans-I/O replica core together with its network, storage, log and client

@@ -119,11 +119,12 @@ static bool has_work(const struct drain_status *s)
 static const char *find_abort_reason(const struct node *n, int64_t now_us)
 {
 	const struct node_drain *d = &n->drain;
+	const bool is_waiting = has_work(&d->status) || d->status.is_pacing;
 
 	/* A node that was serving when it was asked to stop does not abort its calls because it
 	 * is fenced for a moment. */
-	if (d->serving_us != now_us && (d->serving_us == 0 || !has_work(&d->status) ||
-	                                now_us - d->serving_us >= FENCING_GRACE_US))
+	if (d->serving_us != now_us &&
+	    (d->serving_us == 0 || !is_waiting || now_us - d->serving_us >= FENCING_GRACE_US))
 		return "this node is not serving";
 	if (n->http_watch.stalled)
 		return "the HTTP thread is stalled";
@@ -182,7 +183,7 @@ static bool advance_stop(struct node *n, int64_t now_us)
 	if (d->status.phase == DRAIN_CLOSED) {
 		if (has_work(&d->status))
 			log_abandoned_work(n, "only tasks and unanswered input requests remain");
-		else if (d->logged_wait)
+		else if (d->logged_wait || d->logged_pacing)
 			log_line(n->log, LOG_INFO, "Drained in %.1f s",
 			         (double)(now_us - d->since_us) / 1e6);
 		return true;
@@ -273,6 +274,11 @@ void node_on_drain_status(struct node *n, const struct drain_status *status)
 	if (status->deadline_us != n->drain.deadline_us)
 		return; /* it describes an earlier drain */
 	n->drain.status = *status;
+	if (status->is_pacing && !n->drain.logged_pacing) {
+		n->drain.logged_pacing = true;
+		log_line(n->log, LOG_INFO,
+		         "Draining: moving streams and instances to the other nodes in batches");
+	}
 	if (status->phase == DRAIN_CLOSED)
 		schedule_step(n, 0);
 }

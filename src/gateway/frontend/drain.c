@@ -1,13 +1,17 @@
 #include "gateway/frontend/drain.h"
 
+#include <sys/param.h>
+
 #include "gateway/frontend/internal.h"
+#include "lib/os/loop_thread.h"
 
 enum {
 	/* A connection that was opened or used this recently may have a request in flight. */
 	SETTLE_US = 50000,
 	SLOW_REQUEST_US = 1000000, /* a request this old is at risk of missing the deadline */
-	STREAM_BATCH = 30,         /* listening streams that are ended in one tick */
-	STREAM_DEADLINE_MARGIN_US = 1000000,
+	STREAM_BATCH = 10, /* listening streams that are ended in one tick, if there is time */
+	TICK_US = LOOP_THREAD_TICK_MS * 1000,
+	PACING_MARGIN_US = 1000000, /* this close to the deadline, nothing waits for its turn */
 };
 
 /* The client requests in progress. A request is late if it arrived after DRAIN_NOTICE_US. */
@@ -73,8 +77,9 @@ static bool must_stop_accepting(const struct frontend_drain *d, const struct req
 {
 	const int64_t halfway_us = d->since_us + (d->status.deadline_us - d->since_us) / 2;
 
+	/* Only queued requests and handshakes remain, which may be those of health checks. */
 	if (count->total == 0 && awaited_calls(d) == 0)
-		return true; /* only queued requests and handshakes remain */
+		return !d->status.is_pacing;
 	if (count->late == 0)
 		return false;
 	if (count->late >= count->total && awaited_calls(d) <= count->total)
@@ -93,9 +98,8 @@ static void set_phase(struct frontend *f, enum drain_phase phase)
 	}
 }
 
-/* End up to `max` listening streams properly, and return whether none is left. Clients report a
- * broken connection as an error. */
-static bool end_listening_streams(struct frontend *f, size_t max)
+/* End up to `max` listening streams properly. Clients report a broken connection as an error. */
+static void end_listening_streams(struct frontend *f, size_t max)
 {
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
 		QUEUE_EACH (struct frontend_client, c, &f->clients[i], link) {
@@ -104,31 +108,50 @@ static bool end_listening_streams(struct frontend *f, size_t max)
 			if (!c->listening)
 				continue;
 			if (max-- == 0)
-				return false;
+				return;
 			frontend_abandon_response(f, connection);
 			frontend_end_stream(f, connection);
 		}
 	}
-	return true;
 }
 
-/* Thousands of clients should not arrive at the other nodes at once. The number of batches is fixed
- * at the first one, because clients without a load balancer come back to this node. */
-static size_t next_stream_batch(struct frontend_drain *d, const struct request_count *count)
+static int64_t pacing_ticks_left(const struct frontend_drain *d, const struct request_count *count)
 {
-	const bool is_urgent = d->status.deadline_us - count->now_us < STREAM_DEADLINE_MARGIN_US;
+	return (d->status.deadline_us - PACING_MARGIN_US - count->now_us) / TICK_US;
+}
 
-	if (d->stream_batches == 0)
-		d->stream_batches = 1 + count->listening / STREAM_BATCH;
-	d->stream_batches--;
-	return is_urgent || d->stream_batches == 0 ? SIZE_MAX : STREAM_BATCH;
+/* Thousands of streams and instances should not arrive at the other nodes at once. */
+static bool needs_pacing(const struct frontend *f, const struct request_count *count)
+{
+	const struct frontend_drain *d = &f->drain;
+	uint64_t peer;
+
+	if (pacing_ticks_left(d, count) <= 0 || frontend_peer_list(f, &peer, 1) == 0)
+		return false;
+	return d->streams_left > STREAM_BATCH || d->status.has_deferred_moves;
+}
+
+static void end_stream_batch(struct frontend *f, const struct request_count *count)
+{
+	struct frontend_drain *d = &f->drain;
+	const size_t needed = d->streams_left / (size_t)pacing_ticks_left(d, count);
+	const size_t batch = MIN(d->streams_left, MAX(needed, STREAM_BATCH));
+
+	end_listening_streams(f, batch);
+	d->streams_left -= batch;
 }
 
 static void close_when_idle(struct frontend *f, const struct request_count *count)
 {
 	struct frontend_drain *d = &f->drain;
+	const bool has_work = count->total > 0 || awaited_calls(d) > 0;
 
-	if (count->total > 0 || awaited_calls(d) > 0 || http_server_queue_delay_us(f->http) > 0) {
+	d->streams_left = MIN(d->streams_left, count->listening);
+	d->status.is_pacing = needs_pacing(f, count);
+	/* The stream of an HTTP+SSE client also carries the results of its calls. */
+	if (d->status.is_pacing && !has_work)
+		end_stream_batch(f, count);
+	if (has_work || d->status.is_pacing || http_server_queue_delay_us(f->http) > 0) {
 		d->busy_us = count->now_us;
 		if (must_stop_accepting(d, count)) {
 			http_server_stop_accepting(f->http);
@@ -140,8 +163,7 @@ static void close_when_idle(struct frontend *f, const struct request_count *coun
 	if (count->now_us - d->busy_us < SETTLE_US &&
 	    http_server_expects_request(f->http, count->now_us - SETTLE_US))
 		return;
-	if (!end_listening_streams(f, next_stream_batch(d, count)))
-		return;
+	end_listening_streams(f, SIZE_MAX);
 	http_server_disconnect_all(f->http);
 	set_phase(f, DRAIN_CLOSED);
 }
@@ -150,7 +172,7 @@ static bool status_equals(const struct drain_status *a, const struct drain_statu
 {
 	return a->phase == b->phase && a->deadline_us == b->deadline_us &&
 	       a->requests == b->requests && a->calls == b->calls && a->instances == b->instances &&
-	       a->overdue_calls == b->overdue_calls;
+	       a->overdue_calls == b->overdue_calls && a->is_pacing == b->is_pacing;
 }
 
 void drain_tick(struct frontend *f)
@@ -164,6 +186,7 @@ void drain_tick(struct frontend *f)
 	http_server_each_long_running(f->http, count_request, &count);
 	d->status.requests = count.total;
 	d->status.calls = d->status.instances = 0;
+	d->status.has_deferred_moves = false;
 	d->status.overdue_calls = d->status.overdue_requests = 0;
 	for (size_t i = 0; i < f->n_services; i++) {
 		const struct frontend_service *service = &f->config.services[i];
@@ -196,7 +219,11 @@ void drain_on_request(struct frontend_request *request)
 		d->since_us = d->busy_us = frontend_now_us(f);
 	if (wanted.phase != d->status.phase || wanted.deadline_us != d->status.deadline_us) {
 		d->status.deadline_us = wanted.deadline_us;
+		d->streams_left = SIZE_MAX;
+		d->status.is_pacing = false;
 		set_phase(f, wanted.phase);
 	}
-	drain_tick(f);
+	/* The node repeats its request many times per tick, which must not speed up the batches. */
+	if (!d->status.is_pacing)
+		drain_tick(f);
 }

@@ -41,6 +41,8 @@ struct drain_status {
 	 * requests, those that wait for them. They do not delay DRAIN_CLOSED. */
 	uint64_t overdue_calls;
 	uint64_t overdue_requests;
+	bool has_deferred_moves; /* idle instances wait for their turn */
+	bool is_pacing;          /* the stop waits for further batches of streams or instances */
 };
 
 /* Request phase DRAIN_OFF, DRAIN_ACTIVE or DRAIN_STOPPING. deadline_us is the monotonic time at

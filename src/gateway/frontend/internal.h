@@ -67,7 +67,9 @@ struct frontend_drain {
 	struct drain_status reported; /* the status last sent to the node */
 	int64_t since_us;             /* start of the current drain */
 	int64_t busy_us;              /* when work was last seen, or since_us */
-	unsigned stream_batches;      /* of listening streams that remain, or 0 before the first */
+	/* Listening streams that have yet to be ended in batches. It never grows during a stop,
+	 * because clients without a load balancer come back to this node. */
+	size_t streams_left;
 };
 
 /* State of the HTTP thread and of its message channel to the replica's event loop. */
