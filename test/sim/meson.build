@@ -16,7 +16,7 @@ foreach name : [
   'retries-across-splits', 'revocations', 'slow-relay', 'snapshot-configuration', 'snapshot-lost',
   'spare-left', 'standby-leads', 'stop-across-healing', 'successor-abstains', 'table-clocks',
   'lost-segments', 'rollback-in-outage', 'rollback-erases-vote', 'seeds-replaced',
-  'keyed-begin-in-doubt', 'stall-in-flood', 'stalled-owner',
+  'keyed-begin-in-doubt', 'stall-in-flood', 'stalled-owner', 'stalled-owner-begin',
   'removed-during-input', 'subscriptions-backoff', 'subscriptions-reset', 'transfer-to-syncing',
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'policy-hook',
   'upstreams-flap',

@@ -86,7 +86,7 @@ static void wait_for_executor(struct gateway_call *call, int64_t elapsed_us)
 		call->waits.executor_us += elapsed_us;
 	if (call->waits.executor_us >= executor_grace_us(call)) {
 		gateway_call_claim(call, call->journal.owner, call->journal.claims, true);
-		gateway_call_shorten_commit_wait(call, call->waits.executor_us);
+		gateway_call_shorten_claim_wait(call);
 	} else if (call->forward.relay == 0) {
 		call->forward.target = 0;
 	}

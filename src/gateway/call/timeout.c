@@ -1,5 +1,7 @@
 #include "gateway/call/timeout.h"
 
+#include <sys/param.h>
+
 #include "gateway/call/journal.h"
 #include "gateway/call/journal_cache.h"
 #include "gateway/catalog/resolve.h"
@@ -9,6 +11,7 @@
 enum {
 	GRACE_MIN_US = 5000000, /* outlasts an election */
 	STALL_MAX_US = 10000000,
+	CLAIM_WAIT_MIN_US = 500000,
 	SLOT_WAIT_MIN_MS = 60000,
 };
 
@@ -102,12 +105,18 @@ bool gateway_call_commit_is_overdue(const struct gateway_call *call)
  * starts a new attempt, which has its own deadline. */
 void gateway_call_count_owner_stall(struct gateway_call *call, int64_t stalled_us)
 {
+	const int64_t age_us = frontend_now_us(call->gateway->frontend) - call->received_us;
 	struct call_waits *waits = &call->waits;
 
 	if (call->state == CALL_FOLLOWING && waits->executor_us < stalled_us)
 		waits->executor_us = stalled_us;
-	if (call->state == CALL_FORWARDED && !call->retryable && waits->owner_us < stalled_us)
-		waits->owner_us = stalled_us;
+	if (call->state != CALL_FORWARDED || call->retryable || stalled_us == 0)
+		return;
+	/* An owner that cannot create the journal drops the call, so its total covers only the
+	 * latest attempt. Such a call has been waiting since it arrived. */
+	if (call->replication == CALL_LOCAL)
+		stalled_us = MAX(stalled_us, age_us);
+	waits->owner_us = MAX(waits->owner_us, stalled_us);
 }
 
 void gateway_call_shorten_commit_wait(struct gateway_call *call, int64_t waited_us)
@@ -116,6 +125,20 @@ void gateway_call_shorten_commit_wait(struct gateway_call *call, int64_t waited_
 
 	if (call->state == CALL_BEGINNING || call->state == CALL_CLAIMING)
 		call->waits.commit_us = waited_us < max_us ? waited_us : max_us;
+}
+
+/* The call may have run until its deadline, so the wait for its owner and the wait for the claim
+ * share one grace period. */
+void gateway_call_shorten_claim_wait(struct gateway_call *call)
+{
+	struct call_waits *waits = &call->waits;
+	const int64_t grace_left_us = gateway_call_grace_us(call) - waits->executor_us;
+	const int64_t wait_us = MAX(grace_left_us, CLAIM_WAIT_MIN_US);
+
+	if (call->state != CALL_CLAIMING)
+		return;
+	gateway_call_shorten_commit_wait(call, waits->executor_us);
+	waits->commit_us = MAX(waits->commit_us, gateway_call_stall_limit_us(call) - wait_us);
 }
 
 /* Without this, a rolling restart could use up all attempts of a call that is only waiting for its

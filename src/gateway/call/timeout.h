@@ -27,6 +27,10 @@ void gateway_call_count_owner_stall(struct gateway_call *call, int64_t stalled_u
  * BEGIN or CLAIM that it has just submitted, if any. At least half of the stall limit remains. */
 void gateway_call_shorten_commit_wait(struct gateway_call *call, int64_t waited_us);
 
+/* This node has just claimed a call that its owner declines to relay. Shorten the wait for the
+ * claim's commit to the rest of the grace period, but leave time for a healthy quorum to commit. */
+void gateway_call_shorten_claim_wait(struct gateway_call *call);
+
 /* Return whether the last attempt of a read-only call must not be started yet, because its client
  * is still being asked for input. */
 bool gateway_call_defers_last_attempt(const struct gateway_call *call);
