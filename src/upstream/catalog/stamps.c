@@ -41,7 +41,7 @@ void list_stamps_advance(json_t *stamps, const json_t *known, json_t *update, in
 	                   json_object_get(update, "modern"), wall_ms);
 }
 
-/* Returns true if it has removed a member of update that differs from the known one. */
+/* Returns true if it has removed a member of update that is older than the known one. */
 static bool filter_generation(json_t *stamps, const json_t *known, json_t *update,
                               const json_t *update_stamps)
 {
@@ -59,7 +59,7 @@ static bool filter_generation(json_t *stamps, const json_t *known, json_t *updat
 			continue;
 		if (update_stamps == NULL || own == NULL || stamp >= json_get_int(stamps, key)) {
 			(void)json_object_set_new(stamps, key, json_integer(MIN(stamp, STAMP_MAX)));
-		} else if (json_equal(own, value) != 1) {
+		} else {
 			is_stale = true;
 			(void)json_object_del(update, key);
 		}

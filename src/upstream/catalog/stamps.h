@@ -23,7 +23,8 @@
 void list_stamps_advance(json_t *stamps, const json_t *known, json_t *update, int64_t wall_ms);
 
 /* Return a new update with the members of a publication that are not older than the known lists,
- * and take over their stamps. *ret_is_stale is whether an older member differs from the known one.
+ * and take over their stamps. *ret_is_stale is whether any member is older. That includes one with
+ * the known content, because a node of 0.7.0 would publish its next change with the older stamp.
  * All arguments are borrowed, and known may be NULL. */
 json_t *list_stamps_filter(json_t *stamps, const json_t *known, json_t *publication,
                            bool *ret_is_stale);

@@ -179,6 +179,23 @@ TEST(node_without_stamps_changes_a_list)
 	assert_true(upstream_sync_lists(a.up, publication));
 }
 
+/* Such a node passes on the stamps of the latest publication. */
+TEST(node_without_stamps_changes_a_list_that_two_nodes_fetched)
+{
+	json_auto_t *latest = NULL;
+
+	b.wall_ms = 2000;
+	fetch(&b, "n", false);
+	fetch(&a, "n", false);
+	deliver(&a, &b);
+	assert_non_null(b.publication);
+	latest = json_deep_copy(b.publication);
+	deliver(&b, &a);
+	assert_null(a.publication);
+	(void)json_object_set_new(latest, "tools", tools_of("o"));
+	assert_true(upstream_sync_lists(b.up, latest));
+}
+
 TEST(newer_placeholder_yields_to_real_tools)
 {
 	json_auto_t *placeholder = json_pack("{s:[o]}", "tools", upstream_connect_tool_new(b.up));
@@ -209,6 +226,8 @@ int main(void)
 	    cmocka_unit_test_setup_teardown(restarted_node_changes_a_list_that_it_has_not_received,
 	                                    setup, teardown),
 	    cmocka_unit_test_setup_teardown(node_without_stamps_changes_a_list, setup, teardown),
+	    cmocka_unit_test_setup_teardown(
+	        node_without_stamps_changes_a_list_that_two_nodes_fetched, setup, teardown),
 	    cmocka_unit_test_setup_teardown(newer_placeholder_yields_to_real_tools, setup,
 	                                    teardown),
 	    cmocka_unit_test_setup_teardown(same_tools_in_any_order_are_no_change, setup, teardown),
