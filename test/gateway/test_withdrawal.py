@@ -183,21 +183,27 @@ def test_lists_after_list_changed():
             assert all(f"{name}_remember" in tools(user) for user in users)
 
 
+def first_event_id(user):
+    """Return the ID of a new stream's priming event, or else that of its initial notifications.
+
+    A client that reconnects without an ID can be notified even if nothing has changed.
+    """
+    with user.send("GET") as stream:
+        return next(line for line in stream if line.startswith(b"id:"))[3:].strip().decode()
+
+
 def test_revision_while_disconnected():
     """a client whose stream was down during a change is notified when it reconnects, at any node"""
     with cluster(words=python("good", state="shared")) as lab, lab.on_bridge():
         serve(lab)
         wait_for_tool(lab.nodes, "words_remember")
         first, second, _ = lab.nodes
-        primed, older = client(first).initialize("2025-11-25"), client(first).initialize(
-            "2025-03-26"
-        )
-        with primed.send("GET") as stream:
-            last = next(line for line in stream if line.startswith(b"id:"))[3:].strip().decode()
+        users = [client(first).initialize(version) for version in ("2025-11-25", "2025-03-26")]
+        last_ids = [first_event_id(user) for user in users]
         apply(second, rules={"rules": []})
-        for user, headers in (primed, {"Last-Event-ID": last}), (older, {}):
+        for user, last_id in zip(users, last_ids):
             user.node = second
-            stream = user.send("GET", headers=headers)
+            stream = user.send("GET", headers={"Last-Event-ID": last_id})
             assert any(b"tools/list_changed" in line for line in itertools.islice(stream, 10))
 
 
