@@ -99,8 +99,8 @@ struct revision_changes {
 	struct queue changes;
 	struct queue checks; /* for other coordinators */
 	json_int_t last_id;
-	/* While it has a preview, a worker has it, for the change in PHASE_REVIEW or for one that
-	 * has ended since. */
+	/* In use by a worker while review.preview is set. It belongs to the change in PHASE_REVIEW,
+	 * or to a change that has ended since. */
 	struct review review;
 };
 
@@ -726,7 +726,7 @@ static void start_review(struct change *change)
 {
 	const struct revision_change *request = &change->request;
 	struct review *review = &change->gw->revision_changes->review;
-	/* Files that are being adopted are in force already. */
+	/* Files that are being adopted are already in effect. */
 	const bool may_be_ineffective = request->force || request->rollback || request->from_file;
 
 	if (review->preview != NULL || !check_spelling(change))

@@ -91,7 +91,8 @@ void revision_change_cancel(struct gateway *gw, const void *arg);
 
 /* Set gw->revision_changes. Returns ST_OK or ST_NOMEM. */
 CHECKED enum status revision_changes_open(struct gateway *gw);
-/* Free that state, after the HTTP thread and the node's workers have ended. Accepts NULL. */
+/* Free gw->revision_changes, after the HTTP thread and the node's workers have ended.
+ * Accepts NULL. */
 void revision_changes_free(struct revision_changes *changes);
 /* Continue the change whose review has ended (review.h). There is no payload, and an empty reply.
  */

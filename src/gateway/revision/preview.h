@@ -25,9 +25,10 @@ void revision_preview_free(struct revision_preview *preview);
 /* Make the comparisons on another thread end early, with results that must be discarded. */
 void revision_preview_cancel(struct revision_preview *preview);
 
-/* Append lines to ret that compare the two: the servers that are added, removed and restarted, the
- * changes of access (access_diff.h), the rules that match nothing or do not fit their tools, and
- * the stored tokens and connections that would stop working. Can take seconds. Any thread. */
+/* Append lines to ret that compare the current and the proposed configuration: the servers that are
+ * added, removed and restarted, the changes of access (access_diff.h), the rules that match nothing
+ * or do not fit their tools, and the stored tokens and connections that would stop working.
+ * Can take seconds. Any thread. */
 void revision_preview_describe(const struct revision_preview *preview, struct buf *ret);
 
 /* Append the warnings of `erlmcp validate` about a borrowed servers document, which may be NULL. */

@@ -11,7 +11,7 @@
 
 struct revision_preview;
 
-/* The input of those checks, which it owns, and their results. */
+/* The input and the results of a change's checks. The review owns both. */
 struct review {
 	struct revision_preview *preview; /* from revision_preview_new() */
 	json_t *lockout_input;            /* from lockout_collect() */
@@ -30,7 +30,7 @@ struct review {
 void review_run(struct review *review);
 
 /* Release the input and the results, and zero the review. Call it on the HTTP thread, or after that
- * has ended. */
+ * thread has ended. */
 void review_close(struct review *review);
 
 #endif

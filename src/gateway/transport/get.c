@@ -107,7 +107,7 @@ static void open_session_stream(struct response *response, struct ipc_session st
 		response_send_event(response, &position,
 		                    SSE_RETRY_MS + listeners_reconnect_jitter_ms(response->gateway),
 		                    (struct bytes_view){NULL, 0});
-	listeners_announce(response->gateway);
+	listeners_send_pending(response->gateway);
 	listener->follow.on_reply = on_stream_events;
 	listener->follow.on_gap = on_stream_gap;
 	frontend_read_events(response->gateway->frontend, &listener->follow, &listener->cursor);

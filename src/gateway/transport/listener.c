@@ -22,7 +22,7 @@ enum {
 	RESTORE_RETRY_US = 1000000,
 	TRIM_BYTES_MIN = 64 << 10, /* less is not worth a write */
 	/* A client responds to a notification by fetching its lists, which can be megabytes. */
-	ANNOUNCEMENTS_PER_TICK = 3,
+	NOTIFICATIONS_PER_TICK = 3,
 	REVIEWS_PER_TICK = 100,
 	RECONNECTS_PER_STEP = 50,
 	RECONNECT_STEP_MS = 100,
@@ -34,9 +34,9 @@ struct listeners {
 	bool unflushed; /* a listener has yet to read or restore its subscriptions */
 	int64_t scanned_us;
 	size_t count;
-	struct queue unreviewed;
-	struct queue unannounced;
-	unsigned announcements_left; /* until the next tick */
+	struct queue review_queue;
+	struct queue notification_queue;
+	unsigned notifications_left; /* until the next tick */
 };
 
 /* id may be NULL. Takes ownership of params, which may also be NULL. */
@@ -310,7 +310,7 @@ struct sse_event_id change_listener_event_id(const struct change_listener *liste
 {
 	struct sse_event_id id = {.number = listener->cursor.after, .progress = -1};
 
-	if (listener->unannounced == 0)
+	if (listener->pending_lists == 0)
 		id.progress = list_version_encode(listener->version);
 	return id;
 }
@@ -351,39 +351,40 @@ static void send_list_changes(struct change_listener *listener, unsigned changed
 	}
 }
 
-/* A listener keeps its place in the queue, so that frequent changes starve nobody. */
-static void announce_later(struct change_listener *listener, unsigned changed)
+/* A listener keeps its place in the queue, so that frequent changes starve no client. */
+static void queue_notification(struct change_listener *listener, unsigned changed)
 {
-	if (listener->unannounced == 0) {
-		queue_remove(&listener->turn_link);
-		queue_push(&listener->gateway->listeners->unannounced, &listener->turn_link);
+	if (listener->pending_lists == 0) {
+		queue_remove(&listener->pending_link);
+		queue_push(&listener->gateway->listeners->notification_queue,
+		           &listener->pending_link);
 	}
-	listener->unannounced |= listener->needs_review ? ALL_LISTS : changed;
+	listener->pending_lists |= listener->needs_review ? ALL_LISTS : changed;
 	listener->needs_review = false;
 }
 
 void change_listener_invalidate_lists(struct change_listener *listener)
 {
-	announce_later(listener, ALL_LISTS);
+	queue_notification(listener, ALL_LISTS);
 }
 
-void listeners_announce(struct gateway *gw)
+void listeners_send_pending(struct gateway *gw)
 {
 	struct listeners *listeners = gw->listeners;
 
 	/* A digest must not cover new rules before the listener has been compared with them. */
 	if (access_has_unreported_change(gw))
 		return;
-	for (; listeners->announcements_left > 0; listeners->announcements_left--) {
-		struct change_listener *listener =
-		    QUEUE_FIRST(struct change_listener, &listeners->unannounced, turn_link);
+	for (; listeners->notifications_left > 0; listeners->notifications_left--) {
+		struct change_listener *listener = QUEUE_FIRST(
+		    struct change_listener, &listeners->notification_queue, pending_link);
 		unsigned changed;
 
 		if (listener == NULL)
 			return;
-		changed = listener->unannounced;
-		queue_remove(&listener->turn_link);
-		listener->unannounced = 0;
+		changed = listener->pending_lists;
+		queue_remove(&listener->pending_link);
+		listener->pending_lists = 0;
 		listener->version.digest = current_digest(listener);
 		send_list_changes(listener, changed);
 	}
@@ -393,12 +394,12 @@ void listeners_review_lists(struct gateway *gw)
 {
 	QUEUE_EACH (struct change_listener, listener, &gw->listeners->all, link) {
 		/* If these rules undo the previous ones, the client may have listed in between. */
-		if (listener->needs_review || listener->unannounced != 0) {
-			announce_later(listener, ALL_LISTS);
+		if (listener->needs_review || listener->pending_lists != 0) {
+			queue_notification(listener, ALL_LISTS);
 			continue;
 		}
 		listener->needs_review = true;
-		queue_push(&gw->listeners->unreviewed, &listener->turn_link);
+		queue_push(&gw->listeners->review_queue, &listener->pending_link);
 	}
 }
 
@@ -406,19 +407,19 @@ static void review_next_listeners(struct listeners *listeners)
 {
 	for (unsigned i = 0; i < REVIEWS_PER_TICK; i++) {
 		struct change_listener *listener =
-		    QUEUE_FIRST(struct change_listener, &listeners->unreviewed, turn_link);
+		    QUEUE_FIRST(struct change_listener, &listeners->review_queue, pending_link);
 
 		if (listener == NULL)
 			return;
-		queue_remove(&listener->turn_link);
+		queue_remove(&listener->pending_link);
 		listener->needs_review = false;
 		if (current_digest(listener) != listener->version.digest)
-			announce_later(listener, ALL_LISTS);
+			queue_notification(listener, ALL_LISTS);
 	}
 }
 
-/* A node knows nothing of the changes before its start. With an old position, every client that
- * moves to it during a rolling restart would be told to fetch its lists. */
+/* A node has no record of the changes before its start. With an old position, every client that
+ * moves to it during a rolling restart would be notified and fetch its lists. */
 static void advance_position(struct change_listener *listener)
 {
 	const uint64_t position = catalog_changes_position(listener->gateway);
@@ -541,12 +542,11 @@ static void notify_client(struct change_listener *listener, const json_t *change
 		collect_changed_uri(listener, json_opt_str(change, "upstream"), uri);
 	if (list_bit(list) == 0)
 		return;
-	/* A client's own lists usually change because of its own call, so it is waiting for them.
-	 */
+	/* Skip the queue: the client's own call usually caused this change, so it is waiting. */
 	if (has_one_recipient(change))
 		send_list_changes(listener, list_bit(list));
 	else
-		announce_later(listener, list_bit(list));
+		queue_notification(listener, list_bit(list));
 }
 
 /* A session's stream is found by its ID, so that its changes cost other listeners nothing. */
@@ -575,8 +575,8 @@ enum status listeners_new(struct gateway *gw)
 	if (gw->listeners == NULL)
 		return ST_NOMEM;
 	queue_init(&gw->listeners->all);
-	queue_init(&gw->listeners->unreviewed);
-	queue_init(&gw->listeners->unannounced);
+	queue_init(&gw->listeners->review_queue);
+	queue_init(&gw->listeners->notification_queue);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
 		queue_init(&gw->listeners->by_session[i]);
 	return ST_OK;
@@ -634,8 +634,8 @@ void listeners_tick(struct gateway *gw)
 	const bool is_busy = frontend_is_busy(gw->frontend);
 
 	review_next_listeners(gw->listeners);
-	gw->listeners->announcements_left = is_busy ? 1 : ANNOUNCEMENTS_PER_TICK;
-	listeners_announce(gw);
+	gw->listeners->notifications_left = is_busy ? 1 : NOTIFICATIONS_PER_TICK;
+	listeners_send_pending(gw);
 	if (gw->listeners->unflushed)
 		flush_listeners(gw);
 	if (now_us - gw->listeners->scanned_us >= REFRESH_SCAN_US)
@@ -648,7 +648,7 @@ static void free_listener(struct cleanup *cleanup)
 
 	queue_remove(&listener->link);
 	queue_remove(&listener->session_link);
-	queue_remove(&listener->turn_link);
+	queue_remove(&listener->pending_link);
 	listener->gateway->listeners->count--;
 	frontend_cancel_request(listener->gateway->frontend, &listener->follow);
 	frontend_cancel_request(listener->gateway->frontend, &listener->session_read);
@@ -692,7 +692,7 @@ struct change_listener *change_listener_open(struct response *response, json_t *
 	queue_push(&response->gateway->listeners->all, &listener->link);
 	response->gateway->listeners->count++;
 	queue_init(&listener->session_link);
-	queue_init(&listener->turn_link);
+	queue_init(&listener->pending_link);
 	response_start_sse(response);
 	if (filter == NULL)
 		queue_push(session_bucket(response->gateway, &listener->cursor.session),

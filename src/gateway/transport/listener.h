@@ -41,10 +41,11 @@ struct change_listener {
 	bool restoring;              /* session_read is for that purpose */
 
 	struct list_version version; /* of the lists, as of the client's last notification */
-	unsigned
-	    unannounced;   /* a bit for each changed list that the client has yet to be told of */
-	bool needs_review; /* the rules have changed, possibly not for this client */
-	struct queue turn_link; /* in the queue for either, of which at most one is set */
+	unsigned pending_lists;      /* a bit for each list with a queued notification */
+	bool needs_review;           /* the rules have changed, possibly not for this client */
+	/* In the notification queue if pending_lists is set, or in the review queue if needs_review
+	 * is. They are never both set. */
+	struct queue pending_link;
 };
 
 /* Set gw->listeners, which must be passed to free() after the loop has stopped. Returns ST_OK or
@@ -58,7 +59,7 @@ extern const struct change_observer listeners_observer;
  */
 void listeners_review_lists(struct gateway *gw);
 
-/* Announce changed lists to the next few clients, renew the sessions of listeners, and retry failed
+/* Notify the next few clients of changed lists, renew the sessions of listeners, and retry failed
  * reads. Called on every tick. */
 void listeners_tick(struct gateway *gw);
 
@@ -85,7 +86,7 @@ bool change_listener_is_current(const struct change_listener *listener,
 void change_listener_invalidate_lists(struct change_listener *listener);
 
 /* Send as many queued notifications as the current tick still allows. */
-void listeners_announce(struct gateway *gw);
+void listeners_send_pending(struct gateway *gw);
 
 /* Return the ID for an event at the cursor of a session's stream. */
 struct sse_event_id change_listener_event_id(const struct change_listener *listener);

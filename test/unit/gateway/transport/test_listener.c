@@ -1,4 +1,4 @@
-/* How many clients a node tells in each tick that their lists have changed, and which ones. */
+/* How many clients a node notifies in each tick that their lists have changed, and which ones. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -20,9 +20,9 @@ static struct client {
 	struct mcp_request request;
 	struct response response;
 	struct change_listener *listener;
-	unsigned told;
+	unsigned notified;
 } clients[CLIENTS];
-static unsigned told; /* in this tick */
+static unsigned notified; /* during the latest call of tick() */
 static bool is_busy;
 
 /* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
@@ -80,8 +80,8 @@ void __wrap_response_send_event(struct response *response, const struct sse_even
 	(void)retry_ms;
 	if (memmem(data.at, data.len, "/tools/", strlen("/tools/")) == NULL)
 		return;
-	CONTAINER_OF(response, struct client, response)->told++;
-	told++;
+	CONTAINER_OF(response, struct client, response)->notified++;
+	notified++;
 }
 
 /* Grant one tool to the team and one to the others. */
@@ -96,13 +96,13 @@ static void apply(const char *for_team, const char *for_others)
 	listeners_review_lists(&gateway);
 }
 
-/* Return the number of clients that were told in n ticks. */
+/* Return the number of clients that were notified in n ticks. */
 static unsigned tick(unsigned n)
 {
-	told = 0;
+	notified = 0;
 	while (n-- > 0)
 		listeners_tick(&gateway);
-	return told;
+	return notified;
 }
 
 static int setup(void **state)
@@ -141,12 +141,12 @@ static int teardown(void **state)
 
 /* --- Tests ----------------------------------------------------------------------------------- */
 
-TEST(only_clients_with_other_grants_are_told)
+TEST(only_clients_with_changed_grants_are_notified)
 {
 	apply("b", "a");
 	assert_int_equal(tick(CLIENTS), TEAM);
 	for (size_t i = CLIENTS - TEAM; i < CLIENTS; i++)
-		assert_int_equal(clients[i].told, 1);
+		assert_int_equal(clients[i].notified, 1);
 }
 
 TEST(change_for_everyone_is_spread_over_ticks)
@@ -157,14 +157,14 @@ TEST(change_for_everyone_is_spread_over_ticks)
 	assert_int_equal(tick(CLIENTS), 0);
 }
 
-TEST(busy_node_tells_fewer_clients)
+TEST(busy_node_notifies_fewer_clients)
 {
 	is_busy = true;
 	apply("b", "b");
 	assert_int_equal(tick(10), 10);
 }
 
-TEST(frequent_changes_starve_nobody)
+TEST(frequent_changes_starve_no_client)
 {
 	json_auto_t *change = json_pack("{s:s}", "list", "tools");
 
@@ -173,18 +173,18 @@ TEST(frequent_changes_starve_nobody)
 		assert_int_equal(tick(1), PER_TICK);
 	}
 	for (size_t i = 0; i < CLIENTS; i++)
-		assert_int_equal(clients[i].told, 1);
+		assert_int_equal(clients[i].notified, 1);
 }
 
-TEST(change_that_is_undone_is_still_announced)
+TEST(reverted_change_still_notifies_clients)
 {
 	apply("b", "a");
 	apply("a", "a");
 	(void)tick(CLIENTS);
-	assert_int_equal(clients[CLIENTS - 1].told, 1);
+	assert_int_equal(clients[CLIENTS - 1].notified, 1);
 }
 
-TEST(event_id_has_no_version_until_the_client_is_told)
+TEST(event_id_has_no_version_until_the_client_is_notified)
 {
 	struct change_listener *listener = clients[0].listener;
 
@@ -203,7 +203,7 @@ TEST(reconnections_are_spread)
 	assert_in_range(immediate, 25, 75);
 }
 
-TEST(version_survives_an_event_id)
+TEST(version_round_trips_through_an_event_id)
 {
 	const struct list_version sent = {UINT32_MAX, (UINT64_C(1) << 40) - 1};
 	struct sse_event_id id = {.progress = list_version_encode(sent)};
@@ -223,18 +223,18 @@ TEST(version_survives_an_event_id)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_setup_teardown(only_clients_with_other_grants_are_told, setup,
+	    cmocka_unit_test_setup_teardown(only_clients_with_changed_grants_are_notified, setup,
 	                                    teardown),
 	    cmocka_unit_test_setup_teardown(change_for_everyone_is_spread_over_ticks, setup,
 	                                    teardown),
-	    cmocka_unit_test_setup_teardown(busy_node_tells_fewer_clients, setup, teardown),
-	    cmocka_unit_test_setup_teardown(frequent_changes_starve_nobody, setup, teardown),
-	    cmocka_unit_test_setup_teardown(change_that_is_undone_is_still_announced, setup,
+	    cmocka_unit_test_setup_teardown(busy_node_notifies_fewer_clients, setup, teardown),
+	    cmocka_unit_test_setup_teardown(frequent_changes_starve_no_client, setup, teardown),
+	    cmocka_unit_test_setup_teardown(reverted_change_still_notifies_clients, setup,
 	                                    teardown),
-	    cmocka_unit_test_setup_teardown(event_id_has_no_version_until_the_client_is_told, setup,
-	                                    teardown),
+	    cmocka_unit_test_setup_teardown(event_id_has_no_version_until_the_client_is_notified,
+	                                    setup, teardown),
 	    cmocka_unit_test_setup_teardown(reconnections_are_spread, setup, teardown),
-	    cmocka_unit_test(version_survives_an_event_id),
+	    cmocka_unit_test(version_round_trips_through_an_event_id),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
