@@ -28,6 +28,10 @@ enum { AT_MOST_ONCE_IDLE_MAX_S = 3 };
 
 enum { TRANSFER_BUCKETS = 251 }; /* a prime, because pointers are aligned */
 
+/* Hundreds of handshakes and lists can become ready together. Without a limit, they would keep the
+ * loop from its health probes until a load balancer removes the node. */
+enum { TIME_SLICE_NS = 5000000 };
+
 struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
@@ -40,6 +44,10 @@ struct http_client {
 	struct uv_loop_s *loop;
 	CURLM *multi;
 	uv_timer_t timer; /* drives libcurl's timeouts */
+	uv_idle_t idle;   /* starts the next time slice */
+	unsigned open_handles;
+	struct queue ready; /* sockets that wait for a time slice, oldest first */
+	uint64_t spent_ns;  /* of the current one */
 	struct queue transfers;
 	struct queue pending; /* transfers with callbacks to run */
 	size_t decoded;       /* bytes decompressed since callbacks last ran */
@@ -98,6 +106,8 @@ struct socket_watcher {
 	uv_poll_t poll;
 	struct http_client *client;
 	curl_socket_t fd;
+	struct queue ready_link; /* in client->ready, or unlinked */
+	int events;              /* CURL_CSELECT_* */
 };
 
 /* --- Response delivery ----------------------------------------------------------------------- */
@@ -447,17 +457,47 @@ static int on_upload_seek(void *arg, curl_off_t offset, int origin)
 
 /* --- libcurl sockets and timer --------------------------------------------------------------- */
 
+static void on_idle(uv_idle_t *idle);
+
+static void serve_ready_sockets(struct http_client *c)
+{
+	struct socket_watcher *s;
+
+	while ((s = QUEUE_FIRST(struct socket_watcher, &c->ready, ready_link)) != NULL) {
+		const uint64_t start_ns = uv_hrtime();
+		int running;
+
+		if (c->spent_ns >= TIME_SLICE_NS) {
+			(void)uv_idle_start(&c->idle, on_idle);
+			return;
+		}
+		queue_remove(&s->ready_link);
+		(void)curl_multi_socket_action(c->multi, s->fd, s->events, &running);
+		run_pending_callbacks(c);
+		c->spent_ns += uv_hrtime() - start_ns;
+	}
+}
+
+static void on_idle(uv_idle_t *idle)
+{
+	struct http_client *c = idle->data;
+
+	(void)uv_idle_stop(idle);
+	c->spent_ns = 0;
+	serve_ready_sockets(c);
+}
+
 static void on_socket_ready(uv_poll_t *poll, int status, int events)
 {
 	struct socket_watcher *s = CONTAINER_OF(poll, struct socket_watcher, poll);
 	struct http_client *c = s->client;
 	const int readable = (events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0;
 	const int writable = (events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0;
-	const int flags = status < 0 ? CURL_CSELECT_ERR : readable | writable;
-	int running;
 
-	(void)curl_multi_socket_action(c->multi, s->fd, flags, &running);
-	run_pending_callbacks(c);
+	s->events = status < 0 ? CURL_CSELECT_ERR : readable | writable;
+	if (queue_empty(&s->ready_link))
+		queue_push(&c->ready, &s->ready_link);
+	serve_ready_sockets(c);
 }
 
 static void on_socket_closed(uv_handle_t *handle)
@@ -474,8 +514,10 @@ static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, v
 
 	(void)easy;
 	if (what == CURL_POLL_REMOVE) {
-		if (s != NULL)
+		if (s != NULL) {
+			queue_remove(&s->ready_link);
 			uv_close((uv_handle_t *)&s->poll, on_socket_closed);
+		}
 		(void)curl_multi_assign(c->multi, fd, NULL);
 		return 0;
 	}
@@ -487,6 +529,7 @@ static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, v
 		}
 		s->client = c;
 		s->fd = fd;
+		queue_init(&s->ready_link);
 		(void)curl_multi_assign(c->multi, fd, s);
 	}
 	return uv_poll_start(&s->poll, events, on_socket_ready) == 0 ? 0 : -1;
@@ -985,12 +1028,15 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 	c->loop = loop;
 	queue_init(&c->transfers);
 	queue_init(&c->pending);
+	queue_init(&c->ready);
 	for (size_t i = 0; i < TRANSFER_BUCKETS; i++) {
 		queue_init(&c->by_id[i]);
 		queue_init(&c->by_arg[i]);
 	}
 	(void)uv_timer_init(loop, &c->timer);
-	c->timer.data = c;
+	(void)uv_idle_init(loop, &c->idle);
+	c->timer.data = c->idle.data = c;
+	c->open_handles = 2;
 	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_socket_update);
 	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
 	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, on_timer_update);
@@ -1006,7 +1052,10 @@ err_client:
 
 static void on_closed(uv_handle_t *handle)
 {
-	client_free(handle->data);
+	struct http_client *c = handle->data;
+
+	if (--c->open_handles == 0)
+		client_free(c);
 }
 
 void http_client_close(struct http_client *c)
@@ -1019,6 +1068,8 @@ void http_client_close(struct http_client *c)
 		transfer_free(front);
 	(void)curl_multi_cleanup(c->multi);
 	curl_global_cleanup();
+	queue_remove(&c->ready);
+	uv_close((uv_handle_t *)&c->idle, on_closed);
 	uv_close((uv_handle_t *)&c->timer, on_closed);
 }
 

@@ -4,6 +4,7 @@
 
 #include <arpa/inet.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -34,6 +35,7 @@ struct fixture {
 	struct http_client *client;
 	char trace[4096]; /* log of client callbacks, truncated to fit */
 	unsigned completed;
+	unsigned completion_us; /* how long each completion blocks the loop */
 };
 
 #define OK_RESPONSE                                                                            \
@@ -74,7 +76,7 @@ static void *serve(void *arg)
 	return NULL;
 }
 
-static void start_server(struct scripted_server *s, const char *const *responses)
+static void start_listening(struct scripted_server *s, const char *const *responses)
 {
 	struct sockaddr_in address = {.sin_family = AF_INET,
 	                              .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -87,6 +89,11 @@ static void start_server(struct scripted_server *s, const char *const *responses
 	assert_int_equal(listen(s->fd, 8), 0);
 	assert_int_equal(getsockname(s->fd, (struct sockaddr *)&address, &len), 0);
 	(void)snprintf(s->url, sizeof s->url, "http://127.0.0.1:%u/", ntohs(address.sin_port));
+}
+
+static void start_server(struct scripted_server *s, const char *const *responses)
+{
+	start_listening(s, responses);
 	for (size_t i = 0; i < CONNECTIONS; i++)
 		assert_int_equal(pthread_create(&s->threads[i], NULL, serve, s), 0);
 }
@@ -134,6 +141,7 @@ static void on_complete(void *arg, uint64_t request_id, const char *failure, boo
 	                               : "never sent");
 	trace_append(s, text, sizeof text);
 	s->completed++;
+	(void)usleep(s->completion_us);
 }
 
 static void fixture_open(struct fixture *s, bool share_connections)
@@ -171,6 +179,45 @@ static void run_until_completed(struct fixture *s, unsigned n)
 {
 	while (s->completed < n)
 		(void)uv_run(&s->loop, UV_RUN_ONCE);
+}
+
+static void run_until_readable(struct fixture *s, int fd)
+{
+	while (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, 1) == 0) {
+		(void)uv_run(&s->loop, UV_RUN_NOWAIT);
+		assert_int_equal(s->completed, 0);
+	}
+}
+
+TEST(costly_responses_share_the_loop)
+{
+	enum { SERVERS = 8 };
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct scripted_server servers[SERVERS];
+	int peers[SERVERS];
+	struct fixture s;
+
+	fixture_open(&s, false);
+	for (unsigned i = 0; i < SERVERS; i++) {
+		start_listening(&servers[i], responses);
+		send_get(&s, i, servers[i].url, false);
+	}
+	for (unsigned i = 0; i < SERVERS; i++) {
+		run_until_readable(&s, servers[i].fd);
+		peers[i] = accept(servers[i].fd, NULL, NULL);
+		run_until_readable(&s, peers[i]);
+		assert_true(read_request(peers[i]));
+	}
+	for (unsigned i = 0; i < SERVERS; i++) {
+		assert_true(send(peers[i], OK_RESPONSE, strlen(OK_RESPONSE), 0) > 0);
+		close(peers[i]);
+		close(servers[i].fd);
+	}
+	s.completion_us = 10000;
+	(void)uv_run(&s.loop, UV_RUN_NOWAIT);
+	assert_in_range(s.completed, 0, SERVERS - 1);
+	run_until_completed(&s, SERVERS);
+	fixture_close(&s);
 }
 
 TEST(response_is_delivered_to_callbacks)
@@ -395,6 +442,7 @@ TEST(invalid_url_is_not_requested)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+	    cmocka_unit_test(costly_responses_share_the_loop),
 	    cmocka_unit_test(response_is_delivered_to_callbacks),
 	    cmocka_unit_test(pooled_connection_has_a_retransmission_limit),
 	    cmocka_unit_test(at_most_once_request_uses_a_new_connection),
