@@ -111,6 +111,7 @@ struct upstream {
 	/* Instances again, longest there first; see instance/schedule.h. */
 	struct queue awake;
 	struct queue dozing;
+	size_t n_dozing;
 	struct queue awaiting_turn;
 	struct queue turn_link; /* in set->awaiting_turn, or unlinked */
 

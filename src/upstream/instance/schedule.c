@@ -6,6 +6,10 @@
 
 enum { AWAKE_TICKS = 10 }; /* outlasts the short timers that an event can start */
 
+/* A late tick finds more dozing instances due. If it took them all, they would be due together from
+ * then on, and make that tick late as well. So it takes at most this many, plus this fraction. */
+enum { DUE_MIN = 4, DUE_DIVISOR = 8 };
+
 /* --- Ticks ------------------------------------------------------------------------------------ */
 
 void schedule_add(struct instance *inst)
@@ -24,12 +28,15 @@ static void stop_awaiting_turn(struct instance *inst)
 
 void schedule_remove(struct instance *inst)
 {
+	if (inst->schedule.state == SCHEDULE_DOZING)
+		inst->upstream->n_dozing--;
 	queue_remove(&inst->schedule.tick_link);
 	stop_awaiting_turn(inst);
 }
 
 static void end_doze(struct instance *inst)
 {
+	inst->upstream->n_dozing--;
 	inst->schedule.state = SCHEDULE_AWAKE;
 	queue_remove(&inst->schedule.tick_link);
 	queue_push(&inst->upstream->awake, &inst->schedule.tick_link);
@@ -47,8 +54,10 @@ void schedule_wake(struct instance *inst)
 
 void schedule_collect_due(struct upstream *up, int64_t now_ms, struct queue *ret_due)
 {
+	size_t left = DUE_MIN + up->n_dozing / DUE_DIVISOR;
+
 	QUEUE_EACH (struct instance, inst, &up->dozing, schedule.tick_link) {
-		if (now_ms - inst->schedule.ticked_ms < DOZE_MS)
+		if (now_ms - inst->schedule.ticked_ms < DOZE_MS || left-- == 0)
 			break;
 		end_doze(inst);
 	}
@@ -74,6 +83,8 @@ void schedule_end_tick(struct instance *inst, int64_t now_ms, bool may_doze)
 
 	if (schedule->awake_ticks > 0)
 		schedule->awake_ticks--;
+	if (dozes)
+		inst->upstream->n_dozing++;
 	schedule->has_turn = false;
 	schedule->ticked_ms = now_ms;
 	schedule->state = dozes ? SCHEDULE_DOZING : SCHEDULE_AWAKE;

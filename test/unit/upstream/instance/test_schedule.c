@@ -238,6 +238,13 @@ TEST(idle_instance_gets_one_tick_per_second)
 	assert_int_equal(f.ticks, 5 * (HERD + 1));
 }
 
+TEST(late_tick_does_not_wake_all_instances)
+{
+	f.now_ms += 2 * DOZE_MS;
+	assert_in_range(run(TICKS_PER_S, &f.ticks), 1, HERD / 3);
+	assert_int_equal(f.ticks, HERD + 1);
+}
+
 TEST(dozing_instance_loses_access_after_four_checks)
 {
 	f.is_denied = true;
@@ -425,6 +432,7 @@ int main(void)
 	                                    teardown),
 	    cmocka_unit_test_setup_teardown(idle_instance_gets_one_tick_per_second, setup,
 	                                    teardown),
+	    cmocka_unit_test_setup_teardown(late_tick_does_not_wake_all_instances, setup, teardown),
 	    cmocka_unit_test_setup_teardown(dozing_instance_loses_access_after_four_checks, setup,
 	                                    teardown),
 	    cmocka_unit_test_setup_teardown(single_change_is_fetched_in_the_next_tick, setup,
