@@ -370,6 +370,9 @@ void core_step(struct core *c, const struct cluster_event *ev)
 {
 	struct cluster_actions actions;
 
+	/* A slow shutdown would otherwise be reported as a partition when the links close. */
+	if (c->closing)
+		return;
 	cluster_step(c->cluster, ev, &actions);
 	enforce_conflict_fence(c, ev->now_us);
 	core_run_actions(c, &actions);
