@@ -171,8 +171,11 @@ void endpoint_drain(struct node *node, int64_t timeout_us)
 	if (node->index % 2 == 1)
 		timeout_us += DRAIN_SHORT_WAIT_US - 4000000;
 	if (e != NULL)
-		frontend_drain(e->frontend, node->drain.phase,
-		               system_core_ops(node).now_us(node) + timeout_us);
+		frontend_drain(e->frontend,
+		               (struct drain_request){
+		                   .phase = node->drain.phase,
+		                   .deadline_us = system_core_ops(node).now_us(node) + timeout_us,
+		                   .may_pace = true});
 }
 
 void endpoint_close(struct node *node)

@@ -63,6 +63,7 @@ struct node_drain {
 	int64_t transfer_until_us; /* end of the wait for the latest transfer; 0 before the first */
 	int64_t serving_us;      /* when the stopping node was last seen to accept requests, or 0 */
 	int64_t polled_until_us; /* until then, a load balancer is assumed to be polling /readyz */
+	int64_t peer_until_us;   /* until then, another member counts as available */
 	int64_t noticed_us;      /* by then, such a load balancer has seen that the node drains */
 	bool hurried;            /* see node_stop_within() */
 	int64_t hurried_wait_us;

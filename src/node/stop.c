@@ -166,6 +166,18 @@ static bool awaits_load_balancers(const struct node *n, int64_t now_us)
 	       has_available_peer(n);
 }
 
+/* Moving clients gradually helps only if another node can take them. */
+static void request_phase(struct node *n, int64_t now_us)
+{
+	struct node_drain *d = &n->drain;
+	struct drain_request request = {.phase = d->phase, .deadline_us = d->deadline_us};
+
+	if (has_available_peer(n))
+		d->peer_until_us = now_us + FENCING_GRACE_US;
+	request.may_pace = !d->hurried && now_us < d->peer_until_us;
+	frontend_drain(n->frontend, request);
+}
+
 /* Advance a graceful shutdown. Returns true when the components can be closed. */
 static bool advance_stop(struct node *n, int64_t now_us)
 {
@@ -200,7 +212,7 @@ static bool advance_stop(struct node *n, int64_t now_us)
 		log_line(n->log, LOG_INFO, "Draining: giving load balancers %.1f s to notice",
 		         (double)(d->noticed_us - now_us) / 1e6);
 	}
-	frontend_drain(n->frontend, d->phase, d->deadline_us);
+	request_phase(n, now_us);
 	if (!d->logged_wait && has_work(&d->status)) {
 		d->logged_wait = true;
 		log_line(n->log, LOG_INFO,
@@ -251,7 +263,7 @@ static void set_draining(struct node *n, bool draining)
 	d->status = (struct drain_status){.phase = n->frontend == NULL ? d->phase : DRAIN_OFF};
 	if (!d->transferring)
 		d->transfer_until_us = 0;
-	frontend_drain(n->frontend, d->phase, d->deadline_us);
+	request_phase(n, d->since_us);
 	core_schedule_report(n->core);
 	schedule_step(n, 0);
 }

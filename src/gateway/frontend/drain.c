@@ -24,10 +24,8 @@ struct request_count {
 	uint64_t late_and_slow;
 };
 
-void frontend_drain(struct frontend *f, enum drain_phase phase, int64_t deadline_us)
+void frontend_drain(struct frontend *f, struct drain_request request)
 {
-	const struct drain_request request = {phase, deadline_us};
-
 	frontend_send_notification(f, TO_FRONTEND_DRAIN, &request, sizeof request);
 }
 
@@ -77,9 +75,11 @@ static bool must_stop_accepting(const struct frontend_drain *d, const struct req
 {
 	const int64_t halfway_us = d->since_us + (d->status.deadline_us - d->since_us) / 2;
 
-	/* Only queued requests and handshakes remain, which may be those of health checks. */
+	/* HAProxy would cut all remaining streams, so a stray request is no reason. */
+	if (d->status.is_pacing && count->now_us - d->batch_us < DRAIN_NOTICE_US)
+		return false;
 	if (count->total == 0 && awaited_calls(d) == 0)
-		return !d->status.is_pacing;
+		return true; /* only queued requests and handshakes remain */
 	if (count->late == 0)
 		return false;
 	if (count->late >= count->total && awaited_calls(d) <= count->total)
@@ -121,12 +121,9 @@ static int64_t pacing_ticks_left(const struct frontend_drain *d, const struct re
 }
 
 /* Thousands of streams and instances should not arrive at the other nodes at once. */
-static bool needs_pacing(const struct frontend *f, const struct request_count *count)
+static bool needs_pacing(const struct frontend_drain *d, const struct request_count *count)
 {
-	const struct frontend_drain *d = &f->drain;
-	uint64_t peer;
-
-	if (pacing_ticks_left(d, count) <= 0 || frontend_peer_list(f, &peer, 1) == 0)
+	if (pacing_ticks_left(d, count) <= 0 || !d->may_pace)
 		return false;
 	return d->streams_left > STREAM_BATCH || d->status.has_deferred_moves;
 }
@@ -139,6 +136,7 @@ static void end_stream_batch(struct frontend *f, const struct request_count *cou
 
 	end_listening_streams(f, batch);
 	d->streams_left -= batch;
+	d->batch_us = count->now_us;
 }
 
 static void close_when_idle(struct frontend *f, const struct request_count *count)
@@ -147,7 +145,7 @@ static void close_when_idle(struct frontend *f, const struct request_count *coun
 	const bool has_work = count->total > 0 || awaited_calls(d) > 0;
 
 	d->streams_left = MIN(d->streams_left, count->listening);
-	d->status.is_pacing = needs_pacing(f, count);
+	d->status.is_pacing = needs_pacing(d, count);
 	/* The stream of an HTTP+SSE client also carries the results of its calls. */
 	if (d->status.is_pacing && !has_work)
 		end_stream_batch(f, count);
@@ -215,11 +213,13 @@ void drain_on_request(struct frontend_request *request)
 	frontend_reply(request, ST_OK, NULL);
 	if (d->status.phase == DRAIN_CLOSED)
 		return;
+	d->may_pace = wanted.may_pace;
 	if (wanted.deadline_us != d->status.deadline_us)
 		d->since_us = d->busy_us = frontend_now_us(f);
 	if (wanted.phase != d->status.phase || wanted.deadline_us != d->status.deadline_us) {
 		d->status.deadline_us = wanted.deadline_us;
 		d->streams_left = SIZE_MAX;
+		d->batch_us = frontend_now_us(f);
 		d->status.is_pacing = false;
 		set_phase(f, wanted.phase);
 	}

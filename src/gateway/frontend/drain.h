@@ -45,16 +45,16 @@ struct drain_status {
 	bool is_pacing;          /* the stop waits for further batches of streams or instances */
 };
 
-/* Request phase DRAIN_OFF, DRAIN_ACTIVE or DRAIN_STOPPING. deadline_us is the monotonic time at
- * which the node will stop waiting. Repeating a request makes the HTTP thread check its work before
- * the next tick. Has no effect after DRAIN_CLOSED. Call it on the replica's loop. f may be NULL. */
-void frontend_drain(struct frontend *f, enum drain_phase phase, int64_t deadline_us);
-
-/* The payload of TO_FRONTEND_DRAIN: the arguments of frontend_drain(). */
+/* The payload of TO_FRONTEND_DRAIN. */
 struct drain_request {
-	enum drain_phase phase;
-	int64_t deadline_us;
+	enum drain_phase phase; /* DRAIN_OFF, DRAIN_ACTIVE or DRAIN_STOPPING */
+	int64_t deadline_us;    /* the monotonic time at which the node will stop waiting */
+	bool may_pace;          /* a stop may take time to move streams and instances in batches */
 };
+
+/* Request a phase. Repeating a request makes the HTTP thread check its work before the next tick.
+ * Has no effect after DRAIN_CLOSED. Call it on the replica's loop. f may be NULL. */
+void frontend_drain(struct frontend *f, struct drain_request request);
 
 /* Handle TO_FRONTEND_DRAIN: enter the requested phase and check the remaining work. */
 void drain_on_request(struct frontend_request *request);

@@ -70,6 +70,8 @@ struct frontend_drain {
 	/* Listening streams that have yet to be ended in batches. It never grows during a stop,
 	 * because clients without a load balancer come back to this node. */
 	size_t streams_left;
+	int64_t batch_us; /* time of the latest batch, or of the start of the phase */
+	bool may_pace;    /* see struct drain_request */
 };
 
 /* State of the HTTP thread and of its message channel to the replica's event loop. */

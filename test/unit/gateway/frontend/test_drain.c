@@ -12,6 +12,7 @@ static int64_t now_us;
 static int64_t queue_delay_us;
 static bool has_deferred_moves;
 static bool is_accepting;
+static bool may_pace;
 
 /* The linker redirects the HTTP server and the node to these (--wrap). There are no requests. */
 int64_t __wrap_frontend_now_us(const struct frontend *f);
@@ -117,27 +118,25 @@ static void count_work(void *arg, struct drain_status *status)
 	status->has_deferred_moves = has_deferred_moves;
 }
 
-static void start_node(size_t peers)
+static void start_node(void)
 {
 	static const struct frontend_service_ops ops = {.count_work = count_work};
 
 	memset(&frontend, 0, sizeof frontend);
 	memset(streams, 0, sizeof streams);
 	frontend.config.services[frontend.n_services++].ops = &ops;
-	frontend.peers.list.n = peers;
-	frontend.peers.list.routes[0].serving = true;
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++)
 		queue_init(&frontend.clients[i]);
 	now_us = queue_delay_us = 0;
 	has_deferred_moves = false;
-	is_accepting = true;
+	is_accepting = may_pace = true;
 	open_streams();
 }
 
 /* These two return the number of streams that have ended. */
 static unsigned request_stop(int64_t deadline_ms)
 {
-	const struct drain_request wanted = {DRAIN_STOPPING, deadline_ms * 1000};
+	const struct drain_request wanted = {DRAIN_STOPPING, deadline_ms * 1000, may_pace};
 	struct frontend_request request = {.frontend = &frontend, .payload = (const void *)&wanted};
 
 	ended = 0;
@@ -155,7 +154,7 @@ static unsigned tick(void)
 
 TEST(streams_end_in_batches)
 {
-	start_node(1);
+	start_node();
 	assert_int_equal(request_stop(60000), 10);
 	assert_int_equal(request_stop(60000), 0); /* the node repeats it every 10 ms */
 	assert_int_equal(tick(), 10);
@@ -167,20 +166,21 @@ TEST(streams_end_in_batches)
 
 TEST(all_streams_end_before_the_deadline)
 {
-	start_node(1);
+	start_node();
 	assert_int_equal(request_stop(1200), STREAMS / 2);
 	assert_int_equal(tick(), STREAMS / 2);
 }
 
 TEST(a_node_without_peers_ends_all_streams_at_once)
 {
-	start_node(0);
+	start_node();
+	may_pace = false;
 	assert_int_equal(request_stop(60000), STREAMS);
 }
 
 TEST(clients_that_come_back_do_not_keep_the_node)
 {
-	start_node(1);
+	start_node();
 	(void)request_stop(60000);
 	for (int i = 0; i < 3; i++) {
 		open_streams();
@@ -192,7 +192,7 @@ TEST(clients_that_come_back_do_not_keep_the_node)
 /* HAProxy would cut all remaining streams if its next health check were refused. */
 TEST(a_waiting_handshake_does_not_close_the_listener)
 {
-	start_node(1);
+	start_node();
 	queue_delay_us = 1;
 	assert_int_equal(request_stop(60000), 10);
 	assert_true(is_accepting);
@@ -200,7 +200,7 @@ TEST(a_waiting_handshake_does_not_close_the_listener)
 
 TEST(instances_get_their_turn_until_the_deadline)
 {
-	start_node(1);
+	start_node();
 	has_deferred_moves = true;
 	(void)request_stop(3000);
 	for (int i = 0; i < 19; i++)
