@@ -19,16 +19,8 @@ static uint64_t reported_median_ns(uint64_t latency_ns)
 	return median_ns;
 }
 
-static void resolves_100_us_at_150_ms(void **state)
+TEST(resolves_100_us_at_150_ms)
 {
-	(void)state;
 	for (uint64_t latency_ns = 150000000; latency_ns <= 155000000; latency_ns += 100000)
 		assert_in_range(reported_median_ns(latency_ns), latency_ns, latency_ns + 50000);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {cmocka_unit_test(resolves_100_us_at_150_ms)};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

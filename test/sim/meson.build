@@ -61,5 +61,5 @@ test('disk', executable('test_disk', 'test_disk.c', dependencies: [disk_dep, cmo
 test('plan', executable('test_plan', 'test_plan.c', dependencies: [sim_dep, cmocka_dep], include_directories: test_inc),
   suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 test('outcome', executable('test_outcome', 'test_outcome.c', dependencies: [sim_dep, cmocka_dep], include_directories: test_inc),
-  args: files('../golden/outcomes.txt'), suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
+  workdir: meson.project_source_root(), suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 test('clients are linearizable', find_program('history.sh'), args: [sim_exe, lincheck_exe], suite: 'sim', timeout: 120)

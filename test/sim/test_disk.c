@@ -216,19 +216,3 @@ TEST(failed_identity_write_preserves_old_identity)
 	assert_false(disk_is_corrupt(&disk));
 	teardown();
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(appended_entries_survive_restart),
-	    cmocka_unit_test(corruption_is_reported_on_load),
-	    cmocka_unit_test(metadata_is_corrupt_until_both_files_are_rewritten),
-	    cmocka_unit_test(last_write_of_open_segment_is_never_corrupted),
-	    cmocka_unit_test(failed_truncation_fails_later_appends),
-	    cmocka_unit_test(failed_write_fails_later_appends),
-	    cmocka_unit_test(failed_snapshot_preserves_log),
-	    cmocka_unit_test(failed_identity_write_preserves_old_identity),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

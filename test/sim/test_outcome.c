@@ -7,8 +7,6 @@
 #include "sim/checkers/outcome.h"
 #include "testing.h"
 
-static const char *examples_path;
-
 static unsigned index_of(const char *word, const char *const *words)
 {
 	unsigned i = 0;
@@ -38,13 +36,12 @@ static void check_example(char *line)
 	assert_string_equal(violation == NULL ? "none" : violation, expected);
 }
 
-static void checker_agrees_with_the_examples(void **state)
+TEST(checker_agrees_with_the_examples)
 {
-	FILE *file = fopen(examples_path, "r");
+	FILE *file = fopen("test/golden/outcomes.txt", "r");
 	unsigned examples = 0;
 	char line[256];
 
-	(void)state;
 	assert_non_null(file);
 	while (fgets(line, sizeof line, file) != NULL) {
 		if (line[0] == '#' || line[0] == '\n')
@@ -54,12 +51,4 @@ static void checker_agrees_with_the_examples(void **state)
 	}
 	assert_int_equal(fclose(file), 0);
 	assert_true(examples > 0);
-}
-
-int main(int argc, char **argv)
-{
-	const struct CMUnitTest tests[] = {cmocka_unit_test(checker_agrees_with_the_examples)};
-
-	examples_path = argc > 1 ? argv[1] : "test/golden/outcomes.txt";
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -22,12 +22,11 @@ static void assert_plans_equal(const struct plan *x, const struct plan *y)
 	}
 }
 
-static void same_seed_generates_same_plan(void **state)
+TEST(same_seed_generates_same_plan)
 {
 	struct plan x;
 	struct plan y;
 
-	(void)state;
 	for (uint64_t seed = 1; seed < 200; seed++) {
 		plan_generate(seed, 0, 0, &x);
 		plan_generate(seed, 0, 0, &y);
@@ -35,9 +34,8 @@ static void same_seed_generates_same_plan(void **state)
 	}
 }
 
-static void plan_round_trips_through_text(void **state)
+TEST(plan_round_trips_through_text)
 {
-	(void)state;
 	for (uint64_t seed = 1; seed < 200; seed++) {
 		struct plan x;
 		struct plan y;
@@ -54,7 +52,7 @@ static void plan_round_trips_through_text(void **state)
 	}
 }
 
-static void parse_error_reports_line_number(void **state)
+TEST(parse_error_reports_line_number)
 {
 	static const char *const bad[] = {
 	    "1.0 explode 1 0 for 0.0 amount 0\n",     "1.0 crash 9 0 for 0.0 amount 0\n",
@@ -62,7 +60,6 @@ static void parse_error_reports_line_number(void **state)
 	    "1.0 member-join 4 0 for 0.0 amount 0\n", "nonsense\n",
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
 		struct plan p;
 		unsigned line = 0;
@@ -75,15 +72,4 @@ static void parse_error_reports_line_number(void **state)
 		assert_int_equal(line, 4);
 		assert_int_equal(fclose(file), 0);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(same_seed_generates_same_plan),
-	    cmocka_unit_test(plan_round_trips_through_text),
-	    cmocka_unit_test(parse_error_reports_line_number),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

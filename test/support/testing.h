@@ -1,4 +1,6 @@
-/* Common header for unit tests. It includes cmocka and its prerequisites. */
+/* Common header for C tests. It includes cmocka and its prerequisites.
+ *
+ * A test file has no main(). Its tests register themselves, and run in the order of their lines. */
 #ifndef SUPPORT_TESTING_H
 #define SUPPORT_TESTING_H
 
@@ -11,18 +13,43 @@
 /* cmocka.h requires the headers above. */
 #include <cmocka.h>
 
-/* Define a cmocka test function. The state parameter is marked unused because most tests do not
- * need it. */
-#define TEST(name) static void name(void **state __attribute__((unused)))
+/* Functions that run before and after a test, as in cmocka. Either may be NULL. */
+struct test_fixture {
+	CMFixtureFunction setup;
+	CMFixtureFunction teardown;
+};
 
-#define RUN_TESTS(tests) cmocka_run_group_tests((tests), NULL, NULL)
+/* Define a test, whose body follows. It receives `void **state` from the fixture. */
+#define TEST(name) DEFINE_TEST(name, NULL)
 
-/* Report that this host cannot run the program's tests, and return the exit code for main(). Some
- * versions of cmocka report their own skip() as a failure. */
-static inline int skip_all_tests(const char *reason)
-{
-	printf("1..0 # SKIP %s\n", reason);
-	return 0;
-}
+/* Set the fixture of every TEST() in this file. */
+#define TEST_FIXTURE(setup, teardown) const struct test_fixture file_fixture = {setup, teardown}
+
+/* Define a test that has its own fixture instead. */
+#define TEST_WITH(name, setup, teardown) \
+	DEFINE_TEST(name, (&(struct test_fixture){setup, teardown}))
+
+/* Define a function that runs once, before the first test or after the last. Its body follows. */
+#define BEFORE_ALL_TESTS() void before_all_tests(void)
+#define AFTER_ALL_TESTS()  void after_all_tests(void)
+
+/* Report that this host cannot run the program's tests, and exit. Call it in BEFORE_ALL_TESTS().
+ * Some versions of cmocka report their own skip() as a failure. */
+_Noreturn void skip_all_tests(const char *reason);
+
+/* The rest is for the macros above. A file need not define the weak symbols. */
+extern const struct test_fixture file_fixture __attribute__((weak));
+void before_all_tests(void) __attribute__((weak));
+void after_all_tests(void) __attribute__((weak));
+void register_test(const char *name, CMUnitTestFunction run, const struct test_fixture *fixture,
+                   int line);
+
+#define DEFINE_TEST(name, fixture)                                     \
+	static void name(void **state);                                \
+	__attribute__((constructor)) static void register_##name(void) \
+	{                                                              \
+		register_test(#name, name, fixture, __LINE__);         \
+	}                                                              \
+	static void name(void **state __attribute__((unused)))
 
 #endif

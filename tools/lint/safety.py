@@ -116,9 +116,7 @@ def validate_test(test):
         return None if f"'{pathlib.Path(path).stem}'" in kept else "not among the kept schedules"
     if path.endswith(".py"):
         return None if f"\ndef {case}(" in text else "no such case"
-    defined = f"TEST({case})" in text or f"void {case}(void **state)" in text
-    listed = re.search(rf"(cmocka_unit_test\w*|CASE|FIXTURE_TEST)\(\s*{case}[,)]", text)
-    return None if defined and listed else "no such case, or it is not run"
+    return None if re.search(rf"^TEST(_WITH)?\({case}[,)]", text, re.M) else "no such case"
 
 
 def validate_mutant(name):

@@ -140,18 +140,3 @@ TEST(every_outcome_has_a_description)
 		assert_non_null(client_outcome_text(i));
 	assert_string_equal(client_outcome_text(200), "unknown outcome");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_frame_type_round_trips),
-	    cmocka_unit_test(read_frame_has_expected_encoding),
-	    cmocka_unit_test(partial_frame_needs_more_input),
-	    cmocka_unit_test(truncated_body_is_malformed),
-	    cmocka_unit_test(limits_and_types_are_checked),
-	    cmocka_unit_test(proof_is_bound_to_role_cookie_and_nonces),
-	    cmocka_unit_test(every_outcome_has_a_description),
-	};
-
-	return RUN_TESTS(tests);
-}

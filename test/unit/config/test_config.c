@@ -899,45 +899,7 @@ TEST(misspelled_host_restriction_is_an_error)
 	teardown(&s);
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(sources_override_in_precedence_order),
-	    cmocka_unit_test(sys_config_accepts_all_erlang_value_types),
-	    cmocka_unit_test(a_syntax_error_in_sys_config_has_line_and_column),
-	    cmocka_unit_test(invalid_sys_config_structure_is_explained),
-	    cmocka_unit_test(no_seeds_or_quorum_size_means_single_node_cluster),
-	    cmocka_unit_test(seeds_may_contain_spaces_duplicates_and_own_name),
-	    cmocka_unit_test(quorum_size_mismatch_warns),
-	    cmocka_unit_test(invalid_value_error_has_value_origin_rule_and_fix),
-	    cmocka_unit_test(vm_args_error_has_line_and_column),
-	    cmocka_unit_test(unknown_setting_suggests_closest_match),
-	    cmocka_unit_test(runbook_vm_args_is_accepted_with_warnings),
-	    cmocka_unit_test(addresses_accept_standard_and_erlang_syntax),
-	    cmocka_unit_test(names_are_completed_as_erlang_does),
-	    cmocka_unit_test(cookie_file_is_created_and_cookie_is_redacted),
-	    cmocka_unit_test(invalid_cookie_is_rejected_and_redacted),
-	    cmocka_unit_test(weak_cookies_are_recognized),
-	    cmocka_unit_test(weak_cookie_is_exposed_except_on_loopback),
-	    cmocka_unit_test(cookie_with_trailing_whitespace_warns_and_is_redacted),
-	    cmocka_unit_test(conflicting_settings_are_reported),
-	    cmocka_unit_test(one_end_of_the_port_range_is_enough),
-	    cmocka_unit_test(one_timing_setting_derives_the_others),
-	    cmocka_unit_test(timing_is_derived_only_if_needed_and_whenever_possible),
-	    cmocka_unit_test(empty_variable_is_treated_as_unset),
-	    cmocka_unit_test(http_interface_accepts_ipv6),
-	    cmocka_unit_test(durations_and_sizes_have_units),
-	    cmocka_unit_test(every_setting_has_help_and_environment_variable),
-	    cmocka_unit_test(reference_documentation_matches_settings_table),
-	    cmocka_unit_test(diagnostics_over_limit_are_counted),
-	    cmocka_unit_test(former_names_are_errors_in_every_source),
-	    cmocka_unit_test(former_names_of_access_settings_prevent_a_start),
-	    cmocka_unit_test(removed_settings_are_reported_by_name_in_every_source),
-	    cmocka_unit_test(settings_of_the_client_channel_are_ignored_with_a_warning),
-	    cmocka_unit_test(empty_removed_variable_is_not_reported),
-	    cmocka_unit_test(misspelled_host_restriction_is_an_error),
-	};
-
 	node_register_features();
-	return RUN_TESTS(tests);
 }

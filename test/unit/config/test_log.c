@@ -231,21 +231,3 @@ TEST(long_line_is_truncated_to_atomic_pipe_write_size)
 	assert_in_range(n, 1000, LOG_LINE_MAX);
 	assert_memory_equal(line + n - 6, "...\"}\n", 6);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(text_line_preserves_runbook_message),
-	    cmocka_unit_test(json_line_includes_node_name),
-	    cmocka_unit_test(unicode_control_characters_are_escaped),
-	    cmocka_unit_test(untrusted_input_cannot_inject_lines_or_escape_sequences),
-	    cmocka_unit_test(rotation_deletes_oldest_file),
-	    cmocka_unit_test(levels_below_threshold_are_disabled),
-	    cmocka_unit_test(directory_creation_error_includes_path),
-	    cmocka_unit_test(unread_terminal_does_not_block_logging),
-	    cmocka_unit_test(long_line_is_truncated_to_atomic_pipe_write_size),
-	    cmocka_unit_test(full_pipe_does_not_block_logging),
-	};
-
-	return RUN_TESTS(tests);
-}

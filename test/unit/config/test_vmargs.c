@@ -94,17 +94,3 @@ TEST(allocation_failure_is_reported)
 		arena_close(&a);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(words_are_split_as_erlexec_splits_them),
-	    cmocka_unit_test(a_number_and_a_quoted_dash_are_values),
-	    cmocka_unit_test(syntax_error_has_line_and_column),
-	    cmocka_unit_test(too_many_words_are_rejected),
-	    cmocka_unit_test(nul_byte_is_rejected),
-	    cmocka_unit_test(allocation_failure_is_reported),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -1,10 +1,7 @@
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "testing.h"
 
 #include "mcp/ambiguity.h"
 #include "mcp/payload.h"
@@ -35,9 +32,8 @@ static void expect(const char *schema_text, const char *text, const char *proble
 		fail_msg("%s: %s", text, ok ? "accepted" : reason);
 }
 
-static void ordinary_arguments_pass(void **state)
+TEST(ordinary_arguments_pass)
 {
-	(void)state;
 	expect("{}", "null", NULL);
 	expect("{}",
 	       "{'':[],'id':{'ID':{}},'_id':'\\ud83d\\ude00\\n','\\u540d':true,'\\u524d':null}",
@@ -46,9 +42,8 @@ static void ordinary_arguments_pass(void **state)
 	       NULL);
 }
 
-static void values_that_decoders_disagree_on_are_rejected(void **state)
+TEST(values_that_decoders_disagree_on_are_rejected)
 {
-	(void)state;
 	expect("{}", "['prod']", "must be an object");
 	expect("{}", "{'a':1,'\\u0061':2}", "duplicate");
 	expect("{}", "{'x':[{'repo':1,'Repo':2}]}", "only in case");
@@ -65,12 +60,11 @@ static void values_that_decoders_disagree_on_are_rejected(void **state)
 	expect("{}", "{'a':0.99999999999999999999}", "number");
 }
 
-static void other_spellings_of_a_property_are_rejected(void **state)
+TEST(other_spellings_of_a_property_are_rejected)
 {
 	const char *schema = "{'properties':{'dry_run':{},'all':{'items':{'$ref':'#'}}},'not':{'"
 	                     "anyOf':[{'required':['force']}]}}";
 
-	(void)state;
 	expect(schema, "{'dry_run':1,'other':{'DryRun':1}}", NULL);
 	expect(schema, "{'dry_run':1,'dryRun':0}", "could be read as \"dry_run\"");
 	expect(schema, "{'all':[{},{'FORCE':1}]}", "could be read as \"force\"");
@@ -90,25 +84,12 @@ static void expect_repeated(const char *before, const char *item, size_t count, 
 	expect("{}", buf_text(&text), problem);
 }
 
-static void values_are_limited_in_number_but_not_in_length(void **state)
+TEST(values_are_limited_in_number_but_not_in_length)
 {
-	(void)state;
 	expect_repeated("{'a':'", "0123456789", 200000, "'}", NULL);
 	expect_repeated("{'a':[", "1,", 10000, "1]}", NULL);
 	expect_repeated("{'a':[", "'',", 5000, "1]}", NULL);
 	expect_repeated("{'a':[", "1,", 11000, "1]}", "too many JSON values to check");
 	expect_repeated("{'a':[", "1e-300,", 2000, "1]}", "too many JSON values to check");
 	expect_repeated("{'", "0123456789", 30000, "':1}", "keys are too long");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(ordinary_arguments_pass),
-	    cmocka_unit_test(values_are_limited_in_number_but_not_in_length),
-	    cmocka_unit_test(values_that_decoders_disagree_on_are_rejected),
-	    cmocka_unit_test(other_spellings_of_a_property_are_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

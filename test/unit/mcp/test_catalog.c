@@ -418,24 +418,3 @@ TEST(removed_entry_stays_valid_while_referenced)
 	assert_string_equal(held->name, "b");
 	catalog_entry_unref(held);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(lists_are_sorted_and_paginated_by_size),
-	    cmocka_unit_test(sources_that_are_not_listed_cost_no_checks_but_keep_their_names),
-	    cmocka_unit_test(names_belong_to_the_longest_prefix_then_the_first_source),
-	    cmocka_unit_test(qualified_skill_waits_for_its_upstream_to_start),
-	    cmocka_unit_test(overlapping_templates_are_qualified),
-	    cmocka_unit_test(apps_wait_for_upstreams_that_are_starting),
-	    cmocka_unit_test(invalid_members_are_removed),
-	    cmocka_unit_test(common_schemas_are_portable),
-	    cmocka_unit_test(patterns_that_javascript_rejects_are_not_portable),
-	    cmocka_unit_test(repairs_never_make_a_schema_stricter),
-	    cmocka_unit_test(invalid_entry_is_rejected_with_a_reason),
-	    cmocka_unit_test(fields_that_clients_would_reject_are_rejected),
-	    cmocka_unit_test(removed_entry_stays_valid_while_referenced),
-	};
-
-	return RUN_TESTS(tests);
-}

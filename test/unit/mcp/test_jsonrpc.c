@@ -233,21 +233,3 @@ TEST(an_error_has_no_result)
 	assert_false(rpc_extract_result(
 	    (struct bytes_view){(const uint8_t *)truncated, strlen(truncated)}, &found));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(ambiguous_json_is_rejected),
-	    cmocka_unit_test(payloads_are_written_back_unchanged),
-	    cmocka_unit_test(invalid_utf8_from_a_server_is_replaced),
-	    cmocka_unit_test(only_the_envelope_counts_against_the_memory_limit),
-	    cmocka_unit_test(null_params_count_as_absent),
-	    cmocka_unit_test(invalid_message_is_rejected_with_a_reason),
-	    cmocka_unit_test(ids_are_echoed_unchanged),
-	    cmocka_unit_test(errors_and_calls_are_written_in_one_line),
-	    cmocka_unit_test(result_is_extracted_regardless_of_id),
-	    cmocka_unit_test(an_error_has_no_result),
-	};
-
-	return RUN_TESTS(tests);
-}

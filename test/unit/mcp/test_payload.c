@@ -156,17 +156,3 @@ TEST(strings_are_converted_as_by_jansson)
 		free(ascii);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(opaque_value_is_not_a_string),
-	    cmocka_unit_test(string_cannot_imitate_an_opaque_value),
-	    cmocka_unit_test(opaque_ids_have_the_same_length_limit),
-	    cmocka_unit_test(opaque_link_names_no_page),
-	    cmocka_unit_test(strings_are_converted_as_by_jansson),
-	    cmocka_unit_test(any_failed_allocation_aborts),
-	};
-
-	return RUN_TESTS(tests);
-}

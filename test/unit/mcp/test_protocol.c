@@ -35,13 +35,3 @@ TEST(existing_fields_are_merged_in_any_spelling)
 	assert_spliced("{\"result\\u0054ype\":\"task\",\"_meta\":null}",
 	               "{" ADDED SERVER_INFO "}}");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(other_members_are_copied_as_written),
-	    cmocka_unit_test(existing_fields_are_merged_in_any_spelling),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -57,14 +57,3 @@ TEST(zero_mac_is_rejected_when_hmac_fails)
 	assert_true(EVP_set_default_properties(NULL, ""));
 	assert_false(resume_token_parse(unsigned_text, 42, key, &parsed));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(token_round_trips),
-	    cmocka_unit_test(foreign_or_tampered_token_is_rejected),
-	    cmocka_unit_test(zero_mac_is_rejected_when_hmac_fails),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -102,16 +102,3 @@ TEST(invalid_schema_is_rejected_with_a_reason)
 		json_decref(text);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(error_gives_path_and_rule),
-	    cmocka_unit_test(a_schema_may_refer_to_itself),
-	    cmocka_unit_test(slow_pattern_exceeds_the_work_limit),
-	    cmocka_unit_test(an_aborted_match_is_not_a_mismatch),
-	    cmocka_unit_test(invalid_schema_is_rejected_with_a_reason),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -73,14 +73,3 @@ TEST(overlong_url_is_rejected)
 	strcat(reference, "xx");
 	assert_false(url_resolve_same_origin("http://a", reference, url));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_origin_is_scheme_and_host),
-	    cmocka_unit_test(only_same_origin_urls_are_resolved),
-	    cmocka_unit_test(overlong_url_is_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -43,13 +43,3 @@ TEST(invalid_front_matter_is_rejected)
 			fail_msg("%s is not rejected with \"%s\"", cases[i].json, cases[i].reason);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(front_matter_may_have_other_keys),
-	    cmocka_unit_test(invalid_front_matter_is_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

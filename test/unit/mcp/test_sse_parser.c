@@ -101,15 +101,3 @@ TEST(invalid_retry_field_is_ignored)
 		sse_parser_close(&r);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(parsing_is_independent_of_chunk_size),
-	    cmocka_unit_test(reconnect_resumes_after_the_last_complete_event),
-	    cmocka_unit_test(oversized_event_is_rejected),
-	    cmocka_unit_test(invalid_retry_field_is_ignored),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -93,14 +93,3 @@ TEST(work_is_linear_and_bounded)
 	budget = SIZE_MAX;
 	assert_false(uri_template_match(pattern, uri, sizeof uri, &budget));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(expansions_match),
-	    cmocka_unit_test(matching_agrees_with_regular_expressions),
-	    cmocka_unit_test(work_is_linear_and_bounded),
-	};
-
-	return RUN_TESTS(tests);
-}

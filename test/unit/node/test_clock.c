@@ -34,13 +34,3 @@ TEST(setting_the_date_does_not_affect_monotonic_time)
 	assert_int_equal(node_now_us(NULL), before_us);
 	assert_int_equal(node_wall_ms(NULL), INT64_C(1700000000042));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(monotonic_time_includes_suspend),
-	    cmocka_unit_test(setting_the_date_does_not_affect_monotonic_time),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -195,17 +195,3 @@ TEST(only_a_node_without_quorum_lists_its_peers)
 	v.loading = true;
 	assert_report_has(&v, "\"peers\"", false);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(damaged_cluster_is_reported_with_the_remedy_of_its_cause),
-	    cmocka_unit_test(serving_node_stays_ready_despite_warnings),
-	    cmocka_unit_test(unready_node_reports_the_reason),
-	    cmocka_unit_test(starting_node_stays_out_of_rotation),
-	    cmocka_unit_test(health_is_one_line_of_json),
-	    cmocka_unit_test(only_a_node_without_quorum_lists_its_peers),
-	};
-
-	return RUN_TESTS(tests);
-}

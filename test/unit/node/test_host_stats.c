@@ -59,15 +59,3 @@ TEST(disk_usage_is_reported_during_a_refresh_unless_it_hangs)
 	assert_true(v.data_disk_free_bytes == 42);
 	assert_null(host_stats_disk_usage(&d, 1 + DISK_STATS_REFRESH_US));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(device_line_yields_name_and_receive_errors),
-	    cmocka_unit_test(headings_and_malformed_lines_are_ignored),
-	    cmocka_unit_test(process_stats_include_memory_fds_and_start_time),
-	    cmocka_unit_test(disk_usage_is_reported_during_a_refresh_unless_it_hangs),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -56,12 +56,3 @@ TEST(file_is_synced_before_rename)
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(rmdir(dir), 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(file_is_synced_before_rename),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -79,14 +79,3 @@ TEST(oversized_input_keeps_its_last_lines)
 	assert_lines_from(&r, r.next_seq - 1, text + ALL - LINE);
 	recent_lines_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(lines_are_returned_from_the_requested_number),
-	    cmocka_unit_test(overflow_drops_the_oldest_whole_lines),
-	    cmocka_unit_test(oversized_input_keeps_its_last_lines),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -133,17 +133,3 @@ TEST(test_upstream_of_held_peer_does_not_count)
 	json_decref(names);
 	json_decref(working);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(test_upstream_of_held_peer_does_not_count),
-	    cmocka_unit_test(test_prerequisites_hold_nobody_in_a_cycle),
-	    cmocka_unit_test(node_is_held_only_if_upstream_works_elsewhere),
-	    cmocka_unit_test(hold_is_suspended_while_the_peer_is_unreachable),
-	    cmocka_unit_test(added_and_removed_upstreams_hold_nothing),
-	    cmocka_unit_test(optional_upstreams_are_not_checked),
-	};
-
-	return RUN_TESTS(tests);
-}

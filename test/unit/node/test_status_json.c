@@ -217,19 +217,3 @@ TEST(undersized_buffer_is_reported)
 	assert_int_not_equal(buf_status(&b), ST_OK);
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(summary_fields_come_first_at_top_level),
-	    cmocka_unit_test(members_carry_role_contact_and_lag),
-	    cmocka_unit_test(one_way_partition_is_listed_as_a_disagreement),
-	    cmocka_unit_test(dead_member_is_not_a_one_way_partition),
-	    cmocka_unit_test(invalid_utf8_is_replaced),
-	    cmocka_unit_test(members_include_their_self_reported_status),
-	    cmocka_unit_test(limits_show_usage_and_rejections),
-	    cmocka_unit_test(undersized_buffer_is_reported),
-	};
-
-	return RUN_TESTS(tests);
-}

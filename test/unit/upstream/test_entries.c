@@ -198,18 +198,3 @@ TEST(different_elicitation_ids_are_not_confused)
 	assert_false(is_notified("\"a\\u0000b\"", "\"a\""));
 	assert_false(is_notified("\"a\"", "\"a\\u0000b\""));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(items_with_invalid_names_are_omitted),
-	    cmocka_unit_test(resource_with_an_opaque_name_is_named_after_its_uri),
-	    cmocka_unit_test(invalid_names_override_nothing),
-	    cmocka_unit_test(invalid_names_are_not_compared_with_pins),
-	    cmocka_unit_test(invalid_names_leave_the_index_of_headers_alone),
-	    cmocka_unit_test(declaring_notes_keeps_an_existing_declaration),
-	    cmocka_unit_test(different_elicitation_ids_are_not_confused),
-	};
-
-	return RUN_TESTS(tests);
-}

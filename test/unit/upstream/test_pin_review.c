@@ -86,6 +86,8 @@ static int teardown(UNUSED void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* Return whether the upstream has a mismatch once this much more time has passed. */
 static bool is_alarmed_after(int64_t span_ms)
 {
@@ -182,21 +184,4 @@ TEST(review_needs_both_tools_and_prompts)
 	assert_false(is_listed());
 	assert_false(is_alarmed_by("{\"prompts\":[]}"));
 	assert_true(is_listed());
-}
-
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    CASE(each_mismatch_is_logged_and_reported_once),
-	    CASE(removed_tools_resources_and_versions_are_no_mismatch),
-	    CASE(alarm_ends_an_hour_after_the_server_is_restored),
-	    CASE(alarm_lasts_while_the_server_lists_the_change),
-	    CASE(review_includes_recent_mismatches),
-	    CASE(review_is_incomplete_without_a_mismatch_that_was_too_large_to_keep),
-	    CASE(review_needs_both_tools_and_prompts),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -249,23 +249,3 @@ TEST(call_that_no_pin_affects_waits_for_no_list)
 	assert_true(pinning_lacks_list(&inst, &mutating, false));
 	assert_false(pinning_lacks_list(&inst, &resource, false));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_the_order_of_sets_is_ignored),
-	    cmocka_unit_test(pins_of_unsorted_definitions_stay_valid),
-	    cmocka_unit_test(digests_are_stable),
-	    cmocka_unit_test(malformed_pins_are_rejected),
-	    cmocka_unit_test(unnamed_definition_matches_no_pin),
-	    cmocka_unit_test(failed_list_does_not_hide_a_changed_tool),
-	    cmocka_unit_test(only_reviewed_hints_count),
-	    cmocka_unit_test(enforced_pins_withhold_other_definitions),
-	    cmocka_unit_test(instance_must_list_only_the_pinned_definition),
-	    cmocka_unit_test(read_only_call_waits_until_the_instance_has_listed_its_tools),
-	    cmocka_unit_test(call_that_no_pin_affects_waits_for_no_list),
-	    cmocka_unit_test(home_is_noted_only_for_a_list_that_mentions_it),
-	};
-
-	return RUN_TESTS(tests);
-}

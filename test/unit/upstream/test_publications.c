@@ -131,6 +131,8 @@ static int teardown(UNUSED void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* The clock of b is behind. */
 TEST(concurrent_changes_of_different_lists_are_both_kept)
 {
@@ -214,24 +216,4 @@ TEST(same_tools_in_any_order_are_no_change)
 	fetch(&a, "yx", false);
 	deliver(&a, &b);
 	assert_int_equal(a.notifications + b.notifications, 0);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_setup_teardown(concurrent_changes_of_different_lists_are_both_kept,
-	                                    setup, teardown),
-	    cmocka_unit_test_setup_teardown(list_that_is_sent_once_is_that_of_its_sender, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(restarted_node_changes_a_list_that_it_has_not_received,
-	                                    setup, teardown),
-	    cmocka_unit_test_setup_teardown(node_without_stamps_changes_a_list, setup, teardown),
-	    cmocka_unit_test_setup_teardown(
-	        node_without_stamps_changes_a_list_that_two_nodes_fetched, setup, teardown),
-	    cmocka_unit_test_setup_teardown(newer_placeholder_yields_to_real_tools, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(same_tools_in_any_order_are_no_change, setup, teardown),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -732,31 +732,7 @@ TEST(overrides_are_retried_promptly_while_a_result_waits)
 	teardown(&w);
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(overrides_are_retried_promptly_while_a_result_waits),
-	    cmocka_unit_test(expired_failure_of_cluster_upstream_is_still_advertised),
-	    cmocka_unit_test(lists_that_arrive_while_an_upstream_is_removed_are_kept),
-	    cmocka_unit_test(connect_tool_of_a_slower_node_does_not_replace_known_tools),
-	    cmocka_unit_test(spare_is_handed_over_only_if_its_capabilities_match),
-	    cmocka_unit_test(desktop_client_config_is_accepted_unmodified),
-	    cmocka_unit_test(login_is_never_used_by_a_shared_instance),
-	    cmocka_unit_test(misspelled_keys_get_a_suggestion),
-	    cmocka_unit_test(editor_config_may_contain_comments),
-	    cmocka_unit_test(upstream_with_unset_variable_is_skipped),
-	    cmocka_unit_test(invalid_config_reports_specific_error),
-	    cmocka_unit_test(outdated_instance_is_not_evicted_for_its_own_successor),
-	    cmocka_unit_test(each_client_keeps_its_process_until_idle_timeout),
-	    cmocka_unit_test(starting_instance_is_active_but_not_warm),
-	    cmocka_unit_test(requested_responses_are_not_throttled),
-	    cmocka_unit_test(unsolicited_responses_are_throttled_until_the_next_tick),
-	    cmocka_unit_test(patterns_include_and_exclude_names),
-	    cmocka_unit_test(repeated_failures_back_off_exponentially),
-	    cmocka_unit_test(invalid_policy_is_rejected),
-	    cmocka_unit_test(upstream_is_not_served_without_the_url_of_its_policy),
-	};
-
 	(void)signal(SIGPIPE, SIG_IGN);
-	return RUN_TESTS(tests);
 }

@@ -227,20 +227,3 @@ TEST(damaged_request_is_not_decoded)
 	buf_bytes(&encoded, "\0\0\0\0\0", 6);
 	assert_false(authorization_decode(buf_view(&encoded), &request));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(redirect_must_be_on_loopback_or_listed),
-	    cmocka_unit_test(only_the_port_of_a_loopback_redirect_may_differ),
-	    cmocka_unit_test(metadata_url_needs_a_plain_path),
-	    cmocka_unit_test(invalid_registrations_are_rejected),
-	    cmocka_unit_test(client_id_is_checked_like_a_registration),
-	    cmocka_unit_test(document_must_describe_a_public_client_at_its_own_url),
-	    cmocka_unit_test(request_without_a_registered_redirect_has_none),
-	    cmocka_unit_test(invalid_parameters_are_rejected),
-	    cmocka_unit_test(damaged_request_is_not_decoded),
-	};
-
-	return RUN_TESTS(tests);
-}

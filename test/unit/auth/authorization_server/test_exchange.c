@@ -636,38 +636,3 @@ TEST(result_of_a_recheck_is_given_up_at_shutdown_or_after_ten_minutes)
 	                 EXCHANGE_DONE);
 	exchange_close(&exchange);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(code_is_bound_to_its_request_and_expires),
-	    cmocka_unit_test(only_an_access_token_identifies_and_none_is_stored),
-	    cmocka_unit_test(repeated_refresh_gets_the_newest_tokens_until_it_counts_as_reuse),
-	    cmocka_unit_test(refresh_that_was_committed_but_not_answered_can_be_repeated_later),
-	    cmocka_unit_test(grace_period_starts_although_the_write_slots_were_taken),
-	    cmocka_unit_test(login_without_a_provider_has_a_maximum_age),
-	    cmocka_unit_test(rapid_refreshes_are_delayed_and_old_generations_are_dropped),
-	    cmocka_unit_test(claim_of_a_failed_node_is_taken_over_when_it_ends),
-	    cmocka_unit_test(
-	        provider_token_survives_a_lost_quorum_or_client_and_the_client_keeps_its_token),
-	    cmocka_unit_test(late_provider_token_is_stored_unless_another_has_been),
-	    cmocka_unit_test(oldest_logins_of_a_user_are_excess),
-	    cmocka_unit_test(forms_are_validated),
-	    cmocka_unit_test(code_is_not_revoked_like_a_token_and_an_outage_is_not_a_revocation),
-	    cmocka_unit_test(access_token_does_not_identify_under_another_prefix),
-	    cmocka_unit_test(login_needs_a_hash_as_its_challenge_and_ends_with_its_key),
-	    cmocka_unit_test(damaged_login_grants_nothing),
-	    cmocka_unit_test(login_with_too_many_generations_is_not_decoded),
-	    cmocka_unit_test(login_is_described_only_to_its_user),
-	    cmocka_unit_test(provider_token_is_bound_to_its_login_and_user),
-	    cmocka_unit_test(user_who_may_not_sign_in_gets_no_tokens_but_keeps_the_login),
-	    cmocka_unit_test(overdue_provider_issues_no_tokens_and_keeps_its_claim),
-	    cmocka_unit_test(claim_that_was_committed_too_late_is_not_used),
-	    cmocka_unit_test(exchange_gives_up_while_the_write_slots_stay_taken),
-	    cmocka_unit_test(rotation_does_not_adopt_the_provider_token_of_another_login),
-	    cmocka_unit_test(overdue_recheck_does_not_take_its_claim_back),
-	    cmocka_unit_test(result_of_a_recheck_is_given_up_at_shutdown_or_after_ten_minutes),
-	};
-
-	return RUN_TESTS(tests);
-}

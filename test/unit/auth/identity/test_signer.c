@@ -1,11 +1,8 @@
 /* The choice of the key that signs. test/auth/test_signed_identity.py verifies the tokens. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "testing.h"
 
 #include "auth/identity/signer.h"
 #include "auth/vault/base64url.h"
@@ -31,13 +28,12 @@ static void assert_signs_with(struct identity_signer *signer, const struct keyri
 	assert_non_null(strstr(buf_text(&header), key_id));
 }
 
-static void test_delay_starts_when_all_nodes_have_the_key(void **state)
+TEST(test_delay_starts_when_all_nodes_have_the_key)
 {
 	const int64_t sealed_ms = (int64_t)2 * IDENTITY_KEY_DELAY_MS;
 	struct identity_signer signer = {0};
 	struct keyring keyring = two_keys;
 
-	(void)state;
 	assert_signs_with(&signer, &keyring, 0, "old-key1");
 	assert_signs_with(&signer, &keyring, sealed_ms, "old-key1");
 	keyring.sealing = 1;
@@ -47,24 +43,13 @@ static void test_delay_starts_when_all_nodes_have_the_key(void **state)
 	identity_signer_close(&signer);
 }
 
-static void test_no_user_can_pose_as_the_gateway(void **state)
+TEST(test_no_user_can_pose_as_the_gateway)
 {
 	json_auto_t *groups = json_array();
 	const struct identity_claims claims = {ISSUER, "https://upstream", ISSUER, groups, 0};
 	AUTO_BUF token = buf_with_limit(SIZE_MAX);
 	struct identity_signer signer = {0};
 
-	(void)state;
 	assert_int_equal(identity_signer_sign(&signer, &two_keys, 0, &claims, &token), ST_REFUSED);
 	identity_signer_close(&signer);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(test_delay_starts_when_all_nodes_have_the_key),
-	    cmocka_unit_test(test_no_user_can_pose_as_the_gateway),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -226,19 +226,3 @@ TEST(failed_retry_says_nothing_about_the_user)
 	assert_int_equal(response.outcome, OAUTH_UNCERTAIN);
 	oauth_request_close(&request);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(invalid_options_are_rejected),
-	    cmocka_unit_test(authorization_request_suits_the_server_and_the_options),
-	    cmocka_unit_test(token_request_encodes_the_client_for_each_method),
-	    cmocka_unit_test(only_evidence_about_the_user_is_a_refusal),
-	    cmocka_unit_test(error_omits_the_secrets_of_the_request),
-	    cmocka_unit_test(rejected_client_tries_each_distinct_method_once),
-	    cmocka_unit_test(code_that_may_be_used_up_is_not_sent_again),
-	    cmocka_unit_test(failed_retry_says_nothing_about_the_user),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -1,14 +1,11 @@
 /* Access token validation with hostile tokens and keys, the token cache, key refresh, metadata and
  * challenges. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "testing.h"
 #include <cjose/cjose.h>
-#include <cmocka.h>
 #include <openssl/err.h>
 
 #include "auth/identity/user.h"
@@ -144,7 +141,7 @@ static void assert_json(json_t *actual, const char *expected)
 	json_decref(wanted);
 }
 
-static void test_headers_and_claims(void **state)
+TEST(test_headers_and_claims)
 {
 	static const char *const cases[][3] = {
 	    {"{}", "{}", NULL},
@@ -186,19 +183,17 @@ static void test_headers_and_claims(void **state)
 	    {"{'typ':'oauth-id-jag+jwt'}", "{}", "not an access token"},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
 		(void)validate(sign(ec, cases[i][0], cases[i][1]), cases[i][2]);
 }
 
-static void test_malformed_tokens(void **state)
+TEST(test_malformed_tokens)
 {
 	static const char *const texts[] = {
 	    "",         ".",          "..",          "opaque",           "e30.e30",
 	    "e30.e30.", "e30.W10.AA", "e30=.e30.AA", "e30.e30.AA.AA.AA", "e30.e30.A"};
 	char padding[JWS_BYTES_MAX];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++)
 		(void)validate(texts[i], "not a signed JWT");
 	(void)validate(sign_text(ec, "{}", "{\"sub\":\"a\",\"sub\":\"b\"}"), "not a signed JWT");
@@ -208,7 +203,7 @@ static void test_malformed_tokens(void **state)
 	(void)validate("eyJhbGciOiJub25lIn0.e30.AA", "oauth_algorithms"); /* {"alg":"none"} */
 }
 
-static void test_signatures(void **state)
+TEST(test_signatures)
 {
 	cjose_jwk_t *secret = cjose_jwk_create_oct_random(256, NULL);
 	json_t *header = json_pack("{s:n, s:o}", "kid", "jwk", public_key(untrusted, "{}"));
@@ -216,7 +211,6 @@ static void test_signatures(void **state)
 	const char *reason;
 	size_t len;
 
-	(void)state;
 	(void)validate(sign(rsa, "{'alg':'RS256','kid':'r'}", "{}"), NULL);
 	(void)validate(sign(rsa, "{'alg':'PS256','kid':'r'}", "{}"), NULL);
 	(void)validate(sign(rsa, "{'alg':'RS512','kid':'r'}", "{}"), "oauth_algorithms");
@@ -246,7 +240,7 @@ static void test_signatures(void **state)
 	free(with_key);
 }
 
-static void test_unsuitable_keys(void **state)
+TEST(test_unsuitable_keys)
 {
 	static const char *const patches[] = {"{'use':'enc'}",
 	                                      "{'key_ops':['encrypt']}",
@@ -261,7 +255,6 @@ static void test_unsuitable_keys(void **state)
 	                                      "{'e':'AQAAAAE','crv':null}"};
 	struct jwks *set;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof patches / sizeof patches[0]; i++) {
 		set = import(json_pack("[o, o, i]", public_key(rsa, patches[i]),
 		                       public_key(ec, patches[i]), 1));
@@ -275,13 +268,12 @@ static void test_unsuitable_keys(void **state)
 	jwks_free(set);
 }
 
-static void test_identity(void **state)
+TEST(test_identity)
 {
 	char principal[OAUTH_PRINCIPAL_SIZE];
 	char scopes[1024];
 	size_t len = (size_t)snprintf(scopes, sizeof scopes, "{'scope':'");
 
-	(void)state;
 	(void)validate(sign(ec, "{}", "{'groups':'Site Admins'}"), NULL);
 	assert_json(token.identity, "{'user':'alice','groups':['Site Admins'],'scopes':['a','b'],"
 	                            "'expires_ms':1000130000}");
@@ -315,9 +307,8 @@ static bool audience_matches(const char *claims, const char *path)
 	return oauth_audience_matches(&settings, &token, oauth_resource_of_path(view(path)));
 }
 
-static void test_audiences_and_scopes(void **state)
+TEST(test_audiences_and_scopes)
 {
-	(void)state;
 	strcpy(settings.audience, "api://one, two");
 	assert_true(audience_matches("{}", "/mcp/git"));
 	assert_true(audience_matches("{'aud':['x','two']}", "/mcp"));
@@ -336,11 +327,10 @@ static void test_audiences_and_scopes(void **state)
 	assert_false(oauth_has_required_scopes(&settings, &token));
 }
 
-static void test_missing_audience(void **state)
+TEST(test_missing_audience)
 {
 	static const char cognito[] = "{'aud':null,'client_id':'one','token_use':'access'}";
 
-	(void)state;
 	strcpy(settings.audience, "one");
 	assert_false(audience_matches(cognito, "/mcp"));
 	settings.allow_missing_audience = true;
@@ -365,7 +355,7 @@ static bool has_scope(const char *required, const char *claims)
 	return oauth_has_required_scopes(&settings, &token);
 }
 
-static void test_full_scope_names(void **state)
+TEST(test_full_scope_names)
 {
 	static const char entra[] = "{'scope':null,'scp':'read use'}";
 	static const char *const advertised[][3] = {
@@ -374,7 +364,6 @@ static void test_full_scope_names(void **state)
 	    {"use", "mcp/use,api://use", "[\"use\",\"mcp/use\",\"api://use\"]"}};
 	struct buf b;
 
-	(void)state;
 	strcpy(settings.audience, "id,https://app.example");
 	assert_true(has_scope("https://gw.example/mcp/use,api://id/read,read", entra));
 	assert_true(has_scope("https://app.example/use", entra));
@@ -397,7 +386,7 @@ static void test_full_scope_names(void **state)
 	}
 }
 
-static void test_group_separator(void **state)
+TEST(test_group_separator)
 {
 	static const char *const cases[][3] = {
 	    {"", "{'groups':' dev,sre'}", "[' dev,sre']"},
@@ -405,7 +394,6 @@ static void test_group_separator(void **state)
 	    {"[] ", "{'groups':'[dev sre]'}", "['dev','sre']"},
 	    {",", "{'groups':['cn=dev,ou=x']}", "['cn=dev,ou=x']"}};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)snprintf(settings.groups_separator, OAUTH_SETTING_MAX, "%s", cases[i][0]);
 		assert_null(resource_server_settings_check(&settings));
@@ -428,13 +416,12 @@ static enum status validate_cached(struct token_cache *cache, const struct jwks 
 }
 
 /* Without keys, only a cached token is valid. */
-static void test_cache(void **state)
+TEST(test_cache)
 {
 	struct token_cache *cache = token_cache_new(10000);
 	char *busy = strdup(sign(ec, "{}", "{'jti':'busy'}"));
 	char *idle = strdup(sign(ec, "{}", "{'jti':'idle'}"));
 
-	(void)state;
 	assert_int_equal(validate_cached(cache, keys, busy, NOW_MS), ST_OK);
 	assert_int_equal(validate_cached(cache, keys, idle, NOW_MS), ST_OK);
 	for (int i = 0; i < 20; i++) { /* ECDSA signatures differ each time */
@@ -454,12 +441,11 @@ static void test_cache(void **state)
 	free(idle);
 }
 
-static void test_metadata_and_challenge(void **state)
+TEST(test_metadata_and_challenge)
 {
 	struct bytes_view resource;
 	struct buf b;
 
-	(void)state;
 	strcpy(settings.resource, "https://gw.example/team/mcp");
 	strcpy(settings.required_scopes, "a");
 	strcpy(settings.scopes, "b,a");
@@ -493,7 +479,7 @@ static void test_metadata_and_challenge(void **state)
 	buf_close(&b);
 }
 
-static void test_settings(void **state)
+TEST(test_settings)
 {
 	static const char *const insecure[] = {
 	    "http://idp.example",
@@ -508,7 +494,6 @@ static void test_settings(void **state)
 	    "http://192.0.2.1",
 	    "http://127.0.0.1.a-name-that-is-longer-than-any-address.example"};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof insecure / sizeof insecure[0]; i++)
 		assert_false(oauth_url_is_secure(insecure[i]));
 	assert_true(oauth_url_is_secure("http://127.0.0.2:80/x") &&
@@ -535,12 +520,11 @@ static void respond(struct key_refresh *r, int64_t now_us, const char *url, unsi
 	key_refresh_on_response(r, &(struct key_response){NULL, code, body, view(body)});
 }
 
-static void test_discovery(void **state)
+TEST(test_discovery)
 {
 	static const char oidc[] = "https://idp.example/realm/.well-known/openid-configuration";
 	struct key_refresh r;
 
-	(void)state;
 	key_refresh_init(&r, &settings);
 	respond(&r, 0, "https://idp.example/.well-known/oauth-authorization-server/realm", 404, "");
 	respond(&r, 0, "https://idp.example/.well-known/openid-configuration/realm", 200, "<html>");
@@ -558,7 +542,7 @@ static void test_discovery(void **state)
 	key_refresh_close(&r);
 }
 
-static void test_plain_http_keys(void **state)
+TEST(test_plain_http_keys)
 {
 	static const char url[] =
 	    "https://idp.example/.well-known/oauth-authorization-server/realm";
@@ -566,7 +550,6 @@ static void test_plain_http_keys(void **state)
 	    "{\"issuer\":\"https://idp.example/realm\",\"jwks_uri\":\"http://idp.svc/k\"}";
 	struct key_refresh r;
 
-	(void)state;
 	key_refresh_init(&r, &settings);
 	respond(&r, 0, url, 200, metadata);
 	assert_non_null(strstr(r.error, "oauth_allow_http_jwks"));
@@ -586,7 +569,7 @@ static void test_plain_http_keys(void **state)
 	assert_non_null(strstr(resource_server_settings_check(&settings), "oauth_issuer"));
 }
 
-static void test_refresh(void **state)
+TEST(test_refresh)
 {
 	json_t *document = json_pack("{s:[o]}", "keys", public_key(ec, "{}"));
 	char *set = json_dumps(document, 0);
@@ -594,7 +577,6 @@ static void test_refresh(void **state)
 	int64_t timeout_ms;
 	char *saved;
 
-	(void)state;
 	strcpy(settings.jwks_uri, "https://k");
 	key_refresh_init(&r, &settings);
 	respond(&r, 0, "https://k", 200, set);
@@ -638,11 +620,10 @@ static const char *sign_with_claim(const char *name, json_t *value)
 	return sign(ec, "{}", text);
 }
 
-static void test_oversized_claims(void **state)
+TEST(test_oversized_claims)
 {
 	char text[2 * OAUTH_CLAIM_ITEMS_MAX + 1] = "";
 
-	(void)state;
 	(void)validate(sign_with_claim("groups", strings(OAUTH_CLAIM_ITEMS_MAX)), NULL);
 	(void)validate(sign_with_claim("groups", strings(OAUTH_CLAIM_ITEMS_MAX + 1)),
 	               "at most 256");
@@ -659,14 +640,13 @@ static void test_oversized_claims(void **state)
 	(void)validate(token_text, "at most 256");
 }
 
-static void test_oversized_keys(void **state)
+TEST(test_oversized_keys)
 {
 	json_t *too_many = json_array();
 	char patch[2048];
 	struct jwks *set;
 	size_t len = (size_t)snprintf(patch, sizeof patch, "{'n':'");
 
-	(void)state;
 	memset(patch + len, '_', 1368); /* 1026 bytes */
 	(void)snprintf(patch + len + 1368, sizeof patch - len - 1368, "'}");
 	set = import(json_pack("[o]", public_key(rsa, patch)));
@@ -687,11 +667,10 @@ static void test_oversized_keys(void **state)
 	jwks_free(set);
 }
 
-static void test_signature_of_another_length(void **state)
+TEST(test_signature_of_another_length)
 {
 	const size_t len = strlen(sign(ec, "{}", "{}"));
 
-	(void)state;
 	memcpy(token_text + len, "AAAA", sizeof "AAAA");
 	(void)validate(token_text, "signature of the token");
 	token_text[len - 4] = '\0';
@@ -706,9 +685,8 @@ static enum status verify_id_token(const char *text)
 	return oauth_id_token_verify(&settings, keys, view(text), NOW_MS, &claims, &reason);
 }
 
-static void test_id_tokens(void **state)
+TEST(test_id_tokens)
 {
-	(void)state;
 	assert_int_equal(verify_id_token(sign(ec, "{'typ':'JWT'}", "{}")), ST_OK);
 	assert_int_equal(verify_id_token(sign(ec, "{'typ':'at+jwt'}", "{}")), ST_INVALID);
 	assert_int_equal(verify_id_token(sign(ec, "{'typ':'JWT','crit':['x']}", "{}")), ST_INVALID);
@@ -717,13 +695,12 @@ static void test_id_tokens(void **state)
 }
 
 /* The path and the scopes are quoted in a header, without escaping. */
-static void test_unsafe_text_stays_out_of_challenges(void **state)
+TEST(test_unsafe_text_stays_out_of_challenges)
 {
 	static const char *const paths[] = {"/mcp/a b", "/mcp/a\r\nb", "/mcp/\xc3\xa9"};
 	char too_long[OAUTH_PATH_SIZE + 1] = "/mcp/";
 	AUTO_BUF challenge = buf_with_limit(SIZE_MAX);
 
-	(void)state;
 	for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
 		assert_int_equal(oauth_resource_of_path(view(paths[i])).len, strlen("/mcp"));
 	memset(too_long + 5, 'a', OAUTH_PATH_SIZE - 5);
@@ -735,7 +712,7 @@ static void test_unsafe_text_stays_out_of_challenges(void **state)
 
 #define SETTING(name) offsetof(struct resource_server_settings, name)
 
-static void test_invalid_settings(void **state)
+TEST(test_invalid_settings)
 {
 	static const struct {
 		size_t offset;
@@ -752,7 +729,6 @@ static void test_invalid_settings(void **state)
 	static const size_t need_issuer[] = {SETTING(audience), SETTING(jwks_uri), SETTING(ca_file),
 	                                     SETTING(required_scopes), SETTING(scopes)};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		settings = defaults;
 		memcpy((char *)&settings + cases[i].offset, cases[i].value,
@@ -788,13 +764,12 @@ static size_t fail_refresh(bool is_openid, struct key_response response, const c
 	return requests;
 }
 
-static void test_failed_discovery(void **state)
+TEST(test_failed_discovery)
 {
 	const struct key_response no_keys = {
 	    .code = 200, .body = view("{\"issuer\":\"https://idp.example/realm\"}")};
 	const struct key_response loop = {.code = 302, .location = "/again"};
 
-	(void)state;
 	assert_int_equal(fail_refresh(false, no_keys, "set oauth_jwks_uri"), 3);
 	assert_int_equal(fail_refresh(true, no_keys, "correct oidc_issuer"), 1);
 	assert_int_equal(fail_refresh(true, (struct key_response){.code = 200}, "oidc_issuer"), 1);
@@ -804,7 +779,7 @@ static void test_failed_discovery(void **state)
 	assert_int_equal(fail_refresh(true, loop, "only three redirects"), 4);
 }
 
-static void test_saved_keys_of_other_settings(void **state)
+TEST(test_saved_keys_of_other_settings)
 {
 #define ISSUER "\"issuer\":\"https://idp.example/realm\""
 #define KEYS   "\"jwks\":{\"keys\":[]}"
@@ -814,7 +789,6 @@ static void test_saved_keys_of_other_settings(void **state)
 	                                    "{" ISSUER ",\"jwks_uri\":\"\",\"jwks\":7}"};
 	struct key_refresh r;
 
-	(void)state;
 	key_refresh_init(&r, &settings);
 	for (size_t i = 0; i < sizeof files / sizeof files[0]; i++)
 		assert_false(key_refresh_restore(&r, view(files[i])));
@@ -829,45 +803,22 @@ static int reset(void **state)
 	return 0;
 }
 
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_setup(test_headers_and_claims, reset),
-	    cmocka_unit_test_setup(test_malformed_tokens, reset),
-	    cmocka_unit_test_setup(test_signatures, reset),
-	    cmocka_unit_test_setup(test_unsuitable_keys, reset),
-	    cmocka_unit_test_setup(test_identity, reset),
-	    cmocka_unit_test_setup(test_audiences_and_scopes, reset),
-	    cmocka_unit_test_setup(test_missing_audience, reset),
-	    cmocka_unit_test_setup(test_full_scope_names, reset),
-	    cmocka_unit_test_setup(test_group_separator, reset),
-	    cmocka_unit_test_setup(test_plain_http_keys, reset),
-	    cmocka_unit_test_setup(test_cache, reset),
-	    cmocka_unit_test_setup(test_metadata_and_challenge, reset),
-	    cmocka_unit_test_setup(test_settings, reset),
-	    cmocka_unit_test_setup(test_discovery, reset),
-	    cmocka_unit_test_setup(test_refresh, reset),
-	    cmocka_unit_test_setup(test_oversized_claims, reset),
-	    cmocka_unit_test_setup(test_oversized_keys, reset),
-	    cmocka_unit_test_setup(test_signature_of_another_length, reset),
-	    cmocka_unit_test_setup(test_id_tokens, reset),
-	    cmocka_unit_test_setup(test_unsafe_text_stays_out_of_challenges, reset),
-	    cmocka_unit_test_setup(test_invalid_settings, reset),
-	    cmocka_unit_test_setup(test_failed_discovery, reset),
-	    cmocka_unit_test_setup(test_saved_keys_of_other_settings, reset),
-	};
-	int failed;
+TEST_FIXTURE(reset, NULL);
 
+BEFORE_ALL_TESTS()
+{
 	rsa = cjose_jwk_create_RSA_random(2048, NULL, 0, NULL);
 	ec = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
 	untrusted = cjose_jwk_create_EC_random(CJOSE_JWK_EC_P_256, NULL);
 	keys = import(json_pack("[o, o]", public_key(rsa, "{'kid':'r','use':'sig'}"),
 	                        public_key(ec, "{'kid':'e','key_ops':['verify']}")));
-	failed = cmocka_run_group_tests(tests, NULL, NULL);
+}
+
+AFTER_ALL_TESTS()
+{
 	oauth_token_close(&token);
 	jwks_free(keys);
 	cjose_jwk_release(rsa);
 	cjose_jwk_release(ec);
 	cjose_jwk_release(untrusted);
-	return failed;
 }

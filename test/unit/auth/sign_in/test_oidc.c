@@ -555,30 +555,3 @@ TEST(test_malformed_session_cookies)
 	assert_true(browser_session_parse("YW5u.secret", user, id));
 	assert_null(browser_session_find(damaged, id, 0));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(test_allow_list_is_checked),
-	    cmocka_unit_test(test_issuer_is_not_the_metadata_url),
-	    cmocka_unit_test(test_verified_email),
-	    cmocka_unit_test(test_offline_access),
-	    cmocka_unit_test(test_refused_or_unavailable),
-	    cmocka_unit_test(test_probe_finds_the_method),
-	    cmocka_unit_test(test_pending_expires),
-	    cmocka_unit_test(test_sessions_are_bounded),
-	    cmocka_unit_test(test_invalid_settings),
-	    cmocka_unit_test(test_long_or_missing_names),
-	    cmocka_unit_test(test_claims_must_suffice_for_the_allow_list),
-	    cmocka_unit_test(test_name_passes_only_from_the_previous_issuer_to_the_same_person),
-	    cmocka_unit_test(test_refresh_needs_the_userinfo_that_has_groups),
-	    cmocka_unit_test(test_insecure_key_url_is_ignored),
-	    cmocka_unit_test(test_forged_pending_cookies),
-	    cmocka_unit_test(test_malformed_session_cookies),
-	    cmocka_unit_test(test_unknown_key_is_refused_once_the_keys_are_current),
-	    cmocka_unit_test(test_only_google_may_omit_the_scheme_of_its_issuer),
-	    cmocka_unit_test(test_access_rules_need_the_groups_of_a_user),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -1,12 +1,9 @@
 /* Challenges, discovery and authorization responses, with hostile upstreams. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "testing.h"
 
 #include "auth/upstream_oauth/authorization.h"
 #include "auth/upstream_oauth/challenge.h"
@@ -48,7 +45,7 @@ static void discover(const char *resource, const char *server, const char *issue
 		respond(200, server);
 }
 
-static void challenges(void **state)
+TEST(challenges)
 {
 	static const char *const cases[][2] = {
 	    {"Bearer scope=\"a b\"", "a b"},
@@ -60,14 +57,13 @@ static void challenges(void **state)
 	    {"Bearer scope=12345678", ""}};
 	char value[8];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)challenge_parameter(cases[i][0], "scope", value, sizeof value);
 		assert_string_equal(value, cases[i][1]);
 	}
 }
 
-static void documents_are_tried_in_order(void **state)
+TEST(documents_are_tried_in_order)
 {
 	static const char *const urls[] = {
 	    "https://up/custom",
@@ -77,7 +73,6 @@ static void documents_are_tried_in_order(void **state)
 	    "https://up:9/.well-known/openid-configuration/t",
 	    "https://up:9/t/.well-known/openid-configuration"};
 
-	(void)state;
 	discovery_start(&discovery, "https://name:secret@UP:443/team/mcp?key=secret",
 	                "Bearer resource_metadata=\"https://up/custom\"", NULL);
 	for (size_t i = 0; i < sizeof urls / sizeof urls[0]; i++) {
@@ -97,7 +92,7 @@ static void documents_are_tried_in_order(void **state)
 	discovery_close(&discovery);
 }
 
-static void hostile_metadata_is_rejected(void **state)
+TEST(hostile_metadata_is_rejected)
 {
 	static const char good[] = RESOURCE(UPSTREAM, "https://up:9/t");
 	static const char *const cases[][3] = {
@@ -120,7 +115,6 @@ static void hostile_metadata_is_rejected(void **state)
 	    {good, SERVER(", 'token_endpoint': 'http://up:9/k'"), "HTTPS"},
 	    {good, SERVER(", 'code_challenge_methods_supported': ['plain']"), "PKCE"}};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		discover(cases[i][0], cases[i][1], NULL);
 		assert_null(discovery.server);
@@ -160,7 +154,7 @@ static const char *read_response(const char *server, const char *query, int64_t 
 	return accepted ? "accepted" : error.summary;
 }
 
-static void responses_are_checked(void **state)
+TEST(responses_are_checked)
 {
 	static const char plain[] = SERVER("");
 	static const char strict[] =
@@ -177,18 +171,7 @@ static void responses_are_checked(void **state)
 	    {plain, "code=c", "attempt"},
 	    {plain, STATE, "no valid code"}};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
 		assert_non_null(strstr(read_response(cases[i][0], cases[i][1], 0), cases[i][2]));
 	assert_non_null(strstr(read_response(plain, STATE "&code=c", 600000), "expired"));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {cmocka_unit_test(challenges),
-	                                   cmocka_unit_test(documents_are_tried_in_order),
-	                                   cmocka_unit_test(hostile_metadata_is_rejected),
-	                                   cmocka_unit_test(responses_are_checked)};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

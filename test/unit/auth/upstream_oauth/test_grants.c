@@ -244,32 +244,12 @@ static int reset(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(reset, reset);
+
 TEST(grant_without_settings_fits_no_scope)
 {
 	json_auto_t *options = json_pack("{s:s}", "scope", "read");
 
 	assert_true(grant_settings_are_allowed(NULL, "https://a", "https://a/mcp", NULL));
 	assert_false(grant_settings_are_allowed(NULL, "https://a", "https://a/mcp", options));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(grant_without_settings_fits_no_scope),
-	    cmocka_unit_test_teardown(configured_secret_goes_only_to_its_issuer, reset),
-	    cmocka_unit_test_teardown(late_tokens_are_stored_once_no_other_claim_is_live, reset),
-	    cmocka_unit_test_teardown(slow_request_extends_only_its_own_claim, reset),
-	    cmocka_unit_test_teardown(response_without_refresh_token_keeps_the_old_one, reset),
-	    cmocka_unit_test_teardown(grant_is_bound_to_user_url_and_issuer, reset),
-	    cmocka_unit_test_teardown(claim_is_taken_over_only_after_it_expires, reset),
-	    cmocka_unit_test_teardown(slow_claim_is_renewed_before_the_request, reset),
-	    cmocka_unit_test_teardown(result_is_written_until_it_is_committed, reset),
-	    cmocka_unit_test_teardown(result_does_not_undo_a_disconnect, reset),
-	    cmocka_unit_test_teardown(refusal_does_not_delete_another_nodes_row, reset),
-	    cmocka_unit_test_teardown(failure_releases_the_claim_and_delays_the_next_request,
-	                              reset),
-	    cmocka_unit_test_teardown(uncertain_request_keeps_its_claim, reset),
-	};
-
-	return cmocka_run_group_tests(tests, reset, NULL);
 }

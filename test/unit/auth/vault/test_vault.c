@@ -1,10 +1,7 @@
 /* Key files, sealed values and the rows of personal secrets. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 
-#include <cmocka.h>
+#include "testing.h"
 
 #include "auth/vault/base64url.h"
 #include "auth/vault/personal_secret.h"
@@ -32,7 +29,7 @@ static struct keyring parse(const char *text)
 	return keyring;
 }
 
-static void test_invalid_key_files(void **state)
+TEST(test_invalid_key_files)
 {
 	static const char *const files[] = {"",
 	                                    "# only\n",
@@ -46,7 +43,6 @@ static void test_invalid_key_files(void **state)
 	struct keyring keyring = parse("# comment\r\n\n" OLD_KEY " \r\nlost 12345678\n" NEW_KEY);
 	const char *cause;
 
-	(void)state;
 	assert_true(keyring.n_keys == 2 && keyring.sealing == 1);
 	assert_true(keyring_is_lost(&keyring, view("12345678rest")));
 	assert_false(keyring_is_lost(&keyring, view(keyring.keys[0].id)));
@@ -60,11 +56,10 @@ static void test_invalid_key_files(void **state)
 	}
 }
 
-static void test_base64url_is_canonical(void **state)
+TEST(test_base64url_is_canonical)
 {
 	static const char *const invalid[] = {"A", "QR", "QQ==", "QQ ", " QQ", "+/8", "Q\nQ"};
 
-	(void)state;
 	buf_reset(&plain);
 	assert_int_equal(base64url_decode(view("-_8"), &plain), ST_OK);
 	assert_string_equal(buf_text(&plain), "\xfb\xff");
@@ -77,14 +72,13 @@ static enum status unseal(const struct keyring *keyring, const char *const *bind
 	return keyring_unseal(keyring, binding, buf_view(&sealed), &plain);
 }
 
-static void test_sealed_values(void **state)
+TEST(test_sealed_values)
 {
 	const char *const *binding = KEYRING_BINDING("a", "bc");
 	const struct keyring other = parse(NEW_KEY);
 	const struct keyring rotated = parse(OLD_KEY "\n" NEW_KEY);
 	const struct keyring keyring = parse(OLD_KEY);
 
-	(void)state;
 	assert_int_equal(keyring_seal(NULL, binding, view("text"), &sealed), ST_UNSUPPORTED);
 	assert_int_equal(keyring_seal(&keyring, binding, view("text"), &sealed), ST_OK);
 	assert_int_equal(sealed.len, KEYRING_SEALED_LEN(4));
@@ -107,24 +101,22 @@ static void test_sealed_values(void **state)
 
 /* Values in existing clusters and backups must stay readable. This one was made with another
  * implementation. */
-static void test_stored_format(void **state)
+TEST(test_stored_format)
 {
 	const struct keyring keyring = parse(OLD_KEY);
 
-	(void)state;
 	buf_printf(&sealed, "pwVoKwqZAAECAwQFBgcICQoLDA0ODxAREhMUFRYXxSXmVT3t_4iGlj6ftBJRxgK7aQ4");
 	assert_int_equal(unseal(&keyring, KEYRING_BINDING("a", "bc")), ST_OK);
 	assert_string_equal(buf_text(&plain), "text");
 }
 
-static void test_binary_format(void **state)
+TEST(test_binary_format)
 {
 	static const uint8_t large[KEYRING_PLAIN_MAX + 1] = {1};
 	const struct keyring keyring = parse(OLD_KEY);
 	const struct keyring other = parse(NEW_KEY);
 	const char *const *binding = KEYRING_BINDING("a");
 
-	(void)state;
 	assert_int_equal(keyring_seal_binary(&keyring, binding,
 	                                     (struct bytes_view){large, sizeof large}, &sealed),
 	                 ST_OK);
@@ -186,7 +178,7 @@ static json_t *rotate(json_t *record)
 	return personal_secret_parse(buf_view(&sealed));
 }
 
-static void test_personal_secrets(void **state)
+TEST(test_personal_secrets)
 {
 	const struct personal_secret_name other = {"alice", "web", "b@1", "b"};
 	const struct keyring newest = parse(NEW_KEY);
@@ -194,7 +186,6 @@ static void test_personal_secrets(void **state)
 	json_t *record = store_as(&keyring, NAME("alice", "web", "a@1", "a"));
 	json_t *forged = store_as(&keyring, &other);
 
-	(void)state;
 	assert_int_equal(open_as(&keyring, record, NAME("bob", "web", "a@1", "a")), ST_MALFORMED);
 	assert_int_equal(open_as(&keyring, record, NAME("alice", "x", "a@1", "a")), ST_MALFORMED);
 	assert_int_equal(open_as(&keyring, record, NAME("alice", "web", "a", NULL)), ST_REFUSED);
@@ -220,14 +211,13 @@ static void test_personal_secrets(void **state)
 	json_decref(record);
 }
 
-static void test_size_limits(void **state)
+TEST(test_size_limits)
 {
 	static uint8_t large[KEYRING_SEALED_LEN(KEYRING_PLAIN_MAX) + 4];
 	const struct keyring keyring = parse(OLD_KEY);
 	const char *const *binding = KEYRING_BINDING("a");
 	AUTO_BUF small = buf_with_limit(KEYRING_OVERHEAD);
 
-	(void)state;
 	assert_int_equal(keyring_seal(&keyring, binding,
 	                              (struct bytes_view){large, KEYRING_PLAIN_MAX + 1}, &sealed),
 	                 ST_LIMIT);
@@ -246,7 +236,7 @@ static void test_size_limits(void **state)
 	                 ST_LIMIT);
 }
 
-static void test_personal_secret_needs_its_key(void **state)
+TEST(test_personal_secret_needs_its_key)
 {
 	const struct personal_secret_name name = {"alice", "web", "a@1", "a"};
 	const struct keyring other = parse(NEW_KEY);
@@ -254,21 +244,19 @@ static void test_personal_secret_needs_its_key(void **state)
 	json_auto_t *record = store_as(&keyring, &name);
 	json_auto_t *values = json_pack("{s:s}", "token", "hush hush");
 
-	(void)state;
 	assert_int_equal(open_as(&other, record, &name), ST_UNSUPPORTED);
 	assert_int_equal(personal_secret_reseal(&other, record, &plain), ST_UNSUPPORTED);
 	assert_int_equal(personal_secret_encode(NULL, &name, values, 1, &plain), ST_UNSUPPORTED);
 	assert_int_equal(plain.len, 0);
 }
 
-static void test_incomplete_records(void **state)
+TEST(test_incomplete_records)
 {
 	static const char *const members[] = {"user", "upstream", "destination", "updated_ms",
 	                                      "sealed"};
 	const struct personal_secret_name name = {"alice", "web", "a@1", "a"};
 	const struct keyring keyring = parse(OLD_KEY);
 
-	(void)state;
 	for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
 		json_t *record = store_as(&keyring, &name);
 
@@ -280,25 +268,14 @@ static void test_incomplete_records(void **state)
 	assert_int_equal(open_as(&keyring, NULL, &name), ST_MALFORMED);
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(test_invalid_key_files),
-	    cmocka_unit_test(test_base64url_is_canonical),
-	    cmocka_unit_test(test_sealed_values),
-	    cmocka_unit_test(test_stored_format),
-	    cmocka_unit_test(test_personal_secrets),
-	    cmocka_unit_test(test_binary_format),
-	    cmocka_unit_test(test_size_limits),
-	    cmocka_unit_test(test_personal_secret_needs_its_key),
-	    cmocka_unit_test(test_incomplete_records),
-	};
-	int failed;
-
 	buf_init(&sealed, SIZE_MAX);
 	buf_init(&plain, SIZE_MAX);
-	failed = cmocka_run_group_tests(tests, NULL, NULL);
+}
+
+AFTER_ALL_TESTS()
+{
 	buf_close(&sealed);
 	buf_close(&plain);
-	return failed;
 }

@@ -120,18 +120,3 @@ TEST(unknown_node_may_stop_only_if_local)
 	json_decref(status);
 	buf_close(&output);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_node_connecting_the_others_may_not_stop),
-	    cmocka_unit_test(one_of_three_may_stop_and_a_second_may_not),
-	    cmocka_unit_test(stop_does_not_wait_if_it_can_never_be_safe),
-	    cmocka_unit_test(unhealthy_member_does_not_count_toward_quorum),
-	    cmocka_unit_test(stop_waits_for_member_with_late_heartbeat),
-	    cmocka_unit_test(non_serving_node_allows_only_standby_to_stop),
-	    cmocka_unit_test(unknown_node_may_stop_only_if_local),
-	};
-
-	return RUN_TESTS(tests);
-}

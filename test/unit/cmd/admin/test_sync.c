@@ -116,17 +116,3 @@ TEST(malformed_report_is_rejected)
 	buf_close(&json);
 	buf_close(&line);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(snapshot_transfer_shows_progress_rate_and_time_left),
-	    cmocka_unit_test(only_lagging_or_unreachable_members_are_listed),
-	    cmocka_unit_test(table_shows_replication_progress_per_member),
-	    cmocka_unit_test(long_names_widen_the_table),
-	    cmocka_unit_test(partitioned_node_reports_lag_as_unknown),
-	    cmocka_unit_test(malformed_report_is_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

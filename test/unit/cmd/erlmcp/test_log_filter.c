@@ -46,13 +46,3 @@ TEST(evicted_line_is_shown_again)
 	}
 	assert_true(log_filter_accept(&n, AT "[notice] MCP server 0: up"));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(duplicate_upstream_lines_are_suppressed_until_upstream_fails),
-	    cmocka_unit_test(evicted_line_is_shown_again),
-	};
-
-	return RUN_TESTS(tests);
-}

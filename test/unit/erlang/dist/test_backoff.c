@@ -45,14 +45,3 @@ TEST(connect_timeout_scales_with_rtt_within_bounds)
 	assert_int_equal(dial_timeout_ms(0, DIAL_DISTANT_PERIOD - 1), DIAL_TIMEOUT_DISTANT_MS);
 	assert_int_equal(dial_timeout_ms(0, DIAL_DISTANT_PERIOD), DIAL_TIMEOUT_MIN_MS);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(backoff_starts_within_50_ms_and_is_capped),
-	    cmocka_unit_test(peer_activity_resets_backoff),
-	    cmocka_unit_test(connect_timeout_scales_with_rtt_within_bounds),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -54,13 +54,3 @@ TEST(member_payload_is_located_without_decoding)
 	}
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(numbers_round_trip_through_pids_and_references),
-	    cmocka_unit_test(member_payload_is_located_without_decoding),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -38,6 +38,8 @@ static int fixture_close(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(fixture_open, fixture_close);
+
 static enum status send_request(struct fixture *w, uint64_t conn, enum epmd_message_type type,
                                 const struct epmd_node *node)
 {
@@ -56,7 +58,7 @@ static void assert_out(const struct fixture *w, const void *bytes, size_t len)
 	assert_memory_equal(w->out.base, bytes, len);
 }
 
-static void otp_registration_round_trips(void **state)
+TEST_WITH(otp_registration_round_trips, NULL, NULL)
 {
 	/* The request sent by `erl -name one@127.0.0.1` in OTP 25. */
 	static const uint8_t bytes[] = {0, 16, 120, 0xa0, 0x0b, 77,  0,   0, 6,
@@ -65,7 +67,6 @@ static void otp_registration_round_trips(void **state)
 	struct buf again;
 	size_t used = 0;
 
-	(void)state;
 	for (size_t len = 0; len < sizeof bytes; len++)
 		assert_int_equal(epmd_request_decode(bytes, len, &used, &request), ST_AGAIN);
 	assert_int_equal(epmd_request_decode(bytes, sizeof bytes, &used, &request), ST_OK);
@@ -81,7 +82,7 @@ static void otp_registration_round_trips(void **state)
 	buf_close(&again);
 }
 
-static void malformed_requests_are_rejected(void **state)
+TEST_WITH(malformed_requests_are_rejected, NULL, NULL)
 {
 	static const uint8_t empty[] = {0, 0};
 	static const uint8_t unknown[] = {0, 1, 77};
@@ -91,7 +92,6 @@ static void malformed_requests_are_rejected(void **state)
 	struct epmd_request request;
 	size_t used;
 
-	(void)state;
 	assert_int_equal(epmd_request_decode(empty, sizeof empty, &used, &request), ST_MALFORMED);
 	assert_int_equal(epmd_request_decode(unknown, sizeof unknown, &used, &request),
 	                 ST_MALFORMED);
@@ -100,7 +100,7 @@ static void malformed_requests_are_rejected(void **state)
 	assert_int_equal(epmd_request_decode(tail, sizeof tail, &used, &request), ST_MALFORMED);
 }
 
-static void name_is_registered_until_connection_closes(void **state)
+TEST(name_is_registered_until_connection_closes)
 {
 	static const uint8_t yes[] = {118, 0, 1, 2, 3, 4};
 	static const uint8_t port[] = {119, 0, 0x23, 0x8c, 72,  0,   0,   6, 0, 5,
@@ -128,7 +128,7 @@ static void name_is_registered_until_connection_closes(void **state)
 	assert_int_equal(epmd_port_response_decode(no, sizeof no, &found), ST_NOT_FOUND);
 }
 
-static void duplicate_name_is_rejected(void **state)
+TEST(duplicate_name_is_rejected)
 {
 	struct fixture *w = *state;
 	uint32_t creation;
@@ -142,7 +142,7 @@ static void duplicate_name_is_rejected(void **state)
 	assert_int_equal(epmd_server_name_count(&w->server), 1);
 }
 
-static void version_5_node_gets_alive2_resp(void **state)
+TEST(version_5_node_gets_alive2_resp)
 {
 	struct fixture *w = *state;
 	struct epmd_node old = alpha;
@@ -154,7 +154,7 @@ static void version_5_node_gets_alive2_resp(void **state)
 	assert_int_equal(w->out.base[1], 0);
 }
 
-static void names_and_dump_are_lines_of_text(void **state)
+TEST(names_and_dump_are_lines_of_text)
 {
 	struct fixture *w = *state;
 	struct epmd_node beta = alpha;
@@ -180,7 +180,7 @@ static void names_and_dump_are_lines_of_text(void **state)
 	                                           "active name     <beta> at port 9101, fd = 2\n");
 }
 
-static void kill_requires_local_caller_and_empty_table(void **state)
+TEST(kill_requires_local_caller_and_empty_table)
 {
 	struct fixture *w = *state;
 	struct epmd_caller remote = {5, false, 0};
@@ -201,7 +201,7 @@ static void kill_requires_local_caller_and_empty_table(void **state)
 	assert_out(w, "NOEXIST", 7);
 }
 
-static void remote_registration_is_rejected(void **state)
+TEST(remote_registration_is_rejected)
 {
 	struct fixture *w = *state;
 	struct epmd_caller remote = {5, false, 0};
@@ -212,7 +212,7 @@ static void remote_registration_is_rejected(void **state)
 	    ST_REFUSED);
 }
 
-static void full_table_rejects_registration_and_keeps_entries(void **state)
+TEST(full_table_rejects_registration_and_keeps_entries)
 {
 	struct fixture *w = *state;
 	struct epmd_node node = alpha;
@@ -230,23 +230,4 @@ static void full_table_rejects_registration_and_keeps_entries(void **state)
 	assert_int_equal(epmd_server_name_count(&w->server), EPMD_ENTRIES_MAX);
 	assert_int_equal(send_request(w, 9, EPMD_NAMES, NULL), ST_OK);
 	assert_int_equal(buf_status(&w->out), ST_OK);
-}
-
-#define FIXTURE_TEST(name) cmocka_unit_test_setup_teardown(name, fixture_open, fixture_close)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(otp_registration_round_trips),
-	    cmocka_unit_test(malformed_requests_are_rejected),
-	    FIXTURE_TEST(name_is_registered_until_connection_closes),
-	    FIXTURE_TEST(duplicate_name_is_rejected),
-	    FIXTURE_TEST(version_5_node_gets_alive2_resp),
-	    FIXTURE_TEST(names_and_dump_are_lines_of_text),
-	    FIXTURE_TEST(kill_requires_local_caller_and_empty_table),
-	    FIXTURE_TEST(remote_registration_is_rejected),
-	    FIXTURE_TEST(full_table_rejects_registration_and_keeps_entries),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -99,15 +99,3 @@ TEST(deep_nesting_does_not_overflow_stack)
 	assert_int_equal(copy_term(deep, sizeof deep, &out), ST_OK);
 	buf_close(&out);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_atom_cache_references_are_rewritten),
-	    cmocka_unit_test(fun_size_is_recomputed),
-	    cmocka_unit_test(incorrect_sizes_are_malformed),
-	    cmocka_unit_test(deep_nesting_does_not_overflow_stack),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -305,25 +305,3 @@ TEST(node_names_are_checked)
 	assert_false(dist_name_valid("a@b\n"));
 	assert_string_equal(dist_name_host("a@b.c"), "b.c");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(handshake_succeeds_with_shared_cookie),
-	    cmocka_unit_test(initiator_sends_expected_bytes),
-	    cmocka_unit_test(the_digest_is_md5_of_cookie_and_decimal_challenge),
-	    cmocka_unit_test(old_name_message_is_followed_by_complement),
-	    cmocka_unit_test(a_node_before_version_6_is_not_allowed),
-	    cmocka_unit_test(wrong_cookie_gets_only_an_error_status),
-	    cmocka_unit_test(duplicate_name_is_reported_to_initiator),
-	    cmocka_unit_test(acceptor_with_wrong_digest_is_rejected),
-	    cmocka_unit_test(acceptor_with_unexpected_name_is_rejected),
-	    cmocka_unit_test(simultaneous_connect_keeps_one_attempt),
-	    cmocka_unit_test(initiator_continues_after_alive_status),
-	    cmocka_unit_test(unnamed_initiator_gets_dynamic_name),
-	    cmocka_unit_test(malformed_packets_end_the_handshake_in_every_state),
-	    cmocka_unit_test(node_names_are_checked),
-	};
-
-	return RUN_TESTS(tests);
-}

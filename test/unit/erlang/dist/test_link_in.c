@@ -253,23 +253,3 @@ TEST(payload_exceeding_limits_decodes_as_system_limit)
 	link_in_close(&in);
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(ticks_and_messages_decode_with_any_read_size),
-	    cmocka_unit_test(atom_cache_persists_across_messages),
-	    cmocka_unit_test(new_connection_has_empty_atom_cache),
-	    cmocka_unit_test(two_new_atoms_in_one_cache_slot_are_malformed),
-	    cmocka_unit_test(fragments_of_two_messages_interleave),
-	    cmocka_unit_test(fragments_are_not_reassembled_across_connections),
-	    cmocka_unit_test(out_of_order_fragments_are_malformed),
-	    cmocka_unit_test(unfinished_messages_are_limited),
-	    cmocka_unit_test(oversized_frame_is_rejected_by_length_prefix),
-	    cmocka_unit_test(payload_exceeding_limits_decodes_as_system_limit),
-	    cmocka_unit_test(garbage_is_malformed),
-	    cmocka_unit_test(pass_through_frames_carry_versions),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -278,21 +278,3 @@ TEST(queue_above_its_limit_rejects_messages)
 	assert_int_equal(send_filled(&out, LINK_URGENT, 'u', 10), ST_BUSY);
 	link_out_close(&out);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(small_message_is_encoded_as_one_frame),
-	    cmocka_unit_test(a_peer_without_headers_gets_pass_through_frames),
-	    cmocka_unit_test(messages_are_sent_in_priority_order),
-	    cmocka_unit_test(a_big_message_delays_an_urgent_one_by_one_fragment),
-	    cmocka_unit_test(large_messages_interleave_and_arrive_intact),
-	    cmocka_unit_test(partial_writes_preserve_order_within_class),
-	    cmocka_unit_test(full_queue_does_not_block_other_classes),
-	    cmocka_unit_test(oversized_message_is_rejected),
-	    cmocka_unit_test(only_urgent_messages_bypass_send_window),
-	    cmocka_unit_test(queue_above_its_limit_rejects_messages),
-	};
-
-	return RUN_TESTS(tests);
-}

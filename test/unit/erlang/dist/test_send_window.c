@@ -135,18 +135,3 @@ TEST(window_stays_minimal_without_rtt_samples)
 	link_window_update(&r, &path, 1000);
 	assert_int_equal(link_window_available(&r), LINK_WINDOW_MIN - 10);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(slow_link_is_saturated_with_low_queuing_delay),
-	    cmocka_unit_test(fast_link_is_saturated),
-	    cmocka_unit_test(high_latency_link_is_saturated_after_ramp_up),
-	    cmocka_unit_test(queue_drains_after_bandwidth_drops),
-	    cmocka_unit_test(light_traffic_does_not_grow_the_window),
-	    cmocka_unit_test(window_does_not_grow_before_a_burst_is_acknowledged),
-	    cmocka_unit_test(window_stays_minimal_without_rtt_samples),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -396,25 +396,3 @@ TEST(request_fails_atomically_when_out_of_memory)
 		fixture_close(&t);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(ping_reply_is_sent_to_alias),
-	    cmocka_unit_test(ping_reply_is_sent_to_pid_without_alias),
-	    cmocka_unit_test(erpc_gets_its_result_as_an_exit_reason),
-	    cmocka_unit_test(erpc_exceptions_are_encoded_by_class),
-	    cmocka_unit_test(a_peer_without_payloads_gets_the_reason_in_the_control_message),
-	    cmocka_unit_test(rex_supports_gen_call_and_plain_requests),
-	    cmocka_unit_test(cast_runs_without_reply),
-	    cmocka_unit_test(demonitor_releases_pending_call),
-	    cmocka_unit_test(excess_calls_fail_with_system_limit),
-	    cmocka_unit_test(monitoring_unknown_name_returns_noproc),
-	    cmocka_unit_test(link_requires_live_process_and_unlink_is_acknowledged),
-	    cmocka_unit_test(replies_are_matched_to_outgoing_calls),
-	    cmocka_unit_test(invalid_messages_are_ignored_or_rejected),
-	    cmocka_unit_test(request_fails_atomically_when_out_of_memory),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -64,13 +64,3 @@ TEST(invalid_term_is_rejected_with_position)
 	assert_int_equal(consult("#{}#{a => 1}.", text, sizeof text, &line, &column), ST_INVALID);
 	assert_int_equal(consult("-a.", text, sizeof text, &line, &column), ST_INVALID);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_configuration_file_is_a_list_of_terms),
-	    cmocka_unit_test(invalid_term_is_rejected_with_position),
-	};
-
-	return RUN_TESTS(tests);
-}

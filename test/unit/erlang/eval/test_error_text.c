@@ -97,16 +97,3 @@ TEST(unsupported_erlang_is_distinguished_from_mistakes)
 		assert_false(is_unsupported(mistakes[i]));
 	ASSERT_EVAL("16#10000000000000000", "** 1:1: integers must fit in 64 bits, with a sign\n");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(error_messages_match_erlang_shell),
-	    cmocka_unit_test(unsupported_erlang_is_distinguished_from_mistakes),
-	    cmocka_unit_test(exits_and_throws_show_their_reason),
-	    cmocka_unit_test(unbound_variable_is_reported_with_position),
-	    cmocka_unit_test(exception_escaping_try_keeps_its_message),
-	};
-
-	return RUN_TESTS(tests);
-}

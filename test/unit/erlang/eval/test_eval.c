@@ -155,19 +155,3 @@ TEST(tail_calls_do_not_nest)
 	    "F = fun F(N) -> case N of 0 -> done; _ -> begin F(N - 1) end end end, F(50000)",
 	    "done\n");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(runbook_health_check_shares_bindings_across_list_elements),
-	    cmocka_unit_test(failed_health_check_reports_value),
-	    cmocka_unit_test(non_builtin_functions_are_forwarded_to_host),
-	    cmocka_unit_test(async_call_runs_once_and_evaluation_resumes),
-	    cmocka_unit_test(a_pending_call_cannot_be_caught),
-	    cmocka_unit_test(async_call_can_raise_error),
-	    cmocka_unit_test(output_is_separate_from_value),
-	    cmocka_unit_test(tail_calls_do_not_nest),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -23,14 +23,3 @@ TEST(pretty_printing_indents_from_current_column)
 	            "member: [1000,1001,1002,1003,1004,1005,1006,1007,1008,1009,1010,1011,1012,\n"
 	            "         1013,1014,1015,1016]\nok\n");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(documented_control_sequences_are_supported),
-	    cmocka_unit_test(invalid_format_or_argument_raises_badarg),
-	    cmocka_unit_test(pretty_printing_indents_from_current_column),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -68,15 +68,3 @@ TEST(unterminated_or_invalid_tokens_are_rejected)
 	(void)nth_token(&a, "`", 0, ST_INVALID);
 	arena_close(&a);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_dot_ends_an_expression_only_before_space_or_the_end),
-	    cmocka_unit_test(positions_count_lines_and_characters),
-	    cmocka_unit_test(numbers_have_bases_and_underscores),
-	    cmocka_unit_test(unterminated_or_invalid_tokens_are_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -99,19 +99,3 @@ TEST(any_memory_limit_yields_value_or_limit_error)
 		            strcmp(shown + strlen(shown) - 2, "1\n") == 0);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(infinite_loops_hit_step_limit),
-	    cmocka_unit_test(recursion_hits_depth_limit),
-	    cmocka_unit_test(huge_values_are_rejected_before_allocation),
-	    cmocka_unit_test(growing_terms_hit_memory_or_size_limit),
-	    cmocka_unit_test(output_size_is_limited),
-	    cmocka_unit_test(a_limit_cannot_be_caught),
-	    cmocka_unit_test(host_call_count_is_limited),
-	    cmocka_unit_test(any_memory_limit_yields_value_or_limit_error),
-	};
-
-	return RUN_TESTS(tests);
-}

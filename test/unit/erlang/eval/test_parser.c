@@ -61,17 +61,3 @@ TEST(variable_count_is_limited)
 	(void)snprintf(text + n, sizeof text - n, "ok");
 	ASSERT_EVAL(text, "** 1:2451: too many variables\n");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(syntax_error_reports_position_and_token),
-	    cmocka_unit_test(unsupported_syntax_is_reported),
-	    cmocka_unit_test(operator_precedence_matches_erlang),
-	    cmocka_unit_test(commas_and_dots_separate_expressions),
-	    cmocka_unit_test(nesting_has_a_limit),
-	    cmocka_unit_test(variable_count_is_limited),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -267,6 +267,4 @@ static inline int fixture_close(void **state)
 	return 0;
 }
 
-#define FIXTURE_TEST(name) cmocka_unit_test_setup_teardown(name, fixture_open, fixture_close)
-
 #endif

@@ -43,7 +43,9 @@ void freeaddrinfo(struct addrinfo *found)
 	free(found);
 }
 
-static void dual_stack_socket_detects_direct_connection(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(dual_stack_socket_detects_direct_connection)
 {
 	struct fixture *w = *state;
 
@@ -64,7 +66,7 @@ static void on_names(void *arg, const struct net_epmd_entry *names, size_t n, co
 }
 
 /* EPMD listens on IPv4 and IPv6, but the nodes listen only on 127.0.0.1. */
-static void a_member_is_found_at_the_last_of_its_addresses(void **state)
+TEST(a_member_is_found_at_the_last_of_its_addresses)
 {
 	struct fixture *w = *state;
 	struct net_link_status link;
@@ -87,7 +89,7 @@ static void on_pong(void *arg, bool pong)
 	*result = pong;
 }
 
-static void ping_tries_all_addresses(void **state)
+TEST(ping_tries_all_addresses)
 {
 	struct fixture *w = *state;
 	int result = -1;
@@ -100,15 +102,4 @@ static void ping_tries_all_addresses(void **state)
 		net_ping(w->nodes[0].net, "b@both", on_pong, &result);
 		AWAIT(w, result >= 0);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    FIXTURE_TEST(dual_stack_socket_detects_direct_connection),
-	    FIXTURE_TEST(a_member_is_found_at_the_last_of_its_addresses),
-	    FIXTURE_TEST(ping_tries_all_addresses),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -4,7 +4,9 @@
 #include "lib/net/socket.h"
 #include "net_fixture.h"
 
-static void two_members_have_a_link_over_ipv6(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(two_members_have_a_link_over_ipv6)
 {
 	struct fixture *w = *state;
 	struct net_link_status link;
@@ -24,7 +26,7 @@ static void two_members_have_a_link_over_ipv6(void **state)
 	            w->nodes[0].endpoints[1] != 0);
 }
 
-static void ipv6_only_epmd_is_contacted(void **state)
+TEST(ipv6_only_epmd_is_contacted)
 {
 	struct fixture *w = *state;
 	int accepted = -1;
@@ -37,18 +39,13 @@ static void ipv6_only_epmd_is_contacted(void **state)
 	close(epmd);
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    FIXTURE_TEST(two_members_have_a_link_over_ipv6),
-	    FIXTURE_TEST(ipv6_only_epmd_is_contacted),
-	};
 	int fd;
 	const enum status st = net_socket_listen("::1", 0, &fd);
 
 	if (st == ST_INVALID || st == ST_UNSUPPORTED)
-		return skip_all_tests("this host has no IPv6 loopback address (::1)");
+		skip_all_tests("this host has no IPv6 loopback address (::1)");
 	if (st == ST_OK)
 		close(fd);
-	return RUN_TESTS(tests);
 }

@@ -8,7 +8,9 @@
 #include "lib/base/arena.h"
 #include "net_fixture.h"
 
-static void two_members_have_exactly_one_link(void **state)
+TEST_FIXTURE(fixture_open, fixture_close);
+
+TEST(two_members_have_exactly_one_link)
 {
 	struct fixture *w = *state;
 	struct net_link_status links[4];
@@ -39,7 +41,7 @@ static void count_pong(void *arg, bool pong)
 	*(unsigned *)arg += pong;
 }
 
-static void reply_from_another_node_is_ignored(void **state)
+TEST(reply_from_another_node_is_ignored)
 {
 	struct fixture *w = *state;
 	const struct term *from;
@@ -75,7 +77,7 @@ static void reply_from_another_node_is_ignored(void **state)
 	arena_close(&a);
 }
 
-static void unreachable_member_is_reported_with_reason(void **state)
+TEST(unreachable_member_is_reported_with_reason)
 {
 	struct fixture *w = *state;
 
@@ -87,7 +89,7 @@ static void unreachable_member_is_reported_with_reason(void **state)
 	assert_string_equal(w->nodes[1].waiting, "");
 }
 
-static void messages_arrive_in_order_and_urgent_ones_first(void **state)
+TEST(messages_arrive_in_order_and_urgent_ones_first)
 {
 	static uint8_t big[3 * 1024 * 1024] = "B";
 	struct fixture *w = *state;
@@ -118,7 +120,7 @@ static void messages_arrive_in_order_and_urgent_ones_first(void **state)
 	assert_int_equal(net_send(w->nodes[0].net, "c@127.0.0.1", NET_BULK, big, 1), ST_CLOSED);
 }
 
-static void members_reconnect_after_node_serving_epmd_restarts(void **state)
+TEST(members_reconnect_after_node_serving_epmd_restarts)
 {
 	struct fixture *w = *state;
 
@@ -135,7 +137,7 @@ static void members_reconnect_after_node_serving_epmd_restarts(void **state)
 	AWAIT(w, w->nodes[0].up == 4 && w->nodes[1].up == 3 && w->nodes[2].up == 3);
 }
 
-static void wrong_cookie_is_reported_with_node_name(void **state)
+TEST(wrong_cookie_is_reported_with_node_name)
 {
 	struct fixture *w = *state;
 
@@ -151,7 +153,7 @@ static void wrong_cookie_is_reported_with_node_name(void **state)
 }
 
 /* Each link is dialed from one side only. */
-static void rotating_node_connects_with_both_cookies(void **state)
+TEST(rotating_node_connects_with_both_cookies)
 {
 	struct fixture *w = *state;
 
@@ -166,7 +168,7 @@ static void rotating_node_connects_with_both_cookies(void **state)
 	assert_string_equal(w->nodes[1].refused, "");
 }
 
-static void rotating_node_rejects_other_cookies(void **state)
+TEST(rotating_node_rejects_other_cookies)
 {
 	struct fixture *w = *state;
 
@@ -183,7 +185,7 @@ static void rotating_node_rejects_other_cookies(void **state)
 
 /* EPMD does not register the duplicate name, but the second node can still make outbound
  * connections. */
-static void duplicate_member_name_is_rejected(void **state)
+TEST(duplicate_member_name_is_rejected)
 {
 	struct fixture *w = *state;
 
@@ -257,7 +259,7 @@ static void raw_client_connect(struct fixture *w, struct raw_client *s, uint16_t
 	    0);
 }
 
-static void malformed_and_idle_handshakes_are_closed(void **state)
+TEST(malformed_and_idle_handshakes_are_closed)
 {
 	struct fixture *w = *state;
 	static struct raw_client http;
@@ -276,7 +278,7 @@ static void malformed_and_idle_handshakes_are_closed(void **state)
 	AWAIT(w, epmd.closed);
 }
 
-static void unauthenticated_connections_are_limited(void **state)
+TEST(unauthenticated_connections_are_limited)
 {
 	static struct raw_client clients[90];
 	struct fixture *w = *state;
@@ -295,7 +297,7 @@ static void unauthenticated_connections_are_limited(void **state)
 	assert_int_equal(n, 90);
 }
 
-static void busy_port_is_skipped_and_exhausted_range_reported(void **state)
+TEST(busy_port_is_skipped_and_exhausted_range_reported)
 {
 	struct fixture *w = *state;
 	struct net_ops ops = ops_for(&w->nodes[2]);
@@ -314,7 +316,7 @@ static void busy_port_is_skipped_and_exhausted_range_reported(void **state)
 	assert_null(net);
 }
 
-static void invalid_settings_are_reported(void **state)
+TEST(invalid_settings_are_reported)
 {
 	struct fixture *w = *state;
 	struct net_ops ops = ops_for(&w->nodes[0]);
@@ -359,7 +361,7 @@ static void on_names(void *arg, const struct net_epmd_entry *names, size_t n, co
 	a->names = n;
 }
 
-static void ping_and_names_queries_complete(void **state)
+TEST(ping_and_names_queries_complete)
 {
 	struct fixture *w = *state;
 	struct query_results a = {-1, false, 0};
@@ -384,7 +386,7 @@ static void ping_and_names_queries_complete(void **state)
 	AWAIT(w, a.pong == 1);
 }
 
-static void a_removed_member_is_disconnected_and_a_new_one_connected(void **state)
+TEST(a_removed_member_is_disconnected_and_a_new_one_connected)
 {
 	struct fixture *w = *state;
 
@@ -402,7 +404,7 @@ static void a_removed_member_is_disconnected_and_a_new_one_connected(void **stat
 
 /* Closing a link also closes its liveness connection, which must not be mistaken for the peer's
  * exit. */
-static void reconnecting_member_is_not_reported_dead(void **state)
+TEST(reconnecting_member_is_not_reported_dead)
 {
 	struct fixture *w = *state;
 
@@ -451,7 +453,7 @@ static pid_t fork_member(struct fixture *w, int *ret_ready)
 
 /* When a process with unread data is killed, its link is reset, but its liveness connection closes
  * cleanly. */
-static void exit_of_peer_with_unread_data_is_detected(void **state)
+TEST(exit_of_peer_with_unread_data_is_detected)
 {
 	struct fixture *w = *state;
 	int ready;
@@ -475,29 +477,4 @@ static void exit_of_peer_with_unread_data_is_detected(void **state)
 	AWAIT(w, w->nodes[0].down == 1 && w->nodes[0].dead == 1);
 	assert_string_equal(w->nodes[0].down_reason, "connection reset by peer");
 	assert_int_equal(waitpid(pid, &status, 0), pid);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    FIXTURE_TEST(two_members_have_exactly_one_link),
-	    FIXTURE_TEST(reply_from_another_node_is_ignored),
-	    FIXTURE_TEST(unreachable_member_is_reported_with_reason),
-	    FIXTURE_TEST(messages_arrive_in_order_and_urgent_ones_first),
-	    FIXTURE_TEST(members_reconnect_after_node_serving_epmd_restarts),
-	    FIXTURE_TEST(wrong_cookie_is_reported_with_node_name),
-	    FIXTURE_TEST(rotating_node_connects_with_both_cookies),
-	    FIXTURE_TEST(rotating_node_rejects_other_cookies),
-	    FIXTURE_TEST(duplicate_member_name_is_rejected),
-	    FIXTURE_TEST(malformed_and_idle_handshakes_are_closed),
-	    FIXTURE_TEST(unauthenticated_connections_are_limited),
-	    FIXTURE_TEST(busy_port_is_skipped_and_exhausted_range_reported),
-	    FIXTURE_TEST(invalid_settings_are_reported),
-	    FIXTURE_TEST(ping_and_names_queries_complete),
-	    FIXTURE_TEST(a_removed_member_is_disconnected_and_a_new_one_connected),
-	    FIXTURE_TEST(reconnecting_member_is_not_reported_dead),
-	    FIXTURE_TEST(exit_of_peer_with_unread_data_is_detected),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -353,18 +353,3 @@ TEST(large_frame_is_rejected_before_authentication)
 	close(fd);
 	fixture_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(idle_connection_flood_does_not_block_client_port),
-	    cmocka_unit_test(idle_connection_flood_does_not_block_epmd),
-	    cmocka_unit_test(idle_connection_flood_does_not_block_http),
-	    cmocka_unit_test(new_connections_do_not_evict_each_other),
-	    cmocka_unit_test(accepts_per_loop_iteration_are_limited),
-	    cmocka_unit_test(large_frame_is_rejected_before_authentication),
-	    cmocka_unit_test(listeners_survive_fd_exhaustion),
-	};
-
-	return RUN_TESTS(tests);
-}

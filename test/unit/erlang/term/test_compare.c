@@ -95,15 +95,3 @@ TEST(large_integers_and_floats_are_compared_without_rounding)
 	                         false) < 0);
 	arena_close(&a);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(term_order_matches_erlang),
-	    cmocka_unit_test(one_and_one_point_zero_are_equal_but_not_exactly),
-	    cmocka_unit_test(keys_of_maps_are_compared_exactly_and_values_are_not),
-	    cmocka_unit_test(large_integers_and_floats_are_compared_without_rounding),
-	};
-
-	return RUN_TESTS(tests);
-}

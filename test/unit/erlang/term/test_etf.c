@@ -314,17 +314,3 @@ TEST(a_bare_term_has_no_version_byte)
 	buf_close(&b);
 	arena_close(&a);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(all_current_otp_tags_are_decoded),
-	    cmocka_unit_test(incorrect_sizes_are_rejected_before_allocation),
-	    cmocka_unit_test(deep_nesting_is_rejected),
-	    cmocka_unit_test(a_closure_passes_through_unchanged),
-	    cmocka_unit_test(random_terms_round_trip),
-	    cmocka_unit_test(a_bare_term_has_no_version_byte),
-	};
-
-	return RUN_TESTS(tests);
-}

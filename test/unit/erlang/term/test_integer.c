@@ -81,14 +81,3 @@ TEST(big_integers_are_found_at_any_position)
 	assert_true(term_contains_big(term_map(&a, &small, &big, 1)));
 	arena_close(&a);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(integers_of_any_size_survive_encoding_and_copying),
-	    cmocka_unit_test(integers_of_any_size_are_ordered),
-	    cmocka_unit_test(big_integers_are_found_at_any_position),
-	};
-
-	return RUN_TESTS(tests);
-}

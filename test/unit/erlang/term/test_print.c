@@ -27,6 +27,8 @@ static int tear_down(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 static void assert_prints(struct fixture *f, const struct term *t, const char *plain,
                           const char *pretty)
 {
@@ -39,7 +41,7 @@ static void assert_prints(struct fixture *f, const struct term *t, const char *p
 	assert_string_equal(buf_text(&f->out), pretty);
 }
 
-static void atoms_are_quoted_when_they_must_be(void **state)
+TEST(atoms_are_quoted_when_they_must_be)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -55,7 +57,7 @@ static void atoms_are_quoted_when_they_must_be(void **state)
 	assert_prints(f, term_atom(a, "\xce\xb1"), "'\\x{3B1}'", "'\\x{3B1}'");
 }
 
-static void floats_use_shortest_representation(void **state)
+TEST(floats_use_shortest_representation)
 {
 	static const struct {
 		double v;
@@ -84,7 +86,7 @@ static void floats_use_shortest_representation(void **state)
 		assert_prints(f, term_float(&f->arena, cases[i].v), cases[i].text, cases[i].text);
 }
 
-static void only_pretty_printing_detects_strings(void **state)
+TEST(only_pretty_printing_detects_strings)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -96,7 +98,7 @@ static void only_pretty_printing_detects_strings(void **state)
 	assert_prints(f, term_string(a, "\xce\xb1"), "[945]", "[945]");
 }
 
-static void pids_ports_refs_and_funs_use_erlang_notation(void **state)
+TEST(pids_ports_refs_and_funs_use_erlang_notation)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -111,7 +113,7 @@ static void pids_ports_refs_and_funs_use_erlang_notation(void **state)
 	assert_prints(f, term_fun(a, &fun), "fun lists:map/2", "fun lists:map/2");
 }
 
-static void line_wrapping_matches_erlang(void **state)
+TEST(line_wrapping_matches_erlang)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -129,7 +131,7 @@ static void line_wrapping_matches_erlang(void **state)
 	    "          1026,1027,1028,1029]}");
 }
 
-static void depth_limit_elides_nested_and_trailing_elements(void **state)
+TEST(depth_limit_elides_nested_and_trailing_elements)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -142,7 +144,7 @@ static void depth_limit_elides_nested_and_trailing_elements(void **state)
 	assert_string_equal(buf_text(&f->out), "{[1|...],[...]}");
 }
 
-static void printing_stops_when_buffer_is_full(void **state)
+TEST(printing_stops_when_buffer_is_full)
 {
 	struct fixture *f = *state;
 	struct arena *a = &f->arena;
@@ -155,20 +157,4 @@ static void printing_stops_when_buffer_is_full(void **state)
 	term_print(&small, t);
 	assert_int_equal(buf_status(&small), ST_LIMIT);
 	buf_close(&small);
-}
-
-int main(void)
-{
-#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-	const struct CMUnitTest tests[] = {
-	    CASE(atoms_are_quoted_when_they_must_be),
-	    CASE(floats_use_shortest_representation),
-	    CASE(only_pretty_printing_detects_strings),
-	    CASE(pids_ports_refs_and_funs_use_erlang_notation),
-	    CASE(line_wrapping_matches_erlang),
-	    CASE(depth_limit_elides_nested_and_trailing_elements),
-	    CASE(printing_stops_when_buffer_is_full),
-	};
-
-	return RUN_TESTS(tests);
 }

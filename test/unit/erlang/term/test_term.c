@@ -21,7 +21,9 @@ static int close_arena(void **state)
 	return 0;
 }
 
-static void length_is_defined_only_for_proper_lists(void **state)
+TEST_FIXTURE(open_arena, close_arena);
+
+TEST(length_is_defined_only_for_proper_lists)
 {
 	struct arena *a = *state;
 	const struct term *items[] = {term_int(a, 1), term_int(a, 2)};
@@ -34,7 +36,7 @@ static void length_is_defined_only_for_proper_lists(void **state)
 	assert_int_equal(term_length(items[0]), -1);
 }
 
-static void map_sorts_keys_and_keeps_last_duplicate(void **state)
+TEST(map_sorts_keys_and_keeps_last_duplicate)
 {
 	struct arena *a = *state;
 	const struct term *keys[] = {term_atom(a, "b"), term_int(a, 1), term_float(a, 1.0),
@@ -51,7 +53,7 @@ static void map_sorts_keys_and_keeps_last_duplicate(void **state)
 	assert_null(term_map_get(map, term_int(a, 2)));
 }
 
-static void atoms_binaries_and_strings_convert_to_text(void **state)
+TEST(atoms_binaries_and_strings_convert_to_text)
 {
 	struct arena *a = *state;
 	char text[16];
@@ -69,7 +71,7 @@ static void atoms_binaries_and_strings_convert_to_text(void **state)
 	assert_int_equal(term_text(term_atom(a, "abc"), text, 3, &len), ST_LIMIT);
 }
 
-static void constructors_propagate_null(void **state)
+TEST(constructors_propagate_null)
 {
 	struct arena *a = *state;
 	const struct term *items[] = {term_int(a, 1), NULL};
@@ -80,7 +82,7 @@ static void constructors_propagate_null(void **state)
 	assert_null(term_map(a, items, items, 2));
 }
 
-static void term_depth_is_limited(void **state)
+TEST(term_depth_is_limited)
 {
 	struct arena *a = *state;
 	const struct term *t = term_nil(a);
@@ -94,7 +96,7 @@ static void term_depth_is_limited(void **state)
 	assert_true(a->failed);
 }
 
-static void shared_subterms_count_toward_weight_limit(void **state)
+TEST(shared_subterms_count_toward_weight_limit)
 {
 	struct arena *a = *state;
 	const struct term *t = term_atom(a, "x");
@@ -106,7 +108,7 @@ static void shared_subterms_count_toward_weight_limit(void **state)
 	assert_true(a->used < 4096);
 }
 
-static void a_copy_equals_its_original(void **state)
+TEST(a_copy_equals_its_original)
 {
 	struct arena *a = *state;
 	struct arena other;
@@ -124,9 +126,8 @@ static void a_copy_equals_its_original(void **state)
 	arena_close(&other);
 }
 
-static void constructors_return_null_when_arena_is_exhausted(void **state)
+TEST(constructors_return_null_when_arena_is_exhausted)
 {
-	(void)state;
 	for (size_t max = 1; max < 1500; max += 16) {
 		struct arena a;
 		const struct term *t;
@@ -139,21 +140,4 @@ static void constructors_return_null_when_arena_is_exhausted(void **state)
 			assert_int_equal(term_tuple_size(t), 3);
 		arena_close(&a);
 	}
-}
-
-int main(void)
-{
-#define CASE(name) cmocka_unit_test_setup_teardown(name, open_arena, close_arena)
-	const struct CMUnitTest tests[] = {
-	    CASE(length_is_defined_only_for_proper_lists),
-	    CASE(map_sorts_keys_and_keeps_last_duplicate),
-	    CASE(atoms_binaries_and_strings_convert_to_text),
-	    CASE(constructors_propagate_null),
-	    CASE(term_depth_is_limited),
-	    CASE(shared_subterms_count_toward_weight_limit),
-	    CASE(a_copy_equals_its_original),
-	    CASE(constructors_return_null_when_arena_is_exhausted),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -27,12 +27,3 @@ TEST(json_values_become_terms)
 	assert_term("{\"a\":[1,2.5,true,null,\"x\"]}", "#{a => [1,2.5,true,undefined,<<\"x\">>]}");
 	assert_term("\"\"", "<<>>");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(json_values_become_terms),
-	};
-
-	return RUN_TESTS(tests);
-}

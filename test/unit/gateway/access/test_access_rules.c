@@ -1,12 +1,9 @@
 /* Parsing of access rules, and decisions under them. */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "testing.h"
 
 #include "auth/identity/caller.h"
 #include "gateway/access/access.h"
@@ -52,7 +49,7 @@ static bool allows(const char *text, const char *who, struct access_target targe
 
 static const char alice[] = "{'user': 'alice', 'groups': ['dev'], 'scopes': ['read']}";
 
-static void invalid_rules_are_explained(void **state)
+TEST(invalid_rules_are_explained)
 {
 	static const char *const cases[][2] = {
 	    {"7", "rule 1: must be an object"},
@@ -76,14 +73,13 @@ static void invalid_rules_are_explained(void **state)
 	};
 	char error[ACCESS_ERROR_MAX];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		assert_null(parse(cases[i][0], error));
 		assert_non_null(strstr(error, cases[i][1]));
 	}
 }
 
-static void callers_are_matched(void **state)
+TEST(callers_are_matched)
 {
 	static const struct {
 		const char *keys;
@@ -108,7 +104,6 @@ static void callers_are_matched(void **state)
 	};
 	char rule[256];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)snprintf(rule, sizeof rule, "{%s, 'upstreams': ['*']}", cases[i].keys);
 		assert_int_equal(
@@ -118,7 +113,7 @@ static void callers_are_matched(void **state)
 	}
 }
 
-static void targets_are_matched(void **state)
+TEST(targets_are_matched)
 {
 	static const char rule[] =
 	    "{'users': ['*'], 'upstreams': ['u'], 'tools': ['!rm', '!u_mv'], "
@@ -130,7 +125,6 @@ static void targets_are_matched(void **state)
 	    "file:///pub//secret/x",  "file:///pub/SECRET/x",
 	    "file:///pub/./secret/x", "file:///pub/sec%09ret/x"};
 
-	(void)state;
 	assert_true(
 	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "ls", "u_", NULL, 0}));
 	assert_false(
@@ -159,7 +153,7 @@ static void targets_are_matched(void **state)
 		    (struct access_target){CATALOG_RESOURCE, "u", denied_uris[i], "", NULL, 0}));
 }
 
-static void exclusion_limits_a_wildcard(void **state)
+TEST(exclusion_limits_a_wildcard)
 {
 	static const char rule[] = "{'users': ['*'], 'upstreams': ['u'], 'prompts': ['*'], "
 	                           "'tools': ['*', '!force_push'], 'resources': ['*']}";
@@ -169,14 +163,13 @@ static void exclusion_limits_a_wildcard(void **state)
 	    {CATALOG_METHOD, "u", "git/force_push", "u_", NULL, 0},
 	};
 
-	(void)state;
 	assert_true(
 	    allows(rule, alice, (struct access_target){CATALOG_TOOL, "u", "push", "u_", NULL, 0}));
 	for (size_t i = 0; i < sizeof denied / sizeof denied[0]; i++)
 		assert_false(allows(rule, alice, denied[i]));
 }
 
-static void query_and_fragment_do_not_evade_patterns(void **state)
+TEST(query_and_fragment_do_not_evade_patterns)
 {
 	static const char rule[] =
 	    "{'users': ['*'], 'upstreams': ['u'], 'resources': ['f:///docs/*.md', 'f:///e?/*.txt', "
@@ -188,7 +181,6 @@ static void query_and_fragment_do_not_evade_patterns(void **state)
 	    "f:///docs/key#.md", "f:///docs/key?.md", "f:///en/key?.txt", "f:///srv/.env#",
 	    "f:///srv/%2Eenv?x", "f:///srv/.env ",    "f:///srv/.env/"};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof allowed / sizeof allowed[0]; i++)
 		assert_true(
 		    allows(rule, alice,
@@ -199,13 +191,12 @@ static void query_and_fragment_do_not_evade_patterns(void **state)
 		           (struct access_target){CATALOG_RESOURCE, "u", denied[i], "", NULL, 0}));
 }
 
-static void reserved_command_tools_need_the_operator_role(void **state)
+TEST(reserved_command_tools_need_the_operator_role)
 {
 	const struct access_target status = {CATALOG_TOOL, NULL, "erlmcp_status", NULL, NULL, 0};
 	const struct access_target own = {CATALOG_TOOL, NULL, "deploy", NULL, NULL, 0};
 	const struct access_target namesake = {CATALOG_TOOL, "u", "erlmcp_status", "", NULL, 0};
 
-	(void)state;
 	assert_true(allows(NULL, "anonymous", status));
 	assert_true(allows(NULL, "token", status));
 	assert_false(allows(NULL, alice, status));
@@ -220,14 +211,13 @@ static void reserved_command_tools_need_the_operator_role(void **state)
 	                    alice, namesake));
 }
 
-static void digest_depends_on_content_only(void **state)
+TEST(digest_depends_on_content_only)
 {
 	char error[ACCESS_ERROR_MAX];
 	struct access_rules *a = parse("{'users': ['a'], 'upstreams': ['*']}", error);
 	struct access_rules *b = parse("{'upstreams':['*'],\n'users':['\\u0061']}", error);
 	struct access_rules *c = parse("{'users': ['b'], 'upstreams': ['*']}", error);
 
-	(void)state;
 	assert_memory_equal(access_rules_digest(a), access_rules_digest(b), ACCESS_DIGEST_BYTES);
 	assert_memory_not_equal(access_rules_digest(a), access_rules_digest(c),
 	                        ACCESS_DIGEST_BYTES);
@@ -236,7 +226,7 @@ static void digest_depends_on_content_only(void **state)
 	access_rules_free(c);
 }
 
-static void file_defines_groups(void **state)
+TEST(file_defines_groups)
 {
 	json_t *bad = load("", "{'groups': {'dev': 'a*'}, 'rules': []}");
 	json_t *file = load("", "{'groups': {'dev': ['a*'], 'sre': ['a*', '!amy'], 'none': []},"
@@ -248,7 +238,6 @@ static void file_defines_groups(void **state)
 	struct access_rules *rules;
 	json_t *groups;
 
-	(void)state;
 	assert_int_equal(access_rules_parse(bad, &rules, error), ST_INVALID);
 	assert_non_null(strstr(error, "group \"dev\""));
 	assert_int_equal(access_rules_parse(file, &rules, error), ST_OK);
@@ -260,7 +249,7 @@ static void file_defines_groups(void **state)
 	json_decref(json_pack("[ooooo]", bad, file, identity, expected, groups));
 }
 
-static void arguments_must_satisfy_one_rule(void **state)
+TEST(arguments_must_satisfy_one_rule)
 {
 	static const char rules[] = "{'users': ['*'], 'upstreams': ['u'], 'tools': ['*'],"
 	                            " 'arguments': {'properties': {'n': {'maximum': 1}}}},"
@@ -283,7 +272,6 @@ static void arguments_must_satisfy_one_rule(void **state)
 	    {NULL, "", false},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		json_auto_t *arguments = load("", cases[i].arguments);
 		const struct access_target target = {CATALOG_TOOL, "u",       cases[i].tool,
@@ -305,7 +293,7 @@ static void assert_invalid_file(json_t *file, const char *expected)
 	json_decref(file);
 }
 
-static void invalid_files_are_explained(void **state)
+TEST(invalid_files_are_explained)
 {
 	static const char *const cases[][2] = {
 	    {"{'rules': [], 'signin': ['user:a']}", "unknown top-level key"},
@@ -318,7 +306,6 @@ static void invalid_files_are_explained(void **state)
 	json_auto_t *rule = load("", "{'users': ['a'], 'upstreams': ['*']}");
 	json_t *too_many = json_array();
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
 		assert_invalid_file(load("", cases[i][0]), cases[i][1]);
 	for (size_t i = 0; i <= ACCESS_RULES_MAX; i++)
@@ -327,11 +314,10 @@ static void invalid_files_are_explained(void **state)
 }
 
 /* Matching would end at a NUL, and so grant more than the file appears to. */
-static void names_must_be_short_and_have_no_nul(void **state)
+TEST(names_must_be_short_and_have_no_nul)
 {
 	char name[ACCESS_PATTERN_MAX + 1];
 
-	(void)state;
 	memset(name, 'a', sizeof name);
 	assert_invalid_file(json_pack("{s:[{s:[s%]}]}", "rules", "users", name, sizeof name),
 	                    "item 1 of \"users\"");
@@ -341,7 +327,7 @@ static void names_must_be_short_and_have_no_nul(void **state)
 	                    "\"signIn\" must be");
 }
 
-static void unknown_caller_is_denied(void **state)
+TEST(unknown_caller_is_denied)
 {
 	char error[ACCESS_ERROR_MAX];
 	struct access_rules *rules =
@@ -350,7 +336,6 @@ static void unknown_caller_is_denied(void **state)
 	          error);
 	const struct caller unknown = {.principal = NULL};
 
-	(void)state;
 	assert_non_null(rules);
 	assert_false(access_rules_allow(
 	    rules, &unknown, &(struct access_target){CATALOG_TOOL, "u", "t", "", NULL, 0}));
@@ -359,7 +344,7 @@ static void unknown_caller_is_denied(void **state)
 	access_rules_free(rules);
 }
 
-static void other_methods_need_every_kind(void **state)
+TEST(other_methods_need_every_kind)
 {
 	static const struct {
 		const char *keys;
@@ -373,7 +358,6 @@ static void other_methods_need_every_kind(void **state)
 	const struct access_target method = {CATALOG_METHOD, "u", "x/y", "", NULL, 0};
 	char rule[256];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)snprintf(rule, sizeof rule, "{'users': ['*'], 'upstreams': ['u'], %s}",
 		               cases[i].keys);
@@ -381,7 +365,7 @@ static void other_methods_need_every_kind(void **state)
 	}
 }
 
-static void denials_are_explained(void **state)
+TEST(denials_are_explained)
 {
 	static const struct {
 		struct access_target target;
@@ -401,7 +385,6 @@ static void denials_are_explained(void **state)
 	json_auto_t *identity = load("", alice);
 	const struct caller caller = caller_of("user", identity);
 
-	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
@@ -423,13 +406,12 @@ static bool token_is_allowed(const struct gateway *gateway)
 }
 
 /* A committed revision may come from a newer release, and may revoke what the old rules grant. */
-static void committed_rules_that_cannot_be_loaded_deny_everything(void **state)
+TEST(committed_rules_that_cannot_be_loaded_deny_everything)
 {
 	struct gateway gateway = {.config.rules_file = "rules.json"};
 	json_auto_t *valid = load("rules", "{'token': true, 'upstreams': ['*']}");
 	json_auto_t *invalid = load("rules", "{'token': true, 'upstreams': ['*'], 'new': 1}");
 
-	(void)state;
 	assert_int_equal(access_open(&gateway), ST_OK);
 	assert_false(access_apply(&gateway, invalid, "file", false));
 	assert_false(access_apply(&gateway, json_null(), "file", false));
@@ -444,7 +426,7 @@ static void committed_rules_that_cannot_be_loaded_deny_everything(void **state)
 }
 
 /* The test gives different arguments the same digest, to see whether they are checked. */
-static void verdicts_are_remembered_for_one_question(void **state)
+TEST(verdicts_are_remembered_for_one_question)
 {
 	struct gateway gateway = {.config.rules_file = "rules.json"};
 	json_auto_t *rules =
@@ -464,7 +446,6 @@ static void verdicts_are_remembered_for_one_question(void **state)
 	                                       {CATALOG_TOOL, "x", "t", NULL, arguments, 7},
 	                                       {CATALOG_PROMPT, "u", "t", NULL, arguments, 7}};
 
-	(void)state;
 	assert_int_equal(access_open(&gateway), ST_OK);
 	assert_true(access_apply(&gateway, rules, "file", false));
 	assert_true(access_allows(&gateway, &caller, &asked));
@@ -476,28 +457,4 @@ static void verdicts_are_remembered_for_one_question(void **state)
 	assert_true(access_apply(&gateway, none, "file", false));
 	assert_false(access_allows(&gateway, &caller, &asked));
 	access_free(gateway.access);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(invalid_rules_are_explained),
-	    cmocka_unit_test(callers_are_matched),
-	    cmocka_unit_test(file_defines_groups),
-	    cmocka_unit_test(targets_are_matched),
-	    cmocka_unit_test(exclusion_limits_a_wildcard),
-	    cmocka_unit_test(query_and_fragment_do_not_evade_patterns),
-	    cmocka_unit_test(reserved_command_tools_need_the_operator_role),
-	    cmocka_unit_test(arguments_must_satisfy_one_rule),
-	    cmocka_unit_test(digest_depends_on_content_only),
-	    cmocka_unit_test(invalid_files_are_explained),
-	    cmocka_unit_test(names_must_be_short_and_have_no_nul),
-	    cmocka_unit_test(unknown_caller_is_denied),
-	    cmocka_unit_test(other_methods_need_every_kind),
-	    cmocka_unit_test(denials_are_explained),
-	    cmocka_unit_test(verdicts_are_remembered_for_one_question),
-	    cmocka_unit_test(committed_rules_that_cannot_be_loaded_deny_everything),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

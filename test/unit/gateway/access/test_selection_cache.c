@@ -182,14 +182,3 @@ TEST(memory_is_limited)
 	selection_cache_clear(&cache);
 	access_rules_free(rules);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(decisions_equal_the_plain_evaluation),
-	    cmocka_unit_test(rules_are_selected_once_for_each_user),
-	    cmocka_unit_test(memory_is_limited),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

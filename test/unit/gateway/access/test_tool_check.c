@@ -1,12 +1,9 @@
 /* The comparison of rules with the tools that they grant, and the search for "..". */
-#include <setjmp.h>
-#include <stdarg.h>
-#include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
-#include <cmocka.h>
+#include "testing.h"
 
 #include "gateway/access/rules.h"
 #include "gateway/access/tool_check.h"
@@ -117,7 +114,7 @@ static void check_warning(size_t row, const json_t *warnings, const char *expect
 		fail_msg("row %zu: %s", row, first == NULL ? "no warning" : first);
 }
 
-static void new_rules_are_compared(void **state)
+TEST(new_rules_are_compared)
 {
 	static const struct {
 		const char *tools;
@@ -158,7 +155,6 @@ static void new_rules_are_compared(void **state)
 	    {"'push'", "'properties': {'files': {'items': {" PATH "}}}", false, NULL},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < COUNT(rows); i++) {
 		const struct rule_text rule = {BOB, rows[i].tools, rows[i].arguments};
 		json_auto_t *warnings = json_array();
@@ -169,7 +165,7 @@ static void new_rules_are_compared(void **state)
 	}
 }
 
-static void withdrawals_are_not_blocked(void **state)
+TEST(withdrawals_are_not_blocked)
 {
 	static const struct rule_text before = {
 	    "'users': ['bob', 'c*', '!eve'], 'groups': ['a', 'b']", "'read_*', 'move'", PATH};
@@ -193,7 +189,6 @@ static void withdrawals_are_not_blocked(void **state)
 	};
 	json_auto_t *unused = json_array();
 
-	(void)state;
 	for (size_t i = 0; i < COUNT(rows); i++) {
 		json_auto_t *warnings = json_array();
 
@@ -218,7 +213,7 @@ static void check_traversal(size_t row, json_t *document, const char *expected)
 	check_warning(row, warnings, expected);
 }
 
-static void traversals_come_with_a_value(void **state)
+TEST(traversals_come_with_a_value)
 {
 	static const char *const rows[][2] = {
 	    {"^/srv/docs/.*$", "\"/srv/docs/a/../../a\""},
@@ -239,7 +234,6 @@ static void traversals_come_with_a_value(void **state)
 	    {"^[](]\\Q(?<a[\\E{600}$", NULL},
 	};
 
-	(void)state;
 	for (size_t i = 0; i < COUNT(rows); i++)
 		check_traversal(
 		    i, json_pack("{s:{s:{s:s}}}", "properties", "a", "pattern", rows[i][0]),
@@ -254,18 +248,17 @@ static void traversals_come_with_a_value(void **state)
 	                NULL);
 }
 
-static void candidates_are_charged(void **state)
+TEST(candidates_are_charged)
 {
 	json_auto_t *document = load("{'pattern': '^a{500}$'}");
 	json_auto_t *warnings = json_array();
 	size_t work_left = 8 << 20;
 
-	(void)state;
 	path_traversal_warn(document, warnings, &work_left);
 	assert_int_equal(work_left, 0);
 }
 
-static void scans_take_short_steps(void **state)
+TEST(scans_take_short_steps)
 {
 	static struct catalog_source sources[1000];
 	const struct catalog_view view = {.sources = sources, .n = COUNT(sources)};
@@ -275,7 +268,6 @@ static void scans_take_short_steps(void **state)
 	struct tool_scan scan = {0};
 	size_t pauses = 0;
 
-	(void)state;
 	for (size_t i = 0; i < COUNT(sources); i++)
 		sources[i] = (struct catalog_source){.name = "a", .prefix = "", .catalog = catalog};
 	for (; !tool_check_step(&(struct tool_check){&view, rules, NULL, NULL}, &scan, &text);
@@ -304,7 +296,7 @@ static struct access_rules *parse_company_rules(bool with_flaw)
 	return rules;
 }
 
-static void advice_is_summarized_after_the_flaws(void **state)
+TEST(advice_is_summarized_after_the_flaws)
 {
 	struct catalog_source source = {.name = "git", .prefix = ""};
 	const struct catalog_view view = {.sources = &source, .n = 1};
@@ -315,7 +307,6 @@ static void advice_is_summarized_after_the_flaws(void **state)
 	char reason[SCHEMA_REASON_MAX];
 	struct catalog *catalog = NULL;
 
-	(void)state;
 	assert_int_equal(catalog_new(&catalog), ST_OK);
 	source.catalog = catalog;
 	for (int i = 0; i < 5000; i++) {
@@ -337,18 +328,4 @@ static void advice_is_summarized_after_the_flaws(void **state)
 	access_rules_free(valid);
 	access_rules_free(flawed);
 	catalog_free(catalog);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(new_rules_are_compared),
-	    cmocka_unit_test(withdrawals_are_not_blocked),
-	    cmocka_unit_test(scans_take_short_steps),
-	    cmocka_unit_test(advice_is_summarized_after_the_flaws),
-	    cmocka_unit_test(candidates_are_charged),
-	    cmocka_unit_test(traversals_come_with_a_value),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

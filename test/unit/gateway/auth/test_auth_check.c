@@ -350,6 +350,8 @@ static int teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* --- Host and Origin ------------------------------------------------------------------------- */
 
 struct header_case {
@@ -719,40 +721,4 @@ TEST(ca_file_without_a_certificate_is_rejected)
 		assert_int_equal(resource_server_new(&settings, "/nonexistent", &server),
 		                 ST_INVALID);
 	}
-}
-
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    CASE(local_clients_must_name_an_allowed_host),
-	    CASE(anonymous_remote_clients_must_name_a_host_that_cannot_be_rebound),
-	    CASE(only_the_whole_host_of_the_account_url_is_an_allowed_origin),
-	    CASE(other_sites_may_only_link_to_pages),
-	    CASE(remote_clients_are_denied_unless_anonymous_access_is_allowed),
-	    CASE(only_a_preflight_request_for_an_endpoint_needs_no_credential),
-	    CASE(shared_token_must_be_the_only_credential),
-	    CASE(only_pages_accept_a_well_formed_password),
-	    CASE(altered_keys_and_tokens_are_rejected),
-	    CASE(stored_credentials_do_not_count_while_their_feature_is_off),
-	    CASE(access_token_of_a_client_opens_no_page),
-	    CASE(damaged_rows_authenticate_nobody),
-	    CASE(lost_keys_fail_closed),
-	    CASE(lost_blocks_fail_closed),
-	    CASE(lost_accounts_fail_closed),
-	    CASE(lost_logins_fail_closed),
-	    CASE(expiry_is_not_judged_before_the_clocks_agree),
-	    CASE(login_needs_a_verdict_on_who_may_sign_in),
-	    CASE(stale_tables_neither_open_a_page_nor_confirm_a_block),
-	    CASE(damaged_account_keeps_its_name),
-	    CASE(requests_that_wait_for_signing_keys_are_limited),
-	    CASE(ca_file_without_a_certificate_is_rejected),
-	    CASE(open_request_ends_without_a_quorum),
-	    CASE(request_is_rejected_without_the_digest_key),
-	    CASE(instance_needs_a_valid_login_of_its_owner),
-	    CASE(login_must_be_intact_beyond_the_hash_of_its_token),
-	};
-
-	return RUN_TESTS(tests);
 }

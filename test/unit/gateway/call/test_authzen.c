@@ -235,22 +235,3 @@ TEST(long_reason_is_cut_between_characters)
 	assert_int_equal(authzen_parse_response(buf_view(&body), reason), AUTHZEN_DENY);
 	assert_int_equal(strlen(reason), AUTHZEN_REASON_SIZE - 2);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(caller_without_a_name_is_no_user),
-	    cmocka_unit_test(engine_is_not_asked_about_what_it_cannot_see),
-	    cmocka_unit_test(undecodable_schema_does_not_disable_the_check_of_names),
-	    cmocka_unit_test(denial_always_has_a_reason),
-	    cmocka_unit_test(long_reason_is_cut_between_characters),
-	    cmocka_unit_test(owner_denies_ambiguous_arguments_that_the_entry_node_has_passed),
-	    cmocka_unit_test(first_reason_is_not_replaced_by_later_outputs),
-	    cmocka_unit_test(request_has_only_the_documented_members),
-	    cmocka_unit_test(each_action_has_its_resource_type_and_arguments),
-	    cmocka_unit_test(request_about_an_outcome_has_its_result_or_error),
-	    cmocka_unit_test(arguments_that_decoders_read_differently_are_denied),
-	};
-
-	return RUN_TESTS(tests);
-}

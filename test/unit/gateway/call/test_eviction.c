@@ -216,6 +216,8 @@ static int teardown(void **state)
 	return uv_loop_close(&fixture.loop);
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* Return the client's read-only call in state CALL_ROUTING, without a reference. */
 static struct gateway_call *start_read_only_call(void)
 {
@@ -327,22 +329,4 @@ TEST(client_must_resend_if_the_relay_fails_too)
 	evict_journal();
 	send_from_owner(FORWARD_GONE);
 	assert_int_equal(fixture.abort_reason, ABORT_RESEND);
-}
-
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    CASE(resend_reports_that_the_call_did_not_run_again),
-	    CASE(owner_responds_without_having_read_begin),
-	    CASE(owner_responds_without_having_seen_the_journal),
-	    CASE(owner_withholds_a_result_that_was_not_committed),
-	    CASE(entry_node_follows_the_journal_of_its_own_call),
-	    CASE(entry_node_leaves_the_journal_of_another_call),
-	    CASE(entry_node_waits_for_a_relay_that_lags_behind_the_log),
-	    CASE(client_must_resend_if_the_relay_fails_too),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -88,15 +88,3 @@ TEST(malformed_message_is_rejected)
 	assert_rejected_with_byte(&b, b.len - 3, 99); /* protocol version */
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(request_round_trips),
-	    cmocka_unit_test(response_carries_its_event),
-	    cmocka_unit_test(gone_carries_the_stall),
-	    cmocka_unit_test(malformed_message_is_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -301,25 +301,3 @@ TEST(event_is_written_in_sse_format)
 	                    "id: a-1\nretry: 400\ndata: \n\nevent: message\ndata: {}\n\n");
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(event_round_trips),
-	    cmocka_unit_test(first_claim_against_an_owner_wins),
-	    cmocka_unit_test(reclaim_by_the_owner_invalidates_a_late_claim),
-	    cmocka_unit_test(only_winning_failover_claims_count_as_attempts),
-	    cmocka_unit_test(completed_mutating_call_cannot_be_claimed),
-	    cmocka_unit_test(completed_retryable_call_can_run_again),
-	    cmocka_unit_test(late_outcome_of_a_former_owner_wins),
-	    cmocka_unit_test(events_after_the_end_are_ignored),
-	    cmocka_unit_test(event_id_round_trips),
-	    cmocka_unit_test(event_is_written_in_sse_format),
-	    cmocka_unit_test(truncated_events_are_rejected),
-	    cmocka_unit_test(unknown_flags_are_rejected),
-	    cmocka_unit_test(renewal_and_early_delivery_do_not_change_the_state),
-	    cmocka_unit_test(stream_without_a_begin_event_is_no_journal),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -440,6 +440,8 @@ static int teardown(UNUSED void **state)
 	return uv_loop_close(&fixture.loop);
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* Prepare for the next row of a table. */
 static void reset(void)
 {
@@ -868,44 +870,4 @@ TEST(input_of_a_removed_key_ends_the_call)
 	assert_null(fixture.running);
 	assert_false(fixture.lacks_input);
 	assert_received("cannot decrypt the client's input");
-}
-
-#define CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    CASE(call_runs_once_its_marker_exists),
-	    CASE(call_does_not_run_without_its_marker),
-	    CASE(call_does_not_run_without_its_begin_event),
-	    CASE(begin_event_is_retried_only_for_a_while),
-	    CASE(sessionless_call_does_not_run_without_a_session_for_its_journal),
-	    CASE(call_does_not_run_if_another_attempt_has_begun),
-	    CASE(call_does_not_run_if_the_store_may_have_forgotten_an_attempt),
-	    CASE(call_does_not_run_after_its_client_was_told_so),
-	    CASE(call_whose_begin_event_is_in_doubt_runs_only_within_a_minute),
-	    CASE(large_result_without_room_stays_with_its_owner),
-	    CASE(journal_that_accepts_no_outcome_is_deleted),
-	    CASE(task_reports_that_its_result_was_not_kept),
-	    CASE(result_is_not_delivered_after_its_session_has_ended),
-	    CASE(result_is_not_stored_without_a_key),
-	    CASE(task_without_a_key_loses_its_result),
-	    CASE(status_updates_of_a_task_are_limited),
-	    CASE(malformed_event_is_skipped),
-	    CASE(access_rules_get_no_target_that_the_journal_lacks),
-	    CASE(lost_result_is_reported_and_the_call_does_not_run_again),
-	    CASE(client_stops_waiting_for_a_claim_that_has_no_room),
-	    CASE(read_only_call_is_not_restarted_without_end),
-	    CASE(result_of_a_removed_key_is_reported_as_unavailable),
-	    CASE(node_without_a_key_sends_the_client_elsewhere),
-	    CASE(request_of_a_removed_key_is_not_restarted),
-	    CASE(input_of_a_removed_key_ends_the_call),
-	    CASE(journal_that_cannot_record_its_delivery_is_deleted),
-	    CASE(provider_does_not_wait_for_a_question_that_was_not_stored),
-	    CASE(fenced_node_withdraws_its_claim_of_a_read_only_call),
-	    CASE(withdrawn_claim_that_is_committed_takes_the_call_over),
-	    CASE(other_failed_claims_are_retried),
-	};
-
-	return RUN_TESTS(tests);
 }

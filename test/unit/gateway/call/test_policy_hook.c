@@ -113,6 +113,8 @@ static int teardown(UNUSED void **state)
 	return 0;
 }
 
+TEST_FIXTURE(NULL, teardown);
+
 static void on_decision(UNUSED struct gateway_call *call, const char *denial)
 {
 	(void)snprintf(fixture.decision, sizeof fixture.decision, "%s",
@@ -216,20 +218,4 @@ TEST(alarm_ends_two_minutes_after_the_latest_failure)
 	assert_string_not_equal(fixture.alarm, "");
 	advance(1);
 	assert_string_equal(fixture.alarm, "");
-}
-
-#define CASE(name) cmocka_unit_test_teardown(name, teardown)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    CASE(request_has_the_settings_and_the_request_id),
-	    CASE(defaults_are_five_seconds_and_no_check_of_results),
-	    CASE(errors_of_the_gateway_are_not_evaluated),
-	    CASE(decisions_are_not_cached_and_raise_no_alarm),
-	    CASE(only_the_alarm_has_the_cause_of_a_failure),
-	    CASE(alarm_ends_two_minutes_after_the_latest_failure),
-	};
-
-	return RUN_TESTS(tests);
 }

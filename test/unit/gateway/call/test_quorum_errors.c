@@ -118,21 +118,18 @@ static void on_abort(struct subscriber *s, const json_t *id, enum abort_reason r
 	reject_request(message);
 }
 
-static int setup(void **state)
+BEFORE_ALL_TESTS()
 {
-	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(calls_open(&gateway, &loop), ST_OK);
-	return 0;
 }
 
-static int teardown(void **state)
+AFTER_ALL_TESTS()
 {
-	(void)state;
 	calls_close(&gateway);
 	assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
 	calls_free(gateway.calls);
-	return uv_loop_close(&loop);
+	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
 /* Consume the client's error, which must give its cause, and return whether it has the warning. */
@@ -270,19 +267,4 @@ TEST(queued_replies_do_not_count_toward_the_stall_limit)
 {
 	queued_ms = 20000;
 	assert_int_equal(claim_wait_ms(0), 25000);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(failed_lookup_warns_if_a_proxy_may_have_resent_the_call),
-	    cmocka_unit_test(failed_lookup_warns_if_the_call_has_been_forwarded),
-	    cmocka_unit_test(failed_lookup_does_not_warn_of_a_first_attempt_or_a_read_only_call),
-	    cmocka_unit_test(failed_read_warns_a_client_that_continues_a_call),
-	    cmocka_unit_test(failed_read_does_not_warn_a_client_that_polls_a_task),
-	    cmocka_unit_test(delay_of_a_request_counts_toward_the_stall_limit),
-	    cmocka_unit_test(queued_replies_do_not_count_toward_the_stall_limit),
-	};
-
-	return cmocka_run_group_tests(tests, setup, teardown);
 }

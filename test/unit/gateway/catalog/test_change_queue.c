@@ -32,12 +32,11 @@ static json_t *take_all(struct change_queue *queue)
 	return changes;
 }
 
-static void change_waits_one_turn_of_each_source(void **state)
+TEST(change_waits_one_turn_of_each_source)
 {
 	enum { NOISY = 20, URIS = 200 };
 	struct change_queue queue = {.sources = NULL};
 	json_t *changes;
-	(void)state;
 	for (int round = 0; round < 3; round++) {
 		for (int session = 1; session <= NOISY; session++)
 			add_uris(&queue, session, URIS);
@@ -53,12 +52,11 @@ static void change_waits_one_turn_of_each_source(void **state)
 	json_decref(changes);
 }
 
-static void excess_uris_become_a_change_of_all_resources(void **state)
+TEST(excess_uris_become_a_change_of_all_resources)
 {
 	struct change_queue queue = {.sources = NULL};
 	json_t *expected = json_pack("[{s:i, s:b}]", "session", 1, "resources", true);
 	json_t *changes;
-	(void)state;
 	add_uris(&queue, 1, CHANGE_QUEUE_URIS_MAX + 1);
 	changes = take_all(&queue);
 	assert_true(json_equal(changes, expected));
@@ -66,26 +64,14 @@ static void excess_uris_become_a_change_of_all_resources(void **state)
 	json_decref(expected);
 }
 
-static void other_notifications_are_bounded_but_not_merged(void **state)
+TEST(other_notifications_are_bounded_but_not_merged)
 {
 	struct change_queue queue = {.sources = NULL};
 	json_t *changes;
-	(void)state;
 	for (int i = 0; i <= CHANGE_QUEUE_METHODS_MAX; i++)
 		change_queue_add(&queue, json_pack("{s:s, s:i}", "method", "x", "session", 1));
 	change_queue_add(&queue, json_pack("{s:s, s:i}", "method", "x", "session", 2));
 	changes = take_all(&queue);
 	assert_int_equal(json_array_size(changes), CHANGE_QUEUE_METHODS_MAX + 1);
 	json_decref(changes);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(change_waits_one_turn_of_each_source),
-	    cmocka_unit_test(excess_uris_become_a_change_of_all_resources),
-	    cmocka_unit_test(other_notifications_are_bounded_but_not_merged),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

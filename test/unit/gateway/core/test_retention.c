@@ -161,17 +161,3 @@ TEST(last_uses_of_a_crowd_are_written_one_per_tick)
 	assert_int_equal(n_puts, USERS);
 	last_use_close(&uses);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(legacy_sse_message_lasts_five_minutes),
-	    cmocka_unit_test(notification_lasts_five_minutes),
-	    cmocka_unit_test(notice_of_a_subscription_lasts_five_minutes),
-	    cmocka_unit_test(last_use_lasts_a_year),
-	    cmocka_unit_test(key_use_lasts_14_days),
-	    cmocka_unit_test(last_uses_of_a_crowd_are_written_one_per_tick),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -151,16 +151,3 @@ TEST(node_without_a_key_stores_no_payload)
 		assert_int_equal(event.payload.len, 0);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(message_is_bound_to_its_session_and_key),
-	    cmocka_unit_test(truncated_message_is_rejected),
-	    cmocka_unit_test(malformed_framing_is_rejected),
-	    cmocka_unit_test(damaged_last_part_withholds_the_earlier_ones),
-	    cmocka_unit_test(node_without_a_key_stores_no_payload),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -66,13 +66,3 @@ TEST(new_journal_is_placed_by_its_request)
 	assert_int_equal(first, again);
 	assert_int_not_equal(first, other);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(session_read_includes_upstream_placement),
-	    cmocka_unit_test(new_journal_is_placed_by_its_request),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -209,17 +209,3 @@ TEST(instances_get_their_turn_until_the_deadline)
 	(void)tick();
 	assert_int_equal(frontend.drain.status.phase, DRAIN_CLOSED);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(streams_end_in_batches),
-	    cmocka_unit_test(all_streams_end_before_the_deadline),
-	    cmocka_unit_test(clients_that_come_back_do_not_keep_the_node),
-	    cmocka_unit_test(a_node_without_peers_ends_all_streams_at_once),
-	    cmocka_unit_test(a_waiting_handshake_does_not_close_the_listener),
-	    cmocka_unit_test(instances_get_their_turn_until_the_deadline),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -370,17 +370,3 @@ TEST(reply_after_the_timeout_is_dropped)
 	expect_reply(&s, &late, ST_TIMEOUT, "");
 	fixture_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(pending_appends_complete_at_shutdown),
-	    cmocka_unit_test(probe_waits_for_slow_replica_that_is_not_stalled),
-	    cmocka_unit_test(probe_passes_messages_to_the_replica),
-	    cmocka_unit_test(busy_http_thread_answers_probes_and_raises_an_alarm),
-	    cmocka_unit_test(each_query_gets_its_own_reply_even_at_shutdown),
-	    cmocka_unit_test(reply_after_the_timeout_is_dropped),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -37,13 +37,3 @@ TEST(bursts_and_pauses_raise_no_alarm)
 		assert_false(sample_ticks(&watch, 25, 0));
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(alarm_follows_sustained_queuing),
-	    cmocka_unit_test(bursts_and_pauses_raise_no_alarm),
-	};
-
-	return RUN_TESTS(tests);
-}

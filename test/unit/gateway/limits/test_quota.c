@@ -128,17 +128,3 @@ TEST(limit_error_is_recognized_but_a_result_that_imitates_it_is_not)
 	json_decref(error);
 	buf_close(&text);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_users_have_default_limits),
-	    cmocka_unit_test(defaults_admit_32_parallel_calls_of_150_ms),
-	    cmocka_unit_test(retry_delay_is_exact_and_buckets_are_independent),
-	    cmocka_unit_test(one_request_may_exceed_the_share_of_memory),
-	    cmocka_unit_test(idle_accounts_are_bounded_and_active_ones_are_kept),
-	    cmocka_unit_test(limit_error_is_recognized_but_a_result_that_imitates_it_is_not),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

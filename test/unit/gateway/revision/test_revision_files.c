@@ -15,11 +15,10 @@ static bool compare(struct agreement *a, bool differs, int64_t from_us, int64_t 
 	return agreement_is_overdue(a, REVISION_SERVERS, until_us);
 }
 
-static void only_lasting_differences_are_reported(void **state)
+TEST(only_lasting_differences_are_reported)
 {
 	struct agreement a = {0};
 
-	(void)state;
 	assert_false(compare(&a, true, SECOND, GRACE));
 	assert_false(compare(&a, false, GRACE, GRACE));
 	assert_false(compare(&a, true, GRACE, 2LL * GRACE - SECOND));
@@ -41,12 +40,11 @@ static void assert_obstacle(const struct agreement *a, int64_t now_us, const cha
 	buf_close(&b);
 }
 
-static void adoption_needs_the_same_usable_files_on_every_member(void **state)
+TEST(adoption_needs_the_same_usable_files_on_every_member)
 {
 	struct agreement a = {0};
 	struct files_report *report = &agreement_touch(&a, PEER, 1)->report;
 
-	(void)state;
 	*report = (struct files_report){.node = "other", .digests = {A, B}};
 	assert_obstacle(&a, 1, "b has not reported");
 	*report = (struct files_report){.node = "b", .digests = {A, B}};
@@ -61,14 +59,4 @@ static void adoption_needs_the_same_usable_files_on_every_member(void **state)
 	assert_obstacle(&a, 2, "servers file of b is missing or invalid");
 	report->states[REVISION_SERVERS] = FILE_HAS_LITERALS;
 	assert_obstacle(&a, 2, "servers file of b has literal values");
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_lasting_differences_are_reported),
-	    cmocka_unit_test(adoption_needs_the_same_usable_files_on_every_member),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -139,6 +139,8 @@ static int teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* --- Tests ----------------------------------------------------------------------------------- */
 
 TEST(only_clients_with_changed_grants_are_notified)
@@ -203,7 +205,7 @@ TEST(reconnections_are_spread)
 	assert_in_range(immediate, 25, 75);
 }
 
-TEST(version_round_trips_through_an_event_id)
+TEST_WITH(version_round_trips_through_an_event_id, NULL, NULL)
 {
 	const struct list_version sent = {UINT32_MAX, (UINT64_C(1) << 40) - 1};
 	struct sse_event_id id = {.progress = list_version_encode(sent)};
@@ -218,24 +220,4 @@ TEST(version_round_trips_through_an_event_id)
 	assert_false(list_version_decode(id.progress, 7, &received));
 	assert_false(list_version_decode(-1, 7, &received));
 	assert_false(list_version_decode(1e300, 7, &received));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_setup_teardown(only_clients_with_changed_grants_are_notified, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(change_for_everyone_is_spread_over_ticks, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(busy_node_notifies_fewer_clients, setup, teardown),
-	    cmocka_unit_test_setup_teardown(frequent_changes_starve_no_client, setup, teardown),
-	    cmocka_unit_test_setup_teardown(reverted_change_still_notifies_clients, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(event_id_has_no_version_until_the_client_is_notified,
-	                                    setup, teardown),
-	    cmocka_unit_test_setup_teardown(reconnections_are_spread, setup, teardown),
-	    cmocka_unit_test(version_round_trips_through_an_event_id),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -146,18 +146,3 @@ TEST(address_list_interleaves_families)
 	assert_int_equal(list.n, 2);
 	assert_text(&list.addrs[1], "10.0.0.2");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(ipv4_and_ipv6_are_parsed_and_formatted),
-	    cmocka_unit_test(failed_parse_leaves_address_unchanged),
-	    cmocka_unit_test(ipv4_mapped_address_is_normalized),
-	    cmocka_unit_test(loopback_addresses_are_detected),
-	    cmocka_unit_test(network_key_is_ipv4_address_or_ipv6_prefix),
-	    cmocka_unit_test(network_key_is_formatted),
-	    cmocka_unit_test(address_list_interleaves_families),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -81,15 +81,3 @@ TEST(holder_larger_than_the_budget_evicts_only_itself)
 	assert_int_equal(evicted, 1U << 1);
 	assert_int_equal(b.stats.rejections, 1);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(large_items_leave_room_for_smaller_ones),
-	    cmocka_unit_test(oldest_holder_of_at_least_average_size_is_evicted),
-	    cmocka_unit_test(group_that_holds_the_most_loses_a_holder),
-	    cmocka_unit_test(holder_larger_than_the_budget_evicts_only_itself),
-	};
-
-	return RUN_TESTS(tests);
-}

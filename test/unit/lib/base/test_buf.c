@@ -75,15 +75,3 @@ TEST(text_is_formatted_and_consumed)
 	assert_string_equal(buf_text(&b), "42");
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(values_round_trip),
-	    cmocka_unit_test(limit_error_is_sticky_until_reset),
-	    cmocka_unit_test(short_read_does_not_advance_cursor),
-	    cmocka_unit_test(text_is_formatted_and_consumed),
-	};
-
-	return RUN_TESTS(tests);
-}

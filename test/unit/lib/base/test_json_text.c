@@ -93,16 +93,3 @@ TEST(document_is_one_line_and_errors_are_reported)
 	assert_int_equal(buf_status(&b), ST_LIMIT);
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(invisible_characters_are_escaped),
-	    cmocka_unit_test(valid_utf8_is_preserved),
-	    cmocka_unit_test(invalid_utf8_bytes_are_replaced),
-	    cmocka_unit_test(control_characters_are_escaped),
-	    cmocka_unit_test(document_is_one_line_and_errors_are_reported),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -186,19 +186,3 @@ TEST(innermost_scope_is_the_suspect)
 	input_scope_leave(&outer);
 	assert_null(input_scope_suspect());
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(second_crash_refuses_for_ten_minutes_across_restarts),
-	    cmocka_unit_test(only_the_same_user_or_upstream_counts),
-	    cmocka_unit_test(instance_is_refused_alone),
-	    cmocka_unit_test(wall_clock_matters_only_after_a_reboot),
-	    cmocka_unit_test(lifting_forgets_the_crashes),
-	    cmocka_unit_test(damaged_lines_and_old_crashes_do_not_hide_new_ones),
-	    cmocka_unit_test(crash_without_a_suspect_does_not_get_an_earlier_one),
-	    cmocka_unit_test(innermost_scope_is_the_suspect),
-	};
-
-	return RUN_TESTS(tests);
-}

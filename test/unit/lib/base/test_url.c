@@ -87,14 +87,3 @@ TEST(any_text_can_be_split)
 	assert_span(url_find_credentials("x=a://u:p#?@h/@", 15), "u:p#?");
 	assert_null(url_find_credentials("a://h/@", 7).at);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(valid_urls_are_normalized),
-	    cmocka_unit_test(invalid_and_ambiguous_urls_are_rejected),
-	    cmocka_unit_test(any_text_can_be_split),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -31,14 +31,3 @@ TEST(warning_never_follows_the_end)
 	assert_int_equal(left_at_warning_ms(DAY_MS, 0), 0);
 	assert_int_equal(left_at_warning_ms(-DAY_MS, 21 * DAY_MS), 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(short_period_warns_in_its_last_quarter),
-	    cmocka_unit_test(long_period_gets_the_full_notice),
-	    cmocka_unit_test(warning_never_follows_the_end),
-	};
-
-	return RUN_TESTS(tests);
-}

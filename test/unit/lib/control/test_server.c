@@ -366,21 +366,3 @@ TEST(simultaneous_requests_take_turns_with_the_loop)
 	for (size_t i = 0; i < CONTROL_CLIENTS_MAX; i++)
 		close(fds[i]);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(request_is_served_on_owner_only_socket),
-	    cmocka_unit_test(large_request_and_reply_are_delivered),
-	    cmocka_unit_test(path_longer_than_sun_path_is_supported),
-	    cmocka_unit_test(client_disconnect_is_reported_and_reply_dropped),
-	    cmocka_unit_test(missing_socket_is_distinguished_from_stale_socket),
-	    cmocka_unit_test(socket_of_running_node_is_not_replaced),
-	    cmocka_unit_test(request_without_the_secret_is_denied),
-	    cmocka_unit_test(malformed_request_gets_error_reply),
-	    cmocka_unit_test(idle_clients_do_not_block_new_clients),
-	    cmocka_unit_test(simultaneous_requests_take_turns_with_the_loop),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -94,16 +94,3 @@ TEST(corrupt_frames_cause_no_out_of_bounds_reads)
 		buf_close(&b);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(request_round_trips),
-	    cmocka_unit_test(binary_reply_round_trips),
-	    cmocka_unit_test(truncated_frame_is_incomplete_or_malformed),
-	    cmocka_unit_test(limits_and_versions_are_checked),
-	    cmocka_unit_test(corrupt_frames_cause_no_out_of_bounds_reads),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -123,18 +123,3 @@ TEST(requests_stay_during_a_drain_or_a_short_stall)
 		assert_true(keeps_requests("ready", &stalls));
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(backend_waiting_for_leader_counts_as_ready),
-	    cmocka_unit_test(ready_backends_are_selected_round_robin),
-	    cmocka_unit_test(each_backend_is_tried_once_before_backoff),
-	    cmocka_unit_test(all_backends_are_tried_when_none_is_ready),
-	    cmocka_unit_test(only_503_is_retried_on_another_backend),
-	    cmocka_unit_test(forwarded_request_has_connection_close_and_idempotency_key),
-	    cmocka_unit_test(requests_stay_during_a_drain_or_a_short_stall),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -450,32 +450,3 @@ TEST(body_survives_several_reads_between_turns)
 	assert_int_equal(q == NULL ? 0 : q->body_len, BODY_BYTES);
 	conn_fixture_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(responses_are_independent_of_read_size),
-	    cmocka_unit_test(head_response_has_content_length_but_no_body),
-	    cmocka_unit_test(date_header_handles_leap_years),
-	    cmocka_unit_test(expect_header_gets_100_continue),
-	    cmocka_unit_test(slow_headers_time_out_with_408),
-	    cmocka_unit_test(slow_body_times_out_with_408),
-	    cmocka_unit_test(idle_connection_is_closed_without_response),
-	    cmocka_unit_test(send_timeout_closes_connection),
-	    cmocka_unit_test(pipelined_input_is_bounded),
-	    cmocka_unit_test(eof_drops_partial_request_but_serves_complete_one),
-	    cmocka_unit_test(half_close_aborts_long_running_request),
-	    cmocka_unit_test(half_close_does_not_abort_short_request),
-	    cmocka_unit_test(oversized_chunked_body_is_rejected),
-	    cmocka_unit_test(unread_responses_pause_request_processing),
-	    cmocka_unit_test(request_can_be_rejected_before_body_is_sent),
-	    cmocka_unit_test(rejecting_bodyless_request_keeps_connection_open),
-	    cmocka_unit_test(status_204_has_no_content_length),
-	    cmocka_unit_test(header_timeout_starts_after_previous_response_is_sent),
-	    cmocka_unit_test(upload_progress_extends_body_timeout),
-	    cmocka_unit_test(upload_progress_extends_lingering_close_up_to_a_limit),
-	    cmocka_unit_test(body_survives_several_reads_between_turns),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -198,7 +198,7 @@ static struct http_head head_with(const char *name, const char *value)
 	return h;
 }
 
-static void accept_uses_the_most_specific_range(void **state)
+TEST(accept_uses_the_most_specific_range)
 {
 	static const struct {
 		const char *accept;
@@ -216,7 +216,6 @@ static void accept_uses_the_most_specific_range(void **state)
 	              {"text/plain;x=\"a,application/json,b\"", false}};
 	struct http_head h = head_with("X", "");
 
-	(void)state;
 	assert_true(http_accepts(&h, "application/json"));
 	for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
 		h = head_with("Accept", ranges[i].accept);
@@ -224,11 +223,10 @@ static void accept_uses_the_most_specific_range(void **state)
 	}
 }
 
-static void content_type_ignores_only_case_and_parameters(void **state)
+TEST(content_type_ignores_only_case_and_parameters)
 {
 	struct http_head h = head_with("Content-Type", "Application/JSON ; charset=utf-8");
 
-	(void)state;
 	assert_true(http_content_type_is(&h, "application/json"));
 	h = head_with("Content-Type", "text/plain; x=application/json");
 	assert_false(http_content_type_is(&h, "application/json"));
@@ -236,7 +234,7 @@ static void content_type_ignores_only_case_and_parameters(void **state)
 	assert_false(http_content_type_is(&h, "application/json"));
 }
 
-static void only_forwarded_addresses_off_loopback_are_remote(void **state)
+TEST(only_forwarded_addresses_off_loopback_are_remote)
 {
 	static const char *const local[][2] = {
 	    {"X-Forwarded-For", "127.0.0.1, 127.8.9.1:4711,::1, [::1]:80, ::ffff:127.0.0.1"},
@@ -260,7 +258,6 @@ static void only_forwarded_addresses_off_loopback_are_remote(void **state)
 	    {"Forwarded", "for=_hidden"}};
 	struct http_head head;
 
-	(void)state;
 	for (size_t i = 0; i < sizeof local / sizeof local[0]; i++) {
 		head = head_with(local[i][0], local[i][1]);
 		assert_false(http_is_forwarded_from_remote(&head));
@@ -270,19 +267,4 @@ static void only_forwarded_addresses_off_loopback_are_remote(void **state)
 		head.headers[head.n_headers++] = head_with(remote[i][0], remote[i][1]).headers[0];
 		assert_true(http_is_forwarded_from_remote(&head));
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(valid_requests_are_parsed_and_invalid_ones_rejected),
-	    cmocka_unit_test(long_target_gets_414_and_long_header_gets_431),
-	    cmocka_unit_test(too_many_headers_are_rejected),
-	    cmocka_unit_test(header_names_and_list_tokens_match_case_insensitively),
-	    cmocka_unit_test(accept_uses_the_most_specific_range),
-	    cmocka_unit_test(content_type_ignores_only_case_and_parameters),
-	    cmocka_unit_test(only_forwarded_addresses_off_loopback_are_remote),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -188,20 +188,3 @@ TEST(memory_pressure_sheds_partial_requests_and_large_responses)
 	assert_int_equal(s.c.state, HTTP_CONN_CLOSED);
 	conn_fixture_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(stream_is_chunked_and_connection_is_reusable),
-	    cmocka_unit_test(http_1_0_stream_ends_by_closing_the_connection),
-	    cmocka_unit_test(proxied_response_is_unmodified_and_closes_the_connection),
-	    cmocka_unit_test(head_request_gets_only_the_stream_headers),
-	    cmocka_unit_test(stream_times_out_only_when_the_client_stops_reading),
-	    cmocka_unit_test(unread_stream_is_closed_at_the_output_limit),
-	    cmocka_unit_test(response_header_injection_is_rejected),
-	    cmocka_unit_test(idle_connection_holds_no_buffers),
-	    cmocka_unit_test(memory_pressure_sheds_partial_requests_and_large_responses),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -241,19 +241,3 @@ TEST(flood_neither_blocks_nor_evicts_a_legitimate_host)
 		fixture_close(&p);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(per_address_limit_is_enforced),
-	    cmocka_unit_test(old_connections_are_evicted_before_new_ones),
-	    cmocka_unit_test(new_host_is_admitted_when_other_hosts_fill_all_slots),
-	    cmocka_unit_test(oldest_is_evicted_when_there_is_no_per_address_limit),
-	    cmocka_unit_test(protected_connections_are_never_evicted),
-	    cmocka_unit_test(busiest_address_is_reported),
-	    cmocka_unit_test(connection_ids_are_not_reused),
-	    cmocka_unit_test(flood_neither_blocks_nor_evicts_a_legitimate_host),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -13,14 +13,13 @@ static void queue_flood(struct handshake_pacer *p, unsigned divisor)
 		handshake_pacer_push(p, &flood[i], 1, false);
 }
 
-static void a_flood_gets_its_share_in_short_bursts(void **state)
+TEST(a_flood_gets_its_share_in_short_bursts)
 {
 	struct handshake_pacer p;
 	int64_t delay_ms = 0;
 	int64_t now_us = 0;
 	size_t served = 0;
 
-	(void)state;
 	queue_flood(&p, 5);
 	while (delay_ms >= 0) {
 		const int64_t start_us = now_us;
@@ -38,27 +37,16 @@ static void a_flood_gets_its_share_in_short_bursts(void **state)
 	assert_in_range(now_us / FLOOD, 4 * STEP_US + STEP_US / 2, 6 * STEP_US);
 }
 
-static void other_addresses_and_started_handshakes_overtake_a_flood(void **state)
+TEST(other_addresses_and_started_handshakes_overtake_a_flood)
 {
 	struct handshake_pacer p;
 	struct queue started;
 	struct queue probe;
 
-	(void)state;
 	queue_flood(&p, 2);
 	handshake_pacer_push(&p, &probe, 2, false);
 	handshake_pacer_push(&p, &started, 1, true);
 	assert_non_null(handshake_pacer_pop(&p, 0));
 	assert_non_null(handshake_pacer_pop(&p, 0));
 	assert_true(queue_empty(&probe) && queue_empty(&started));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_flood_gets_its_share_in_short_bursts),
-	    cmocka_unit_test(other_addresses_and_started_handshakes_overtake_a_flood),
-	};
-
-	return RUN_TESTS(tests);
 }

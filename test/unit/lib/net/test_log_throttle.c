@@ -52,14 +52,3 @@ TEST(rejection_of_another_host_is_logged_during_a_flood)
 	                               &suppressed));
 	assert_int_equal(suppressed, 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(log_lines_are_limited_per_address),
-	    cmocka_unit_test(log_lines_are_limited_in_total),
-	    cmocka_unit_test(rejection_of_another_host_is_logged_during_a_flood),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -69,6 +69,8 @@ static int teardown(void **state)
 	return sem_destroy(&release_lookup) != 0 || sem_destroy(&lookup_done) != 0;
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* Resolve host: start the lookup, unblock the fake resolver and run the loop to completion. */
 static struct lookup_result resolve_host(const char *host)
 {
@@ -86,24 +88,22 @@ static struct lookup_result resolve_host(const char *host)
 	return result;
 }
 
-static void result_is_delivered_on_the_event_loop(void **state)
+TEST(result_is_delivered_on_the_event_loop)
 {
 	struct lookup_result result = resolve_host("known");
 
-	(void)state;
 	assert_int_equal(result.found.n, 1);
 	assert_true(address_is_loopback(&result.found.addrs[0]));
 	assert_int_equal(resolve_host("unknown").found.n, 0);
 }
 
 /* A node must be able to shut down while its DNS server is unreachable. */
-static void canceled_lookup_does_not_keep_the_loop_alive(void **state)
+TEST(canceled_lookup_does_not_keep_the_loop_alive)
 {
 	struct lookup_result result = {0};
 	struct net_resolve *lookup;
 	uv_loop_t loop;
 
-	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
 	assert_int_equal(net_resolve_start(&loop, "known", on_resolved, &result, &lookup), ST_OK);
 	net_resolve_cancel(lookup);
@@ -133,7 +133,7 @@ static void on_job_done(uv_work_t *work, int status)
 	assert_int_equal(status, 0);
 }
 
-static void hung_resolver_does_not_block_the_thread_pool(void **state)
+TEST(hung_resolver_does_not_block_the_thread_pool)
 {
 	enum { LOOKUPS = 8 }; /* more than the number of pool threads */
 	struct lookup_result results[LOOKUPS] = {0};
@@ -144,7 +144,6 @@ static void hung_resolver_does_not_block_the_thread_pool(void **state)
 	uv_work_t job = {.data = &done};
 	uv_loop_t loop;
 
-	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
 	for (size_t i = 0; i < LOOKUPS; i++)
 		assert_int_equal(
@@ -163,17 +162,4 @@ static void hung_resolver_does_not_block_the_thread_pool(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 	for (size_t i = 0; i < LOOKUPS; i++)
 		assert_true(results[i].calls == 1 && results[i].found.n == 1);
-}
-
-#define RESOLVER_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    RESOLVER_TEST(result_is_delivered_on_the_event_loop),
-	    RESOLVER_TEST(canceled_lookup_does_not_keep_the_loop_alive),
-	    RESOLVER_TEST(hung_resolver_does_not_block_the_thread_pool),
-	};
-
-	return RUN_TESTS(tests);
 }

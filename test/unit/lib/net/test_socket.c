@@ -65,12 +65,3 @@ TEST(orderly_close_is_distinguished_from_reset)
 	assert_false(net_socket_received_fin(fds[0]));
 	close(fds[0]);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(orderly_close_is_distinguished_from_reset),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -112,6 +112,8 @@ static int close_streams(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(connect_streams, close_streams);
+
 static void set_send_buffer(const struct fixture *f, int bytes)
 {
 	assert_int_equal(setsockopt(f->server_fd, SOL_SOCKET, SO_SNDBUF, &bytes, sizeof bytes), 0);
@@ -219,19 +221,4 @@ TEST(send_to_closed_socket_fails)
 	assert_int_equal(shutdown(f->client_fd, SHUT_RDWR), 0);
 	assert_int_equal(tls_stream_send(f->server, f->message, 1, &n), ST_IO);
 	assert_string_equal(tls_stream_error(f->server), "connection lost");
-}
-
-#define CONNECTED(test) cmocka_unit_test_setup_teardown(test, connect_streams, close_streams)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    CONNECTED(one_send_carries_several_records),
-	    CONNECTED(slow_reader_receives_every_byte_once),
-	    CONNECTED(last_byte_is_taken_only_when_its_record_is_sent),
-	    CONNECTED(alert_does_not_interrupt_a_record),
-	    CONNECTED(send_to_closed_socket_fails),
-	};
-
-	return RUN_TESTS(tests);
 }

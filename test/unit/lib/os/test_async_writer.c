@@ -42,12 +42,3 @@ TEST(stalled_disk_neither_blocks_the_caller_nor_reorders_writes)
 	async_writer_free(w);
 	assert_int_equal(d.in_order, p.number + 1);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(stalled_disk_neither_blocks_the_caller_nor_reorders_writes),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -200,19 +200,3 @@ TEST(descriptor_exhaustion_is_not_out_of_memory)
 	assert_string_equal(status_text(file_errno_to_status(EMFILE)), "too many open files");
 	assert_int_equal(file_errno_to_status(ENFILE), ST_NO_FILES);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(replace_sets_content_and_mode),
-	    cmocka_unit_test(short_and_interrupted_writes_are_continued),
-	    cmocka_unit_test(full_disk_preserves_the_old_file),
-	    cmocka_unit_test(failed_fsync_preserves_the_old_file),
-	    cmocka_unit_test(failed_directory_fsync_is_an_error),
-	    cmocka_unit_test(invalid_target_leaves_no_temporary_file),
-	    cmocka_unit_test(bare_file_name_uses_the_working_directory),
-	    cmocka_unit_test(descriptor_exhaustion_is_not_out_of_memory),
-	};
-
-	return RUN_TESTS(tests);
-}

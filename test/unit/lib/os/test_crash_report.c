@@ -35,10 +35,3 @@ TEST(last_three_reports_are_kept)
 	}
 	assert_int_equal(rmdir(dir), 0); /* fails if there is another file */
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {cmocka_unit_test(last_three_reports_are_kept)};
-
-	return RUN_TESTS(tests);
-}

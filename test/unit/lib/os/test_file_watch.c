@@ -89,13 +89,3 @@ TEST(replacement_and_removal_are_changes)
 	assert_true(poll_watch(&s));
 	fixture_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(change_is_reported_once_after_the_file_settles),
-	    cmocka_unit_test(replacement_and_removal_are_changes),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -47,11 +47,12 @@ static int remove_root(void **state)
 	return nftw(root, remove_entry, 8, FTW_DEPTH | FTW_PHYS);
 }
 
-static void v2_limit_of_an_ancestor_applies(void **state)
+TEST_FIXTURE(create_root, remove_root);
+
+TEST(v2_limit_of_an_ancestor_applies)
 {
 	struct host_limits limits;
 
-	(void)state;
 	put("proc/self/cgroup", "0::/pod/app\n");
 	put("proc/self/mountinfo", "1 0 0:1 / / rw - ext4 /dev/vda rw\n"
 	                           "2 1 0:2 / /cg rw shared:9 - cgroup2 cgroup2 rw\n");
@@ -69,11 +70,10 @@ static void v2_limit_of_an_ancestor_applies(void **state)
 	assert_int_equal(host_memory_free(&limits), 2048);
 }
 
-static void v1_container_sees_only_its_subtree(void **state)
+TEST(v1_container_sees_only_its_subtree)
 {
 	struct host_limits limits;
 
-	(void)state;
 	put("proc/self/cgroup", "4:memory:/docker/abc\n3:cpuset:/\n1:cpu,cpuacct:/\n0::/\n");
 	put("proc/self/mountinfo", "2 1 0:2 / /cg/unified rw - cgroup2 cgroup2 rw\n"
 	                           "3 1 0:3 /docker/abc /cg/memory rw - cgroup cgroup rw,memory\n");
@@ -85,23 +85,21 @@ static void v1_container_sees_only_its_subtree(void **state)
 	assert_int_equal(host_memory_free(&limits), 0);
 }
 
-static void physical_memory_is_the_fallback(void **state)
+TEST(physical_memory_is_the_fallback)
 {
 	struct host_limits limits;
 
-	(void)state;
 	put("proc/self/cgroup", "garbage\n");
 	host_limits_read(root, &limits);
 	assert_true(limits.memory >= host_memory_limit() && limits.cpus >= 1);
 	assert_string_equal(limits.memory_cgroup, "");
 }
 
-static void kernel_limits_and_load_are_read(void **state)
+TEST(kernel_limits_and_load_are_read)
 {
 	struct host_limits limits;
 	struct host_load load;
 
-	(void)state;
 	put("proc/sys/net/ipv4/ip_local_port_range", "32768\t60999\n");
 	put("proc/sys/fs/file-max", "9223372036854775807\n");
 	put("proc/sys/fs/file-nr", "694\t0\t9223372036854775807\n");
@@ -116,7 +114,7 @@ static void kernel_limits_and_load_are_read(void **state)
 }
 
 /* Each step exhausts a limit that is checked before the previous one. */
-static void exhausted_limit_is_named(void **state)
+TEST(exhausted_limit_is_named)
 {
 	static const struct {
 		const char *file;
@@ -130,7 +128,6 @@ static void exhausted_limit_is_named(void **state)
 	    {"proc/sys/fs/file-max", "700\n", "fs.file-max"},
 	};
 
-	(void)state;
 	put("proc/net/sockstat", "sockets: used 9\nTCP: inuse 1 orphan 2 tw 3 alloc 4 mem 5000\n"
 	                         "UDP: inuse 1 mem 30\nUDPLITE: inuse 0\n");
 	put("proc/sys/net/ipv4/tcp_mem", "1\t2\t9000\n");
@@ -142,21 +139,4 @@ static void exhausted_limit_is_named(void **state)
 		put(steps[i].file, steps[i].text);
 		assert_string_equal(host_exhausted_limit(root), steps[i].expected);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_setup_teardown(v2_limit_of_an_ancestor_applies, create_root,
-	                                    remove_root),
-	    cmocka_unit_test_setup_teardown(v1_container_sees_only_its_subtree, create_root,
-	                                    remove_root),
-	    cmocka_unit_test_setup_teardown(physical_memory_is_the_fallback, create_root,
-	                                    remove_root),
-	    cmocka_unit_test_setup_teardown(kernel_limits_and_load_are_read, create_root,
-	                                    remove_root),
-	    cmocka_unit_test_setup_teardown(exhausted_limit_is_named, create_root, remove_root),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

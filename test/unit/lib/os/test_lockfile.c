@@ -104,14 +104,3 @@ TEST(lock_held_by_an_older_release_is_respected)
 	assert_int_equal(unlink(path), 0);
 	assert_int_equal(rmdir(dir), 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(lock_is_exclusive_and_released_on_close),
-	    cmocka_unit_test(querying_the_holder_does_not_block_acquisition),
-	    cmocka_unit_test(lock_held_by_an_older_release_is_respected),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -146,14 +146,3 @@ TEST(wait_for_active_clients_is_bounded)
 {
 	assert_int_equal(count_drain_polls(1U << 30), LOOP_THREAD_DRAIN_POLLS + 1);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(no_message_is_lost_when_processed_one_at_a_time),
-	    cmocka_unit_test(stop_waits_for_active_clients),
-	    cmocka_unit_test(wait_for_active_clients_is_bounded),
-	};
-
-	return RUN_TESTS(tests);
-}

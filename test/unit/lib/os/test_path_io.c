@@ -51,11 +51,10 @@ static void release(unsigned n)
 	entered = 0;
 }
 
-static void hang_takes_one_helper_and_is_reported(void **state)
+TEST(hang_takes_one_helper_and_is_reported)
 {
 	char path[PATH_IO_NAME_MAX];
 
-	(void)state;
 	path_io_set_wait_budget(SHORT_MS);
 	for (int i = 1; i < PATH_IO_HANG_S; i++) {
 		assert_int_equal(run_at_gate("/a/token", 0), ETIMEDOUT);
@@ -68,9 +67,8 @@ static void hang_takes_one_helper_and_is_reported(void **state)
 	assert_false(path_io_find_hang(path));
 }
 
-static void slow_file_works_on_a_retry(void **state)
+TEST(slow_file_works_on_a_retry)
 {
-	(void)state;
 	path_io_set_wait_budget(SHORT_MS);
 	assert_int_equal(run_at_gate("/b/token", 0), ETIMEDOUT);
 	do /* again only if this process stalls until the result has expired */
@@ -78,9 +76,8 @@ static void slow_file_works_on_a_retry(void **state)
 	while (run_at_gate("/b/token", 0) != 0);
 }
 
-static void error_that_ends_a_hang_is_not_kept(void **state)
+TEST(error_that_ends_a_hang_is_not_kept)
 {
-	(void)state;
 	path_io_set_wait_budget(SHORT_MS);
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(run_at_gate("/c/token", ENOTCONN), ETIMEDOUT);
@@ -88,11 +85,10 @@ static void error_that_ends_a_hang_is_not_kept(void **state)
 	}
 }
 
-static void helpers_are_limited(void **state)
+TEST(helpers_are_limited)
 {
 	char path[32];
 
-	(void)state;
 	path_io_set_wait_budget(SHORT_MS);
 	for (int i = 0; i < 2 * PATH_IO_HELPERS_MAX; i++) {
 		(void)snprintf(path, sizeof path, "/users/%d", i);
@@ -120,17 +116,16 @@ static int stay_runnable(const char *path, int duration_ms, struct buf *b)
 	return 0;
 }
 
-static void runnable_helper_is_not_overdue(void **state)
+TEST(runnable_helper_is_not_overdue)
 {
 	AUTO_BUF b = buf_with_limit(0);
 
-	(void)state;
 	path_io_set_wait_budget(PATH_IO_LOOP_BUDGET_MS);
 	assert_int_equal(path_io_run(stay_runnable, "/d/token", PATH_IO_LOOP_BUDGET_MS, &b), 0);
 }
 
 /* execve() waits while there is a write lease on the program. */
-static void overdue_program_reports_its_error_later(void **state)
+TEST(overdue_program_reports_its_error_later)
 {
 	char program[] = "/tmp/erlmcp-program-XXXXXX";
 	char *const argv[] = {program, NULL};
@@ -140,7 +135,6 @@ static void overdue_program_reports_its_error_later(void **state)
 	int lease;
 	pid_t pid;
 
-	(void)state;
 	(void)signal(SIGIO, SIG_IGN);
 	assert_int_equal(close(mkstemp(program)), 0);
 	assert_int_equal(chmod(program, S_IRWXU), 0);
@@ -162,17 +156,7 @@ static void overdue_program_reports_its_error_later(void **state)
 	assert_int_equal(unlink(program), 0);
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(hang_takes_one_helper_and_is_reported),
-	    cmocka_unit_test(slow_file_works_on_a_retry),
-	    cmocka_unit_test(error_that_ends_a_hang_is_not_kept),
-	    cmocka_unit_test(runnable_helper_is_not_overdue),
-	    cmocka_unit_test(helpers_are_limited),
-	    cmocka_unit_test(overdue_program_reports_its_error_later),
-	};
-
 	(void)sem_init(&gate, 0, 0);
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -54,12 +54,3 @@ TEST(a_position_survives_appends_and_rotation)
 	assert_int_equal(chdir("/"), 0);
 	assert_int_equal(rmdir(directory), 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_position_survives_appends_and_rotation),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -132,15 +132,3 @@ TEST(notifications_are_no_ops_without_a_manager)
 	notify_close(NULL);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(notifications_arrive_in_order),
-	    cmocka_unit_test(watchdog_is_notified_while_the_loop_runs),
-	    cmocka_unit_test(overlong_status_is_truncated),
-	    cmocka_unit_test(notifications_are_no_ops_without_a_manager),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -412,27 +412,7 @@ TEST(a_child_shares_our_session_at_lower_priority_without_a_terminal)
 	assert_true(succeeds_in_subprocess(check_on_terminal));
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(undeliverable_input_ends_the_child),
-	    cmocka_unit_test(stdio_and_exit_code_are_passed_through),
-	    cmocka_unit_test(empty_line_is_delivered),
-	    cmocka_unit_test(environment_and_descriptors_are_not_inherited),
-	    cmocka_unit_test(a_child_shares_our_session_at_lower_priority_without_a_terminal),
-	    cmocka_unit_test(large_input_and_output_are_transferred),
-	    cmocka_unit_test(timeout_kills_the_process_and_its_descendants),
-	    cmocka_unit_test(aborted_process_triggers_no_callbacks),
-	    cmocka_unit_test(stdin_is_writable_while_the_process_runs),
-	    cmocka_unit_test(stdout_can_be_delivered_line_by_line),
-	    cmocka_unit_test(abort_from_output_callback_stops_further_callbacks),
-	    cmocka_unit_test(graceful_stop_lets_the_process_clean_up),
-	    cmocka_unit_test(guard_kills_children_of_a_killed_parent),
-	    cmocka_unit_test(guard_kills_dependent_children_of_a_stalled_parent),
-	    cmocka_unit_test(memory_limit_is_enforced),
-	    cmocka_unit_test(missing_executable_fails_immediately),
-	};
-
 	(void)signal(SIGPIPE, SIG_IGN);
-	return RUN_TESTS(tests);
 }

@@ -120,15 +120,3 @@ TEST(running_work_finishes_after_close)
 	assert_int_equal(uv_loop_close(&f.loop), 0);
 	uv_sem_destroy(&f.gate);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(blocked_work_does_not_delay_other_work),
-	    cmocka_unit_test(idle_thread_is_reused),
-	    cmocka_unit_test(reserved_threads_are_used_first_and_do_not_keep_the_loop_running),
-	    cmocka_unit_test(running_work_finishes_after_close),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -97,16 +97,3 @@ TEST(csrf_token_belongs_to_one_browser_and_origin)
 	add_header(&request.head, "Sec-Fetch-Site", "same-site");
 	assert_false(csrf_accepts(&request, token));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(html_escapes_arguments_but_not_markup),
-	    cmocka_unit_test(form_fields_are_decoded_strictly),
-	    cmocka_unit_test(cookie_needs_its_prefix_and_must_be_unique),
-	    cmocka_unit_test(cookie_value_cannot_add_attributes),
-	    cmocka_unit_test(csrf_token_belongs_to_one_browser_and_origin),
-	};
-
-	return RUN_TESTS(tests);
-}

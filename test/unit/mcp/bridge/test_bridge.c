@@ -318,24 +318,3 @@ TEST(messages_are_forwarded_byte_for_byte)
 	buf_close(&text);
 	teardown(&f);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(requests_wait_for_their_session),
-	    cmocka_unit_test(response_stream_resumes_on_another_node),
-	    cmocka_unit_test(interrupted_call_is_retried_with_same_idempotency_key),
-	    cmocka_unit_test(mutating_call_is_not_resent_after_too_many_later_calls),
-	    cmocka_unit_test(mutating_call_is_not_resent_after_its_journal_may_have_expired),
-	    cmocka_unit_test(lost_session_is_reinitialized_with_its_settings),
-	    cmocka_unit_test(stream_reconnect_sends_list_changed_notifications),
-	    cmocka_unit_test(mcp_headers_mirror_request_body),
-	    cmocka_unit_test(sessionless_call_has_idempotency_key),
-	    cmocka_unit_test(read_only_call_is_retried),
-	    cmocka_unit_test(tool_list_is_fetched_before_first_call),
-	    cmocka_unit_test(subscription_resumes_on_another_node),
-	    cmocka_unit_test(messages_are_forwarded_byte_for_byte),
-	};
-
-	return RUN_TESTS(tests);
-}

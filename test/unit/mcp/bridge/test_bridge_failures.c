@@ -336,28 +336,3 @@ TEST(invalid_urls_and_tokens_are_rejected)
 	config.token = "a\nb";
 	assert_int_equal(bridge_new(&config, 0, &b), ST_INVALID);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(call_fails_over_when_probe_times_out),
-	    cmocka_unit_test(fencing_triggers_failover_but_election_does_not),
-	    cmocka_unit_test(draining_node_keeps_its_requests_but_gets_no_new_ones),
-	    cmocka_unit_test(request_times_out_when_all_nodes_fail),
-	    cmocka_unit_test(rejection_is_reported_with_request_id),
-	    cmocka_unit_test(rejected_retry_of_a_mutating_call_is_outcome_unknown),
-	    cmocka_unit_test(only_a_call_that_cannot_have_run_is_denied),
-	    cmocka_unit_test(mutating_call_is_not_resent_after_its_stream_cannot_be_resumed),
-	    cmocka_unit_test(rejected_session_replacement_is_repeated_for_the_next_request),
-	    cmocka_unit_test(invalid_json_rpc_is_rejected),
-	    cmocka_unit_test(batch_is_split_into_separate_requests),
-	    cmocka_unit_test(canceled_call_gets_no_response),
-	    cmocka_unit_test(end_of_input_deletes_session),
-	    cmocka_unit_test(session_delete_is_tried_once_on_each_node),
-	    cmocka_unit_test(call_waiting_for_the_tool_list_fails_at_shutdown),
-	    cmocka_unit_test(bridge_exits_when_session_delete_times_out),
-	    cmocka_unit_test(invalid_urls_and_tokens_are_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -767,37 +767,3 @@ TEST(sessionless_server_reports_changes_on_a_subscription)
 	assert_null(strstr(drain_trace(&s), "subscriptions/listen"));
 	fixture_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(resumed_client_sends_a_ping_instead_of_a_handshake),
-	    cmocka_unit_test(server_cannot_answer_a_call_that_waits_for_the_handshake),
-	    cmocka_unit_test(handshake_precedes_calls_and_paginated_listing),
-	    cmocka_unit_test(lost_subscription_is_resent_until_it_is_withdrawn_or_too_old),
-	    cmocka_unit_test(list_refresh_is_rate_limited),
-	    cmocka_unit_test(unexpected_responses_are_ignored),
-	    cmocka_unit_test(progress_requires_a_pending_call),
-	    cmocka_unit_test(progress_extends_the_deadline_up_to_a_maximum),
-	    cmocka_unit_test(progress_does_not_limit_the_duration_of_a_task),
-	    cmocka_unit_test(task_without_a_usable_id_fails_its_call),
-	    cmocka_unit_test(debug_copy_of_a_response_does_not_fail_its_call),
-	    cmocka_unit_test(response_without_a_readable_id_fails_the_call_that_remains),
-	    cmocka_unit_test(null_ids_and_multiline_responses_fail_the_call_but_log_lines_do_not),
-	    cmocka_unit_test(response_without_an_id_spares_calls_that_it_does_not_answer),
-	    cmocka_unit_test(
-	        response_without_an_id_fails_the_first_call_if_notifications_get_no_answer),
-	    cmocka_unit_test(input_responses_use_the_server_request_id),
-	    cmocka_unit_test(calls_and_handshake_time_out),
-	    cmocka_unit_test(unresponsive_server_fails_after_ping_timeout),
-	    cmocka_unit_test(list_timeout_is_retried_and_does_not_fail_the_client),
-	    cmocka_unit_test(unsupported_version_or_non_mcp_output_fails),
-	    cmocka_unit_test(sessionless_server_requests_input_through_results),
-	    cmocka_unit_test(canceled_call_releases_its_arguments_while_it_awaits_its_task),
-	    cmocka_unit_test(server_without_session_is_probed_for_sessionless_protocol),
-	    cmocka_unit_test(probe_on_stdio_fails_only_a_server_that_hangs),
-	    cmocka_unit_test(sessionless_server_reports_changes_on_a_subscription),
-	};
-
-	return RUN_TESTS(tests);
-}

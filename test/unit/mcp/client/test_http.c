@@ -733,35 +733,3 @@ TEST(sessionless_requests_carry_method_and_parameter_headers)
 	    "< drops 3\n");
 	fixture_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(handshake_is_ordered_and_sets_the_session_header),
-	    cmocka_unit_test(continued_session_waits_for_its_stream_and_can_give_it_up),
-	    cmocka_unit_test(continued_session_expires_with_any_error_but_an_outage),
-	    cmocka_unit_test(session_cannot_be_continued_before_its_handshake_ends),
-	    cmocka_unit_test(interrupted_response_is_resumed),
-	    cmocka_unit_test(interrupted_response_without_event_ids_fails),
-	    cmocka_unit_test(error_without_id_explains_a_missing_response),
-	    cmocka_unit_test(session_survives_a_brief_outage),
-	    cmocka_unit_test(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call),
-	    cmocka_unit_test(headers_and_read_only_flag_apply_to_every_attempt_of_one_call),
-	    cmocka_unit_test(all_forms_of_session_loss_close_the_transport),
-	    cmocka_unit_test(server_stream_reveals_a_lost_session),
-	    cmocka_unit_test(unanswered_session_check_keeps_the_session),
-	    cmocka_unit_test(legacy_session_is_lost_if_its_endpoint_rejects_a_ping),
-	    cmocka_unit_test(missing_login_is_named),
-	    cmocka_unit_test(http_errors_are_reported_with_a_reason),
-	    cmocka_unit_test(response_with_the_id_of_a_call_is_never_followed_by_a_resend),
-	    cmocka_unit_test(status_401_is_final_with_static_credentials),
-	    cmocka_unit_test(only_same_origin_redirects_are_followed),
-	    cmocka_unit_test(transport_falls_back_to_legacy_sse),
-	    cmocka_unit_test(standalone_stream_resumes_from_last_event_id),
-	    cmocka_unit_test(canceled_request_is_closed_after_a_delay),
-	    cmocka_unit_test(batches_are_split_and_response_size_is_limited),
-	    cmocka_unit_test(sessionless_requests_carry_method_and_parameter_headers),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -131,17 +131,7 @@ TEST(results_map_to_metric_outcomes)
 	arena_close(&a);
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_function_has_argument_names_help_and_example),
-	    cmocka_unit_test(help_fits_eighty_columns),
-	    cmocka_unit_test(argument_type_is_checked_by_parameter_name),
-	    cmocka_unit_test(help_fails_for_unknown_module_or_function),
-	    cmocka_unit_test(api_reference_is_up_to_date),
-	    cmocka_unit_test(results_map_to_metric_outcomes),
-	};
-
 	node_register_features();
-	return RUN_TESTS(tests);
 }

@@ -280,23 +280,3 @@ TEST(one_failure_of_an_upstream_is_one_alarm)
 	                       "ALARM link: cut: n1\n"));
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(degraded_cluster_has_expected_output),
-	    cmocka_unit_test(partitioned_node_omits_stale_peer_state),
-	    cmocka_unit_test(each_member_has_one_line),
-	    cmocka_unit_test(rejected_member_is_not_shown_as_unreachable),
-	    cmocka_unit_test(summary_omits_connectivity_matrix),
-	    cmocka_unit_test(color_is_used_when_enabled),
-	    cmocka_unit_test(malformed_status_is_rejected),
-	    cmocka_unit_test(long_text_wraps_at_80_columns),
-	    cmocka_unit_test(missing_fields_are_shown_as_unknown),
-	    cmocka_unit_test(limits_are_shown_when_nearly_reached_or_exceeded),
-	    cmocka_unit_test(dead_member_is_not_shown_as_partitioned),
-	    cmocka_unit_test(one_failure_of_an_upstream_is_one_alarm),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -287,21 +287,3 @@ TEST(lost_incarnation_alarm_clears_on_step_down)
 	assert_alarm_cleared(&r);
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(wiped_member_is_replaced_by_new_incarnation),
-	    cmocka_unit_test(new_member_withholds_votes_only_after_restart),
-	    cmocka_unit_test(wiped_member_of_two_is_not_removed_and_status_gives_reason),
-	    cmocka_unit_test(disk_rollback_is_detected_by_boot_counter_and_resets_node),
-	    cmocka_unit_test(disk_rollback_by_one_boot_is_detected_by_run_id),
-	    cmocka_unit_test(leader_detects_loss_of_committed_entries),
-	    cmocka_unit_test(rolled_back_member_does_not_count_toward_quorum),
-	    cmocka_unit_test(new_leader_removes_its_own_lost_incarnation),
-	    cmocka_unit_test(lost_incarnation_alarm_clears_on_removal),
-	    cmocka_unit_test(lost_incarnation_alarm_clears_on_step_down),
-	};
-
-	return RUN_TESTS(tests);
-}

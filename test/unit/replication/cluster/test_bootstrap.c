@@ -393,24 +393,3 @@ TEST(invalid_configuration_is_rejected_with_reason)
 	    "election_ms and election_max_ms, or the setting that they are derived from");
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(bootstrap_waits_for_all_expected_members),
-	    cmocka_unit_test(initial_members_store_same_bootstrap_record),
-	    cmocka_unit_test(any_holder_resends_bootstrap_record),
-	    cmocka_unit_test(leader_invites_member_that_missed_bootstrap),
-	    cmocka_unit_test(bootstrap_record_is_resent_after_disk_loss_without_leader),
-	    cmocka_unit_test(late_bootstrap_record_lists_original_incarnations),
-	    cmocka_unit_test(rolled_back_member_does_not_bootstrap_again),
-	    cmocka_unit_test(bootstrap_resumes_after_crash),
-	    cmocka_unit_test(mismatched_seed_lists_raise_alarm_and_block_bootstrap),
-	    cmocka_unit_test(foreign_cluster_id_is_rejected_and_raises_alarm),
-	    cmocka_unit_test(node_exceeding_promise_bound_is_not_admitted),
-	    cmocka_unit_test(malformed_messages_are_ignored_and_raise_one_alarm),
-	    cmocka_unit_test(invalid_configuration_is_rejected_with_reason),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -303,20 +303,3 @@ TEST(cluster_serves_after_random_changes_and_faults)
 	for (uint64_t seed = first; seed < first + n; seed++)
 		run_random_scenario(seed);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(join_command_makes_new_node_a_voter),
-	    cmocka_unit_test(auto_join_needs_no_operator_command),
-	    cmocka_unit_test(joining_nodes_do_not_bootstrap),
-	    cmocka_unit_test(removed_leader_stops_and_stops_again_after_restart),
-	    cmocka_unit_test(departing_leader_does_not_transfer_to_lagging_voter),
-	    cmocka_unit_test(replacement_continues_after_leader_crash),
-	    cmocka_unit_test(blocked_change_can_be_canceled),
-	    cmocka_unit_test(two_voters_alarm_clears_when_third_joins),
-	    cmocka_unit_test(cluster_serves_after_random_changes_and_faults),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -182,20 +182,3 @@ TEST(leadership_transfer_to_lagging_voter_is_rejected)
 	                 ST_REFUSED);
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(removal_that_loses_quorum_is_rejected_with_counts),
-	    cmocka_unit_test(quorum_size_restricts_removal),
-	    cmocka_unit_test(sole_voter_cannot_be_removed),
-	    cmocka_unit_test(redundant_command_returns_exists),
-	    cmocka_unit_test(concurrent_change_is_rejected),
-	    cmocka_unit_test(unknown_nodes_and_invalid_plans_are_rejected),
-	    cmocka_unit_test(only_confirmed_leader_accepts_commands),
-	    cmocka_unit_test(leadership_transfer_to_standby_is_rejected),
-	    cmocka_unit_test(leadership_transfer_to_lagging_voter_is_rejected),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -127,17 +127,3 @@ TEST(jump_of_one_clock_does_not_shift_the_cluster)
 	assert_null(strstr(sim_trace(s), "the cluster's time"));
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(all_members_identify_skewed_clock),
-	    cmocka_unit_test(skew_between_two_nodes_blames_neither),
-	    cmocka_unit_test(small_skew_raises_no_alarm),
-	    cmocka_unit_test(single_node_reports_clock_jump_temporarily),
-	    cmocka_unit_test(jump_of_all_clocks_is_reported_until_undone),
-	    cmocka_unit_test(jump_of_one_clock_does_not_shift_the_cluster),
-	};
-
-	return RUN_TESTS(tests);
-}

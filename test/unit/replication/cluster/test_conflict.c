@@ -88,15 +88,3 @@ TEST(peer_in_conflict_is_ignored_and_does_not_stop_node)
 	buf_close(&body);
 	fixture_close(&f);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(disputed_leader_fences_node_only_once_it_serves),
-	    cmocka_unit_test(shorter_log_of_leader_counts_only_in_a_fresh_heartbeat),
-	    cmocka_unit_test(second_leader_of_a_term_fences_node_which_then_never_stops),
-	    cmocka_unit_test(peer_in_conflict_is_ignored_and_does_not_stop_node),
-	};
-
-	return RUN_TESTS(tests);
-}

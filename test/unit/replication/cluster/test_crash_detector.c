@@ -230,19 +230,3 @@ TEST(reply_from_peer_declared_dead_disables_crash_detection)
 	assert_null(fixture_action(&r, CLUSTER_LEADER_DEAD, 0));
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(liveness_close_releases_followers_and_is_broadcast),
-	    cmocka_unit_test(link_close_alone_does_not_prove_exit),
-	    cmocka_unit_test(close_through_proxy_does_not_prove_exit),
-	    cmocka_unit_test(stalled_peer_postpones_shutdown_unless_proxied),
-	    cmocka_unit_test(close_of_unidentified_link_does_not_prove_exit),
-	    cmocka_unit_test(exit_report_applies_only_to_matching_run_id),
-	    cmocka_unit_test(restarted_peer_is_not_considered_dead),
-	    cmocka_unit_test(reply_from_peer_declared_dead_disables_crash_detection),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -131,16 +131,3 @@ TEST(minority_disk_loss_raises_no_alarm)
 	assert_null(strstr(sim_trace(s), "alarm"));
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(majority_disk_loss_during_bootstrap_raises_alarm_on_all_nodes),
-	    cmocka_unit_test(restored_disk_clears_alarm_and_other_member_is_replaced),
-	    cmocka_unit_test(losing_one_of_two_disks_raises_alarm),
-	    cmocka_unit_test(lost_disk_plus_unreachable_member_raises_no_alarm),
-	    cmocka_unit_test(minority_disk_loss_raises_no_alarm),
-	};
-
-	return RUN_TESTS(tests);
-}

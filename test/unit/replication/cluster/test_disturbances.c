@@ -392,24 +392,3 @@ TEST(node_reconnects_after_address_change)
 	                "[ 2308] a: syncing -> serving\n");
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(partition_of_1_ms_has_no_effect),
-	    cmocka_unit_test(partition_of_10_ms_has_no_effect),
-	    cmocka_unit_test(partition_of_100_ms_has_no_effect),
-	    cmocka_unit_test(dropped_links_reconnect_without_state_change),
-	    cmocka_unit_test(flapping_at_one_hertz_never_serves_on_both_sides),
-	    cmocka_unit_test(second_partition_during_healing_keeps_node_fenced),
-	    cmocka_unit_test(paused_leader_rejects_first_request_after_resume),
-	    cmocka_unit_test(paused_follower_ignores_stale_heartbeats),
-	    cmocka_unit_test(node_restarted_in_minority_neither_serves_nor_votes),
-	    cmocka_unit_test(restarted_voter_honors_earlier_promises),
-	    cmocka_unit_test(leadership_transfer_moves_lease_and_service_resumes),
-	    cmocka_unit_test(aborted_transfer_leaves_no_lease_in_same_term),
-	    cmocka_unit_test(node_reconnects_after_address_change),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -62,13 +62,3 @@ TEST(old_link_close_does_not_close_new_link)
 		             strcmp(r.actions.items[i].peer, "erlmcp@b") == 0);
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(message_from_old_link_is_ignored),
-	    cmocka_unit_test(old_link_close_does_not_close_new_link),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -209,18 +209,3 @@ TEST(nodes_keep_cluster_id_after_swapping_addresses)
 	    trace_contains(s, "e: alarm raised: name used by another cluster: erlmcp@d is in"));
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(node_of_other_cluster_is_not_admitted_under_reused_name),
-	    cmocka_unit_test(node_rejects_invitation_from_unexpected_cluster),
-	    cmocka_unit_test(node_expecting_no_member_cannot_join),
-	    cmocka_unit_test(one_expected_member_suffices_to_rejoin_with_empty_disk),
-	    cmocka_unit_test(alarm_clears_when_expected_members_are_corrected),
-	    cmocka_unit_test(node_without_configuration_raises_no_mismatch_alarm),
-	    cmocka_unit_test(nodes_keep_cluster_id_after_swapping_addresses),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -191,19 +191,3 @@ TEST(inconsistent_fields_are_reported_as_corrupt)
 	assert_int_equal(decode(&b, &decoded), ST_CORRUPT);
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(identity_round_trips),
-	    cmocka_unit_test(largest_identity_fits_file_limit),
-	    cmocka_unit_test(cluster_ids_with_common_ancestor_are_related),
-	    cmocka_unit_test(bit_flips_and_truncation_are_detected),
-	    cmocka_unit_test(a_recovered_cluster_remembers_its_parent),
-	    cmocka_unit_test(newer_format_is_distinguished_from_corruption),
-	    cmocka_unit_test(older_formats_are_refused),
-	    cmocka_unit_test(inconsistent_fields_are_reported_as_corrupt),
-	};
-
-	return RUN_TESTS(tests);
-}

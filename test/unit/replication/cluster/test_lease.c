@@ -321,27 +321,3 @@ TEST(short_first_confirmation_does_not_fence_starting_node)
 	assert_int_equal(cluster_state(r.c), CLUSTER_FENCED);
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(lease_runs_from_send_time_for_quorum_promise),
-	    cmocka_unit_test(promise_with_wrong_term_leader_or_role_is_ignored),
-	    cmocka_unit_test(step_down_ends_lease_immediately),
-	    cmocka_unit_test(released_lease_is_not_renewed_in_same_term),
-	    cmocka_unit_test(leadership_transfer_releases_lease_permanently),
-	    cmocka_unit_test(lease_ignores_learners_and_honors_quorum_size),
-	    cmocka_unit_test(stale_or_future_echo_is_ignored),
-	    cmocka_unit_test(message_with_wrong_link_epoch_is_dropped),
-	    cmocka_unit_test(promise_from_rolled_back_member_is_ignored),
-	    cmocka_unit_test(follower_confirmation_runs_from_echoed_send_time),
-	    cmocka_unit_test(leader_without_lease_revokes_confirmation),
-	    cmocka_unit_test(confirmation_ends_when_leader_or_term_changes),
-	    cmocka_unit_test(follower_enforces_its_own_stricter_quorum),
-	    cmocka_unit_test(sole_voter_needs_no_promises),
-	    cmocka_unit_test(short_first_confirmation_does_not_fence_starting_node),
-	    cmocka_unit_test(promise_of_peer_without_raft_is_ignored),
-	};
-
-	return RUN_TESTS(tests);
-}

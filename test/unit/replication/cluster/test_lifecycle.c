@@ -361,24 +361,3 @@ TEST(cold_start_serves_if_quorum_forms_just_before_shutdown)
 	                "[69633] a: syncing -> degraded\n");
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(forming_to_syncing_to_serving_on_bootstrap),
-	    cmocka_unit_test(single_node_bootstraps_and_serves),
-	    cmocka_unit_test(serving_to_degraded_and_back_when_a_follower_dies_and_returns),
-	    cmocka_unit_test(serving_to_fenced_and_back_when_partition_heals),
-	    cmocka_unit_test(degraded_to_fenced_when_a_second_member_dies),
-	    cmocka_unit_test(syncing_to_fenced_when_no_peer_responds_after_restart),
-	    cmocka_unit_test(fenced_to_stopped_when_countdown_expires),
-	    cmocka_unit_test(dry_run_shutdown_is_reported_once_and_node_keeps_running),
-	    cmocka_unit_test(healing_aborts_and_resets_countdown),
-	    cmocka_unit_test(starved_majority_outlives_the_minority),
-	    cmocka_unit_test(own_pause_does_not_count_toward_shutdown),
-	    cmocka_unit_test(cold_start_delays_countdown_by_start_period),
-	    cmocka_unit_test(cold_start_serves_if_quorum_forms_just_before_shutdown),
-	};
-
-	return RUN_TESTS(tests);
-}

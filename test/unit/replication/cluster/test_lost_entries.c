@@ -96,16 +96,3 @@ TEST(vote_is_delayed_for_a_bounded_time)
 	assert_false(vote_delay_applies(f.c, &f.view, 5, 99, f.now_us));
 	fixture_close(&f);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(follower_detects_that_leader_lost_committed_entries),
-	    cmocka_unit_test(peer_that_installs_a_snapshot_is_trusted),
-	    cmocka_unit_test(peer_that_serves_with_a_quorum_is_not_reset),
-	    cmocka_unit_test(leader_requires_entries_acknowledged_in_its_term),
-	    cmocka_unit_test(vote_is_delayed_for_a_bounded_time),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -71,12 +71,3 @@ TEST(alarm_clears_when_nonmember_expires)
 	assert_non_null(fixture_action(&r, CLUSTER_DISCONNECT, 0));
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(alarm_clears_when_nonmember_expires),
-	};
-
-	return RUN_TESTS(tests);
-}

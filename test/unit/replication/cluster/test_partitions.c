@@ -489,28 +489,3 @@ TEST(leader_without_quorum_transfers_to_peer_with_quorum)
 	                "[  406] d: syncing -> degraded\n");
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(an_isolated_leader_is_fenced_before_the_majority_takes_over),
-	    cmocka_unit_test(isolated_follower_is_fenced_and_majority_keeps_serving),
-	    cmocka_unit_test(split_2_2_fences_all_nodes),
-	    cmocka_unit_test(split_2_1_2_fences_all_nodes),
-	    cmocka_unit_test(partition_between_followers_keeps_all_serving),
-	    cmocka_unit_test(partial_partition_from_leader_fences_only_that_follower),
-	    cmocka_unit_test(lasting_partial_partition_transfers_leadership),
-	    cmocka_unit_test(leader_stays_if_no_peer_is_better_connected),
-	    cmocka_unit_test(one_way_loss_from_leader_transfers_leadership_quickly),
-	    cmocka_unit_test(partition_alarm_names_the_direction_that_failed_first),
-	    cmocka_unit_test(flapping_link_transfers_leadership_once),
-	    cmocka_unit_test(repeated_transfers_are_damped_until_links_are_stable),
-	    cmocka_unit_test(member_that_reconnects_to_leader_last_does_not_transfer_leadership),
-	    cmocka_unit_test(leader_that_cannot_send_loses_lease),
-	    cmocka_unit_test(leader_that_cannot_receive_loses_lease),
-	    cmocka_unit_test(one_way_partition_between_followers_only_degrades),
-	    cmocka_unit_test(leader_without_quorum_transfers_to_peer_with_quorum),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -21,12 +21,3 @@ TEST(estimate_follows_the_path_but_not_a_stall)
 	path_rtt_add(&rtt, 400, 7500000);
 	assert_int_equal(rtt.us, 400);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(estimate_follows_the_path_but_not_a_stall),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -59,14 +59,3 @@ TEST(restarted_peer_does_not_serve_until_it_reports_so)
 	assert_false(serves_after_report(&f, CLUSTER_SYNCING));
 	fixture_close(&f);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(peer_gets_a_limited_time_to_follow_a_new_leader),
-	    cmocka_unit_test(peer_that_is_fenced_without_an_election_does_not_serve),
-	    cmocka_unit_test(restarted_peer_does_not_serve_until_it_reports_so),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -189,19 +189,3 @@ TEST(unknown_plan_kind_waits)
 	assert_string_equal(text, "erlmcp@c replaces erlmcp@b");
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(plan_name_round_trips_and_is_not_a_node_name),
-	    cmocka_unit_test(malformed_plan_names_are_rejected),
-	    cmocka_unit_test(leave_removes_member_unless_quorum_would_be_lost),
-	    cmocka_unit_test(leader_transfers_leadership_before_removal_or_demotion),
-	    cmocka_unit_test(joining_node_catches_up_before_promotion),
-	    cmocka_unit_test(replacement_ends_after_old_member_is_removed),
-	    cmocka_unit_test(standby_takeover_is_abandoned_when_voter_returns),
-	    cmocka_unit_test(unknown_plan_kind_waits),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -25,13 +25,3 @@ TEST(quorum_value_is_kth_largest)
 	assert_int_equal(quorum_value(one, 1, 2, -1), -1);
 	assert_int_equal(quorum_value(one, 0, 1, -1), -1);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(quorum_size_can_only_raise_quorum),
-	    cmocka_unit_test(quorum_value_is_kth_largest),
-	};
-
-	return RUN_TESTS(tests);
-}

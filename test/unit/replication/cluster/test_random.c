@@ -180,13 +180,3 @@ TEST(deposed_leader_confirms_no_round_despite_faulty_clocks)
 {
 	run_seeds(5000, true);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(random_faults_never_overlap_leases_or_prevent_recovery),
-	    cmocka_unit_test(deposed_leader_confirms_no_round_despite_faulty_clocks),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -142,16 +142,3 @@ TEST(names_of_kubernetes_pods_are_not_truncated)
 	assert_non_null(strstr(s.reason, "erlmcp@e" POD_DOMAIN " rejects this node: wrong cookie"));
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(peer_with_wrong_cookie_is_identified),
-	    cmocka_unit_test(node_rejected_by_all_reports_wrong_cookie_not_partition),
-	    cmocka_unit_test(cookie_mismatch_between_two_nodes_names_both),
-	    cmocka_unit_test(duplicate_node_name_is_reported),
-	    cmocka_unit_test(names_of_kubernetes_pods_are_not_truncated),
-	};
-
-	return RUN_TESTS(tests);
-}

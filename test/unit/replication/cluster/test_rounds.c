@@ -238,21 +238,3 @@ TEST(one_voter_confirms_leader_only_if_quorum_is_two)
 	assert_false(confirmed_by(&r, "erlmcp@b"));
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(round_is_sent_immediately_and_confirmed_by_quorum),
-	    cmocka_unit_test(learners_do_not_count_toward_confirmation),
-	    cmocka_unit_test(one_confirmation_covers_all_rounds_before_it),
-	    cmocka_unit_test(round_from_earlier_term_is_never_confirmed),
-	    cmocka_unit_test(ack_of_unopened_round_is_ignored),
-	    cmocka_unit_test(only_a_leader_with_a_lease_opens_rounds),
-	    cmocka_unit_test(sole_voter_confirms_immediately),
-	    cmocka_unit_test(follower_echoes_round_only_in_same_term),
-	    cmocka_unit_test(round_goes_to_fastest_peers_then_hedges_to_others),
-	    cmocka_unit_test(one_voter_confirms_leader_only_if_quorum_is_two),
-	};
-
-	return RUN_TESTS(tests);
-}

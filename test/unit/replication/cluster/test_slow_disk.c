@@ -95,17 +95,3 @@ TEST(sole_voter_keeps_alarm_active_while_disk_is_slow)
 	assert_non_null(strstr(sim_trace(s), "alarm cleared: slow disk"));
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(leader_with_slow_disk_transfers_leadership_and_raises_alarm),
-	    cmocka_unit_test(a_follower_with_a_slow_disk_changes_nothing),
-	    cmocka_unit_test(isolated_slow_writes_raise_no_alarm),
-	    cmocka_unit_test(slow_write_followed_by_idle_raises_no_alarm),
-	    cmocka_unit_test(consecutive_slow_writes_raise_alarm_despite_pauses),
-	    cmocka_unit_test(sole_voter_keeps_alarm_active_while_disk_is_slow),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -137,17 +137,3 @@ TEST(unreachable_member_is_not_reported_as_stalled)
 	assert_null(strstr(sim_trace(s), "one more failure stops writes"));
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(all_nodes_report_stalled_disk_and_failure_tolerance),
-	    cmocka_unit_test(status_reports_blocked_writes_after_second_failure),
-	    cmocka_unit_test(member_that_cannot_store_new_entries_serves_no_reads),
-	    cmocka_unit_test(new_leader_reports_missing_write_quorum),
-	    cmocka_unit_test(five_members_keep_quorum_with_stalled_disk),
-	    cmocka_unit_test(unreachable_member_is_not_reported_as_stalled),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -130,16 +130,3 @@ TEST(promotion_below_quorum_size_demotes_no_voter)
 	assert_true(is_voter(s, 'e') && is_voter(s, 'c') && is_voter(s, 'd'));
 	sim_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(standby_is_promoted_after_delay_and_voter_returns_as_standby),
-	    cmocka_unit_test(short_outage_does_not_promote_standby),
-	    cmocka_unit_test(zero_delay_disables_standby_promotion),
-	    cmocka_unit_test(voter_partitioned_only_from_leader_is_not_demoted),
-	    cmocka_unit_test(promotion_below_quorum_size_demotes_no_voter),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

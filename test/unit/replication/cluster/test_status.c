@@ -202,19 +202,3 @@ TEST(term_lag_from_stalled_disk_raises_no_detector_alarm)
 		fixture_close(&r);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(healthy_cluster_shows_all_links_up),
-	    cmocka_unit_test(one_way_partition_shows_direction_on_every_node),
-	    cmocka_unit_test(minority_shows_quorum_counts_and_countdown),
-	    cmocka_unit_test(quorum_size_mismatch_is_shown),
-	    cmocka_unit_test(lasting_detector_disagreement_raises_alarm),
-	    cmocka_unit_test(detector_disagreement_during_election_raises_no_alarm),
-	    cmocka_unit_test(delayed_relayed_report_does_not_override_direct_report),
-	    cmocka_unit_test(term_lag_from_stalled_disk_raises_no_detector_alarm),
-	};
-
-	return RUN_TESTS(tests);
-}

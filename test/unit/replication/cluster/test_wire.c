@@ -333,20 +333,3 @@ TEST(bit_flips_are_rejected_or_reencode_identically)
 	buf_close(&b);
 	buf_close(&reencoded);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(full_heartbeat_round_trips),
-	    cmocka_unit_test(truncation_and_trailing_bytes_are_malformed),
-	    cmocka_unit_test(newer_version_is_unsupported_and_zero_is_malformed),
-	    cmocka_unit_test(inconsistent_header_is_malformed),
-	    cmocka_unit_test(longest_names_fit_in_bootstrap_and_hello_messages),
-	    cmocka_unit_test(join_and_outdated_round_trip_and_reject_zeros),
-	    cmocka_unit_test(membership_messages_round_trip_and_reject_invalid_input),
-	    cmocka_unit_test(liveness_messages_round_trip_and_reject_invalid_input),
-	    cmocka_unit_test(bit_flips_are_rejected_or_reencode_identically),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -330,24 +330,3 @@ TEST(libraft_contexts_are_destroyed_in_background)
 	assert_true(aio_reaper_global()->destroyed > before);
 	disk_dir_remove(dir);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(idle_context_is_destroyed_in_background_and_stop_waits),
-	    cmocka_unit_test(busy_context_is_destroyed_synchronously),
-	    cmocka_unit_test(untracked_context_is_destroyed_synchronously),
-	    cmocka_unit_test(destroy_is_not_deferred_without_reaper_thread),
-	    cmocka_unit_test(reused_id_is_a_new_context),
-	    cmocka_unit_test(destroy_is_synchronous_when_queue_is_full),
-	    cmocka_unit_test(destroy_is_synchronous_when_tracking_table_is_full),
-	    cmocka_unit_test(the_thread_runs_until_the_last_user_stops),
-	    cmocka_unit_test(other_syscalls_pass_through_result_and_errno),
-	    cmocka_unit_test(all_six_arguments_reach_the_kernel),
-	    cmocka_unit_test(real_destroy_is_deferred_once_completions_are_fetched),
-	    cmocka_unit_test(rejected_submission_is_not_counted_as_in_flight),
-	    cmocka_unit_test(libraft_contexts_are_destroyed_in_background),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -419,24 +419,3 @@ TEST(transfer_succeeds_if_vote_requests_overtake_announcement)
 	assert_int_equal(rc_view(&rc, target).term, term + 1);
 	rc_close(&rc);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_learner_is_added_catches_up_and_becomes_a_voter),
-	    cmocka_unit_test(follower_can_be_demoted_but_leader_cannot),
-	    cmocka_unit_test(plan_is_replicated_and_removed),
-	    cmocka_unit_test(empty_learner_catches_up_from_snapshot),
-	    cmocka_unit_test(restarted_node_keeps_state_and_catches_up),
-	    cmocka_unit_test(restarted_node_reports_persisted_vote),
-	    cmocka_unit_test(a_leader_that_removes_itself_steps_down),
-	    cmocka_unit_test(last_voter_cannot_be_removed),
-	    cmocka_unit_test(leadership_transfer_completes_promptly),
-	    cmocka_unit_test(transfer_waits_until_target_stores_all_entries),
-	    cmocka_unit_test(transfer_to_isolated_node_ends_in_new_term),
-	    cmocka_unit_test(follower_denies_transfer_vote_without_lease_release),
-	    cmocka_unit_test(transfer_succeeds_if_vote_requests_overtake_announcement),
-	};
-
-	return RUN_TESTS(tests);
-}

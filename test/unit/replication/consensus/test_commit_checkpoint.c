@@ -246,21 +246,3 @@ TEST(term_history_is_empty_if_missing_or_corrupt)
 	term_history_decode(&crc, bytes, sizeof bytes, &decoded);
 	assert_int_equal(decoded.starts[0].index, 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(term_history_is_empty_if_missing_or_corrupt),
-	    cmocka_unit_test(restarted_node_applies_entries_up_to_checkpoint),
-	    cmocka_unit_test(node_without_checkpoint_waits_for_leader),
-	    cmocka_unit_test(log_without_checkpointed_entry_is_corrupt),
-	    cmocka_unit_test(checkpoint_of_another_member_is_ignored),
-	    cmocka_unit_test(full_restart_elects_leader_promptly),
-	    cmocka_unit_test(apply_failure_at_startup_is_returned_to_caller),
-	    cmocka_unit_test(sole_voter_needs_no_checkpoint),
-	    cmocka_unit_test(checkpoint_advances_after_byte_threshold),
-	    cmocka_unit_test(checkpoint_round_trips_and_rejects_corruption),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -101,14 +101,3 @@ TEST(consecutive_writes_cost_no_extra_messages_unless_expedited)
 	assert_in_range(messages_for_consecutive_writes(false), WRITES, WRITES + 1);
 	assert_in_range(messages_for_consecutive_writes(true), 2 * WRITES, 2 * WRITES + 1);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_member_applies_a_write_before_the_next_heartbeat),
-	    cmocka_unit_test(a_commit_costs_one_extra_message_per_member),
-	    cmocka_unit_test(consecutive_writes_cost_no_extra_messages_unless_expedited),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -635,31 +635,3 @@ TEST(group_commit_stops_waiting_under_open_loop_load)
 	run_until_completed(in_flight);
 	rc_close(&rc);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(elected_leader_commits_entry_in_its_term),
-	    cmocka_unit_test(slow_link_sends_entries_once_and_prioritizes_heartbeats),
-	    cmocka_unit_test(closing_leader_frees_queued_messages),
-	    cmocka_unit_test(proposal_is_applied_everywhere_and_completes_once),
-	    cmocka_unit_test(single_voter_serves_immediately_even_when_muted),
-	    cmocka_unit_test(longer_log_wins_election_despite_older_term),
-	    cmocka_unit_test(isolated_follower_rejoins_without_election),
-	    cmocka_unit_test(isolated_leader_steps_down_with_outcome_unknown),
-	    cmocka_unit_test(large_backlog_is_split_into_messages_and_entries),
-	    cmocka_unit_test(follower_with_hung_disk_queues_a_bounded_number_of_bytes),
-	    cmocka_unit_test(follower_with_hung_disk_keeps_receiving_small_entries),
-	    cmocka_unit_test(excess_proposals_are_rejected_and_others_complete_once),
-	    cmocka_unit_test(commands_are_batched_briefly_while_entry_is_in_flight),
-	    cmocka_unit_test(group_commit_waits_for_follow_up_commands),
-	    cmocka_unit_test(group_commit_waits_at_most_one_commit_latency),
-	    cmocka_unit_test(deferred_command_shares_next_commit_or_commits_alone),
-	    cmocka_unit_test(group_commit_stops_waiting_under_open_loop_load),
-	    cmocka_unit_test(leader_failover_time_is_bounded),
-	    cmocka_unit_test(failover_time_is_bounded_on_slow_links),
-	    cmocka_unit_test(fast_candidates_wait_for_slow_voter),
-	};
-
-	return RUN_TESTS(tests);
-}

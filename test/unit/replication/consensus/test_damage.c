@@ -523,23 +523,3 @@ TEST(snapshot_corruption_is_detected_at_any_offset)
 	assert_int_equal(start_node(&v, reason), ST_OK);
 	crashed_node_close(&v);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(torn_write_ending_in_zeros_is_truncated),
-	    cmocka_unit_test(torn_write_ending_in_garbage_is_truncated),
-	    cmocka_unit_test(first_write_missing_its_first_sector_is_discarded),
-	    cmocka_unit_test(mid_log_corruption_is_reported_with_file_and_offset),
-	    cmocka_unit_test(truncated_open_segment_is_rejected),
-	    cmocka_unit_test(corruption_before_newer_open_segment_is_rejected),
-	    cmocka_unit_test(interrupted_truncation_is_rolled_back),
-	    cmocka_unit_test(corrupt_term_or_vote_is_never_loaded),
-	    cmocka_unit_test(crash_before_checksum_write_rolls_back_metadata),
-	    cmocka_unit_test(incomplete_initial_checksum_files_are_recreated),
-	    cmocka_unit_test(empty_or_truncated_metadata_file_is_rejected),
-	    cmocka_unit_test(snapshot_corruption_is_detected_at_any_offset),
-	};
-
-	return RUN_TESTS(tests);
-}

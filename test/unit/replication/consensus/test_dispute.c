@@ -126,17 +126,3 @@ TEST(majority_replaces_a_leader_that_it_disputes)
 		assert_int_equal(rc_view(&rc, i).dispute.index != 0, i == witness);
 	rc_close(&rc);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(leader_with_shorter_log_is_disputed),
-	    cmocka_unit_test(leader_with_longer_log_is_disputed),
-	    cmocka_unit_test(conflict_that_the_witness_has_compacted_is_found),
-	    cmocka_unit_test(conflict_that_the_leader_has_compacted_is_found),
-	    cmocka_unit_test(node_that_is_only_behind_installs_the_snapshot),
-	    cmocka_unit_test(majority_replaces_a_leader_that_it_disputes),
-	};
-
-	return RUN_TESTS(tests);
-}

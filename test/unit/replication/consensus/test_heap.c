@@ -56,12 +56,3 @@ TEST(failed_allocations_repeatedly_fall_back_to_reserve)
 		assert_in_range(count_reserve_blocks(), HEAP_RESERVE_BYTES / BLOCK - 1,
 		                HEAP_RESERVE_BYTES / BLOCK);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(failed_allocations_repeatedly_fall_back_to_reserve),
-	};
-
-	return RUN_TESTS(tests);
-}

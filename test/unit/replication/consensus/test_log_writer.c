@@ -384,16 +384,3 @@ TEST(close_cancels_queued_truncation)
 {
 	close_during_write(true);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(log_survives_power_loss_with_queued_appends),
-	    cmocka_unit_test(log_survives_power_loss_after_truncation),
-	    cmocka_unit_test(write_size_is_bounded_regardless_of_backlog),
-	    cmocka_unit_test(close_cancels_queued_append),
-	    cmocka_unit_test(close_cancels_queued_truncation),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -182,15 +182,3 @@ TEST(missing_or_corrupt_log_is_reported)
 	assert_int_not_equal(access(path, F_OK), 0);
 	fixture_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(offline_read_replays_entire_log_without_modifying_it),
-	    cmocka_unit_test(offline_write_creates_usable_log_with_new_voter),
-	    cmocka_unit_test(log_size_triggers_snapshot_before_entry_count),
-	    cmocka_unit_test(missing_or_corrupt_log_is_reported),
-	};
-
-	return RUN_TESTS(tests);
-}

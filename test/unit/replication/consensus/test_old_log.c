@@ -64,13 +64,3 @@ TEST(new_member_resumes_copying_a_log_that_began_too_old)
 	assert_true(rc_run_until(&rc, rc_in_sync, joiner->index, SETTLE_MS));
 	rc_close(&rc);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(member_of_an_old_cluster_is_refused),
-	    cmocka_unit_test(new_member_resumes_copying_a_log_that_began_too_old),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -314,16 +314,3 @@ TEST(leader_exit_triggers_immediate_election)
 	assert_true(rc_view(&rc, 3 - leader - (unsigned)rc_leader(&rc)).promise_us > 200000);
 	rc_close(&rc);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(no_vote_is_granted_before_promise_expires),
-	    cmocka_unit_test(muted_node_neither_campaigns_nor_votes),
-	    cmocka_unit_test(term_and_vote_are_not_written_during_disk_stall),
-	    cmocka_unit_test(timeout_change_does_not_shorten_active_promise),
-	    cmocka_unit_test(leader_exit_triggers_immediate_election),
-	};
-
-	return RUN_TESTS(tests);
-}

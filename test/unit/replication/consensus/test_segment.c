@@ -166,17 +166,3 @@ TEST(segments_created_by_libraft_are_zero_filled)
 	disk_group_close(&g);
 	disk_dir_remove(dir);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(open_segment_has_no_unwritten_extents),
-	    cmocka_unit_test(segment_is_not_filled_after_mostly_large_commands),
-	    cmocka_unit_test(other_files_are_only_allocated),
-	    cmocka_unit_test(failed_allocation_returns_errno),
-	    cmocka_unit_test(allocation_fails_without_spare_descriptor),
-	    cmocka_unit_test(segments_created_by_libraft_are_zero_filled),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -684,34 +684,3 @@ TEST(large_entries_cannot_exceed_log_budget_during_catch_up)
 	assert_in_range(n, BUDGET_ENTRIES - 2, 2 * BUDGET_ENTRIES);
 	rc_close(&rc);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(lagging_follower_fetches_only_changed_chunks),
-	    cmocka_unit_test(new_member_fetches_full_snapshot_and_reloads_it),
-	    cmocka_unit_test(snapshot_transfer_resumes_after_link_failure),
-	    cmocka_unit_test(heartbeats_continue_when_fetching_follower_replies_late),
-	    cmocka_unit_test(entries_are_withheld_until_snapshot_is_installed),
-	    cmocka_unit_test(fetch_is_suspended_during_disk_stall),
-	    cmocka_unit_test(corrupt_chunk_on_leader_is_rewritten),
-	    cmocka_unit_test(truncated_chunks_are_rewritten_without_a_commit),
-	    cmocka_unit_test(damaged_snapshot_is_not_resent_while_repair_waits),
-	    cmocka_unit_test(snapshot_in_progress_does_not_count_as_repair),
-	    cmocka_unit_test(leader_stops_if_repairs_do_not_help),
-	    cmocka_unit_test(full_disk_delays_snapshot_but_not_commands),
-	    cmocka_unit_test(snapshot_transfer_completes_after_leader_change),
-	    cmocka_unit_test(chunk_name_round_trips),
-	    cmocka_unit_test(chunk_requests_and_blocks_round_trip),
-	    cmocka_unit_test(invalid_chunk_ranges_are_rejected),
-	    cmocka_unit_test(snapshot_writes_are_throttled),
-	    cmocka_unit_test(fast_log_growth_speeds_up_snapshot),
-	    cmocka_unit_test(snapshot_of_large_store_is_deferred_within_log_budget),
-	    cmocka_unit_test(distant_follower_catches_up_under_writes),
-	    cmocka_unit_test(log_is_kept_until_follower_has_replayed_it),
-	    cmocka_unit_test(follower_that_catches_up_cannot_exceed_log_budget),
-	    cmocka_unit_test(large_entries_cannot_exceed_log_budget_during_catch_up),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -421,19 +421,3 @@ TEST(interrupted_bootstrap_is_retried)
 	populate_log(dir, 3, 1000);
 	disk_dir_remove(dir);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(three_nodes_on_disks_elect_propose_and_apply),
-	    cmocka_unit_test(held_appends_are_written_on_submit_or_release),
-	    cmocka_unit_test(acknowledged_writes_survive_sigkill),
-	    cmocka_unit_test(torn_open_segment_is_truncated_and_loaded),
-	    cmocka_unit_test(corrupt_closed_segment_is_named_in_error),
-	    cmocka_unit_test(corrupt_snapshot_is_named_in_error),
-	    cmocka_unit_test(corrupt_or_missing_chunk_is_named_in_error),
-	    cmocka_unit_test(interrupted_bootstrap_is_retried),
-	};
-
-	return RUN_TESTS(tests);
-}

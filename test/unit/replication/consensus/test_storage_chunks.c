@@ -173,14 +173,3 @@ TEST(latest_commit_checkpoint_is_loaded_unless_corrupt)
 	close_files(&loop, files);
 	disk_dir_remove(dir);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(same_chunk_can_be_stored_concurrently),
-	    cmocka_unit_test(loading_missing_chunk_leaves_buffer_unchanged),
-	    cmocka_unit_test(latest_commit_checkpoint_is_loaded_unless_corrupt),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -589,20 +589,3 @@ TEST(full_disks_refuse_writes_and_recover)
 	assert_true(rc_wait(&rc, tag, 1000));
 	rc_close(&rc);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(invalid_messages_never_abort_node),
-	    cmocka_unit_test(second_leader_in_same_term_is_rejected),
-	    cmocka_unit_test(reply_to_stale_leader_contains_only_term),
-	    cmocka_unit_test(commit_index_never_decreases),
-	    cmocka_unit_test(follower_applies_configuration_in_middle_of_batch),
-	    cmocka_unit_test(truncation_keeps_earlier_change_from_same_message),
-	    cmocka_unit_test(truncation_keeps_change_committed_by_next_message),
-	    cmocka_unit_test(disk_failure_is_reported_and_stops_node),
-	    cmocka_unit_test(full_disks_refuse_writes_and_recover),
-	};
-
-	return RUN_TESTS(tests);
-}

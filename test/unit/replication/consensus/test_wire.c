@@ -249,17 +249,3 @@ TEST(snapshot_decodes_or_fails_without_leaks)
 	raft_configuration_close(&s->conf);
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(entries_are_decoded_into_one_batch),
-	    cmocka_unit_test(truncated_message_is_malformed),
-	    cmocka_unit_test(sizes_beyond_the_limits_allocate_nothing),
-	    cmocka_unit_test(invalid_configurations_are_rejected),
-	    cmocka_unit_test(running_out_of_memory_leaks_nothing),
-	    cmocka_unit_test(snapshot_decodes_or_fails_without_leaks),
-	};
-
-	return RUN_TESTS(tests);
-}

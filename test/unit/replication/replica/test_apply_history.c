@@ -94,18 +94,3 @@ TEST(member_slots_are_reused_when_full)
 		            apply_history_rate(&history, name) < 501);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(lag_is_reported_in_bytes_and_time),
-	    cmocka_unit_test(lag_time_grows_without_new_writes),
-	    cmocka_unit_test(lag_outside_the_history_is_estimated),
-	    cmocka_unit_test(new_samples_evict_old_ones),
-	    cmocka_unit_test(rate_covers_only_recent_seconds),
-	    cmocka_unit_test(snapshot_install_resets_the_history),
-	    cmocka_unit_test(member_slots_are_reused_when_full),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -374,22 +374,3 @@ TEST(scrub_covers_all_sessions_incrementally)
 	assert_int_equal(s.n_found, CONSISTENCY_CORRUPT_MAX);
 	members_free(stores);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(equal_members_need_no_resync),
-	    cmocka_unit_test(divergent_member_is_reported_with_bucket_and_session),
-	    cmocka_unit_test(changes_after_the_checkpoint_are_not_reported),
-	    cmocka_unit_test(memory_corruption_is_reported_despite_equal_digests),
-	    cmocka_unit_test(no_resync_without_an_agreeing_majority),
-	    cmocka_unit_test(tie_between_two_members_causes_no_resync),
-	    cmocka_unit_test(member_without_the_checkpoint_is_not_compared),
-	    cmocka_unit_test(wrong_round_nonmember_and_duplicate_reports_are_dropped),
-	    cmocka_unit_test(messages_round_trip_and_are_rejected_when_truncated),
-	    cmocka_unit_test(out_of_range_fields_are_rejected),
-	    cmocka_unit_test(scrub_covers_all_sessions_incrementally),
-	};
-
-	return RUN_TESTS(tests);
-}

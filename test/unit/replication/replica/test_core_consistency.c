@@ -412,23 +412,3 @@ TEST(pending_full_sync_fails_when_the_node_stops)
 	assert_int_equal(e.calls, 1);
 	assert_int_equal(e.st, ST_CLOSED);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(check_completes_as_soon_as_all_reports_match),
-	    cmocka_unit_test(report_with_wrong_round_index_or_sender_is_ignored),
-	    cmocka_unit_test(duplicate_report_is_ignored),
-	    cmocka_unit_test(truncated_or_overlong_report_is_ignored),
-	    cmocka_unit_test(silent_member_times_out_and_its_late_report_is_ignored),
-	    cmocka_unit_test(divergent_member_is_counted_and_raises_an_alarm),
-	    cmocka_unit_test(report_is_sent_after_checkpoint_and_scrub),
-	    cmocka_unit_test(repeated_request_gets_one_report_and_stale_request_expires),
-	    cmocka_unit_test(sync_state_is_unknown_without_quorum_confirmation),
-	    cmocka_unit_test(full_sync_of_equal_members_ends_after_one_check),
-	    cmocka_unit_test(full_sync_waits_for_resyncing_member_until_timeout),
-	    cmocka_unit_test(pending_full_sync_fails_when_the_node_stops),
-	};
-
-	return RUN_TESTS(tests);
-}

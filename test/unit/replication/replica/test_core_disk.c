@@ -93,15 +93,3 @@ TEST(failed_session_touch_is_retried)
 	}
 	core_fixture_close(&o);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(exhausted_reserve_raises_an_alarm_on_any_node),
-	    cmocka_unit_test(briefly_exhausted_reserve_raises_no_alarm),
-	    cmocka_unit_test(full_majority_alarm_replaces_local_alarm_within_a_second),
-	    cmocka_unit_test(failed_session_touch_is_retried),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -198,14 +198,3 @@ TEST(intact_message_marks_peer_reachable)
 	test_node_close(&a);
 	test_node_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(message_with_flipped_bit_is_dropped_and_reported),
-	    cmocka_unit_test(truncated_or_extended_message_is_dropped),
-	    cmocka_unit_test(intact_message_marks_peer_reachable),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -216,13 +216,3 @@ TEST(read_is_not_served_from_log_that_leader_lacks)
 	assert_int_equal(read_status, ST_NO_LEADER);
 	close_follower();
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(read_completes_once_log_matches_new_leader),
-	    cmocka_unit_test(read_is_not_served_from_log_that_leader_lacks),
-	};
-
-	return RUN_TESTS(tests);
-}

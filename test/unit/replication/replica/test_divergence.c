@@ -189,19 +189,3 @@ TEST(no_result_is_sent_without_majority)
 	consistency_check_free(r);
 	core_fixture_close(&o);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(state_shared_by_majority_is_verified),
-	    cmocka_unit_test(minority_agreement_does_not_verify_state),
-	    cmocka_unit_test(divergent_member_is_fenced_and_reset_once),
-	    cmocka_unit_test(single_voter_or_non_voters_cannot_trigger_reset),
-	    cmocka_unit_test(result_without_local_checkpoint_is_ignored),
-	    cmocka_unit_test(corruption_fences_immediately_and_resets_after_check),
-	    cmocka_unit_test(one_member_is_reset_per_round_and_coordinator_last),
-	    cmocka_unit_test(no_result_is_sent_without_majority),
-	};
-
-	return RUN_TESTS(tests);
-}

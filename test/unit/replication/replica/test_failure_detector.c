@@ -121,18 +121,3 @@ TEST(gaps_during_startup_and_catch_up_are_ignored)
 	(void)feed_heartbeats(&p, now_us, 1, 200 * MS);
 	assert_true(failure_detector_election_us(&p) == MIN_TIMEOUT_US);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(stable_network_gets_minimum_timeout),
-	    cmocka_unit_test(late_heartbeats_raise_timeout_temporarily),
-	    cmocka_unit_test(timeout_never_exceeds_maximum),
-	    cmocka_unit_test(partition_does_not_raise_timeout),
-	    cmocka_unit_test(failovers_do_not_raise_timeout),
-	    cmocka_unit_test(gaps_that_fence_node_raise_timeout),
-	    cmocka_unit_test(gaps_during_startup_and_catch_up_are_ignored),
-	};
-
-	return RUN_TESTS(tests);
-}

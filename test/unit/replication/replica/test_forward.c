@@ -91,14 +91,3 @@ TEST(truncated_unknown_or_oversized_message_is_rejected)
 	assert_int_equal(forward_decode(b.base, b.len, &f), ST_UNSUPPORTED);
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_message_type_round_trips),
-	    cmocka_unit_test(membership_command_round_trips_and_is_validated),
-	    cmocka_unit_test(truncated_unknown_or_oversized_message_is_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

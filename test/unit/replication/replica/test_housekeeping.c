@@ -398,24 +398,3 @@ TEST(presence_is_sent_every_second_and_on_leader_change)
 	assert_false(housekeeping_poll_announce(&w->housekeeping, &v));
 	fixture_free(w);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_idle_sessions_with_ttl_expire),
-	    cmocka_unit_test(session_activity_is_batched_once_per_second),
-	    cmocka_unit_test(full_touch_batch_is_sent_immediately),
-	    cmocka_unit_test(only_established_leader_expires_sessions),
-	    cmocka_unit_test(large_expiry_is_split_across_commands),
-	    cmocka_unit_test(state_upgrade_waits_for_all_members),
-	    cmocka_unit_test(state_is_upgraded_to_highest_common_version),
-	    cmocka_unit_test(leader_settings_become_store_limits),
-	    cmocka_unit_test(new_cluster_gets_version_once_all_members_report),
-	    cmocka_unit_test(new_cluster_stops_waiting_for_unreachable_member),
-	    cmocka_unit_test(log_clock_is_recorded_while_idle),
-	    cmocka_unit_test(frequent_elections_lose_at_most_half_of_log_time),
-	    cmocka_unit_test(presence_is_sent_every_second_and_on_leader_change),
-	};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
-}

@@ -190,16 +190,3 @@ TEST(reread_follows_pending_watches_and_fails_on_unavailable_node)
 	core_fixture_close(&o);
 	state_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(unavailable_node_rejects_subscription),
-	    cmocka_unit_test(replies_to_concurrent_subscribers_are_time_sliced),
-	    cmocka_unit_test(slow_watch_callbacks_are_time_sliced),
-	    cmocka_unit_test(watcher_is_notified_once_when_node_is_unavailable),
-	    cmocka_unit_test(reread_follows_pending_watches_and_fails_on_unavailable_node),
-	};
-
-	return RUN_TESTS(tests);
-}

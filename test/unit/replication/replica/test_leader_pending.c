@@ -52,14 +52,3 @@ TEST(write_keeps_result_until_confirmed)
 	assert_memory_equal(a->result, "ok", 2);
 	leader_pending_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(request_is_confirmed_only_by_round_it_joined),
-	    cmocka_unit_test(round_from_another_term_confirms_nothing),
-	    cmocka_unit_test(write_keeps_result_until_confirmed),
-	};
-
-	return RUN_TESTS(tests);
-}

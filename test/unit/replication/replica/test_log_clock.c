@@ -78,16 +78,3 @@ TEST(clock_pauses_while_nothing_commits)
 	assert_true(log_clock_read(&k, true, 12000, now_us) == 12000);
 	assert_true(run_as_leader(&k, 12000, &now_us, SECOND) == 13000);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(new_leader_continues_from_store_time),
-	    cmocka_unit_test(clock_catches_up_with_late_applied_entries),
-	    cmocka_unit_test(deposed_leader_discards_uncommitted_time),
-	    cmocka_unit_test(suspended_time_is_not_counted),
-	    cmocka_unit_test(clock_pauses_while_nothing_commits),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -370,20 +370,3 @@ TEST(exited_or_replaced_process_is_not_relayed)
 	peer_routes_update(&routes, &view, 4);
 	assert_int_equal(peer_routes_relayed_liveness(&routes, PROCESS_BASE + B), RUN_DEAD);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(messages_of_all_sizes_arrive_without_a_timer),
-	    cmocka_unit_test(loss_of_the_last_message_is_reported_at_both_ends),
-	    cmocka_unit_test(leader_relays_during_a_partial_partition),
-	    cmocka_unit_test(leader_does_not_relay_frames_with_a_forged_origin),
-	    cmocka_unit_test(slow_receiver_pauses_the_sender),
-	    cmocka_unit_test(signal_reports_a_reset_and_loses_nothing),
-	    cmocka_unit_test(faults_never_duplicate_reorder_or_hide_a_loss),
-	    cmocka_unit_test(relayed_process_is_alive_even_if_never_heard_from),
-	    cmocka_unit_test(exited_or_replaced_process_is_not_relayed),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -94,14 +94,3 @@ TEST(decoder_keeps_every_setting_and_rejects_a_partial_list)
 	b.base[flag_at] = 2;
 	assert_int_equal(report_decode(b.base, b.len, &report), ST_MALFORMED);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(report_round_trips),
-	    cmocka_unit_test(decoder_accepts_extra_fields_and_rejects_truncation),
-	    cmocka_unit_test(decoder_keeps_every_setting_and_rejects_a_partial_list),
-	};
-
-	return RUN_TESTS(tests);
-}

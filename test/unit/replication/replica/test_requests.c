@@ -282,22 +282,3 @@ TEST(reads_are_failing_from_a_timeout_until_a_success)
 	assert_int_equal(r.reads_failing_since_us, 0);
 	requests_close(&r);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(write_completes_once_with_its_result),
-	    cmocka_unit_test(write_is_resent_on_timeout_or_leader_change),
-	    cmocka_unit_test(write_in_local_log_is_not_resent),
-	    cmocka_unit_test(timed_out_write_is_unknown_only_if_sent),
-	    cmocka_unit_test(fencing_rejects_reads_and_reports_sent_writes_as_unknown),
-	    cmocka_unit_test(reads_wait_for_their_index_to_be_confirmed_and_applied),
-	    cmocka_unit_test(retried_read_batch_gets_new_id),
-	    cmocka_unit_test(retried_reads_keep_their_order),
-	    cmocka_unit_test(late_reply_confirms_its_batch_and_older_ones_only),
-	    cmocka_unit_test(write_in_flight_is_not_resent),
-	    cmocka_unit_test(reads_are_failing_from_a_timeout_until_a_success),
-	};
-
-	return RUN_TESTS(tests);
-}

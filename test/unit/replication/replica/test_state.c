@@ -149,15 +149,3 @@ TEST(queued_payloads_use_bounded_memory)
 	state_free(s);
 	free((void *)(uintptr_t)payload.at);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(appends_are_serialized_per_stream),
-	    cmocka_unit_test(malformed_command_is_rejected_with_reason),
-	    cmocka_unit_test(command_rejected_by_leader_has_reason),
-	    cmocka_unit_test(queued_payloads_use_bounded_memory),
-	};
-
-	return RUN_TESTS(tests);
-}

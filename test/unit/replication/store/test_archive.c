@@ -154,15 +154,3 @@ TEST(invalid_file_and_newer_format_have_distinct_errors)
 	store_free(s);
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(restore_recovers_state_and_metadata),
-	    cmocka_unit_test(truncated_backup_is_rejected),
-	    cmocka_unit_test(single_corrupted_byte_is_detected),
-	    cmocka_unit_test(invalid_file_and_newer_format_have_distinct_errors),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -563,7 +563,7 @@ TEST(filling_store_refuses_large_writes_and_then_client_sessions)
 	store_free(s);
 }
 
-static void tables_grow_in_a_full_store(void **state)
+TEST(tables_grow_in_a_full_store)
 {
 	const struct store_limits limits = {.sessions = 1, .bytes = SESSION_OVERHEAD};
 	const struct session_id id = tables_session();
@@ -572,7 +572,6 @@ static void tables_grow_in_a_full_store(void **state)
 	struct store *s = new_store();
 	struct buf b;
 
-	(void)state;
 	buf_init(&b, COMMAND_MAX);
 	assert_int_equal(create(s, 1, &default_attrs).result, RESULT_OK);
 	command_limits(&b, &h, &limits);
@@ -586,29 +585,4 @@ static void tables_grow_in_a_full_store(void **state)
 	assert_int_equal(apply(s, &b).result, RESULT_OK);
 	buf_close(&b);
 	store_free(s);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(tables_grow_in_a_full_store),
-	    cmocka_unit_test(new_store_rejects_commands_until_version_is_set),
-	    cmocka_unit_test(compare_and_set_requires_expected_revision),
-	    cmocka_unit_test(claim_invalidates_earlier_epochs),
-	    cmocka_unit_test(leader_timestamp_replaces_proposer_timestamp),
-	    cmocka_unit_test(log_time_is_monotonic),
-	    cmocka_unit_test(epoch_from_before_session_was_recreated_is_stale),
-	    cmocka_unit_test(write_by_wrong_principal_is_rejected),
-	    cmocka_unit_test(each_command_limit_has_distinct_result),
-	    cmocka_unit_test(filling_store_refuses_large_writes_and_then_client_sessions),
-	    cmocka_unit_test(principal_session_limit_does_not_affect_others),
-	    cmocka_unit_test(user_is_charged_for_internal_sessions_and_leaves_room_for_others),
-	    cmocka_unit_test(many_principals_are_counted_separately),
-	    cmocka_unit_test(touch_advances_activity_but_not_revision),
-	    cmocka_unit_test(session_used_after_expiry_scan_does_not_expire),
-	    cmocka_unit_test(expiry_scan_is_incremental),
-	    cmocka_unit_test(pagination_lists_all_sessions_in_order),
-	};
-
-	return RUN_TESTS(tests);
 }

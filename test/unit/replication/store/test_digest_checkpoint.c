@@ -139,15 +139,3 @@ TEST(flipped_bit_is_traced_to_its_session)
 	assert_memory_equal(&found.id, &id, sizeof id);
 	store_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(checkpoint_identifies_divergent_bucket),
-	    cmocka_unit_test(checkpoint_records_preceding_index_and_digest),
-	    cmocka_unit_test(digest_covers_key_revisions),
-	    cmocka_unit_test(flipped_bit_is_traced_to_its_session),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -296,14 +296,3 @@ TEST(backup_matches_golden_file_and_restores)
 	store_free(want);
 	store_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(session_commands_match_golden_files),
-	    cmocka_unit_test(stream_and_upload_commands_match_golden_files),
-	    cmocka_unit_test(backup_matches_golden_file_and_restores),
-	};
-
-	return RUN_TESTS(tests);
-}

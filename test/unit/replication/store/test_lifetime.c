@@ -30,6 +30,8 @@ static int teardown(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(setup_upgraded, teardown);
+
 static void create_for(unsigned number, const char *principal, uint64_t ttl_ms)
 {
 	const struct session_attrs attrs = {.principal = (const uint8_t *)principal,
@@ -187,7 +189,7 @@ TEST(internal_session_lasts_as_long_as_its_journal)
 	assert_false(has_session(1));
 }
 
-TEST(version_1_takes_only_commands_without_a_lifetime)
+TEST_WITH(version_1_takes_only_commands_without_a_lifetime, setup, teardown)
 {
 	create_for(1, "token", 0);
 	assert_int_equal(append(1, JOURNAL, 1, LIFETIME_FINAL, 1).result, RESULT_UNSUPPORTED);
@@ -195,7 +197,7 @@ TEST(version_1_takes_only_commands_without_a_lifetime)
 	assert_int_equal(stream_of(1, JOURNAL).expires_ms, 0);
 }
 
-TEST(upgrade_leaves_the_streams_of_applications_alone)
+TEST_WITH(upgrade_leaves_the_streams_of_applications_alone, setup, teardown)
 {
 	create_for(1, "token", 0);
 	create_for(2, "application", 0);
@@ -326,7 +328,7 @@ static void add_old_journal(unsigned number, uint32_t stream, const char *types)
 	content[0] = 0;
 }
 
-TEST(upgrade_lets_finished_calls_make_room_and_expire)
+TEST_WITH(upgrade_lets_finished_calls_make_room_and_expire, setup, teardown)
 {
 	for (unsigned number = 1; number <= 8; number++)
 		create_for(number, "token", 0);
@@ -349,27 +351,4 @@ TEST(upgrade_lets_finished_calls_make_room_and_expire)
 	sweep(301000);
 	assert_true(stream_of(2, JOURNAL).id == 0 && stream_of(1, JOURNAL).id == 0);
 	assert_true(stream_of(3, JOURNAL).id != 0 && stream_of(4, JOURNAL).id != 0);
-}
-
-#define CASE(name)           cmocka_unit_test_setup_teardown(name, setup_upgraded, teardown)
-#define VERSION_1_CASE(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    CASE(keys_expire_in_a_session_that_is_in_use),
-	    CASE(later_appends_change_a_lifetime_until_it_is_final),
-	    CASE(events_expire_but_keep_their_numbers),
-	    CASE(internal_session_lasts_as_long_as_its_journal),
-	    VERSION_1_CASE(version_1_takes_only_commands_without_a_lifetime),
-	    VERSION_1_CASE(upgrade_leaves_the_streams_of_applications_alone),
-	    VERSION_1_CASE(upgrade_lets_finished_calls_make_room_and_expire),
-	    CASE(large_request_goes_with_its_whole_stream),
-	    CASE(full_store_cuts_the_oldest_delivered_result),
-	    CASE(principal_at_its_limit_gives_up_only_its_own_results),
-	    CASE(full_session_gives_up_only_its_own_results),
-	    CASE(small_or_missing_events_are_not_expendable),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -234,15 +234,3 @@ TEST(store_creation_reports_out_of_memory)
 		assert_int_equal(fail_countdown, 0);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(failed_allocation_leaves_buckets_consistent),
-	    cmocka_unit_test(failed_bucket_copy_fails_snapshot_but_not_command),
-	    cmocka_unit_test(snapshots_and_backups_report_out_of_memory),
-	    cmocka_unit_test(store_creation_reports_out_of_memory),
-	};
-
-	return RUN_TESTS(tests);
-}

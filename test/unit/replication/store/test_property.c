@@ -264,12 +264,3 @@ TEST(random_commands_match_model_during_snapshots)
 		run_seed(seed);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(random_commands_match_model_during_snapshots),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -362,22 +362,3 @@ TEST(snapshot_with_unordered_request_ids_is_rejected)
 	store_free(s);
 	store_free(copy);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(request_id_is_scoped_to_session),
-	    cmocka_unit_test(create_requires_full_length_request_id_and_same_principal),
-	    cmocka_unit_test(other_sessions_do_not_evict_sequence_numbers),
-	    cmocka_unit_test(sequence_below_window_is_rejected_as_too_old),
-	    cmocka_unit_test(request_id_is_evicted_by_age_or_count),
-	    cmocka_unit_test(request_id_reuse_by_different_command_is_rejected),
-	    cmocka_unit_test(conflict_is_cached_but_principal_mismatch_is_not),
-	    cmocka_unit_test(stale_epoch_does_not_consume_sequence_number),
-	    cmocka_unit_test(retried_delete_has_no_further_effect),
-	    cmocka_unit_test(dedup_state_survives_snapshot),
-	    cmocka_unit_test(snapshot_with_unordered_request_ids_is_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -370,20 +370,3 @@ TEST(corrupted_manifest_is_rejected)
 	saved_snapshot_close(&p);
 	store_free(s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(newer_state_version_is_not_loaded),
-	    cmocka_unit_test(concurrent_snapshots_capture_different_indexes),
-	    cmocka_unit_test(only_changed_chunks_are_reencoded),
-	    cmocka_unit_test(snapshot_is_aborted_when_store_is_replaced),
-	    cmocka_unit_test(chunk_is_not_lost_when_buffer_is_too_small),
-	    cmocka_unit_test(loader_rejects_bad_chunks_then_accepts_valid_ones),
-	    cmocka_unit_test(invalid_content_is_rejected_despite_valid_checksum),
-	    cmocka_unit_test(incomplete_snapshot_leaves_store_unchanged),
-	    cmocka_unit_test(corrupted_manifest_is_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -457,20 +457,3 @@ TEST(undoing_all_changes_restores_digest)
 	store_free(s);
 	store_free(other);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(session_exists_from_create_to_delete),
-	    cmocka_unit_test(command_resent_by_node_takes_effect_once),
-	    cmocka_unit_test(command_evicted_from_dedup_table_is_rejected),
-	    cmocka_unit_test(each_limit_has_distinct_result),
-	    cmocka_unit_test(malformed_and_unknown_commands_change_nothing),
-	    cmocka_unit_test(session_id_round_trips_through_text),
-	    cmocka_unit_test(sessions_are_listed_in_id_order),
-	    cmocka_unit_test(random_commands_match_simple_model),
-	    cmocka_unit_test(undoing_all_changes_restores_digest),
-	};
-
-	return RUN_TESTS(tests);
-}

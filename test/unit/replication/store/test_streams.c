@@ -416,18 +416,3 @@ TEST(snapshots_preserve_state_under_random_commands)
 		assert_true(run_random_commands(seed) > ROUNDS / 5);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(events_are_numbered_replayed_and_trimmed),
-	    cmocka_unit_test(append_evicts_old_events_before_checking_limit),
-	    cmocka_unit_test(reopened_stream_never_reuses_event_numbers),
-	    cmocka_unit_test(reopened_stream_continues_numbering),
-	    cmocka_unit_test(content_hash_covers_data_but_not_log_position),
-	    cmocka_unit_test(each_stream_limit_has_distinct_result),
-	    cmocka_unit_test(snapshots_preserve_state_under_random_commands),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -537,22 +537,3 @@ TEST(only_command_without_inline_value_may_reference_upload)
 	assert_int_equal(command_check(b.base, b.len, &fault), ST_OK);
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(parts_arrive_in_any_order_and_are_visible_after_put),
-	    cmocka_unit_test(mismatched_part_is_rejected),
-	    cmocka_unit_test(incomplete_upload_is_reported_and_discarded),
-	    cmocka_unit_test(retry_with_new_upload_takes_effect_once),
-	    cmocka_unit_test(abandoned_upload_is_removed),
-	    cmocka_unit_test(blob_counts_toward_limits_once_from_first_part),
-	    cmocka_unit_test(session_holds_twenty_base64_encoded_1_mib_values),
-	    cmocka_unit_test(snapshot_shares_large_inline_events),
-	    cmocka_unit_test(snapshot_preserves_blobs_in_every_field),
-	    cmocka_unit_test(blob_with_wrong_checksum_is_not_loaded),
-	    cmocka_unit_test(only_command_without_inline_value_may_reference_upload),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -119,14 +119,3 @@ TEST(rejected_command_does_not_notify)
 	watch_table_remove(w, &watcher.watch);
 	teardown(s, w);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(watcher_is_notified_once_per_iteration),
-	    cmocka_unit_test(notification_beyond_budget_stays_pending),
-	    cmocka_unit_test(rejected_command_does_not_notify),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -50,6 +50,8 @@ static int close_replica(void **state)
 	return 0;
 }
 
+TEST_FIXTURE(open_replica, close_replica);
+
 /* Act as the cluster for one round trip: commit the pending writes as one log entry, and confirm
  * the pending reads. Returns false if there were none. */
 static bool run_round(void)
@@ -630,13 +632,12 @@ TEST(mirror_is_updated_before_the_reply)
 }
 
 /* Otherwise, full tables could leave no room to block a user. */
-static void full_tables_fit_into_their_session(void **state)
+TEST(full_tables_fit_into_their_session)
 {
 #define TABLE_ADDRESS(name, rows, bytes) &name##_table,
 	const struct table *const all[TABLES_MAX] = {TABLE_MAP(TABLE_ADDRESS)};
 	size_t total = SESSION_OVERHEAD;
 
-	(void)state;
 	for (size_t i = 0; i < TABLES_MAX; i++) {
 		char prefix[SESSION_KEY_MAX + 1];
 		AUTO_BUF header = buf_with_limit(SIZE_MAX);
@@ -650,47 +651,4 @@ static void full_tables_fit_into_their_session(void **state)
 		assert_true(sizeof "table__bytes" + strlen(all[i]->name) <= TABLE_LIMIT_NAME_SIZE);
 	}
 	assert_in_range(total, 0, SESSION_BYTES_MAX);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_setup_teardown(tables_keep_their_rows_apart, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(failed_condition_returns_the_current_row, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(concurrent_writes_take_effect_one_at_a_time,
-	                                    open_replica, close_replica),
-	    cmocka_unit_test_setup_teardown(veto_removes_a_row_that_was_in_flight, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(expired_row_is_absent, open_replica, close_replica),
-	    cmocka_unit_test_setup_teardown(only_the_log_clock_deletes_rows, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(upgrade_gives_rows_the_longest_lifetime_of_their_table,
-	                                    open_replica, close_replica),
-	    cmocka_unit_test_setup_teardown(expired_rows_leave_room_within_a_bound, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(mirror_gets_changes_or_starts_over, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(one_user_cannot_take_the_write_slots, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(limits_count_puts_in_flight, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(flood_of_puts_does_not_delay_other_tables, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(values_can_be_large_but_keys_cannot, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(requests_fail_without_a_quorum, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(keys_and_blocks_keep_their_prefixes, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(mirror_is_updated_before_the_reply, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(tokens_are_refreshed_in_an_overfull_table, open_replica,
-	                                    close_replica),
-	    cmocka_unit_test_setup_teardown(full_tables_fit_into_their_session, open_replica,
-	                                    close_replica),
-	};
-
-	return RUN_TESTS(tests);
 }

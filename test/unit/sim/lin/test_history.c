@@ -137,15 +137,3 @@ TEST(a_process_has_one_operation_at_a_time)
 	assert_string_equal(history_symbol_text(&h, h.ops[0].value), "1");
 	history_close(&h);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(history_round_trips),
-	    cmocka_unit_test(invalid_line_is_rejected_with_a_reason),
-	    cmocka_unit_test(overlong_line_is_rejected),
-	    cmocka_unit_test(a_process_has_one_operation_at_a_time),
-	};
-
-	return RUN_TESTS(tests);
-}

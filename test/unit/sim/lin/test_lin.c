@@ -367,18 +367,3 @@ TEST(empty_history_is_linearizable)
 	assert_int_equal(r.n_keys, 0);
 	history_close(&h);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(checker_agrees_with_brute_force_on_small_histories),
-	    cmocka_unit_test(large_concurrent_history_is_linearizable),
-	    cmocka_unit_test(write_heavy_history_is_linearizable),
-	    cmocka_unit_test(history_with_repeated_values_is_linearizable),
-	    cmocka_unit_test(stale_read_in_large_history_yields_small_counterexample),
-	    cmocka_unit_test(exhausted_budget_is_undecided),
-	    cmocka_unit_test(empty_history_is_linearizable),
-	};
-
-	return RUN_TESTS(tests);
-}

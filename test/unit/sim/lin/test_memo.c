@@ -38,13 +38,3 @@ TEST(records_beyond_the_limit_are_rejected)
 	assert_int_equal(memo_add(&m, records[0], &fresh), ST_LIMIT);
 	memo_close(&m);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(record_is_reported_as_new_only_once),
-	    cmocka_unit_test(records_beyond_the_limit_are_rejected),
-	};
-
-	return RUN_TESTS(tests);
-}

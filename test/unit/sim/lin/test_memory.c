@@ -96,12 +96,3 @@ TEST(every_allocation_failure_is_reported_without_leaks)
 	}
 	assert_true(n > 200);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(every_allocation_failure_is_reported_without_leaks),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -34,12 +34,11 @@ static void remove_secrets(const void *arg, char *text, size_t cap)
 	*out = '\0';
 }
 
-static void excerpts_never_end_in_part_of_a_secret(void **state)
+TEST(excerpts_never_end_in_part_of_a_secret)
 {
 	static char text[6 * 20000];
 	char excerpt[8];
 
-	(void)state;
 	redact_excerpt(remove_secrets, NULL, "1234secret56789", 15, excerpt, sizeof excerpt);
 	assert_string_equal(excerpt, "1234567");
 	for (size_t i = 0; i < sizeof text; i++)
@@ -48,9 +47,8 @@ static void excerpts_never_end_in_part_of_a_secret(void **state)
 	assert_string_equal(excerpt, "");
 }
 
-static void secrets_are_redacted_by_name_and_form(void **state)
+TEST(secrets_are_redacted_by_name_and_form)
 {
-	(void)state;
 	assert_redacted("{\"a\": [1e400, {\"Api\\u004bey\": {\"x\": 1}}], \"b\": {}}",
 	                "{\"a\":[1e400,{\"ApiKey\":\"[redacted]\"}],\"b\":{}}");
 	assert_redacted("\"curl -H 'Authorization: Bearer abc' https://me:pw@host/?token=t&x=1\"",
@@ -90,11 +88,10 @@ static size_t count_matches(const struct recent_calls *calls, const char *name, 
 	return n;
 }
 
-static void filters_are_exact_and_denials_displace_nothing_else(void **state)
+TEST(filters_are_exact_and_denials_displace_nothing_else)
 {
 	struct recent_calls calls;
 
-	(void)state;
 	recent_calls_init(&calls);
 	add_record(&calls, RECORD_MUTATING, "a-1.2", "ann");
 	add_record(&calls, RECORD_READ, "a-12", "ann.x");
@@ -108,14 +105,13 @@ static void filters_are_exact_and_denials_displace_nothing_else(void **state)
 	recent_calls_close(&calls);
 }
 
-static void failures_outlast_successful_calls(void **state)
+TEST(failures_outlast_successful_calls)
 {
 	json_t *filter = json_pack("{s:b}", "failures", true);
 	struct recent_calls calls;
 	size_t lines = 0;
 	struct buf b;
 
-	(void)state;
 	recent_calls_init(&calls);
 	for (enum call_outcome outcome = 0; outcome < CALL_OUTCOME_COUNT; outcome++) {
 		buf_init(&b, SIZE_MAX);
@@ -138,12 +134,11 @@ static void failures_outlast_successful_calls(void **state)
 	recent_calls_close(&calls);
 }
 
-static void timestamps_round_trip(void **state)
+TEST(timestamps_round_trip)
 {
 	char text[TIMESTAMP_SIZE];
 	int64_t ms;
 
-	(void)state;
 	timestamp_format(1709251199999, text);
 	assert_string_equal(text, "2024-02-29T23:59:59.999Z");
 	assert_true(timestamp_parse(text, &ms));
@@ -162,11 +157,10 @@ static void assert_client(const char *peer, const char *header, const char *expe
 	assert_string_equal(client, expected);
 }
 
-static void only_trusted_proxies_report_the_client(void **state)
+TEST(only_trusted_proxies_report_the_client)
 {
 	struct address_ranges ranges;
 
-	(void)state;
 	assert_client("10.128.0.1", "192.0.2.7", "10.128.0.1");
 	assert_client("10.127.0.1", "1.1.1.1, 192.0.2.7:80 ,10.0.0.2", "192.0.2.7");
 	assert_client("fd00::1", "[2001:db8::1]:80", "2001:db8::1");
@@ -176,11 +170,10 @@ static void only_trusted_proxies_report_the_client(void **state)
 	assert_false(address_ranges_parse("proxy.example", &ranges));
 }
 
-static void allowances_are_separate_and_refill(void **state)
+TEST(allowances_are_separate_and_refill)
 {
 	static struct allowance allowance = {.capacity = 100, .refill_us = 1000};
 
-	(void)state;
 	assert_true(allowance_take(&allowance, allowance_key("bob", 0), 100, 5000));
 	assert_false(allowance_take(&allowance, allowance_key("bob", 0), 1, 5000));
 	assert_true(allowance_take(&allowance, allowance_key("bob", 1), 100, 5000));
@@ -188,19 +181,4 @@ static void allowances_are_separate_and_refill(void **state)
 	assert_false(allowance_take(&allowance, allowance_key("bob", 0), 60, 5500));
 	assert_true(allowance_take(&allowance, allowance_key("bob", 0), 50, 5500));
 	assert_false(allowance_take(&allowance, allowance_key("bob", 0), 101, 99000));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(excerpts_never_end_in_part_of_a_secret),
-	    cmocka_unit_test(secrets_are_redacted_by_name_and_form),
-	    cmocka_unit_test(filters_are_exact_and_denials_displace_nothing_else),
-	    cmocka_unit_test(failures_outlast_successful_calls),
-	    cmocka_unit_test(allowances_are_separate_and_refill),
-	    cmocka_unit_test(timestamps_round_trip),
-	    cmocka_unit_test(only_trusted_proxies_report_the_client),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -102,15 +102,7 @@ TEST(last_server_to_fail_is_named)
 	                                        "tool=\"(other)\",outcome=\"(other)\"} 10\n"));
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(unusual_names_share_one_series),
-	    cmocka_unit_test(one_upstream_cannot_take_all_series),
-	    cmocka_unit_test(overflow_loses_no_call_and_fits_in_a_scrape),
-	    cmocka_unit_test(last_server_to_fail_is_named),
-	};
-
 	feature_register(&telemetry_feature);
-	return RUN_TESTS(tests);
 }

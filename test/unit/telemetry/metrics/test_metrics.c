@@ -298,36 +298,12 @@ TEST(runbook_table_shows_which_targets_were_met)
 	buf_close(&b);
 }
 
-static void quantiles_end_at_the_longest_duration(void **state)
+TEST(quantiles_end_at_the_longest_duration)
 {
 	struct histogram h = {.scale = SCALE_CALL};
 
-	(void)state;
 	histogram_add(&h, 19000000);
 	assert_in_range((uint64_t)(histogram_quantile_s(&h, 0.99) * 1000), 18000, 19000);
 	histogram_add(&h, 1000000000);
 	assert_in_range((uint64_t)histogram_quantile_s(&h, 0.99), 900, 1000);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(quantiles_end_at_the_longest_duration),
-	    cmocka_unit_test(duration_is_counted_in_the_first_matching_bucket),
-	    cmocka_unit_test(runbook_targets_are_bucket_bounds),
-	    cmocka_unit_test(losing_several_members_counts_as_one_partition),
-	    cmocka_unit_test(interrupted_heal_restarts_the_heal_timer),
-	    cmocka_unit_test(operator_command_during_partition_makes_recovery_manual),
-	    cmocka_unit_test(rejected_operator_command_keeps_recovery_automatic),
-	    cmocka_unit_test(member_unreachable_at_startup_is_not_a_partition),
-	    cmocka_unit_test(failover_is_measured_from_last_contact_with_old_leader),
-	    cmocka_unit_test(reelection_of_the_same_leader_is_not_a_failover),
-	    cmocka_unit_test(wall_clock_jump_is_detected_but_slew_is_not),
-	    cmocka_unit_test(late_loop_iteration_counts_as_a_stall),
-	    cmocka_unit_test(alarm_names_and_subjects_are_unique),
-	    cmocka_unit_test(unlisted_status_code_is_counted_as_other),
-	    cmocka_unit_test(runbook_table_shows_which_targets_were_met),
-	};
-
-	return RUN_TESTS(tests);
 }

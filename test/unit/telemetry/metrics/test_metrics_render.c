@@ -170,19 +170,3 @@ TEST(every_metric_can_be_rendered)
 	assert_null(strstr(buf_text(&b), "nan"));
 	buf_close(&b);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(unreachable_member_is_down_and_not_counted),
-	    cmocka_unit_test(larger_quorum_size_sets_expected_members),
-	    cmocka_unit_test(unknown_values_are_omitted),
-	    cmocka_unit_test(only_the_leader_reports_match_indexes),
-	    cmocka_unit_test(openmetrics_omits_total_from_family_names_and_adds_eof),
-	    cmocka_unit_test(label_values_are_escaped),
-	    cmocka_unit_test(histogram_buckets_are_cumulative),
-	    cmocka_unit_test(every_metric_can_be_rendered),
-	};
-
-	return RUN_TESTS(tests);
-}

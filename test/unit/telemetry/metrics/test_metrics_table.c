@@ -81,16 +81,7 @@ TEST(reference_documentation_matches_the_table)
 	                      "erlmcp-admin metrics --reference");
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(names_follow_the_conventions),
-	    cmocka_unit_test(names_end_with_their_base_unit),
-	    cmocka_unit_test(names_are_unique_and_have_help_text),
-	    cmocka_unit_test(metrics_used_by_runbook_alerts_exist),
-	    cmocka_unit_test(reference_documentation_matches_the_table),
-	};
-
 	node_register_features();
-	return RUN_TESTS(tests);
 }

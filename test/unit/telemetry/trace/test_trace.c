@@ -141,16 +141,3 @@ TEST(spans_are_dropped_when_the_queue_is_full_and_when_retries_end)
 	(void)uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(tracing_is_on_only_if_requested),
-	    cmocka_unit_test(bad_values_are_named_without_revealing_headers),
-	    cmocka_unit_test(samplers_use_the_parent_or_the_ratio),
-	    cmocka_unit_test(partial_success_is_decoded),
-	    cmocka_unit_test(spans_are_dropped_when_the_queue_is_full_and_when_retries_end),
-	};
-
-	return RUN_TESTS(tests);
-}

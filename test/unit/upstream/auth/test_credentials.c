@@ -116,14 +116,3 @@ TEST(rejected_token_is_reloaded_unless_recently_read)
 	assert_string_equal(build_headers(&s, ST_OK), "Authorization: Bearer two\n");
 	teardown(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(token_file_is_reloaded_when_replaced),
-	    cmocka_unit_test(invalid_token_is_never_sent),
-	    cmocka_unit_test(rejected_token_is_reloaded_unless_recently_read),
-	};
-
-	return RUN_TESTS(tests);
-}

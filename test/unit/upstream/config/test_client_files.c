@@ -260,33 +260,16 @@ TEST(secrets_are_redacted_in_any_json_spelling)
 	              "{\"isError\":true,\"t\":\"\\\"[redacted]\\\"\"}");
 }
 
-static int enter_project(void **state)
+BEFORE_ALL_TESTS()
 {
-	(void)state;
-	return mkdtemp(project) == NULL || chdir(project) != 0 || mkdir(".vscode", 0700) != 0 ||
-	       mkdir(".cursor", 0700) != 0;
+	assert_non_null(mkdtemp(project));
+	assert_int_equal(chdir(project), 0);
+	assert_int_equal(mkdir(".vscode", 0700) | mkdir(".cursor", 0700), 0);
 }
 
-static int remove_project(void **state)
+AFTER_ALL_TESTS()
 {
-	(void)state;
 	upstream_set_free(set);
-	return rmdir(".vscode") | rmdir(".cursor") | chdir("/") | rmdir(project);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(scalars_become_strings),
-	    cmocka_unit_test(editor_variables_are_resolved),
-	    cmocka_unit_test(env_file_is_read),
-	    cmocka_unit_test(other_layouts_are_understood),
-	    cmocka_unit_test(faulty_or_excluded_entries_are_not_served),
-	    cmocka_unit_test(default_prefixes_are_short_and_distinct),
-	    cmocka_unit_test(secrets_are_redacted_from_diagnostics),
-	    cmocka_unit_test(literal_credentials_in_urls_and_arguments_are_redacted),
-	    cmocka_unit_test(secrets_are_redacted_in_any_json_spelling),
-	};
-
-	return cmocka_run_group_tests(tests, enter_project, remove_project);
+	assert_int_equal(rmdir(".vscode") | rmdir(".cursor"), 0);
+	assert_int_equal(chdir("/") | rmdir(project), 0);
 }

@@ -188,17 +188,3 @@ TEST(nodes_compare_everything_but_credentials)
 
 	assert_true(json_equal(compared, expected));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(secret_survives_harmless_edits),
-	    cmocka_unit_test(secret_survives_no_other_edit),
-	    cmocka_unit_test(replacement_cannot_select_anything),
-	    cmocka_unit_test(input_is_judged_by_where_it_is_used),
-	    cmocka_unit_test(literals_count_only_in_secret_keys),
-	    cmocka_unit_test(nodes_compare_everything_but_credentials),
-	};
-
-	return RUN_TESTS(tests);
-}

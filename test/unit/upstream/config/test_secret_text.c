@@ -170,16 +170,3 @@ TEST(keys_are_not_mistaken_for_paths_or_hosts)
 	assert_false(is_replaceable("TOKEN", "2001:0db8:0000:0000:0000:0000:0000:0001"));
 	assert_false(is_replaceable("--token", "Other.Example"));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(first_possible_secret_is_found),
-	    cmocka_unit_test(references_have_no_literal_text),
-	    cmocka_unit_test(credentials_are_redacted),
-	    cmocka_unit_test(other_values_stay_readable),
-	    cmocka_unit_test(keys_are_not_mistaken_for_paths_or_hosts),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -68,9 +68,8 @@ static const char *const lines[] = {
     "ssh npx admin@host",
 };
 
-static void test_only_versions_are_removed(void **state)
+TEST(test_only_versions_are_removed)
 {
-	(void)state;
 	for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++) {
 		json_t *expected = split(lines[i], false);
 		json_t *words = split(lines[i], true);
@@ -81,11 +80,4 @@ static void test_only_versions_are_removed(void **state)
 		json_decref(expected);
 		json_decref(words);
 	}
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {cmocka_unit_test(test_only_versions_are_removed)};
-
-	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -154,16 +154,3 @@ TEST(failures_of_one_user_are_not_several)
 	failure_sources_add(&sources, 1000, NULL);
 	assert_true(failure_sources_are_several(&sources, 1000));
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(summary_quotes_the_cause_of_a_crash),
-	    cmocka_unit_test(floods_and_crash_loops_do_not_displace_another_crash),
-	    cmocka_unit_test(window_detects_an_outage_and_its_end),
-	    cmocka_unit_test(window_ignores_one_failing_client_while_others_succeed),
-	    cmocka_unit_test(failures_of_one_user_are_not_several),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -264,23 +264,3 @@ TEST(only_registries_and_certificates_come_from_npmrc)
 	assert_int_equal(close(fd), 0);
 	assert_int_equal(unlink(path), 0);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(a_write_to_an_installation_needs_a_copy),
-	    cmocka_unit_test(shared_directories_are_named_as_such),
-	    cmocka_unit_test(python_without_a_path_means_shared_memory),
-	    cmocka_unit_test(only_the_line_of_the_denial_names_the_path),
-	    cmocka_unit_test(a_missing_login_is_explained),
-	    cmocka_unit_test(a_name_does_not_make_ordinary_text_secret),
-	    cmocka_unit_test(terminals_are_named_as_shared),
-	    cmocka_unit_test(each_browser_server_gets_its_own_option),
-	    cmocka_unit_test(registries_lose_their_credentials),
-	    cmocka_unit_test(registries_are_inherited_without_a_sandbox),
-	    cmocka_unit_test(the_entry_chooses_the_registry),
-	    cmocka_unit_test(only_registries_and_certificates_come_from_npmrc),
-	};
-
-	return RUN_TESTS(tests);
-}

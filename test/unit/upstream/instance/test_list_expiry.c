@@ -88,13 +88,3 @@ TEST(busy_process_is_asked_later)
 	assert_true(lists_after(&f, UPSTREAM_REFRESH_MS));
 	mcp_client_free(f.inst.client);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(own_lists_expire_without_counting_as_use),
-	    cmocka_unit_test(busy_process_is_asked_later),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -173,16 +173,3 @@ TEST(detached_instance_leaves_the_record_alone)
 	assert_int_equal(f.writes, 0);
 	teardown(&f);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(session_is_used_only_after_its_request_ids_are_committed),
-	    cmocka_unit_test(calls_wait_for_more_request_ids_before_the_range_is_used_up),
-	    cmocka_unit_test(unusable_session_is_reported_as_lost),
-	    cmocka_unit_test(unreported_loss_is_passed_on),
-	    cmocka_unit_test(detached_instance_leaves_the_record_alone),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -226,6 +226,8 @@ static int teardown(UNUSED void **state)
 	return uv_loop_close(&f.loop);
 }
 
+TEST_FIXTURE(setup, teardown);
+
 /* Look up the instance as a call does. */
 static struct instance *assign(size_t number)
 {
@@ -416,40 +418,4 @@ TEST(catalog_instance_waits_if_a_tick_has_started_enough)
 	assert_int_equal(f.popular->n_instances, HERD);
 	tick();
 	assert_int_equal(f.popular->n_instances, HERD + 1);
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test_setup_teardown(busy_node_fetches_one_list_per_tick, setup, teardown),
-	    cmocka_unit_test_setup_teardown(idle_session_is_checked_every_ten_seconds, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(catalog_instance_waits_if_a_tick_has_started_enough,
-	                                    setup, teardown),
-	    cmocka_unit_test_setup_teardown(sessions_with_a_withdrawn_url_end_at_once, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(postponed_list_can_withdraw_a_read_only_hint, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(idle_instance_gets_one_tick_per_second, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(late_tick_does_not_wake_all_instances, setup, teardown),
-	    cmocka_unit_test_setup_teardown(dozing_instance_loses_access_after_four_checks, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(single_change_is_fetched_in_the_next_tick, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(announced_change_is_fetched_in_turns, setup, teardown),
-	    cmocka_unit_test_setup_teardown(expired_lists_are_fetched_in_turns, setup, teardown),
-	    cmocka_unit_test_setup_teardown(other_upstream_does_not_wait_for_a_herd, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(common_change_expires_the_catalog, setup, teardown),
-	    cmocka_unit_test_setup_teardown(pinned_call_waits_for_a_postponed_list, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(outdated_sessions_end_in_turns_or_before_a_call, setup,
-	                                    teardown),
-	    cmocka_unit_test_setup_teardown(streams_are_opened_in_turns, setup, teardown),
-	    cmocka_unit_test_setup_teardown(
-	        restart_keeps_the_stored_overrides_of_a_list_until_it_arrives, setup, teardown),
-	};
-
-	return RUN_TESTS(tests);
 }

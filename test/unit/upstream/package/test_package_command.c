@@ -33,9 +33,8 @@ static void assert_parsed(const char *line, const char *expected)
 	buf_close(&b);
 }
 
-static void common_npx_forms_are_recognized(void **state)
+TEST(common_npx_forms_are_recognized)
 {
-	(void)state;
 	assert_parsed("npx -y @scope/server /srv -y", "@scope/server|@scope/server|||/srv,-y,");
 	assert_parsed("/usr/bin/npx server@latest", "server@latest|server|||");
 	assert_parsed("npx --yes -q -- @a/b@^1.2 --", "@a/b@^1.2|@a/b|||--,");
@@ -44,9 +43,8 @@ static void common_npx_forms_are_recognized(void **state)
 	              "server|server|run|--registry,http://r,|");
 }
 
-static void common_uvx_forms_are_recognized(void **state)
+TEST(common_uvx_forms_are_recognized)
 {
-	(void)state;
 	assert_parsed("uvx mcp-time --zone UTC", "mcp-time||mcp-time||--zone,UTC,");
 	assert_parsed("uvx a.b-c@latest", "a.b-c@latest||a.b-c||");
 	assert_parsed("uvx tool[extra]==1.0", "tool[extra]==1.0||tool||");
@@ -54,7 +52,7 @@ static void common_uvx_forms_are_recognized(void **state)
 	              "git+https://h/r||run|-p,3.12,--with,x>1,|");
 }
 
-static void other_forms_are_left_alone(void **state)
+TEST(other_forms_are_left_alone)
 {
 	static const char *const lines[] = {"node server.js",
 	                                    "./npx server",
@@ -94,7 +92,6 @@ static void other_forms_are_left_alone(void **state)
 	                                    "uvx --refresh tool"};
 	char line[1024] = "npx ";
 
-	(void)state;
 	for (size_t i = 0; i < sizeof lines / sizeof lines[0]; i++)
 		assert_parsed(lines[i], NULL);
 	memset(line + 4, 'a', PACKAGE_NAME_MAX);
@@ -106,25 +103,12 @@ static void other_forms_are_left_alone(void **state)
 	assert_parsed(line, NULL);
 }
 
-static void variables_are_classified(void **state)
+TEST(variables_are_classified)
 {
-	(void)state;
 	assert_true(package_variable_is_setting("NPM_CONFIG_REGISTRY=x"));
 	assert_true(package_variable_is_setting("UV_INDEX"));
 	assert_false(package_variable_is_setting("TOKEN=UV_"));
 	assert_true(package_variable_is_location("HOME=/srv"));
 	assert_true(package_variable_is_location("npm_config_cache"));
 	assert_false(package_variable_is_location("HOMEPAGE=x"));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(common_npx_forms_are_recognized),
-	    cmocka_unit_test(common_uvx_forms_are_recognized),
-	    cmocka_unit_test(other_forms_are_left_alone),
-	    cmocka_unit_test(variables_are_classified),
-	};
-
-	return RUN_TESTS(tests);
 }

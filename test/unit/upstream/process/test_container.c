@@ -58,12 +58,3 @@ TEST(only_commands_that_run_a_container_are_labeled)
 		assert_string_equal(join(run.reaper_argv + REAPER_OWN_WORDS), cases[i][2]);
 	}
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(only_commands_that_run_a_container_are_labeled),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -391,20 +391,7 @@ TEST(process_tree_over_budget_is_killed_alone)
 	teardown();
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(flood_evicts_its_own_newest_half),
-	    cmocka_unit_test(established_session_is_spared_until_it_is_abandoned),
-	    cmocka_unit_test(heaviest_principal_is_evicted_first),
-	    cmocka_unit_test(principal_limit_covers_spares_and_affects_no_one_else),
-	    cmocka_unit_test(user_gets_half_of_the_processes_by_default),
-	    cmocka_unit_test(queued_call_runs_when_a_process_becomes_idle),
-	    cmocka_unit_test(spinning_start_delays_only_its_own_upstream_and_only_briefly),
-	    cmocka_unit_test(sleeping_starts_hold_neither_the_queue_nor_the_last_slot),
-	    cmocka_unit_test(process_tree_over_budget_is_killed_alone),
-	};
-
 	(void)signal(SIGPIPE, SIG_IGN);
-	return RUN_TESTS(tests);
 }

@@ -18,7 +18,7 @@ static json_t *request_with(const struct call_context *context)
 	return request;
 }
 
-static void context_replaces_the_clients_and_survives_serialization(void **state)
+TEST(context_replaces_the_clients_and_survives_serialization)
 {
 	json_t *headers = json_pack("{s:s}", "x-tenant", "a\"b");
 	json_t *request = request_with(&(struct call_context){
@@ -27,7 +27,6 @@ static void context_replaces_the_clients_and_survives_serialization(void **state
 	struct buf text;
 	json_t *copy;
 
-	(void)state;
 	buf_init(&text, SIZE_MAX);
 	rpc_put_value(&text, request);
 	assert_null(strstr(buf_text(&text), "root"));
@@ -56,11 +55,10 @@ static bool same_identity(const struct call_context *a, const struct call_contex
 	return same;
 }
 
-static void identity_ignores_only_what_differs_between_attempts(void **state)
+TEST(identity_ignores_only_what_differs_between_attempts)
 {
 	const struct call_context first = {.caller.principal = "a", .request_id = "1"};
 
-	(void)state;
 	assert_true(same_identity(&first, &(struct call_context){.caller.principal = "a",
 	                                                         .request_id = "2",
 	                                                         .traceparent = "00" IDS}));
@@ -69,7 +67,7 @@ static void identity_ignores_only_what_differs_between_attempts(void **state)
 	    &first, &(struct call_context){.caller.principal = "a", .endpoint = "e"}));
 }
 
-static void traceparent_is_validated(void **state)
+TEST(traceparent_is_validated)
 {
 	static const char *const valid[] = {"00" IDS, "01" IDS, "cc" IDS "-future"};
 	static const char *const invalid[] = {
@@ -83,22 +81,10 @@ static void traceparent_is_validated(void **state)
 	    "00-4BF92F3577B34DA6A3CE929D0E0E4736-00f067aa0ba902b7-01"};
 	char parsed[TRACEPARENT_SIZE];
 
-	(void)state;
 	for (size_t i = 0; i < sizeof valid / sizeof valid[0]; i++) {
 		assert_true(traceparent_parse(valid[i], strlen(valid[i]), parsed));
 		assert_string_equal(parsed, "00" IDS);
 	}
 	for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
 		assert_false(traceparent_parse(invalid[i], strlen(invalid[i]), parsed));
-}
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(context_replaces_the_clients_and_survives_serialization),
-	    cmocka_unit_test(identity_ignores_only_what_differs_between_attempts),
-	    cmocka_unit_test(traceparent_is_validated),
-	};
-
-	return RUN_TESTS(tests);
 }

@@ -83,14 +83,7 @@ TEST(executable_cannot_depend_on_an_argument)
 	exec_provider_free(p);
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(arguments_are_substituted_without_word_splitting),
-	    cmocka_unit_test(argument_containing_nul_is_rejected),
-	    cmocka_unit_test(executable_cannot_depend_on_an_argument),
-	};
-
 	(void)signal(SIGPIPE, SIG_IGN); /* as in a node: some commands do not read stdin */
-	return RUN_TESTS(tests);
 }

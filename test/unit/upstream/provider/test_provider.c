@@ -35,12 +35,3 @@ TEST(example_provider_responds_once_unless_canceled)
 	json_decref(canceled.call.params);
 	catalog_free(c);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(example_provider_responds_once_unless_canceled),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -75,13 +75,3 @@ TEST(deep_tree_is_deleted_near_its_top)
 	assert_int_equal(rmdir(top), 0);
 	assert_in_range(longest_path, 1, LEVELS / 2);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(replaced_directory_does_not_redirect_the_deletion),
-	    cmocka_unit_test(deep_tree_is_deleted_near_its_top),
-	};
-
-	return RUN_TESTS(tests);
-}

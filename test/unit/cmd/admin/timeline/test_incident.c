@@ -218,19 +218,3 @@ TEST(dry_run_shutdown_is_described_as_dry_run)
 	buf_close(&b);
 	incident_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(clocks_hours_apart_are_aligned),
-	    cmocka_unit_test(unmeasured_offset_falls_back_to_wall_clock),
-	    cmocka_unit_test(reboot_preserves_event_order),
-	    cmocka_unit_test(text_fits_80_columns),
-	    cmocka_unit_test(downtime_counts_each_moment_once),
-	    cmocka_unit_test(truncated_record_does_not_corrupt_next_record),
-	    cmocka_unit_test(nodes_are_numbered_by_name),
-	    cmocka_unit_test(dry_run_shutdown_is_described_as_dry_run),
-	};
-
-	return RUN_TESTS(tests);
-}

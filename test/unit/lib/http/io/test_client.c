@@ -438,22 +438,3 @@ TEST(invalid_url_is_not_requested)
 	assert_int_equal(server.requests, 0);
 	assert_string_equal(s.trace, "\n1: never sent\n");
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(costly_responses_share_the_loop),
-	    cmocka_unit_test(response_is_delivered_to_callbacks),
-	    cmocka_unit_test(pooled_connection_has_a_retransmission_limit),
-	    cmocka_unit_test(at_most_once_request_uses_a_new_connection),
-	    cmocka_unit_test(at_most_once_request_on_shared_connection_is_not_retried),
-	    cmocka_unit_test(request_does_not_wait_for_an_unanswered_one),
-	    cmocka_unit_test(graceful_close_sends_pending_request_without_callbacks),
-	    cmocka_unit_test(failure_reports_whether_the_request_was_sent),
-	    cmocka_unit_test(large_response_waits_while_paused),
-	    cmocka_unit_test(host_name_starting_with_127_uses_the_proxy),
-	    cmocka_unit_test(invalid_url_is_not_requested),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -112,20 +112,11 @@ TEST(failure_names_the_missing_proxy_setting)
 	assert_false(fails_with("fetch_proxy", "https://127.0.0.1/", "127.0.0.1", NULL));
 }
 
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(internal_addresses_are_refused_however_they_are_spelled),
-	    cmocka_unit_test(public_and_allowed_addresses_are_not_refused),
-	    cmocka_unit_test(only_a_configured_proxy_replaces_the_guard),
-	    cmocka_unit_test(hosts_in_no_proxy_are_reached_directly_under_the_guard),
-	    cmocka_unit_test(failure_names_the_missing_proxy_setting),
-	};
-
 	(void)unsetenv("no_proxy");
 	(void)unsetenv("NO_PROXY");
 	if (unshare(CLONE_NEWNET) != 0 && unshare(CLONE_NEWUSER | CLONE_NEWNET) != 0)
-		return skip_all_tests("needs a network namespace: run as root (sudo), or in a "
-		                      "container with --privileged");
-	return RUN_TESTS(tests);
+		skip_all_tests("needs a network namespace: run as root (sudo), or in a "
+		               "container with --privileged");
 }

@@ -388,19 +388,3 @@ TEST(request_of_disconnected_client_is_not_retried)
 	assert_int_equal(w.backends[1].requests, 1);
 	proxy_fixture_close(&w);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(request_fails_over_when_its_backend_dies),
-	    cmocka_unit_test(request_fails_over_when_its_backend_becomes_unready),
-	    cmocka_unit_test(rejected_request_is_retried_until_a_backend_accepts),
-	    cmocka_unit_test(marks_respect_what_the_client_says),
-	    cmocka_unit_test(fenced_or_dead_backend_is_not_an_attempt),
-	    cmocka_unit_test(last_rejection_is_passed_on_unless_a_later_attempt_was_lost),
-	    cmocka_unit_test(slow_client_applies_backpressure_to_the_backend),
-	    cmocka_unit_test(request_of_disconnected_client_is_not_retried),
-	};
-
-	return RUN_TESTS(tests);
-}

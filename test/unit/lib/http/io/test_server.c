@@ -298,25 +298,3 @@ TEST(connection_close_sends_eof_without_delay)
 	close(fd);
 	fixture_close(&s);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(request_flood_does_not_starve_the_event_loop),
-	    cmocka_unit_test(flooding_clients_do_not_starve_a_single_request),
-	    cmocka_unit_test(pipelined_requests_wait_behind_new_ones),
-	    cmocka_unit_test(probe_passes_waiting_connections_and_requests),
-	    cmocka_unit_test(probe_passes_requests_in_progress),
-	    cmocka_unit_test(calls_and_reconnecting_streams_take_turns),
-	    cmocka_unit_test(requests_sent_before_half_close_get_responses),
-	    cmocka_unit_test(idle_connections_are_evictable),
-	    cmocka_unit_test(connections_with_incomplete_headers_are_evictable),
-	    cmocka_unit_test(connections_with_missing_bodies_are_evictable),
-	    cmocka_unit_test(rejected_connections_are_evictable),
-	    cmocka_unit_test(busy_connections_are_evictable),
-	    cmocka_unit_test(eviction_picks_oldest_connection_of_busiest_address),
-	    cmocka_unit_test(connection_close_sends_eof_without_delay),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -269,20 +269,3 @@ TEST(pending_response_is_flushed_on_server_close)
 	assert_int_equal(count_responses(fd), 1);
 	close(fd);
 }
-
-int main(void)
-{
-	const struct CMUnitTest tests[] = {
-	    cmocka_unit_test(client_disconnect_is_reported_immediately),
-	    cmocka_unit_test(disconnect_after_the_response_is_not_reported),
-	    cmocka_unit_test(request_is_rejected_before_its_body_arrives),
-	    cmocka_unit_test(stream_signals_backpressure_and_drain),
-	    cmocka_unit_test(unread_stream_times_out_but_idle_stream_does_not),
-	    cmocka_unit_test(streams_are_not_evicted_and_leave_slots_for_other_requests),
-	    cmocka_unit_test(ipv4_and_ipv6_are_served_on_one_port),
-	    cmocka_unit_test(total_buffer_memory_is_limited),
-	    cmocka_unit_test(pending_response_is_flushed_on_server_close),
-	};
-
-	return RUN_TESTS(tests);
-}

@@ -321,6 +321,8 @@ static int tear_down(void **state)
 	return rmdir(f.directory);
 }
 
+TEST_FIXTURE(set_up, tear_down);
+
 /* --- Tests ----------------------------------------------------------------------------------- */
 
 TEST(system_bundle_is_parsed_once)
@@ -500,29 +502,8 @@ TEST(distrust_in_the_file_overrides_the_directory)
 	assert_fails(f.url, NULL, "rejected");
 }
 
-#define CASE(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
-
-int main(void)
+BEFORE_ALL_TESTS()
 {
-	const struct CMUnitTest tests[] = {
-	    CASE(system_bundle_is_parsed_once),
-	    CASE(named_bundle_is_parsed_once),
-	    CASE(bundle_for_a_proxy_is_parsed_once),
-	    CASE(one_url_with_different_cas_shares_no_session_or_connection),
-	    CASE(unchanged_contents_keep_the_connection),
-	    CASE(named_file_replaces_the_system_bundle),
-	    CASE(ca_that_is_only_in_the_directory_is_trusted),
-	    CASE(ca_removed_from_the_directory_fails_the_next_full_handshake),
-	    CASE(ca_removed_from_a_file_loses_its_sessions_and_connections),
-	    CASE(damaged_or_missing_file_trusts_nobody),
-	    CASE(proxy_and_server_do_not_share_cas),
-	    CASE(proxy_whose_ca_was_removed_loses_its_sessions_and_connections),
-	    CASE(any_certificate_of_the_chain_can_be_the_anchor),
-	    CASE(invalid_certificates_are_rejected),
-	    CASE(distrust_in_the_file_overrides_the_directory),
-	};
-
 	(void)signal(SIGPIPE, SIG_IGN);
 	(void)X509_get_ex_new_index(0, NULL, count_certificate, NULL, NULL);
-	return RUN_TESTS(tests);
 }
