@@ -170,7 +170,8 @@ static bool status_equals(const struct drain_status *a, const struct drain_statu
 {
 	return a->phase == b->phase && a->deadline_us == b->deadline_us &&
 	       a->requests == b->requests && a->calls == b->calls && a->instances == b->instances &&
-	       a->overdue_calls == b->overdue_calls && a->is_pacing == b->is_pacing;
+	       a->overdue_calls == b->overdue_calls && a->is_pacing == b->is_pacing &&
+	       a->has_deferred_moves == b->has_deferred_moves;
 }
 
 void drain_tick(struct frontend *f)

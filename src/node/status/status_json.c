@@ -340,7 +340,7 @@ static json_t *drain_json(const struct status_extra *x)
 
 	if (d == NULL)
 		return json_null();
-	if (d->calls > 0 && d->calls == d->overdue_calls)
+	if (d->calls > 0 && d->calls == d->overdue_calls && !d->has_deferred_moves)
 		left_us = 0;
 	return json_pack("{s:b, s:b, s:I, s:o, s:o, s:o}", "stopping", x->stopping, "drained",
 	                 d->phase != DRAIN_OFF && d->requests + d->calls + d->instances == 0,
