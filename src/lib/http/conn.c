@@ -72,6 +72,12 @@ static void free_request(struct http_conn *c)
 	c->request = NULL;
 }
 
+/* A request ends when its response starts or its connection fails. */
+static bool has_open_request(const struct http_conn *c)
+{
+	return c->state >= HTTP_CONN_HEAD_DONE && c->state <= HTTP_CONN_HANDLING;
+}
+
 static size_t unsent_bytes(const struct http_conn *c)
 {
 	return c->out.len - c->out_sent;
@@ -103,7 +109,6 @@ static void finish_request(struct http_conn *c, int64_t now_us)
 		conn_transition(c, HTTP_CONN_CLOSED, now_us);
 		return;
 	}
-	free_request(c);
 	if (!c->keep_alive)
 		release_buffer(&c->in);
 	conn_transition(c, c->keep_alive ? HTTP_CONN_HEAD : HTTP_CONN_CLOSING, now_us);
@@ -177,6 +182,7 @@ static void read_head(struct http_conn *c, int64_t now_us)
 	size_t len;
 	enum status st;
 
+	free_request(c);
 	/* Ignore an empty line before the request line (RFC 9112, section 2.2). */
 	if (c->in.len >= 2 && memcmp(c->in.base, "\r\n", 2) == 0) {
 		buf_consume(&c->in, 2);
@@ -229,6 +235,8 @@ void http_conn_accept_body(struct http_conn *c, int64_t now_us,
 
 void http_conn_release_request(struct http_conn *c)
 {
+	if (!has_open_request(c))
+		free_request(c);
 	if (c->state != HTTP_CONN_HANDLING || !c->transient)
 		return;
 	c->request->head.n_headers = 0;
@@ -383,7 +391,6 @@ void http_conn_begin_stream(struct http_conn *c, int64_t now_us, const struct ht
 	prepare_output(c, now_us);
 	http_encode_stream_head(&c->out, head, c->chunked_output, c->keep_alive);
 	conn_transition(c, HTTP_CONN_STREAM, now_us);
-	free_request(c);
 	http_conn_write(c, now_us, head->body, head->len);
 }
 
@@ -394,7 +401,6 @@ void http_conn_begin_passthrough(struct http_conn *c, int64_t now_us)
 	c->chunked_output = false;
 	c->keep_alive = false;
 	conn_transition(c, HTTP_CONN_STREAM, now_us);
-	free_request(c);
 }
 
 void http_conn_write(struct http_conn *c, int64_t now_us, const void *bytes, size_t len)
@@ -478,7 +484,7 @@ void http_conn_tick(struct http_conn *c, int64_t now_us)
 /* The unused part of the body's buffer has never been written, so it is not resident. */
 size_t http_conn_memory_usage(const struct http_conn *c)
 {
-	return c->in.cap + c->raw_head.cap + c->body.len + c->out.cap;
+	return c->in.cap + c->out.cap + (has_open_request(c) ? c->raw_head.cap + c->body.len : 0);
 }
 
 bool http_conn_shed(struct http_conn *c, int64_t now_us)
@@ -491,6 +497,7 @@ bool http_conn_shed(struct http_conn *c, int64_t now_us)
 
 	if (receiving && unsent_bytes(c) == 0) {
 		reject_request(c, now_us, &overloaded);
+		free_request(c); /* no handler has it yet */
 		return true;
 	}
 	if (unsent_bytes(c) == 0 && (c->in.len == 0 || c->state == HTTP_CONN_HEAD_DONE))

@@ -66,8 +66,9 @@ struct http_request_limits {
 	bool transient;    /* the handler does not use the request after it returns */
 };
 
-/* A parsed HTTP request with its decoded body. It points into the connection's buffers and is valid
- * until the response starts. */
+/* A parsed HTTP request with its decoded body. It points into the connection's buffers. It ends
+ * when the response starts, but stays valid until http_conn_release_request() or
+ * http_conn_advance(). */
 struct http_request {
 	struct http_head head;
 	const uint8_t *body;
@@ -83,7 +84,7 @@ struct http_conn {
 	struct buf body;              /* decoded request body */
 	size_t body_progress;         /* body length when wait_since_us was last set */
 	size_t discarded;             /* input bytes received during the lingering close */
-	struct http_request *request; /* set from HEAD_DONE until the response starts */
+	struct http_request *request; /* set from HEAD_DONE until it is released */
 	struct http_chunked chunked;
 	struct buf out;        /* serialized output */
 	size_t out_sent;       /* output bytes already sent */
@@ -131,18 +132,18 @@ bool http_conn_is_idle(const struct http_conn *c);
  * with 413 if the body exceeds limits->body_max. The state must be HTTP_CONN_HEAD_DONE. */
 void http_conn_accept_body(struct http_conn *c, int64_t now_us,
                            const struct http_request_limits *limits);
-/* Free the headers and body of a transient request that is waiting for its response. Does nothing
- * otherwise. */
+/* Free a request that has ended, or the headers and body of a transient one that is waiting for its
+ * response. Call it from the event loop, while no handler is running. */
 void http_conn_release_request(struct http_conn *c);
-/* Queue a complete response and free c->request. The response is copied; if its headers are
+/* Queue a complete response and end c->request. The response is copied; if its headers are
  * invalid, 500 is sent instead. The state must be HTTP_CONN_HEAD_DONE or HTTP_CONN_HANDLING. */
 void http_conn_respond(struct http_conn *c, int64_t now_us, const struct http_response *response);
 
-/* Begin a streamed response with the status, headers and initial body in head, and free c->request.
+/* Begin a streamed response with the status, headers and initial body in head, and end c->request.
  * Continue with http_conn_write() and http_conn_end_stream(). The state must be
  * HTTP_CONN_HANDLING. */
 void http_conn_begin_stream(struct http_conn *c, int64_t now_us, const struct http_response *head);
-/* Begin a raw response and free c->request. The caller supplies all bytes, including the status
+/* Begin a raw response and end c->request. The caller supplies all bytes, including the status
  * line and headers, with http_conn_write(). The connection closes after the response. */
 void http_conn_begin_passthrough(struct http_conn *c, int64_t now_us);
 /* Queue more data for a streamed or passthrough response. Does nothing if the connection has
@@ -166,7 +167,7 @@ enum http_wait http_conn_wait_reason(const struct http_conn *c, int64_t *ret_sin
  * timeout closes the connection. */
 void http_conn_tick(struct http_conn *c, int64_t now_us);
 
-/* Return the number of bytes that the connection's buffers occupy. */
+/* Return the number of bytes that the connection's buffers occupy, without an ended request. */
 size_t http_conn_memory_usage(const struct http_conn *c);
 /* Free the connection's input and output under memory pressure. A request that is still arriving
  * gets 503; otherwise the connection is closed. Returns false, and does nothing, if it holds only a

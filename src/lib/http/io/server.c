@@ -107,6 +107,7 @@ static void on_client_closed(uv_handle_t *handle)
 	struct client *c = handle->data;
 	struct http_server *s = c->server;
 
+	http_conn_close(&c->conn);
 	free(c);
 	handle_closed(s);
 }
@@ -136,7 +137,6 @@ static void client_close(struct client *c)
 	queue_remove(&c->timeout_link);
 	conn_limiter_remove(s->limiter, &c->slot);
 	budget_hold(&c->memory, 0);
-	http_conn_close(&c->conn);
 	http_socket_close(&c->socket, on_client_closed);
 	if (conn_limiter_count(s->limiter) == 0)
 		uv_timer_stop(&s->tick_timer);
@@ -354,7 +354,7 @@ static void dispatch_headers(struct client *c)
 	c->dispatched = true;
 	c->arrived_us = server_now_us(s);
 	s->ops.on_headers(s->ops.arg, c->slot.id, &c->conn.request->head, &limits);
-	if (c->conn.state != HTTP_CONN_HEAD_DONE || c->deferred)
+	if (c->closing || c->conn.state != HTTP_CONN_HEAD_DONE || c->deferred)
 		return;
 	c->dispatched = false;
 	c->accepted = true;
@@ -382,8 +382,6 @@ static void dispatch_request(struct client *c)
 	c->accepted = false;
 	c->dispatched = true;
 	s->ops.on_request(s->ops.arg, c->slot.id, c->conn.request);
-	if (!c->closing)
-		http_conn_release_request(&c->conn);
 }
 
 /* Parse buffered input and invoke the application's callbacks, which may respond synchronously. */
@@ -417,6 +415,7 @@ static void serve_client(struct client *c)
 		return;
 	}
 	process_input(c);
+	http_conn_release_request(&c->conn);
 	if (c->closing)
 		return;
 	if (!http_socket_send(&c->socket, &c->conn, server_now_us(s))) {

@@ -70,7 +70,7 @@ struct http_server_ops {
 	void (*on_headers)(void *arg, uint64_t connection, const struct http_head *head,
 	                   struct http_request_limits *ret);
 	/* Called when the whole request has arrived. Respond exactly once, now or later; request
-	 * remains valid until then. */
+	 * remains valid until the callback that responds has returned to the event loop. */
 	void (*on_request)(void *arg, uint64_t connection, const struct http_request *request);
 	/* Called if the connection closes before the application has responded or ended its stream.
 	 * May be NULL. */

@@ -17,8 +17,7 @@ extern const struct route sign_in_routes[];
 void sign_in_and_return(struct frontend *f, uint64_t connection, const struct http_head *head);
 
 /* Return the session of a request, like browser_session_of(). If there is none, respond and return
- * NULL: a GET request returns to its path and query after signing in, and any other gets 403.
- * Responding frees the request, so the caller must not use it after NULL. */
+ * NULL: a GET request returns to its path and query after signing in, and any other gets 403. */
 const struct browser_session *sign_in_require(struct frontend *f, uint64_t connection,
                                               const struct http_request *request);
 

@@ -158,11 +158,16 @@ TEST(idle_connection_holds_no_buffers)
 	                      .code = 200, .content_type = "text/plain", .body = body, .len = 99});
 	http_conn_consume_output(&s.c, 0, out_len(&s));
 	assert_int_equal(http_conn_memory_usage(&s.c), 0);
+	assert_non_null(s.c.request); /* its handler may still be running */
+	assert_memory_equal(s.c.request->body, body, sizeof body);
+	http_conn_release_request(&s.c);
 	assert_int_equal(s.c.body.cap, 0); /* the usage counts only the body's length */
 	assert_null(s.c.request);
 	begin_stream(&s, "GET /a HTTP/1.1\r\n" HOST "\r\n");
 	http_conn_consume_output(&s.c, 0, out_len(&s));
 	assert_int_equal(http_conn_memory_usage(&s.c), 0);
+	assert_non_null(s.c.request);
+	http_conn_release_request(&s.c);
 	assert_null(s.c.request);
 	conn_fixture_close(&s);
 }
@@ -175,6 +180,7 @@ TEST(memory_pressure_sheds_partial_requests_and_large_responses)
 	conn_fixture_open(&s);
 	send_text(&s, "POST /p HTTP/1.1\r\n" HOST "Content-Length: 9\r\n\r\nx");
 	assert_true(http_conn_shed(&s.c, 0));
+	assert_int_equal(s.c.body.cap, 0);
 	drain_output(&s);
 	assert_trace(&s, "< 503 close\n");
 	conn_fixture_close(&s);

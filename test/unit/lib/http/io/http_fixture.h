@@ -80,6 +80,7 @@ static inline void on_request(void *arg, uint64_t connection, const struct http_
 	s->requests++;
 	if (http_text_equals(&request->head.path, "/a")) {
 		http_server_respond(s->server, connection, &ok);
+		assert_true(http_text_equals(&request->head.path, "/a")); /* it is still valid */
 		return;
 	}
 	s->pending_conn = connection;
