@@ -62,7 +62,7 @@ static void upstream_detach(struct provider *provider, const struct affinity_key
 		return;
 	instance_detach(inst);
 	if (instance_is_idle(inst))
-		instance_free(inst);
+		instance_end(inst);
 }
 
 /* Called when this node becomes the owner for key. An instance of an earlier placement has been

@@ -139,7 +139,7 @@ void upstream_set_tick(struct upstream_set *set)
 	catalog_conflicts_tick(set, now_ms);
 }
 
-/* Ending an instance's calls can reorder or free instances, so the search then starts again. */
+/* Ending an instance's calls can reorder instances, so the search then starts again. */
 static void stop_blocked_instances(struct upstream *up)
 {
 	struct queue *pos = up->instances.next;

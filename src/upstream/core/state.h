@@ -105,7 +105,7 @@ struct upstream {
 	int64_t refreshed_ms;   /* when the lists were last requested */
 	uint32_t conflicts;     /* catalog entries that another source takes precedence over */
 	struct queue instances; /* least recently used first */
-	unsigned n_instances;
+	unsigned n_instances;   /* without those that have ended */
 	struct queue credential_waits; /* see instance/credential.h */
 
 	/* Instances again, longest there first; see instance/schedule.h. */

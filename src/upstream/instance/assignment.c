@@ -38,15 +38,23 @@ enum {
 	ACCESS_DENIALS_MIN = 4,
 };
 
-void instance_free(struct instance *inst)
+void instance_end(struct instance *inst)
 {
 	assert(instance_is_idle(inst));
+	if (inst->ended)
+		return;
+	inst->ended = true;
 	inst->disposal = INSTANCE_DISCARD; /* leaves a recorded session to its next instance */
 	instance_stop(inst);
+	inst->upstream->n_instances--;
+}
+
+static void instance_free(struct instance *inst)
+{
+	instance_end(inst);
 	queue_remove(&inst->link);
 	queue_remove(&inst->owner_link);
 	schedule_remove(inst);
-	inst->upstream->n_instances--;
 	json_decref(inst->input_requests);
 	json_decref(inst->subscriptions);
 	json_decref(inst->subscribers);
@@ -117,6 +125,11 @@ struct instance *upstream_find_instance(struct upstream *up, const struct affini
 	return spare;
 }
 
+static bool is_evictable(const struct instance *inst)
+{
+	return instance_is_idle(inst) && inst->disposal != INSTANCE_DISCARD;
+}
+
 /* Return the principal_group() that has the most idle instances. */
 static uint8_t find_largest_group(const struct upstream *up)
 {
@@ -126,7 +139,7 @@ static uint8_t find_largest_group(const struct upstream *up)
 	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
 		const uint8_t group = principal_group(inst->principal);
 
-		if (instance_is_idle(inst) && ++counts[group] > counts[largest])
+		if (is_evictable(inst) && ++counts[group] > counts[largest])
 			largest = group;
 	}
 	return largest;
@@ -142,16 +155,14 @@ static bool ensure_instance_slot(struct upstream *up)
 	if (up->n_instances < UPSTREAM_INSTANCES_MAX)
 		return true;
 	group = find_largest_group(up);
-	/* False positive: the analyzer misses that instances are unlinked before they are freed. */
-	/* NOLINTNEXTLINE(clang-analyzer-unix.Malloc) */
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
-		if (!instance_is_idle(inst) || principal_group(inst->principal) != group)
+		if (!is_evictable(inst) || principal_group(inst->principal) != group)
 			continue;
 		if (victim == NULL || (instance_is_running(victim) && !instance_is_running(inst)))
 			victim = inst;
 	}
 	if (victim != NULL)
-		instance_free(victim);
+		instance_end(victim);
 	return victim != NULL;
 }
 
@@ -253,13 +264,10 @@ static bool needs_successor(const struct instance *inst)
 /* Leave a busy instance to its calls, and return a new one for its client, or NULL. */
 static struct instance *replace_instance(struct instance *old)
 {
-	const bool was_processing = old->processing;
 	struct instance *inst;
 
 	old->disposal = INSTANCE_DISCARD;
-	old->processing = true; /* if its calls have just ended, it could be evicted to make room */
 	inst = upstream_assign_instance(old->upstream, &old->owner);
-	old->processing = was_processing;
 	if (inst == NULL) {
 		old->disposal = INSTANCE_RESTART;
 		return NULL;

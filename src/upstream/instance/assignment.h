@@ -38,8 +38,8 @@ struct instance *instance_update_user_values(struct instance *inst, const char *
                                              const char *credential, char *reason);
 /* Retire the instance, which cannot start again until a call has supplied its user's values. */
 void instance_drop_user_values(struct instance *inst);
-/* Stop and free an idle instance. */
-void instance_free(struct instance *inst);
+/* Stop an idle instance for good, and release its slot. The next upstream_tick() frees it. */
+void instance_end(struct instance *inst);
 
 /* Run discovery and the periodic work of the upstream's instances. now_ms is monotonic time. */
 void upstream_tick(struct upstream *up, int64_t now_ms);
@@ -47,7 +47,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms);
  * end in turns if has_same_url. Otherwise they end at once, because they could send new credentials
  * to a server that is no longer trusted. */
 void upstream_retire_instances(struct upstream *up, bool has_same_url);
-/* Stop and free all instances, which must be idle. */
+/* Stop and free all instances, which must be idle, when the upstream is torn down. */
 void upstream_free_instances(struct upstream *up);
 
 /* Return the lister (login.h) that is loading the lists of key, or NULL. */

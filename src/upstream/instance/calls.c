@@ -389,10 +389,14 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 
 void instance_flush_held_results(struct instance *inst, int64_t now_ms)
 {
-	QUEUE_EACH (struct upstream_call, pending, &inst->calls, link) {
+	for (struct queue *pos = inst->calls.next; pos != &inst->calls; pos = pos->next) {
+		struct upstream_call *pending = CONTAINER_OF(pos, struct upstream_call, link);
+
 		if (pending->result != NULL &&
-		    (now_ms - pending->held_since_ms >= HOLD_MS || !must_hold_result(pending)))
+		    (now_ms - pending->held_since_ms >= HOLD_MS || !must_hold_result(pending))) {
 			upstream_call_finish(pending);
+			pos = &inst->calls; /* ending a call can end others */
+		}
 	}
 }
 

@@ -28,7 +28,7 @@ void instance_interrupt(struct instance *inst, const char *reason);
  * finish. Its client gets a restart notice with the next result. */
 void instance_retire(struct instance *inst);
 /* Take a client's instance out of service because it has moved or its session has ended. Calls that
- * it has started keep running. The caller frees it once it is idle. */
+ * it has started keep running. upstream_tick() frees it once it is idle. */
 void instance_detach(struct instance *inst);
 
 /* Return a new object with the client capabilities that an instance declares if it is started for

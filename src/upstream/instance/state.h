@@ -119,6 +119,7 @@ struct instance {
 	json_t *challenge;     /* from login_on_challenge(); owned; may be NULL */
 	bool sessionless_only; /* it was opened with server/discover, and has no session */
 	bool processing;       /* reentrancy guard for instance_process_events() */
+	bool ended;            /* see instance_end() */
 	bool superseded;       /* its process or session is of an earlier revision */
 	bool has_state;        /* may hold state from calls since it started */
 	bool state_lost;       /* state was lost, and the client has not been notified */
@@ -223,8 +224,7 @@ static inline bool instance_is_queued(const struct instance *inst)
 	return inst->state == INSTANCE_QUEUED;
 }
 
-/* Return whether the instance has no calls and is not handling an event, so that it may be freed.
- */
+/* Return whether the instance has no calls and is not handling an event, so that it may stop. */
 static inline bool instance_is_idle(const struct instance *inst)
 {
 	return queue_empty(&inst->calls) && !inst->processing;

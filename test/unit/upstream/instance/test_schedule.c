@@ -336,7 +336,7 @@ TEST(outdated_sessions_end_in_turns_or_before_a_call)
 	upstream_retire_instances(f.popular, true);
 	assert_int_equal(f.stops, CHORE_COST_PER_TICK / CHORE_STOP);
 	assert_int_equal(assign(HERD - 1)->state, INSTANCE_STOPPED);
-	instance_free(f.sessions[HERD - 2].inst);
+	instance_end(f.sessions[HERD - 2].inst);
 	assert_int_equal(run(HERD, &f.stops), CHORE_COST_PER_TICK / CHORE_STOP);
 	assert_int_equal(f.stops, HERD);
 }
@@ -379,7 +379,15 @@ TEST(restart_keeps_the_stored_overrides_of_a_list_until_it_arrives)
 {
 	struct session *session = &f.sessions[0];
 
-	instance_free(session->inst);
+	instance_end(session->inst);
+	/* Its session and its slot are released at once, and its memory by the next tick. */
+	assert_int_equal(f.stops, 1);
+	assert_int_equal(f.popular->n_instances, HERD - 1);
+	assert_null(upstream_find_instance(f.popular, &session->inst->owner));
+	assert_ptr_equal(queue_front(&f.popular->instances), &session->inst->link);
+	tick();
+	assert_ptr_equal(queue_front(&f.popular->instances), &f.sessions[1].inst->link);
+	assert_int_equal(f.popular->n_instances, HERD - 1);
 	start(f.popular, 0);
 	respond(session, &session->tools_id, f.tools);
 	assert_true(json_is_null(json_object_get(f.overrides, "prompts")));
