@@ -110,28 +110,23 @@ void endpoint_open(struct node *node)
 	loop_init(&e->loop, node);
 	node->http_loop = &e->loop;
 	e->upstreams = sim_upstreams_open(node);
-	st = catalog_new(&e->catalog);
-	if (st == ST_OK)
-		tools_register(node, e->catalog);
-	if (st == ST_OK)
-		st = appliers_register_tool(e->catalog);
-	if (st == ST_OK)
-		st = gateway_new(
-		    &(struct gateway_config){
-		        .catalog = e->catalog,
-		        .upstreams = e->upstreams,
-		        .servers_file = e->upstreams == NULL ? NULL : "/servers.json",
-		        .request_timeout_ms = node->config.request_timeout_us / 1000,
-		        .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
-		        .replay_bytes_max = (size_t)sim_budget_replay_bytes(&node->world->plan),
-		        .quotas = principal_limits(&node->world->plan),
-		        .api_keys = authenticates,
-		        .token = authenticates ? SIM_SHARED_TOKEN : "",
-		        .data_dir = node->world->plan.revisions ? "" : NULL,
-		        .allowed_hosts = "",
-		        .sealing_keys = has_key ? sealing_keys : NULL,
-		        .secret = "of all nodes"},
-		    &e->mcp);
+	e->catalog = catalog_new();
+	tools_register(node, e->catalog);
+	st = appliers_register_tool(e->catalog);
+	e->mcp = gateway_new(&(struct gateway_config){
+	    .catalog = e->catalog,
+	    .upstreams = e->upstreams,
+	    .servers_file = e->upstreams == NULL ? NULL : "/servers.json",
+	    .request_timeout_ms = node->config.request_timeout_us / 1000,
+	    .partition_grace_ms = TOOL_PARTITION_GRACE_MS,
+	    .replay_bytes_max = (size_t)sim_budget_replay_bytes(&node->world->plan),
+	    .quotas = principal_limits(&node->world->plan),
+	    .api_keys = authenticates,
+	    .token = authenticates ? SIM_SHARED_TOKEN : "",
+	    .data_dir = node->world->plan.revisions ? "" : NULL,
+	    .allowed_hosts = "",
+	    .sealing_keys = has_key ? sealing_keys : NULL,
+	    .secret = "of all nodes"});
 	config.routes = routes;
 	config.services[0] = (struct frontend_service){&gateway_service, e->mcp};
 	if (st == ST_OK)

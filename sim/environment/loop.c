@@ -167,7 +167,7 @@ static uint64_t now_ms(const struct timer_queue *l)
 	return (uint64_t)l->loop->node->world->now_us / 1000;
 }
 
-enum status timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms, struct timer_queue **ret)
+struct timer_queue *timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms)
 {
 	struct timer_queue *timers = malloc(sizeof *timers);
 
@@ -176,8 +176,7 @@ enum status timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms, struct t
 	timers->wait_ms = delay_ms;
 	queue_init(&timers->calls);
 	queue_push(&loop->timer_queues, &timers->link);
-	*ret = timers;
-	return ST_OK;
+	return timers;
 }
 
 void timer_queue_add(struct timer_queue *timers, struct timer_queue_entry *entry)

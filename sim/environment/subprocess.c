@@ -225,7 +225,8 @@ enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limit
 	                              .report.free_memory = limits->memory};
 	queue_init(&m->timer.link);
 	*ret = m;
-	return timer_queue_open(loop, REPORT_INTERVAL_MS, &m->timers);
+	m->timers = timer_queue_open(loop, REPORT_INTERVAL_MS);
+	return ST_OK;
 }
 
 void process_monitor_close(struct process_monitor *m)

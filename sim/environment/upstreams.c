@@ -56,13 +56,14 @@ struct file_watch {
 	unsigned version; /* of the file at the last poll */
 };
 
-enum status file_watch_open(struct uv_loop_s *loop, const char *path, struct file_watch **ret)
+struct file_watch *file_watch_open(struct uv_loop_s *loop, const char *path)
 {
+	struct file_watch *watch = calloc(1, sizeof *watch);
+
 	(void)path;
-	*ret = calloc(1, sizeof **ret);
-	assert(*ret != NULL);
-	(*ret)->upstreams = loop->node->world->upstreams;
-	return ST_OK;
+	assert(watch != NULL);
+	watch->upstreams = loop->node->world->upstreams;
+	return watch;
 }
 
 bool file_watch_poll(struct file_watch *w)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "config/config_internal.h"
+#include "lib/base/alloc.h"
 
 enum { DIAGNOSTIC_TEXT_MAX = 1536 }; /* fits a path, the invalid value, the rule and the fix */
 
@@ -24,11 +25,8 @@ void config_report(struct config *c, enum config_severity severity, const char *
 	va_end(args);
 	d = &c->diagnostics[c->n_diagnostics];
 	d->severity = severity;
-	d->text = strdup(text);
-	if (d->text == NULL)
-		c->n_dropped++;
-	else
-		c->n_diagnostics++;
+	d->text = xstrdup(text);
+	c->n_diagnostics++;
 }
 
 void config_snprintf(char *ret, size_t cap, const char *fmt, ...)

@@ -9,6 +9,7 @@
 #include "config/config_internal.h"
 #include "config/units.h"
 #include "lib/base/address.h"
+#include "lib/base/alloc.h"
 
 struct field {
 	const struct config_key *key;
@@ -225,20 +226,16 @@ static enum status split_nodes(const struct field *into, char *text)
 /* Parse a list of node names separated by commas or whitespace. Empty items are ignored. */
 static enum status parse_nodes(const struct field *f)
 {
-	struct node_config *parsed = calloc(1, sizeof *parsed);
-	char *copy = strdup(f->text);
+	struct node_config *parsed = xcalloc(1, sizeof *parsed);
+	char *copy = xstrdup(f->text);
 	struct field into = *f;
 	enum status st;
 
 	into.values = parsed;
-	if (parsed == NULL || copy == NULL) {
-		st = invalid_value(f, "could not be read: %s", status_text(ST_NOMEM));
-	} else {
-		st = split_nodes(&into, copy);
-		if (st == ST_OK) {
-			memcpy(f->values->seeds, parsed->seeds, sizeof parsed->seeds);
-			f->values->n_seeds = parsed->n_seeds;
-		}
+	st = split_nodes(&into, copy);
+	if (st == ST_OK) {
+		memcpy(f->values->seeds, parsed->seeds, sizeof parsed->seeds);
+		f->values->n_seeds = parsed->n_seeds;
 	}
 	free(copy);
 	free(parsed);

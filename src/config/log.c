@@ -14,6 +14,7 @@
 
 #include "config/config.h"
 #include "config/limits.h"
+#include "lib/base/alloc.h"
 #include "lib/base/printable.h"
 #include "lib/os/async_writer.h"
 #include "lib/os/path_io.h"
@@ -142,13 +143,9 @@ static void write_queued_line(void *arg, const void *line, size_t len)
 enum status log_open(const struct log_config *config, struct log **ret, char *error,
                      size_t error_cap)
 {
-	struct log *l = calloc(1, sizeof *l);
+	struct log *l = xcalloc(1, sizeof *l);
 	enum status st = ST_OK;
 
-	if (l == NULL) {
-		(void)snprintf(error, error_cap, "%s", status_text(ST_NOMEM));
-		return ST_NOMEM;
-	}
 	l->fd = -1;
 	l->level = config->level;
 	l->json = config->json;

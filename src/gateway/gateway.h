@@ -20,8 +20,8 @@ struct gateway;
 struct gateway_config;
 
 /* Create a gateway from a shallow copy of config. It starts serving when a frontend hosts it
- * through gateway_service. Returns ST_OK or ST_NOMEM. Free *ret with gateway_free(). */
-CHECKED enum status gateway_new(const struct gateway_config *config, struct gateway **ret);
+ * through gateway_service. Free it with gateway_free(). */
+struct gateway *gateway_new(const struct gateway_config *config);
 /* Free a gateway after its event loop has stopped. Does nothing if gw is NULL. */
 void gateway_free(struct gateway *gw);
 

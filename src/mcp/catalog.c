@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/apps.h"
 #include "mcp/definition.h"
@@ -34,14 +35,9 @@ static const struct {
     [CATALOG_METHOD] = {"methods", "name"},
 };
 
-enum status catalog_new(struct catalog **ret)
+struct catalog *catalog_new(void)
 {
-	struct catalog *c = calloc(1, sizeof *c);
-
-	if (c == NULL)
-		return ST_NOMEM;
-	*ret = c;
-	return ST_OK;
+	return xcalloc(1, sizeof(struct catalog));
 }
 
 const struct catalog_entry *catalog_entry_ref(const struct catalog_entry *entry)
@@ -92,9 +88,9 @@ uint64_t catalog_hash(const struct catalog *c)
 
 struct catalog *catalog_copy(const struct catalog *c)
 {
-	struct catalog *copy = calloc(1, sizeof *copy);
+	struct catalog *copy = xcalloc(1, sizeof *copy);
 
-	for (size_t kind = 0; copy != NULL && kind < CATALOG_KINDS; kind++) {
+	for (size_t kind = 0; kind < CATALOG_KINDS; kind++) {
 		const struct entry_list *from = &c->entries[kind];
 		struct entry_list *to = &copy->entries[kind];
 
@@ -216,10 +212,8 @@ static enum status parse_tool(struct catalog_entry *entry, char *reason)
 
 static struct catalog_entry *entry_new(const struct catalog_entry_spec *spec)
 {
-	struct catalog_entry *entry = malloc(sizeof *entry);
+	struct catalog_entry *entry = xmalloc(sizeof *entry);
 
-	if (entry == NULL)
-		return NULL;
 	*entry = (struct catalog_entry){
 	    .kind = spec->kind,
 	    .name = json_opt_str(spec->definition, kinds[spec->kind].name),
@@ -266,8 +260,6 @@ const struct catalog_entry *catalog_tool_reclassify(const struct catalog_entry *
 	struct catalog_entry *copy = entry_new(&spec);
 	char ignored[SCHEMA_REASON_MAX];
 
-	if (copy == NULL)
-		return NULL;
 	(void)parse_tool(copy, ignored);
 	buf_bytes(&copy->text.json, tool->text.json.base, tool->text.json.len);
 	copy->read_only = read_only;
@@ -351,8 +343,6 @@ enum status catalog_add(struct catalog *c, const struct catalog_entry_spec *spec
 		return report_invalid(reason,
 		                      "missing or invalid string field: ", kinds[spec->kind].name);
 	entry = entry_new(spec);
-	if (entry == NULL)
-		return ST_NOMEM;
 	st = insert_entry(&c->entries[spec->kind], entry, reason);
 	if (st != ST_OK)
 		catalog_entry_unref(entry);

@@ -69,8 +69,8 @@ struct catalog;
 /* Free the catalog and drop its reference to each entry. Accepts NULL. */
 void catalog_free(struct catalog *c);
 
-/* Create an empty catalog, to be freed with catalog_free(). Returns ST_OK or ST_NOMEM. */
-CHECKED enum status catalog_new(struct catalog **ret);
+/* Create an empty catalog, to be freed with catalog_free(). */
+struct catalog *catalog_new(void);
 
 /* Return a new catalog that references the entries of c, or NULL if memory runs out. Another thread
  * may read it, but the thread of c must free it. */
@@ -102,8 +102,8 @@ CHECKED enum status catalog_add(struct catalog *c, const struct catalog_entry_sp
 const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, const char *name,
                                                        bool read_only, struct provider *provider);
 
-/* Return a copy of an upstream's tool that belongs to no catalog and has the given read_only, or
- * NULL if memory runs out. Release it with catalog_entry_unref(). */
+/* Return a copy of an upstream's tool that belongs to no catalog and has the given read_only.
+ * Release it with catalog_entry_unref(). */
 const struct catalog_entry *catalog_tool_reclassify(const struct catalog_entry *tool,
                                                     bool read_only);
 

@@ -8,6 +8,7 @@
 #define PCRE2_CODE_UNIT_WIDTH 8
 #include <pcre2.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/utf8.h"
 #include "mcp/schema_rules.h"
 
@@ -162,12 +163,10 @@ static enum status compile_schema(struct schema *s, json_t *schema, unsigned dep
 static enum status compile_document(json_t *document, bool strict, struct schema **ret,
                                     char reason[SCHEMA_REASON_MAX])
 {
-	struct schema *s = calloc(1, sizeof *s);
+	struct schema *s = xcalloc(1, sizeof *s);
 	enum status st = ST_NOMEM;
 
 	(void)snprintf(reason, SCHEMA_REASON_MAX, "%s", status_text(ST_NOMEM));
-	if (s == NULL)
-		return st;
 	s->document = json_incref(document);
 	s->strict = strict;
 	s->limits = pcre2_match_context_create(NULL);

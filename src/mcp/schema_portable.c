@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "mcp/payload.h"
@@ -563,7 +564,7 @@ static void check_value(struct schema_walk *w, struct pending_value *v)
 static struct schema_walk walk_schema(json_t *schema, bool repair)
 {
 	struct pending_value *queue =
-	    json_is_object(schema) ? malloc(NODES_MAX * sizeof *queue) : NULL;
+	    json_is_object(schema) ? xmalloc(NODES_MAX * sizeof *queue) : NULL;
 	struct schema_walk w = {.root = schema, .queue = queue, .repair = repair};
 
 	if (queue == NULL)

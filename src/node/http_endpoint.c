@@ -141,10 +141,7 @@ static bool open_http(struct node *n)
 	enum status st;
 
 	n->features = (struct feature_host){.config = n->config, .log = n->log, .api = &n->api};
-	if (features_open(&n->features) != ST_OK) {
-		log_line(n->log, LOG_ERROR, "Cannot start the node: out of memory");
-		return false;
-	}
+	features_open(&n->features);
 	if (config.http.port == 0)
 		return true;
 	if (!start_features(n, &budgets))

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "lib/control/server.h"
 #include "node/api/registry.h"
 #include "node/node_internal.h"
@@ -159,7 +160,6 @@ enum status eval_jobs_start(struct eval_jobs *jobs, struct bytes_view text, cons
 {
 	struct eval_host host = {.call = on_host_call};
 	struct job *job;
-	enum status st;
 
 	if (jobs->closing)
 		return ST_CLOSED;
@@ -167,9 +167,7 @@ enum status eval_jobs_start(struct eval_jobs *jobs, struct bytes_view text, cons
 		jobs->rejected++;
 		return ST_BUSY;
 	}
-	job = calloc(1, sizeof *job);
-	if (job == NULL)
-		return ST_NOMEM;
+	job = xcalloc(1, sizeof *job);
 	host.arg = job;
 	queue_init(&job->link);
 	job->jobs = jobs;
@@ -178,11 +176,7 @@ enum status eval_jobs_start(struct eval_jobs *jobs, struct bytes_view text, cons
 	                     sizeof job->caller.operator_name);
 	job->done = done;
 	job->arg = arg;
-	st = eval_new((const char *)text.at, text.len, &host, &eval_limits_default, &job->eval);
-	if (st != ST_OK) {
-		free(job);
-		return st;
-	}
+	job->eval = eval_new((const char *)text.at, text.len, &host, &eval_limits_default);
 	jobs->n_total++;
 	job_schedule(job);
 	return ST_OK;

@@ -40,9 +40,8 @@ typedef void (*eval_job_done_cb)(void *arg, const struct eval_result *result);
 void eval_jobs_init(struct eval_jobs *jobs, struct node *node);
 
 /* Queue the Erlang expression in text for evaluation on a worker thread. origin is the Erlang node
- * that sent it, or "". Copies both. On ST_OK,
- * done is called exactly once, on the loop thread. Returns ST_BUSY if the queue is full, ST_CLOSED
- * during shutdown, or ST_NOMEM. */
+ * that sent it, or "". Copies both. On ST_OK, done is called exactly once, on the loop thread.
+ * Returns ST_BUSY if the queue is full, or ST_CLOSED during shutdown. */
 CHECKED enum status eval_jobs_start(struct eval_jobs *jobs, struct bytes_view text,
                                     const char *origin, eval_job_done_cb done, void *arg);
 

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/loop_thread.h"
 #include "node/metrics/host_stats.h"
 #include "node/node_internal.h"
@@ -142,7 +143,7 @@ static void on_close(void *arg)
  * creation fails. */
 static struct loading *start_status_thread(struct node *n)
 {
-	struct loading *l = calloc(1, sizeof *l);
+	struct loading *l = xcalloc(1, sizeof *l);
 	const struct loop_thread_ops ops = {
 	    .arg = l,
 	    .open = on_open,
@@ -151,8 +152,6 @@ static struct loading *start_status_thread(struct node *n)
 	    .close = on_close,
 	};
 
-	if (l == NULL)
-		return NULL;
 	l->node = n;
 	l->last_progress_us = node_now_us(NULL);
 	if (loop_thread_start(loop_uv(n->loop), &ops, &l->thread) == ST_OK)
@@ -211,15 +210,11 @@ struct health_inputs loading_health(const struct node *n, struct cluster_status 
 
 void loading_metrics(const struct node *n, enum exposition_format format, struct buf *b)
 {
-	struct metrics_view *v = malloc(sizeof *v);
-	struct metrics *empty = malloc(sizeof *empty);
+	struct metrics_view *v = xmalloc(sizeof *v);
+	struct metrics *empty = xmalloc(sizeof *empty);
 	const struct node_load_progress *p = &n->progress;
 	const uint64_t total = atomic_load(&p->total);
 
-	if (v == NULL || empty == NULL) {
-		b->st = ST_NOMEM;
-		goto out;
-	}
 	metrics_init(empty);
 	metrics_view_init(v, empty);
 	v->node = n->config->node_name;
@@ -239,7 +234,6 @@ void loading_metrics(const struct node *n, enum exposition_format format, struct
 	if (n->config->metrics_network)
 		host_stats_collect_network(v);
 	metrics_render(v, format, NULL, b);
-out:
 	free(empty);
 	free(v);
 }

@@ -18,6 +18,7 @@
 
 #include "config/settings.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/os/hang_watch.h"
 #include "lib/os/host_limits.h"
 #include "lib/os/lockfile.h"
@@ -524,7 +525,7 @@ static bool move_data_aside(struct node *n)
 
 static struct node *node_new(const struct node_config *config, struct log *log)
 {
-	struct node *n = calloc(1, sizeof *n);
+	struct node *n = xcalloc(1, sizeof *n);
 	const struct loop_ops ops = {
 	    .arg = n,
 	    .on_iteration = on_loop_iteration,
@@ -533,8 +534,6 @@ static struct node *node_new(const struct node_config *config, struct log *log)
 	    .on_signal = on_signal,
 	};
 
-	if (n == NULL)
-		return NULL;
 	if (loop_new(&ops, &n->loop) != ST_OK) {
 		free(n);
 		return NULL;

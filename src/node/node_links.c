@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "node/node_internal.h"
 
 static void on_link_up(void *arg, const char *peer, uint64_t epoch)
@@ -145,15 +146,13 @@ bool node_open_net(struct node *n)
 	    .on_connect_status = node_on_peer_unreachable,
 	    .on_listener_moved = on_listener_moved,
 	};
-	struct net_config *config = malloc(sizeof *config);
-	const char *reason = "out of memory";
-	enum status st = ST_NOMEM;
+	struct net_config *config = xmalloc(sizeof *config);
+	const char *reason;
+	enum status st;
 
-	if (config != NULL) {
-		build_net_config(n->config, config);
-		config->tls = n->tls.ports[TLS_PORT_DIST].context;
-		st = net_open(loop_uv(n->loop), config, &ops, &n->net, &reason);
-	}
+	build_net_config(n->config, config);
+	config->tls = n->tls.ports[TLS_PORT_DIST].context;
+	st = net_open(loop_uv(n->loop), config, &ops, &n->net, &reason);
 	free(config);
 	if (st != ST_OK)
 		log_line(n->log, LOG_ERROR, "Cannot start Erlang distribution: %s", reason);

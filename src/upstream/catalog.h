@@ -33,8 +33,8 @@ struct upstream_set;
 /* Return the configured upstream whose name is the len bytes at name, or NULL. */
 struct provider *upstream_set_find(const struct upstream_set *set, const char *name, size_t len);
 
-/* Return a new object with a read-only member for each upstream that uses ${user:secret}, or NULL
- * if out of memory. set may be NULL. A member has:
+/* Return a new object with a read-only member for each upstream that uses ${user:secret}. set may
+ * be NULL. A member has:
  *
  *   "destination"  see core/user_credential.h
  *   "unversioned"  for a command, the same without versions (config/unversioned.h)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/config/config.h"
@@ -23,9 +24,10 @@ enum { WARNINGS_MAX = 1000 };
 static bool assign_or_load(struct upstream_file *file, json_t *document,
                            char reason[UPSTREAM_REASON_MAX])
 {
-	if (document != NULL)
-		return upstream_file_assign(file, document);
-	return upstream_file_load(file, reason) == ST_OK;
+	if (document == NULL)
+		return upstream_file_load(file, reason) == ST_OK;
+	upstream_file_assign(file, document);
+	return true;
 }
 
 struct upstream_set *upstream_check_open(const char *path, json_t *document,
@@ -33,18 +35,15 @@ struct upstream_set *upstream_check_open(const char *path, json_t *document,
                                          const struct upstream_set_ops *ops,
                                          char reason[UPSTREAM_REASON_MAX])
 {
-	struct upstream_set *set = calloc(1, sizeof *set);
+	struct upstream_set *set = xcalloc(1, sizeof *set);
 
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
-	if (set == NULL)
-		return NULL;
 	set->options = *options;
 	json_incref(options->sandbox.protected_paths);
 	set->ops = *ops;
 	queue_init(&set->upstreams);
 	queue_init(&set->trials);
 	set->file = upstream_file_new(set, path);
-	if (set->file != NULL && assign_or_load(set->file, document, reason))
+	if (assign_or_load(set->file, document, reason))
 		return set;
 	upstream_set_free(set);
 	return NULL;

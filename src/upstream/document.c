@@ -14,16 +14,13 @@ enum status upstream_document_check(json_t *document, char reason[UPSTREAM_REASO
 {
 	const struct upstream_set set = {.ops.log = upstream_discard_log};
 	struct upstream_file *file = upstream_file_new(&set, "");
-	enum status st = ST_NOMEM;
+	enum status st;
 	const char *name;
 	json_t *value;
 
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
-	if (file == NULL)
-		return st;
 	file->checks_syntax = true;
-	if (upstream_file_assign(file, document))
-		st = upstream_file_parse(file, reason);
+	upstream_file_assign(file, document);
+	st = upstream_file_parse(file, reason);
 	json_object_foreach (file->skipped, name, value) {
 		if (st == ST_OK && skipped_status(value) == ST_INVALID)
 			st = upstream_file_reject(file, name, skipped_reason(value), reason);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "mcp/catalog.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
@@ -180,12 +181,8 @@ bool upstream_has_sent_call(const struct call *call)
 
 struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *config)
 {
-	struct upstream *up = calloc(1, sizeof *up);
+	struct upstream *up = xcalloc(1, sizeof *up);
 
-	if (up == NULL) {
-		upstream_config_free(config);
-		return NULL;
-	}
 	queue_remove(&config->link);
 	config->file = set->file;
 	queue_init(&up->link);
@@ -220,8 +217,7 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	up->health = health_tracker_new();
 	up->output = output_history_new();
 	up->package = package_new(up);
-	if (up->package != NULL && up->catalog != NULL && up->account != NULL &&
-	    up->health != NULL && up->output != NULL)
+	if (up->catalog != NULL)
 		return up;
 	upstream_free(up);
 	return NULL;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/catalog/catalog.h"
@@ -44,7 +45,7 @@ struct upstream_reload {
 
 struct upstream_reload *upstream_reload_new(void)
 {
-	return calloc(1, sizeof(struct upstream_reload));
+	return xcalloc(1, sizeof(struct upstream_reload));
 }
 
 void upstream_reload_free(struct upstream_reload *reload)
@@ -500,11 +501,10 @@ static enum status apply_document(struct upstream_set *set, json_t *document,
 
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
 	set->reload->recoveries = path_io_recoveries();
-	if (parsed != NULL && upstream_file_assign(parsed, document)) {
-		if (!set->committed)
-			parsed->label = parsed->path;
-		st = apply_file(set, parsed, reason);
-	}
+	upstream_file_assign(parsed, document);
+	if (!set->committed)
+		parsed->label = parsed->path;
+	st = apply_file(set, parsed, reason);
 	upstream_file_free(parsed);
 	return st;
 }

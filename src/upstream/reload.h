@@ -16,7 +16,7 @@ struct upstream_file;
 struct upstream_reload;
 struct upstream_set;
 
-/* Create the state for upstream_set.reload. Returns NULL if out of memory. */
+/* Create the state for upstream_set.reload. */
 struct upstream_reload *upstream_reload_new(void);
 /* Free the state. Accepts NULL. */
 void upstream_reload_free(struct upstream_reload *reload);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/http/io/pool.h"
@@ -235,11 +236,9 @@ static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 static struct upstream_trial *start_trial(struct upstream_set *set, json_t *document,
                                           bool tests_all)
 {
-	struct upstream_trial *trial = calloc(1, sizeof *trial);
+	struct upstream_trial *trial = xcalloc(1, sizeof *trial);
 	struct upstream_set *own;
 
-	if (trial == NULL)
-		return NULL;
 	buf_init(&trial->warnings, SIZE_MAX);
 	trial->missing_paths = json_object();
 	trial->tests_all = tests_all;
@@ -262,11 +261,7 @@ static struct upstream_trial *start_trial(struct upstream_set *set, json_t *docu
 	                             .output = output_log_new()};
 	queue_init(&own->upstreams);
 	queue_push(&set->trials, &own->link);
-	if (own->logins == NULL || own->file == NULL || own->confinement == NULL ||
-	    own->output == NULL || !upstream_file_assign(own->file, document)) {
-		trial_free(trial);
-		return NULL;
-	}
+	upstream_file_assign(own->file, document);
 	trial->deadline_ms = upstream_set_now_ms(set) + START_TIMEOUT_MS;
 	trial->install_deadline_ms = upstream_set_now_ms(set) + INSTALL_TIMEOUT_MS;
 	trial->result = upstream_set_parse(own, own->file, &own->upstreams, trial->reason) == ST_OK

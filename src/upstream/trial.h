@@ -21,7 +21,7 @@ struct upstream_set;
 struct upstream_trial;
 
 /* Start a trial of a borrowed document, as in upstream_set_apply(), on a started set. Several can
- * run at once. Returns NULL if out of memory. */
+ * run at once. */
 struct upstream_trial *upstream_trial_start(struct upstream_set *set, json_t *document);
 /* Like upstream_trial_start(), but also test the unchanged upstreams that are not known to work. */
 struct upstream_trial *upstream_trial_start_all(struct upstream_set *set, json_t *document);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/principal.h"
 #include "lib/http/io/pool.h"
 #include "lib/os/subprocess_watchdog.h"
@@ -39,10 +40,8 @@ static struct upstream_set *upstream_set_new(const char *path,
                                              const struct upstream_set_options *options,
                                              const struct upstream_set_ops *ops)
 {
-	struct upstream_set *set = calloc(1, sizeof *set);
+	struct upstream_set *set = xcalloc(1, sizeof *set);
 
-	if (set == NULL)
-		return NULL;
 	set->options = *options;
 	json_incref(options->sandbox.protected_paths);
 	set->ops = *ops;
@@ -57,12 +56,7 @@ static struct upstream_set *upstream_set_new(const char *path,
 	set->output = output_log_new();
 	set->packages = package_set_new();
 	set->logins = json_object();
-	if (set->logins != NULL && set->packages != NULL && set->file != NULL &&
-	    set->reload != NULL && set->conflicts != NULL && set->processes != NULL &&
-	    set->confinement != NULL && set->output != NULL)
-		return set;
-	upstream_set_free(set);
-	return NULL;
+	return set;
 }
 
 /* Start the guard process and return the set in *ret if st is ST_OK. Frees the set on failure. */
@@ -88,8 +82,7 @@ enum status upstream_set_open(const char *path, const struct upstream_set_option
 {
 	struct upstream_set *set = upstream_set_new(path, options, ops);
 
-	return set == NULL ? ST_NOMEM
-	                   : finish_open(set, upstream_set_load(set, reason), ret, reason);
+	return finish_open(set, upstream_set_load(set, reason), ret, reason);
 }
 
 enum status upstream_set_open_unloaded(const char *path, const struct upstream_set_options *options,
@@ -98,8 +91,6 @@ enum status upstream_set_open_unloaded(const char *path, const struct upstream_s
 {
 	struct upstream_set *set = upstream_set_new(path, options, ops);
 
-	if (set == NULL)
-		return ST_NOMEM;
 	upstream_set_mark_unloaded(set, cause);
 	return finish_open(set, ST_OK, ret, reason);
 }

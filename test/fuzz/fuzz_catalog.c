@@ -44,10 +44,8 @@ static void check_list(struct upstream *up, enum catalog_kind kind, struct bytes
 {
 	json_auto_t *notes = json_object();
 	json_auto_t *lines = json_object();
-	struct catalog *catalog;
+	struct catalog *catalog = catalog_new();
 
-	if (catalog_new(&catalog) != ST_OK)
-		return;
 	while (input.len > 0) {
 		json_auto_t *opaque = payload_new(next_line(&input));
 		json_auto_t *item = payload_expand(opaque, PAYLOAD_DEPTH_MAX - 2);

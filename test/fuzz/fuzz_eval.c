@@ -31,8 +31,7 @@ static void fuzz_eval(const uint8_t *data, size_t size)
 	struct eval *e;
 	struct buf out;
 
-	if (eval_new((const char *)data, size, &host, &limits, &e) != ST_OK)
-		return;
+	e = eval_new((const char *)data, size, &host, &limits);
 	buf_init(&out, 1 << 22);
 	eval_run(e, &r);
 	for (uint32_t call = 3; r.outcome == EVAL_PENDING; call += 4) {

@@ -98,8 +98,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	                                         .timeout_ms = TIMEOUT_MS};
 	struct fuzz_state fs = {0};
 
-	if (mcp_client_new(&config, 0, &fs.c) != ST_OK)
-		return 0;
+	fs.c = mcp_client_new(&config, 0);
 	mcp_client_set_probe(fs.c, size % 5 == 0 ? MCP_PROBE_STDIO : MCP_PROBE_NEVER);
 	drain_events(&fs);
 	while (size > 0) {

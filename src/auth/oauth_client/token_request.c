@@ -8,6 +8,7 @@
 #include <curl/curl.h>
 #include <openssl/evp.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/web/form.h"
 
@@ -73,26 +74,20 @@ static void remember_secret(struct oauth_request *request, const char *secret)
 static void append_basic_header(struct oauth_request *request,
                                 const struct oauth_credentials *client)
 {
-	char *user = curl_easy_escape(NULL, client->client_id, 0);
-	char *password = curl_easy_escape(NULL, client->secret, 0);
+	char *user = require_memory(curl_easy_escape(NULL, client->client_id, 0));
+	char *password = require_memory(curl_easy_escape(NULL, client->secret, 0));
 	const bool is_encoded = client->method == OAUTH_SECRET_BASIC;
 	const char *sent_user = is_encoded ? user : client->client_id;
 	const char *sent_password = is_encoded ? password : client->secret;
-	char *pair = NULL;
-	const int len = user == NULL || password == NULL
-	                    ? -1
-	                    : asprintf(&pair, "%s:%s", sent_user, sent_password);
-	char *digits = len < 0 ? NULL : malloc(((size_t)len + 2) / 3 * 4 + 1);
+	char *pair = xasprintf("%s:%s", sent_user, sent_password);
+	const size_t len = strlen(pair);
+	char *digits = xmalloc((len + 2) / 3 * 4 + 1);
 
-	if (digits != NULL) {
-		(void)EVP_EncodeBlock((uint8_t *)digits, (const uint8_t *)pair, len);
-		buf_printf(&request->headers, "Authorization: Basic %s\n", digits);
-		remember_secret(request, digits);
-	} else {
-		request->headers.st = ST_NOMEM;
-	}
+	(void)EVP_EncodeBlock((uint8_t *)digits, (const uint8_t *)pair, (int)len);
+	buf_printf(&request->headers, "Authorization: Basic %s\n", digits);
+	remember_secret(request, digits);
 	free(digits);
-	free(len < 0 ? NULL : pair);
+	free(pair);
 	curl_free(user);
 	curl_free(password);
 }
@@ -202,7 +197,7 @@ void oauth_request_close(struct oauth_request *request)
 /* Return a copy of text, which may be NULL, with each secret overwritten. The caller frees it. */
 static char *redact(const struct oauth_request *request, const char *text)
 {
-	char *copy = text == NULL ? NULL : strdup(text);
+	char *copy = text == NULL ? NULL : xstrdup(text);
 
 	for (size_t i = 0; copy != NULL && request != NULL && i < json_array_size(request->secrets);
 	     i++) {

@@ -6,6 +6,7 @@
 #include <cjose/cjose.h>
 #include <openssl/err.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 
 enum {
@@ -179,9 +180,7 @@ enum status jwks_import(const json_t *document, struct jwks **ret)
 
 	if (!json_is_array(keys))
 		return ST_MALFORMED;
-	set = calloc(1, sizeof *set);
-	if (set == NULL)
-		return ST_NOMEM;
+	set = xcalloc(1, sizeof *set);
 	for (size_t i = 0; i < json_array_size(keys) && set->n < JWKS_KEYS_MAX; i++) {
 		if (import_key(json_array_get(keys, i), &set->keys[set->n]))
 			set->n++;

@@ -33,8 +33,7 @@ struct jwks;
 
 /* Import a JWK Set. Keys are skipped if they are malformed, symmetric, published with their private
  * part, not meant for signatures, or RSA keys outside 2048 to 8192 bits, so the result can be
- * empty. Returns ST_MALFORMED if document has no "keys" array, or ST_NOMEM. Free *ret with
- * jwks_free(). */
+ * empty. Returns ST_MALFORMED if document has no "keys" array. Free *ret with jwks_free(). */
 CHECKED enum status jwks_import(const json_t *document, struct jwks **ret);
 /* Free a key set, which may be NULL. */
 void jwks_free(struct jwks *set);

@@ -7,6 +7,7 @@
 #include <openssl/sha.h>
 
 #include "auth/identity/user.h"
+#include "lib/base/alloc.h"
 #include "lib/base/queue.h"
 
 enum {
@@ -34,10 +35,8 @@ struct token_cache {
 
 struct token_cache *token_cache_new(size_t bytes_max)
 {
-	struct token_cache *cache = calloc(1, sizeof *cache);
+	struct token_cache *cache = xcalloc(1, sizeof *cache);
 
-	if (cache == NULL)
-		return NULL;
 	cache->bytes_max = bytes_max;
 	queue_init(&cache->lru);
 	for (size_t i = 0; i < BUCKETS; i++)
@@ -97,17 +96,15 @@ static struct cached_token *find(struct token_cache *cache, const uint8_t *diges
 	return NULL;
 }
 
-/* Takes over token, unless it returns NULL because it is out of memory. */
+/* Takes over token. */
 static struct cached_token *insert(struct token_cache *cache, const uint8_t *digest,
                                    const struct oauth_token *token, size_t text_len)
 {
 	const struct user_identity identity = user_identity_decode(token->identity);
 	const size_t items = json_array_size(identity.groups) + json_array_size(identity.scopes) +
 	                     json_array_size(token->audiences);
-	struct cached_token *entry = malloc(sizeof *entry);
+	struct cached_token *entry = xmalloc(sizeof *entry);
 
-	if (entry == NULL)
-		return NULL;
 	shrink(cache, cache->bytes_max);
 	memcpy(entry->digest, digest, sizeof entry->digest);
 	entry->token = *token;
@@ -145,11 +142,6 @@ enum status token_cache_validate(struct token_cache *cache, const struct token_c
 	if (st != ST_OK)
 		return st;
 	entry = insert(cache, digest, &token, text.len);
-	if (entry == NULL) {
-		oauth_token_close(&token);
-		*ret_reason = status_text(ST_NOMEM);
-		return ST_NOMEM;
-	}
 	*ret = &entry->token;
 	return ST_OK;
 }

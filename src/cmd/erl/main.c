@@ -12,6 +12,7 @@
 #include "cmd/erl/tls_options.h"
 #include "config/config.h"
 #include "erlang/eval/eval.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json.h"
 
 enum {
@@ -198,10 +199,7 @@ static int evaluate(struct erl_host *h, const char *text)
 	AUTO_BUF printed = buf_with_limit(PRINTED_MAX);
 	int code = ERL_OK;
 
-	if (eval_new(text, strlen(text), &host, &eval_limits_default, &e) != ST_OK) {
-		(void)fprintf(stderr, "erl: out of memory\n");
-		return ERL_FAILED;
-	}
+	e = eval_new(text, strlen(text), &host, &eval_limits_default);
 	eval_run(e, &r);
 	if (r.output_len > 0)
 		(void)fwrite(r.output, 1, r.output_len, stdout);
@@ -309,14 +307,12 @@ static bool resolve_tls(struct erl_options *e)
 
 static int run_erl(const struct erl_options *e)
 {
-	struct config *c = calloc(1, sizeof *c);
+	struct config *c = xcalloc(1, sizeof *c);
 	struct erl_host h = {.distributed = e->name != NULL,
 	                     .tls = {e->tls.cert, e->tls.key, e->tls.ca, NULL}};
 	char error[512];
 	int code = ERL_FAILED;
 
-	if (c == NULL)
-		return code;
 	if (load_config(e, c) != ST_OK) {
 		for (size_t i = 0; i < c->n_diagnostics; i++) {
 			if (c->diagnostics[i].severity == DIAGNOSTIC_ERROR)

@@ -11,6 +11,7 @@
 
 #include "cmd/erlmcp/local_cluster.h"
 #include "cmd/erlmcp/main.h"
+#include "lib/base/alloc.h"
 #include "lib/http/io/client.h"
 #include "lib/net/listener.h"
 #include "lib/net/tls.h"
@@ -175,7 +176,7 @@ static void execute_action(struct bridge_driver *d, const struct bridge_action *
 	case BRIDGE_HTTP_SEND:
 		/* The bridge cannot continue if this small allocation fails. */
 		if (http_client_send(d->http, &request) != ST_OK)
-			abort();
+			abort_for_lack_of_memory();
 		break;
 	case BRIDGE_EXIT:
 		d->drain_start_ms = now_ms();
@@ -268,7 +269,7 @@ static int run_event_loop(struct bridge_driver *d)
 	(void)listener_raise_fd_limit(); /* each request needs its own connection */
 	if (loop_new(&ops, &d->loop) != ST_OK ||
 	    http_client_open(loop_uv(d->loop), &http_config, &http, &d->http) != ST_OK ||
-	    stdio_open(loop_uv(d->loop), &stdio, &d->stdio) != ST_OK ||
+
 	    loop_start(d->loop) != ST_OK) {
 		(void)fprintf(
 		    stderr,
@@ -276,6 +277,7 @@ static int run_event_loop(struct bridge_driver *d)
 		local_cluster_stop(&d->cluster);
 		return CLI_FAILED;
 	}
+	d->stdio = stdio_open(loop_uv(d->loop), &stdio);
 	loop_run(d->loop);
 	stdio_free(d->stdio);
 	loop_free(d->loop);

@@ -7,6 +7,7 @@
 
 #include "erlang/dist/etf.h"
 #include "erlang/term/term.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 
 enum {
@@ -91,12 +92,8 @@ static enum status atom_cache_store(struct link_in *in, size_t slot, const uint8
 	if (memchr(text, 0, len) != NULL)
 		return ST_MALFORMED;
 	if (in->atom_cache == NULL)
-		in->atom_cache = calloc(LINK_CACHE_ENTRIES, sizeof *in->atom_cache);
-	copy = malloc(len + 1);
-	if (in->atom_cache == NULL || copy == NULL) {
-		free(copy);
-		return ST_NOMEM;
-	}
+		in->atom_cache = xcalloc(LINK_CACHE_ENTRIES, sizeof *in->atom_cache);
+	copy = xmalloc(len + 1);
 	memcpy(copy, text, len);
 	copy[len] = '\0';
 	free(in->atom_cache[slot]);

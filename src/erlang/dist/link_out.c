@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
+
 enum {
 	VERSION = 131,
 	PASS_THROUGH = 112,
@@ -153,17 +155,14 @@ enum status link_out_enqueue(struct link_out *out, enum link_class klass,
 	return ST_OK;
 }
 
-enum status link_out_tick(struct link_out *out)
+void link_out_tick(struct link_out *out)
 {
-	struct link_out_message *m = calloc(1, sizeof *m + FRAME_HEADER_SIZE);
+	struct link_out_message *m = xcalloc(1, sizeof *m + FRAME_HEADER_SIZE);
 
-	if (m == NULL)
-		return ST_NOMEM;
 	m->klass = LINK_URGENT;
 	m->len = FRAME_HEADER_SIZE;
 	out->queued[LINK_URGENT] += m->len;
 	queue_push(&out->queues[LINK_URGENT], &m->queue);
-	return ST_OK;
 }
 
 static void batch_add(struct link_out *out, enum link_entry_kind kind, struct link_out_message *m,

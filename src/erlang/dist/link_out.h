@@ -83,8 +83,8 @@ void link_out_close(struct link_out *out);
  * full, ST_LIMIT if the message exceeds the maximum size, or ST_NOMEM. */
 CHECKED enum status link_out_enqueue(struct link_out *out, enum link_class klass,
                                      const struct link_parts *parts);
-/* Queue a tick (an empty keep-alive frame) with urgent priority. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status link_out_tick(struct link_out *out);
+/* Queue a tick (an empty keep-alive frame) with urgent priority. */
+void link_out_tick(struct link_out *out);
 
 /* Set the flow control limit for subsequent write batches. A non-urgent class stops adding messages
  * to a batch once it has added window bytes. Urgent messages are exempt. */

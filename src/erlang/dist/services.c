@@ -7,6 +7,7 @@
 
 #include "erlang/dist/limits.h"
 #include "erlang/term/term.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/base/buf.h"
 
@@ -616,11 +617,9 @@ static enum status add_pending_call(struct services *s, struct arena *a,
 	const struct term *nil = term_nil(a);
 	const struct term *mfa = service_tuple4(a, req->module, req->function, req->args, nil);
 	const struct term *saved = service_tuple4(a, req->from, req->tag, req->result_tag, mfa);
-	struct service_call *c = calloc(1, sizeof *c);
+	struct service_call *c = xcalloc(1, sizeof *c);
 	enum status st;
 
-	if (c == NULL)
-		return ST_NOMEM;
 	c->id = id;
 	c->kind = req->kind;
 	c->options = req->options;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/net/outgoing.h"
 
 struct epmd_query {
@@ -94,10 +95,8 @@ enum status epmd_query_start(struct uv_loop_s *loop, const union address *addres
                              const struct epmd_request *request, epmd_query_cb cb, void *arg,
                              struct epmd_query **ret)
 {
-	struct epmd_query *q = calloc(1, sizeof *q);
+	struct epmd_query *q = xcalloc(1, sizeof *q);
 
-	if (q == NULL)
-		return ST_NOMEM;
 	q->cb = cb;
 	q->arg = arg;
 	q->type = request->type;

@@ -7,6 +7,7 @@
 
 #include "erlang/epmd/server.h"
 #include "lib/base/address.h"
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 #include "lib/net/limits.h"
 #include "lib/net/outgoing.h"
@@ -248,11 +249,11 @@ static void start_registration(struct epmd_register *r, bool ipv6)
 	                                                       .sin6_port = htons(r->port),
 	                                                       .sin6_addr = IN6ADDR_LOOPBACK_INIT}}
 	                              : address_loopback(1, r->port);
-	struct register_conn *c = calloc(1, sizeof *c);
+	struct register_conn *c = xcalloc(1, sizeof *c);
 	int rc;
 
 	assert(r->conn == NULL);
-	if (c == NULL || uv_tcp_init(r->loop, &c->tcp) != 0) {
+	if (uv_tcp_init(r->loop, &c->tcp) != 0) {
 		free(c);
 		schedule_retry(r, EPMD_RETRY_MS);
 		return;
@@ -275,14 +276,13 @@ static void start_registration(struct epmd_register *r, bool ipv6)
 		schedule_retry(r, EPMD_RETRY_MS);
 }
 
-enum status epmd_register_open(struct uv_loop_s *loop, uint16_t port, const struct epmd_node *node,
-                               epmd_register_cb cb, void *arg, struct epmd_register **ret)
+struct epmd_register *epmd_register_open(struct uv_loop_s *loop, uint16_t port,
+                                         const struct epmd_node *node, epmd_register_cb cb,
+                                         void *arg)
 {
-	struct epmd_register *r = calloc(1, sizeof *r);
+	struct epmd_register *r = xcalloc(1, sizeof *r);
 	int rc;
 
-	if (r == NULL)
-		return ST_NOMEM;
 	rc = uv_timer_init(loop, &r->timer);
 	assert(rc == 0);
 	r->timer.data = r;
@@ -293,8 +293,7 @@ enum status epmd_register_open(struct uv_loop_s *loop, uint16_t port, const stru
 	r->cb = cb;
 	r->arg = arg;
 	start_registration(r, false);
-	*ret = r;
-	return ST_OK;
+	return r;
 }
 
 void epmd_register_close(struct epmd_register *r, void (*closed_cb)(void *arg), void *arg)

@@ -20,10 +20,10 @@ typedef void (*epmd_register_cb)(void *arg, bool failed, const char *text);
 
 /* Start registering node with the local EPMD on port, and keep it registered until
  * epmd_register_close(). Starts an embedded EPMD if none is listening. Copies *node and reports
- * status changes through cb. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status epmd_register_open(struct uv_loop_s *loop, uint16_t port,
-                                       const struct epmd_node *node, epmd_register_cb cb, void *arg,
-                                       struct epmd_register **ret);
+ * status changes through cb. */
+struct epmd_register *epmd_register_open(struct uv_loop_s *loop, uint16_t port,
+                                         const struct epmd_node *node, epmd_register_cb cb,
+                                         void *arg);
 
 /* Unregister the node, stop the embedded EPMD if there is one, and free r asynchronously.
  * closed_cb, if not NULL, is called once all handles are closed. */

@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/net/limits.h"
 #include "lib/net/listener.h"
 #include "lib/net/socket.h"
@@ -148,10 +149,8 @@ static void on_conn_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 static enum status on_accept(void *arg, int fd, const union address *from)
 {
 	struct epmd_service *s = arg;
-	struct epmd_conn *c = calloc(1, sizeof *c);
+	struct epmd_conn *c = xcalloc(1, sizeof *c);
 
-	if (c == NULL)
-		return ST_NOMEM;
 	listener_adopt_socket(s->loop, fd, &c->tcp);
 	c->service = s;
 	c->tcp.data = c;
@@ -217,8 +216,8 @@ enum status epmd_service_open(struct uv_loop_s *loop, const struct epmd_endpoint
 {
 	const unsigned max_conns = listener_conn_limit(EPMD_CONNS_MAX, LISTENER_UNAUTH_DIVISOR);
 	const struct conn_limits limits = {max_conns, max_conns, max_conns, CONN_EVICTION_GRACE_MS};
-	struct epmd_service *s = calloc(1, sizeof *s);
-	enum status st = s == NULL ? ST_NOMEM : conn_limiter_new(&limits, &s->limiter);
+	struct epmd_service *s = xcalloc(1, sizeof *s);
+	enum status st = conn_limiter_new(&limits, &s->limiter);
 
 	if (st != ST_OK) {
 		free(s);

@@ -6,6 +6,7 @@
 #include "erlang/eval/limits.h"
 #include "erlang/eval/machine.h"
 #include "erlang/eval/parser.h"
+#include "lib/base/alloc.h"
 
 const struct eval_limits eval_limits_default = {
     .steps = EVAL_DEFAULT_STEPS,
@@ -26,28 +27,20 @@ struct eval {
 	struct buf output;       /* output of the last run */
 };
 
-enum status eval_new(const char *text, size_t len, const struct eval_host *host,
-                     const struct eval_limits *limits, struct eval **ret)
+struct eval *eval_new(const char *text, size_t len, const struct eval_host *host,
+                      const struct eval_limits *limits)
 {
-	struct eval *e = calloc(1, sizeof *e);
+	struct eval *e = xcalloc(1, sizeof *e);
 
-	if (e == NULL)
-		return ST_NOMEM;
 	e->limits = limits != NULL ? *limits : eval_limits_default;
 	if (host != NULL)
 		e->host = *host;
-	e->calls.items = calloc(e->limits.calls + (size_t)1, sizeof *e->calls.items);
-	if (e->calls.items == NULL)
-		goto err_eval;
+	e->calls.items = xcalloc(e->limits.calls + (size_t)1, sizeof *e->calls.items);
 	arena_init(&e->program, EVAL_AST_MAX);
 	arena_init(&e->calls.arena, EVAL_HOST_RESULTS_MAX);
 	buf_init(&e->output, EVAL_OUTPUT_MAX);
 	e->parse_status = parse_program(&e->program, text, len, &e->body, &e->parse_error);
-	*ret = e;
-	return ST_OK;
-err_eval:
-	free(e);
-	return ST_NOMEM;
+	return e;
 }
 
 void eval_free(struct eval *e)

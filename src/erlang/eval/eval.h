@@ -61,10 +61,10 @@ extern const struct eval_limits eval_limits_default;
 struct eval;
 
 /* Parse Erlang source text and create an evaluation, to be released with eval_free(). The arguments
- * are copied. host may be NULL, and a NULL limits selects eval_limits_default. Returns ST_OK or
- * ST_NOMEM; syntax errors are reported by eval_run(). */
-CHECKED enum status eval_new(const char *text, size_t len, const struct eval_host *host,
-                             const struct eval_limits *limits, struct eval **ret);
+ * are copied. host may be NULL, and a NULL limits selects eval_limits_default. Syntax errors are
+ * reported by eval_run(). */
+struct eval *eval_new(const char *text, size_t len, const struct eval_host *host,
+                      const struct eval_limits *limits);
 
 /* Free an evaluation and all terms it produced. e may be NULL. */
 void eval_free(struct eval *e);

@@ -7,6 +7,7 @@
 #include <uv.h>
 
 #include "erlang/term/term.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/base/buf.h"
 
@@ -45,24 +46,22 @@ static enum status open_net(struct dist_client *client, const struct dist_client
 {
 	/* The client does not serve incoming calls; the remote caller times out. */
 	const struct net_ops ops = {.arg = client, .on_rejected = report_tls_failure};
-	struct net_config *net = calloc(1, sizeof *net);
-	const char *reason = status_text(ST_NOMEM);
-	enum status st = ST_NOMEM;
+	struct net_config *net = xcalloc(1, sizeof *net);
+	const char *reason;
+	enum status st;
 
-	if (net != NULL) {
-		(void)snprintf(net->name, sizeof net->name, "%s", config->name);
-		(void)snprintf(net->cookie, sizeof net->cookie, "%s", config->cookie);
-		if (config->previous_cookie != NULL)
-			(void)snprintf(net->previous_cookie, sizeof net->previous_cookie, "%s",
-			               config->previous_cookie);
-		net->short_names = config->short_names;
-		net->epmd_port = config->epmd_port;
-		net->listen_min = config->node_port;
-		net->tls = client->tls;
-		net->ticktime_s = TICKTIME_S;
-		net->peer_idle_timeout_ms = IDLE_TIMEOUT_MS;
-		st = net_open(&client->loop, net, &ops, &client->net, &reason);
-	}
+	(void)snprintf(net->name, sizeof net->name, "%s", config->name);
+	(void)snprintf(net->cookie, sizeof net->cookie, "%s", config->cookie);
+	if (config->previous_cookie != NULL)
+		(void)snprintf(net->previous_cookie, sizeof net->previous_cookie, "%s",
+		               config->previous_cookie);
+	net->short_names = config->short_names;
+	net->epmd_port = config->epmd_port;
+	net->listen_min = config->node_port;
+	net->tls = client->tls;
+	net->ticktime_s = TICKTIME_S;
+	net->peer_idle_timeout_ms = IDLE_TIMEOUT_MS;
+	st = net_open(&client->loop, net, &ops, &client->net, &reason);
 	if (st != ST_OK)
 		(void)snprintf(errbuf, errbuf_size, "%s", reason);
 	free(net);
@@ -87,10 +86,10 @@ static enum status open_tls(struct dist_client *client, const struct tls_files *
 enum status dist_client_open(const struct dist_client_config *config, struct dist_client **ret,
                              char *errbuf, size_t errbuf_size)
 {
-	struct dist_client *client = calloc(1, sizeof *client);
+	struct dist_client *client = xcalloc(1, sizeof *client);
 	enum status st;
 
-	if (client == NULL || uv_loop_init(&client->loop) != 0) {
+	if (uv_loop_init(&client->loop) != 0) {
 		free(client);
 		(void)snprintf(errbuf, errbuf_size, "%s", status_text(ST_NOMEM));
 		return ST_NOMEM;

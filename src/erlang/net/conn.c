@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "erlang/net/internal.h"
+#include "lib/base/alloc.h"
 #include "lib/net/outgoing.h"
 #include "lib/net/socket.h"
 
@@ -38,10 +39,8 @@ void conn_set_state(struct net_conn *c, enum conn_state next)
 
 enum status conn_new(struct net *n, bool outgoing, struct net_conn **ret)
 {
-	struct net_conn *c = calloc(1, sizeof *c);
+	struct net_conn *c = xcalloc(1, sizeof *c);
 
-	if (c == NULL)
-		return ST_NOMEM;
 	if (uv_tcp_init(n->loop, &c->tcp) != 0) {
 		free(c);
 		return ST_IO;

@@ -210,8 +210,8 @@ void net_report_rejection(struct net *n, const char *node, const char *address, 
 /* Return the peer with the given node name, or NULL if there is none. */
 struct net_peer *peer_find(struct net *n, const char *name);
 
-/* Find or create the peer with the given node name. Returns ST_LIMIT if there are too many peers,
- * or ST_NOMEM. */
+/* Find or create the peer with the given node name. Returns ST_LIMIT if there are too many
+ * peers. */
 CHECKED enum status peer_find_or_create(struct net *n, const char *name, struct net_peer **ret);
 
 /* Cancel the peer's connection attempt and DNS lookup, remove it from the peer list and free it. */
@@ -247,8 +247,8 @@ int64_t peer_tick(struct net_peer *p, int64_t now_ms);
  * callback may call this, so that a peer is never freed while a caller still uses it. */
 void peer_free_if_unused(struct net_peer *p);
 
-/* Allocate a connection and add it to n->conns. Release it with conn_close(). Returns ST_NOMEM or
- * ST_IO on failure. */
+/* Allocate a connection and add it to n->conns. Release it with conn_close(). Returns ST_IO on
+ * failure. */
 CHECKED enum status conn_new(struct net *n, bool outgoing, struct net_conn **ret);
 
 /* Start an asynchronous TCP connect to peer at address, and arm its timeout. On ST_IO, the caller

@@ -431,8 +431,8 @@ int64_t link_tick(struct net_conn *c, int64_t now_ms)
 	}
 	if (now_ms >= tick_at) {
 		if (link_out_queued_bytes(&c->out) == 0) {
-			if (link_out_tick(&c->out) == ST_OK)
-				link_schedule_flush(c);
+			link_out_tick(&c->out);
+			link_schedule_flush(c);
 		}
 		c->last_write_ms = now_ms;
 		tick_at = now_ms + keepalive_interval_ms(c);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "erlang/dist/handshake.h"
+#include "lib/base/alloc.h"
 #include "lib/net/own_address.h"
 #include "lib/net/resolver.h"
 #include "lib/net/socket.h"
@@ -156,12 +157,10 @@ enum status dist_listener_open(struct uv_loop_s *loop, const struct net_config *
                                struct conn_limiter *limiter, const struct dist_listener_ops *ops,
                                struct dist_listener **ret, const char **reason)
 {
-	struct dist_listener *listener = malloc(sizeof *listener);
+	struct dist_listener *listener = xmalloc(sizeof *listener);
 	enum status st;
 
 	*reason = "out of memory";
-	if (listener == NULL)
-		return ST_NOMEM;
 	*listener = (struct dist_listener){.loop = loop, .limiter = limiter, .ops = *ops};
 	st = open_sockets(listener, config, reason);
 	if (st == ST_OK)

@@ -11,6 +11,7 @@
 #include "erlang/dist/control.h"
 #include "erlang/epmd/register.h"
 #include "erlang/net/internal.h"
+#include "lib/base/alloc.h"
 #include "lib/net/socket.h"
 
 enum { HANDSHAKE_TIME_DIVISOR = 5 }; /* incoming TLS handshakes get a fifth of the loop's time */
@@ -228,19 +229,17 @@ static enum status net_start_listening(struct net *n, const char **reason)
 	return ST_OK;
 }
 
-static enum status net_start_epmd(struct net *n)
+static void net_start_epmd(struct net *n)
 {
 	struct epmd_node node = {.port = n->port,
 	                         .node_type = EPMD_NODE_HIDDEN,
 	                         .highest_version = DIST_VERSION_HIGH,
 	                         .lowest_version = DIST_VERSION_LOW};
-	enum status st;
 
 	memcpy(node.name, n->alive_name, sizeof node.name);
-	st = epmd_register_open(n->loop, n->config.epmd_port, &node, on_epmd_registration, n,
-	                        &n->registration);
-	n->handles += st == ST_OK;
-	return st;
+	n->registration =
+	    epmd_register_open(n->loop, n->config.epmd_port, &node, on_epmd_registration, n);
+	n->handles++;
 }
 
 enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
@@ -252,16 +251,10 @@ enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
 	if (st != ST_OK)
 		return st;
 	*reason = "out of memory";
-	n = calloc(1, sizeof *n);
-	if (n == NULL)
-		return ST_NOMEM;
+	n = xcalloc(1, sizeof *n);
 	net_socket_ignore_sigpipe();
 	net_init(n, loop, config, ops);
-	n->read_buffer = malloc(NET_READ_MAX);
-	if (n->read_buffer == NULL) {
-		st = ST_NOMEM;
-		goto err_net;
-	}
+	n->read_buffer = xmalloc(NET_READ_MAX);
 	if (config->listen) {
 		st = net_start_listening(n, reason);
 		if (st != ST_OK)
@@ -270,20 +263,18 @@ enum status net_open(struct uv_loop_s *loop, const struct net_config *config,
 	net_start_handles(n);
 	if (config->listen)
 		net_wake_at(n, dist_listener_tick(n->listener, net_now(n)));
-	/* Errors from here on are not fatal. If memory runs out, the member or the EPMD
-	 * registration is simply missing. */
+	/* Errors from here on are not fatal. */
 	for (size_t i = 0; i < config->n_members; i++) {
 		if (net_member_add(n, config->members[i]) != ST_OK)
 			net_trace(n, "member %s cannot be added", config->members[i]);
 	}
-	if (config->listen && config->epmd && net_start_epmd(n) != ST_OK)
-		net_trace(n, "cannot register with EPMD: out of memory");
+	if (config->listen && config->epmd)
+		net_start_epmd(n);
 	*ret = n;
 	return ST_OK;
 
 err_read_buffer:
 	free(n->read_buffer);
-err_net:
 	free(n);
 	return st;
 }

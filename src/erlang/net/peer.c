@@ -13,6 +13,7 @@
 
 #include "erlang/epmd/client.h"
 #include "erlang/net/internal.h"
+#include "lib/base/alloc.h"
 #include "lib/net/resolver.h"
 
 struct net_peer *peer_find(struct net *n, const char *name)
@@ -31,9 +32,7 @@ enum status peer_find_or_create(struct net *n, const char *name, struct net_peer
 	if (p == NULL) {
 		if (n->n_peers >= NET_FOREIGN_MAX + NET_MEMBERS_MAX)
 			return ST_LIMIT;
-		p = calloc(1, sizeof *p);
-		if (p == NULL)
-			return ST_NOMEM;
+		p = xcalloc(1, sizeof *p);
 		p->net = n;
 		snprintf(p->name, sizeof p->name, "%s", name);
 		p->connect_ms = -1;

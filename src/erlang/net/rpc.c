@@ -9,15 +9,14 @@
 #include "erlang/epmd/client.h"
 #include "erlang/net/internal.h"
 #include "erlang/term/term.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/net/resolver.h"
 
 static struct net_request *net_request_new(struct net *n, void *arg)
 {
-	struct net_request *q = calloc(1, sizeof *q);
+	struct net_request *q = xcalloc(1, sizeof *q);
 
-	if (q == NULL)
-		return NULL;
 	queue_init(&q->queue);
 	q->id = ++n->last_request_id;
 	q->arg = arg;
@@ -27,8 +26,6 @@ static struct net_request *net_request_new(struct net *n, void *arg)
 
 static void net_request_free(struct net_request *q)
 {
-	if (q == NULL)
-		return;
 	buf_close(&q->call);
 	free(q);
 }
@@ -170,11 +167,7 @@ static void on_names_reply(void *arg, const uint8_t *bytes, size_t len, const ch
 		names_query_address_failed(q, reason);
 		return;
 	}
-	names = calloc(NET_NAMES_MAX, sizeof *names);
-	if (names == NULL) {
-		names_query_finish(q, NULL, 0, status_text(ST_NOMEM));
-		return;
-	}
+	names = xcalloc(NET_NAMES_MAX, sizeof *names);
 	while (count < NET_NAMES_MAX && epmd_names_next(bytes, len, &at, &node) == ST_OK) {
 		memcpy(names[count].name, node.name, sizeof names[count].name);
 		names[count].port = node.port;
@@ -290,9 +283,8 @@ void net_ping(struct net *n, const char *node, net_ping_cb cb, void *arg)
 		return;
 	}
 	q = net_request_new(n, arg);
-	if (q != NULL)
-		q->ping_cb = cb;
-	if (q == NULL || net_request_start(n, node, NET_PING_TIMEOUT_MS, q) != ST_OK) {
+	q->ping_cb = cb;
+	if (net_request_start(n, node, NET_PING_TIMEOUT_MS, q) != ST_OK) {
 		net_request_free(q);
 		cb(arg, false);
 	}
@@ -313,7 +305,7 @@ void net_rpc(struct net *n, const char *node, const char *module, const char *fu
              const struct term *args, unsigned timeout_ms, net_rpc_cb cb, void *arg)
 {
 	struct net_request *q = net_request_new(n, arg);
-	enum status st = q == NULL ? ST_NOMEM : encode_call(q, module, function, args);
+	enum status st = encode_call(q, module, function, args);
 
 	if (st == ST_OK) {
 		q->rpc_cb = cb;
@@ -340,12 +332,13 @@ static void on_names_host_resolved(void *arg, const struct address_list *found)
 
 void net_epmd_names(struct net *n, const char *host, net_names_cb cb, void *arg)
 {
-	struct net_names_query *q = n->closing ? NULL : calloc(1, sizeof *q);
+	struct net_names_query *q;
 
-	if (q == NULL) {
-		cb(arg, NULL, 0, n->closing ? status_text(ST_CLOSED) : status_text(ST_NOMEM));
+	if (n->closing) {
+		cb(arg, NULL, 0, status_text(ST_CLOSED));
 		return;
 	}
+	q = xcalloc(1, sizeof *q);
 	q->net = n;
 	q->cb = cb;
 	q->arg = arg;

@@ -11,6 +11,7 @@
 #include "gateway/access/tool_check.h"
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
+#include "lib/base/alloc.h"
 #include "mcp/catalog_view.h"
 #include "upstream/catalog.h"
 
@@ -158,9 +159,7 @@ enum status access_open(struct gateway *gw)
 	enum status st;
 	json_auto_t *empty = NULL;
 
-	gw->access = calloc(1, sizeof *gw->access);
-	if (gw->access == NULL)
-		return ST_NOMEM;
+	gw->access = xcalloc(1, sizeof *gw->access);
 	gw->access->verdicts = json_object();
 	empty = json_pack("{s:[]}", "rules");
 	st = access_rules_parse(empty, &gw->access->deny_all, error);

@@ -43,7 +43,7 @@ static bool any_key_may_grant(struct gateway *gw, const char *principal, const c
 			return true;
 	}
 	/* The list is incomplete if memory has run out, and every lookup then fails. */
-	return keys == NULL || auth_find_key(gw, "", &unused) != ST_OK;
+	return auth_find_key(gw, "", &unused) != ST_OK;
 }
 
 /* row is from logins_table, or NULL. */

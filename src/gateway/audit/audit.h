@@ -35,8 +35,7 @@ bool gateway_record_call(struct gateway *gw, const struct call_record *record);
 /* Likewise for those of mutating calls, which other records must not displace. */
 #define AUDIT_MUTATING_SUFFIX ".overflow-mutating"
 
-/* Create a gateway's audit log, which has no file until gateway_configure_audit(). Returns NULL if
- * out of memory. */
+/* Create a gateway's audit log, which has no file until gateway_configure_audit(). */
 struct audit_log *audit_log_new(struct gateway *gw);
 /* Settings of the audit log (doc/operations/audit-log.md). */
 struct audit_config {

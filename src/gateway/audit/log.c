@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "gateway/core/state.h"
+#include "lib/base/alloc.h"
 #include "lib/base/principal.h"
 #include "lib/os/line_writer.h"
 #include "lib/os/loop_thread.h"
@@ -42,10 +43,8 @@ enum {
 
 struct audit_log *audit_log_new(struct gateway *gw)
 {
-	struct audit_log *log = calloc(1, sizeof *log);
+	struct audit_log *log = xcalloc(1, sizeof *log);
 
-	if (log == NULL)
-		return NULL;
 	log->gateway = gw;
 	log->recent_lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
 	buf_init(&log->line, SIZE_MAX);

@@ -11,6 +11,7 @@
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
+#include "lib/base/alloc.h"
 #include "lib/os/line_writer.h"
 
 enum {
@@ -64,9 +65,8 @@ void write_ahead_init(struct write_ahead *wa)
 
 static struct audit_entry *entry_new(struct audit_log *log)
 {
-	struct audit_entry *e = calloc(1, sizeof *e);
+	struct audit_entry *e = xcalloc(1, sizeof *e);
 
-	assert(e != NULL); /* out of memory is fatal; see gateway_call_append() */
 	e->log = log;
 	queue_push(&log->write_ahead.entries, &e->link);
 	queue_init(&e->wait_link);

@@ -198,8 +198,8 @@ bool auth_is_blocked(const struct gateway *gw, const char *principal, const char
 /* Return whether any result of auth_is_blocked() may have changed since the previous call. */
 bool auth_take_block_change(struct gateway *gw);
 
-/* Set gw->auth and start mirroring the keys, blocks and logins. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status auth_state_open(struct gateway *gw);
+/* Set gw->auth and start mirroring the keys, blocks and logins. */
+void auth_state_open(struct gateway *gw);
 
 /* Free gw->auth after the HTTP thread has ended. Accepts NULL. */
 void auth_state_free(struct auth_state *s);

@@ -11,6 +11,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 
@@ -276,7 +277,7 @@ static json_t *find_blocked_accounts(const struct gateway *gw)
 {
 	struct table_mirror *blocks = &gw->auth->blocks;
 	json_t *accounts = json_object();
-	bool ok = accounts != NULL;
+	bool ok = true;
 
 	for (size_t i = 0; ok && i < blocks->n_rows; i++) {
 		const struct table_row *row = &blocks->rows[i];
@@ -433,10 +434,8 @@ static void free_key(void *decoded)
 static void *decode_key(const struct table_row *row)
 {
 	json_auto_t *record = json_parse(row->value);
-	struct known_key *key = malloc(sizeof *key);
+	struct known_key *key = xmalloc(sizeof *key);
 
-	if (key == NULL)
-		return NULL;
 	key->warning_ms = api_key_warning_ms((struct validity){json_get_int(record, "created_ms"),
 	                                                       json_get_int(record, "expires_ms")});
 	key->identity = api_key_record_parse(row->value, key->hash);
@@ -663,12 +662,10 @@ static void on_provider_users_changed(struct table_mirror *users)
 	s->must_recheck = false;
 }
 
-enum status auth_state_open(struct gateway *gw)
+void auth_state_open(struct gateway *gw)
 {
-	struct auth_state *s = calloc(1, sizeof *s);
+	struct auth_state *s = xcalloc(1, sizeof *s);
 
-	if (s == NULL)
-		return ST_NOMEM;
 	gw->auth = s;
 	s->gateway = gw;
 	s->issued = json_object();
@@ -708,7 +705,6 @@ enum status auth_state_open(struct gateway *gw)
 		frontend_mirror_table(gw->frontend, &s->logins);
 		frontend_mirror_table(gw->frontend, &s->provider_users);
 	}
-	return ST_OK;
 }
 
 void auth_state_free(struct auth_state *s)

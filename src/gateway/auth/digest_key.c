@@ -8,6 +8,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "replication/table/list.h"
 
 enum { SECRET_WORDS = 4 }; /* 256 bits */
@@ -78,10 +79,8 @@ enum status digest_key_open(struct gateway *gw)
 	 */
 	const char *cookie =
 	    gw->config.previous_secret != NULL ? gw->config.previous_secret : gw->config.secret;
-	struct digest_key_loader *loader = calloc(1, sizeof *loader);
+	struct digest_key_loader *loader = xcalloc(1, sizeof *loader);
 
-	if (loader == NULL)
-		return ST_NOMEM;
 	gw->digest_key_loader = loader;
 	loader->gateway = gw;
 	queue_init(&loader->waiting);

@@ -15,6 +15,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/url.h"
 #include "lib/http/io/pool.h"
 #include "lib/os/async_writer.h"
@@ -208,17 +209,13 @@ enum status resource_server_new(const struct resource_server_settings *settings,
 
 	if (!oauth_ca_file_is_usable(settings->ca_file))
 		return ST_INVALID;
-	s = calloc(1, sizeof *s);
-	if (s == NULL)
-		return ST_NOMEM;
+	s = xcalloc(1, sizeof *s);
 	s->settings = settings;
 	queue_init(&s->waiting);
 	key_refresh_init(&s->refresh, settings);
 	s->tokens = token_cache_new(TOKEN_CACHE_BYTES);
-	if (asprintf(&s->keys_path, "%s/oauth-keys.json", data_dir) < 0)
-		s->keys_path = NULL;
-	if (s->tokens == NULL || s->keys_path == NULL ||
-	    async_writer_new(write_keys, s, &s->writer) != ST_OK) {
+	s->keys_path = xasprintf("%s/oauth-keys.json", data_dir);
+	if (s->tokens == NULL || async_writer_new(write_keys, s, &s->writer) != ST_OK) {
 		resource_server_free(s);
 		return ST_NOMEM;
 	}

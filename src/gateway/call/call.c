@@ -15,6 +15,7 @@
 #include "gateway/frontend/internal.h"
 #include "gateway/limits/quota.h"
 #include "gateway/telemetry/telemetry.h"
+#include "lib/base/alloc.h"
 #include "lib/base/quarantine.h"
 
 /* --- State machine --------------------------------------------------------------------------- */
@@ -192,10 +193,8 @@ void gateway_call_retry_later(struct gateway_call *call)
 
 struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s)
 {
-	struct gateway_call *call = calloc(1, sizeof *call);
+	struct gateway_call *call = xcalloc(1, sizeof *call);
 
-	if (call == NULL)
-		return NULL;
 	call->gateway = gw;
 	call->session = *s;
 	call->client = mcp_session_traits(s);
@@ -230,7 +229,7 @@ static void charge_principal(struct gateway_call *call)
 	struct quota_account *account;
 
 	call->group = principal_group(principal);
-	(void)quota_open(call->gateway->quotas, principal, &account);
+	account = quota_open(call->gateway->quotas, principal);
 	retained_assign(&call->retained, account,
 	                call->state != CALL_COMPLETING && call->state != CALL_DONE);
 	quota_unref(account);

@@ -256,8 +256,7 @@ static inline void gateway_call_ref(struct gateway_call *call)
  * waiting, and frees a call that this node has no more work for. */
 void gateway_call_unref(struct gateway_call *call);
 
-/* Allocate a call in states CALL_NEW and CALL_LOCAL, with a copy of s and no references. Returns
- * NULL if out of memory. */
+/* Allocate a call in states CALL_NEW and CALL_LOCAL, with a copy of s and no references. */
 struct gateway_call *gateway_call_new(struct gateway *gw, const struct mcp_session *s);
 /* Change the call's state and release what only the old state needed. In particular, leaving
  * CALL_RUNNING cancels the provider, unless awaits_late_outcome is set. Aborts the process if the

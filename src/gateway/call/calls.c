@@ -25,6 +25,7 @@
 #include "gateway/call/route.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "lib/base/alloc.h"
 #include "lib/http/io/pool.h"
 
 /* --- Clients --------------------------------------------------------------------------------- */
@@ -37,8 +38,6 @@ bool gateway_call_start(struct gateway *gw, struct subscriber *s, const struct c
 	if (!policy_hook_prepare_request(params->request, params->entry))
 		return false;
 	call = gateway_call_new(gw, params->session);
-	if (call == NULL)
-		return false;
 	gateway_call_ref(call);
 	gateway_call_subscribe(call, s);
 	gateway_call_set_request(call, params->request);
@@ -161,18 +160,12 @@ void calls_on_peer_blocked(struct gateway *gw, uint64_t process, int64_t blocked
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-enum status calls_open(struct gateway *gw, struct uv_loop_s *loop)
+void calls_open(struct gateway *gw, struct uv_loop_s *loop)
 {
-	struct call_table *table = calloc(1, sizeof *table);
+	struct call_table *table = xcalloc(1, sizeof *table);
 
-	if (table == NULL)
-		return ST_NOMEM;
-	if (timer_queue_open(loop, JOURNAL_DELAY_MS, &table->timers) != ST_OK ||
-	    timer_queue_open(loop, LATE_JOURNAL_DELAY_MS, &table->late_timers) != ST_OK) {
-		timer_queue_close(table->timers);
-		free(table);
-		return ST_NOMEM;
-	}
+	table->timers = timer_queue_open(loop, JOURNAL_DELAY_MS);
+	table->late_timers = timer_queue_open(loop, LATE_JOURNAL_DELAY_MS);
 	queue_init(&table->all);
 	queue_init(&table->retries);
 	queue_init(&table->evictions);
@@ -182,7 +175,6 @@ enum status calls_open(struct gateway *gw, struct uv_loop_s *loop)
 		queue_init(&table->by_stream[i]);
 	table->loop = loop;
 	gw->calls = table;
-	return ST_OK;
 }
 
 static void continue_waiting_calls(struct gateway *gw)

@@ -25,8 +25,8 @@ struct gateway;
 struct mcp_session;
 struct uv_loop_s;
 
-/* Create gw->calls. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status calls_open(struct gateway *gw, struct uv_loop_s *loop);
+/* Create gw->calls. */
+void calls_open(struct gateway *gw, struct uv_loop_s *loop);
 
 /* Enforce deadlines, retry failed journal reads and forwarding, and delete expired cached results.
  * Called on every gateway tick. */

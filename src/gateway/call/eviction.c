@@ -10,6 +10,7 @@
 #include "gateway/call/journal_write.h"
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
+#include "lib/base/alloc.h"
 
 enum {
 	/* Eviction starts at this many streams, which leaves room for the calls that begin while it
@@ -43,7 +44,7 @@ static void eviction_unref(struct eviction *eviction)
 	free(eviction);
 }
 
-/* Return a new eviction with one reference, or NULL if the session has one or memory ran out. */
+/* Return a new eviction with one reference, or NULL if the session has one. */
 static struct eviction *eviction_new(struct gateway *gw, const struct mcp_session *session,
                                      uint64_t principal)
 {
@@ -53,9 +54,7 @@ static struct eviction *eviction_new(struct gateway *gw, const struct mcp_sessio
 		if (memcmp(&existing->session.id, &session->id, sizeof session->id) == 0)
 			return NULL;
 	}
-	eviction = malloc(sizeof *eviction);
-	if (eviction == NULL)
-		return NULL;
+	eviction = xmalloc(sizeof *eviction);
 	*eviction = (struct eviction){
 	    .gateway = gw, .session = *session, .principal = principal, .refs = 1};
 	queue_push(&gw->calls->evictions, &eviction->link);
@@ -77,10 +76,8 @@ static void on_deleted(struct state_write *write, enum status st, const struct s
 static void start_deletion(struct gateway *gw, const struct session_id *session, uint32_t stream,
                            struct eviction *eviction)
 {
-	struct deletion *deletion = calloc(1, sizeof *deletion);
+	struct deletion *deletion = xcalloc(1, sizeof *deletion);
 
-	if (deletion == NULL)
-		return;
 	deletion->write.id = *session;
 	deletion->write.done = on_deleted;
 	deletion->eviction = eviction;

@@ -1,17 +1,16 @@
 #include "gateway/call/journal_cache.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/call/journal.h"
+#include "lib/base/alloc.h"
 
 void gateway_call_cache_event(struct gateway_call *call, const struct journal_event *e,
                               uint64_t event)
 {
-	struct journal_entry *t = malloc(sizeof *t + e->payload.len);
+	struct journal_entry *t = xmalloc(sizeof *t + e->payload.len);
 
-	assert(t != NULL); /* out of memory is fatal; see gateway_call_append() */
 	t->type = e->type;
 	t->event = event;
 	t->input_number =

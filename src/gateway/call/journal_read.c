@@ -1,6 +1,5 @@
 #include "gateway/call/journal_read.h"
 
-#include <assert.h>
 #include <string.h>
 
 #include "gateway/call/authorize.h"
@@ -388,7 +387,6 @@ struct gateway_call *gateway_call_open(struct gateway *gw, const struct mcp_sess
 			return call;
 	}
 	call = gateway_call_new(gw, s);
-	assert(call != NULL); /* out of memory is fatal; see gateway_call_append() */
 	call->replication = CALL_JOURNALED;
 	call->principal = principal;
 	gateway_call_set_stream(call, stream);

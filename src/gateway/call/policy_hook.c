@@ -5,6 +5,7 @@
 
 #include "gateway/call/authzen.h"
 #include "gateway/call/policy_query.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "upstream/catalog.h"
 #include "upstream/config/config.h"
@@ -159,13 +160,11 @@ void policy_hook_ask(struct gateway_call *call, struct bytes_view response,
 		report_decision(call, on_decision, reason);
 		return;
 	}
-	query = call->policy_query = malloc(sizeof *query);
-	if (query != NULL) {
-		*query = (struct policy_query){.call = call, .on_decision = on_decision};
-		retained_charge_bytes(&query->retained, call->gateway, body.len + response.len);
-		retained_assign(&query->retained, call->retained.account, false);
-	}
-	if (query == NULL || send_query(query, buf_view(&body)) != ST_OK) {
+	query = call->policy_query = xmalloc(sizeof *query);
+	*query = (struct policy_query){.call = call, .on_decision = on_decision};
+	retained_charge_bytes(&query->retained, call->gateway, body.len + response.len);
+	retained_assign(&query->retained, call->retained.account, false);
+	if (send_query(query, buf_view(&body)) != ST_OK) {
 		raise_alarm(call, status_text(ST_NOMEM));
 		report_decision(call, on_decision, NO_DECISION_MESSAGE);
 	}

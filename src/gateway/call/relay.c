@@ -1,12 +1,12 @@
 #include "gateway/call/relay.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "gateway/call/backlog.h"
 #include "gateway/call/forwarded.h"
 #include "gateway/core/state.h"
+#include "lib/base/alloc.h"
 
 /* An entry node that waits for a call. */
 struct relay {
@@ -89,8 +89,7 @@ void relay_add(struct gateway_call *call, uint64_t process, const struct forward
 	struct relay *r = find_relay(call, process, f->relay);
 
 	if (r == NULL) {
-		r = calloc(1, sizeof *r);
-		assert(r != NULL); /* out of memory is fatal; see gateway_call_append() */
+		r = xcalloc(1, sizeof *r);
 		r->process = process;
 		r->id = f->relay;
 		queue_push(&call->relays, &r->link);

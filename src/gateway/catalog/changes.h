@@ -36,8 +36,8 @@ struct change_observer {
 	void (*flush)(struct gateway *gw); /* called after each group of changes */
 };
 
-/* Set gw->changes. observer must outlive it. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status catalog_changes_new(struct gateway *gw, const struct change_observer *observer);
+/* Set gw->changes. observer must outlive it. */
+void catalog_changes_new(struct gateway *gw, const struct change_observer *observer);
 /* Free gw->changes after the event loop has stopped. Accepts NULL. */
 void catalog_changes_free(struct catalog_changes *changes);
 

@@ -13,6 +13,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/placement.h"
+#include "lib/base/alloc.h"
 #include "upstream/catalog.h"
 
 struct override_write {
@@ -184,10 +185,11 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 bool overrides_store(struct gateway *gw, struct provider *p, const struct affinity_key *key,
                      bool is_lister, const json_t *overrides)
 {
-	struct override_write *w = gw->closing ? NULL : calloc(1, sizeof *w);
+	struct override_write *w;
 
-	if (w == NULL)
+	if (gw->closing)
 		return false;
+	w = xcalloc(1, sizeof *w);
 	w->gateway = gw;
 	w->is_lister = is_lister;
 	w->key = placement_key_of_instance(p, key);

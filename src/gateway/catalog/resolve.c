@@ -471,7 +471,7 @@ void catalog_make_mutating(struct resolution *result, json_t *root)
 	route.read_only = false;
 	result->entry = upstream_reclassify_tool(tool, false);
 	catalog_entry_unref(tool);
-	if (result->entry == NULL || !call_route_set(root, &route))
+	if (!call_route_set(root, &route))
 		*result = failure(RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
 }
 

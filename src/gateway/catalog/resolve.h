@@ -83,7 +83,7 @@ const struct catalog_entry *catalog_find_own_completion(const struct gateway *gw
                                                         const json_t *params);
 
 /* Return the names of the catalog entries that clients can list, as {"tools": {NAME: true, ...},
- * ...}. Returns a new reference, or NULL if out of memory. */
+ * ...}. Returns a new reference. */
 json_t *gateway_catalog_names(const struct gateway *gw);
 
 /* Treat the upstream's tool that catalog_resolve_for() has just found for root as mutating. If

@@ -16,6 +16,7 @@
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
 #include "gateway/placement/policy.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
 #include "upstream/catalog.h"
@@ -63,9 +64,7 @@ static struct catalog_sync *get_or_create_sync(struct gateway *gw, struct provid
 
 	if (cs != NULL)
 		return cs;
-	cs = calloc(1, sizeof *cs);
-	if (cs == NULL)
-		return NULL;
+	cs = xcalloc(1, sizeof *cs);
 	cs->gateway = gw;
 	cs->provider = p;
 	queue_push(&gw->catalog_syncs, &cs->link);
@@ -224,7 +223,7 @@ void catalog_sync_poll(struct gateway *gw, struct provider *p, bool is_local)
 	const int64_t now_us = frontend_now_us(gw->frontend);
 	struct catalog_sync *cs = get_or_create_sync(gw, p);
 
-	if (cs == NULL || !find_session(cs))
+	if (!find_session(cs))
 		return;
 	/* Each tick polls the upstreams in the same order, so this brings the next one to the
 	 * front. */
@@ -310,7 +309,7 @@ static void on_published(struct append *a, enum status st, const struct store_re
  * superseded, and applying them would briefly undo this node's newer lists. */
 static void publish_next(struct catalog_sync *cs)
 {
-	struct catalog_update *update = cs->next_update == NULL ? NULL : calloc(1, sizeof *update);
+	struct catalog_update *update = cs->next_update == NULL ? NULL : xcalloc(1, sizeof *update);
 
 	cs->active_us = frontend_now_us(cs->gateway->frontend);
 	cs->publishing = update != NULL;

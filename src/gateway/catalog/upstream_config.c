@@ -8,6 +8,7 @@
 
 #include "gateway/auth/digest_key.h"
 #include "gateway/core/state.h"
+#include "lib/base/alloc.h"
 #include "lib/base/text.h"
 #include "mcp/jsonrpc.h"
 #include "upstream/catalog.h"
@@ -26,10 +27,9 @@ struct upstream_config_watch {
 	int64_t checked_us;
 };
 
-enum status upstream_config_open(struct gateway *gw)
+void upstream_config_open(struct gateway *gw)
 {
-	gw->upstream_config = calloc(1, sizeof *gw->upstream_config);
-	return gw->upstream_config == NULL ? ST_NOMEM : ST_OK;
+	gw->upstream_config = xcalloc(1, sizeof *gw->upstream_config);
 }
 
 void upstream_config_free_watch(struct upstream_config_watch *watch)

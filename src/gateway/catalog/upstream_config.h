@@ -23,8 +23,8 @@ struct upstream_config_report {
 	char error[400]; /* why the file or a part of it could not be loaded, or "" */
 };
 
-/* Set gw->upstream_config. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status upstream_config_open(struct gateway *gw);
+/* Set gw->upstream_config. */
+void upstream_config_open(struct gateway *gw);
 /* Free the result of upstream_config_open(). Accepts NULL. */
 void upstream_config_free_watch(struct upstream_config_watch *watch);
 /* Update the report and the alarm. Call on every gateway tick. */

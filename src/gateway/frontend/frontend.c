@@ -7,6 +7,7 @@
 
 #include "gateway/frontend/internal.h"
 #include "gateway/frontend/router.h"
+#include "lib/base/alloc.h"
 #include "lib/os/loop_thread.h"
 
 /* --- Clients -------------------------------------------------------------------------------- */
@@ -374,7 +375,7 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
                           const struct frontend_ops *ops, struct state *state,
                           struct frontend **ret)
 {
-	struct frontend *f = calloc(1, sizeof *f);
+	struct frontend *f = xcalloc(1, sizeof *f);
 	const struct ipc_ops ipc = {.arg = f,
 	                            .reply = on_ipc_reply,
 	                            .query = on_node_request,
@@ -389,8 +390,6 @@ enum status frontend_open(struct uv_loop_s *loop, const struct frontend_config *
 	                                       .on_parent_messages = on_ipc_requests};
 	enum status st;
 
-	if (f == NULL)
-		return ST_NOMEM;
 	f->ops = *ops;
 	f->latency.scale = SCALE_CALL;
 	f->config = *config;

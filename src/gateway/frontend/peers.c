@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/frontend/internal.h"
+#include "lib/base/alloc.h"
 #include "lib/os/loop_thread.h"
 
 /* Limits of the send queue, which all destinations share. */
@@ -34,9 +35,7 @@ void frontend_peers_on_dequeued(void *arg, size_t len)
 	if (f->stopped || before <= SEND_QUEUE_RESUME ||
 	    before - queued_size(len) > SEND_QUEUE_RESUME)
 		return;
-	wakeup = calloc(1, sizeof *wakeup + 1);
-	if (wakeup == NULL)
-		return; /* the next tick notices the free space */
+	wakeup = xcalloc(1, sizeof *wakeup + 1);
 	wakeup->outcome = IPC_PEER_WRITABLE;
 	atomic_fetch_add(&f->queued_reply_bytes, sizeof *wakeup);
 	loop_thread_send(f->thread, &wakeup->message);

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
+
 enum { PAGE_BYTES_MAX = 4 * 1024 * 1024 }; /* a page for 16 members and 64 devices takes 150 KiB */
 
 static const char plain_type[] = "text/plain; charset=utf-8";
@@ -88,14 +90,13 @@ static void on_status_reply(struct replica_request *req, const struct ipc_reply 
 
 static void start_probe(struct frontend *f, uint64_t connection, enum node_request_type page)
 {
-	struct probe *p = NULL;
+	struct probe *p;
 
-	if (!frontend_is_loading(f) && frontend_replica_stall_us(f) == 0)
-		p = calloc(1, sizeof *p);
-	if (p == NULL) {
+	if (frontend_is_loading(f) || frontend_replica_stall_us(f) != 0) {
 		send_fallback_response(f, connection, page);
 		return;
 	}
+	p = xcalloc(1, sizeof *p);
 	p->page = page;
 	p->client.on_disconnect = on_disconnect;
 	p->request.on_reply = on_status_reply;

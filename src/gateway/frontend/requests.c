@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "gateway/frontend/internal.h"
+#include "lib/base/alloc.h"
 #include "lib/os/loop_thread.h"
 
 /* A request, from when it is sent until its handler replies. */
@@ -86,14 +87,13 @@ void frontend_send_notification(struct frontend *f, enum frontend_request_type t
                                 const void *payload, size_t len)
 {
 	if (f != NULL && !send_request(f, 0, type, payload, len))
-		abort();
+		abort_for_lack_of_memory();
 }
 
 void frontend_cancel_query(struct frontend *f, const struct frontend_query *query)
 {
-	struct cancellation *cancellation = malloc(sizeof *cancellation);
+	struct cancellation *cancellation = xmalloc(sizeof *cancellation);
 
-	assert(cancellation != NULL);
 	*cancellation =
 	    (struct cancellation){.message.kind = FRONTEND_MESSAGE_CANCEL, .id = query->id};
 	send_to_http_thread(f, &cancellation->message);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/frontend/internal.h"
+#include "lib/base/alloc.h"
 
 /* --- HTTP thread ----------------------------------------------------------------------------- */
 
@@ -126,10 +127,9 @@ static void on_request_done(void *arg, enum status st, const struct table_row *r
 
 void frontend_tables_execute(struct frontend *f, struct ipc_request *message)
 {
-	struct table_reply *pending = malloc(sizeof *pending);
+	struct table_reply *pending = xmalloc(sizeof *pending);
 	struct table_request request;
 
-	assert(pending != NULL); /* every request must get a reply */
 	memcpy(&request, message->bytes, sizeof request);
 	request.key = (const char *)message->bytes + sizeof request;
 	request.value.at = (const uint8_t *)request.key + strlen(request.key) + 1;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/principal.h"
 #include "lib/base/queue.h"
 
@@ -91,10 +92,8 @@ static void set_rate(struct quota_limits *l, uint64_t rate, uint64_t burst)
 
 struct quota_table *quota_table_new(const struct quota_config *config)
 {
-	struct quota_table *t = calloc(1, sizeof *t);
+	struct quota_table *t = xcalloc(1, sizeof *t);
 
-	if (t == NULL)
-		return NULL;
 	t->user.any = true;
 	t->user.held[QUOTA_CALLS] = quota_user_limit(config, PRINCIPAL_LIMIT_CALLS);
 	t->user.held[QUOTA_CONNECTIONS] = quota_user_limit(config, PRINCIPAL_LIMIT_CONNECTIONS);
@@ -122,7 +121,7 @@ void quota_table_free(struct quota_table *t)
 
 /* --- Accounts -------------------------------------------------------------------------------- */
 
-bool quota_open(struct quota_table *t, const char *principal, struct quota_account **ret)
+struct quota_account *quota_open(struct quota_table *t, const char *principal)
 {
 	const size_t len = principal == NULL ? 0 : strlen(principal);
 	const struct quota_limits *limits =
@@ -130,27 +129,21 @@ bool quota_open(struct quota_table *t, const char *principal, struct quota_accou
 	struct quota_account *a;
 	struct queue *bucket;
 
-	*ret = NULL;
 	if (len == 0 || !limits->any)
-		return true;
+		return NULL;
 	bucket = &t->buckets[principal_name_hash(principal) % TABLE_BUCKETS];
 	QUEUE_EACH (struct quota_account, existing, bucket, hash_link) {
-		if (strcmp(existing->principal, principal) == 0) {
-			*ret = quota_ref(existing);
-			return true;
-		}
+		if (strcmp(existing->principal, principal) == 0)
+			return quota_ref(existing);
 	}
-	a = calloc(1, sizeof *a + len + 1);
-	if (a == NULL)
-		return false;
+	a = xcalloc(1, sizeof *a + len + 1);
 	a->table = t;
 	a->limits = limits;
 	a->references = 1;
 	memcpy(a->principal, principal, len + 1);
 	queue_init(&a->idle_link);
 	queue_push(bucket, &a->hash_link);
-	*ret = a;
-	return true;
+	return a;
 }
 
 struct quota_account *quota_ref(struct quota_account *a)

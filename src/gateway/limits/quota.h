@@ -52,7 +52,7 @@ enum quota_bucket {
 	QUOTA_BUCKETS,
 };
 
-/* Create an empty table with a copy of config. Returns NULL if out of memory. */
+/* Create an empty table with a copy of config. */
 struct quota_table *quota_table_new(const struct quota_config *config);
 /* Free a table and all its accounts, which must not be used afterward. Accepts NULL. */
 void quota_table_free(struct quota_table *t);
@@ -60,9 +60,9 @@ void quota_table_free(struct quota_table *t);
  */
 uint64_t quota_user_limit(const struct quota_config *config, enum principal_limit limit);
 
-/* Store a new reference to a principal's account in *ret, or NULL if principal is NULL or has no
- * limits. Returns false if out of memory. The functions below treat NULL as unlimited. */
-bool quota_open(struct quota_table *t, const char *principal, struct quota_account **ret);
+/* Return a new reference to a principal's account, or NULL if principal is NULL or has no limits.
+ * The functions below treat NULL as unlimited. */
+struct quota_account *quota_open(struct quota_table *t, const char *principal);
 /* Add a reference to an account, and return it. */
 struct quota_account *quota_ref(struct quota_account *a);
 /* Release a reference. Whatever was added under it must have been subtracted. */

@@ -12,6 +12,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
 #include "gateway/placement/placement.h"
+#include "lib/base/alloc.h"
 #include "upstream/upstream.h"
 
 /* Prefix of the session key. The upstream's name follows it, and the value is [EPOCH, RECORD]. */
@@ -199,9 +200,7 @@ bool instance_record_store(void *gateway, struct provider *p, const struct affin
 	record->value = value;
 	if (record->storing)
 		return true; /* that write continues until the latest value is stored */
-	w = calloc(1, sizeof *w);
-	if (w == NULL)
-		return false;
+	w = xcalloc(1, sizeof *w);
 	*w = (struct record_write){
 	    .read.on_reply = on_read, .gateway = gw, .key = key, .session = record->session};
 	record->storing = true;

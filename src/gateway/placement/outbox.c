@@ -7,6 +7,7 @@
 #include "gateway/core/append.h"
 #include "gateway/core/state.h"
 #include "gateway/placement/placement.h"
+#include "lib/base/alloc.h"
 
 struct pending_notice {
 	struct queue group_link;
@@ -158,11 +159,11 @@ static void enqueue(struct pending_notice *pending, struct session_id session)
 			return;
 		}
 	}
-	outbox = pending->gateway->closing ? NULL : calloc(1, sizeof *outbox);
-	if (outbox == NULL) {
-		finish_notice(pending, pending->gateway->closing ? ST_CLOSED : ST_NOMEM);
+	if (pending->gateway->closing) {
+		finish_notice(pending, ST_CLOSED);
 		return;
 	}
+	outbox = xcalloc(1, sizeof *outbox);
 	outbox->append.target.session = session;
 	queue_init(&outbox->writing);
 	queue_init(&outbox->waiting);

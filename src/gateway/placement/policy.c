@@ -6,6 +6,7 @@
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/internal.h"
+#include "lib/base/alloc.h"
 #include "upstream/catalog.h"
 #include "upstream/upstream.h"
 
@@ -49,18 +50,15 @@ struct placement_policy {
 	size_t next_victim; /* index of the next entry to consider for reuse */
 };
 
-enum status placement_policy_new(struct frontend *f, struct placement_policy **ret)
+struct placement_policy *placement_policy_new(struct frontend *f)
 {
-	struct placement_policy *policy = calloc(1, sizeof *policy);
+	struct placement_policy *policy = xcalloc(1, sizeof *policy);
 
-	if (policy == NULL)
-		return ST_NOMEM;
 	policy->frontend = f;
 	policy->version = 1;
 	buf_init(&policy->list, LIST_BYTES_MAX);
 	buf_init(&policy->next_list, LIST_BYTES_MAX);
-	*ret = policy;
-	return ST_OK;
+	return policy;
 }
 
 void placement_policy_free(struct placement_policy *policy)

@@ -16,8 +16,8 @@ struct frontend;
 struct placement_policy;
 struct provider;
 
-/* Create the policy of the node whose HTTP thread is f. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status placement_policy_new(struct frontend *f, struct placement_policy **ret);
+/* Create the policy of the node whose HTTP thread is f. */
+struct placement_policy *placement_policy_new(struct frontend *f);
 
 /* Free the policy, which may be NULL. */
 void placement_policy_free(struct placement_policy *policy);

@@ -23,6 +23,7 @@
 #include "gateway/revision/lockout.h"
 #include "gateway/revision/preview.h"
 #include "gateway/revision/review.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "upstream/config/secret_mask.h"
@@ -160,8 +161,6 @@ static void start_check(struct gateway *gw, struct check *check,
 		check->trial = check->check_all
 		                   ? upstream_trial_start_all(gw->config.upstreams, servers)
 		                   : upstream_trial_start(gw->config.upstreams, servers);
-		if (check->trial == NULL)
-			fail_check(check, REVISION_SERVERS, "out of memory");
 	}
 	access_rules_free(parsed);
 }
@@ -206,9 +205,7 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 	if ((json_int_t)revision_current(gw).number < json_get_int(message, "base"))
 		return;
 	if (check == NULL && (parts[REVISION_SERVERS] != NULL || parts[REVISION_RULES] != NULL)) {
-		check = malloc(sizeof *check);
-		if (check == NULL)
-			return;
+		check = xmalloc(sizeof *check);
 		*check = (struct check){.coordinator = from,
 		                        .id = id,
 		                        .check_all = json_get_bool(message, "check_all")};
@@ -886,13 +883,11 @@ static void on_state(struct change *change, uint64_t from, json_t *message)
 
 /* --- Interface ------------------------------------------------------------------------------- */
 
-enum status revision_change_start(struct gateway *gw, const struct revision_change *request,
-                                  revision_change_cb done, void *arg)
+void revision_change_start(struct gateway *gw, const struct revision_change *request,
+                           revision_change_cb done, void *arg)
 {
-	struct change *change = malloc(sizeof *change);
+	struct change *change = xmalloc(sizeof *change);
 
-	if (change == NULL)
-		return ST_NOMEM;
 	*change = (struct change){
 	    .gw = gw, .request = *request, .done = done, .arg = arg, .checked = json_object()};
 	change->missing_paths = json_object();
@@ -915,7 +910,6 @@ enum status revision_change_start(struct gateway *gw, const struct revision_chan
 	buf_init(&change->report, REPORT_MAX);
 	buf_init(&change->missed, REPORT_MAX);
 	queue_push(&gw->revision_changes->changes, &change->link);
-	return ST_OK;
 }
 
 void revision_change_cancel(struct gateway *gw, const void *arg)
@@ -926,14 +920,11 @@ void revision_change_cancel(struct gateway *gw, const void *arg)
 	}
 }
 
-enum status revision_changes_open(struct gateway *gw)
+void revision_changes_open(struct gateway *gw)
 {
-	gw->revision_changes = calloc(1, sizeof *gw->revision_changes);
-	if (gw->revision_changes == NULL)
-		return ST_NOMEM;
+	gw->revision_changes = xcalloc(1, sizeof *gw->revision_changes);
 	queue_init(&gw->revision_changes->changes);
 	queue_init(&gw->revision_changes->checks);
-	return ST_OK;
 }
 
 void revision_changes_free(struct revision_changes *changes)

@@ -81,16 +81,15 @@ struct revision_change_result {
 /* Receives the result of revision_change_start(). */
 typedef void (*revision_change_cb)(void *arg, const struct revision_change_result *result);
 
-/* Start a change. Copies the request and references its parts, which must not be modified. Returns
- * ST_NOMEM, or ST_OK and calls done exactly once: never before it returns, and at the latest when
- * the gateway closes. */
-CHECKED enum status revision_change_start(struct gateway *gw, const struct revision_change *request,
-                                          revision_change_cb done, void *arg);
+/* Start a change. Copies the request and references its parts, which must not be modified. Calls
+ * done exactly once: never before it returns, and at the latest when the gateway closes. */
+void revision_change_start(struct gateway *gw, const struct revision_change *request,
+                           revision_change_cb done, void *arg);
 /* Make the change that was started with arg fail soon, unless its commit has begun. */
 void revision_change_cancel(struct gateway *gw, const void *arg);
 
-/* Set gw->revision_changes. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status revision_changes_open(struct gateway *gw);
+/* Set gw->revision_changes. */
+void revision_changes_open(struct gateway *gw);
 /* Free gw->revision_changes, after the HTTP thread and the node's workers have ended.
  * Accepts NULL. */
 void revision_changes_free(struct revision_changes *changes);

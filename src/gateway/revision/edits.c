@@ -10,6 +10,7 @@
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "gateway/revision/agreement.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/os/async_writer.h"
 #include "lib/os/atomic_file.h"
@@ -296,10 +297,8 @@ void file_edits_check(struct file_edits *edits, uint64_t cluster_id,
 
 struct file_edits *file_edits_new(struct gateway *gw)
 {
-	struct file_edits *edits = calloc(1, sizeof *edits);
+	struct file_edits *edits = xcalloc(1, sizeof *edits);
 
-	if (edits == NULL)
-		return NULL;
 	edits->gw = gw;
 	edits->records = load_records(gw->config.data_dir, edits->records_path);
 	return edits;

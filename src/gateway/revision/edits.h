@@ -25,7 +25,7 @@ struct file_contents {
 	bool followed; /* the node served these contents while the cluster had no revision */
 };
 
-/* Load the records from gw->config.data_dir, which must be set. Returns NULL if out of memory. */
+/* Load the records from gw->config.data_dir, which must be set. */
 struct file_edits *file_edits_new(struct gateway *gw);
 /* Free the result of file_edits_new() after the HTTP thread has ended. Accepts NULL. */
 void file_edits_free(struct file_edits *edits);

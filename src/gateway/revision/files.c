@@ -12,6 +12,7 @@
 #include "gateway/revision/agreement.h"
 #include "gateway/revision/change.h"
 #include "gateway/revision/edits.h"
+#include "lib/base/alloc.h"
 #include "lib/os/file_watch.h"
 #include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
@@ -266,9 +267,9 @@ static bool start_adoption(struct revision_files *files, struct revision_change 
 	change->from_file = true;
 	change->via = "file";
 	change->author = files->members.names[files->members.self];
-	files->adopting =
-	    revision_change_start(files->gw, change, on_adoption_done, files) == ST_OK;
-	return files->adopting;
+	revision_change_start(files->gw, change, on_adoption_done, files);
+	files->adopting = true;
+	return true;
 }
 
 static void adopt_files(struct revision_files *files, struct buf *status)
@@ -392,13 +393,11 @@ void revision_files_tick(struct gateway *gw)
 	update_status(files, buf_text(&status));
 }
 
-enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop)
+void revision_files_open(struct gateway *gw, struct uv_loop_s *loop)
 {
 	const char *const paths[REVISION_PARTS] = {gw->config.servers_file, gw->config.rules_file};
-	struct revision_files *files = calloc(1, sizeof *files);
+	struct revision_files *files = xcalloc(1, sizeof *files);
 
-	if (files == NULL)
-		return ST_NOMEM;
 	gw->revision_files = files;
 	files->gw = gw;
 	files->members_query.on_reply = on_members;
@@ -408,8 +407,7 @@ enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop)
 		*file = (struct watched_file){.document = json_null(), .served = true};
 		if (paths[p] == NULL || paths[p][0] == '\0')
 			continue;
-		if (file_watch_open(loop, paths[p], &file->watch) != ST_OK)
-			return ST_NOMEM;
+		file->watch = file_watch_open(loop, paths[p]);
 		files->compared = true;
 		file->path = paths[p];
 		(void)read_file(file);
@@ -417,9 +415,8 @@ enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop)
 			serve_file(gw, p);
 	}
 	if (gw->config.data_dir == NULL || gw->config.data_dir[0] == '\0')
-		return ST_OK;
+		return;
 	files->edits = file_edits_new(gw);
-	return files->edits == NULL ? ST_NOMEM : ST_OK;
 }
 
 void revision_files_close(struct gateway *gw)

@@ -15,8 +15,8 @@
 struct revision_files;
 struct uv_loop_s;
 
-/* Set gw->revision_files, and put the node's own rules in force. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status revision_files_open(struct gateway *gw, struct uv_loop_s *loop);
+/* Set gw->revision_files, and put the node's own rules in force. */
+void revision_files_open(struct gateway *gw, struct uv_loop_s *loop);
 /* Check the files, act on them and update the alarms. Call on every gateway tick. */
 void revision_files_tick(struct gateway *gw);
 /* Handle a message for PEER_HANDLER_FILES from a node process. A malformed one is ignored. */

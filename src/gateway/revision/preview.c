@@ -11,6 +11,7 @@
 #include "gateway/core/state.h"
 #include "gateway/revision/access_diff.h"
 #include "gateway/revision/checks.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/printable.h"
@@ -226,12 +227,8 @@ static bool copy_view(struct revision_preview *preview, const struct gateway *gw
 	struct catalog **catalogs;
 
 	*ret = upstream_set_view(upstreams, gw->config.catalog, NULL);
-	if (ret->n == 0)
-		return false;
-	catalogs =
-	    reallocarray(preview->catalogs, preview->n_catalogs + ret->n, sizeof(struct catalog *));
-	if (catalogs == NULL)
-		return false;
+	catalogs = xreallocarray(preview->catalogs, preview->n_catalogs + ret->n,
+	                         sizeof(struct catalog *));
 	preview->catalogs = catalogs;
 	for (size_t i = 0; i < ret->n; i++) {
 		const struct catalog_source source = ret->sources[i];
@@ -262,11 +259,9 @@ struct revision_preview *revision_preview_new(struct gateway *gw,
                                               const struct upstream_trial *trial,
                                               const json_t *rules)
 {
-	struct revision_preview *preview = calloc(1, sizeof *preview);
+	struct revision_preview *preview = xcalloc(1, sizeof *preview);
 	bool is_copied;
 
-	if (preview == NULL)
-		return NULL;
 	preview->changes_servers = trial != NULL;
 	preview->names = json_array();
 	preview->servers = json_deep_copy(proposed_servers(gw, trial));

@@ -23,6 +23,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "replication/table/list.h"
 #include "upstream/provider/jsonc.h"
@@ -551,12 +552,13 @@ static void start_attempt(struct operation *op)
 /* Returns NULL after calling done. Otherwise, the caller may set the plan. */
 static struct operation *start_operation(struct gateway *gw, revision_done_cb done, void *arg)
 {
-	struct operation *op = gw->closing ? NULL : malloc(sizeof *op);
+	struct operation *op;
 
-	if (op == NULL) {
-		done(arg, gw->closing ? ST_CLOSED : ST_NOMEM, revision_current(gw).number);
+	if (gw->closing) {
+		done(arg, ST_CLOSED, revision_current(gw).number);
 		return NULL;
 	}
+	op = xmalloc(sizeof *op);
 	*op = (struct operation){.store = gw->revisions,
 	                         .done = done,
 	                         .arg = arg,
@@ -872,12 +874,10 @@ void revision_store_tick(struct gateway *gw)
 	}
 }
 
-enum status revision_store_open(struct gateway *gw)
+void revision_store_open(struct gateway *gw)
 {
-	struct revision_store *store = malloc(sizeof *store);
+	struct revision_store *store = xmalloc(sizeof *store);
 
-	if (store == NULL)
-		return ST_NOMEM;
 	*store = (struct revision_store){
 	    .gateway = gw,
 	    .mirror = {.table = &revisions_table, .on_change = on_table_changed},
@@ -887,7 +887,6 @@ enum status revision_store_open(struct gateway *gw)
 	set_confirmed(store, false);
 	if (revision_is_enabled(gw))
 		frontend_mirror_table(gw->frontend, &store->mirror);
-	return ST_OK;
 }
 
 void revision_store_close(struct gateway *gw)

@@ -142,8 +142,8 @@ bool revision_needs_resealing(const struct gateway *gw);
  * part, or NULL. The text is valid until the current callback returns. */
 const char *revision_load_error(const struct gateway *gw);
 
-/* Set gw->revisions and start mirroring the table. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status revision_store_open(struct gateway *gw);
+/* Set gw->revisions and start mirroring the table. */
+void revision_store_open(struct gateway *gw);
 /* Confirm the revision, retry a failed load, follow the secrets key and delete unused rows. Call on
  * every gateway tick. */
 void revision_store_tick(struct gateway *gw);

@@ -6,6 +6,7 @@
 
 #include "gateway/core/state.h"
 #include "gateway/frontend/frontend.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "telemetry/audit/call_record.h"
 #include "telemetry/trace/tracer.h"
@@ -50,9 +51,8 @@ enum status telemetry_open(struct gateway *gw, struct uv_loop_s *loop)
 
 	if (!gw->config.telemetry)
 		return ST_OK;
-	t = calloc(1, sizeof *t);
-	if (t == NULL ||
-	    (gw->config.tracing != NULL && open_tracer(gw, loop, &t->tracer) != ST_OK)) {
+	t = xcalloc(1, sizeof *t);
+	if (gw->config.tracing != NULL && open_tracer(gw, loop, &t->tracer) != ST_OK) {
 		free(t);
 		return ST_NOMEM;
 	}
@@ -273,7 +273,7 @@ struct server_span *server_span_start(struct gateway *gw, json_t *root,
 {
 	struct tracer *tracer = tracer_of(gw);
 	struct server_span *s =
-	    tracer == NULL || message->method == NULL ? NULL : calloc(1, sizeof *s);
+	    tracer == NULL || message->method == NULL ? NULL : xcalloc(1, sizeof *s);
 
 	if (s == NULL)
 		return NULL;

@@ -5,6 +5,7 @@
 #include "gateway/core/retained.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
+#include "lib/base/alloc.h"
 
 struct batch_sink {
 	struct response_sink base;
@@ -123,12 +124,10 @@ static void batch_sink_end(struct response_sink *sink)
 	free(b);
 }
 
-bool batch_open(struct mcp_request *request, size_t n, struct response_sink **ret_sinks)
+void batch_open(struct mcp_request *request, size_t n, struct response_sink **ret_sinks)
 {
-	struct batch *b = calloc(1, sizeof *b + n * sizeof b->sinks[0]);
+	struct batch *b = xcalloc(1, sizeof *b + n * sizeof b->sinks[0]);
 
-	if (b == NULL)
-		return false;
 	b->request = request;
 	b->gateway = request->gateway;
 	b->n_open = n;
@@ -140,5 +139,4 @@ bool batch_open(struct mcp_request *request, size_t n, struct response_sink **re
 	}
 	b->cleanup.run = on_abandoned;
 	request->cleanup = &b->cleanup;
-	return true;
 }

@@ -11,7 +11,7 @@ struct mcp_request;
 struct response_sink;
 
 /* Prepare to respond to a batch of n messages, and store one sink per message in ret_sinks. What
- * they receive is combined into the response to the request. Returns false if out of memory. */
-CHECKED bool batch_open(struct mcp_request *request, size_t n, struct response_sink **ret_sinks);
+ * they receive is combined into the response to the request. */
+void batch_open(struct mcp_request *request, size_t n, struct response_sink **ret_sinks);
 
 #endif

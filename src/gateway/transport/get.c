@@ -94,8 +94,6 @@ static void open_session_stream(struct response *response, struct ipc_session st
 		response_close(listener->response);
 	response->names_session = request->legacy_sse;
 	listener = change_listener_open(response, NULL);
-	if (listener == NULL)
-		return;
 	listener->cursor.stream = MCP_STREAM_SESSION;
 	listener->cursor.after = request->last_event.number;
 	if (may_have_missed_change(listener, stored))
@@ -133,8 +131,6 @@ static void send_reconnect(struct mcp_request *request)
 {
 	struct response *response = response_new(request, MCP_2025_11_25);
 
-	if (response == NULL)
-		return;
 	response->names_session = request->legacy_sse;
 	response_start_sse(response);
 	response_send_event(response, &request->last_event, UNAVAILABLE_RETRY_MIN_MS,
@@ -149,10 +145,10 @@ static void start_stream(struct mcp_request *request, struct ipc_session stored)
 	const struct sse_event_id last = request->last_event;
 	struct response *response = response_new(request, session.version);
 
-	if (response != NULL && last.stream != 0) {
+	if (last.stream != 0) {
 		response_start_sse(response);
 		response_resume_call(response, &session, &last, NULL);
-	} else if (response != NULL) {
+	} else {
 		open_session_stream(response, stored);
 	}
 }

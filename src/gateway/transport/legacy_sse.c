@@ -33,6 +33,7 @@
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_scan.h"
 
 enum {
@@ -187,9 +188,7 @@ static void legacy_sink_send(struct response_sink *o, struct bytes_view message)
 	if (message.len == 0 || buf_status(&sink->labels) != ST_OK || sink->gateway->closing ||
 	    is_excess_notification(sink, message))
 		return;
-	a = calloc(1, sizeof *a);
-	if (a == NULL)
-		return; /* the message is lost, as on a broken connection */
+	a = xcalloc(1, sizeof *a);
 	a->gateway = sink->gateway;
 	a->target.session = sink->session;
 	a->target.stream = MCP_STREAM_SESSION;
@@ -240,11 +239,7 @@ struct response_sink *legacy_sse_open_sink(struct mcp_request *request)
 		rejection_send(request, NULL, &backlogged);
 		return NULL;
 	}
-	sink = calloc(1, sizeof *sink);
-	if (sink == NULL) {
-		request_send_unavailable(request, NULL, ST_NOMEM);
-		return NULL;
-	}
+	sink = xcalloc(1, sizeof *sink);
 	sink->base = (struct response_sink){
 	    .label = legacy_sink_label, .send = legacy_sink_send, .end = legacy_sink_end};
 	sink->gateway = request->gateway;
@@ -453,12 +448,8 @@ static void create_session(struct mcp_request *request)
 	struct frontend *f = request->gateway->frontend;
 	const char *protocol = mcp_version_name(MCP_2024_11_05);
 	const uint64_t random[2] = {frontend_random(f), frontend_random(f)};
-	struct pending_open *pending = calloc(1, sizeof *pending);
+	struct pending_open *pending = xcalloc(1, sizeof *pending);
 
-	if (pending == NULL) {
-		request_send_unavailable(request, NULL, ST_NOMEM);
-		return;
-	}
 	memcpy(request->session.id.bytes, random, sizeof random);
 	request->last_event = (struct sse_event_id){.progress = GET_NOT_RESUMED};
 	request->cleanup = &pending->cleanup;

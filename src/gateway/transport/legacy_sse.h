@@ -26,7 +26,7 @@ bool legacy_sse_parse_session(const struct http_head *head, struct session_id *r
 
 /* Return a sink whose messages are delivered on the SSE stream of the request's session. They are
  * charged to the caller until they are stored. If too many of the session's messages wait for that
- * already, or if out of memory, reject the request and return NULL. */
+ * already, reject the request and return NULL. */
 struct response_sink *legacy_sse_open_sink(struct mcp_request *request);
 
 /* Send the response an event of its session's stream, with the SSE event ID position, which may be

@@ -22,11 +22,7 @@ static bool reject(struct mcp_request *request, enum principal_limit limit, uint
 /* The request may turn out to be a cancellation, so it may use the reserve until it is parsed. */
 static bool admit_connection(struct mcp_request *request)
 {
-	if (!quota_open(request->gateway->quotas, request->caller->principal,
-	                &request->limit.account)) {
-		request_send_unavailable(request, NULL, ST_NOMEM);
-		return false;
-	}
+	request->limit.account = quota_open(request->gateway->quotas, request->caller->principal);
 	request->limit.holds_connection = true;
 	quota_add(request->limit.account, QUOTA_CONNECTIONS, 1);
 	frontend_set_buffer_group(request->gateway->frontend, request->client.connection,

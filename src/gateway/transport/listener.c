@@ -11,6 +11,7 @@
 #include "gateway/core/state.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/response.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/net/limits.h"
 #include "mcp/selection.h"
@@ -569,17 +570,14 @@ const struct change_observer listeners_observer = {notify_clients, flush_listene
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
 
-enum status listeners_new(struct gateway *gw)
+void listeners_new(struct gateway *gw)
 {
-	gw->listeners = calloc(1, sizeof *gw->listeners);
-	if (gw->listeners == NULL)
-		return ST_NOMEM;
+	gw->listeners = xcalloc(1, sizeof *gw->listeners);
 	queue_init(&gw->listeners->all);
 	queue_init(&gw->listeners->review_queue);
 	queue_init(&gw->listeners->notification_queue);
 	for (size_t i = 0; i < GATEWAY_BUCKETS; i++)
 		queue_init(&gw->listeners->by_session[i]);
-	return ST_OK;
 }
 
 static void on_trimmed(struct state_write *write, enum status st, const struct store_reply *reply)
@@ -596,7 +594,7 @@ static void trim_delivered(struct change_listener *listener)
 {
 	enum { SCANS = sizeof listener->trim_through / sizeof listener->trim_through[0] };
 	uint64_t *through = listener->trim_through;
-	struct state_write *write = through[0] == 0 ? NULL : calloc(1, sizeof *write);
+	struct state_write *write = through[0] == 0 ? NULL : xcalloc(1, sizeof *write);
 
 	_Static_assert(SCANS * (REFRESH_SCAN_US / 1000) > NET_CLIENT_USER_TIMEOUT_MS, "see above");
 	if (write != NULL) {
@@ -668,13 +666,9 @@ static struct queue *session_bucket(const struct gateway *gw, const struct sessi
 
 struct change_listener *change_listener_open(struct response *response, json_t *filter)
 {
-	struct change_listener *listener = calloc(1, sizeof *listener);
+	struct change_listener *listener = xcalloc(1, sizeof *listener);
 	struct frontend *frontend = response->gateway->frontend;
 
-	if (listener == NULL) {
-		request_send_unavailable(response_detach(response), NULL, ST_NOMEM);
-		return NULL;
-	}
 	listener->response = response;
 	listener->gateway = response->gateway;
 	listener->filter = json_incref(filter);

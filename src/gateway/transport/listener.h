@@ -48,9 +48,8 @@ struct change_listener {
 	struct queue pending_link;
 };
 
-/* Set gw->listeners, which must be passed to free() after the loop has stopped. Returns ST_OK or
- * ST_NOMEM. */
-CHECKED enum status listeners_new(struct gateway *gw);
+/* Set gw->listeners, which must be passed to free() after the loop has stopped. */
+void listeners_new(struct gateway *gw);
 
 /* Passes changes on to the listeners. */
 extern const struct change_observer listeners_observer;
@@ -64,9 +63,8 @@ void listeners_review_lists(struct gateway *gw);
 void listeners_tick(struct gateway *gw);
 
 /* Switch the response to SSE and send change notifications on it until it ends. filter is an object
- * such as
- * {"toolsListChanged": true}, which gets another reference. NULL selects all list changes and the
- * resource subscriptions of the request's session. If out of memory, send 503 and return NULL. */
+ * such as {"toolsListChanged": true}, which gets another reference. NULL selects all list changes
+ * and the resource subscriptions of the request's session. */
 struct change_listener *change_listener_open(struct response *response, json_t *filter);
 
 /* Subscribe a listener that has a filter to the result of catalog_route_subscriptions(). Takes

@@ -17,9 +17,8 @@ struct mcp_request;
 struct response_sink;
 struct uv_loop_s;
 
-/* Set gw->transport, which must be passed to free() after the loop has stopped. Returns ST_OK or
- * ST_NOMEM. */
-CHECKED enum status pipeline_open(struct gateway *gw, struct uv_loop_s *loop);
+/* Set gw->transport, which must be passed to free() after the loop has stopped. */
+void pipeline_open(struct gateway *gw, struct uv_loop_s *loop);
 
 /* End the remaining subrequests at shutdown, or undo a pipeline_open() that may have failed. */
 void pipeline_close(struct gateway *gw);

@@ -9,6 +9,7 @@
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/footprint.h"
 #include "upstream/core/state.h"
@@ -78,7 +79,7 @@ bool gateway_validate_arguments(struct response *response, const json_t *root,
 	if (response->request->failure == NULL &&
 	    !audit_log_has_arguments(response->gateway->audit))
 		response->request->failure =
-		    strdup("Invalid arguments; audit_log_arguments logs why");
+		    xstrdup("Invalid arguments; audit_log_arguments logs why");
 	if (entry->kind != CATALOG_TOOL) {
 		response_send_error(response, 200, json_object_get(root, "id"), RPC_INVALID_PARAMS,
 		                    reason);

@@ -7,6 +7,7 @@
 
 #include "gateway/core/sealing.h"
 #include "gateway/transport/attempt.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
 
@@ -37,7 +38,7 @@ static struct rejection make_final(const struct mcp_request *request, const char
 static void note_failure(struct mcp_request *request, const char *cause)
 {
 	if (request->failure == NULL)
-		request->failure = strdup(cause);
+		request->failure = xstrdup(cause);
 }
 
 /* Set request->effect, and return the error that is true of it. */
@@ -215,7 +216,7 @@ static bool postpone(struct mcp_request *request, const struct rejection *reject
 {
 	json_auto_t *strings = json_pack("{s:s, s:s*, s:s*}", "cause", rejection->cause, "advice",
 	                                 rejection->advice, "challenge", rejection->challenge);
-	struct postponed_rejection *postponed = strings == NULL ? NULL : malloc(sizeof *postponed);
+	struct postponed_rejection *postponed = strings == NULL ? NULL : xmalloc(sizeof *postponed);
 
 	if (postponed == NULL)
 		return false;

@@ -11,6 +11,7 @@
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/attempt.h"
 #include "gateway/transport/rejection.h"
+#include "lib/base/alloc.h"
 
 struct mcp_request *response_detach(struct response *response)
 {
@@ -62,12 +63,8 @@ bool response_can_resume(const struct response *response)
 
 struct response *response_new(struct mcp_request *request, enum mcp_version version)
 {
-	struct response *response = calloc(1, sizeof *response);
+	struct response *response = xcalloc(1, sizeof *response);
 
-	if (response == NULL) {
-		request_send_unavailable(request, NULL, ST_NOMEM);
-		return NULL;
-	}
 	response->request = request;
 	response->gateway = request->gateway;
 	response->version = version;

@@ -76,8 +76,7 @@ struct response {
 	json_t *unlisted_tasks;  /* TASKS_LIST: [stream, last event] of the others */
 };
 
-/* Create the response to a request. It is freed when it completes or the request ends. If out of
- * memory, send 503 and return NULL. */
+/* Create the response to a request. It is freed when it completes or the request ends. */
 struct response *response_new(struct mcp_request *request, enum mcp_version version);
 
 /* Switch the response to SSE by sending its headers. Does nothing if it is already streaming. */

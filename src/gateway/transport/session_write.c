@@ -19,6 +19,7 @@
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/note.h"
 
@@ -142,16 +143,11 @@ static void on_written(struct state_write *c, enum status st, const struct store
 	session_write_free(w);
 }
 
-/* If out of memory, send 503 and return NULL. */
 static struct session_write *session_write_new(struct mcp_request *request,
                                                const struct session_id *session, const json_t *id)
 {
-	struct session_write *w = calloc(1, sizeof *w);
+	struct session_write *w = xcalloc(1, sizeof *w);
 
-	if (w == NULL) {
-		request_send_unavailable(request, id, ST_NOMEM);
-		return NULL;
-	}
 	w->request = request;
 	w->gateway = request->gateway;
 	w->id = id == NULL ? NULL : json_deep_copy(id);
@@ -256,8 +252,6 @@ static void initialize_session(struct mcp_request *request)
 		return;
 	memcpy(session.bytes, random, sizeof session.bytes);
 	w = session_write_new(request, &session, request->message.id);
-	if (w == NULL)
-		return;
 	w->is_create = true;
 	create_session(w, &request->message, mcp_negotiate_version(requested),
 	               request->caller->principal);
@@ -290,8 +284,6 @@ void handle_delete(struct mcp_request *request)
 {
 	struct session_write *w = session_write_new(request, &request->session.id, NULL);
 
-	if (w == NULL)
-		return;
 	w->is_delete = true;
 	(void)snprintf(w->principal, sizeof w->principal, "%s", request->caller->principal);
 	w->read.on_reply = on_read_for_delete;
@@ -320,9 +312,8 @@ void handle_set_level(struct mcp_request *request)
 		return;
 	}
 	w = session_write_new(request, &request->session.id, request->message.id);
-	if (w != NULL)
-		state_put(frontend_state(request->gateway->frontend), &w->call, &key,
-		          (struct bytes_view){&level, 1});
+	state_put(frontend_state(request->gateway->frontend), &w->call, &key,
+	          (struct bytes_view){&level, 1});
 }
 
 static void initialize_legacy_session(struct mcp_request *request)
@@ -337,13 +328,11 @@ static void initialize_legacy_session(struct mcp_request *request)
 		return;
 	w = session_write_new(request, &request->session.id, request->message.id);
 	result = handshake_result(request, request->session.version);
-	if (w != NULL) {
-		buf_reset(&w->result);
-		rpc_put_value(&w->result, result);
-		put_capabilities(&capabilities, request);
-		state_put(frontend_state(request->gateway->frontend), &w->call, &key,
-		          buf_view(&capabilities));
-	}
+	buf_reset(&w->result);
+	rpc_put_value(&w->result, result);
+	put_capabilities(&capabilities, request);
+	state_put(frontend_state(request->gateway->frontend), &w->call, &key,
+	          buf_view(&capabilities));
 }
 
 void handle_initialize(struct mcp_request *request)
@@ -375,8 +364,6 @@ void handle_subscribe(struct mcp_request *request)
 	}
 	key.len = (size_t)snprintf(name, sizeof name, "%s%s", MCP_KEY_RESOURCE, uri);
 	w = session_write_new(request, &request->session.id, request->message.id);
-	if (w == NULL)
-		return;
 	uris = json_pack("[s]", uri);
 	w->targets = catalog_route_subscriptions(request->gateway, &client, uris, NULL);
 	target = json_object_get(w->targets, uri);
@@ -394,8 +381,6 @@ void handle_roots_changed(struct mcp_request *request)
 {
 	struct session_write *w = session_write_new(request, &request->session.id, NULL);
 
-	if (w == NULL)
-		return;
 	if ((request->session.capabilities & CLIENT_CAP_ROOTS) != 0)
 		outbox_send_roots_changed(w->gateway, &w->notices, &request->session.id);
 	await_notices(w);

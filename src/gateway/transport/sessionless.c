@@ -28,6 +28,7 @@
 #include "gateway/transport/result.h"
 #include "gateway/transport/subscriber.h"
 #include "gateway/transport/tasks.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "mcp/headers.h"
@@ -349,13 +350,8 @@ static void cancel_resume(struct cleanup *cleanup)
 void sessionless_resume(struct response *response, const struct mcp_session *client,
                         const struct resume_token *token)
 {
-	struct pending_session_read *pending = calloc(1, sizeof *pending);
+	struct pending_session_read *pending = xcalloc(1, sizeof *pending);
 
-	if (pending == NULL) {
-		response_send_error(response, 503, response->id, RPC_REJECTED,
-		                    status_text(ST_NOMEM));
-		return;
-	}
 	pending->session = *client;
 	pending->session.id = sessionless_token_session(token);
 	pending->token = *token;
@@ -413,9 +409,8 @@ static void start_listening(struct response *response, json_t *filter, const jso
 	const char *upstream;
 	json_t *value;
 
-	if (listener != NULL)
-		change_listener_subscribe(listener, catalog_route_subscriptions(
-		                                        response->gateway, &client, uris, denied));
+	change_listener_subscribe(
+	    listener, catalog_route_subscriptions(response->gateway, &client, uris, denied));
 	json_object_foreach (denied, upstream, value)
 		request_record_denial(request, upstream[0] == '\0' ? NULL : upstream, NULL);
 }

@@ -1,8 +1,9 @@
 #include "lib/base/json.h"
 
-#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "lib/base/alloc.h"
 
 #undef json_string_value
 #undef json_string_length
@@ -35,25 +36,9 @@ struct bytes_view json_string_view(const json_t *value)
 	return has_opaque_tag(node) ? (struct bytes_view){NULL, 0} : node;
 }
 
-/* The crash report and its alarm quote a failed assertion, so they name the cause. */
-static _Noreturn void abort_for_lack_of_memory(void)
-{
-	assert(0 && "out of memory for JSON: check ulimit -v, ulimit -d and vm.overcommit_memory");
-	abort();
-}
-
-static void *allocate_or_abort(size_t size)
-{
-	void *memory = malloc(size);
-
-	if (memory == NULL)
-		abort_for_lack_of_memory();
-	return memory;
-}
-
 void json_abort_when_out_of_memory(void)
 {
-	json_set_alloc_funcs(allocate_or_abort, free);
+	json_set_alloc_funcs(xmalloc, free);
 }
 
 void json_require_memory(const struct buf *b)

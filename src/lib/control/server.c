@@ -19,6 +19,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/queue.h"
 #include "lib/control/wire.h"
 #include "lib/net/listener.h"
@@ -316,12 +317,10 @@ static void read_cb(uv_stream_t *stream, ssize_t n, const uv_buf_t *chunk)
 static enum status on_accept(void *arg, int fd, const union address *from)
 {
 	struct control_server *c = arg;
-	struct client *client = calloc(1, sizeof *client);
+	struct client *client = xcalloc(1, sizeof *client);
 	int rc;
 
 	(void)from;
-	if (client == NULL)
-		return ST_NOMEM;
 	rc = uv_pipe_init(c->loop, &client->pipe, 0);
 	assert(rc == 0);
 	rc = uv_pipe_open(&client->pipe, fd);
@@ -454,15 +453,11 @@ enum status control_server_open(struct uv_loop_s *loop, const char *data_dir,
                                 const struct control_server_ops *ops, struct control_server **ret,
                                 char *errmsg, size_t errmsg_size)
 {
-	struct control_server *c = calloc(1, sizeof *c);
+	struct control_server *c = xcalloc(1, sizeof *c);
 	enum status st;
 	int fd;
 
 	assert(ops->on_request != NULL);
-	if (c == NULL) {
-		(void)snprintf(errmsg, errmsg_size, "%s", status_text(ST_NOMEM));
-		return ST_NOMEM;
-	}
 	c->ops = *ops;
 	c->dir_fd = -1;
 	st = listen_in_data_dir(c, data_dir, &fd, errmsg, errmsg_size);
@@ -488,13 +483,11 @@ err_control:
 enum status control_server_share(const struct control_server *primary, struct uv_loop_s *loop,
                                  const struct control_server_ops *ops, struct control_server **ret)
 {
-	struct control_server *c = calloc(1, sizeof *c);
+	struct control_server *c = xcalloc(1, sizeof *c);
 	enum status st = ST_IO;
 	int fd;
 
 	assert(ops->on_request != NULL);
-	if (c == NULL)
-		return ST_NOMEM;
 	c->ops = *ops;
 	c->dir_fd = -1;
 	memcpy(c->secret_frame, primary->secret_frame, sizeof c->secret_frame);

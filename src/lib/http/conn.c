@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
+
 #define BIT(n) (1U << (n))
 
 const int64_t http_wait_timeout_us[HTTP_WAIT_COUNT] = {
@@ -194,10 +196,10 @@ static void read_head(struct http_conn *c, int64_t now_us)
 	c->scanned = st == ST_AGAIN ? c->in.len : 0;
 	if (st == ST_AGAIN)
 		return;
-	c->request = calloc(1, sizeof *c->request);
+	c->request = xcalloc(1, sizeof *c->request);
 	if (st == ST_OK) {
 		buf_bytes(&c->raw_head, c->in.base, len);
-		st = c->request == NULL ? ST_NOMEM : buf_status(&c->raw_head);
+		st = buf_status(&c->raw_head);
 	}
 	if (st == ST_OK)
 		st = http_head_parse(c->raw_head.base, len, &c->request->head, &error);

@@ -3,6 +3,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
+
 enum {
 	HASH_BITS = 10,
 	SLOT_BITS = 16,    /* low bits of an ID hold the table index; the rest, the generation */
@@ -51,11 +53,9 @@ struct conn_limiter {
 
 enum status conn_limiter_new(const struct conn_limits *limits, struct conn_limiter **ret)
 {
-	struct conn_limiter *limiter = calloc(1, sizeof *limiter);
+	struct conn_limiter *limiter = xcalloc(1, sizeof *limiter);
 
 	assert(limits->max_connections > 0 && limits->max_connections <= 1U << SLOT_BITS);
-	if (limiter == NULL)
-		return ST_NOMEM;
 	limiter->limits = *limits;
 	limiter->slots = calloc(limits->max_connections, sizeof *limiter->slots);
 	limiter->hosts = calloc(limits->max_connections, sizeof *limiter->hosts);

@@ -9,6 +9,8 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
+
 enum { HANDLE_COUNT = 2, SWEEPS_PER_TIMEOUT = 4 /* idle checks per idle timeout */ };
 
 struct listener {
@@ -180,10 +182,8 @@ static int dup_above_ceiling(int fd, int ceiling)
 enum status listener_open(struct uv_loop_s *loop, int fd, struct conn_limiter *limiter,
                           const struct listener_ops *ops, struct listener **ret)
 {
-	struct listener *l = calloc(1, sizeof *l);
+	struct listener *l = xcalloc(1, sizeof *l);
 
-	if (l == NULL)
-		return ST_NOMEM;
 	l->fd_ceiling = current_fd_ceiling();
 	l->limiter = limiter;
 	l->ops = *ops;

@@ -65,7 +65,7 @@ struct listener_ops {
 };
 
 /* Start accepting connections on the listening socket fd. Copies ops, borrows limiter until the
- * listener is closed, and takes ownership of fd on success. Returns ST_OK, ST_NOMEM or ST_IO. */
+ * listener is closed, and takes ownership of fd on success. Returns ST_OK or ST_IO. */
 CHECKED enum status listener_open(struct uv_loop_s *loop, int fd, struct conn_limiter *limiter,
                                   const struct listener_ops *ops, struct listener **ret);
 /* Duplicate the listening socket for use by a listener on another event loop. Returns a descriptor

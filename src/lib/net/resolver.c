@@ -13,6 +13,7 @@
 #include <uv.h>
 
 #include "lib/base/address.h"
+#include "lib/base/alloc.h"
 #include "lib/net/limits.h"
 
 struct net_resolve {
@@ -103,10 +104,8 @@ static bool start_resolver_thread(struct net_resolve *r)
 enum status net_lookup_start(struct uv_loop_s *loop, const struct net_lookup *lookup,
                              net_resolve_cb cb, void *arg, struct net_resolve **ret)
 {
-	struct net_resolve *r = calloc(1, sizeof *r + lookup->size);
+	struct net_resolve *r = xcalloc(1, sizeof *r + lookup->size);
 
-	if (r == NULL)
-		return ST_NOMEM;
 	r->cb = cb;
 	r->arg = arg;
 	r->refcount = 2;

@@ -17,7 +17,7 @@ typedef void (*net_resolve_cb)(void *arg, const struct address_list *addresses);
 
 /* Start resolving host on a background thread. cb is called later from the event loop, unless the
  * lookup is canceled. The handle in *ret is valid until then and is freed automatically. Returns
- * ST_OK, ST_NOMEM or ST_IO. */
+ * ST_OK or ST_IO. */
 CHECKED enum status net_resolve_start(struct uv_loop_s *loop, const char *host, net_resolve_cb cb,
                                       void *arg, struct net_resolve **ret);
 

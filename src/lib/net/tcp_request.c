@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/net/outgoing.h"
 
 struct tcp_request {
@@ -64,10 +65,8 @@ enum status tcp_request_start(struct uv_loop_s *loop, const union address *to,
                               const struct buf *bytes, const struct tcp_request_ops *ops,
                               struct tcp_request **ret)
 {
-	struct tcp_request *req = calloc(1, sizeof *req);
+	struct tcp_request *req = xcalloc(1, sizeof *req);
 
-	if (req == NULL)
-		return ST_NOMEM;
 	req->ops = *ops;
 	req->bytes = bytes;
 	(void)uv_tcp_init(loop, &req->tcp); /* does not create a socket yet */

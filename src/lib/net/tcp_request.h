@@ -27,8 +27,8 @@ struct tcp_request_ops {
 };
 
 /* Connect to `to`, send bytes and deliver the response through ops. Copies ops and borrows bytes
- * until tcp_request_close(). No callback runs before this function returns. Returns ST_OK,
- * ST_NOMEM, or ST_IO if no file descriptor or local port is available. */
+ * until tcp_request_close(). No callback runs before this function returns. Returns ST_OK, or ST_IO
+ * if no file descriptor or local port is available. */
 CHECKED enum status tcp_request_start(struct uv_loop_s *loop, const union address *to,
                                       const struct buf *bytes, const struct tcp_request_ops *ops,
                                       struct tcp_request **ret);

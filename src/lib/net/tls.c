@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "lib/base/address.h"
+#include "lib/base/alloc.h"
 
 enum {
 	FILE_COUNT = 3,
@@ -379,13 +380,9 @@ enum status tls_context_reload(struct tls_context *context, char error[TLS_ERROR
 enum status tls_context_open(enum tls_role role, const struct tls_files *files,
                              struct tls_context **ret, char error[TLS_ERROR_MAX])
 {
-	struct tls_context *context = malloc(sizeof *context);
+	struct tls_context *context = xmalloc(sizeof *context);
 	enum status st;
 
-	if (context == NULL) {
-		(void)snprintf(error, TLS_ERROR_MAX, "%s", status_text(ST_NOMEM));
-		return ST_NOMEM;
-	}
 	*context =
 	    (struct tls_context){.role = role, .files = *files, .lock = PTHREAD_MUTEX_INITIALIZER};
 	st = tls_context_reload(context, error);
@@ -495,11 +492,9 @@ static void create_transport_method(void)
 static struct tls_stream *stream_new(struct tls_context *context, int fd, struct buf *output)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
-	struct tls_stream *t = malloc(sizeof *t);
+	struct tls_stream *t = xmalloc(sizeof *t);
 	BIO *bio = NULL;
 
-	if (t == NULL)
-		return NULL;
 	*t = (struct tls_stream){.fd = fd, .output = output};
 	(void)pthread_once(&once, create_transport_method);
 	(void)pthread_mutex_lock(&context->lock);

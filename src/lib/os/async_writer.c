@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/queue.h"
 #include "lib/os/thread.h"
 
@@ -57,10 +58,8 @@ static void *writer_main(void *arg)
 
 enum status async_writer_new(async_writer_cb *cb, void *arg, struct async_writer **ret)
 {
-	struct async_writer *w = malloc(sizeof *w);
+	struct async_writer *w = xmalloc(sizeof *w);
 
-	if (w == NULL)
-		return ST_NOMEM;
 	*w = (struct async_writer){.cb = cb,
 	                           .arg = arg,
 	                           .lock = PTHREAD_MUTEX_INITIALIZER,

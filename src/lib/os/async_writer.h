@@ -23,7 +23,7 @@ struct async_writer;
 typedef void async_writer_cb(void *arg, const void *data, size_t len);
 
 /* Create a writer whose background thread calls cb for each queued item, in order. Returns ST_NOMEM
- * if allocation or thread creation fails. */
+ * if thread creation fails. */
 CHECKED enum status async_writer_new(async_writer_cb *cb, void *arg, struct async_writer **ret);
 /* Wait for all queued items to be written, then stop the thread and free the writer. w may be
  * NULL. */

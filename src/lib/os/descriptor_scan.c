@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/text.h"
 
 enum { TARGET_MAX = 32, READ_BYTES = 16 << 10 };
@@ -33,9 +34,7 @@ static bool is_first_use(struct descriptor_scan *scan, struct inode_key key)
 
 	if (tfind(&key, &scan->inodes, compare_keys) != NULL)
 		return false;
-	copy = malloc(sizeof *copy);
-	if (copy == NULL)
-		return true;
+	copy = xmalloc(sizeof *copy);
 	*copy = key;
 	if (tsearch(copy, &scan->inodes, compare_keys) == NULL)
 		free(copy);

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/path_io.h"
 #include "lib/os/worker_pool.h"
 
@@ -81,20 +82,13 @@ bool file_watch_poll(struct file_watch *w)
 	return changed;
 }
 
-enum status file_watch_open(struct uv_loop_s *loop, const char *path, struct file_watch **ret)
+struct file_watch *file_watch_open(struct uv_loop_s *loop, const char *path)
 {
-	struct file_watch *w = calloc(1, sizeof *w);
+	struct file_watch *w = xcalloc(1, sizeof *w);
 
-	if (w == NULL)
-		return ST_NOMEM;
 	worker_pool_init(&w->workers, loop);
-	w->path = strdup(path);
-	if (w->path == NULL) {
-		free(w);
-		return ST_NOMEM;
-	}
-	*ret = w;
-	return ST_OK;
+	w->path = xstrdup(path);
+	return w;
 }
 
 void file_watch_close(struct file_watch *w)

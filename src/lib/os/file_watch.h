@@ -11,9 +11,8 @@ struct file_watch;
 struct uv_loop_s;
 
 /* Create a watcher for path, which is copied and need not exist. Check for changes with
- * file_watch_poll(). Returns ST_NOMEM on failure. */
-CHECKED enum status file_watch_open(struct uv_loop_s *loop, const char *path,
-                                    struct file_watch **ret);
+ * file_watch_poll(). */
+struct file_watch *file_watch_open(struct uv_loop_s *loop, const char *path);
 /* Start an asynchronous stat of the file and evaluate the earlier results. Returns true once for
  * the initial state and once per change, but only after two consecutive results match, to avoid
  * reporting a file that is still being written. */

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 #include "lib/os/thread.h"
 
@@ -254,11 +255,9 @@ static void line_writer_free(struct line_writer *w)
 
 int line_writer_open(const struct line_writer_config *config, struct line_writer **ret)
 {
-	struct line_writer *w = malloc(sizeof *w);
+	struct line_writer *w = xmalloc(sizeof *w);
 	int error;
 
-	if (w == NULL)
-		return ENOMEM;
 	*w = (struct line_writer){.lock = PTHREAD_MUTEX_INITIALIZER,
 	                          .wake = PTHREAD_COND_INITIALIZER,
 	                          .rotate_bytes = config->rotate_bytes,

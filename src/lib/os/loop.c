@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/worker_pool.h"
 
 enum { TIMER_RESOLUTION_US = 1000 }; /* libuv timers round up to whole milliseconds */
@@ -29,10 +30,8 @@ struct loop {
 
 enum status loop_new(const struct loop_ops *ops, struct loop **ret)
 {
-	struct loop *l = calloc(1, sizeof *l);
+	struct loop *l = xcalloc(1, sizeof *l);
 
-	if (l == NULL)
-		return ST_NOMEM;
 	l->ops = *ops;
 	l->hrtimer_fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
 	if (l->hrtimer_fd < 0)

@@ -27,7 +27,7 @@ struct loop_ops {
 };
 
 /* Create an event loop. ops is copied, and its callbacks are not invoked before loop_start().
- * Returns ST_NOMEM or ST_IO on failure. */
+ * Returns ST_IO on failure. */
 CHECKED enum status loop_new(const struct loop_ops *ops, struct loop **ret);
 
 /* Return the underlying libuv loop, for modules that register their own handles. */

@@ -7,6 +7,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/hang_watch.h"
 #include "lib/os/path_io.h"
 #include "lib/os/thread.h"
@@ -224,11 +225,9 @@ static void close_handles(struct loop_thread *t)
 enum status loop_thread_start(struct uv_loop_s *loop, const struct loop_thread_ops *ops,
                               struct loop_thread **ret)
 {
-	struct loop_thread *t = calloc(1, sizeof *t);
+	struct loop_thread *t = xcalloc(1, sizeof *t);
 	enum status st = ST_NOMEM;
 
-	if (t == NULL)
-		return st;
 	t->ops = *ops;
 	t->waker.fd = t->parent_waker.fd = -1;
 	mailbox_init(&t->inbox.ordinary.mailbox);

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/thread.h"
 
 enum {
@@ -71,10 +72,8 @@ static _Thread_local struct {
 
 static struct operation *operation_new(const char *path, size_t result_max)
 {
-	struct operation *op = calloc(1, sizeof *op + strlen(path) + 1);
+	struct operation *op = xcalloc(1, sizeof *op + strlen(path) + 1);
 
-	if (op == NULL)
-		return NULL;
 	memcpy(op->path, path, strlen(path) + 1);
 	op->mark.path = op->path;
 	queue_init(&op->link);
@@ -315,8 +314,6 @@ int path_io_run(path_io_fn *fn, const char *path, int option, struct buf *b)
 	if (caller.budget_us == 0)
 		return fn(path, option, b);
 	op = operation_new(path, b->max);
-	if (op == NULL)
-		return ENOMEM;
 	op->fn = fn;
 	op->option = option;
 	pthread_mutex_lock(&shared.lock);
@@ -350,8 +347,6 @@ int path_io_start_process(struct path_io_start *start, const char *name, pid_t *
 		return 0;
 	}
 	op = operation_new(name, 0);
-	if (op == NULL)
-		return ENOMEM;
 	op->start = start;
 	pthread_mutex_lock(&shared.lock);
 	if (count_blocked(op, is_repetition) < PATH_IO_PROGRAM_HELPERS_MAX)
@@ -429,7 +424,7 @@ char *path_io_realpath(const char *path)
 	const char *resolved = buf_text(&b);
 
 	if (error == 0 && resolved != NULL)
-		return strdup(resolved);
+		return xstrdup(resolved);
 	errno = error == 0 ? ENOMEM : error;
 	return NULL;
 }

@@ -85,8 +85,8 @@ struct path_io_start {
 };
 
 /* Call start->run() on a helper. name is for the alarm. Returns 0 if run() has returned, ETIMEDOUT
- * or ENOMEM if it was not called, or EINPROGRESS if the process *ret_pid is overdue. Only in the
- * last case does this take over start, and release it later, on any thread. */
+ * if it was not called, or EINPROGRESS if the process *ret_pid is overdue. Only in the last case
+ * does this take over start, and release it later, on any thread. */
 CHECKED int path_io_start_process(struct path_io_start *start, const char *name, pid_t *ret_pid);
 
 /* --- Reporting hangs ------------------------------------------------------------------------- */

@@ -13,6 +13,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/clock.h"
 #include "lib/os/descriptor_scan.h"
 #include "lib/os/path_io.h"
@@ -621,9 +622,9 @@ enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limit
                                  const struct process_resources *quotas, process_monitor_cb *cb,
                                  void *arg, struct process_monitor **ret)
 {
-	struct process_monitor *m = calloc(1, sizeof *m);
+	struct process_monitor *m = xcalloc(1, sizeof *m);
 
-	if (m == NULL || uv_async_init(loop, &m->async, deliver_report) != 0) {
+	if (uv_async_init(loop, &m->async, deliver_report) != 0) {
 		free(m);
 		return ST_NOMEM;
 	}

@@ -83,7 +83,7 @@ typedef void process_monitor_cb(void *arg, const struct process_report *report);
 
 /* Start a monitor with the rate PROCESS_MONITOR_OFF. limits and quotas are copied. The monitor
  * demotes a child's group that is a crowd, and stops counting a tree's resources above a quota.
- * Returns ST_OK, or ST_NOMEM if allocation or thread creation fails. */
+ * Returns ST_OK, or ST_NOMEM if thread creation fails. */
 CHECKED enum status process_monitor_open(struct uv_loop_s *loop, const struct host_limits *limits,
                                          const struct process_resources *quotas,
                                          process_monitor_cb *cb, void *arg,

@@ -9,6 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
+
 enum { BLOCK_BYTES = 128 << 10 };
 
 struct reader {
@@ -97,12 +99,10 @@ static int read_file(struct reader *reader, const char *path)
 int reverse_lines_read(const char *path, unsigned old_files, struct log_position *position,
                        reverse_lines_cb on_line, void *arg)
 {
-	struct reader *reader = calloc(1, sizeof *reader + (old_files + 1UL) * sizeof(ino_t));
+	struct reader *reader = xcalloc(1, sizeof *reader + (old_files + 1UL) * sizeof(ino_t));
 	char name[PATH_MAX + 16];
 	int error;
 
-	if (reader == NULL)
-		return ENOMEM;
 	reader->on_line = on_line;
 	reader->arg = arg;
 	reader->position = position;

@@ -10,6 +10,8 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
+
 enum {
 	DATAGRAM_MAX = 512,        /* bytes per datagram */
 	DECIMAL = 10,              /* base of numeric environment variables */
@@ -74,9 +76,7 @@ struct sd_notifier *notify_open(struct uv_loop_s *uv, const char *socket_path, u
 
 	if (socket_path == NULL)
 		return NULL;
-	n = calloc(1, sizeof *n);
-	if (n == NULL)
-		return NULL;
+	n = xcalloc(1, sizeof *n);
 	if (!parse_address(socket_path, &n->addr, &n->addr_len))
 		goto out_free;
 	n->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);

@@ -7,6 +7,7 @@
 
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 
 struct stdio_stream {
@@ -34,21 +35,17 @@ static void make_blocking(int fd)
 		(void)fcntl(fd, F_SETFL, flags & ~O_NONBLOCK);
 }
 
-enum status stdio_open(struct uv_loop_s *loop, const struct stdio_ops *ops,
-                       struct stdio_stream **ret)
+struct stdio_stream *stdio_open(struct uv_loop_s *loop, const struct stdio_ops *ops)
 {
-	struct stdio_stream *s = calloc(1, sizeof *s);
+	struct stdio_stream *s = xcalloc(1, sizeof *s);
 
-	if (s == NULL)
-		return ST_NOMEM;
 	s->ops = *ops;
 	s->loop = loop;
 	buf_init(&s->queued, SIZE_MAX);
 	buf_init(&s->writing, SIZE_MAX);
 	make_blocking(STDIN_FILENO);
 	make_blocking(STDOUT_FILENO);
-	*ret = s;
-	return ST_OK;
+	return s;
 }
 
 static void start_read(struct stdio_stream *s);

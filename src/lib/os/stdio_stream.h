@@ -25,9 +25,8 @@ struct stdio_ops {
 };
 
 /* Create a stream for stdin and stdout, and put both in blocking mode. ops is copied. Reading
- * begins with stdio_set_reading(). Returns ST_NOMEM on failure. */
-CHECKED enum status stdio_open(struct uv_loop_s *loop, const struct stdio_ops *ops,
-                               struct stdio_stream **ret);
+ * begins with stdio_set_reading(). */
+struct stdio_stream *stdio_open(struct uv_loop_s *loop, const struct stdio_ops *ops);
 /* Start or pause reading from stdin. A read that is already in progress still delivers its data. */
 void stdio_set_reading(struct stdio_stream *s, bool enabled);
 /* Queue a copy of bytes for stdout. If a write fails, the data is lost and on_write_error() is

@@ -12,6 +12,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 #include "lib/base/queue.h"
 #include "lib/os/subprocess_spawn.h"
@@ -606,13 +607,11 @@ enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_con
                              const struct subprocess_ops *ops, struct bytes_view input,
                              struct subprocess **ret, char errmsg[SUBPROCESS_ERRMSG_MAX])
 {
-	struct subprocess *c = calloc(1, sizeof *c);
+	struct subprocess *c = xcalloc(1, sizeof *c);
 	int child_fds[STDIO_FDS];
 	int parent_fds[STDIO_FDS];
 	enum status st;
 
-	if (c == NULL)
-		return report_errno("cannot start", errmsg);
 	c->config = *config;
 	c->ops = *ops;
 	c->memory = (struct budget_holder){.budget = config->buffers, .evict = on_evicted};

@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/path_io.h"
 
 #define DEFAULT_SEARCH_PATH "/bin:/usr/bin"
@@ -229,9 +230,7 @@ static char **copy_strings(char *const *strings)
 
 	for (; strings != NULL && strings[n] != NULL; n++)
 		bytes += strlen(strings[n]) + 1;
-	copy = (char **)calloc(1, (n + 1) * sizeof *copy + bytes);
-	if (copy == NULL)
-		return NULL;
+	copy = (char **)xcalloc(1, (n + 1) * sizeof *copy + bytes);
 	at = (char *)(copy + n + 1);
 	for (size_t i = 0; i < n; i++) {
 		copy[i] = at;
@@ -255,17 +254,15 @@ static void spawn_free(struct path_io_start *start)
 static struct spawn *spawn_new(const struct subprocess_config *config, const int fds[STDIO_FDS])
 {
 	const char *search_path = getenv("PATH");
-	struct spawn *spawn = malloc(sizeof *spawn);
+	struct spawn *spawn = xmalloc(sizeof *spawn);
 
-	if (spawn == NULL)
-		return NULL;
 	*spawn = (struct spawn){
 	    .start = {.run = spawn_run, .release = spawn_free},
 	    .argv = copy_strings(config->argv),
 	    .env = copy_strings(config->env),
-	    .program = strdup(config->program != NULL ? config->program : config->argv[0]),
-	    .search_path = strdup(search_path != NULL ? search_path : DEFAULT_SEARCH_PATH),
-	    .dir = config->dir == NULL ? NULL : strdup(config->dir),
+	    .program = xstrdup(config->program != NULL ? config->program : config->argv[0]),
+	    .search_path = xstrdup(search_path != NULL ? search_path : DEFAULT_SEARCH_PATH),
+	    .dir = config->dir == NULL ? NULL : xstrdup(config->dir),
 	    .fds = {fds[0], fds[1], fds[2], [SUBPROCESS_EXTRA_FD] = config->extra_fd},
 	    .n_fds = STDIO_FDS + (config->extra_fd != 0),
 	    .untrusted = config->untrusted,
@@ -275,11 +272,7 @@ static struct spawn *spawn_new(const struct subprocess_config *config, const int
 	 * thread. A child gets a new session only if that is the only way to keep it off the
 	 * terminal. */
 	spawn->needs_session = !detach_from_terminal();
-	if (spawn->argv != NULL && spawn->env != NULL && spawn->program != NULL &&
-	    spawn->search_path != NULL && (spawn->dir != NULL || config->dir == NULL))
-		return spawn;
-	spawn_free(&spawn->start);
-	return NULL;
+	return spawn;
 }
 
 int subprocess_spawn(const struct subprocess_config *config, const int child_fds[STDIO_FDS],
@@ -289,11 +282,6 @@ int subprocess_spawn(const struct subprocess_config *config, const int child_fds
 	char name[PATH_IO_NAME_MAX];
 	int error = 0;
 
-	if (spawn == NULL) {
-		(void)snprintf(errmsg, SUBPROCESS_ERRMSG_MAX, "cannot execute: %s",
-		               strerror(ENOMEM));
-		return ENOMEM;
-	}
 	(void)snprintf(name, sizeof name, "%.120s%s%.100s", spawn->program,
 	               config->dir == NULL ? "" : " or its working directory ",
 	               config->dir == NULL ? "" : config->dir);

@@ -9,6 +9,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
+
 struct subprocess_watchdog {
 	pid_t pid;
 	int pipe_fd; /* write end of the pipe; the kernel closes it when this process exits */
@@ -98,10 +100,10 @@ static void watchdog_main(int pipe_fd)
 
 enum status subprocess_watchdog_open(struct subprocess_watchdog **ret)
 {
-	struct subprocess_watchdog *g = calloc(1, sizeof *g);
+	struct subprocess_watchdog *g = xcalloc(1, sizeof *g);
 	int fds[2];
 
-	if (g == NULL || pipe2(fds, O_CLOEXEC | O_NONBLOCK) != 0) {
+	if (pipe2(fds, O_CLOEXEC | O_NONBLOCK) != 0) {
 		free(g);
 		return ST_NOMEM;
 	}

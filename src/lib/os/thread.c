@@ -1,10 +1,10 @@
 #include "lib/os/thread.h"
 
-#include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <time.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/clock.h"
 
 enum {
@@ -44,11 +44,11 @@ static void *run_with_signal_stack(void *arg)
 int thread_start(pthread_t *ret, void *(*run)(void *arg), void *arg)
 {
 	const int accepted[] = {THREAD_FATAL_SIGNALS, THREAD_STACK_SIGNAL};
-	struct thread_entry *entry = malloc(sizeof *entry);
+	struct thread_entry *entry = xmalloc(sizeof *entry);
 	pthread_attr_t attributes;
 	sigset_t blocked;
 	sigset_t saved;
-	int error = entry == NULL ? ENOMEM : pthread_attr_init(&attributes);
+	int error = pthread_attr_init(&attributes);
 
 	if (error != 0) {
 		free(entry);

@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
+
 struct timer_queue {
 	uv_timer_t timer;
 	uint64_t delay_ms;
@@ -41,18 +43,15 @@ static void on_timer(uv_timer_t *timer)
 	arm_timer(timers);
 }
 
-enum status timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms, struct timer_queue **ret)
+struct timer_queue *timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms)
 {
-	struct timer_queue *timers = malloc(sizeof *timers);
+	struct timer_queue *timers = xmalloc(sizeof *timers);
 
-	if (timers == NULL)
-		return ST_NOMEM;
 	timers->delay_ms = delay_ms;
 	queue_init(&timers->entries);
 	(void)uv_timer_init(loop, &timers->timer);
 	timers->timer.data = timers;
-	*ret = timers;
-	return ST_OK;
+	return timers;
 }
 
 void timer_queue_add(struct timer_queue *timers, struct timer_queue_entry *entry)

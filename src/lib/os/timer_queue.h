@@ -19,10 +19,8 @@ struct timer_queue_entry {
 	uint64_t deadline_ms;
 };
 
-/* Create a timer queue whose entries expire on loop, delay_ms after they are added. Returns ST_OK
- * or ST_NOMEM. */
-CHECKED enum status timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms,
-                                     struct timer_queue **ret);
+/* Create a timer queue whose entries expire on loop, delay_ms after they are added. */
+struct timer_queue *timer_queue_open(struct uv_loop_s *loop, uint64_t delay_ms);
 /* Schedule entry->on_expire to run once after the queue's delay. If the entry is already queued,
  * its delay restarts. */
 void timer_queue_add(struct timer_queue *timers, struct timer_queue_entry *entry);

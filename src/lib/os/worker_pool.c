@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/thread.h"
 
 struct worker {
@@ -65,10 +66,8 @@ static void on_work_finished(uv_async_t *handle)
 /* Return a new thread that is waiting for work, or NULL on failure. */
 static struct worker *worker_new(struct worker_pool *pool)
 {
-	struct worker *w = calloc(1, sizeof *w);
+	struct worker *w = xcalloc(1, sizeof *w);
 
-	if (w == NULL)
-		return NULL;
 	w->pool = pool;
 	w->wakeup.data = w;
 	queue_init(&w->link);

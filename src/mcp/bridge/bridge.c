@@ -1,10 +1,10 @@
 #include "mcp/bridge/bridge.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/queue.h"
 #include "mcp/bridge/failover.h"
@@ -183,13 +183,11 @@ static void notify_missed_changes(struct bridge *b, const struct request *listen
 
 /* --- Requests -------------------------------------------------------------------------------- */
 
-/* Aborts the process if out of memory, since the bridge cannot continue. */
 static struct request *request_new(struct bridge *b, const struct mcp_outgoing *message)
 {
 	const struct rpc_message *rpc = &message->rpc;
-	struct request *r = calloc(1, sizeof *r);
+	struct request *r = xcalloc(1, sizeof *r);
 
-	assert(r != NULL);
 	r->handle = ++b->last_handle;
 	r->id = json_incref(rpc->id);
 	r->sessionless = json_object_get(json_object_get(rpc->params, "_meta"),
@@ -271,7 +269,7 @@ static void send_stored(struct bridge *b, struct bytes_view text, struct request
 	const char *violation;
 
 	if (rpc_decode(root, &message.rpc, &violation) != ST_OK)
-		abort(); /* it was valid before, so memory has run out */
+		abort_for_lack_of_memory(); /* it was valid before */
 	if (message.rpc.kind == RPC_REQUEST) {
 		struct request *r = held != NULL ? held : request_new(b, &message);
 
@@ -396,11 +394,9 @@ static void handle_initialize_result(struct bridge *b, const struct request *r,
 
 enum status bridge_new(const struct bridge_config *config, int64_t now_ms, struct bridge **ret)
 {
-	struct bridge *b = calloc(1, sizeof *b);
+	struct bridge *b = xcalloc(1, sizeof *b);
 	enum status st;
 
-	if (b == NULL)
-		return ST_NOMEM;
 	b->now_ms = now_ms;
 	b->tools = json_object();
 	b->session.settings = json_object();

@@ -45,9 +45,9 @@ struct bridge_config {
 	uint64_t seed; /* random; makes idempotency keys unique to this process */
 };
 
-/* Create a stdio-to-HTTP bridge from a copy of config. Returns ST_NOMEM, or ST_INVALID if the
- * number of URLs is out of range or a URL or the token is not valid in an HTTP request. Free *ret
- * with bridge_free(). */
+/* Create a stdio-to-HTTP bridge from a copy of config. Returns ST_INVALID if the number of URLs is
+ * out of range or a URL or the token is not valid in an HTTP request. Free *ret with
+ * bridge_free(). */
 CHECKED enum status bridge_new(const struct bridge_config *config, int64_t now_ms,
                                struct bridge **ret);
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/prng.h"
 #include "lib/base/queue.h"
 #include "lib/base/text.h"
@@ -60,12 +61,10 @@ struct failover {
 
 /* --- Attempts -------------------------------------------------------------------------------- */
 
-/* Aborts the process if out of memory, since the bridge cannot continue. */
 static void attempt_new(struct queue *list, struct node *n, uint64_t http_id, size_t body_bytes)
 {
-	struct attempt *a = malloc(sizeof *a);
+	struct attempt *a = xmalloc(sizeof *a);
 
-	assert(a != NULL);
 	*a = (struct attempt){.node = n, .http_id = http_id, .body_bytes = body_bytes};
 	queue_push(list, &a->link);
 }
@@ -132,12 +131,10 @@ bool failover_set_token(struct failover *f, const char *token)
 enum status failover_new(const struct bridge_config *config, int64_t now_ms, struct buf *warnings,
                          struct failover **ret)
 {
-	struct failover *f = calloc(1, sizeof *f);
+	struct failover *f = xcalloc(1, sizeof *f);
 	struct prng random = {.state = config->seed};
 	enum status st = ST_INVALID;
 
-	if (f == NULL)
-		return ST_NOMEM;
 	f->warnings = warnings;
 	queue_init(&f->aborted);
 	buf_init(&f->headers, SIZE_MAX);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 #include "lib/base/json_text.h"
 #include "lib/base/queue.h"
@@ -44,12 +45,8 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 struct mcp_client_event *client_emit_event(struct mcp_client *c, enum mcp_client_event_type type,
                                            json_t *value)
 {
-	struct queued_event *e = calloc(1, sizeof *e);
+	struct queued_event *e = xcalloc(1, sizeof *e);
 
-	if (e == NULL) {
-		json_decref(value);
-		return &c->dummy_event;
-	}
 	e->event.type = type;
 	e->event.origin = c->origin;
 	e->event.value = value;
@@ -95,17 +92,17 @@ static void queued_message_free(struct queued_message *m)
 }
 
 /* Queue the message in `text`, whose memory this takes over. `message` supplies the other fields
- * and is copied. If allocation fails, the message is dropped and the request times out. */
+ * and is copied. If the buffer has failed, the message is dropped and the request times out. */
 static void client_send(struct mcp_client *c, const struct mcp_outgoing *message, struct buf *text)
 {
-	struct queued_message *m = calloc(1, sizeof *m);
+	struct queued_message *m;
 
 	buf_u8(text, '\n');
-	if (m == NULL || buf_status(text) != ST_OK) {
+	if (buf_status(text) != ST_OK) {
 		buf_close(text);
-		free(m);
 		return;
 	}
+	m = xcalloc(1, sizeof *m);
 	m->message = *message;
 	m->text = *text;
 	m->message.text = buf_view(&m->text);
@@ -116,7 +113,7 @@ static void client_send(struct mcp_client *c, const struct mcp_outgoing *message
 		m->message.rpc.method = m->method;
 	}
 	if (message->headers != NULL)
-		m->message.headers = m->headers = strdup(message->headers);
+		m->message.headers = m->headers = xstrdup(message->headers);
 	queue_push(&c->outgoing, &m->link);
 }
 
@@ -225,18 +222,14 @@ bool client_request_is_unsent(const struct mcp_client *c, const struct request *
 uint64_t client_start_call(struct mcp_client *c, enum request_kind kind,
                            const struct mcp_client_call *call)
 {
-	struct request *r = calloc(1, sizeof *r);
+	struct request *r = xcalloc(1, sizeof *r);
 
-	if (r == NULL) {
-		json_decref(call->params);
-		return 0;
-	}
 	r->id = r->handle = ++c->last_id;
 	r->kind = kind;
 	r->deadline_ms = call->deadline_ms;
-	r->method = strdup(call->method);
+	r->method = xstrdup(call->method);
 	r->params = call->params;
-	r->headers = call->headers == NULL ? NULL : strdup(call->headers);
+	r->headers = call->headers == NULL ? NULL : xstrdup(call->headers);
 	r->read_only = call->read_only;
 	r->is_extension = call->is_extension;
 	r->session_based = call->session_based;
@@ -247,10 +240,6 @@ uint64_t client_start_call(struct mcp_client *c, enum request_kind kind,
 	if (call->capabilities != NULL)
 		r->capabilities = mcp_client_capabilities(&c->config, call->capabilities);
 	queue_push(&c->requests, &r->link);
-	if (r->method == NULL || (call->headers != NULL && r->headers == NULL)) {
-		client_free_request(c, r);
-		return 0;
-	}
 	if (!client_request_is_unsent(c, r))
 		send_first_attempt(c, r);
 	return r->handle;
@@ -365,13 +354,12 @@ void mcp_client_set_subscription(struct mcp_client *c, const char *uri, bool sub
 		(void)json_object_del(c->subscriptions, uri);
 	if (!client_sessionless_applies(c, MCP_GENERATION_ANY)) {
 		/* Ignore the response: a server without subscriptions simply sends no updates. */
-		const uint64_t handle = mcp_client_request(
+		(void)mcp_client_request(
 		    c, subscribe ? "resources/subscribe" : "resources/unsubscribe",
 		    json_pack("{s:s}", "uri", uri), deadline_ms);
-
-		if (handle != 0 && subscribe) /* the new request is the last one */
+		if (subscribe) /* the new request is the last one */
 			CONTAINER_OF(c->requests.prev, struct request, link)->subscription_uri =
-			    strdup(uri);
+			    xstrdup(uri);
 		return;
 	}
 	/* One stream carries all subscriptions, so reopen it with the new set. */
@@ -720,13 +708,9 @@ struct client_input_request *client_claim_input_slot(struct mcp_client *c, struc
 	while (i < c->input_slots && c->input_requests[i].handle != 0)
 		i++;
 	if (i == c->input_slots) {
-		struct client_input_request *grown =
-		    reallocarray(c->input_requests, i + 1, sizeof *grown);
-
-		if (grown == NULL)
-			return NULL;
-		c->input_requests = grown;
 		c->input_slots++;
+		c->input_requests =
+		    xreallocarray(c->input_requests, c->input_slots, sizeof *c->input_requests);
 	}
 	c->input_requests[i] = (struct client_input_request){.handle = ++c->last_id, .request = r};
 	return &c->input_requests[i];
@@ -943,9 +927,9 @@ static void send_ping(struct mcp_client *c, int64_t now_ms)
 {
 	if (c->ping_pending || c->stateless_http)
 		return;
-	c->ping_pending =
-	    client_start_request(c, REQUEST_PING, c->sessionless ? "server/discover" : "ping",
-	                         json_object(), now_ms + MCP_CLIENT_PING_TIMEOUT_MS) != 0;
+	(void)client_start_request(c, REQUEST_PING, c->sessionless ? "server/discover" : "ping",
+	                           json_object(), now_ms + MCP_CLIENT_PING_TIMEOUT_MS);
+	c->ping_pending = true;
 }
 
 uint64_t mcp_client_ping(struct mcp_client *c, int64_t now_ms)
@@ -1040,27 +1024,25 @@ json_t *mcp_client_capabilities(const struct mcp_client_config *config, const js
 	return capabilities;
 }
 
-static uint64_t start_handshake(struct mcp_client *c, int64_t deadline_ms)
+static void start_handshake(struct mcp_client *c, int64_t deadline_ms)
 {
 	if (c->sessionless)
-		return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
-		                            deadline_ms);
-	return client_start_request(c, REQUEST_HANDSHAKE, "initialize",
-	                            json_pack("{s:s, s:o, s:{s:s, s:s}}", "protocolVersion",
-	                                      mcp_version_name(MCP_2025_11_25), "capabilities",
-	                                      mcp_client_capabilities(&c->config, NULL),
-	                                      "clientInfo", "name", "erlmcp", "version",
-	                                      ERLMCP_VERSION),
-	                            deadline_ms);
+		(void)client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
+		                           deadline_ms);
+	else
+		(void)client_start_request(
+		    c, REQUEST_HANDSHAKE, "initialize",
+		    json_pack("{s:s, s:o, s:{s:s, s:s}}", "protocolVersion",
+		              mcp_version_name(MCP_2025_11_25), "capabilities",
+		              mcp_client_capabilities(&c->config, NULL), "clientInfo", "name",
+		              "erlmcp", "version", ERLMCP_VERSION),
+		    deadline_ms);
 }
 
-enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_ms,
-                           struct mcp_client **ret)
+struct mcp_client *mcp_client_new(const struct mcp_client_config *config, int64_t now_ms)
 {
-	struct mcp_client *c = calloc(1, sizeof *c);
+	struct mcp_client *c = xcalloc(1, sizeof *c);
 
-	if (c == NULL)
-		return ST_NOMEM;
 	c->config = *config;
 	queue_init(&c->requests);
 	queue_init(&c->events);
@@ -1069,21 +1051,19 @@ enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_m
 	json_incref(config->capabilities);
 	c->last_id = config->resume_after_id;
 	c->sessionless = config->skips_initialize;
-	if (config->resume_after_id == 0 && start_handshake(c, now_ms + config->timeout_ms) == 0) {
-		mcp_client_free(c);
-		return ST_NOMEM;
-	}
-	*ret = c;
-	return ST_OK;
+	if (config->resume_after_id == 0)
+		start_handshake(c, now_ms + config->timeout_ms);
+	return c;
 }
 
 void mcp_client_resume(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
 {
 	c->initialize_result = json_incref(initialize_result);
-	if (initialize_result == NULL ||
-	    client_start_request(c, REQUEST_HANDSHAKE, "ping", json_object(),
-	                         now_ms + c->config.timeout_ms) == 0)
+	if (initialize_result == NULL)
 		client_fail(c, "", status_text(ST_NOMEM));
+	else
+		(void)client_start_request(c, REQUEST_HANDSHAKE, "ping", json_object(),
+		                           now_ms + c->config.timeout_ms);
 }
 
 uint64_t mcp_client_last_id(const struct mcp_client *c)
@@ -1135,10 +1115,7 @@ static void request_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *
 	    .generation = list->sessionless ? MCP_GENERATION_SESSIONLESS : MCP_GENERATION_SESSION};
 	const uint64_t handle = client_start_call(c, REQUEST_LIST, &call);
 
-	if (handle == 0)
-		client_fail(c, "", status_text(ST_NOMEM));
-	else
-		client_find_request(c, handle)->list = list;
+	client_find_request(c, handle)->list = list;
 }
 
 static void client_fetch_lists(struct mcp_client *c, int64_t now_ms)

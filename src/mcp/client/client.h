@@ -117,9 +117,8 @@ struct mcp_client_config {
 json_t *mcp_client_capabilities(const struct mcp_client_config *config, const json_t *declared);
 
 /* Create an MCP client and queue its initialize request, which mcp_client_next_event() returns for
- * sending. config is copied. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status mcp_client_new(const struct mcp_client_config *config, int64_t now_ms,
-                                   struct mcp_client **ret);
+ * sending. config is copied. */
+struct mcp_client *mcp_client_new(const struct mcp_client_config *config, int64_t now_ms);
 
 /* Check with a ping, instead of a handshake, that the session of a client with resume_after_id
  * still exists. Any response makes the client ready, with the borrowed initialize_result as the
@@ -178,8 +177,7 @@ struct mcp_client_call {
 	bool accepts_task;    /* MCP 2026-07-28: declare the tasks extension */
 };
 
-/* Queue a request to the server and return its handle, or 0 if out of memory. Steals the reference
- * to call->params.
+/* Queue a request to the server and return its handle. Steals the reference to call->params.
  *
  * Exactly one CLIENT_EV_RESULT, CLIENT_EV_ERROR or CLIENT_EV_REQUEST_LOST event follows by
  * deadline_ms, unless the request is canceled or the client fails. Each progress notification moves
@@ -214,7 +212,7 @@ json_t *mcp_client_input_round(const struct mcp_client *c, uint64_t input_reques
 /* Return true if the server is still waiting for a response to the given input request
  * (elicitation, sampling or roots). */
 bool mcp_client_input_pending(const struct mcp_client *c, uint64_t input_request);
-/* Send a ping whose outcome has no consequences, and return its handle, or 0 if out of memory. */
+/* Send a ping whose outcome has no consequences, and return its handle. */
 uint64_t mcp_client_ping(struct mcp_client *c, int64_t now_ms);
 /* Return whether the request with this handle has neither been answered nor timed out. */
 bool mcp_client_request_pending(struct mcp_client *c, uint64_t request);

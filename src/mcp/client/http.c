@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 #include "lib/base/json.h"
 #include "lib/base/json_text.h"
@@ -478,10 +479,8 @@ bool mcp_http_delete_session(struct mcp_http *h, struct mcp_http_action *ret)
 enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
                          struct mcp_http **ret)
 {
-	struct mcp_http *h = calloc(1, sizeof *h);
+	struct mcp_http *h = xcalloc(1, sizeof *h);
 
-	if (h == NULL)
-		return ST_NOMEM;
 	if (url_origin_length(config->url) == 0) {
 		free(h);
 		return ST_INVALID;

@@ -131,8 +131,8 @@ struct mcp_http_action {
 };
 
 /* Create an HTTP transport from a copy of `config`. Release it with mcp_http_free(). Returns ST_OK,
- * ST_INVALID if the URL is not a valid http or https URL, or ST_NOMEM. The strings of the session
- * must satisfy mcp_header_value_is_safe(). */
+ * or ST_INVALID if the URL is not a valid http or https URL. The strings of the session must
+ * satisfy mcp_header_value_is_safe(). */
 CHECKED enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
                                  struct mcp_http **ret);
 /* Free an MCP client's HTTP transport without sending anything to the server. Accepts NULL. */

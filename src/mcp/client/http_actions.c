@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 
 struct queued_action {
@@ -12,10 +13,8 @@ struct queued_action {
 
 void http_actions_push(struct http_actions *actions, const struct mcp_http_action *action)
 {
-	struct queued_action *queued = calloc(1, sizeof *queued);
+	struct queued_action *queued = xcalloc(1, sizeof *queued);
 
-	if (queued == NULL)
-		return;
 	queued->action = *action;
 	buf_init(&queued->text, SIZE_MAX);
 	buf_bytes(&queued->text, action->message.text.at, action->message.text.len);

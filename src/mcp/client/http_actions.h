@@ -13,8 +13,7 @@ struct http_actions {
 	struct queued_action *current; /* last returned by http_actions_pop(), or NULL */
 };
 
-/* Append a copy of `action`. If allocation fails, the action is dropped and the MCP client's own
- * timeout applies. */
+/* Append a copy of `action`. */
 void http_actions_push(struct http_actions *actions, const struct mcp_http_action *action);
 
 /* Append MCP_HTTP_ABORT_REQUEST for an HTTP request, unless http_id is 0. */

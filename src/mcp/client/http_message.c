@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/client/http_errors.h"
 #include "mcp/client/memory.h"
@@ -25,10 +26,8 @@ enum {
 struct http_message *http_message_create(int64_t now_ms, const void *text, size_t len,
                                          size_t response_max)
 {
-	struct http_message *m = calloc(1, sizeof *m);
+	struct http_message *m = xcalloc(1, sizeof *m);
 
-	if (m == NULL)
-		return NULL;
 	m->created_ms = m->due_ms = m->served_ms = now_ms;
 	buf_init(&m->text, SIZE_MAX);
 	buf_init(&m->headers, SIZE_MAX);

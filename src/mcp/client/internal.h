@@ -101,10 +101,9 @@ struct mcp_client {
 	bool ping_pending;             /* a ping was sent and nothing has been received since */
 	json_t *subscriptions;         /* object keyed by subscribed resource URI; owned */
 	struct queue events;           /* events not yet returned to the caller */
-	struct queued_event *current_event;  /* event last returned to the caller; owned */
-	struct mcp_client_event dummy_event; /* dummy event used when allocation fails */
-	struct queue outgoing;               /* messages not yet returned to the caller */
-	struct queued_message *sending;      /* message last returned to the caller; owned */
+	struct queued_event *current_event; /* event last returned to the caller; owned */
+	struct queue outgoing;              /* messages not yet returned to the caller */
+	struct queued_message *sending;     /* message last returned to the caller; owned */
 
 	/* Some servers answer notifications, necessarily without an ID. This many such responses
 	 * can still arrive, until a request with an ID above last_id_before_notification is
@@ -126,8 +125,7 @@ struct mcp_client {
 	bool listen_unsupported; /* the server rejected subscriptions/listen */
 };
 
-/* Queue an event and return it for the caller to fill in. Takes ownership of `value`. Never returns
- * NULL: if allocation fails, the event is dropped and a dummy is returned. */
+/* Queue an event and return it for the caller to fill in. Takes ownership of `value`. */
 struct mcp_client_event *client_emit_event(struct mcp_client *c, enum mcp_client_event_type type,
                                            json_t *value);
 
@@ -145,8 +143,8 @@ bool client_has_pending_call(const struct mcp_client *c);
 /* Fail the request with this JSON-RPC ID, if it is pending, because its response is unusable. */
 void client_reject_response(struct mcp_client *c, int64_t now_ms, uint64_t id, const char *reason);
 /* Return a slot with a new handle for an input request in the result of `r` or, if that is NULL,
- * for a JSON-RPC request of the server. Returns NULL if too many are pending, or if out of memory.
- * Invalidates pointers to other slots. */
+ * for a JSON-RPC request of the server. Returns NULL if too many are pending. Invalidates pointers
+ * to other slots. */
 struct client_input_request *client_claim_input_slot(struct mcp_client *c, struct request *r);
 /* Respond with an error to the server's request `id`, which is borrowed. */
 void client_send_error(struct mcp_client *c, const json_t *id, int code, const char *message);
@@ -156,7 +154,7 @@ void client_send_error(struct mcp_client *c, const json_t *id, int code, const c
 uint64_t client_read_own_id(const json_t *id);
 
 /* Send a request, or queue it until the handshake completes. Takes ownership of `params`. Returns
- * the request's handle, or 0 if allocation fails. */
+ * the request's handle. */
 uint64_t client_start_request(struct mcp_client *c, enum request_kind kind, const char *method,
                               json_t *params, int64_t deadline_ms);
 /* Like client_start_request(), with all the fields of `call`. */

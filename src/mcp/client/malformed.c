@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/client/internal.h"
 #include "mcp/jsonrpc.h"
@@ -26,7 +27,7 @@ static void reject_response_later(struct request *r, int64_t now_ms, const char 
 {
 	if (r == NULL || r->rejection != NULL)
 		return;
-	r->rejection = strdup(reason);
+	r->rejection = xstrdup(reason);
 	r->reject_at_ms = now_ms + MCP_CLIENT_REJECTION_DELAY_MS;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
 #include "mcp/client/internal.h"
@@ -26,8 +27,9 @@ bool client_sessionless_try_discover(struct mcp_client *c, int64_t now_ms, const
 	if (c->sessionless || !suggests_sessionless)
 		return false;
 	c->sessionless = true;
-	return client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
-	                            now_ms + c->config.timeout_ms) != 0;
+	(void)client_start_request(c, REQUEST_HANDSHAKE, "server/discover", json_object(),
+	                           now_ms + c->config.timeout_ms);
+	return true;
 }
 
 bool client_sessionless_is_supported(const json_t *result)
@@ -87,10 +89,10 @@ bool client_sessionless_probe(struct mcp_client *c, int64_t now_ms, json_t *init
 	}
 	c->probe_handle = client_start_request(c, REQUEST_PROBE, "server/discover", json_object(),
 	                                       now_ms + timeout_ms);
-	if (c->probe_handle != 0 && c->probe == MCP_PROBE_STDIO)
+	if (c->probe == MCP_PROBE_STDIO)
 		(void)client_start_request(c, REQUEST_PROBE_PING, "ping", json_object(),
 		                           now_ms + timeout_ms);
-	return c->probe_handle != 0;
+	return true;
 }
 
 void client_sessionless_note_response(struct mcp_client *c, int64_t now_ms, uint64_t id)
@@ -184,7 +186,7 @@ static bool add_input_request(struct mcp_client *c, struct request *r, const cha
 
 	if (q == NULL)
 		return false;
-	q->name = strdup(name);
+	q->name = xstrdup(name);
 	r->pending_inputs++;
 	if (json_object_get(input, "params") == NULL)
 		(void)json_object_set_new(input, "params", json_object());

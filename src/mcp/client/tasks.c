@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/client/internal.h"
 #include "mcp/footprint.h"
@@ -93,15 +94,13 @@ static uint64_t send_task_request(struct mcp_client *c, const struct request *r,
 static void request_result(struct mcp_client *c, struct request *r)
 {
 	json_auto_t *params = json_pack("{s:O}", "taskId", r->task.id);
-	char *method = strdup("tasks/result");
+	char *method = xstrdup("tasks/result");
 
-	if (method != NULL) {
-		free(r->method);
-		r->method = method;
-		r->id = ++c->last_id;
-		r->read_only = true;
-		client_write_request(c, r, params);
-	}
+	free(r->method);
+	r->method = method;
+	r->id = ++c->last_id;
+	r->read_only = true;
+	client_write_request(c, r, params);
 }
 
 void client_task_provide_input(struct request *r, const char *key, json_t *response)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "node/api/host.h"
 
@@ -75,13 +76,9 @@ static void record_call_metrics(const struct api_call *call, enum metric_outcome
 void api_call(struct api_host *host, const struct api_entry *entry, const struct term *const args[],
               const struct api_caller *caller, api_done_cb done, void *arg)
 {
-	struct api_call *call = calloc(1, sizeof *call);
+	struct api_call *call = xcalloc(1, sizeof *call);
 
 	assert(entry->arity <= API_ARGS_MAX);
-	if (call == NULL) {
-		done(arg, false, NULL);
-		return;
-	}
 	call->entry = entry;
 	call->host = host;
 	if (caller != NULL)

@@ -19,6 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/atomic_file.h"
 #include "lib/os/path_io.h"
 #include "node/api/api.h"
@@ -315,11 +316,7 @@ static struct backup *backup_new(struct api_host *host, struct api_call *call, c
 		                    term_string(&call->arena, "a backup is already in progress")));
 		return NULL;
 	}
-	b = calloc(1, sizeof *b);
-	if (b == NULL) {
-		api_raise(call, NULL);
-		return NULL;
-	}
+	b = xcalloc(1, sizeof *b);
 	b->host = host;
 	b->call = call;
 	b->fd = -1;

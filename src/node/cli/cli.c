@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "config/options.h"
+#include "lib/base/alloc.h"
 #include "lib/base/spelling.h"
 #include "lib/os/lockfile.h"
 #include "node/cli/fork_task.h"
@@ -472,9 +473,7 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 		cli_print_command_help(c->help, c->command, n_own, argv);
 		return CLI_OK;
 	}
-	args = calloc((size_t)argc * 2 + 1, sizeof *args);
-	if (args == NULL)
-		return CLI_FAILED;
+	args = xcalloc((size_t)argc * 2 + 1, sizeof *args);
 	kept = extract_options(c, cmd, split_flag_values(c, argc, argv, args), args, &n);
 	args[kept] = NULL;
 	if (cli_command_second_word(cmd) != NULL) {

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/frontend/probes.h"
+#include "lib/base/alloc.h"
 #include "node/api/registry.h"
 #include "telemetry/metrics/metrics_table.h"
 
@@ -57,19 +58,16 @@ void features_validate(json_t *list, const struct node_config *config)
 	}
 }
 
-enum status features_open(struct feature_host *host)
+void features_open(struct feature_host *host)
 {
 	assert(n_open == 0);
 	for (; n_open < n_features; n_open++) {
 		const struct feature *feature = features[n_open];
-		void *state = feature->state_size == 0 ? NULL : calloc(1, feature->state_size);
+		void *state = feature->state_size == 0 ? NULL : xcalloc(1, feature->state_size);
 
-		if (state == NULL && feature->state_size > 0)
-			return ST_NOMEM;
 		contexts[n_open] = (struct feature_context){
 		    .host = host, .settings = settings_of(feature, host->config), .state = state};
 	}
-	return ST_OK;
 }
 
 enum status features_start(void)
@@ -132,12 +130,8 @@ void feature_forward_control(const struct feature_context *self, uint64_t id,
                              enum frontend_request_type type, const char *text,
                              feature_respond_fn respond)
 {
-	struct forwarded_control *forwarded = malloc(sizeof *forwarded);
+	struct forwarded_control *forwarded = xmalloc(sizeof *forwarded);
 
-	if (forwarded == NULL) {
-		respond(self->host->control, id, &(struct frontend_reply){.st = ST_NOMEM});
-		return;
-	}
 	*forwarded = (struct forwarded_control){.query.on_reply = on_forwarded_control_reply,
 	                                        .control = self->host->control,
 	                                        .id = id,

@@ -100,8 +100,8 @@ const struct feature *feature_at(size_t i);
 /* Run the validate hooks. */
 void features_validate(json_t *list, const struct node_config *config);
 
-/* Create the contexts. host must stay valid until features_close(). Returns ST_OK or ST_NOMEM. */
-CHECKED enum status features_open(struct feature_host *host);
+/* Create the contexts. host must stay valid until features_close(). */
+void features_open(struct feature_host *host);
 /* Run the start hooks until one fails, and return its status. */
 CHECKED enum status features_start(void);
 /* Store the services and routes of all features in config, followed by the probes' routes. */

@@ -43,8 +43,7 @@ struct rollout_verdict {
 };
 
 /* Return a new object whose keys are the names of the n upstreams that a node starts with, except
- * those in the comma-separated list `optional`, where "*" stands for all. Returns NULL if out of
- * memory. */
+ * those in the comma-separated list `optional`, where "*" stands for all. */
 json_t *rollout_select(const struct upstream_stats *upstreams, size_t n, const char *optional);
 
 /* Compare this node's upstreams with those of its peers. unverified is from rollout_select(). An

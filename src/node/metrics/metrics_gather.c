@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "node/health/health_inputs.h"
 #include "node/metrics/node_metrics.h"
 #include "node/node_internal.h"
@@ -35,8 +36,8 @@ static void gather_node(struct node *n, struct metrics_view *v)
 
 static void gather_links(struct node *n, struct metrics_view *v)
 {
-	struct net_link_status *links = calloc(NET_MEMBERS_MAX, sizeof *links);
-	size_t count = links == NULL ? 0 : net_list_links(n->net, links, NET_MEMBERS_MAX);
+	struct net_link_status *links = xcalloc(NET_MEMBERS_MAX, sizeof *links);
+	size_t count = net_list_links(n->net, links, NET_MEMBERS_MAX);
 
 	for (size_t i = 0; i < count; i++) {
 		struct metrics_peer *p = metrics_view_find_peer(v, links[i].node);
@@ -147,12 +148,8 @@ void node_metrics_render(struct node *n, enum exposition_format format, const ch
                          struct buf *b)
 {
 	const int64_t start_us = node_now_us(NULL);
-	struct metrics_view *v = malloc(sizeof *v);
+	struct metrics_view *v = xmalloc(sizeof *v);
 
-	if (v == NULL) {
-		b->st = ST_NOMEM;
-		return;
-	}
 	gather_all(n, v, start_us);
 	metrics_render(v, format, pattern, b);
 	free(v);

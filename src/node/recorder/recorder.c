@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/printable.h"
 #include "lib/os/async_writer.h"
 #include "node/recorder/recent_lines.h"
@@ -66,11 +67,9 @@ static void load_recent(struct recorder *r, const char *dir)
 
 enum status recorder_open(const char *dir, struct recorder **ret)
 {
-	struct recorder *r = calloc(1, sizeof *r);
+	struct recorder *r = xcalloc(1, sizeof *r);
 	enum status st;
 
-	if (r == NULL)
-		return ST_NOMEM;
 	if (snprintf(r->path, sizeof r->path, "%s/flight.log", dir) >= (int)sizeof r->path ||
 	    snprintf(r->old_path, sizeof r->old_path, "%s/flight.old.log", dir) >=
 	        (int)sizeof r->old_path) {

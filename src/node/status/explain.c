@@ -6,6 +6,7 @@
 #include <sys/statvfs.h>
 
 #include "config/settings.h"
+#include "lib/base/alloc.h"
 #include "lib/http/io/server.h"
 #include "lib/net/listener.h"
 #include "node/health/health_inputs.h"
@@ -26,9 +27,7 @@ struct explain_scratch {
 void node_save_transition(struct node *n, const struct core_event *ev)
 {
 	if (n->decision == NULL)
-		n->decision = calloc(1, sizeof *n->decision);
-	if (n->decision == NULL)
-		return; /* the transition still goes to the flight recorder */
+		n->decision = xcalloc(1, sizeof *n->decision);
 	n->decision->valid = true;
 	n->decision->from = ev->from;
 	n->decision->boot_us = node_now_us(NULL);
@@ -41,7 +40,7 @@ void node_save_transition(struct node *n, const struct core_event *ev)
 
 void node_explain_json(struct node *n, struct buf *b)
 {
-	struct explain_scratch *s = calloc(1, sizeof *s);
+	struct explain_scratch *s = xcalloc(1, sizeof *s);
 	json_auto_t *link_errors = link_watch_errors(n);
 	struct explain_context ctx = {
 	    .node = n->config->node_name,
@@ -60,10 +59,6 @@ void node_explain_json(struct node *n, struct buf *b)
 	struct consistency_stats totals;
 	struct statvfs disk;
 
-	if (s == NULL) {
-		b->st = ST_NOMEM;
-		return;
-	}
 	if (!n->data_watch.disk_stalled && statvfs(n->config->data_dir, &disk) == 0) {
 		ctx.disk_free_bytes = (int64_t)(disk.f_bavail * disk.f_frsize);
 		ctx.disk_total_bytes = (int64_t)(disk.f_blocks * disk.f_frsize);

@@ -12,7 +12,7 @@ struct core_event;
 struct node;
 
 /* Save the cluster state transition ev and the inputs that caused it, for `erlmcp-admin explain`.
- * Call immediately after the transition. Does nothing if out of memory. */
+ * Call immediately after the transition. */
 void node_save_transition(struct node *n, const struct core_event *ev);
 
 /* Append a JSON explanation of the node's current cluster state to b; see explain_json(). Sets the

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json.h"
 #include "lib/base/json_text.h"
 #include "node/feature/revisions/feature.h"
@@ -66,14 +67,12 @@ static json_t *encode_service(struct node *n, const struct cluster_status *clust
 	                 service_view_poll(n, cluster), "revision", revisions_describe_in_force());
 }
 
-/* Return the runbook section that applies to the node's current state, or "" if out of memory. */
+/* Return the runbook section that applies to the node's current state. */
 static const char *current_runbook_section(const struct node *n)
 {
-	struct cluster_explanation *e = malloc(sizeof *e);
+	struct cluster_explanation *e = xmalloc(sizeof *e);
 	const char *section = "";
 
-	if (e == NULL)
-		return section;
 	core_explain(n->core, e);
 	section = cause_text(e->cause)->section;
 	free(e);

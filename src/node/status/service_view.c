@@ -6,6 +6,7 @@
 
 #include "erlang/term/term.h"
 #include "gateway/audit/audit.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
 #include "node/node_internal.h"
@@ -223,9 +224,7 @@ json_t *service_view_poll(struct node *n, const struct cluster_status *cluster)
 	json_t *list;
 
 	if (n->service_view == NULL)
-		n->service_view = calloc(1, sizeof *n->service_view);
-	if (n->service_view == NULL)
-		return NULL;
+		n->service_view = xcalloc(1, sizeof *n->service_view);
 	list = json_array();
 	for (size_t i = 0; i < cluster->n_members; i++) {
 		const struct member_status *status = &cluster->members[i];

@@ -13,8 +13,7 @@ struct node;
 struct service_view;
 
 /* Query the reachable members of cluster whose data is due for a refresh, without waiting for them.
- * Returns a new reference to an array with the latest data of each member, or NULL if out of
- * memory:
+ * Returns a new reference to an array with the latest data of each member:
  *
  *   name       node name
  *   age_ms     age of the data, or null if the member has never responded

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "config/settings.h"
+#include "lib/base/alloc.h"
 #include "node/feature/revisions/feature.h"
 #include "node/health/health_inputs.h"
 #include "node/node_internal.h"
@@ -64,7 +65,7 @@ static void sample_alarms(const struct node *n, struct status_sample *s, struct 
 
 void node_status_json(struct node *n, struct buf *b)
 {
-	struct status_sample *s = calloc(1, sizeof *s);
+	struct status_sample *s = xcalloc(1, sizeof *s);
 	const struct store *store = core_store(n->core);
 	struct consistency_stats totals;
 	struct replica_progress sync;
@@ -102,10 +103,6 @@ void node_status_json(struct node *n, struct buf *b)
 	};
 
 	config_to_cluster_config(n->config, &settings);
-	if (s == NULL) {
-		b->st = ST_NOMEM;
-		return;
-	}
 	sample_alarms(n, s, &extra);
 	extra.limits = s->limits;
 	extra.n_limits = node_collect_limits(n, s->limits);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "lib/http/head.h"
@@ -179,7 +180,7 @@ static char *read_headers(const struct trace_environment *env, enum otlp_encodin
 			warn(env, "%s: ignoring a header whose name is invalid or starts with %s",
 			     v.name, "\"Content-\". Write name=value,name=value");
 	}
-	return buf_status(&b) == ST_OK ? strdup(buf_text(&b)) : NULL;
+	return buf_status(&b) == ST_OK ? xstrdup(buf_text(&b)) : NULL;
 }
 
 static json_t *read_resource(const struct trace_environment *env)
@@ -225,7 +226,6 @@ static char *read_url(const struct trace_environment *env)
 	struct url parsed;
 	const char *query;
 	size_t len;
-	char *full;
 
 	if (!url_parse(url, &parsed)) {
 		warn(env,
@@ -235,11 +235,11 @@ static char *read_url(const struct trace_environment *env)
 		return NULL;
 	}
 	if (strstr(v.name, "_TRACES_") != NULL)
-		return strdup(url);
+		return xstrdup(url);
 	len = parsed.written.origin_len + parsed.written.path.len;
 	query = url + len;
 	len -= url[len - 1] == '/';
-	return asprintf(&full, "%.*s/v1/traces%s", (int)len, url, query) < 0 ? NULL : full;
+	return xasprintf("%.*s/v1/traces%s", (int)len, url, query);
 }
 
 static enum otlp_encoding read_encoding(const struct trace_environment *env)
@@ -353,12 +353,11 @@ bool trace_config_load(const struct trace_environment *env, struct trace_config 
 	ret->encoding = read_encoding(env);
 	ret->headers = read_headers(env, ret->encoding);
 	ret->resource = read_resource(env);
-	ret->ca_file = ca_file.value == NULL ? NULL : strdup(ca_file.value);
+	ret->ca_file = ca_file.value == NULL ? NULL : xstrdup(ca_file.value);
 	read_sampler(env, ret);
 	read_batching(env, ret);
 	warn_unsupported(env);
-	if (ret->headers != NULL && ret->resource != NULL &&
-	    (ret->ca_file != NULL || ca_file.value == NULL))
+	if (ret->headers != NULL && ret->resource != NULL)
 		return true;
 	warn(env, "Out of memory. Tracing is off");
 	trace_config_close(ret);

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/prng.h"
 #include "lib/base/queue.h"
 #include "lib/http/io/client.h"
@@ -83,7 +84,7 @@ static void remove_batch(struct tracer *t, struct batch *batch, uint64_t lost)
 	free(batch);
 }
 
-/* Return the batch for the next span, or NULL if the queue is full or memory has run out. */
+/* Return the batch for the next span, or NULL if the queue is full. */
 static struct batch *open_batch(struct tracer *t)
 {
 	struct batch *batch = t->newest;
@@ -92,9 +93,7 @@ static struct batch *open_batch(struct tracer *t)
 		return NULL;
 	if (batch != NULL && !batch->sealed)
 		return batch;
-	batch = calloc(1, sizeof *batch);
-	if (batch == NULL)
-		return NULL;
+	batch = xcalloc(1, sizeof *batch);
 	buf_init(&batch->spans, SIZE_MAX);
 	batch->created_ms = now_ms(t);
 	queue_push(&t->batches, &batch->link);
@@ -216,7 +215,7 @@ static void on_complete(void *arg, uint64_t request_id, const char *failure, boo
 enum status tracer_open(struct uv_loop_s *loop, const struct trace_config *config,
                         const struct tracer_ops *ops, const uint64_t seed[2], struct tracer **ret)
 {
-	struct tracer *t = calloc(1, sizeof *t);
+	struct tracer *t = xcalloc(1, sizeof *t);
 	const struct http_client_config client = {.connect_timeout_ms = config->timeout_ms,
 	                                          .ca_file = config->ca_file};
 	const struct http_client_ops client_ops = {.on_headers = on_headers,
@@ -225,7 +224,7 @@ enum status tracer_open(struct uv_loop_s *loop, const struct trace_config *confi
 	                                           .on_batch_end = export_if_due,
 	                                           .batch_arg = t};
 
-	if (t == NULL || http_client_open(loop, &client, &client_ops, &t->client) != ST_OK) {
+	if (http_client_open(loop, &client, &client_ops, &t->client) != ST_OK) {
 		free(t);
 		return ST_NOMEM;
 	}

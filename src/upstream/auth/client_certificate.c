@@ -7,6 +7,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 #include "lib/os/regular_file.h"
 
@@ -44,18 +45,14 @@ static const char *find_problem(const char *pem)
 static const char *replace_pem(char **pem, const char *text)
 {
 	const char *problem;
-	char *copy;
 
 	if (*pem != NULL && strcmp(*pem, text) == 0)
 		return NULL;
 	problem = find_problem(text);
 	if (problem != NULL)
 		return problem;
-	copy = strdup(text);
-	if (copy == NULL)
-		return status_text(ST_NOMEM);
 	free(*pem);
-	*pem = copy;
+	*pem = xstrdup(text);
 	return NULL;
 }
 

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "auth/oauth_client/token_request.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/os/path_io.h"
@@ -293,10 +294,8 @@ struct credentials_config *credentials_config(struct credentials *credentials)
 
 struct credentials *credentials_new(void)
 {
-	struct credentials *credentials = calloc(1, sizeof *credentials);
+	struct credentials *credentials = xcalloc(1, sizeof *credentials);
 
-	if (credentials == NULL)
-		return NULL;
 	credentials->refcount = 1;
 	credentials->requested_ms = -CREDENTIALS_RETRY_MS;
 	credentials->certificate_polled_ms = -CREDENTIALS_POLL_MS;

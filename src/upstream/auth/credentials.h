@@ -46,7 +46,7 @@ struct oauth_health {
 	int64_t next_client_check_ms; /* until when the registered client is assumed to exist */
 };
 
-/* Create empty upstream credentials with a reference count of 1. Returns NULL if out of memory. */
+/* Create empty upstream credentials with a reference count of 1. */
 struct credentials *credentials_new(void);
 /* Take a reference to the credentials and return them. Release it with credentials_unref(). */
 struct credentials *credentials_ref(struct credentials *credentials);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/budget.h"
 #include "lib/base/json_text.h"
 #include "mcp/list_hash.h"
@@ -69,15 +70,13 @@ static bool init_qualifier(struct buf *prefix, const char *scheme, const char *n
 
 struct upstream_catalog *upstream_catalog_new(const char *name)
 {
-	struct upstream_catalog *catalog = calloc(1, sizeof *catalog);
+	struct upstream_catalog *catalog = xcalloc(1, sizeof *catalog);
 
-	if (catalog == NULL)
-		return NULL;
 	catalog->stamps = json_object();
+	catalog->entries = catalog_new();
+	catalog->sessionless_entries = catalog_new();
 	if (init_qualifier(&catalog->uri_prefix, CATALOG_URI_SCHEME, name, "/") &&
-	    init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END) &&
-	    catalog_new(&catalog->entries) == ST_OK &&
-	    catalog_new(&catalog->sessionless_entries) == ST_OK)
+	    init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END))
 		return catalog;
 	upstream_catalog_free(catalog);
 	return NULL;
@@ -621,9 +620,7 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
 
 	for (struct queue *pos = first; pos != head; pos = pos->next)
 		n += upstream_serves_endpoint(CONTAINER_OF(pos, struct upstream, link), endpoint);
-	view.sources = malloc((n + 1) * sizeof *view.sources);
-	if (view.sources == NULL)
-		return view;
+	view.sources = xmalloc((n + 1) * sizeof *view.sources);
 	if (merged)
 		view.sources[view.n++] = (struct catalog_source){
 		    .prefix = "", .catalog = own, .selection = is_tool_set ? json_null() : NULL};

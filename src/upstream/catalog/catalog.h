@@ -82,7 +82,7 @@ bool upstream_serves_sessionless_calls(const struct upstream *up);
 enum mcp_generation upstream_call_generation(const struct upstream *up,
                                              const struct catalog_entry *entry, bool has_session);
 /* Return what the gateway has changed in the upstream's lists, and what clients may reject, as a
- * new object in the form of list_notes_format(). Returns NULL if out of memory. */
+ * new object in the form of list_notes_format(). */
 json_t *upstream_describe_lists(const struct upstream *up);
 /* Return whether the lookup of the lists that other nodes know has finished. */
 bool upstream_lists_are_synced(const struct upstream *up);
@@ -109,9 +109,8 @@ const char *upstream_endpoint_prefix(const struct upstream *up, const char *endp
 
 /* Return the sources of an endpoint, without overrides. For /mcp, they are the node's own catalog
  * and then all upstreams. A tool set has the same form, with only its upstreams and with
- * selections. The view is empty if the endpoint does not exist or memory ran out. It is
- * valid until control returns to the event loop, and the caller frees its sources with free().
- * set may be NULL. */
+ * selections. The view is empty if the endpoint does not exist. It is valid until control returns
+ * to the event loop, and the caller frees its sources with free(). set may be NULL. */
 struct catalog_view upstream_set_view(const struct upstream_set *set, const struct catalog *own,
                                       const char *endpoint);
 

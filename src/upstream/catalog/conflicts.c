@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
@@ -35,7 +36,7 @@ struct conflict_count {
 
 struct catalog_conflicts *catalog_conflicts_new(void)
 {
-	return calloc(1, sizeof(struct catalog_conflicts));
+	return xcalloc(1, sizeof(struct catalog_conflicts));
 }
 
 void catalog_conflicts_free(struct catalog_conflicts *conflicts)
@@ -124,12 +125,8 @@ static void find_conflicts(struct catalog_view *view, enum catalog_kind kind,
 static void report_conflicts(struct upstream_set *set)
 {
 	struct catalog_view view = upstream_set_view(set, set->catalog, NULL);
-	struct conflict_count *counts = calloc(view.n + 1, sizeof *counts);
+	struct conflict_count *counts = xcalloc(view.n + 1, sizeof *counts);
 
-	if (counts == NULL) {
-		free(view.sources);
-		return;
-	}
 	set->conflicts->example[0] = '\0';
 	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
 		find_conflicts(&view, kind, counts, false);

@@ -11,7 +11,7 @@ struct buf;
 struct catalog_conflicts;
 struct upstream_set;
 
-/* Create the state for upstream_set.conflicts. Returns NULL if out of memory. */
+/* Create the state for upstream_set.conflicts. */
 struct catalog_conflicts *catalog_conflicts_new(void);
 /* Free the state. Accepts NULL. */
 void catalog_conflicts_free(struct catalog_conflicts *conflicts);

@@ -212,10 +212,11 @@ static struct cached_overrides *parse_overrides(struct upstream *up, json_t *sha
 	all = overrides_load(text);
 	cached->parsed = json_incref(sessionless ? json_object_get(all, "modern") : all);
 	json_decref(all);
-	if (cached->parsed == NULL || catalog_new(&cached->entries) != ST_OK) {
+	if (cached->parsed == NULL) {
 		override_cache_clear(&cached);
 		return NULL;
 	}
+	cached->entries = catalog_new();
 	cached->bytes = CACHE_ENTRY_OVERHEAD + text.len + footprint_of(cached->parsed);
 	if (up->config->needs_login)
 		expand_hints(up, cached->parsed, shared_tools);

@@ -12,7 +12,7 @@ struct upstream_set;
 /* Return the status of each tool set, before access rules, as {NAME: {"tools": COUNT, "resources":
  * COUNT, "prompts": COUNT, "conflicts": COUNT, "warnings": [TEXT, ...]}}. A set that is invalid has
  * only {"error": TEXT}. Logs the warnings that are not in previous, an earlier result or NULL.
- * Returns a new reference, or NULL if out of memory. */
+ * Returns a new reference. */
 json_t *tool_sets_inspect(const struct upstream_set *set, const json_t *previous);
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
@@ -188,7 +189,6 @@ static char *hashed_prefix(const char *name)
 	char stem[PREFIX_STEM_MAX + 2];
 	uint32_t hash = 2166136261U;
 	size_t n = 0;
-	char *ret;
 
 	for (const char *at = name; *at != '\0'; at++)
 		hash = (hash ^ (uint8_t)*at) * 16777619U;
@@ -202,10 +202,8 @@ static char *hashed_prefix(const char *name)
 	n -= n > 0 && stem[n - 1] == '-';
 	stem[n] = '\0';
 	/* Some models require a tool name to start with a letter. */
-	if (asprintf(&ret, "%s-%06x_", n == 0 ? "server" : stem,
-	             (unsigned)((hash >> 24 ^ hash) & 0xffffff)) < 0)
-		return NULL;
-	return ret;
+	return xasprintf("%s-%06x_", n == 0 ? "server" : stem,
+	                 (unsigned)((hash >> 24 ^ hash) & 0xffffff));
 }
 
 static enum status read_prefix(struct upstream_config *config, char *reason)
@@ -215,13 +213,11 @@ static enum status read_prefix(struct upstream_config *config, char *reason)
 	if (prefix != NULL && !json_is_string(prefix))
 		return upstream_config_error(reason, "prefix must be a string", "");
 	if (prefix != NULL)
-		config->prefix = strdup(json_string_value(prefix));
+		config->prefix = xstrdup(json_string_value(prefix));
 	else if (!name_is_usable_as_prefix(config))
 		config->prefix = hashed_prefix(config->name);
-	else if (asprintf(&config->prefix, "%s_", config->name) < 0)
-		config->prefix = NULL;
-	if (config->prefix == NULL)
-		return ST_NOMEM;
+	else
+		config->prefix = xasprintf("%s_", config->name);
 	upstream_sanitize_prefix(config->prefix);
 	return ST_OK;
 }
@@ -230,12 +226,11 @@ char *upstream_config_prefix(const struct upstream_file *file, const char *name)
 {
 	struct upstream_config config = {
 	    .file = file,
-	    .name = strdup(name),
+	    .name = xstrdup(name),
 	    .entry = json_object_get(upstream_config_entries(file->json), name)};
 	char reason[UPSTREAM_REASON_MAX];
 
-	if (config.name != NULL)
-		(void)read_prefix(&config, reason);
+	(void)read_prefix(&config, reason);
 	free(config.name);
 	return config.prefix;
 }
@@ -264,7 +259,7 @@ static enum status read_state(struct upstream_config *config, char *reason)
 
 /* An upstream that has asked for a login gets instances per user, unless its entry has a "state".
  */
-static enum status apply_login(struct upstream_config *config)
+static void apply_login(struct upstream_config *config)
 {
 	const bool has_state = json_object_get(config->entry, "state") != NULL;
 
@@ -278,11 +273,10 @@ static enum status apply_login(struct upstream_config *config)
 	    config->allows_login &&
 	    json_is_string(json_object_get(config->file->set->logins, config->name));
 	if (!config->needs_login)
-		return ST_OK;
+		return;
 	if (!has_state)
 		config->scope = UPSTREAM_SCOPE_USER;
 	config->user_templates = json_object();
-	return config->user_templates != NULL ? ST_OK : ST_NOMEM;
 }
 
 /* Servers such as server-filesystem replace their configured directories with the client's roots.
@@ -314,7 +308,7 @@ static enum status read_settings(struct upstream_config *config, char *reason)
 	if (st == ST_OK)
 		st = read_state(config, reason);
 	if (st == ST_OK)
-		st = apply_login(config);
+		apply_login(config);
 	if (st == ST_OK && !is_partial)
 		st = user_values_finish_config(config, reason);
 	if (st == ST_OK)
@@ -416,17 +410,15 @@ enum status upstream_config_parse(const struct upstream_file *file, const char *
                                   struct upstream_config **ret, char *reason)
 {
 	const uint64_t timeouts = path_io_history()->timeouts;
-	struct upstream_config *config = calloc(1, sizeof *config);
+	struct upstream_config *config = xcalloc(1, sizeof *config);
 	enum status st;
 
-	if (config == NULL)
-		return ST_NOMEM;
 	queue_init(&config->link);
 	config->file = file;
-	config->name = strdup(name);
+	config->name = xstrdup(name);
 	config->entry = json_deep_copy(entry);
 	config->input_defaults = variables_input_defaults(file->json, entry);
-	st = config->name == NULL || config->entry == NULL ? ST_NOMEM : read_entry(config, reason);
+	st = config->entry == NULL ? ST_NOMEM : read_entry(config, reason);
 	if (st == ST_OK)
 		st = collect_credentials(config);
 	/* A file that hangs must not pass for a missing one, which can select a default. */

@@ -17,7 +17,7 @@ struct upstream_file;
 	"the name is reserved, because clients look for an MCP server card at /mcp/server-card"
 
 /* Return the prefix on /mcp of the entry of file with this name, which the caller frees. Returns
- * NULL if it is invalid or memory runs out. */
+ * NULL if it is invalid. */
 char *upstream_config_prefix(const struct upstream_file *file, const char *name);
 
 /* Return whether the entry is switched off, in the notation of any client. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
@@ -20,21 +21,15 @@
 
 struct upstream_file *upstream_file_new(const struct upstream_set *set, const char *path)
 {
-	struct upstream_file *file = calloc(1, sizeof *file);
+	struct upstream_file *file = xcalloc(1, sizeof *file);
 
-	if (file == NULL)
-		return NULL;
 	file->set = set;
-	file->label = file->path = strdup(path);
+	file->label = file->path = xstrdup(path);
 	file->skipped = json_object();
 	file->tool_sets = json_object();
 	file->invalid_tool_sets = json_object();
 	queue_init(&file->configs);
-	if (file->path != NULL && file->skipped != NULL && file->tool_sets != NULL &&
-	    file->invalid_tool_sets != NULL)
-		return file;
-	upstream_file_free(file);
-	return NULL;
+	return file;
 }
 
 void upstream_file_free(struct upstream_file *file)
@@ -54,7 +49,7 @@ void upstream_file_free(struct upstream_file *file)
 	free(file);
 }
 
-bool upstream_file_assign(struct upstream_file *file, json_t *document)
+void upstream_file_assign(struct upstream_file *file, json_t *document)
 {
 	const uint64_t timeouts = path_io_history()->timeouts;
 	const struct upstream_file *current = file->set->file;
@@ -64,22 +59,23 @@ bool upstream_file_assign(struct upstream_file *file, json_t *document)
 	file->workspace = variables_find_workspace(file->path, &file->is_project);
 	if (path_io_history()->timeouts != timeouts && current != NULL &&
 	    current->workspace != NULL) {
-		file->workspace = strdup(current->workspace);
+		file->workspace = xstrdup(current->workspace);
 		file->is_project = current->is_project;
 	}
 	/* A missing directory affects only the entries that use it. */
 	if (file->workspace == NULL && strchr(file->path, '/') != NULL)
 		file->workspace =
-		    strndup(file->path, (size_t)(strrchr(file->path, '/') - file->path) + 1);
+		    xstrndup(file->path, (size_t)(strrchr(file->path, '/') - file->path) + 1);
 	else if (file->workspace == NULL)
-		file->workspace = strdup("./");
-	return file->workspace != NULL;
+		file->workspace = xstrdup("./");
 }
 
 enum status upstream_file_load(struct upstream_file *file, char reason[UPSTREAM_REASON_MAX])
 {
-	if (file->path[0] == '\0')
-		return upstream_file_assign(file, json_null()) ? ST_OK : ST_NOMEM;
+	if (file->path[0] == '\0') {
+		upstream_file_assign(file, json_null());
+		return ST_OK;
+	}
 	file->json = pins_load_servers_file(file->path, reason, UPSTREAM_REASON_MAX);
 	if (file->json == NULL)
 		return ST_INVALID;

@@ -28,7 +28,7 @@ struct upstream_file {
 	json_t *invalid_tool_sets;      /* {NAME: REASON} for those that are not served */
 };
 
-/* Create a file that is not loaded yet. path is copied. Returns NULL if out of memory. */
+/* Create a file that is not loaded yet. path is copied. */
 struct upstream_file *upstream_file_new(const struct upstream_set *set, const char *path);
 /* Free the file and the settings that are still in file->configs. Accepts NULL. */
 void upstream_file_free(struct upstream_file *file);
@@ -36,8 +36,8 @@ void upstream_file_free(struct upstream_file *file);
 /* Read the file into file->json. Returns ST_OK, or ST_INVALID with a message in reason. */
 CHECKED enum status upstream_file_load(struct upstream_file *file,
                                        char reason[UPSTREAM_REASON_MAX]);
-/* Instead, use a borrowed document (upstream/document.h). Returns false if out of memory. */
-CHECKED bool upstream_file_assign(struct upstream_file *file, json_t *document);
+/* Instead, use a borrowed document (upstream/document.h). */
+void upstream_file_assign(struct upstream_file *file, json_t *document);
 /* Sort the enabled entries of the loaded file into file->configs and file->skipped, and its
  * tool sets likewise. Returns ST_OK
  * or, with a message in reason, ST_NOMEM, or ST_INVALID for an error outside the entries. */

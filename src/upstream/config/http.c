@@ -6,6 +6,7 @@
 #include <strings.h>
 
 #include "auth/oauth_client/options.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "mcp/headers.h"
@@ -127,7 +128,7 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 	}
 	if (st != ST_OK)
 		return st;
-	*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
+	*ret = buf_text(&b) == NULL ? NULL : xstrdup(buf_text(&b));
 	return *ret == NULL ? ST_NOMEM : ST_OK;
 }
 
@@ -245,7 +246,7 @@ static enum status read_path(struct upstream_config *config, const char *key, ch
 	if (path == NULL)
 		return st;
 	absolute = upstream_absolute_path(config->file, path);
-	*ret = absolute == NULL ? NULL : strdup(json_string_value(absolute));
+	*ret = absolute == NULL ? NULL : xstrdup(json_string_value(absolute));
 	free(path);
 	return *ret == NULL ? ST_NOMEM : ST_OK;
 }
@@ -284,9 +285,7 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 	enum status st;
 
 	config->credentials = credentials_new();
-	st = config->credentials == NULL ? ST_NOMEM
-	                                 : variables_expand(config, upstream_config_url(entry),
-	                                                    "url", &config->url, reason);
+	st = variables_expand(config, upstream_config_url(entry), "url", &config->url, reason);
 	if (st != ST_OK)
 		return st;
 	if (url_origin_length(config->url) == 0)

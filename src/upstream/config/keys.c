@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/patterns.h"
 #include "lib/base/spelling.h"
@@ -441,12 +442,9 @@ static const char *deny_pattern(const struct entry_key *key, const json_t *item)
 
 static bool matches_with_prefix(const char *pattern, const char *prefix, const char *name)
 {
-	char *prefixed;
-	bool matches;
+	char *prefixed = xasprintf("%s%s", prefix, name);
+	const bool matches = fnmatch(pattern, prefixed, 0) == 0;
 
-	if (asprintf(&prefixed, "%s%s", prefix, name) < 0)
-		return true;
-	matches = fnmatch(pattern, prefixed, 0) == 0;
 	free(prefixed);
 	return matches;
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/headers.h"
 #include "mcp/server_url.h"
@@ -99,7 +100,7 @@ static enum status read_headers(struct upstream_config *config, json_t *headers,
 		if (st != ST_OK)
 			return st;
 	}
-	config->policy->headers = buf_text(&lines) == NULL ? NULL : strdup(buf_text(&lines));
+	config->policy->headers = buf_text(&lines) == NULL ? NULL : xstrdup(buf_text(&lines));
 	return config->policy->headers == NULL ? ST_NOMEM : ST_OK;
 }
 
@@ -114,9 +115,7 @@ enum status upstream_read_policy_config(struct upstream_config *config, char *re
 	st = check_members(policy, reason);
 	if (st != ST_OK)
 		return st;
-	config->policy = calloc(1, sizeof *config->policy);
-	if (config->policy == NULL)
-		return ST_NOMEM;
+	config->policy = xcalloc(1, sizeof *config->policy);
 	config->policy->checks_results = json_get_bool(policy, "results");
 	config->policy->timeout_ms =
 	    timeout == NULL ? TIMEOUT_DEFAULT_MS : (int64_t)(json_number_value(timeout) * 1000);

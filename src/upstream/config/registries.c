@@ -8,6 +8,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/url.h"
 #include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
@@ -117,7 +118,7 @@ static enum status add_variable(struct upstream_config *config, const char *text
 	buf_bytes(&variable, text, is_url ? name_len : strlen(text));
 	if (is_url)
 		append_public_urls(&variable, text + name_len);
-	config->env[n] = buf_text(&variable) == NULL ? NULL : strdup(buf_text(&variable));
+	config->env[n] = buf_text(&variable) == NULL ? NULL : xstrdup(buf_text(&variable));
 	return config->env[n] == NULL ? ST_NOMEM : ST_OK;
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/path_io.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
@@ -24,9 +25,8 @@ json_t *upstream_absolute_path(const struct upstream_file *file, const char *pat
 
 	if (path[0] == '/')
 		return json_string_nocheck(path);
-	if (asprintf(&text, "%s/%s", in_home ? getenv("HOME") : file->workspace,
-	             in_home ? path + 2 : path) < 0)
-		return NULL;
+	text = xasprintf("%s/%s", in_home ? getenv("HOME") : file->workspace,
+	                 in_home ? path + 2 : path);
 	value = json_string_nocheck(text);
 	free(text);
 	return value;
@@ -132,7 +132,7 @@ enum status upstream_read_sandbox_config(struct upstream_config *config, char *r
 		    options->problem);
 		return ST_INVALID;
 	}
-	return config->sandbox == NULL ? ST_NOMEM : st;
+	return st;
 }
 
 /* --- Secret files ----------------------------------------------------------------------------- */

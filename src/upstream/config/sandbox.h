@@ -19,8 +19,7 @@ CHECKED enum status upstream_read_sandbox_config(struct upstream_config *config,
 CHECKED enum status upstream_find_secret_files(const struct upstream_file *file, json_t *paths);
 /* Return the key of an entry that names the file with its TLS client key, if it has one. */
 const char *upstream_client_key_setting(const json_t *entry);
-/* Return path as a new JSON string, or NULL if out of memory. A relative one starts at the
- * workspace, as in "envFile". */
+/* Return path as a new JSON string. A relative one starts at the workspace, as in "envFile". */
 json_t *upstream_absolute_path(const struct upstream_file *file, const char *path);
 
 #endif

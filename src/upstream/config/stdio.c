@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
@@ -75,13 +76,8 @@ static enum status store_env(struct upstream_config *config, json_t *all, char *
 	if (json_object_size(all) + json_object_size(config->user_templates) > UPSTREAM_ARGS_MAX)
 		return upstream_config_error(
 		    reason, "more than 256 environment variables, including inherited ones", "");
-	json_object_foreach (all, name, value) {
-		char *text;
-
-		if (asprintf(&text, "%s=%s", name, json_string_value(value)) < 0)
-			return ST_NOMEM;
-		config->env[n++] = text;
-	}
+	json_object_foreach (all, name, value)
+		config->env[n++] = xasprintf("%s=%s", name, json_string_value(value));
 	return ST_OK;
 }
 
@@ -91,7 +87,7 @@ static enum status read_env(struct upstream_config *config, char *reason)
 {
 	const json_t *file = json_object_get(config->entry, "envFile");
 	json_auto_t *all = json_object();
-	enum status st = all == NULL ? ST_NOMEM : ST_OK;
+	enum status st = ST_OK;
 	char *path = NULL;
 
 	for (const char *const *name = upstream_inherited_variables; *name != NULL; name++) {
@@ -122,11 +118,7 @@ static enum status read_cwd(struct upstream_config *config, char *reason)
 
 	if (st != ST_OK || !config->file->is_project || (relative != NULL && relative[0] == '/'))
 		return st;
-	if (asprintf(&config->cwd, "%s/%s", config->file->workspace,
-	             relative == NULL ? "" : relative) < 0) {
-		config->cwd = NULL;
-		st = ST_NOMEM;
-	}
+	config->cwd = xasprintf("%s/%s", config->file->workspace, relative == NULL ? "" : relative);
 	free(relative);
 	return st;
 }

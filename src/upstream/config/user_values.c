@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "auth/identity/signer.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "lib/os/path_io.h"
@@ -320,7 +321,7 @@ enum status user_values_finish_config(struct upstream_config *config, char *reas
 	}
 	config->personal_secrets = config->secrets;
 	config->secrets = common_secrets;
-	return st == ST_OK && config->discovery_values == NULL ? ST_NOMEM : st;
+	return st;
 }
 
 /* --- Values for one user --------------------------------------------------------------------- */
@@ -518,7 +519,7 @@ char *user_values_destination(const struct upstream_config *config)
 	json_auto_t *command = NULL;
 
 	if (config->url != NULL)
-		return strdup(config->url);
+		return xstrdup(config->url);
 	/* As written, because variables such as ${workspaceFolder} differ between nodes. */
 	command = json_pack("[O, O?]", json_object_get(config->entry, "command"),
 	                    json_object_get(config->entry, "args"));

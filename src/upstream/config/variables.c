@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "lib/os/path_io.h"
@@ -71,8 +72,8 @@ char *variables_find_workspace(const char *path, bool *ret_is_project)
 	                                          ".amazonq", ".vs",       NULL};
 	const char *slash = strrchr(path, '/');
 	/* The file itself is not resolved: it may be a link into a Kubernetes volume's snapshot. */
-	char *relative = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
-	char *dir = relative == NULL ? NULL : path_io_realpath(relative);
+	char *relative = slash == NULL ? xstrdup(".") : xstrndup(path, (size_t)(slash - path) + 1);
+	char *dir = path_io_realpath(relative);
 	char *last = dir == NULL ? NULL : strrchr(dir, '/');
 
 	free(relative);
@@ -468,7 +469,7 @@ enum status variables_expand(struct upstream_config *config, const json_t *value
 	if (st == ST_OK && buf_text(&b) == NULL && buf_status(&b) != ST_NOMEM)
 		st = upstream_config_error(reason, "value is longer than 128 KiB in ", what);
 	if (st == ST_OK) {
-		*ret = buf_text(&b) == NULL ? NULL : strdup(buf_text(&b));
+		*ret = buf_text(&b) == NULL ? NULL : xstrdup(buf_text(&b));
 		st = *ret == NULL ? ST_NOMEM : ST_OK;
 	}
 	return st;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/principal.h"
 #include "lib/base/printable.h"
 #include "mcp/catalog.h"
@@ -36,10 +37,9 @@ struct health_tracker {
 
 struct health_tracker *health_tracker_new(void)
 {
-	struct health_tracker *tracker = calloc(1, sizeof *tracker);
+	struct health_tracker *tracker = xcalloc(1, sizeof *tracker);
 
-	if (tracker != NULL)
-		tracker->latency.scale = SCALE_CALL;
+	tracker->latency.scale = SCALE_CALL;
 	return tracker;
 }
 

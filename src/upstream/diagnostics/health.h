@@ -12,7 +12,7 @@ struct health_tracker;
 struct upstream;
 struct upstream_stats;
 
-/* Create the state for upstream.health, to be freed with free(). Returns NULL if out of memory. */
+/* Create the state for upstream.health, to be freed with free(). */
 struct health_tracker *health_tracker_new(void);
 
 /* Count a call that has an opaque result. */

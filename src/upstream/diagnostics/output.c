@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/principal.h"
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
@@ -39,7 +40,7 @@ struct output_history {
 
 struct output_history *output_history_new(void)
 {
-	return calloc(1, sizeof(struct output_history));
+	return xcalloc(1, sizeof(struct output_history));
 }
 
 void output_history_report(const struct output_history *history, struct upstream_stats *stats)

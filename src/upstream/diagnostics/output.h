@@ -22,7 +22,7 @@ struct process_output {
 	char user[256];         /* from process_output_set_user(), or empty */
 };
 
-/* Create the state for upstream.output, to be freed with free(). Returns NULL if out of memory. */
+/* Create the state for upstream.output, to be freed with free(). */
 struct output_history *output_history_new(void);
 /* Fill in the upstream's last error and last line of stderr. */
 void output_history_report(const struct output_history *history, struct upstream_stats *stats);

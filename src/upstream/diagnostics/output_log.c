@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
@@ -69,12 +70,9 @@ static void free_process(struct process_log *process)
 
 struct output_log *output_log_new(void)
 {
-	struct output_log *log = calloc(1, sizeof *log);
+	struct output_log *log = xcalloc(1, sizeof *log);
 
-	if (log == NULL || pthread_mutex_init(&log->mutex, NULL) != 0) {
-		free(log);
-		return NULL;
-	}
+	(void)pthread_mutex_init(&log->mutex, NULL); /* cannot fail with default attributes */
 	queue_init(&log->processes);
 	return log;
 }
@@ -157,10 +155,8 @@ static void retire(struct process_log *process)
 struct process_log *output_log_add_process(struct output_log *log, const char *upstream, pid_t pid)
 {
 	const size_t size = strlen(upstream) + 1;
-	struct process_log *process = calloc(1, sizeof *process + size);
+	struct process_log *process = xcalloc(1, sizeof *process + size);
 
-	if (process == NULL)
-		return NULL;
 	process->log = log;
 	process->pid = pid;
 	memcpy(process->upstream, upstream, size);
@@ -191,18 +187,16 @@ void process_log_add(struct process_log *process, enum output_event event, int64
 	if (process == NULL)
 		return;
 	log = process->log;
-	entry = malloc(entry_size(text));
+	entry = xmalloc(entry_size(text));
 	(void)pthread_mutex_lock(&log->mutex);
 	/* Derived from the time, so that a reader's position stays valid if the node restarts. */
 	log->seq = log->seq < unix_ms * 1000 ? unix_ms * 1000 : log->seq + 1;
-	if (entry != NULL) {
-		*entry = (struct entry){
-		    .process = process, .seq = log->seq, .unix_ms = unix_ms, .event = event};
-		memcpy(entry->text, text, strlen(text) + 1);
-		queue_push(&process->entries, &entry->link);
-		process->bytes += charge;
-		log->bytes += charge;
-	}
+	*entry =
+	    (struct entry){.process = process, .seq = log->seq, .unix_ms = unix_ms, .event = event};
+	memcpy(entry->text, text, strlen(text) + 1);
+	queue_push(&process->entries, &entry->link);
+	process->bytes += charge;
+	log->bytes += charge;
 	process->last = event;
 	shrink(process, OUTPUT_LOG_PROCESS_BYTES);
 	while (log->bytes > OUTPUT_LOG_NODE_BYTES)

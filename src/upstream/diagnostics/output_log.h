@@ -33,13 +33,13 @@ enum output_event {
 	OUTPUT_EXIT, /* the process exited, failed or could not be started */
 };
 
-/* Create an empty log. Returns NULL if out of memory. */
+/* Create an empty log. */
 struct output_log *output_log_new(void);
 /* Free the log and all of its processes. Accepts NULL. */
 void output_log_free(struct output_log *log);
 
 /* Add a buffer for a process of the named upstream. pid is 0 if there is no process. The log owns
- * the result. Returns NULL if out of memory, which the process_log functions accept. */
+ * the result. */
 struct process_log *output_log_add_process(struct output_log *log, const char *upstream, pid_t pid);
 
 /* Record whom the process serves. The strings are copied, and are empty if unknown. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "lib/base/prng.h"
@@ -76,10 +77,8 @@ static void instance_free(struct instance *inst)
 
 static struct instance *instance_new(struct upstream *up)
 {
-	struct instance *inst = calloc(1, sizeof *inst);
+	struct instance *inst = xcalloc(1, sizeof *inst);
 
-	if (inst == NULL)
-		return NULL;
 	inst->upstream = up;
 	inst->input_requests = json_array();
 	inst->subscriptions = json_object();
@@ -231,7 +230,7 @@ void instance_set_principal(struct instance *inst, const char *principal)
 {
 	if (inst->role != INSTANCE_ASSIGNED || inst->principal != NULL || principal == NULL)
 		return;
-	inst->principal = strdup(principal);
+	inst->principal = xstrdup(principal);
 	process_output_identify(&inst->output, instance_get_owner(inst));
 	if (inst->process != NULL && !process_pool_transfer(inst->process, inst->principal) &&
 	    instance_is_idle(inst))
@@ -403,10 +402,6 @@ struct instance *upstream_start_companion(struct upstream *up, char ret_reason[U
 		instance_detach(inst);
 	if (inst == NULL || inst->disposal == INSTANCE_DISCARD)
 		inst = instance_new(up);
-	if (inst == NULL) {
-		(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
-		return NULL;
-	}
 	inst->role = INSTANCE_COMPANION;
 	return instance_start(inst, ret_reason) ? inst : NULL;
 }
@@ -444,9 +439,8 @@ void upstream_start_lister(struct upstream *up, const struct affinity_key *key, 
 		return;
 	inst->role = INSTANCE_LISTER;
 	inst->owner = *key;
-	inst->renewal.user = strdup(user);
-	if (inst->renewal.user != NULL)
-		(void)instance_request_token(inst, on_lister_token);
+	inst->renewal.user = xstrdup(user);
+	(void)instance_request_token(inst, on_lister_token);
 }
 
 static bool lister_has_finished(const struct instance *inst)

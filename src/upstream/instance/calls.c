@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "mcp/capabilities.h"
 #include "mcp/catalog.h"
@@ -637,8 +638,8 @@ bool upstream_call_send(struct upstream_call *pending)
 	if (http != NULL)
 		transport_http_add_caller(pending->instance->transport,
 		                          call->context.caller.encoded, &headers);
+	request.headers = headers.len == 0 ? NULL : buf_text(&headers);
 	if (buf_status(&headers) == ST_OK) {
-		request.headers = headers.len == 0 ? NULL : buf_text(&headers);
 		request.params = build_upstream_params(up, call);
 		set_trace_meta(request.params, call);
 		set_task_mode(&request, call, definition);
@@ -750,12 +751,8 @@ bool instance_resolve_waiting_call(struct instance *inst)
 
 void instance_start_call(struct instance *inst, struct call *call)
 {
-	struct upstream_call *pending = calloc(1, sizeof *pending);
+	struct upstream_call *pending = xcalloc(1, sizeof *pending);
 
-	if (pending == NULL) {
-		call_fail(call, RPC_INTERNAL_ERROR, status_text(ST_NOMEM));
-		return;
-	}
 	assert(inst->state != INSTANCE_STOPPED && inst->disposal != INSTANCE_DISCARD);
 	pending->instance = inst;
 	pending->started_us = now_us(inst);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "upstream/config/config.h"
 #include "upstream/config/user_values.h"
 #include "upstream/core/state.h"
@@ -109,12 +110,11 @@ void credential_await(struct upstream *up, struct call *call, credential_ready_c
 		return;
 	}
 	destination = user_values_destination(up->config);
-	wait = destination == NULL ? NULL : malloc(sizeof *wait);
-	if (wait == NULL) {
-		free(destination);
+	if (destination == NULL) {
 		fail_call(up, call, status_text(ST_NOMEM));
 		return;
 	}
+	wait = xmalloc(sizeof *wait);
 	*wait = (struct credential_wait){.upstream = up,
 	                                 .kind = kind,
 	                                 .destination = destination,

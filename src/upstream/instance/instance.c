@@ -644,9 +644,8 @@ static bool open_transport(struct instance *inst, char ret_reason[UPSTREAM_REASO
 	client.redact_arg = inst;
 	client.resume_after_id = remote_session_start(inst);
 	(void)snprintf(ret_reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
-	st = user_values_hide_tokens(up->config, &inst->secrets)
-	         ? mcp_client_new(&client, now_ms, &inst->client)
-	         : ST_NOMEM;
+	inst->client = mcp_client_new(&client, now_ms);
+	st = user_values_hide_tokens(up->config, &inst->secrets) ? ST_OK : ST_NOMEM;
 	if (st == ST_OK)
 		st = up->config->url != NULL
 		         ? transport_open_http(up, owner, remote_session_get(inst), &ops,

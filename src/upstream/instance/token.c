@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "upstream/config/config.h"
 #include "upstream/instance/lists.h"
@@ -29,7 +30,7 @@ bool instance_set_token(struct instance *inst, const char *user, const char *tok
 	const bool is_same = json_equal(header, json_object_get(inst->token, "Authorization")) == 1;
 
 	if (inst->renewal.user == NULL && user != NULL)
-		inst->renewal.user = strdup(user);
+		inst->renewal.user = xstrdup(user);
 	/* It may have other scopes or another account. Listing after each 401 could loop forever.
 	 */
 	inst->renewal.is_unlisted |= !is_same;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "telemetry/metrics/upstream_stats.h"
 #include "upstream/diagnostics/output.h"
@@ -80,7 +81,7 @@ static struct package *package_at(struct queue *link)
 static char **to_vector(const json_t *list)
 {
 	char **vector =
-	    list == NULL ? NULL : (char **)calloc(json_array_size(list) + 1, sizeof *vector);
+	    list == NULL ? NULL : (char **)xcalloc(json_array_size(list) + 1, sizeof *vector);
 
 	for (size_t i = 0; vector != NULL && i < json_array_size(list); i++) {
 		const char *text = json_string_value(json_array_get(list, i));
@@ -197,13 +198,11 @@ static void fail(struct package *package, const char *cause)
 	stop_step(package);
 }
 
-static bool set_current(struct package *package, const json_t *report)
+static void set_current(struct package *package, const json_t *report)
 {
 	struct upstream *up = package->upstream;
-	struct package_version *version = calloc(1, sizeof *version);
+	struct package_version *version = xcalloc(1, sizeof *version);
 
-	if (version == NULL)
-		return false;
 	version->package = package;
 	version->current = true;
 	(void)snprintf(version->number, sizeof version->number, "%s",
@@ -222,7 +221,6 @@ static bool set_current(struct package *package, const json_t *report)
 	upstream_log(up->config, UPSTREAM_LOG_NOTICE, "%s version %s of %s",
 	             package->step == STEP_FINDING ? "using the installed" : "installed",
 	             version->number, package->recipe.command.requirement);
-	return true;
 }
 
 static void handle_report(struct package *package, const json_t *report)
@@ -238,14 +236,13 @@ static void handle_report(struct package *package, const json_t *report)
 		    package->succeeded) /* not an update: the files are gone */
 			drop_current(package);
 		enter_step(package, STEP_WAITING);
-	} else if ((package->current != NULL &&
-	            strcmp(package->current->directory, package->directory) == 0) ||
-	           set_current(package, report)) {
+	} else {
+		if (package->current == NULL ||
+		    strcmp(package->current->directory, package->directory) != 0)
+			set_current(package, report);
 		package->backoff = (struct upstream_backoff){0};
 		package->ended = package->succeeded = package->attempted;
 		stop_step(package);
-	} else {
-		fail(package, status_text(ST_NOMEM));
 	}
 }
 
@@ -436,13 +433,11 @@ static void advance(struct package *package, int64_t now_ms)
 
 struct package *package_new(struct upstream *up)
 {
-	struct package *package = calloc(1, sizeof *package);
+	struct package *package = xcalloc(1, sizeof *package);
 
-	if (package != NULL) {
-		package->upstream = up;
-		queue_push(&up->set->packages->all, &package->link);
-		package_configure(package);
-	}
+	package->upstream = up;
+	queue_push(&up->set->packages->all, &package->link);
+	package_configure(package);
 	return package;
 }
 
@@ -629,10 +624,8 @@ static void prune(struct upstream_set *set, int64_t now_ms)
 
 struct package_set *package_set_new(void)
 {
-	struct package_set *packages = calloc(1, sizeof *packages);
+	struct package_set *packages = xcalloc(1, sizeof *packages);
 
-	if (packages == NULL)
-		return NULL;
 	queue_init(&packages->all);
 	queue_init(&packages->versions);
 	packages->next_prune_ms = -1;

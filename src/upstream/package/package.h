@@ -20,7 +20,7 @@ struct package_set;
 struct package_version;
 struct upstream_stats;
 
-/* Create the state for upstream_set.packages. Returns NULL if out of memory. */
+/* Create the state for upstream_set.packages. */
 struct package_set *package_set_new(void);
 /* Start the steps that are due, and prune unused versions. Call about ten times per second. */
 void package_set_tick(struct upstream_set *set, int64_t now_ms);
@@ -34,7 +34,7 @@ void package_set_free(struct package_set *packages);
  * ended. Does nothing if there is no such upstream, or if it has no package. */
 void package_set_request_update(struct upstream_set *set, const char *name, uint64_t ticket);
 
-/* Create the state for up->package. Returns NULL if out of memory. */
+/* Create the state for up->package. */
 struct package *package_new(struct upstream *up);
 /* Free it. No step may be running. Accepts NULL. */
 void package_free(struct package *package);

@@ -11,6 +11,7 @@
 
 #include <openssl/evp.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/principal.h"
 #include "lib/base/text.h"
 #include "lib/os/path_io.h"
@@ -46,7 +47,7 @@ struct confinement {
 
 struct confinement *confinement_new(void)
 {
-	return calloc(1, sizeof(struct confinement));
+	return xcalloc(1, sizeof(struct confinement));
 }
 
 void confinement_free(struct confinement *confinement)
@@ -393,7 +394,7 @@ static enum status start_launcher(const struct upstream_set *set, struct subproc
 	for (size_t i = 0; i < policy->len; i++)
 		n += policy->base[i] == '\0';
 	if (buf_status(policy) == ST_OK)
-		env = (char **)calloc(n + 1, sizeof *env);
+		env = (char **)xcalloc(n + 1, sizeof *env);
 	if (env != NULL) {
 		for (size_t i = 0; i < n; i++)
 			env[i] = i == 0 ? (char *)policy->base : strchr(env[i - 1], '\0') + 1;

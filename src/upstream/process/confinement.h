@@ -14,7 +14,7 @@ struct confinement;
 struct subprocess;
 struct upstream_file;
 
-/* Create the state for upstream_set.confinement. Returns NULL if out of memory. */
+/* Create the state for upstream_set.confinement. */
 struct confinement *confinement_new(void);
 /* Free it, after confinement_close() if the set was started. Accepts NULL. */
 void confinement_free(struct confinement *confinement);

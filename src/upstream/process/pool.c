@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/principal.h"
 #include "lib/os/process_monitor.h"
 #include "lib/os/timer_queue.h"
@@ -75,9 +76,7 @@ static struct principal *principal_ref(struct process_pool *pool, const char *pr
 			return existing;
 		}
 	}
-	principal = calloc(1, sizeof *principal + strlen(name) + 1);
-	if (principal == NULL)
-		return NULL;
+	principal = xcalloc(1, sizeof *principal + strlen(name) + 1);
 	principal->references = 1;
 	principal->has_share =
 	    pool->limits.principal_processes == UINT32_MAX && principal_is_user(name, strlen(name));
@@ -420,9 +419,7 @@ static struct lane *get_or_create_lane(struct process_pool *pool, const struct l
 		    existing->established == request->established)
 			return existing;
 	}
-	lane = malloc(sizeof *lane);
-	if (lane == NULL)
-		return NULL;
+	lane = xmalloc(sizeof *lane);
 	*lane = *request;
 	queue_init(&lane->waiting);
 	queue_push(&pool->lanes, &lane->link);
@@ -444,11 +441,11 @@ static bool attach_to_loop(struct process_pool *pool)
 {
 	struct uv_loop_s *loop = pool->set->loop;
 
-	return (pool->timers != NULL ||
-	        timer_queue_open(loop, WAKEUP_DELAY_MS, &pool->timers) == ST_OK) &&
-	       (pool->monitor != NULL ||
-	        process_monitor_open(loop, &pool->host, &pool->quotas, on_report, pool,
-	                             &pool->monitor) == ST_OK);
+	if (pool->timers == NULL)
+		pool->timers = timer_queue_open(loop, WAKEUP_DELAY_MS);
+	return pool->monitor != NULL ||
+	       process_monitor_open(loop, &pool->host, &pool->quotas, on_report, pool,
+	                            &pool->monitor) == ST_OK;
 }
 
 enum status process_pool_request(struct upstream *up, const char *principal_name,
@@ -457,12 +454,12 @@ enum status process_pool_request(struct upstream *up, const char *principal_name
 {
 	struct process_pool *pool = up->set->processes;
 	struct principal *principal = principal_ref(pool, principal_name);
-	struct pool_process *process = principal == NULL ? NULL : calloc(1, sizeof *process);
+	struct pool_process *process = xcalloc(1, sizeof *process);
 	struct lane request = {
 	    .upstream = up, .principal = principal, .unblocked_ms = upstream_set_now_ms(pool->set)};
 	struct lane *lane;
 
-	if (process == NULL || !attach_to_loop(pool)) {
+	if (!attach_to_loop(pool)) {
 		free(process);
 		principal_unref(principal);
 		return ST_NOMEM;
@@ -482,10 +479,6 @@ enum status process_pool_request(struct upstream *up, const char *principal_name
 		return ST_OK;
 	}
 	lane = get_or_create_lane(pool, &request);
-	if (lane == NULL) {
-		process_pool_release(process);
-		return ST_NOMEM;
-	}
 	process->queued = true;
 	process->visible_from = process_monitor_next_sequence(pool->monitor);
 	queue_push(&lane->waiting, &process->link);
@@ -532,8 +525,6 @@ bool process_pool_transfer(struct pool_process *process, const char *principal_n
 	if (process->queued)
 		return false;
 	principal = principal_ref(pool, principal_name);
-	if (principal == NULL)
-		return false;
 	request = (struct lane){.upstream = process->upstream, .principal = principal};
 	usage = measure_usage(pool, &request);
 	if (usage.principal >= pool->limits.principal_processes ||
@@ -951,7 +942,7 @@ void process_pool_get_stats(const struct upstream *up, struct upstream_stats *st
 
 struct pool_account *pool_account_new(void)
 {
-	return calloc(1, sizeof(struct pool_account));
+	return xcalloc(1, sizeof(struct pool_account));
 }
 
 void pool_account_count_memory_kill(struct pool_account *account)
@@ -962,10 +953,8 @@ void pool_account_count_memory_kill(struct pool_account *account)
 struct process_pool *process_pool_new(struct upstream_set *set,
                                       const struct upstream_limits *limits)
 {
-	struct process_pool *pool = calloc(1, sizeof *pool);
+	struct process_pool *pool = xcalloc(1, sizeof *pool);
 
-	if (pool == NULL)
-		return NULL;
 	pool->set = set;
 	host_limits_read("", &pool->host);
 	pool->limits = limits_for_host(limits, &pool->host);

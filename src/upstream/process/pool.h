@@ -65,7 +65,7 @@ struct pool_process_ops {
 };
 
 /* Create the pool of an upstream set. limits is copied, and its zero fields are derived from the
- * host. Returns NULL if out of memory. */
+ * host. */
 struct process_pool *process_pool_new(struct upstream_set *set,
                                       const struct upstream_limits *limits);
 /* Detach the pool from the set's event loop. All instances must have been stopped. */
@@ -75,7 +75,7 @@ void process_pool_free(struct process_pool *pool);
 /* Start or reject queued instances. Call about ten times per second. */
 void process_pool_tick(struct process_pool *pool);
 
-/* Create the state for upstream.account, to be freed with free(). Returns NULL if out of memory. */
+/* Create the state for upstream.account, to be freed with free(). */
 struct pool_account *pool_account_new(void);
 /* Count a process that the kernel has killed for lack of memory in the upstream's statistics. */
 void pool_account_count_memory_kill(struct pool_account *account);
@@ -92,7 +92,7 @@ void process_pool_spawned(struct pool_process *process, pid_t pid);
  * it has exited. Accepts NULL. */
 void process_pool_release(struct pool_process *process);
 /* Charge a spare process to a principal. Returns false if the caller has to stop it instead: it is
- * queued, the principal is at its limit, or memory ran out. */
+ * queued, or the principal is at its limit. */
 bool process_pool_transfer(struct pool_process *process, const char *principal_name);
 /* Notify the pool that the process completed its handshake or a call, which may make room. */
 void process_pool_notify(struct pool_process *process);

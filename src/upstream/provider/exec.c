@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_scan.h"
 #include "lib/base/json_text.h"
 #include "lib/base/principal.h"
@@ -249,17 +250,15 @@ static void start_command(const struct exec_provider *p, const struct exec_entry
 {
 	const bool is_resource =
 	    c->entry->kind == CATALOG_RESOURCE || c->entry->kind == CATALOG_TEMPLATE;
-	struct exec_call *r = calloc(1, sizeof *r);
-	enum status st = ST_NOMEM;
+	struct exec_call *r = xcalloc(1, sizeof *r);
+	enum status st;
 	char cause[SUBPROCESS_ERRMSG_MAX] = "out of memory";
 	char message[256];
 
-	if (r != NULL) {
-		*r = (struct exec_call){.entry = entry, .call = c};
-		c->provider_data = r;
-		st = spawn_command(
-		    r, p, is_resource ? c->params : json_object_get(c->params, "arguments"), cause);
-	}
+	*r = (struct exec_call){.entry = entry, .call = c};
+	c->provider_data = r;
+	st = spawn_command(r, p, is_resource ? c->params : json_object_get(c->params, "arguments"),
+	                   cause);
 	if (st == ST_OK)
 		return;
 	free(r);

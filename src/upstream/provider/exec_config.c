@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/spelling.h"
 #include "upstream/provider/exec_internal.h"
@@ -18,13 +19,12 @@ static enum status validation_error(char *error, const char *message)
 	return ST_INVALID;
 }
 
-/* Return a newly allocated "NAME=value" string, or NULL if out of memory. A value of the form
- * ${OTHER} is taken from this process's environment. */
+/* Return a newly allocated "NAME=value" string. A value of the form ${OTHER} is taken from this
+ * process's environment. */
 static char *format_env_var(const char *name, const char *value)
 {
 	const size_t len = strlen(value);
 	char source_name[128] = "";
-	char *text;
 
 	if (value[0] == '$' && value[1] == '{' && value[len - 1] == '}' &&
 	    len < sizeof source_name) {
@@ -33,7 +33,7 @@ static char *format_env_var(const char *name, const char *value)
 		if (value == NULL)
 			value = "";
 	}
-	return asprintf(&text, "%s=%s", name, value) < 0 ? NULL : text;
+	return xasprintf("%s=%s", name, value);
 }
 
 /* Build a command's environment from its "env" object and an allowlist of inherited variables that
@@ -58,10 +58,6 @@ static enum status parse_env(struct exec_entry *p, json_t *env, char *error)
 		if (!json_is_string(value))
 			return validation_error(error, "variables in env must be strings");
 		p->env[n++] = format_env_var(name, json_string_value(value));
-	}
-	for (size_t i = 0; i < n; i++) {
-		if (p->env[i] == NULL)
-			return ST_NOMEM;
 	}
 	return ST_OK;
 }
@@ -125,11 +121,9 @@ static void exec_entry_free(struct exec_entry *p)
 static enum status parse_entry(struct exec_provider *provider, json_t *entry,
                                enum catalog_kind kind, struct exec_entry **ret, char *error)
 {
-	struct exec_entry *p = calloc(1, sizeof *p);
+	struct exec_entry *p = xcalloc(1, sizeof *p);
 	enum status st;
 
-	if (p == NULL)
-		return ST_NOMEM;
 	p->next = provider->entries;
 	provider->entries = p;
 	*ret = p;
@@ -310,22 +304,19 @@ enum status exec_provider_load(struct exec_provider *p, const char *path, struct
 
 	if (file == NULL)
 		return ST_INVALID;
-	p->dir = slash == NULL ? strdup(".") : strndup(path, (size_t)(slash - path) + 1);
+	p->dir = slash == NULL ? xstrdup(".") : xstrndup(path, (size_t)(slash - path) + 1);
 	p->instructions = json_opt_str(file, "instructions");
 	return exec_provider_add(p, file, path, catalog, error);
 }
 
-enum status exec_provider_new(struct exec_provider **ret)
+struct exec_provider *exec_provider_new(void)
 {
-	struct exec_provider *p = calloc(1, sizeof *p);
+	struct exec_provider *p = xcalloc(1, sizeof *p);
 
-	if (p == NULL)
-		return ST_NOMEM;
 	p->provider = (struct provider){
 	    .start = exec_start_call, .cancel = exec_cancel_call, .timeout_ms = entry_timeout_ms};
 	p->files = json_array();
-	*ret = p;
-	return ST_OK;
+	return p;
 }
 
 void exec_provider_set_loop(struct exec_provider *p, struct uv_loop_s *loop, struct budget *buffers)

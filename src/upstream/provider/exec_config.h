@@ -16,8 +16,8 @@ struct uv_loop_s;
 /* Buffer size for an error message about the tools file, including the NUL. */
 enum { EXEC_ERROR_MAX = 1024 };
 
-/* Create an empty provider for running external commands. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status exec_provider_new(struct exec_provider **ret);
+/* Create an empty provider for running external commands. */
+struct exec_provider *exec_provider_new(void);
 /* Load the tools file at path and add its entries to the catalog, which borrows them from p. Call
  * at most once. On failure, returns ST_INVALID or ST_NOMEM, and error names the file, the entry and
  * the cause. */

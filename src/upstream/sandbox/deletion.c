@@ -18,6 +18,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
+
 enum { DEPTH_MAX = 64 };
 
 struct directory {
@@ -76,9 +78,7 @@ static int push_directory(struct walk *walk, int fd)
 		return EXDEV;
 	if ((st.st_mode & S_IRWXU) != S_IRWXU)
 		unlock_directory(fd);
-	directory = malloc(sizeof *directory);
-	if (directory == NULL)
-		return ENOMEM;
+	directory = xmalloc(sizeof *directory);
 	*directory =
 	    (struct directory){.parent = walk->current, .device = st.st_dev, .inode = st.st_ino};
 	directory->n_items = scandirat(fd, ".", &directory->items, is_child, NULL);

@@ -16,6 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
 #include "upstream/sandbox/held_files.h"
 #include "upstream/sandbox/sandbox.h"
 
@@ -237,7 +238,6 @@ static void list_homes(struct monitor *monitor)
 	monitor->n_homes = 0;
 	while (stream != NULL && (item = readdir(stream)) != NULL) {
 		struct home home = {0};
-		struct home *homes;
 		char link[2 * NAME_MAX];
 
 		(void)snprintf(home.id, sizeof home.id, "%s", item->d_name);
@@ -245,11 +245,8 @@ static void list_homes(struct monitor *monitor)
 		if (home.id[0] == '.' ||
 		    readlinkat(dirfd(stream), link, home.owner, sizeof home.owner - 1) <= 0)
 			continue;
-		homes = reallocarray(monitor->homes, monitor->n_homes + 1, sizeof *homes);
-		if (homes == NULL)
-			break;
-		monitor->homes = homes;
-		homes[monitor->n_homes++] = home;
+		monitor->homes = xreallocarray(monitor->homes, monitor->n_homes + 1, sizeof home);
+		monitor->homes[monitor->n_homes++] = home;
 	}
 	if (stream != NULL)
 		(void)closedir(stream);

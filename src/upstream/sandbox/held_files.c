@@ -10,6 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "lib/base/alloc.h"
+
 enum { PROC_PATH_SIZE = 64 + 2 * NAME_MAX, FDINFO_SIZE = 256, MAPS_FIELDS_BEFORE_INODE = 4 };
 
 static int compare_inodes(const void *left, const void *right)
@@ -103,9 +105,7 @@ void held_files_add(struct held_files *files, const char *root, pid_t pid)
 			continue;
 		files->bytes += (uint64_t)st.st_blocks * S_BLKSIZE;
 		files->count++;
-		inode = malloc(sizeof *inode);
-		if (inode == NULL)
-			continue;
+		inode = xmalloc(sizeof *inode);
 		*inode = st.st_ino;
 		if (tsearch(inode, &files->inodes, compare_inodes) == NULL)
 			free(inode);

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/budget.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/client.h"
@@ -55,7 +56,7 @@ static void remember_secrets(struct http_transport *http)
 	const char *token = headers == NULL ? NULL : strstr(headers, bearer);
 	char *copy = token == NULL
 	                 ? NULL
-	                 : strndup(token + strlen(bearer), strcspn(token, "\n") - strlen(bearer));
+	                 : xstrndup(token + strlen(bearer), strcspn(token, "\n") - strlen(bearer));
 	const char *key;
 	json_t *cookie;
 
@@ -442,10 +443,10 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 	                                           http_transport_close};
 	static const struct http_pool_user_ops user = {on_headers, on_body, on_complete,
 	                                               on_process};
-	struct http_transport *http = calloc(1, sizeof *http);
-	enum status st = http == NULL ? ST_NOMEM : ST_OK;
+	struct http_transport *http = xcalloc(1, sizeof *http);
+	enum status st = ST_OK;
 
-	if (st == ST_OK && up->set->http == NULL)
+	if (up->set->http == NULL)
 		st = http_pool_open(up->set->loop, &up->set->http);
 	if (st == ST_OK) {
 		const struct credentials_config *auth = credentials_config(up->config->credentials);
@@ -482,13 +483,11 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		*ret = &http->transport;
 		return ST_OK;
 	}
-	if (http != NULL) {
-		credentials_unref(http->credentials);
-		json_decref(http->user_headers);
-		json_decref(http->user_secrets);
-		json_decref(http->user_token);
-		signed_headers_close(&http->signed_headers);
-	}
+	credentials_unref(http->credentials);
+	json_decref(http->user_headers);
+	json_decref(http->user_secrets);
+	json_decref(http->user_token);
+	signed_headers_close(&http->signed_headers);
 	free(http);
 	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(st));
 	return st;

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 #include "lib/base/text.h"
 #include "lib/base/url.h"
@@ -12,18 +13,15 @@
 
 #define CALLER_HEADER ":caller: "
 
-/* Return a copy of a valid URL without the parts that can hold credentials, or NULL if out of
- * memory. Anyone who sees a token can read its claims, even after it has expired. */
+/* Return a copy of a valid URL without the parts that can hold credentials. Anyone who sees a token
+ * can read its claims, even after it has expired. */
 static char *audience_of(const char *url)
 {
 	const struct url_parts parts = url_split(url, strlen(url));
-	char *audience;
 
-	if (asprintf(&audience, "%.*s://%.*s%.*s", (int)parts.scheme.len, url,
-	             (int)parts.host_and_port.len, parts.host_and_port.at, (int)parts.path.len,
-	             parts.path.at) < 0)
-		return NULL;
-	return audience;
+	return xasprintf("%.*s://%.*s%.*s", (int)parts.scheme.len, url,
+	                 (int)parts.host_and_port.len, parts.host_and_port.at, (int)parts.path.len,
+	                 parts.path.at);
 }
 
 enum status signed_headers_open(struct signed_headers *headers, const struct upstream *up,
@@ -50,7 +48,7 @@ enum status signed_headers_open(struct signed_headers *headers, const struct ups
 		    owner.identity != NULL ? json_incref(owner.identity) : json_null();
 	headers->sign = up->set->sign_identity;
 	headers->audience = audience_of(up->config->url);
-	return headers->audience != NULL ? ST_OK : ST_NOMEM;
+	return ST_OK;
 }
 
 void signed_headers_close(struct signed_headers *headers)

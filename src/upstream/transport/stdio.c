@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/budget.h"
 #include "lib/base/principal.h"
 #include "lib/os/subprocess.h"
@@ -39,8 +40,7 @@ struct stdio_transport {
 
 static void stdio_transport_free(struct stdio_transport *stdio)
 {
-	if (stdio != NULL)
-		package_version_release(stdio->version);
+	package_version_release(stdio->version);
 	free(stdio);
 }
 
@@ -220,25 +220,23 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 	                                   .watchdog = up->set->guard,
 	                                   .kill_on_stall =
 	                                       up->config->scope == UPSTREAM_SCOPE_CLUSTER};
-	struct stdio_transport *stdio = calloc(1, sizeof *stdio);
+	struct stdio_transport *stdio = xcalloc(1, sizeof *stdio);
 	const struct subprocess_ops child = {.arg = stdio,
 	                                     .on_stderr = on_stderr,
 	                                     .on_stdout = on_stdout,
 	                                     .on_stdout_overflow = on_stdout_overflow,
 	                                     .on_exit = on_process_exit};
 	char cause[SUBPROCESS_ERRMSG_MAX] = "out of memory";
-	enum status st = ST_NOMEM;
+	enum status st;
 
-	if (stdio != NULL) {
-		*stdio = (struct stdio_transport){.transport = {&type},
-		                                  .ops = *ops,
-		                                  .upstream = up,
-		                                  .started_ms = upstream_set_now_ms(up->set)};
-		stdio->version = package_acquire(up->package, argv, &owner.package);
-		if (stdio->version != NULL)
-			config.argv = argv;
-		st = confinement_spawn(up, owner, &config, &child, &stdio->child, cause);
-	}
+	*stdio = (struct stdio_transport){.transport = {&type},
+	                                  .ops = *ops,
+	                                  .upstream = up,
+	                                  .started_ms = upstream_set_now_ms(up->set)};
+	stdio->version = package_acquire(up->package, argv, &owner.package);
+	if (stdio->version != NULL)
+		config.argv = argv;
+	st = confinement_spawn(up, owner, &config, &child, &stdio->child, cause);
 	if (st == ST_OK) {
 		*ret = &stdio->transport;
 		return ST_OK;
@@ -253,7 +251,7 @@ enum status transport_open_stdio(const struct upstream *up, struct instance_owne
                                  char *reason)
 {
 	char *env[UPSTREAM_ARGS_MAX + 1] = {NULL};
-	enum status st = ST_OK;
+	enum status st;
 	const char *name;
 	json_t *value;
 	size_t common = 0;
@@ -262,14 +260,9 @@ enum status transport_open_stdio(const struct upstream *up, struct instance_owne
 	for (; up->config->env[common] != NULL; common++)
 		env[common] = up->config->env[common];
 	n = common;
-	json_object_foreach (owner.user_values, name, value) {
-		if (asprintf(&env[n], "%s=%s", name, json_string_value(value)) < 0)
-			st = ST_NOMEM;
-		else
-			n++;
-	}
-	if (st == ST_OK)
-		st = spawn(up, owner, env, ops, ret, reason);
+	json_object_foreach (owner.user_values, name, value)
+		env[n++] = xasprintf("%s=%s", name, json_string_value(value));
+	st = spawn(up, owner, env, ops, ret, reason);
 	while (n > common)
 		free(env[--n]);
 	return st;

@@ -27,10 +27,9 @@ static enum status add_entry(struct catalog *c, enum catalog_kind kind, const ch
 static struct catalog *catalog_of(enum catalog_kind kind, const char *names)
 {
 	char reason[SCHEMA_REASON_MAX];
-	struct catalog *c;
+	struct catalog *c = catalog_new();
 	char text[128];
 
-	assert_int_equal(catalog_new(&c), ST_OK);
 	for (size_t len; (len = strcspn(names, " ")) > 0; names += len + (names[len] == ' ')) {
 		(void)snprintf(text, sizeof text, "{\"title\":\"\\\"\",\"%s\":\"%.*s\"}",
 		               catalog_name_key(kind), (int)len, names);
@@ -356,9 +355,8 @@ TEST(repairs_never_make_a_schema_stricter)
 TEST(invalid_entry_is_rejected_with_a_reason)
 {
 	char reason[SCHEMA_REASON_MAX];
-	struct catalog *c;
+	struct catalog *c = catalog_new();
 
-	assert_int_equal(catalog_new(&c), ST_OK);
 	assert_int_equal(add_entry(c, CATALOG_TOOL, "{\"name\":\"\"}", reason), ST_INVALID);
 	assert_string_equal(reason, "missing or invalid string field: name");
 	assert_int_equal(add_entry(c, CATALOG_TOOL, "{\"name\":\"a\"}", reason), ST_INVALID);
@@ -382,10 +380,9 @@ TEST(fields_that_clients_would_reject_are_rejected)
 	    {"\"arguments\":[{}]", "each argument must have a name of type string"},
 	};
 	char reason[SCHEMA_REASON_MAX];
-	struct catalog *c;
+	struct catalog *c = catalog_new();
 	char text[128];
 
-	assert_int_equal(catalog_new(&c), ST_OK);
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
 		(void)snprintf(text, sizeof text, "{\"name\":\"a\",%s}", cases[i][0]);
 		assert_int_equal(add_entry(c, CATALOG_PROMPT, text, reason), ST_INVALID);
@@ -400,10 +397,9 @@ TEST(removed_entry_stays_valid_while_referenced)
 	const struct provider *no_provider = NULL;
 	char reason[SCHEMA_REASON_MAX];
 	const struct catalog_entry *held;
-	struct catalog *c;
+	struct catalog *c = catalog_new();
 	json_t *names;
 
-	assert_int_equal(catalog_new(&c), ST_OK);
 	assert_int_equal(add_entry(c, CATALOG_PROMPT, "{\"name\":\"a\"}", reason), ST_OK);
 	assert_int_equal(add_entry(c, CATALOG_PROMPT, "{\"name\":\"b\"}", reason), ST_OK);
 	assert_int_equal(add_entry(c, CATALOG_RESOURCE, "{\"uri\":\"b\"}", reason), ST_OK);

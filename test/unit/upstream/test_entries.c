@@ -56,9 +56,8 @@ static void check_omitted(enum catalog_kind kind, const char *name)
 	    name, key);
 	json_auto_t *notes = json_object();
 	json_auto_t *lines = json_object();
-	struct catalog *catalog;
+	struct catalog *catalog = catalog_new();
 
-	assert_int_equal(catalog_new(&catalog), ST_OK);
 	upstream_add_entry(&up, catalog, kind, item, (struct list_origin){0}, notes);
 	assert_int_equal(catalog_count(catalog, kind), 0);
 	catalog_free(catalog);
@@ -81,9 +80,8 @@ TEST(resource_with_an_opaque_name_is_named_after_its_uri)
 	struct upstream_config config = {.entry = entry};
 	struct upstream up = {.set = &set, .config = &config};
 	json_auto_t *item = decode(json_string("{\"uri\":\"a://b\",\"name\":1e3}"));
-	struct catalog *catalog;
+	struct catalog *catalog = catalog_new();
 
-	assert_int_equal(catalog_new(&catalog), ST_OK);
 	upstream_add_entry(&up, catalog, CATALOG_RESOURCE, item, (struct list_origin){0}, NULL);
 	assert_int_equal(catalog_count(catalog, CATALOG_RESOURCE), 1);
 	assert_string_equal(

@@ -48,10 +48,9 @@ static enum verdict classify(json_t *entry, const char *text)
 	struct upstream up = {.set = &set, .config = &config};
 	json_auto_t *item = json_loads(text, 0, NULL);
 	const struct catalog_entry *tool;
-	struct catalog *catalog;
+	struct catalog *catalog = catalog_new();
 	enum verdict verdict = WITHHELD;
 
-	assert_int_equal(catalog_new(&catalog), ST_OK);
 	upstream_add_entry(&up, catalog, CATALOG_TOOL, item, (struct list_origin){.is_own = true},
 	                   NULL);
 	tool = catalog_at(catalog, CATALOG_TOOL, 0);

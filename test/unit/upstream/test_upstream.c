@@ -402,7 +402,7 @@ static void setup_with_script(struct fixture *w, const char *script)
 	assert_int_equal(load_config(&w->config, text), ST_OK);
 	free(text);
 	json_decref(file);
-	assert_int_equal(catalog_new(&w->catalog), ST_OK);
+	w->catalog = catalog_new();
 	assert_int_equal(uv_loop_init(&w->loop), 0);
 	upstream_set_start(w->config.upstreams, &w->loop, &ops, w->catalog);
 	upstream_set_tick(w->config.upstreams);

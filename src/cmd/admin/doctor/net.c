@@ -16,6 +16,7 @@
 #include "erlang/net/blocking_client.h"
 #include "erlang/term/term.h"
 #include "lib/base/address.h"
+#include "lib/base/alloc.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
 #include "lib/net/socket.h"
@@ -285,12 +286,12 @@ void doctor_check_ports(struct doctor *d)
  * is unreachable. */
 static int lookup_port_on_host(struct doctor *d, const char *host, const char *node)
 {
-	struct net_epmd_entry *names = calloc(NAMES_MAX, sizeof *names);
+	struct net_epmd_entry *names = xcalloc(NAMES_MAX, sizeof *names);
 	const size_t len = strcspn(node, "@");
 	size_t n = 0;
 	int port = -1;
 
-	if (names != NULL && d->client != NULL &&
+	if (d->client != NULL &&
 	    dist_client_epmd_names(d->client, host, names, NAMES_MAX, &n) == ST_OK)
 		port = 0;
 	for (size_t i = 0; i < n && port == 0; i++) {

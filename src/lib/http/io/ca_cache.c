@@ -8,6 +8,7 @@
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 
+#include "lib/base/alloc.h"
 #include "lib/os/regular_file.h"
 
 enum { FILE_BYTES_MAX = 4 << 20, REREAD_MS = 1000 };
@@ -101,11 +102,9 @@ static void ca_file_free(struct ca_file *file)
 
 static struct ca_file *ca_file_new(const char *path, unsigned number)
 {
-	struct ca_file *file = calloc(1, sizeof *file + strlen(path) + 1);
+	struct ca_file *file = xcalloc(1, sizeof *file + strlen(path) + 1);
 	char name[32];
 
-	if (file == NULL)
-		return NULL;
 	queue_init(&file->link);
 	buf_init(&file->text, 0);
 	memcpy(file->path, path, strlen(path) + 1);

@@ -13,6 +13,7 @@
 #include <uv.h>
 
 #include "lib/base/address.h"
+#include "lib/base/alloc.h"
 #include "lib/base/buf.h"
 #include "lib/base/queue.h"
 #include "lib/base/url.h"
@@ -522,8 +523,8 @@ static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, v
 		return 0;
 	}
 	if (s == NULL) {
-		s = calloc(1, sizeof *s);
-		if (s == NULL || uv_poll_init(c->loop, &s->poll, fd) != 0) {
+		s = xcalloc(1, sizeof *s);
+		if (uv_poll_init(c->loop, &s->poll, fd) != 0) {
 			free(s);
 			return -1;
 		}
@@ -576,13 +577,13 @@ static struct curl_slist *build_header_list(const char *headers, struct buf *coo
 
 	while (list != NULL && *headers != '\0') {
 		const size_t len = strcspn(headers, "\n");
-		char *line = strndup(headers, len);
-		struct curl_slist *appended = line == NULL ? NULL : list;
+		char *line = xstrndup(headers, len);
+		struct curl_slist *appended = list;
 
-		if (line != NULL && strncasecmp(line, cookie, strlen(cookie)) == 0)
+		if (strncasecmp(line, cookie, strlen(cookie)) == 0)
 			buf_printf(cookies, "%s%s", cookies->len > 0 ? "; " : "",
 			           line + strlen(cookie));
-		else if (line != NULL && !has_header(list, line))
+		else if (!has_header(list, line))
 			appended = curl_slist_append(list, line);
 		if (appended == NULL)
 			curl_slist_free_all(list);
@@ -622,9 +623,9 @@ static bool is_in_no_proxy(const char *host)
 
 	while (!found && *at != '\0') {
 		const size_t len = strcspn(at, separators);
-		char *element = strndup(at, len);
+		char *element = xstrndup(at, len);
 
-		found = element != NULL && host_matches(host, element);
+		found = host_matches(host, element);
 		free(element);
 		at += len + strspn(at + len, separators);
 	}
@@ -932,10 +933,8 @@ static void set_request_options(struct http_transfer *t, const struct http_clien
 
 enum status http_client_send(struct http_client *c, const struct http_client_request *request)
 {
-	struct http_transfer *t = calloc(1, sizeof *t);
+	struct http_transfer *t = xcalloc(1, sizeof *t);
 
-	if (t == NULL)
-		return ST_NOMEM;
 	t->client = c;
 	t->arg = request->arg;
 	t->id = request->id;
@@ -1006,17 +1005,13 @@ static void client_free(struct http_client *c)
 enum status http_client_open(struct uv_loop_s *loop, const struct http_client_config *config,
                              const struct http_client_ops *ops, struct http_client **ret)
 {
-	struct http_client *c = calloc(1, sizeof *c);
+	struct http_client *c = xcalloc(1, sizeof *c);
 
-	if (c == NULL)
-		return ST_NOMEM;
 	c->config = *config;
 	queue_init(&c->ca_files);
 	if (config->ca_file != NULL) {
-		c->ca_file = strdup(config->ca_file);
+		c->ca_file = xstrdup(config->ca_file);
 		c->config.ca_file = c->ca_file;
-		if (c->ca_file == NULL)
-			goto err_client;
 	}
 	if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK)
 		goto err_client;

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
+
 enum { CONNECT_TIMEOUT_MS = 10000 /* in line with browsers and other clients */ };
 
 struct http_pool {
@@ -64,7 +66,7 @@ enum status http_pool_open(struct uv_loop_s *loop, struct http_pool **ret)
 {
 	const struct http_client_config config = {.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 	                                          .multiplex = true};
-	struct http_pool *pool = calloc(1, sizeof *pool);
+	struct http_pool *pool = xcalloc(1, sizeof *pool);
 	const struct http_client_ops ops = {.on_headers = on_headers,
 	                                    .on_body = on_body,
 	                                    .on_complete = on_complete,
@@ -72,8 +74,6 @@ enum status http_pool_open(struct uv_loop_s *loop, struct http_pool **ret)
 	                                    .batch_arg = pool};
 	enum status st;
 
-	if (pool == NULL)
-		return ST_NOMEM;
 	queue_init(&pool->ready);
 	st = http_client_open(loop, &config, &ops, &pool->client);
 	if (st == ST_OK)

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/queue.h"
 #include "lib/http/io/server.h"
 #include "lib/net/socket.h"
@@ -191,13 +192,9 @@ static void on_headers(void *arg, uint64_t connection, const struct http_head *h
 static void on_request(void *arg, uint64_t connection, const struct http_request *request)
 {
 	struct http_proxy *proxy = arg;
-	struct client *c = calloc(1, sizeof *c);
+	struct client *c = xcalloc(1, sizeof *c);
 	char key[40];
 
-	if (c == NULL) {
-		send_own_error(proxy, connection);
-		return;
-	}
 	c->proxy = proxy;
 	c->connection = connection;
 	c->start_ms = uv_now(proxy->loop);
@@ -328,7 +325,7 @@ enum status http_proxy_open(struct uv_loop_s *loop, const struct http_proxy_conf
 	                                        .port = config->port,
 	                                        .max_connections = HTTP_PROXY_CONNECTIONS_MAX,
 	                                        .dedicated_loop = true};
-	struct http_proxy *proxy = calloc(1, sizeof *proxy);
+	struct http_proxy *proxy = xcalloc(1, sizeof *proxy);
 	const struct http_server_ops server_ops = {.arg = proxy,
 	                                           .on_headers = on_headers,
 	                                           .on_request = on_request,
@@ -338,8 +335,6 @@ enum status http_proxy_open(struct uv_loop_s *loop, const struct http_proxy_conf
 	enum status st;
 
 	assert(config->n_backends > 0 && config->n_backends <= BALANCE_SERVERS_MAX);
-	if (proxy == NULL)
-		return ST_NOMEM;
 	net_socket_ignore_sigpipe();
 	net_socket_random(&proxy->key_prefix, sizeof proxy->key_prefix);
 	proxy->loop = loop;

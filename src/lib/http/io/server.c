@@ -6,6 +6,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/input_source.h"
 #include "lib/base/queue.h"
 #include "lib/http/io/socket.h"
@@ -657,10 +658,10 @@ static void on_tick(uv_timer_t *timer)
 static enum status on_accept(void *arg, int fd, const union address *from)
 {
 	struct http_server *s = arg;
-	struct client *c = calloc(1, sizeof *c);
+	struct client *c = xcalloc(1, sizeof *c);
 	const int64_t now_us = server_now_us(s);
 
-	if (c == NULL || http_socket_open(&c->socket, s->loop, fd) != ST_OK) {
+	if (http_socket_open(&c->socket, s->loop, fd) != ST_OK) {
 		s->rejected++;
 		free(c);
 		return ST_NOMEM;
@@ -728,7 +729,7 @@ static enum status server_create(struct uv_loop_s *loop, int fd,
 	const unsigned max_slots =
 	    listener_http_conn_limit(config->max_connections + HTTP_EVICTABLE_SLOTS);
 	const struct conn_limits limits = {max_slots, max_slots, max_slots, CONN_EVICTION_GRACE_MS};
-	struct http_server *s = calloc(1, sizeof *s);
+	struct http_server *s = xcalloc(1, sizeof *s);
 	const struct listener_ops accept_ops = {.arg = s,
 	                                        .on_accept = on_accept,
 	                                        .evict = on_evict,
@@ -737,8 +738,6 @@ static enum status server_create(struct uv_loop_s *loop, int fd,
 	                                        .eager = ops->is_probe != NULL};
 	enum status st;
 
-	if (s == NULL)
-		return ST_NOMEM;
 	s->ops = *ops;
 	s->loop = loop;
 	s->config = *config;

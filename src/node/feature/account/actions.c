@@ -10,6 +10,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/user_name.h"
 #include "lib/web/csrf.h"
 #include "lib/web/form.h"
@@ -225,13 +226,9 @@ void account_run_action(struct frontend *f, uint64_t connection, const struct ht
                         const struct browser_session *session)
 {
 	const struct http_text form = form_of_body(request);
-	struct change *change = calloc(1, sizeof *change);
+	struct change *change = xcalloc(1, sizeof *change);
 	char token[CSRF_TOKEN_SIZE];
 
-	if (change == NULL) {
-		account_send_error(f, connection, 503, "This node is out of memory. Try again.");
-		return;
-	}
 	change->write.on_reply = on_written;
 	change->gateway = gateway_of(f);
 	change->connection = connection;

@@ -6,6 +6,7 @@
 #include "gateway/core/digest.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/browser.h"
+#include "lib/base/alloc.h"
 #include "lib/web/csrf.h"
 #include "lib/web/page.h"
 #include "node/feature/account/actions.h"
@@ -103,11 +104,7 @@ static void serve_account(struct frontend *f, uint64_t connection,
 		account_run_action(f, connection, request, session);
 		return;
 	}
-	load = calloc(1, sizeof *load);
-	if (load == NULL) {
-		account_send_error(f, connection, 503, "This node is out of memory. Try again.");
-		return;
-	}
+	load = xcalloc(1, sizeof *load);
 	load->client.on_disconnect = free_page_load;
 	load->failures.on_done = on_failures_found;
 	load->read.on_reply = on_overrides_read;

@@ -10,6 +10,7 @@
 #include "gateway/catalog/resolve.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
@@ -94,8 +95,8 @@ static void put_linked(struct buf *html, const char *text, const char *user)
 		while (len > 0 && strchr(".,;:", text[len - 1]) != NULL)
 			len--;
 		len += len == 0;
-		word = strndup(text, len);
-		if (word != NULL && may_be_link(word, user))
+		word = xstrndup(text, len);
+		if (may_be_link(word, user))
 			html_printf(html, "<a href=\"%s\">%s</a>", word, word);
 		else
 			html_printf(html, "%s", word);

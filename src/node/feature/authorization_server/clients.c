@@ -8,6 +8,7 @@
 #include "auth/authorization_server/redirect.h"
 #include "gateway/audit/client.h"
 #include "gateway/auth/auth.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/os/regular_file.h"
@@ -195,10 +196,8 @@ static bool start_lookup(const struct lookup *initial, struct frontend *f, uint6
 	    .headers = "Accept: application/json\nUser-Agent: erlmcp/" ERLMCP_VERSION "\n",
 	    .guard = fetch_guard(),
 	    .client_chose_url = true};
-	struct lookup *lookup = malloc(sizeof *lookup);
+	struct lookup *lookup = xmalloc(sizeof *lookup);
 
-	if (lookup == NULL)
-		return false;
 	*lookup = *initial;
 	queue_init(&lookup->link);
 	queue_push(&lookup->directory->lookups, &lookup->link);

@@ -9,6 +9,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "node/feature/secrets/key_file.h"
 #include "node/feature/sign_in/monitor.h"
 #include "node/feature/sign_in/sign_in.h"
@@ -63,13 +64,8 @@ static void on_changed(struct replica_request *write, const struct ipc_reply *re
 static void submit_change(struct gateway *gw, const struct table_request *request,
                           const struct login_token *code, logins_done_cb done, void *arg)
 {
-	struct login_change *change = malloc(sizeof *change);
+	struct login_change *change = xmalloc(sizeof *change);
 
-	if (change == NULL) {
-		if (done != NULL)
-			done(arg, ST_NOMEM, NULL);
-		return;
-	}
 	*change = (struct login_change){
 	    .write.on_reply = on_changed, .gateway = gw, .done = done, .arg = arg};
 	(void)snprintf(change->id, sizeof change->id, "%s", request->key);

@@ -10,6 +10,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/web/form.h"
 #include "node/feature/authorization_server/logins.h"
 #include "node/feature/list.h"
@@ -158,11 +159,11 @@ static void deliver_verdict(struct token_call *call, const struct provider_verdi
 
 static void on_row(struct replica_request *table, const struct ipc_reply *reply);
 
-/* Returns NULL if the node has too many calls or no memory. */
+/* Returns NULL if the node has too many calls. */
 static struct token_call *new_call(struct frontend *f)
 {
 	struct logins *logins = logins_state();
-	struct token_call *call = logins->n_calls < CALLS_MAX ? calloc(1, sizeof *call) : NULL;
+	struct token_call *call = logins->n_calls < CALLS_MAX ? xcalloc(1, sizeof *call) : NULL;
 
 	if (call == NULL)
 		return NULL;

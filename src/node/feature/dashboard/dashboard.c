@@ -18,6 +18,7 @@
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/probes.h"
 #include "gateway/revision/store.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/url.h"
 #include "lib/web/page.h"
@@ -277,11 +278,7 @@ static bool dashboard_admit(struct frontend *f, uint64_t connection, const struc
 	enum auth_result result;
 
 	if (p == NULL) {
-		p = calloc(1, sizeof *p);
-		if (p == NULL) {
-			send_error(f, connection, 503, "Cannot serve the page: out of memory.\n");
-			return false;
-		}
+		p = xcalloc(1, sizeof *p);
 		auth_init(&p->auth, gateway, connection, on_page_lapse);
 		p->auth.is_page = true;
 		p->wants_page = frontend_wants_page(head);
@@ -536,7 +533,7 @@ static void dashboard_serve_events(struct frontend *f, uint64_t connection,
 	(void)request;
 	if (!check_access(f, connection))
 		return;
-	v = d->n_viewers < DASHBOARD_VIEWERS_MAX ? calloc(1, sizeof *v) : NULL;
+	v = d->n_viewers < DASHBOARD_VIEWERS_MAX ? xcalloc(1, sizeof *v) : NULL;
 	if (v == NULL) {
 		send_error(f, connection, 503,
 		           "Too many dashboard connections on this node: use another node.\n");

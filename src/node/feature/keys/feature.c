@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/control/server.h"
 #include "node/api/api_state.h"
 #include "node/api/host.h"
@@ -84,7 +85,7 @@ static void on_auth(struct feature_context *self, uint64_t id, const char *const
 		            term_binary(&arena, args[i + 1], strlen(args[i + 1])));
 	terms[1] = api_map_build(&options);
 	if (entry != NULL && terms[1] != NULL && !arena.failed)
-		request = malloc(sizeof *request);
+		request = xmalloc(sizeof *request);
 	if (request == NULL) {
 		control_reply_text(self->host->control, id, CLI_FAILED, "",
 		                   "unknown key or user command\n");

@@ -124,9 +124,7 @@ static void plan_steps(struct api_call *call, const struct directory *directory)
 			plan_block(job, name, account);
 	}
 	/* Rows that have expired by this node's clock may be live on the others. */
-	if (names == NULL)
-		job->call->arena.failed = true;
-	else if (job->action == OFFBOARDING_UNBLOCK || job->action == OFFBOARDING_REMOVE)
+	if (job->action == OFFBOARDING_UNBLOCK || job->action == OFFBOARDING_REMOVE)
 		directory_foreach(directory, names, INT64_MIN, plan_deletion, job);
 }
 

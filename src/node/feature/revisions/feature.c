@@ -8,6 +8,7 @@
 #include "gateway/core/state.h"
 #include "gateway/revision/change.h"
 #include "gateway/revision/inspect.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "node/api/api.h"
 #include "node/api/host.h"
@@ -179,8 +180,8 @@ void revisions_on_request(struct frontend_request *message)
 	if (strcmp(action, "history") == 0 || strcmp(action, "show") == 0 ||
 	    strcmp(action, "diff") == 0)
 		revision_confirm(gw, on_read_confirmed, message);
-	else if (revision_change_start(gw, &change, on_change_done, message) != ST_OK)
-		send_response(message, unavailable("the node is out of memory"));
+	else
+		revision_change_start(gw, &change, on_change_done, message);
 }
 
 /* --- The node's loop ------------------------------------------------------------------------- */
@@ -207,12 +208,10 @@ json_t *revisions_describe_in_force(void)
 /* Return a new array of the members whose names are not keys of checked. */
 static json_t *list_unchecked(const struct api_host *api, const json_t *checked)
 {
-	struct cluster_status *cluster = calloc(1, sizeof *cluster);
+	struct cluster_status *cluster = xcalloc(1, sizeof *cluster);
 	json_t *names = json_array();
 	struct raft_view raft;
 
-	if (cluster == NULL)
-		return names;
 	core_status(api->core, cluster, &raft);
 	for (size_t i = 0; i < cluster->n_members; i++) {
 		const struct member_status *member = &cluster->members[i];

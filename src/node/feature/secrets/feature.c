@@ -152,7 +152,8 @@ static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s 
 	(void)arg;
 	if (secrets_are_enabled())
 		personal_secrets_open(f);
-	return key_file_open(f, loop);
+	key_file_open(f, loop);
+	return ST_OK;
 }
 
 static void tick_service(void *arg)

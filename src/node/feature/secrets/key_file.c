@@ -268,16 +268,16 @@ void key_file_configure(const char *path, const char *node)
 	keys.node = node;
 }
 
-enum status key_file_open(struct frontend *f, struct uv_loop_s *loop)
+void key_file_open(struct frontend *f, struct uv_loop_s *loop)
 {
 	keys.frontend = f;
 	keys.write.on_reply = on_written;
 	keys.mirror = (struct table_mirror){.table = &secrets_keys_table, .on_change = select_key};
 	frontend_mirror_table(f, &keys.mirror);
 	if (keys.path == NULL)
-		return ST_OK;
+		return;
 	reload();
-	return file_watch_open(loop, keys.path, &keys.watch);
+	keys.watch = file_watch_open(loop, keys.path);
 }
 
 void key_file_stop_watching(void)

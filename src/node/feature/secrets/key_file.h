@@ -39,9 +39,8 @@ void key_file_wipe(struct buf *text, struct keyring *keyring);
 /* Set the file's path, or NULL, and this node's name, both borrowed, before the HTTP thread starts.
  */
 void key_file_configure(const char *path, const char *node);
-/* Load the file from a service's open callback. Returns ST_OK, even if it is unusable, or ST_NOMEM.
- */
-CHECKED enum status key_file_open(struct frontend *f, struct uv_loop_s *loop);
+/* Load the file from a service's open callback. An unusable file is not an error. */
+void key_file_open(struct frontend *f, struct uv_loop_s *loop);
 /* Reload the file if it has changed, and advance a rotation. Returns true if secrets_keyring() may
  * have changed since the last call. */
 bool key_file_tick(void);

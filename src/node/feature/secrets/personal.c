@@ -9,6 +9,7 @@
 #include "auth/identity/tables.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/web/form.h"
 #include "node/feature/secrets/key_file.h"
@@ -126,7 +127,7 @@ json_t *personal_secrets_list(struct frontend *f, const char *user)
 	json_auto_t *wanted = wanted_secrets(f);
 	json_t *list = json_array();
 	char prefix[PERSONAL_SECRET_KEY_SIZE];
-	bool ok = wanted != NULL && list != NULL && !secrets.mirror.lost;
+	bool ok = !secrets.mirror.lost;
 	const char *upstream;
 	json_t *unused;
 	size_t at;
@@ -203,7 +204,7 @@ enum status personal_secret_put(struct frontend *f, struct replica_request *writ
 	json_t *fields = fields_in(wanted, upstream);
 	json_auto_t *values = json_object();
 	const struct personal_secret_name name = name_in(wanted, user, upstream);
-	enum status st = wanted == NULL ? ST_NOMEM : ST_NOT_FOUND;
+	enum status st = ST_NOT_FOUND;
 	char key[PERSONAL_SECRET_KEY_SIZE];
 	struct table_request put = {
 	    .table = &personal_secrets_table, .action = TABLE_PUT, .key = key};
@@ -313,12 +314,8 @@ static void on_secret_read(struct replica_request *read, const struct ipc_reply 
 
 static void get_secret(struct user_credential_request *request)
 {
-	struct secret_read *pending = malloc(sizeof *pending);
+	struct secret_read *pending = xmalloc(sizeof *pending);
 
-	if (pending == NULL) {
-		report_failure(request, ST_NOMEM, false);
-		return;
-	}
 	*pending = (struct secret_read){.read.on_reply = on_secret_read, .request = request};
 	request->source_data = pending;
 	submit(secrets.frontend, &pending->read, TABLE_GET, request->user, request->upstream);

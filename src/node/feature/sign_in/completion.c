@@ -10,6 +10,7 @@
 #include "gateway/core/state.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "lib/web/html.h"
@@ -147,16 +148,12 @@ static void free_completion(struct frontend_client *client)
 	free(completion);
 }
 
-/* Returns NULL after responding if out of memory. pending is NULL for a sign-out. */
+/* pending is NULL for a sign-out. */
 static struct completion *new_completion(struct frontend *f, uint64_t connection,
                                          const struct pending_sign_in *pending)
 {
-	struct completion *completion = calloc(1, sizeof *completion);
+	struct completion *completion = xcalloc(1, sizeof *completion);
 
-	if (completion == NULL) {
-		sign_in_reject(f, connection, 503, NULL, status_text(ST_NOMEM));
-		return NULL;
-	}
 	if (pending != NULL)
 		completion->pending = *pending;
 	completion->signing_out = pending == NULL;
@@ -338,8 +335,6 @@ void sign_out(struct frontend *f, uint64_t connection, const struct browser_sess
 {
 	struct completion *completion = new_completion(f, connection, NULL);
 
-	if (completion == NULL)
-		return;
 	auth_set_user(&completion->auth, session->caller.principal, session->caller.encoded);
 	memcpy(completion->session_id, session->id, sizeof session->id);
 	update_row(completion, &sessions_update);
@@ -369,8 +364,6 @@ void sign_in_with_key(struct frontend *f, uint64_t connection,
 	struct completion *completion = new_completion(f, connection, pending);
 	const char *start = key + strspn(key, " ");
 
-	if (completion == NULL)
-		return;
 	if (!api_key_parse(start, strcspn(start, " "), completion->key_id)) {
 		(void)fail(completion, 403,
 		           "that is not an API key, which starts with " API_KEY_PREFIX);
@@ -392,7 +385,7 @@ static const char *check_new_name(const struct completion *completion)
 {
 	const struct sign_in_user *user = &completion->call.exchange.user;
 	json_auto_t *keys = auth_list_keys(completion->auth.gateway, user->name);
-	const bool is_free = keys != NULL && json_array_size(keys) == 0;
+	const bool is_free = json_array_size(keys) == 0;
 
 	if (is_free || user_names_equal(user->name, user->email) ||
 	    allow_list_admits(idp_allow_list(completion->auth.gateway), user->name, NULL, NULL))
@@ -530,8 +523,6 @@ void sign_in_with_code(struct frontend *f, uint64_t connection, const struct htt
 {
 	struct completion *completion = new_completion(f, connection, pending);
 
-	if (completion == NULL)
-		return;
 	completion->network = gateway_client_network(gateway_of(f), connection, head);
 	sign_in_exchange_init_code(&completion->call.exchange, idp_provider(), &pending->secrets,
 	                           code);

@@ -6,6 +6,7 @@
 
 #include "gateway/auth/auth.h"
 #include "gateway/core/state.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/user_name.h"
 #include "node/feature/sign_in/config.h"
@@ -67,7 +68,7 @@ struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct c
                                               const char *refresh_token, recheck_cb on_done,
                                               void *arg)
 {
-	struct sign_in_recheck *recheck = sign_in_has_provider() ? malloc(sizeof *recheck) : NULL;
+	struct sign_in_recheck *recheck = sign_in_has_provider() ? xmalloc(sizeof *recheck) : NULL;
 	const char *email =
 	    json_get_str(auth_find_provider_user(gateway_of(f), caller->identity.user), "email");
 	struct sign_in_user user = {.groups = caller->identity.groups};

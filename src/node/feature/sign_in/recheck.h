@@ -34,7 +34,7 @@ CHECKED enum status sign_in_check_issuer(struct frontend *f, const char *user);
 
 /* Start a recheck of caller, which is copied like refresh_token. on_done is called once, later,
  * unless the HTTP thread stops first; the recheck is freed afterward. Returns NULL, without calling
- * it, if there is no provider, too many requests to it are in progress, or memory runs out. */
+ * it, if there is no provider or too many requests to it are in progress. */
 struct sign_in_recheck *sign_in_recheck_start(struct frontend *f, const struct caller *caller,
                                               const char *refresh_token, recheck_cb on_done,
                                               void *arg);

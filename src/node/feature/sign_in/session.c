@@ -9,6 +9,7 @@
 #include "gateway/audit/client.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
 #include "node/feature/sign_in/config.h"
@@ -143,10 +144,8 @@ static struct browser_request *find_request(struct frontend *f, uint64_t connect
 static struct browser_request *attach_request(struct frontend *f, uint64_t connection,
                                               const struct http_head *head)
 {
-	struct browser_request *request = calloc(1, sizeof *request);
+	struct browser_request *request = xcalloc(1, sizeof *request);
 
-	if (request == NULL)
-		return NULL;
 	auth_init(&request->auth, gateway_of(f), connection, NULL);
 	gateway_client_address(gateway_of(f), connection, head, request->address);
 	request->observer.on_disconnect = free_request;
@@ -169,7 +168,7 @@ static bool admit_unless_quarantined(struct frontend *f, uint64_t connection, co
 bool browser_session_admit(struct frontend *f, uint64_t connection, const struct http_head *head)
 {
 	struct browser_request *request = find_request(f, connection);
-	enum auth_result result = AUTH_UNAVAILABLE;
+	enum auth_result result;
 
 	if (sign_in_base_url() == NULL || gateway_of(f) == NULL) {
 		frontend_send_error_page(
@@ -179,8 +178,7 @@ bool browser_session_admit(struct frontend *f, uint64_t connection, const struct
 	}
 	if (request == NULL)
 		request = attach_request(f, connection, head);
-	if (request != NULL)
-		result = browser_session_check(&request->auth, head, request->session.id);
+	result = browser_session_check(&request->auth, head, request->session.id);
 	if (result == AUTH_UNAVAILABLE)
 		frontend_send_error_page(
 		    f, connection, 503, "Temporarily unavailable",

@@ -15,6 +15,7 @@
 #include "gateway/core/digest.h"
 #include "gateway/frontend/browser.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "lib/web/form.h"
@@ -222,19 +223,16 @@ static bool count_failure(const struct attempt *attempt, int change, int limit)
 static struct attempt *attempt_new(struct connect_attempts *attempts,
                                    const struct upstream_login *login)
 {
-	struct attempt *attempt = calloc(1, sizeof *attempt);
+	struct attempt *attempt = xcalloc(1, sizeof *attempt);
 
-	if (attempt == NULL)
-		return NULL;
 	queue_push(&attempts->running, &attempt->link);
 	attempt->attempts = attempts;
-	attempt->upstream = strdup(login->name);
-	attempt->url = strdup(login->url);
+	attempt->upstream = xstrdup(login->name);
+	attempt->url = xstrdup(login->url);
 	buf_init(&attempt->scope, (size_t)2 * DISCOVERY_SCOPE_SIZE);
 	buf_init(&attempt->redirect_uri, SIZE_MAX);
 	connect_write_url(CONNECT_CALLBACK_PATH, login->name, &attempt->redirect_uri);
-	if (attempt->upstream != NULL && attempt->url != NULL &&
-	    buf_text(&attempt->redirect_uri) != NULL)
+	if (buf_text(&attempt->redirect_uri) != NULL)
 		return attempt;
 	attempt_free(attempt);
 	return NULL;

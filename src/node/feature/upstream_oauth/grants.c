@@ -13,6 +13,7 @@
 #include "gateway/audit/audit.h"
 #include "gateway/core/state.h"
 #include "gateway/frontend/tables.h"
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "lib/http/io/fetch.h"
 #include "node/feature/fetch/guard.h"
@@ -349,7 +350,7 @@ static void on_table_reply(struct replica_request *request, const struct ipc_rep
 		        grant_refresh_on_row(&refresher->machine, st, &stored, monotonic_ms()));
 }
 
-/* Return the refresher of the row with this key, or NULL if out of memory. */
+/* Return the refresher of the row with this key, or NULL if the key is too long. */
 static struct refresher *get_refresher(struct bytes_view key)
 {
 	struct queue *refreshers = &state()->refreshers;
@@ -359,9 +360,9 @@ static struct refresher *get_refresher(struct bytes_view key)
 		if (strlen(existing->key) == key.len && memcmp(existing->key, key.at, key.len) == 0)
 			return existing;
 	}
-	refresher = key.len < GRANT_KEY_SIZE ? calloc(1, sizeof *refresher) : NULL;
-	if (refresher == NULL)
+	if (key.len >= GRANT_KEY_SIZE)
 		return NULL;
+	refresher = xcalloc(1, sizeof *refresher);
 	memcpy(refresher->key, key.at, key.len);
 	refresher->machine.timing = &timing;
 	refresher->machine.random.state = frontend_random(state()->frontend);
@@ -532,12 +533,8 @@ static void on_grant_read(struct replica_request *read, const struct ipc_reply *
 /* Each call has its own confirmed read, so a disconnect takes effect on the next call. */
 static void start_lookup(struct user_credential_request *request)
 {
-	struct lookup *lookup = calloc(1, sizeof *lookup);
+	struct lookup *lookup = xcalloc(1, sizeof *lookup);
 
-	if (lookup == NULL) {
-		request->done(request, ST_NOMEM, status_text(ST_NOMEM));
-		return;
-	}
 	request->source_data = lookup;
 	lookup->request = request;
 	lookup->read.on_reply = on_grant_read;
@@ -595,10 +592,11 @@ static void on_changed(struct replica_request *write, const struct ipc_reply *re
 static enum status submit_change(const struct grant_name *name, const struct table_request *request,
                                  grants_done_cb done, void *arg)
 {
-	struct change *change = state()->pool == NULL ? NULL : malloc(sizeof *change);
+	struct change *change;
 
-	if (change == NULL)
-		return state()->pool == NULL ? ST_CLOSED : ST_NOMEM;
+	if (state()->pool == NULL)
+		return ST_CLOSED;
+	change = xmalloc(sizeof *change);
 	*change = (struct change){.write = {.on_reply = on_changed},
 	                          .is_delete = request->action == TABLE_DELETE,
 	                          .done = done,

@@ -45,8 +45,7 @@ bool grants_need_older_key(const struct keyring *keyring);
 /* Return whether the user has connected the upstream. */
 bool grants_exists(const struct grant_name *name);
 
-/* Return a new array with {"upstream", "issuer", "created_ms"} for each of a user's grants, or NULL
- * if out of memory. */
+/* Return a new array with {"upstream", "issuer", "created_ms"} for each of a user's grants. */
 json_t *grants_list(const char *user);
 
 #endif

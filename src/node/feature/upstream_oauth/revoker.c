@@ -6,6 +6,7 @@
 
 #include "auth/identity/tables.h"
 #include "auth/upstream_oauth/revocation.h"
+#include "lib/base/alloc.h"
 #include "upstream/core/ops.h"
 
 enum { FIRST_DELAY_US = 6000000, LAST_DELAY_US = 600000000, ATTEMPTS_MAX = 16 };
@@ -148,7 +149,6 @@ static void revocation_free(struct revocation *revocation)
 	free(revocation);
 }
 
-/* Returns NULL if out of memory. */
 static struct revocation *get_revocation(struct bytes_view key)
 {
 	struct revocation *revocation;
@@ -157,12 +157,10 @@ static struct revocation *get_revocation(struct bytes_view key)
 		if (memcmp(existing->key, key.at, key.len) == 0 && existing->key[key.len] == '\0')
 			return existing;
 	}
-	revocation = calloc(1, sizeof *revocation);
-	if (revocation != NULL) {
-		memcpy(revocation->key, key.at, key.len);
-		memcpy(revocation->grant_key, key.at, key.len - REVOCATION_SUFFIX_LEN);
-		queue_push(&revoker.pending, &revocation->link);
-	}
+	revocation = xcalloc(1, sizeof *revocation);
+	memcpy(revocation->key, key.at, key.len);
+	memcpy(revocation->grant_key, key.at, key.len - REVOCATION_SUFFIX_LEN);
+	queue_push(&revoker.pending, &revocation->link);
 	return revocation;
 }
 
@@ -177,8 +175,6 @@ static bool on_revocation_row(struct table_mirror *mirror, const struct table_ro
 	    key.len >= REVOCATION_KEY_SIZE)
 		return true;
 	revocation = get_revocation(key);
-	if (revocation == NULL)
-		return false;
 	if (row == NULL) {
 		revocation_free(revocation);
 	} else if (old != NULL) {

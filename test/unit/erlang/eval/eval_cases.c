@@ -19,10 +19,8 @@ static void print_exception(struct buf *out, const struct eval_result *r)
 static int run_line(const char *line, size_t len, struct buf *out)
 {
 	struct eval_result r;
-	struct eval *e;
+	struct eval *e = eval_new(line, len, NULL, NULL);
 
-	if (eval_new(line, len, NULL, NULL, &e) != ST_OK)
-		return EXIT_FAILURE;
 	eval_run(e, &r);
 	buf_bytes(out, r.output, r.output_len);
 	if (r.outcome == EVAL_VALUE)

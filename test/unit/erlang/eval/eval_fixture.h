@@ -17,7 +17,7 @@ static inline void eval_to_string(const char *text, const struct eval_host *host
 	struct eval *e = NULL;
 	struct buf b;
 
-	assert_int_equal(eval_new(text, strlen(text), host, limits, &e), ST_OK);
+	e = eval_new(text, strlen(text), host, limits);
 	eval_run(e, &r);
 	buf_init(&b, 1 << 20);
 	buf_bytes(&b, r.output, r.output_len);

@@ -54,9 +54,8 @@ TEST(exception_escaping_try_keeps_its_message)
 static bool is_unsupported(const char *text)
 {
 	struct eval_result r;
-	struct eval *e = NULL;
+	struct eval *e = eval_new(text, strlen(text), NULL, NULL);
 
-	assert_int_equal(eval_new(text, strlen(text), NULL, NULL, &e), ST_OK);
 	eval_run(e, &r);
 	eval_free(e);
 	assert_int_not_equal(r.outcome, EVAL_VALUE);

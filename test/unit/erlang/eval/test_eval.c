@@ -91,7 +91,7 @@ TEST(async_call_runs_once_and_evaluation_resumes)
 	struct arena a;
 
 	arena_init(&a, 4096);
-	assert_int_equal(eval_new(text, strlen(text), &host, NULL, &e), ST_OK);
+	e = eval_new(text, strlen(text), &host, NULL);
 	eval_run(e, &r);
 	assert_int_equal(r.outcome, EVAL_PENDING);
 	eval_run(e, &r);
@@ -132,7 +132,7 @@ TEST(async_call_can_raise_error)
 	struct arena a;
 
 	arena_init(&a, 4096);
-	assert_int_equal(eval_new(text, strlen(text), &host, NULL, &e), ST_OK);
+	e = eval_new(text, strlen(text), &host, NULL);
 	eval_run(e, &r);
 	assert_int_equal(eval_complete_call(e, 0, false, term_atom(&a, "noproc")), ST_OK);
 	eval_run(e, &r);

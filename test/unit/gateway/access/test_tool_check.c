@@ -68,11 +68,10 @@ static struct catalog *new_catalog(void)
 {
 	json_auto_t *schemas = load("%s", tools);
 	char reason[SCHEMA_REASON_MAX];
-	struct catalog *catalog = NULL;
+	struct catalog *catalog = catalog_new();
 	const char *name;
 	json_t *schema;
 
-	assert_int_equal(catalog_new(&catalog), ST_OK);
 	json_object_foreach (schemas, name, schema) {
 		json_auto_t *tool = json_pack("{s:s, s:O}", "name", name, "inputSchema", schema);
 		const struct catalog_entry_spec spec = {
@@ -307,7 +306,7 @@ TEST(advice_is_summarized_after_the_flaws)
 	char reason[SCHEMA_REASON_MAX];
 	struct catalog *catalog = NULL;
 
-	assert_int_equal(catalog_new(&catalog), ST_OK);
+	catalog = catalog_new();
 	source.catalog = catalog;
 	for (int i = 0; i < 5000; i++) {
 		json_auto_t *tool = load("{'name': 't%d', 'inputSchema': {'type': 'object',"

@@ -332,7 +332,7 @@ static int setup(void **state)
 	                           .now_us = 1,
 	                           .clocks_agree = true};
 	auth_init(&fixture.request, &fixture.gateway, 1, on_lapse);
-	assert_int_equal(auth_state_open(&fixture.gateway), ST_OK);
+	auth_state_open(&fixture.gateway);
 	api_key_format((const uint64_t[]){1 << 16, 2, 3, 4, 5}, fixture.key, fixture.key_id);
 	put_key();
 	put_login();

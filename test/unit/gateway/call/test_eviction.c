@@ -203,7 +203,7 @@ static int setup(void **state)
 	                           .client = {.ops = &ops, .stream = STREAM},
 	                           .abort_reason = -1};
 	assert_int_equal(uv_loop_init(&fixture.loop), 0);
-	assert_int_equal(calls_open(&fixture.gateway, &fixture.loop), ST_OK);
+	calls_open(&fixture.gateway, &fixture.loop);
 	return 0;
 }
 

@@ -424,7 +424,7 @@ static int setup(UNUSED void **state)
 	    .client = {.ops = &ops, .stream = STREAM},
 	    .abort_reason = NOT_ABORTED};
 	assert_int_equal(uv_loop_init(&fixture.loop), 0);
-	assert_int_equal(calls_open(&fixture.gateway, &fixture.loop), ST_OK);
+	calls_open(&fixture.gateway, &fixture.loop);
 	return 0;
 }
 

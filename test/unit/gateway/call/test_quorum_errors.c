@@ -121,7 +121,7 @@ static void on_abort(struct subscriber *s, const json_t *id, enum abort_reason r
 BEFORE_ALL_TESTS()
 {
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(calls_open(&gateway, &loop), ST_OK);
+	calls_open(&gateway, &loop);
 }
 
 AFTER_ALL_TESTS()

@@ -101,7 +101,7 @@ TEST(notification_lasts_five_minutes)
 {
 	struct gateway gateway = {.process = 1};
 
-	assert_int_equal(catalog_changes_new(&gateway, NULL), ST_OK);
+	catalog_changes_new(&gateway, NULL);
 	catalog_change_broadcast(&gateway, NULL, "file:///updated");
 	catalog_changes_free(gateway.changes);
 	assert_lasts_five_minutes(&appended);

@@ -8,14 +8,6 @@
 
 enum { SECOND_US = 1000000 };
 
-static struct quota_account *open_account(struct quota_table *t, const char *principal)
-{
-	struct quota_account *a;
-
-	assert_true(quota_open(t, principal, &a));
-	return a;
-}
-
 static unsigned drain(struct quota_account *a, enum quota_bucket bucket, int64_t now_us)
 {
 	unsigned n = 0;
@@ -28,10 +20,10 @@ static unsigned drain(struct quota_account *a, enum quota_bucket bucket, int64_t
 TEST(only_users_have_default_limits)
 {
 	struct quota_table *t = quota_table_new(&(struct quota_config){.node_connections = 40});
-	struct quota_account *a = open_account(t, "oauth:1f");
+	struct quota_account *a = quota_open(t, "oauth:1f");
 
-	assert_null(open_account(t, "anonymous"));
-	assert_null(open_account(t, "token"));
+	assert_null(quota_open(t, "anonymous"));
+	assert_null(quota_open(t, "token"));
 	assert_int_equal(drain(a, QUOTA_BUCKET_WORK, 0), 2 * QUOTA_USER_RATE);
 	quota_add(a, QUOTA_CONNECTIONS, 10);
 	assert_true(quota_within(a, QUOTA_CONNECTIONS, 1));
@@ -46,7 +38,7 @@ TEST(only_users_have_default_limits)
 TEST(defaults_admit_32_parallel_calls_of_150_ms)
 {
 	struct quota_table *t = quota_table_new(&(struct quota_config){0});
-	struct quota_account *a = open_account(t, "user:a");
+	struct quota_account *a = quota_open(t, "user:a");
 
 	quota_add(a, QUOTA_CALLS, 32);
 	assert_true(quota_within(a, QUOTA_CALLS, 1));
@@ -60,16 +52,16 @@ TEST(defaults_admit_32_parallel_calls_of_150_ms)
 TEST(retry_delay_is_exact_and_buckets_are_independent)
 {
 	struct quota_table *t = quota_table_new(&(struct quota_config){.rate = 4, .burst = 3});
-	struct quota_account *a = open_account(t, "token");
+	struct quota_account *a = quota_open(t, "token");
 
 	assert_int_equal(drain(a, QUOTA_BUCKET_WORK, SECOND_US), 3);
 	quota_unref(a);
-	a = open_account(t, "token"); /* reconnecting gains nothing */
+	a = quota_open(t, "token"); /* reconnecting gains nothing */
 	assert_int_equal(quota_take(a, QUOTA_BUCKET_WORK, 1, SECOND_US), 250);
 	assert_int_equal(quota_take(a, QUOTA_BUCKET_WORK, 1, SECOND_US + 249999), 1);
 	assert_int_equal(drain(a, QUOTA_BUCKET_WORK, SECOND_US + 250000), 1);
 	assert_int_equal(drain(a, QUOTA_BUCKET_CONTROL, SECOND_US), 2 * QUOTA_AUXILIARY_RATE_MIN);
-	assert_int_equal(drain(open_account(t, "user:b"), QUOTA_BUCKET_WORK, SECOND_US), 3);
+	assert_int_equal(drain(quota_open(t, "user:b"), QUOTA_BUCKET_WORK, SECOND_US), 3);
 	assert_int_equal(drain(a, QUOTA_BUCKET_WORK, (int64_t)100 * SECOND_US), 3);
 	quota_table_free(t);
 }
@@ -77,7 +69,7 @@ TEST(retry_delay_is_exact_and_buckets_are_independent)
 TEST(one_request_may_exceed_the_share_of_memory)
 {
 	struct quota_table *t = quota_table_new(&(struct quota_config){.node_request_bytes = 3200});
-	struct quota_account *a = open_account(t, "user:a");
+	struct quota_account *a = quota_open(t, "user:a");
 
 	quota_add(a, QUOTA_REQUEST_BYTES, 1000);
 	assert_true(quota_within(a, QUOTA_REQUEST_BYTES, 1000));
@@ -89,7 +81,7 @@ TEST(one_request_may_exceed_the_share_of_memory)
 TEST(idle_accounts_are_bounded_and_active_ones_are_kept)
 {
 	struct quota_table *t = quota_table_new(&(struct quota_config){.rate = 0});
-	struct quota_account *active = open_account(t, "user:active");
+	struct quota_account *active = quota_open(t, "user:active");
 	char name[32];
 
 	/* Usage beyond any limit marks an account, until the table forgets it. */
@@ -97,13 +89,13 @@ TEST(idle_accounts_are_bounded_and_active_ones_are_kept)
 		struct quota_account *account;
 
 		(void)snprintf(name, sizeof name, "user:%u", i);
-		account = open_account(t, name);
+		account = quota_open(t, name);
 		quota_add(account, QUOTA_CALLS, INT32_MAX);
 		quota_unref(account);
 	}
-	assert_true(quota_within(open_account(t, "user:99"), QUOTA_CALLS, 0));
-	assert_false(quota_within(open_account(t, "user:100"), QUOTA_CALLS, 0));
-	assert_ptr_equal(open_account(t, "user:active"), active);
+	assert_true(quota_within(quota_open(t, "user:99"), QUOTA_CALLS, 0));
+	assert_false(quota_within(quota_open(t, "user:100"), QUOTA_CALLS, 0));
+	assert_ptr_equal(quota_open(t, "user:active"), active);
 	quota_table_free(t);
 }
 

@@ -109,11 +109,11 @@ static int setup(void **state)
 {
 	(void)state;
 	is_busy = false;
-	assert_int_equal(catalog_new(&catalog), ST_OK);
+	catalog = catalog_new();
 	gateway.config.catalog = catalog;
 	assert_int_equal(access_open(&gateway), ST_OK);
-	assert_int_equal(listeners_new(&gateway), ST_OK);
-	assert_int_equal(catalog_changes_new(&gateway, &listeners_observer), ST_OK);
+	listeners_new(&gateway);
+	catalog_changes_new(&gateway, &listeners_observer);
 	apply("a", "a");
 	for (size_t i = 0; i < CLIENTS; i++) {
 		struct client *client = &clients[i];

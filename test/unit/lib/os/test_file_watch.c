@@ -38,7 +38,7 @@ static void fixture_open(struct fixture *s)
 	*s = (struct fixture){.path = "/tmp/erlmcp-watch-XXXXXX"};
 	assert_int_equal(close(mkstemp(s->path)), 0);
 	assert_int_equal(uv_loop_init(&s->loop), 0);
-	assert_int_equal(file_watch_open(&s->loop, s->path, &s->watch), ST_OK);
+	s->watch = file_watch_open(&s->loop, s->path);
 	/* A new watch reports one change, because the file may have changed since the caller read
 	 * it. */
 	assert_false(poll_watch(s));

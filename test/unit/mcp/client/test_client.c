@@ -87,7 +87,7 @@ static void fixture_open(struct fixture *s, bool relay_input)
 
 	*s = (struct fixture){.now_ms = 5000};
 	buf_init(&s->trace, SIZE_MAX);
-	assert_int_equal(mcp_client_new(&config, s->now_ms, &s->c), ST_OK);
+	s->c = mcp_client_new(&config, s->now_ms);
 }
 
 /* Open the fixture and complete the handshake with a server that has no capabilities. The next
@@ -161,7 +161,7 @@ TEST(resumed_client_sends_a_ping_instead_of_a_handshake)
 	const char *trace;
 
 	buf_init(&s.trace, SIZE_MAX);
-	assert_int_equal(mcp_client_new(&config, s.now_ms, &s.c), ST_OK);
+	s.c = mcp_client_new(&config, s.now_ms);
 	assert_int_equal(call_tool(&s), 101);
 	assert_string_equal(drain_trace(&s), "");
 	mcp_client_resume(s.c, s.now_ms, result);

@@ -54,7 +54,7 @@ static void setup(struct fixture *f, enum instance_role role)
 	f->inst = (struct instance){.upstream = &f->up, .role = role, .state = INSTANCE_READY};
 	f->inst.lists.received = (1U << UPSTREAM_LIST_KINDS) - 1;
 	queue_init(&f->inst.calls);
-	assert_int_equal(mcp_client_new(&config, 0, &f->inst.client), ST_OK);
+	f->inst.client = mcp_client_new(&config, 0);
 	respond(f, 1, "{\"protocolVersion\":\"2025-11-25\",\"capabilities\":{\"tools\":{}}}");
 	assert_true(lists_after(f, 0));
 }

@@ -98,9 +98,7 @@ TEST(session_is_used_only_after_its_request_ids_are_committed)
 	assert_false(f.inst.state_lost);
 	assert_int_equal(remote_session_start(&f.inst), BLOCK);
 	assert_int_equal(stored_last_id(&f), 2 * BLOCK);
-	assert_int_equal(mcp_client_new(&(struct mcp_client_config){.resume_after_id = BLOCK}, 0,
-	                                &f.inst.client),
-	                 ST_OK);
+	f.inst.client = mcp_client_new(&(struct mcp_client_config){.resume_after_id = BLOCK}, 0);
 	report_write(&f, NULL, ST_UNKNOWN);
 	report_write(&f, inherited, ST_OK);
 	assert_false(remote_session_advance(&f.inst));
@@ -119,7 +117,7 @@ TEST(calls_wait_for_more_request_ids_before_the_range_is_used_up)
 	struct fixture f;
 
 	setup(&f, "{}");
-	assert_int_equal(mcp_client_new(&config, 0, &f.inst.client), ST_OK);
+	f.inst.client = mcp_client_new(&config, 0);
 	f.inst.state = INSTANCE_READY;
 	f.inst.remote.phase = REMOTE_SESSION_OPEN;
 	assert_false(remote_session_holds_call(&f.inst));

@@ -169,7 +169,7 @@ static void start(struct upstream *up, uint8_t number)
 
 	f.sessions[number] = (struct session){.transport = {&type}, .inst = inst};
 	instance_set_principal(inst, "user:alice");
-	assert_int_equal(mcp_client_new(&config, f.now_ms, &inst->client), ST_OK);
+	inst->client = mcp_client_new(&config, f.now_ms);
 	inst->transport = &f.sessions[number].transport;
 	inst->state = INSTANCE_STARTING;
 	respond(
@@ -204,7 +204,7 @@ static int setup(UNUSED void **state)
 	(void)remove(path);
 	assert_int_equal(st, ST_OK);
 	assert_int_equal(uv_loop_init(&f.loop), 0);
-	assert_int_equal(catalog_new(&f.own), ST_OK);
+	f.own = catalog_new();
 	upstream_set_start(f.set, &f.loop, &ops, f.own);
 	f.set->held = true; /* so it starts no spares */
 	f.popular = (struct upstream *)upstream_set_find(f.set, "popular", strlen("popular"));

@@ -156,7 +156,7 @@ static void setup(struct upstream_limits limits, const char *startup, int proces
 	assert_int_equal(json_dump_file(file, f.path, 0), 0);
 	assert_int_equal(upstream_set_open(f.path, &options, &ops, &f.set, reason), ST_OK);
 	(void)unlink(f.path);
-	assert_int_equal(catalog_new(&f.catalog), ST_OK);
+	f.catalog = catalog_new();
 	assert_int_equal(uv_loop_init(&f.loop), 0);
 	upstream_set_start(f.set, &f.loop, &ops, f.catalog);
 	advance(0);

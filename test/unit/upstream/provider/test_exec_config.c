@@ -23,8 +23,8 @@ static void call_command_tool(const char *command, const char *arguments, char r
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(catalog_new(&c), ST_OK);
-	assert_int_equal(exec_provider_new(&p), ST_OK);
+	c = catalog_new();
+	p = exec_provider_new();
 	exec_provider_set_loop(p, &loop, NULL);
 	assert_int_equal(
 	    exec_provider_add(p,
@@ -68,11 +68,9 @@ TEST(argument_containing_nul_is_rejected)
 TEST(executable_cannot_depend_on_an_argument)
 {
 	char reason[EXEC_ERROR_MAX] = "";
-	struct exec_provider *p;
-	struct catalog *c;
+	struct exec_provider *p = exec_provider_new();
+	struct catalog *c = catalog_new();
 
-	assert_int_equal(catalog_new(&c), ST_OK);
-	assert_int_equal(exec_provider_new(&p), ST_OK);
 	assert_int_equal(
 	    exec_provider_add(p, json_pack("{s:{s:{s:[s]}}}", "tools", "any", "command", "{{a}}"),
 	                      "test", c, reason),

@@ -19,7 +19,7 @@ TEST(example_provider_responds_once_unless_canceled)
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	assert_int_equal(catalog_new(&c), ST_OK);
+	c = catalog_new();
 	assert_int_equal(remind_register(c, &loop, reason), ST_OK);
 	entry = catalog_find(c, CATALOG_TOOL, "remind");
 	immediate.call.entry = canceled.call.entry = entry;
