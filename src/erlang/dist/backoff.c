@@ -3,24 +3,17 @@
 
 #include <assert.h>
 
+#include "lib/base/backoff.h"
+
 void dial_backoff_init(struct dial_backoff *d, int64_t now_ms)
 {
 	d->failures = 0;
 	d->next_attempt_ms = now_ms;
 }
 
-static int64_t backoff_interval_ms(unsigned failures)
-{
-	int64_t step = DIAL_BACKOFF_INITIAL_MS;
-
-	while (failures-- > 0 && step < DIAL_BACKOFF_MAX_MS)
-		step *= 2;
-	return step < DIAL_BACKOFF_MAX_MS ? step : DIAL_BACKOFF_MAX_MS;
-}
-
 void dial_backoff_on_failure(struct dial_backoff *d, int64_t now_ms, uint64_t random)
 {
-	int64_t step = backoff_interval_ms(d->failures);
+	int64_t step = backoff_delay(DIAL_BACKOFF_INITIAL_MS, d->failures, DIAL_BACKOFF_MAX_MS);
 	int64_t wait = step / 2 + (int64_t)(random % (uint64_t)(step / 2 + 1));
 
 	assert(wait > 0 && wait <= DIAL_BACKOFF_MAX_MS);

@@ -13,6 +13,7 @@
 #include "gateway/revision/change.h"
 #include "gateway/revision/edits.h"
 #include "lib/base/alloc.h"
+#include "lib/base/backoff.h"
 #include "lib/os/file_watch.h"
 #include "lib/os/path_io.h"
 #include "lib/os/regular_file.h"
@@ -24,7 +25,7 @@ enum {
 	POLL_INTERVAL_US = 250000,
 	POLLS_PER_ROUND = 4, /* reports are sent, and failed reads repeated, once per round */
 	RETRY_US = 500000,   /* doubles with each failure */
-	FAILURES_MAX = 7,
+	RETRY_MAX_US = 64000000,
 	ERROR_MAX = 640,
 	SERVED_DIGEST_BYTES = 32,
 };
@@ -254,8 +255,9 @@ static void on_adoption_done(void *arg, const struct revision_change_result *res
 	struct revision_files *files = arg;
 
 	files->adopting = false;
-	files->failures += files->failures < FAILURES_MAX;
-	files->next_adoption_us = files->polled_us + ((int64_t)RETRY_US << files->failures);
+	files->failures++;
+	files->next_adoption_us =
+	    files->polled_us + backoff_delay(RETRY_US, files->failures, RETRY_MAX_US);
 	(void)snprintf(files->last_error, ERROR_MAX, "%s", result->error);
 }
 

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/backoff.h"
 #include "lib/base/buf.h"
 #include "lib/base/json_text.h"
 #include "lib/base/queue.h"
@@ -375,7 +376,7 @@ static bool schedule_resubscription(struct request *r, int64_t now_ms)
 
 	if (r->subscription_uri == NULL || r->rejection != NULL)
 		return false;
-	r->resend_delay_ms = r->resend_delay_ms == 0 ? INITIAL_DELAY_MS : 2 * r->resend_delay_ms;
+	r->resend_delay_ms = backoff_next(r->resend_delay_ms, INITIAL_DELAY_MS, INT64_MAX);
 	r->resend_ms = now_ms + r->resend_delay_ms;
 	return r->resend_ms < r->deadline_ms;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/backoff.h"
 #include "lib/base/json_text.h"
 #include "mcp/client/http_errors.h"
 #include "mcp/client/memory.h"
@@ -185,10 +186,9 @@ void http_message_back_off(struct http_message *m, struct prng *random, int64_t 
                            int64_t initial_ms)
 {
 	const int64_t max_ms = initial_ms > BACKOFF_MAX_MS ? initial_ms : BACKOFF_MAX_MS;
-	int64_t delay_ms = initial_ms << (m->failed_attempts < 10 ? m->failed_attempts : 10);
+	const unsigned doublings = m->failed_attempts < 10 ? m->failed_attempts : 10;
+	const int64_t delay_ms = backoff_delay(initial_ms, doublings, max_ms);
 
-	if (delay_ms > max_ms)
-		delay_ms = max_ms;
 	if (m->failed_attempts++ == 0)
 		m->first_failure_ms = now_ms;
 	m->due_ms = now_ms + prng_range(random, delay_ms - delay_ms / 4, delay_ms);
@@ -196,11 +196,11 @@ void http_message_back_off(struct http_message *m, struct prng *random, int64_t 
 
 void http_message_schedule_failover(struct http_message *m, struct prng *random, int64_t now_ms)
 {
+	const int64_t max_ms =
+	    backoff_delay(CLUSTER_BACKOFF_INITIAL_MS, m->failed_attempts, CLUSTER_BACKOFF_MAX_MS);
+
 	m->due_ms = now_ms;
-	if (m->failed_attempts > 5)
-		m->due_ms += prng_range(random, 0, CLUSTER_BACKOFF_MAX_MS);
-	else if (m->failed_attempts > 0)
-		m->due_ms += prng_range(random, 0,
-		                        (int64_t)CLUSTER_BACKOFF_INITIAL_MS << m->failed_attempts);
+	if (m->failed_attempts > 0)
+		m->due_ms += prng_range(random, 0, max_ms);
 	m->failed_attempts++;
 }

@@ -22,6 +22,8 @@
  * the followers campaign immediately, in rank order. */
 #include "replication/consensus/internal.h"
 
+#include "lib/base/backoff.h"
+
 static unsigned *randomized_timeout_field(struct raft *r)
 {
 	return r->state == RAFT_CANDIDATE ? &r->candidate_state.randomized_election_timeout
@@ -91,12 +93,11 @@ static unsigned failover_timeout_ms(struct consensus *c)
  * split vote, and doubles with each further election, up to election_max_ms. */
 static unsigned election_backoff_ms(struct consensus *c)
 {
-	const unsigned max = c->config.election_max_ms;
-	unsigned ms = c->raft.election_timeout / 2;
+	const unsigned initial_ms = c->raft.election_timeout / 2;
+	const unsigned doublings = c->campaign.elections == 0 ? 0 : c->campaign.elections - 1;
 
-	for (unsigned i = 1; i < c->campaign.elections && ms < max; i++)
-		ms *= 2;
-	return (ms < max ? ms : max) + ranked_timeout_ms(c, 0, c->raft.election_timeout / 2, 0);
+	return (unsigned)backoff_delay(initial_ms, doublings, c->config.election_max_ms) +
+	       ranked_timeout_ms(c, 0, initial_ms, 0);
 }
 
 /* Return how long a candidate waits for the votes of a real election. Votes that arrive later are

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/backoff.h"
 #include "replication/replica/core_internal.h"
 #include "replication/store/command.h"
 
@@ -454,9 +455,7 @@ static void request_check_from_peer(struct core *c, int64_t now_us)
 	const size_t n = c->view.n_members;
 	struct buf b;
 
-	state->backoff_us = state->backoff_us == 0 ? CHECK_RETRY_MIN_US : 2 * state->backoff_us;
-	if (state->backoff_us > CHECK_RETRY_MAX_US)
-		state->backoff_us = CHECK_RETRY_MAX_US;
+	state->backoff_us = backoff_next(state->backoff_us, CHECK_RETRY_MIN_US, CHECK_RETRY_MAX_US);
 	state->next_request_us = now_us + state->backoff_us;
 	for (size_t i = 0; i < n; i++) {
 		const struct raft_member *member = &c->view.members[state->next_peer++ % n];

@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/backoff.h"
 #include "lib/base/prng.h"
 #include "lib/base/queue.h"
 #include "lib/http/io/client.h"
@@ -171,9 +172,7 @@ static void schedule_retry(struct tracer *t, struct batch *batch)
 {
 	int64_t delay_ms;
 
-	t->backoff_ms = t->backoff_ms == 0 ? BACKOFF_MIN_MS : t->backoff_ms * 2;
-	if (t->backoff_ms > BACKOFF_MAX_MS)
-		t->backoff_ms = BACKOFF_MAX_MS;
+	t->backoff_ms = backoff_next(t->backoff_ms, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
 	delay_ms = prng_range(&t->random[0], t->backoff_ms / 2, t->backoff_ms);
 	t->next_attempt_ms =
 	    now_ms(t) + (t->retry_after_ms > delay_ms ? t->retry_after_ms : delay_ms);

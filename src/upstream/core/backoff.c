@@ -2,14 +2,15 @@
 
 #include <stdio.h>
 
+#include "lib/base/backoff.h"
+
 void upstream_backoff_record_failure(struct upstream_backoff *backoff, int64_t now_ms,
                                      const char *reason)
 {
-	const unsigned doublings = backoff->failures == 0 ? 0 : backoff->failures - 1;
-	int64_t delay_ms = backoff->failures == 0 ? 0 : UPSTREAM_BACKOFF_MAX_MS;
+	int64_t delay_ms = 0;
 
-	if (backoff->failures > 0 && doublings < 6)
-		delay_ms = (int64_t)1000 << doublings;
+	if (backoff->failures > 0)
+		delay_ms = backoff_delay(1000, backoff->failures - 1, UPSTREAM_BACKOFF_MAX_MS);
 	backoff->failures++;
 	backoff->failed_at_ms = now_ms;
 	backoff->retry_at_ms = now_ms + delay_ms;
