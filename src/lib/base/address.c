@@ -5,6 +5,8 @@
 #include <netdb.h>
 #include <string.h>
 
+#include "lib/base/fnv.h"
+
 bool address_parse(const char *text, uint16_t port, union address *ret)
 {
 	union address v4 = {.v4 = {.sin_family = AF_INET, .sin_port = htons(port)}};
@@ -155,11 +157,8 @@ const char *address_network_text(uint64_t network, char ret[ADDRESS_NETWORK_TEXT
 
 uint64_t address_endpoint_id(const union address *a)
 {
-	uint64_t hash = 0xcbf29ce484222325U; /* FNV-1a */
-
 	if (a->any.sa_family != AF_INET6)
 		return (uint64_t)ntohl(a->v4.sin_addr.s_addr) << 16 | address_port(a);
-	for (size_t i = 0; i < sizeof a->v6.sin6_addr; i++)
-		hash = (hash ^ a->v6.sin6_addr.s6_addr[i]) * 0x100000001b3U;
-	return hash >> 32 << 16 | address_port(a);
+	return fnv64(FNV64_BASIS, &a->v6.sin6_addr, sizeof a->v6.sin6_addr) >> 32 << 16 |
+	       address_port(a);
 }

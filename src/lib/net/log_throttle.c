@@ -1,17 +1,19 @@
 #include "lib/net/log_throttle.h"
 
+#include <string.h>
+
+#include "lib/base/fnv.h"
+
 /* Add text and a terminator byte to a running FNV-1a hash. */
 static uint64_t hash_text(uint64_t hash, const char *text)
 {
-	for (; *text != '\0'; text++)
-		hash = (hash ^ (unsigned char)*text) * 0x100000001b3U;
-	return (hash ^ 0xff) * 0x100000001b3U;
+	return fnv64_step(fnv64(hash, text, strlen(text)), 0xff);
 }
 
 bool log_throttle_allow(struct log_throttle *throttle, int64_t now_ms, const char *name,
                         const char *address, const char *reason, uint64_t *ret_suppressed)
 {
-	const uint64_t address_hash = hash_text(0xcbf29ce484222325U, address);
+	const uint64_t address_hash = hash_text(FNV64_BASIS, address);
 	const uint64_t hash = hash_text(hash_text(address_hash, name), reason);
 	struct log_throttle_entry *next = &throttle->entries[throttle->next % LOG_THROTTLE_MAX];
 	size_t address_count = 0;

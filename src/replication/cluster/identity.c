@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "lib/base/cursor.h"
+#include "lib/base/fnv.h"
 
 enum {
 	FORMAT_VERSION = 6,
@@ -43,15 +44,6 @@ uint64_t identity_derive_cluster_id(uint64_t parent_id, uint64_t random)
 bool identity_same_lineage(uint64_t cluster_id, uint64_t other_id)
 {
 	return ((cluster_id ^ other_id) & ~LOW_32_MASK) == 0;
-}
-
-static uint64_t checksum(const uint8_t *bytes, size_t len)
-{
-	uint64_t hash = 0xcbf29ce484222325U;
-
-	for (size_t i = 0; i < len; i++)
-		hash = (hash ^ bytes[i]) * 0x100000001b3U;
-	return hash;
 }
 
 static size_t body_len(const struct identity *id)
@@ -90,7 +82,7 @@ void identity_encode(const struct identity *id, struct buf *b)
 	if (id->conflict_index != 0)
 		buf_u64(b, id->conflict_index);
 	if (buf_status(b) == ST_OK)
-		buf_u64(b, checksum(b->base + start, b->len - start));
+		buf_u64(b, fnv64(FNV64_BASIS, b->base + start, b->len - start));
 }
 
 static enum status set_fault(struct parse_error *fault, enum status st, size_t at, const char *what)
@@ -123,7 +115,7 @@ static enum status read_frame(const uint8_t *bytes, size_t len, struct cursor *b
 		return set_fault(fault, ST_CORRUPT, MAGIC_LEN + 4, "truncated or too long");
 	sum = cursor_of(bytes + HEADER_LEN + size, CHECKSUM_LEN);
 	if (cursor_u64(&sum, &expected) != ST_OK ||
-	    expected != checksum(bytes, HEADER_LEN + (size_t)size))
+	    expected != fnv64(FNV64_BASIS, bytes, HEADER_LEN + (size_t)size))
 		return set_fault(fault, ST_CORRUPT, HEADER_LEN + (size_t)size, "wrong checksum");
 	if (version < FORMAT_VERSION)
 		return set_fault(fault, ST_UNSUPPORTED, MAGIC_LEN,

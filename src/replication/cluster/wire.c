@@ -3,16 +3,14 @@
 #include <assert.h>
 #include <string.h>
 
+#include "lib/base/fnv.h"
+
 /* Upper limit for decoded times, so that adding two of them cannot overflow. */
 #define TIME_MAX_US (INT64_MAX / 4)
 
 uint64_t wire_name_hash(const char *name)
 {
-	uint64_t hash = 0xcbf29ce484222325U; /* FNV-1a */
-
-	for (; *name != '\0'; name++)
-		hash = (hash ^ (uint8_t)*name) * 0x100000001b3U;
-	return hash;
+	return fnv64(FNV64_BASIS, name, strlen(name));
 }
 
 /* --- Encoding -------------------------------------------------------------------------------- */

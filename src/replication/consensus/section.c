@@ -2,6 +2,7 @@
  */
 #include <assert.h>
 
+#include "lib/base/fnv.h"
 #include "replication/consensus/dispute.h"
 #include "replication/consensus/internal.h"
 
@@ -47,11 +48,10 @@ static uint64_t state_hash(const struct consensus *c)
 	                          r->configuration_committed_index,
 	                          r->configuration_uncommitted_index,
 	                          raft_transferee(r)};
-	uint64_t hash = 14695981039346656037U; /* FNV-1a, a word at a time */
-	size_t i;
+	uint64_t hash = FNV64_BASIS;
 
-	for (i = 0; i < sizeof words / sizeof words[0]; i++)
-		hash = (hash ^ words[i]) * 1099511628211U;
+	for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
+		hash = fnv64_step(hash, words[i]);
 	return hash;
 }
 

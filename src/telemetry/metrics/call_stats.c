@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "lib/base/fnv.h"
+
 /* These are the characters that MCP recommends for tool names, and the slash of method names. */
 static const char *plain_or_other(const char *name)
 {
@@ -16,19 +18,12 @@ static const char *plain_or_other(const char *name)
 	return len < CALL_LABEL_SIZE ? name : CALL_LABEL_OTHER;
 }
 
-/* FNV-1a. Collisions cost little, because the table is small. */
-static uint32_t hash_text(uint32_t hash, const char *text)
-{
-	for (; *text != '\0'; text++)
-		hash = (hash ^ (uint8_t)*text) * 16777619U;
-	return hash;
-}
-
 /* Return the index slot of the series with these labels, or the empty slot where it belongs. */
 static uint16_t *find_slot(struct call_stats *stats, const struct call_labels *labels)
 {
-	size_t i = hash_text(hash_text(hash_text(2166136261U, labels->server), labels->tool),
-	                     labels->outcome);
+	/* Collisions cost little, because the table is small. */
+	size_t i = fnv32_text(fnv32_text(fnv32_text(FNV32_BASIS, labels->server), labels->tool),
+	                      labels->outcome);
 
 	for (;; i++) {
 		uint16_t *slot = &stats->index[i % CALL_INDEX_SLOTS];

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "lib/base/alloc.h"
+#include "lib/base/fnv.h"
 #include "lib/base/json_text.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/secrets.h"
@@ -187,11 +188,9 @@ static char *hashed_prefix(const char *name)
 {
 	const char *slash = strrchr(name, '/');
 	char stem[PREFIX_STEM_MAX + 2];
-	uint32_t hash = 2166136261U;
+	const uint32_t hash = fnv32_text(FNV32_BASIS, name);
 	size_t n = 0;
 
-	for (const char *at = name; *at != '\0'; at++)
-		hash = (hash ^ (uint8_t)*at) * 16777619U;
 	for (const char *at = slash == NULL ? name : slash + 1; *at != '\0' && n < PREFIX_STEM_MAX;
 	     at++) {
 		if (isalnum((unsigned char)*at))

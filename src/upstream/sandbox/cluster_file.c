@@ -4,6 +4,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "lib/base/fnv.h"
+
 enum { READ_ATTEMPTS = 100 }; /* one per millisecond */
 
 /* One byte for each port follows this in the file. It is 1 if the port is reserved. */
@@ -12,15 +14,9 @@ struct contents {
 	struct network_cluster cluster;
 };
 
-/* FNV-1a */
 static uint64_t checksum(const struct network_cluster *cluster)
 {
-	const uint8_t *bytes = (const uint8_t *)cluster;
-	uint64_t hash = 0xcbf29ce484222325U;
-
-	for (size_t i = 0; i < sizeof *cluster; i++)
-		hash = (hash ^ bytes[i]) * 0x100000001b3U;
-	return hash;
+	return fnv64(FNV64_BASIS, cluster, sizeof *cluster);
 }
 
 int cluster_file_create(void)
