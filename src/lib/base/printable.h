@@ -6,8 +6,13 @@
 #ifndef LIB_BASE_PRINTABLE_H
 #define LIB_BASE_PRINTABLE_H
 
+#include <stdbool.h>
+
 #include "lib/base/buf.h"
 
+/* Return whether a code point is a control character or reorders the text around it. Unlike other
+ * invisible characters, such as joiners and wide spaces, no name in any language needs these. */
+bool printable_is_control(uint32_t code);
 /* Append text to b for display, escaping control characters (\n, \x1b, \u009b) and invalid UTF-8
  * bytes (\xff). */
 void printable_text(struct buf *b, const char *text);

@@ -1,14 +1,8 @@
 #include "lib/web/html.h"
 
+#include "lib/base/printable.h"
 #include "lib/base/utf8.h"
 #include "lib/web/csrf.h"
-
-/* Return true for characters that are invisible or that reorder the text around them. */
-static bool is_control(uint32_t code)
-{
-	return (code < 0x20 && code != '\n' && code != '\t') || (code >= 0x7f && code <= 0x9f) ||
-	       (code >= 0x202a && code <= 0x202e) || (code >= 0x2066 && code <= 0x2069);
-}
 
 static void append_escaped(struct buf *html, const char *text)
 {
@@ -16,7 +10,7 @@ static void append_escaped(struct buf *html, const char *text)
 		uint32_t code = 0;
 		size_t width = utf8_read((const uint8_t *)text, left, &code);
 
-		if (width == 0 || is_control(code))
+		if (width == 0 || (printable_is_control(code) && code != '\n' && code != '\t'))
 			buf_printf(html, UTF8_REPLACEMENT);
 		else if (code < 0x80 && strchr("&<>\"'", (int)code) != NULL)
 			buf_printf(html, "&#%u;", (unsigned)code);
