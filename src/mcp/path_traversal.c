@@ -1,6 +1,7 @@
 /* A rough reading of the pattern yields sample values, and a ".." is put at each of their
  * positions. The validator judges the results, so a misread pattern cannot cause a false warning.
- */
+ *
+ * Do not extend this file; see "Frozen mechanisms" in CONTRIBUTING.md. */
 #include "mcp/path_traversal.h"
 
 #include <ctype.h>

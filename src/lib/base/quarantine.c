@@ -1,3 +1,4 @@
+/* Do not extend this file; see "Frozen mechanisms" in CONTRIBUTING.md. */
 #include "lib/base/quarantine.h"
 
 #include <inttypes.h>

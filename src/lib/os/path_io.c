@@ -1,3 +1,4 @@
+/* Do not extend this file; see "Frozen mechanisms" in CONTRIBUTING.md. */
 #include "lib/os/path_io.h"
 
 #include <dirent.h>
