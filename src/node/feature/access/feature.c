@@ -24,7 +24,7 @@ static const struct config_key keys[] = {
 	  .help = "File of access rules that grant users, groups and scopes the use of upstreams, tools, prompts and resources, and the operator role (doc/guides/access-control.md). Everything else is denied. Once the cluster has a revision, edits need `erlmcp-admin apply` (doc/operations/revisions.md). If it is missing or invalid at startup, a node without a revision denies everything and raises an alarm. Default: none, which lets every accepted client use all upstreams." },
 	{ .name = "mcp_files_seed_only", .type = CONFIG_BOOL, .offset = FIELD(files_seed_only),
 	  .default_value = "false", .env = "ERLMCP_MCP_FILES_SEED_ONLY",
-	  .help = "Set this if a deployment tool installs mcp_servers_file and mcp_rules_file, restarts the nodes and then applies the files, as the Helm chart does. An edit then raises the edit_not_applied alarm only after five minutes, and an upstream that the file replaces does not hold back the rollout. With either value, the files only seed the first revision." },
+	  .help = "Whether to expect mcp_servers_file and mcp_rules_file to differ from the revision in force during a rollout. Set this if a deployment tool installs the files, restarts the nodes and then runs `erlmcp-admin apply`, as the Helm chart does. An edit then raises the edit_not_applied alarm after five minutes instead of at once, and an upstream that the file changes or removes does not hold back the rollout. Despite its name, this setting does not affect when edits take effect." },
 	{0},
 };
 /* clang-format on */
