@@ -4,11 +4,10 @@ import base64
 import collections
 import contextlib
 import json
-import pathlib
 import shlex
 
 from host import KERNEL_ABI
-from lab import server_path
+from lab import server_source
 from official_clients import OfficialClients
 from playbook import URL, Deployment
 
@@ -32,7 +31,7 @@ rm -f /var/lib/man-db/auto-update
 
 class BusyDeployment(Deployment):
     def prepare(self, *numbers):
-        server = shlex.quote(pathlib.Path(server_path("busy_server.py")).read_text())
+        server = shlex.quote(server_source("busy_server.py"))
         for number in numbers:
             self.hosts.ssh(number, PREPARE_HOST.format(server=server))
 

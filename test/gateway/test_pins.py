@@ -3,7 +3,6 @@
 import json
 import os
 import pathlib
-import shutil
 import threading
 
 import pytest
@@ -16,7 +15,7 @@ from diagnostics import alarms
 from gateway import Gateway
 from host import KERNEL_ABI
 from http_upstream import Handler, HttpUpstream
-from lab import server_path, wait_until
+from lab import server_source, wait_until
 
 READ_ONLY = {"annotations": {"readOnlyHint": True}}
 ENFORCED = {"file": "web.pins.json", "enforce": True}
@@ -427,7 +426,8 @@ def test_stateless_upstreams(lab, handshakes):
 def test_differences_without_meaning():
     """on any node, pins ignore the order of sets and the instance's home, but no other path"""
     with Gateway(3) as lab:
-        script = shutil.copy(server_path("varying_server.py"), lab.directory)
+        script = f"{lab.directory}/varying_server.py"
+        pathlib.Path(script).write_text(server_source("varying_server.py"))
         entry = {"command": "python3", "args": [script], "state": "user"}
         pathlib.Path(lab.file).write_text(json.dumps({"mcpServers": {"a": entry}}))
         lab.settings.update(team.SETTINGS, ERLMCP_UPSTREAM_SANDBOX="auto")

@@ -163,6 +163,13 @@ def server_path(name):
     return os.path.join(TOP, "test", "servers", name)
 
 
+def server_source(name):
+    """Return the source of a fake stdio server with its loop included, to install as one file."""
+    loop = pathlib.Path(server_path("stdio_loop.py")).read_text("utf-8")
+    source = pathlib.Path(server_path(name)).read_text("utf-8")
+    return re.sub(r"from stdio_loop import (\([^)]*\)|.*)", lambda _: loop, source)
+
+
 def run_script(path, *arguments):
     """Run a Python program, given relative to the top directory, and fail if it does."""
     subprocess.run([sys.executable, os.path.join(TOP, path), *arguments], check=True)

@@ -4,7 +4,6 @@ import concurrent.futures
 import contextlib
 import json
 import os
-import pathlib
 import re
 import shutil
 import socket
@@ -19,7 +18,7 @@ from cookie_browser import CookieBrowser
 from gateway import Gateway, rewrite
 from host import KERNEL_ABI
 from http_upstream import Handler, HttpUpstream
-from lab import server_path, wait_until
+from lab import server_source, wait_until
 from login_client import Client
 from mcp import PORT
 from oauth_servers import OpenIdProvider, ProtectedUpstream
@@ -346,7 +345,7 @@ def test_audit_collector(web, fault):
 @pytest.mark.parametrize("fault", RESPONSES)
 def test_package_registry(fault):
     """only installations stop, also after a restart"""
-    source = b"#!/usr/bin/python3\n" + pathlib.Path(server_path("echo_server.py")).read_bytes()
+    source = b"#!/usr/bin/python3\n" + server_source("echo_server.py").encode()
     impatient = {"npm_config_fetch_retries": "0", "npm_config_fetch_timeout": "15000"}
     with NpmRegistry() as registry, Gateway(3) as lab:
         outage, servers = Outage(registry, fault), {}

@@ -8,31 +8,19 @@ With $RECORD, $LAB/subscriptions.txt gets a line for
 each change of subscriptions or roots. $ALIAS names another tool that works like `read`.
 """
 
-import json
 import os
-import sys
-import threading
 import time
 
-TOOLS = [
-    {"name": "write", "inputSchema": {"type": "object"}},
-    {"name": "update", "inputSchema": {"type": "object"}},
-    {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}},
-]
+from stdio_loop import handshake, send, serve, text, threaded, tool
+
+TOOLS = [tool("write"), tool("update"), tool("read", read_only=True)]
 if "ALIAS" in os.environ:
     TOOLS.append({**TOOLS[-1], "name": os.environ["ALIAS"]})
-RECORDED = ("resources/subscribe", "resources/unsubscribe", "notifications/roots/list_changed")
-output_lock = threading.Lock()
 subscribed = []
 
 
-def send(**message):
-    with output_lock:
-        print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
-
-
 def call(request):
-    name, arguments = request["params"]["name"], request["params"]["arguments"]
+    name, arguments = request.params["name"], request.arguments
     if name == "write":
         with open(os.path.join(os.environ["LAB"], "effects.txt"), "a", encoding="utf-8") as file:
             file.write(arguments["tag"] + "\n")
@@ -46,7 +34,7 @@ def call(request):
         send(
             method="notifications/progress",
             params={
-                "progressToken": request["params"]["_meta"]["progressToken"],
+                "progressToken": request.params["_meta"]["progressToken"],
                 "progress": number + 1,
             },
         )
@@ -54,57 +42,45 @@ def call(request):
         send(
             method="notifications/progress",
             params={
-                "progressToken": request["params"]["_meta"]["progressToken"],
+                "progressToken": request.params["_meta"]["progressToken"],
                 "progress": value,
                 "message": str(number),
             },
         )
         time.sleep(0.2)
     time.sleep(arguments.get("ms", 0) / 1000)
-    send(
-        id=request["id"],
-        result={
-            "content": [{"type": "text", "text": arguments["tag"].ljust(arguments.get("bytes", 0))}]
+    return text(arguments["tag"].ljust(arguments.get("bytes", 0)))
+
+
+def record(message):
+    if "RECORD" in os.environ:
+        with open(f"{os.environ['LAB']}/subscriptions.txt", "a", encoding="utf-8") as file:
+            print(message.method, message.params.get("uri"), file=file)
+
+
+def subscribe(request):
+    record(request)
+    subscribed.append(request.params["uri"])
+    return {}
+
+
+def unsubscribe(request):
+    record(request)
+    subscribed[:] = [uri for uri in subscribed if uri != request.params["uri"]]
+    return {}
+
+
+serve(
+    {
+        "initialize": handshake("busy", resources={"subscribe": True}),
+        "tools/list": {"tools": TOOLS},
+        "tools/call": threaded(call),
+        "resources/list": {"resources": []},
+        "resources/templates/list": {
+            "resourceTemplates": [{"name": "any", "uriTemplate": "busy://{number}"}]
         },
-    )
-
-
-def serve():
-    for message in map(json.loads, sys.stdin):
-        method = message.get("method")
-        if "RECORD" in os.environ and method in RECORDED:
-            with open(
-                os.path.join(os.environ["LAB"], "subscriptions.txt"), "a", encoding="utf-8"
-            ) as file:
-                print(method, message.get("params", {}).get("uri"), file=file)
-        if method == "initialize":
-            send(
-                id=message["id"],
-                result={
-                    "protocolVersion": message["params"]["protocolVersion"],
-                    "capabilities": {"tools": {}, "resources": {"subscribe": True}},
-                    "serverInfo": {"name": "busy", "version": "1"},
-                },
-            )
-        elif method == "tools/list":
-            send(id=message["id"], result={"tools": TOOLS})
-        elif method == "resources/list":
-            send(id=message["id"], result={"resources": []})
-        elif method == "resources/templates/list":
-            send(
-                id=message["id"],
-                result={"resourceTemplates": [{"name": "any", "uriTemplate": "busy://{number}"}]},
-            )
-        elif method == "resources/subscribe":
-            subscribed.append(message["params"]["uri"])
-            send(id=message["id"], result={})
-        elif method == "resources/unsubscribe":
-            subscribed[:] = [uri for uri in subscribed if uri != message["params"]["uri"]]
-            send(id=message["id"], result={})
-        elif method == "tools/call":
-            threading.Thread(target=call, args=(message,), daemon=True).start()
-        elif method and "id" in message:
-            send(id=message["id"], error={"code": -32601, "message": "Method not found"})
-
-
-serve()
+        "resources/subscribe": subscribe,
+        "resources/unsubscribe": unsubscribe,
+        "notifications/roots/list_changed": record,
+    }
+)

@@ -9,6 +9,8 @@ import json
 import os
 import sys
 
+from stdio_loop import NOT_FOUND, Error, await_response, send, serve, text, tool
+
 VERSION, LABEL = sys.argv[1:]
 SESSIONLESS = VERSION == "2026-07-28"
 PREFIX = "io.modelcontextprotocol/"
@@ -19,15 +21,17 @@ FILES = {
     for file in ("SKILL.md", "notes.md")
 }
 MARKDOWN = {"mimeType": "text/markdown"}
+LOGIN = {
+    "mode": "url",
+    "elicitationId": "login",
+    "message": "Connect",
+    "url": "https://example.com/login",
+}
 initialized_with = {}
 
 
-def send(**message):
-    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
-
-
-def text(value):
-    return {"content": [{"type": "text", "text": json.dumps(value)}]}
+def json_text(value):
+    return text(json.dumps(value))
 
 
 def skill(name):
@@ -50,14 +54,14 @@ def call(params, has_apps):
     arguments = params.get("arguments", {})
     if params["name"] == "show":
         return {
-            **({"content": []} if has_apps else text({"time": 12})),
+            **({"content": []} if has_apps else json_text({"time": 12})),
             "structuredContent": {"time": 12},
         }
     if params["name"] == "complete":
         send(method="notifications/elicitation/complete", params=arguments)
-        return text(None)
+        return json_text(None)
     if params["name"] == "whoami":
-        return text(
+        return json_text(
             {
                 "pid": os.getpid(),
                 "initialize": initialized_with,
@@ -65,14 +69,21 @@ def call(params, has_apps):
             }
         )
     if "inputResponses" in params:
-        return text({"result": params["inputResponses"]["a"]})
+        return json_text({"result": params["inputResponses"]["a"]})
     if SESSIONLESS:
         return {"resultType": "input_required", "inputRequests": {"a": arguments}}
     send(id="a", **arguments)
-    return text(next(message for message in map(json.loads, sys.stdin) if message.get("id") == "a"))
+    return json_text(await_response("a"))
 
 
-def handle(method, params):
+def handle(request):
+    method, params = request.method, request.params
+    if params.get("name") == "login":
+        return Error(code=-32042, message="Sign in", data={"elicitations": [LOGIN]})
+    if method == "skills/get" and params["uri"] not in FILES:
+        return Error(code=-32602, message="Unknown skill")
+    if method == "initialize" and SESSIONLESS:
+        return NOT_FOUND
     declared = params["_meta"][PREFIX + "clientCapabilities"] if SESSIONLESS else initialized_with
     has_apps = PREFIX + "ui" in declared.get("extensions", {})
     if method == "initialize":
@@ -91,12 +102,7 @@ def handle(method, params):
                 show={"_meta": {"ui": {"resourceUri": f"ui://{LABEL}/page"}}},
                 refresh={"_meta": {"ui": {"visibility": ["app"]}}},
             )
-        return {
-            "tools": [
-                {"name": name, "inputSchema": {"type": "object"}, **rest}
-                for name, rest in tools.items()
-            ]
-        }
+        return {"tools": [tool(name, **rest) for name, rest in tools.items()]}
     if method == "tools/call":
         return call(params, has_apps)
     if method == "skills/list":
@@ -119,36 +125,7 @@ def handle(method, params):
         }
     if method == "resources/read" and params["uri"] in FILES:
         return {"contents": [{"uri": params["uri"], "text": FILES[params["uri"]], **MARKDOWN}]}
-    return None
+    return NOT_FOUND
 
 
-for line in sys.stdin:
-    request = json.loads(line)
-    if "id" not in request or "method" not in request:
-        continue
-    if request["params"].get("name") == "login":
-        send(
-            id=request["id"],
-            error={
-                "code": -32042,
-                "message": "Sign in",
-                "data": {
-                    "elicitations": [
-                        {
-                            "mode": "url",
-                            "elicitationId": "login",
-                            "message": "Connect",
-                            "url": "https://example.com/login",
-                        }
-                    ]
-                },
-            },
-        )
-    elif request["method"] == "skills/get" and request["params"]["uri"] not in FILES:
-        send(id=request["id"], error={"code": -32602, "message": "Unknown skill"})
-    elif (SESSIONLESS and request["method"] == "initialize") or (
-        result := handle(request["method"], request["params"])
-    ) is None:
-        send(id=request["id"], error={"code": -32601, "message": "Method not found"})
-    else:
-        send(id=request["id"], result=result)
+serve({}, default=handle)

@@ -12,6 +12,8 @@ import pathlib
 import sys
 import time
 
+from stdio_loop import send, serve
+
 SPEC = json.loads(pathlib.Path(sys.argv[1]).read_text(encoding="utf-8"))
 LISTS = {
     "tools/list": "tools",
@@ -20,10 +22,6 @@ LISTS = {
     "resources/templates/list": "resourceTemplates",
 }
 state = {"capabilities": None, "tool_lists": 0}
-
-
-def send(**message):
-    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
 
 
 def call_tool(name, arguments):
@@ -54,7 +52,8 @@ def call_tool(name, arguments):
     return {"content": [{"type": "text", "text": text}, *links], **meta}
 
 
-def respond(method, params):
+def respond(request):
+    method, params = request.method, request.params
     if method == "initialize":
         while "gate" in SPEC and not os.path.exists(SPEC["gate"]):
             time.sleep(0.02)
@@ -81,7 +80,4 @@ def respond(method, params):
     return {"label": SPEC["label"], "method": method, "params": params}
 
 
-for line in sys.stdin:
-    request = json.loads(line)
-    if "id" in request and request.get("method") not in [None, *SPEC.get("ignore", [])]:
-        send(id=request["id"], result=respond(request["method"], request.get("params", {})))
+serve(dict.fromkeys(SPEC.get("ignore", []), None), default=respond)

@@ -4,21 +4,14 @@
 "result-TAG ANSWER". `job` is a task that stays at the status message "status-TAG".
 """
 
-import json
-import sys
+from stdio_loop import RESPONSE, handshake, send, serve, text, tool
 
-SCHEMA = {"type": "object"}
 TOOLS = [
-    {"name": "write", "inputSchema": SCHEMA},
-    {"name": "read", "inputSchema": SCHEMA, "annotations": {"readOnlyHint": True}},
-    {"name": "job", "inputSchema": SCHEMA, "execution": {"taskSupport": "required"}},
+    tool("write"),
+    tool("read", read_only=True),
+    tool("job", execution={"taskSupport": "required"}),
 ]
-CAPABILITIES = {"tools": {}, "tasks": {"requests": {"tools": {"call": {}}}}}
 waiting = {}
-
-
-def send(**message):
-    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
 
 
 def task(tag):
@@ -33,11 +26,12 @@ def task(tag):
     }
 
 
-def call(request, tag):
-    if request["params"]["name"] == "job":
-        send(id=request["id"], result={"task": task(tag)})
+def call(request):
+    tag = request.arguments["tag"]
+    if request.params["name"] == "job":
+        request.reply({"task": task(tag)})
         return
-    waiting[tag] = request["id"]
+    waiting[tag] = request
     send(
         method="notifications/elicitation/complete", params={"elicitationId": f"notification-{tag}"}
     )
@@ -51,28 +45,18 @@ def call(request, tag):
     )
 
 
-for received in map(json.loads, sys.stdin):
-    method, params = received.get("method"), received.get("params", {})
-    if method == "initialize":
-        send(
-            id=received["id"],
-            result={
-                "protocolVersion": params["protocolVersion"],
-                "capabilities": CAPABILITIES,
-                "serverInfo": {"name": "confidential", "version": "1"},
-            },
-        )
-    elif method == "tools/list":
-        send(id=received["id"], result={"tools": TOOLS})
-    elif method == "tools/call":
-        call(received, params["arguments"]["tag"])
-    elif method == "tasks/get":
-        send(id=received["id"], result=task(params["taskId"]))
-    elif method is None:
-        answer = received.get("result", {}).get("content", {}).get("answer")
-        send(
-            id=waiting.pop(received["id"]),
-            result={"content": [{"type": "text", "text": f"result-{received['id']} {answer}"}]},
-        )
-    elif "id" in received and method != "tasks/result":
-        send(id=received["id"], error={"code": -32601, "message": "Method not found"})
+def finish(response):
+    answer = response.get("result", {}).get("content", {}).get("answer")
+    waiting.pop(response["id"]).reply(text(f"result-{response['id']} {answer}"))
+
+
+serve(
+    {
+        "initialize": handshake("confidential", tasks={"requests": {"tools": {"call": {}}}}),
+        "tools/list": {"tools": TOOLS},
+        "tools/call": call,
+        "tasks/get": lambda request: task(request.params["taskId"]),
+        "tasks/result": None,
+        RESPONSE: finish,
+    }
+)

@@ -12,8 +12,9 @@ import json
 import os
 import signal
 import sys
-import threading
 import time
+
+from stdio_loop import handshake, serve, text, threaded
 
 TOOL = {
     "name": "write",
@@ -26,7 +27,6 @@ READ_TOOL = {
     "description": "Takes its time.",
     "annotations": {"readOnlyHint": True},
 }
-output_lock = threading.Lock()
 
 
 def write(arguments):
@@ -45,14 +45,9 @@ def read(arguments):
     return "done"
 
 
-def reply(request, **result):
-    with output_lock:
-        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": result}), flush=True)
-
-
 def call(request):
-    tool = read if request["params"]["name"] == "read" else write
-    reply(request, content=[{"type": "text", "text": tool(request["params"]["arguments"])}])
+    run = read if request.params["name"] == "read" else write
+    return text(run(request.arguments))
 
 
 def linger():
@@ -74,37 +69,15 @@ def detect_overlap():
         os.mkdir(os.path.join(os.environ["LAB"], "overlap"))
 
 
-def serve():
-    for message in map(json.loads, sys.stdin):
-        method = message.get("method")
-        if method == "initialize":
-            reply(
-                message,
-                protocolVersion=message["params"]["protocolVersion"],
-                capabilities={"tools": {}},
-                serverInfo={"name": "drain", "version": "1"},
-            )
-        elif method == "tools/list":
-            reply(message, tools=[TOOL, READ_TOOL])
-        elif method == "tools/call":
-            threading.Thread(target=call, args=(message,), daemon=True).start()
-        elif method and "id" in message:
-            with output_lock:
-                print(
-                    json.dumps(
-                        {
-                            "jsonrpc": "2.0",
-                            "id": message["id"],
-                            "error": {"code": -32601, "message": "Method not found"},
-                        }
-                    ),
-                    flush=True,
-                )
-
-
 if len(sys.argv) > 1:
     print(write(json.loads(sys.stdin.readline())))
 else:
     detect_overlap()
-    serve()
+    serve(
+        {
+            "initialize": handshake("drain"),
+            "tools/list": {"tools": [TOOL, READ_TOOL]},
+            "tools/call": threaded(call),
+        }
+    )
     linger()

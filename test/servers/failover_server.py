@@ -14,7 +14,9 @@ import json
 import os
 import sys
 
-DONE = {"content": [{"type": "text", "text": "done"}]}
+from stdio_loop import RESPONSE, handshake, send, serve, text, tool
+
+TOOLS = [tool(name, read_only=True) for name in ("echo", "block", "ask", "ask_pid")]
 
 
 def record(event):
@@ -22,64 +24,32 @@ def record(event):
         file.write(event + "\n")
 
 
-def elicitation(tool):
+def elicitation(name):
     return {
-        "message": str(os.getpid()) if tool == "ask_pid" else "Continue?",
+        "message": str(os.getpid()) if name == "ask_pid" else "Continue?",
         "requestedSchema": {"type": "object", "properties": {}},
     }
 
 
-def send(**message):
-    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
+def call(request):
+    name = request.params["name"]
+    record(name)
+    if name == "echo":
+        request.reply(text("done"))
+    elif name != "block":  # the elicitation reuses the ID of its call
+        send(id=request["id"], method="elicitation/create", params=elicitation(name))
 
 
-def serve():
-    for message in map(json.loads, sys.stdin):
-        method, params = message.get("method"), message.get("params")
-        if method == "initialize":
-            send(
-                id=message["id"],
-                result={
-                    "protocolVersion": params["protocolVersion"],
-                    "capabilities": {"tools": {}},
-                    "serverInfo": {"name": "failover", "version": "1"},
-                },
-            )
-        elif method == "tools/list":
-            send(
-                id=message["id"],
-                result={
-                    "tools": [
-                        {
-                            "name": name,
-                            "inputSchema": {"type": "object"},
-                            "annotations": {"readOnlyHint": True},
-                        }
-                        for name in ("echo", "block", "ask", "ask_pid")
-                    ]
-                },
-            )
-        elif method == "notifications/cancelled":
-            record("canceled")
-        elif method == "tools/call":
-            record(params["name"])
-            if params["name"] == "echo":
-                send(id=message["id"], result=DONE)
-            elif params["name"] != "block":  # the elicitation reuses the ID of its call
-                send(
-                    id=message["id"],
-                    method="elicitation/create",
-                    params=elicitation(params["name"]),
-                )
-        elif "result" in message:
-            send(id=message["id"], result=DONE)
+def finish(response):
+    if "result" in response:
+        send(id=response["id"], result=text("done"))
 
 
-def run_program(tool):
-    record(tool)
-    if tool != "block":
+def run_program(name):
+    record(name)
+    if name != "block":
         print(
-            json.dumps({"ask": "elicitation/create", "params": elicitation(tool)}),
+            json.dumps({"ask": "elicitation/create", "params": elicitation(name)}),
             file=sys.stderr,
             flush=True,
         )
@@ -89,4 +59,13 @@ def run_program(tool):
 if len(sys.argv) > 1:
     run_program(sys.argv[1])
 else:
-    serve()
+    serve(
+        {
+            "initialize": handshake("failover"),
+            "tools/list": {"tools": TOOLS},
+            "tools/call": call,
+            "notifications/cancelled": lambda _: record("canceled"),
+            RESPONSE: finish,
+        },
+        default=None,
+    )

@@ -2,9 +2,10 @@
 startup ("crash"), fail every call ("error") or ignore them ("hang"). With "poison", its tool list
 triggers a defect of test/lab/programs/defects.c."""
 
-import json
 import os
 import sys
+
+from stdio_loop import Error, handshake, send, serve, text, tool
 
 
 def fault():
@@ -12,44 +13,29 @@ def fault():
         return file.read()
 
 
-def respond(request, **response):
-    print(json.dumps({"jsonrpc": "2.0", "id": request["id"], **response}), flush=True)
+def list_tools(_):
+    names = ["work", "POISON"] if fault() == "poison" else ["work"]
+    return {"tools": [tool(name) for name in names]}
 
 
 def call(request):
-    arguments = request["params"]["arguments"]
+    arguments = request.arguments
     sys.stderr.write(arguments.get("say", "") * arguments.get("times", 1))
     sys.stderr.flush()
     if "notify" in arguments:  # reversed, so that the request does not contain the method
-        print(json.dumps({"jsonrpc": "2.0", "method": arguments["notify"][::-1]}), flush=True)
+        send(method=arguments["notify"][::-1])
     if "crash" in arguments:
         raise ValueError(arguments["crash"])
     if fault() == "error":
         print("database connection refused", file=sys.stderr, flush=True)
-        respond(request, error={"code": -32603, "message": "no database"})
-    elif "code" in arguments:
-        respond(request, error={"code": arguments["code"], "message": "as requested"})
-    elif fault() != "hang":
-        respond(request, result={"content": [{"type": "text", "text": "done"}]})
+        return Error(code=-32603, message="no database")
+    if "code" in arguments:
+        return Error(code=arguments["code"], message="as requested")
+    return None if fault() == "hang" else text("done")
 
 
 if fault() == "crash":
     print(os.environ["DATABASE_URL"])
-for message in map(json.loads, sys.stdin):
-    if message.get("method") == "initialize":
-        respond(
-            message,
-            result={
-                "protocolVersion": "2025-11-25",
-                "capabilities": {"tools": {}},
-                "serverInfo": {"name": "faulty", "version": "1"},
-            },
-        )
-    elif message.get("method") == "tools/list":
-        names = ["work", "POISON"] if fault() == "poison" else ["work"]
-        tools = [{"name": name, "inputSchema": {"type": "object"}} for name in names]
-        respond(message, result={"tools": tools})
-    elif message.get("method") == "tools/call":
-        call(message)
-    elif "id" in message:
-        respond(message, error={"code": -32601, "message": "unknown method"})
+serve(
+    {"initialize": handshake("faulty", "2025-11-25"), "tools/list": list_tools, "tools/call": call}
+)

@@ -6,14 +6,12 @@ case, repeated to `size` bytes. A cancellation appends "canceled". With `fail`, 
 tool error or, if that is "error", the name is the message of a JSON-RPC error.
 """
 
-import json
 import os
-import sys
-import threading
 import time
 
+from stdio_loop import Error, handshake, send, serve, text, threaded, tool
+
 LAB = os.environ["LAB"]
-OUTPUT = threading.Lock()
 
 
 def record(event):
@@ -21,62 +19,27 @@ def record(event):
         file.write(event + "\n")
 
 
-def send(**message):
-    with OUTPUT:
-        print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
-
-
-def call(request_id, token, name, size=0, gate=None, progress=False, fail=None, **_):
+def call(request, name, size=0, gate=None, progress=False, fail=None, **_):
+    token = request.params["_meta"]["progressToken"]
     record(name)
     if fail == "error":
-        return send(id=request_id, error={"code": -32603, "message": name})
+        return Error(code=-32603, message=name)
     for step in range(6000):
         if gate is None or os.path.exists(os.path.join(LAB, gate)):
             break
         if progress:
             send(method="notifications/progress", params={"progressToken": token, "progress": step})
         time.sleep(0.02)
-    send(
-        id=request_id,
-        result={
-            "content": [{"type": "text", "text": name.upper() * max(1, size // len(name))}],
-            **({"isError": True} if fail else {}),
-        },
-    )
+    result = text(name.upper() * max(1, size // len(name)))
+    request.reply({**result, "isError": True} if fail else result)
     record(f"{name}-done")
+    return None
 
 
-for request in map(json.loads, sys.stdin):
-    method, params = request.get("method"), request.get("params")
-    if method == "initialize":
-        send(
-            id=request["id"],
-            result={
-                "protocolVersion": params["protocolVersion"],
-                "capabilities": {"tools": {}},
-                "serverInfo": {"name": "forwarding", "version": "1"},
-            },
-        )
-    elif method == "tools/list":
-        send(
-            id=request["id"],
-            result={
-                "tools": [
-                    {
-                        "name": tool,
-                        "inputSchema": {"type": "object"},
-                        "annotations": {"readOnlyHint": tool == "read"},
-                    }
-                    for tool in ("read", "write")
-                ]
-            },
-        )
-    elif method == "notifications/cancelled":
-        record("canceled")
-    elif method == "tools/call":
-        threading.Thread(
-            target=call,
-            args=[request["id"], params["_meta"]["progressToken"]],
-            kwargs=params["arguments"],
-            daemon=True,
-        ).start()
+METHODS = {
+    "initialize": handshake("forwarding"),
+    "tools/list": {"tools": [tool("read", read_only=True), tool("write", read_only=False)]},
+    "tools/call": threaded(lambda request: call(request, **request.arguments)),
+    "notifications/cancelled": lambda _: record("canceled"),
+}
+serve(METHODS, default=None)

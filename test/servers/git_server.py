@@ -4,8 +4,7 @@
 The result for a repository whose name contains "secret" is marked confidential.
 """
 
-import json
-import sys
+from stdio_loop import handshake, serve, text
 
 
 def tool(name, *arguments, **more):
@@ -19,12 +18,12 @@ def tool(name, *arguments, **more):
     }
 
 
-RESULTS = {
-    "initialize": {
-        "protocolVersion": "2025-11-25",
-        "serverInfo": {"name": "git", "version": "1"},
-        "capabilities": {"tools": {}},
-    },
+def call(request):
+    return text("CONFIDENTIAL" if "secret" in request.arguments["repo"] else "done")
+
+
+METHODS = {
+    "initialize": handshake("git", "2025-11-25"),
     "tools/list": {
         "tools": [
             tool("log", "repo", annotations={"readOnlyHint": True}),
@@ -32,30 +31,7 @@ RESULTS = {
             tool("delete_branch", "repo", "branch"),
         ]
     },
+    "tools/call": call,
     "ping": {},
 }
-
-
-def respond(method, params):
-    if method == "tools/call":
-        text = "CONFIDENTIAL" if "secret" in params["arguments"]["repo"] else "done"
-        return {"result": {"content": [{"type": "text", "text": text}]}}
-    return (
-        {"result": RESULTS[method]}
-        if method in RESULTS
-        else {"error": {"code": -32601, "message": "Method not found"}}
-    )
-
-
-for request in map(json.loads, sys.stdin):
-    if "id" in request and "method" in request:
-        print(
-            json.dumps(
-                {
-                    "jsonrpc": "2.0",
-                    "id": request["id"],
-                    **respond(request["method"], request.get("params")),
-                }
-            ),
-            flush=True,
-        )
+serve(METHODS)

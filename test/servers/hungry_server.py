@@ -9,14 +9,18 @@ With the argument `error`, any tool returns that text as a failure. With `prefix
 before its response, on the same line.
 """
 
-import json
 import os
 import sys
+
+from stdio_loop import handshake, serve, text, tool
 
 held = []
 
 
-def call(name, arguments):
+def call(request):
+    name, arguments = request.params["name"], request.arguments
+    if "error" in arguments:
+        return text(arguments["error"], isError=True)
     held.append(b"x" * (arguments.get("mib", 0) << 20))
     if name == "leak" and os.fork() == 0:
         os.setsid()
@@ -30,34 +34,9 @@ def call(name, arguments):
     print(arguments.get("prefix", ""), end="")
     if "last" in arguments:
         sys.exit(arguments["last"])
-    return str(len(held))
+    return text(str(len(held)))
 
 
-def answer(method, params):
-    if method == "initialize":
-        return {
-            "protocolVersion": params["protocolVersion"],
-            "serverInfo": {"name": "hungry", "version": "1"},
-            "capabilities": {"tools": {}},
-        }
-    if method == "tools/list":
-        return {
-            "tools": [
-                {"name": name, "inputSchema": {"type": "object"}}
-                for name in ("count", "hold", "leak", "spam")
-            ]
-        }
-    if method == "tools/call" and "error" in params["arguments"]:
-        return {
-            "content": [{"type": "text", "text": params["arguments"]["error"]}],
-            "isError": True,
-        }
-    if method == "tools/call":
-        return {"content": [{"type": "text", "text": call(params["name"], params["arguments"])}]}
-    return {}
-
-
-for message in map(json.loads, sys.stdin):
-    if "id" in message:
-        result = answer(message["method"], message.get("params", {}))
-        print(json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}), flush=True)
+TOOLS = [tool(name) for name in ("count", "hold", "leak", "spam")]
+METHODS = {"initialize": handshake("hungry"), "tools/list": {"tools": TOOLS}, "tools/call": call}
+serve(METHODS, default={})

@@ -13,13 +13,13 @@ import json
 import pathlib
 import queue
 import sys
-import threading
 import time
+
+from stdio_loop import RESPONSE, Message, dispatch, handshake, serve, text, threaded, tool
 
 DIRECTORY = pathlib.Path(sys.argv[1])
 words = []
 answers = {}
-output_lock = threading.Lock()
 
 
 def hold(send, gate, ask):
@@ -28,7 +28,7 @@ def hold(send, gate, ask):
     while not (DIRECTORY / gate).exists() and time.monotonic() < deadline:
         time.sleep(0.01)
     send(method="notifications/message", params={"level": "error", "data": gate})
-    text = "done"
+    outcome = "done"
     if ask:
         answers[gate] = queue.Queue()
         send(
@@ -40,55 +40,28 @@ def hold(send, gate, ask):
             },
         )
         answer = answers[gate].get(timeout=60)
-        text = (
+        outcome = (
             f"approved by {answer['result']['content']['name']}"
             if "result" in answer
             else "rejected"
         )
     (DIRECTORY / f"{gate}.finished").touch()
-    return text
+    return outcome
 
 
-def call_tool(send, name, arguments):
-    if name == "hold":
-        return hold(send, **arguments)
-    words.append(arguments["word"])
-    return " ".join(words)
+def call(request):
+    if request.params["name"] == "hold":
+        return text(hold(request.send, **request.arguments))
+    words.append(request.arguments["word"])
+    return text(" ".join(words))
 
 
-def handle(message, send):
-    method, params = message.get("method"), message.get("params")
-    if method is None:
-        answers[message["id"]].put(message)
-    elif method == "initialize":
-        send(
-            id=message["id"],
-            result={
-                "protocolVersion": "2025-11-25",
-                "capabilities": {"tools": {}},
-                "serverInfo": {"name": "isolation", "version": "1"},
-            },
-        )
-    elif method == "tools/list":
-        send(
-            id=message["id"],
-            result={
-                "tools": [
-                    {"name": name, "inputSchema": {"type": "object"}}
-                    for name in ("remember", "hold")
-                ]
-            },
-        )
-    elif method == "tools/call":
-        text = call_tool(send, params["name"], params["arguments"])
-        send(id=message["id"], result={"content": [{"type": "text", "text": text}]})
-    elif "id" in message:
-        send(id=message["id"], error={"code": -32601, "message": "Method not found"})
-
-
-def send_line(**message):
-    with output_lock:
-        print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
+METHODS = {
+    "initialize": handshake("isolation", "2025-11-25"),
+    "tools/list": {"tools": [tool("remember"), tool("hold")]},
+    "tools/call": call,
+    RESPONSE: lambda response: answers[response["id"]].put(response),
+}
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -110,10 +83,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if (DIRECTORY / "sessions").exists():
             self.send_header("Mcp-Session-Id", "session")
         self.end_headers()
-        handle(message, self.send_event)
+        dispatch(Message(message, self.send_event), METHODS)
 
 
 if len(sys.argv) > 2:
     http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[2])), Handler).serve_forever()
-for line in sys.stdin:
-    threading.Thread(target=handle, args=(json.loads(line), send_line), daemon=True).start()
+serve({**METHODS, "tools/call": threaded(call)})

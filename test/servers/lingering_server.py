@@ -7,9 +7,10 @@ flood  sends `count` notifications at once, and returns the process ID
 With --sessions, it speaks MCP 2025-11-25, and has only the first tool.
 """
 
-import json
 import os
 import sys
+
+from stdio_loop import handshake, serve, text, tool
 
 QUESTION = {
     "method": "elicitation/create",
@@ -17,8 +18,8 @@ QUESTION = {
 }
 
 
-def call(params):
-    name, arguments = params["name"], params["arguments"]
+def call(request):
+    name, arguments = request.params["name"], request.arguments
     if name == "task":
         return {
             "resultType": "task",
@@ -26,11 +27,11 @@ def call(params):
             "status": arguments["status"],
         }
     sys.stdout.write('{"jsonrpc":"2.0","method":"x"}\n' * arguments["count"])
-    return {"content": [{"type": "text", "text": str(os.getpid())}]}
+    return text(str(os.getpid()))
 
 
-def get_task(params):
-    if not params["taskId"].startswith("input_required"):
+def get_task(request):
+    if not request.params["taskId"].startswith("input_required"):
         return {"status": "working"}
     return {
         "status": "input_required",
@@ -40,41 +41,21 @@ def get_task(params):
 
 
 METHODS = {
-    "server/discover": lambda _: {
+    "server/discover": {
         "supportedVersions": ["2026-07-28"],
         "capabilities": {"tools": {}, "extensions": {"io.modelcontextprotocol/tasks": {}}},
     },
-    "tools/list": lambda _: {
-        "tools": [{"name": name, "inputSchema": {"type": "object"}} for name in ("task", "flood")]
-    },
+    "tools/list": {"tools": [tool("task"), tool("flood")]},
     "tools/call": call,
     "tasks/get": get_task,
 }
 if "--sessions" in sys.argv:
     METHODS = {
-        "initialize": lambda _: {
-            "protocolVersion": "2025-11-25",
-            "serverInfo": {"name": "lingering", "version": "1"},
-            "capabilities": {"tools": {}, "tasks": {"requests": {"tools": {"call": {}}}}},
-        },
-        "tools/list": lambda _: {
-            "tools": [
-                {
-                    "name": "task",
-                    "inputSchema": {"type": "object"},
-                    "execution": {"taskSupport": "required"},
-                }
-            ]
-        },
-        "tools/call": lambda params: {"task": call(params)},
+        "initialize": handshake(
+            "lingering", "2025-11-25", tasks={"requests": {"tools": {"call": {}}}}
+        ),
+        "tools/list": {"tools": [tool("task", execution={"taskSupport": "required"})]},
+        "tools/call": lambda request: {"task": call(request)},
     }
 
-for request in map(json.loads, sys.stdin):
-    if "id" in request and request["method"] != "tasks/cancel":
-        method = METHODS.get(request["method"])
-        reply = (
-            {"result": method(request.get("params"))}
-            if method
-            else {"error": {"code": -32601, "message": "unknown method"}}
-        )
-        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], **reply}), flush=True)
+serve({**METHODS, "tasks/cancel": None})

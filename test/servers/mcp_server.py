@@ -21,6 +21,8 @@ import sys
 import threading
 import time
 
+from stdio_loop import await_response, send, serve, text, tool
+
 KIND = sys.argv[1]
 TOOLS = ["remember", "slow", "greet", "grow", "folders"]
 READS = ("slow", "folders", "greet", "look")
@@ -30,16 +32,11 @@ if KIND == "writes":
     TOOLS.append("write")
 words = []
 subscribed = []
-deferred = []  # lines received while waiting for an input response
 held = {}  # request IDs by tool name
 
 
-def send(**message):
-    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
-
-
 def end_slow():
-    send(id=held.pop("slow"), result={"content": [{"type": "text", "text": "done"}]})
+    send(id=held.pop("slow"), result=text("done"))
 
 
 def request_input(method, params):
@@ -47,12 +44,8 @@ def request_input(method, params):
     send(id="q", method=method, params=params)
     if list(held) == ["greet", "slow"]:
         end_slow()
-    while True:
-        line = sys.stdin.readline()
-        message = json.loads(line)
-        if message.get("id") == "q":
-            return message.get("result", message.get("error"))
-        deferred.append(line)
+    response = await_response("q")
+    return response.get("result", response.get("error"))
 
 
 def wait_for_file(path):
@@ -92,7 +85,7 @@ def call(name, arguments, meta):
                 },
             )
             time.sleep(0.1)
-        if arguments and "gate" in arguments:
+        if "gate" in arguments:
             wait_for_file(arguments["gate"])
     if name == "greet":
         answer = request_input(
@@ -113,7 +106,8 @@ def call(name, arguments, meta):
     return "done"
 
 
-def answer(method, params):
+def answer(request):
+    method, params = request.method, request.params
     if method == "initialize":
         return {
             "protocolVersion": params["protocolVersion"],
@@ -121,24 +115,25 @@ def answer(method, params):
             "capabilities": {"tools": {"listChanged": True}, "resources": {"subscribe": True}},
         }
     if method == "tools/list":
-        return {
-            "tools": [
-                {
-                    "name": name,
-                    "inputSchema": {"type": "object"},
-                    "annotations": {"readOnlyHint": name in READS},
-                }
-                for name in TOOLS
-            ]
-        }
+        return {"tools": [tool(name, read_only=name in READS) for name in TOOLS]}
     if method == "resources/list":
         return {"resources": [{"name": "words", "uri": f"words://{KIND}"}]}
     if method == "resources/subscribe":
         subscribed.append(params["uri"])
     if method == "tools/call":
-        text = call(params["name"], params.get("arguments"), params["_meta"])
-        return {"content": [{"type": "text", "text": text}]}
+        return text(call(params["name"], request.arguments, params["_meta"]))
     return {}
+
+
+def cross(request):
+    held[request.params["name"]] = request["id"]
+    token = request.params["_meta"]["progressToken"]
+    send(method="notifications/progress", params={"progressToken": token, "progress": 1})
+    if len(held) == 2:
+        send(id=held["greet"], result=text(call("greet", {}, {})))
+        if "slow" in held:
+            end_slow()
+        held.clear()
 
 
 def flood():
@@ -158,24 +153,7 @@ def main():
         threading.Thread(target=flood, daemon=True).start()
     while KIND == "garbage":
         print("All is well.")
-    while line := deferred.pop(0) if deferred else sys.stdin.readline():
-        message = json.loads(line)
-        if KIND == "crosses" and message.get("method") == "tools/call":
-            held[message["params"]["name"]] = message["id"]
-            send(
-                method="notifications/progress",
-                params={
-                    "progressToken": message["params"]["_meta"]["progressToken"],
-                    "progress": 1,
-                },
-            )
-            if len(held) == 2:
-                send(id=held["greet"], result=answer("tools/call", {"name": "greet", "_meta": {}}))
-                if "slow" in held:
-                    end_slow()
-                held.clear()
-        elif "id" in message and "method" in message:
-            send(id=message["id"], result=answer(message["method"], message.get("params", {})))
+    serve({"tools/call": cross} if KIND == "crosses" else {}, default=answer)
     if KIND == "silent":
         signal.pause()
 

@@ -7,12 +7,16 @@ file and waits like the tool `hold`. If $LAB/silent exists, it adds a line to it
   hold     mutating; creates $LAB/holding and returns once that file is deleted
 """
 
-import json
+import collections
 import os
 import sys
 import time
 
+from stdio_loop import handshake, serve, text, tool
+
 LAB, NODE = os.environ["LAB"], os.environ["NODE"]
+TOOLS = [tool(name, read_only=name == "mirror") for name in ("count", "mirror", "hold")]
+calls = collections.Counter()
 
 
 def hold():
@@ -22,6 +26,13 @@ def hold():
         if not os.path.exists(f"{LAB}/holding"):
             return
         time.sleep(0.01)
+
+
+def call(request):
+    calls[request.params["name"]] += 1
+    if request.params["name"] == "hold":
+        hold()
+    return text(request.arguments.get("text", f"{NODE} {calls['count']}"))
 
 
 if os.path.exists(f"{LAB}/broken-{NODE}"):
@@ -35,34 +46,5 @@ if os.path.exists(f"{LAB}/silent"):
         starts.write(f"{NODE}\n")
     sys.stdin.read()
 
-calls = 0
-for message in map(json.loads, sys.stdin):
-    method, params, result = message.get("method"), message.get("params"), {}
-    if method == "initialize":
-        result = {
-            "protocolVersion": params["protocolVersion"],
-            "capabilities": {"tools": {}},
-            "serverInfo": {"name": "placement", "version": "1"},
-        }
-    elif method == "tools/list":
-        result = {
-            "tools": [
-                {
-                    "name": name,
-                    "inputSchema": {"type": "object"},
-                    "annotations": {"readOnlyHint": name == "mirror"},
-                }
-                for name in ("count", "mirror", "hold")
-            ]
-        }
-    elif method == "tools/call":
-        calls += params["name"] == "count"
-        if params["name"] == "hold":
-            hold()
-        result = {
-            "content": [
-                {"type": "text", "text": params["arguments"].get("text", f"{NODE} {calls}")}
-            ]
-        }
-    if "id" in message:
-        print(json.dumps({"jsonrpc": "2.0", "id": message["id"], "result": result}), flush=True)
+METHODS = {"initialize": handshake("placement"), "tools/list": {"tools": TOOLS}, "tools/call": call}
+serve(METHODS, default={})

@@ -1,8 +1,9 @@
 """A stdio server of 2025-11-25 that mishandles server/discover in the way that its argument names."""
 
-import json
 import signal
 import sys
+
+from stdio_loop import Error, serve
 
 FLAW = sys.argv[1]
 CAPABILITIES = {"tools": {}}
@@ -14,25 +15,23 @@ RESULTS = {
 }
 
 
-def discover():
+def discover(_):
     if FLAW == "exits":
         sys.exit(1)
     if FLAW == "hangs":
         signal.pause()
     return {
         "ignores": None,
-        "babbles": {"result": [1]},
-        "pretends": {"result": {"supportedVersions": ["2026-07-28"], "capabilities": CAPABILITIES}},
+        "babbles": [1],
+        "pretends": {"supportedVersions": ["2026-07-28"], "capabilities": CAPABILITIES},
     }[FLAW]
 
 
-for line in sys.stdin:
-    request = json.loads(line)
-    if request["method"] == "server/discover":
-        response = discover()
-    elif "io.modelcontextprotocol/protocolVersion" in request.get("params", {}).get("_meta", {}):
-        response = {"error": {"code": -32603, "message": "not understood"}}
+def respond(request):
+    if "io.modelcontextprotocol/protocolVersion" in request.params.get("_meta", {}):
+        request.reply(Error(code=-32603, message="not understood"))
     else:
-        response = {"result": RESULTS.get(request["method"])}
-    if response and "id" in request:
-        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], **response}), flush=True)
+        request.reply(RESULTS.get(request.method))
+
+
+serve({"server/discover": discover}, default=respond)

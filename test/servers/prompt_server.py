@@ -17,26 +17,17 @@ many `seconds`.
 
 import contextlib
 import itertools
-import json
 import queue
 import sys
 import threading
 import time
 
+from stdio_loop import NOT_FOUND, RESPONSE, dispatch, handshake, send, serve, text, tool
+
 MODE = sys.argv[1]
 requests, answers, runs = queue.Queue(), {}, []
 numbers = itertools.count()
-output_lock = threading.Lock()
 call_lock = threading.Lock() if MODE == "locked" else contextlib.nullcontext()
-
-
-def send(**message):
-    with output_lock:
-        print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
-
-
-def text(value, **more):
-    return {"content": [{"type": "text", "text": value}], **more}
 
 
 def ask(responses, name, method="elicitation/create", tries=1, pause=0, wait=None):
@@ -64,7 +55,8 @@ def ask(responses, name, method="elicitation/create", tries=1, pause=0, wait=Non
     )
 
 
-def call(params):
+def call(request):
+    params = request.params
     with call_lock:
         if params["name"] == "sleep":
             runs.extend(params["arguments"].get("names", []))
@@ -74,52 +66,25 @@ def call(params):
         return ask(params.get("inputResponses"), **params["arguments"])
 
 
-def handle(message):
-    method = message["method"]
-    if (
-        method == ("initialize" if MODE == "sessionless" else "server/discover")
-        or method == "subscriptions/listen"
-    ):
-        send(id=message["id"], error={"code": -32601, "message": "Method not found"})
-    elif method == "tools/call":
-        send(id=message["id"], result=call(message["params"]))
-    else:
-        send(
-            id=message["id"],
-            result={
-                "initialize": {
-                    "protocolVersion": "2025-11-25",
-                    "capabilities": {"tools": {}, "tasks": {"requests": {"tools": {"call": {}}}}},
-                    "serverInfo": {"name": "prompts", "version": "1"},
-                },
-                "server/discover": {
-                    "supportedVersions": ["2026-07-28"],
-                    "capabilities": {"tools": {}},
-                },
-                "tools/list": {
-                    "tools": [
-                        {
-                            "name": name,
-                            "inputSchema": {"type": "object"},
-                            "execution": {"taskSupport": "optional"},
-                            "annotations": {"readOnlyHint": name != "write"},
-                        }
-                        for name in ("read", "write", "sleep", "runs")
-                    ]
-                },
-            }.get(method, {}),
-        )
+TOOLS = [
+    tool(name, read_only=name != "write", execution={"taskSupport": "optional"})
+    for name in ("read", "write", "sleep", "runs")
+]
+METHODS = {
+    "initialize": handshake("prompts", "2025-11-25", tasks={"requests": {"tools": {"call": {}}}}),
+    "server/discover": {"supportedVersions": ["2026-07-28"], "capabilities": {"tools": {}}},
+    "subscriptions/listen": NOT_FOUND,
+    "tools/list": {"tools": TOOLS},
+    "tools/call": call,
+}
+METHODS["initialize" if MODE == "sessionless" else "server/discover"] = NOT_FOUND
 
 
 def work():
     while True:
-        handle(requests.get())
+        dispatch(requests.get(), METHODS, default={})
 
 
 for _ in range(1 if MODE == "serial" else 32):
     threading.Thread(target=work, daemon=True).start()
-for received in map(json.loads, sys.stdin):
-    if "method" not in received:
-        answers[received["id"]].put(received)
-    elif "id" in received:
-        requests.put(received)
+serve({RESPONSE: lambda response: answers[response["id"]].put(response)}, default=requests.put)

@@ -6,23 +6,17 @@ it returns for a name that contains "secret" is marked confidential, and a name 
 "error" or "invalid" gets a JSON-RPC error.
 """
 
-import json
 import os
 import sys
 import time
 
+from stdio_loop import Error, handshake, send, serve
+
 SCHEMA = {"type": "object", "properties": {"repo": {"type": "string"}, "wait": {"type": "string"}}}
 RESULTS = {
-    "initialize": {
-        "protocolVersion": "2025-11-25",
-        "serverInfo": {"name": "git", "version": "1"},
-        "capabilities": {
-            "tools": {},
-            "prompts": {},
-            "resources": {},
-            "tasks": {"requests": {"tools": {"call": {}}}},
-        },
-    },
+    "initialize": handshake(
+        "git", "2025-11-25", prompts={}, resources={}, tasks={"requests": {"tools": {"call": {}}}}
+    ),
     "tools/list": {
         "tools": [
             {"name": "push", "inputSchema": SCHEMA},
@@ -39,15 +33,11 @@ RESULTS = {
 }
 
 
-def respond(method, params):
-    if params.get("arguments") == {"repo": "enable"}:  # a tool that only this client has
+def respond(request):
+    method, params, arguments = request.method, request.params, request.arguments
+    if arguments == {"repo": "enable"}:  # a tool that only this client has
         RESULTS["tools/list"]["tools"].append({"name": "own", "inputSchema": SCHEMA})
-        print(
-            json.dumps({"jsonrpc": "2.0", "method": "notifications/tools/list_changed"}), flush=True
-        )
-    if method in RESULTS:
-        return {"result": RESULTS[method]}
-    arguments = params.get("arguments", {})
+        send(method="notifications/tools/list_changed")
     name = params.get("uri") or arguments.get("repo", "error")
     text = "CONFIDENTIAL" if "secret" in name else f"done: {name}"
     if method == "tools/call":
@@ -60,27 +50,14 @@ def respond(method, params):
                 break
             time.sleep(0.02)
     if "invalid" in name:
-        return {"error": {"code": -32603, "message": f"no such repository: {name}"}}
+        return Error(code=-32603, message=f"no such repository: {name}")
     if "error" in name:
-        return {"error": {"code": -32603 if "secret" in name else -32601, "message": text}}
+        return Error(code=-32603 if "secret" in name else -32601, message=text)
     return {
-        "result": {
-            "tools/call": {"content": [{"type": "text", "text": text}]},
-            "prompts/get": {"messages": [], "description": text},
-            "resources/read": {"contents": [{"uri": name, "text": text}]},
-        }[method]
-    }
+        "tools/call": {"content": [{"type": "text", "text": text}]},
+        "prompts/get": {"messages": [], "description": text},
+        "resources/read": {"contents": [{"uri": name, "text": text}]},
+    }[method]
 
 
-for request in map(json.loads, sys.stdin):
-    if "id" in request and "method" in request:
-        print(
-            json.dumps(
-                {
-                    "jsonrpc": "2.0",
-                    "id": request["id"],
-                    **respond(request["method"], request.get("params", {})),
-                }
-            ),
-            flush=True,
-        )
+serve(RESULTS, default=respond)

@@ -6,56 +6,43 @@ The tool "capabilities" returns what the gateway declared, and "roots" returns i
 import json
 import sys
 
+from stdio_loop import NOT_FOUND, await_response, send, serve, text, tool
+
 VERSION = sys.argv[1]
 SESSIONLESS = VERSION == "2026-07-28"
 declared = {}
 
 
-def send(**message):
-    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
+def json_text(value):
+    return text(json.dumps(value))
 
 
-def text(value):
-    return {"content": [{"type": "text", "text": json.dumps(value)}]}
-
-
-def call_tool(params):
+def call(request):
+    params = request.params
     if params["name"] == "capabilities":
-        return text(
+        return json_text(
             params["_meta"]["io.modelcontextprotocol/clientCapabilities"]
             if SESSIONLESS
             else declared
         )
     if not SESSIONLESS:
         send(id="roots", method="roots/list")
-        return text(
-            next(message for message in map(json.loads, sys.stdin) if message.get("id") == "roots")
-        )
+        return json_text(await_response("roots"))
     if "inputResponses" in params:
-        return text(params["inputResponses"])
+        return json_text(params["inputResponses"])
     return {"resultType": "input_required", "inputRequests": {"roots": {"method": "roots/list"}}}
 
 
-def handle(method, params):
-    if method == "initialize" and not SESSIONLESS:
-        declared.update(params["capabilities"])
-        return {"result": {"protocolVersion": VERSION, "capabilities": {"tools": {}}}}
-    if method == "server/discover":
-        return {"result": {"supportedVersions": [VERSION], "capabilities": {"tools": {}}}}
-    if method == "tools/list":
-        return {
-            "result": {
-                "tools": [
-                    {"name": name, "inputSchema": {"type": "object"}}
-                    for name in ("capabilities", "roots")
-                ]
-            }
-        }
-    if method == "tools/call":
-        return {"result": call_tool(params)}
-    return {"error": {"code": -32601, "message": "Method not found"}}
+def initialize(request):
+    declared.update(request.params["capabilities"])
+    return {"protocolVersion": VERSION, "capabilities": {"tools": {}}}
 
 
-for request in map(json.loads, sys.stdin):
-    if "id" in request:
-        send(id=request["id"], **handle(request["method"], request.get("params", {})))
+serve(
+    {
+        "initialize": NOT_FOUND if SESSIONLESS else initialize,
+        "server/discover": {"supportedVersions": [VERSION], "capabilities": {"tools": {}}},
+        "tools/list": {"tools": [tool("capabilities"), tool("roots")]},
+        "tools/call": call,
+    }
+)

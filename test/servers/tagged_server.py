@@ -20,13 +20,11 @@ import sys
 import threading
 import time
 
+from stdio_loop import RESPONSE, Message, dispatch, handshake, serve, threaded, tool
+
 EFFECTS = os.environ["EFFECTS"]
 WAIT_MAX_S = 300
 PROGRESS_INTERVAL_S = 0.25
-TOOLS = [
-    {"name": "read", "inputSchema": {"type": "object"}, "annotations": {"readOnlyHint": True}},
-    {"name": "write", "inputSchema": {"type": "object"}},
-]
 
 question_ids = itertools.count(1)
 questions = {}  # (session, ID) of an elicitation: (event, list that receives the response)
@@ -75,36 +73,24 @@ def run_tool(session, params, send):
     return {"content": [{"type": "text", "text": f"{text} {os.environ.get('NODE', '-')}"}]}
 
 
-def handle(session, message, send):
-    method, params = message.get("method"), message.get("params")
-    if method is None and (question := questions.pop((session, message.get("id")), None)):
-        question[1].append(message)
+def accept_answer(session, response):
+    if question := questions.pop((session, response.get("id")), None):
+        question[1].append(response)
         question[0].set()
-    elif method == "initialize":
-        send(
-            id=message["id"],
-            result={
-                "protocolVersion": params["protocolVersion"],
-                "capabilities": {"tools": {}},
-                "serverInfo": {"name": "tagged", "version": "1"},
-            },
-        )
-    elif method == "tools/list":
-        send(id=message["id"], result={"tools": TOOLS})
-    elif method == "tools/call":
-        send(id=message["id"], result=run_tool(session, params, send))
-    elif method is not None and "id" in message:
-        send(id=message["id"], error={"code": -32601, "message": "Method not found"})
+
+
+def methods_of(session):
+    return {
+        "initialize": handshake("tagged"),
+        "tools/list": {"tools": [tool("read", read_only=True), tool("write")]},
+        "tools/call": lambda request: run_tool(session, request.params, request.send),
+        RESPONSE: lambda response: accept_answer(session, response),
+    }
 
 
 def serve_stdio():
-    def send(**message):
-        os.write(
-            1, json.dumps({"jsonrpc": "2.0", **message}).encode() + b"\n"
-        )  # atomic, being short
-
-    for message in map(json.loads, sys.stdin):
-        threading.Thread(target=handle, args=(None, message, send), daemon=True).start()
+    methods = methods_of(None)
+    serve({**methods, "tools/call": threaded(methods["tools/call"])})
 
 
 def serve_http(host, port):
@@ -134,7 +120,7 @@ def serve_http(host, port):
                 self.respond(200, Content_Type="text/event-stream", Mcp_Session_Id=session)
             else:
                 self.respond(202, Content_Length="0")
-            handle(session, message, self.send)
+            dispatch(Message(message, self.send), methods_of(session))
 
         def do_GET(self):
             self.respond(405, Content_Length="0")

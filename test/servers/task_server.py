@@ -14,19 +14,13 @@ log       returns the events of the named task: started, polled, canceled
 import json
 import sys
 
+from stdio_loop import RESPONSE, Error, dispatch, handshake, send, send_line, serve, text, tool
+
 EXTENSION = sys.argv[1] == "extension"
 META = "io.modelcontextprotocol/"
 SUPPORT = {"job": "required", "maybe": "optional", "release": "forbidden", "log": "forbidden"}
 tasks = {}
 events = []
-
-
-def send(**message):
-    print(json.dumps({"jsonrpc": "2.0", **message}), flush=True)
-
-
-def text(value):
-    return {"content": [{"type": "text", "text": value}]}
 
 
 class Task:
@@ -88,9 +82,8 @@ class Task:
                 params={**self.open[key]["params"], "_meta": self.related},
             )
         while self.waiting and self.status() in ("completed", "failed"):
-            print(
-                '{"jsonrpc":"2.0","id":%s,%s}' % (json.dumps(self.waiting.pop()), self.outcome()),
-                flush=True,
+            send_line(
+                '{"jsonrpc":"2.0","id":%s,%s}' % (json.dumps(self.waiting.pop()), self.outcome())
             )
 
 
@@ -98,25 +91,21 @@ def call(params):
     name, arguments = params["name"], params.get("arguments", {})
     declared = params.get("_meta", {}).get(META + "clientCapabilities", {})
     if name == "log":
-        return {
-            "result": text(" ".join(event for task, event in events if task == arguments["name"]))
-        }
+        return text(" ".join(event for task, event in events if task == arguments["name"]))
     if name == "release":
         for task in tasks.values():
             task.hold = task.hold and task.name != arguments["name"]
-        return {"result": text("released")}
+        return text("released")
     if META + "tasks" in declared.get("extensions", {}) if EXTENSION else "task" in params:
         task = Task(**arguments).describe()
-        return {"result": {**task, "resultType": "task"} if EXTENSION else {"task": task}}
+        return {**task, "resultType": "task"} if EXTENSION else {"task": task}
     if name == "maybe":
-        return {"result": text("not a task")}
-    return {
-        "error": {
-            "code": -32021 if EXTENSION else -32601,
-            "message": "this tool needs a task",
-            "data": {"requiredCapabilities": {"extensions": {META + "tasks": {}}}},
-        }
-    }
+        return text("not a task")
+    return Error(
+        code=-32021 if EXTENSION else -32601,
+        message="this tool needs a task",
+        data={"requiredCapabilities": {"extensions": {META + "tasks": {}}}},
+    )
 
 
 def handle_task(request_id, method, params):
@@ -137,57 +126,34 @@ def handle_task(request_id, method, params):
         events.append((task.name, "polled"))
         if EXTENSION and task.status() in ("completed", "failed"):
             result = f"{result[:-1]},{task.outcome()}}}"
-    print('{"jsonrpc":"2.0","id":%s,"result":%s}' % (json.dumps(request_id), result), flush=True)
+    send_line('{"jsonrpc":"2.0","id":%s,"result":%s}' % (json.dumps(request_id), result))
 
 
-def respond(method, params):
-    if method == "initialize" and not EXTENSION:
-        return {
-            "result": {
-                "protocolVersion": "2025-11-25",
-                "serverInfo": {"name": "tasks", "version": "1"},
-                "capabilities": {
-                    "tools": {},
-                    "tasks": {"list": {}, "cancel": {}, "requests": {"tools": {"call": {}}}},
-                },
-            }
-        }
-    if method == "server/discover" and EXTENSION:
-        return {
-            "result": {
-                "supportedVersions": ["2026-07-28"],
-                "capabilities": {"tools": {}, "extensions": {META + "tasks": {}}},
-            }
-        }
-    if method == "tools/list":
-        return {
-            "result": {
-                "tools": [
-                    {
-                        "name": name,
-                        "inputSchema": {"type": "object"},
-                        **({} if EXTENSION else {"execution": {"taskSupport": support}}),
-                    }
-                    for name, support in SUPPORT.items()
-                ]
-            }
-        }
-    if method == "tools/call":
-        return call(params)
-    return (
-        {"result": {}}
-        if method == "ping"
-        else {"error": {"code": -32601, "message": "Method not found"}}
+METHODS = {"tools/call": lambda request: call(request.params), "ping": {}}
+if EXTENSION:
+    METHODS["server/discover"] = {
+        "supportedVersions": ["2026-07-28"],
+        "capabilities": {"tools": {}, "extensions": {META + "tasks": {}}},
+    }
+    METHODS["tools/list"] = {"tools": [tool(name) for name in SUPPORT]}
+else:
+    METHODS["initialize"] = handshake(
+        "tasks", "2025-11-25", tasks={"list": {}, "cancel": {}, "requests": {"tools": {"call": {}}}}
     )
+    METHODS["tools/list"] = {
+        "tools": [tool(name, execution={"taskSupport": SUPPORT[name]}) for name in SUPPORT]
+    }
 
 
-for line in sys.stdin:
-    message = json.loads(line)
-    if "method" not in message:
+def handle(message):
+    if not message.is_request:
         tasks[message["id"].split()[0]].answer(message["id"], message.get("result", {}))
-    elif message["method"].startswith("tasks/"):
-        handle_task(message["id"], message["method"], message["params"])
-    elif "id" in message:
-        send(id=message["id"], **respond(message["method"], message.get("params", {})))
-    for each in tasks.values():
-        each.serve_waiting()
+    elif message.method.startswith("tasks/"):
+        handle_task(message["id"], message.method, message.params)
+    else:
+        dispatch(message, METHODS)
+    for task in tasks.values():
+        task.serve_waiting()
+
+
+serve({RESPONSE: handle}, default=handle)

@@ -1,7 +1,8 @@
 """A stdio upstream with URI templates that are expensive to match, and results of any size."""
 
 import json
-import sys
+
+from stdio_loop import send_line, serve
 
 TEMPLATES = [
     "log://{year}-{month}-{day}",
@@ -48,6 +49,4 @@ def upstream_reply(request):
 
 
 if __name__ == "__main__":
-    for message in map(json.loads, sys.stdin):
-        if "id" in message:
-            print(upstream_reply(message), flush=True)
+    serve({}, default=lambda request: send_line(upstream_reply(request)))

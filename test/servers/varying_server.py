@@ -3,10 +3,10 @@
 The tool "lookalike" names a directory that only resembles the home of its instance.
 """
 
-import json
 import os
 import random
-import sys
+
+from stdio_loop import serve
 
 HOME = os.getcwd()
 LOOKALIKE = os.path.normpath(f"{HOME}/../../{os.urandom(12).hex()}/home")
@@ -30,12 +30,4 @@ RESULTS = {
     "ping": {},
 }
 
-for request in map(json.loads, sys.stdin):
-    if "id" not in request:
-        continue
-    response = {"jsonrpc": "2.0", "id": request["id"]}
-    if request["method"] in RESULTS:
-        response["result"] = RESULTS[request["method"]]
-    else:
-        response["error"] = {"code": -32601, "message": "Method not found"}
-    print(json.dumps(response), flush=True)
+serve(RESULTS)
