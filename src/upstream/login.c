@@ -113,7 +113,7 @@ static bool has_room_for_refresh(const struct upstream *up)
 	size_t listers = 0;
 
 	QUEUE_EACH (const struct instance, inst, &up->instances, link)
-		listers += instance_is_lister(inst);
+		listers += instance_is_lister(inst) && !inst->ended;
 	return listers < LISTERS_MAX && up->n_instances < UPSTREAM_INSTANCES_MAX;
 }
 
