@@ -7,8 +7,7 @@
 
 struct token_cache;
 
-/* Create a cache that evicts the least recently used tokens beyond about bytes_max bytes. Returns
- * NULL if out of memory. */
+/* Create a cache that evicts the least recently used tokens beyond about bytes_max bytes. */
 struct token_cache *token_cache_new(size_t bytes_max);
 /* Free a cache, which may be NULL. */
 void token_cache_free(struct token_cache *cache);

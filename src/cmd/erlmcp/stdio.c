@@ -269,7 +269,6 @@ static int run_event_loop(struct bridge_driver *d)
 	(void)listener_raise_fd_limit(); /* each request needs its own connection */
 	if (loop_new(&ops, &d->loop) != ST_OK ||
 	    http_client_open(loop_uv(d->loop), &http_config, &http, &d->http) != ST_OK ||
-
 	    loop_start(d->loop) != ST_OK) {
 		(void)fprintf(
 		    stderr,

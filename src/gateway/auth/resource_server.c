@@ -215,7 +215,7 @@ enum status resource_server_new(const struct resource_server_settings *settings,
 	key_refresh_init(&s->refresh, settings);
 	s->tokens = token_cache_new(TOKEN_CACHE_BYTES);
 	s->keys_path = xasprintf("%s/oauth-keys.json", data_dir);
-	if (s->tokens == NULL || async_writer_new(write_keys, s, &s->writer) != ST_OK) {
+	if (async_writer_new(write_keys, s, &s->writer) != ST_OK) {
 		resource_server_free(s);
 		return ST_NOMEM;
 	}

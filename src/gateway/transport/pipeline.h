@@ -20,7 +20,7 @@ struct uv_loop_s;
 /* Set gw->transport, which must be passed to free() after the loop has stopped. */
 void pipeline_open(struct gateway *gw, struct uv_loop_s *loop);
 
-/* End the remaining subrequests at shutdown, or undo a pipeline_open() that may have failed. */
+/* End the remaining subrequests at shutdown, or undo pipeline_open(). */
 void pipeline_close(struct gateway *gw);
 
 /* Restart the requests that wait for an upstream or a catalog, oldest first. They may wait again.

@@ -58,7 +58,7 @@ CHECKED enum status control_server_open(struct uv_loop_s *loop, const char *data
 
 /* Create a second server that accepts connections from primary's socket on another event loop, for
  * use while primary's loop is not running. Call on the thread of loop; primary must not be used
- * concurrently. Copies ops. Returns ST_OK, ST_IO or ST_NOMEM. */
+ * concurrently. Copies ops. Returns ST_OK or ST_IO. */
 CHECKED enum status control_server_share(const struct control_server *primary,
                                          struct uv_loop_s *loop,
                                          const struct control_server_ops *ops,
