@@ -7,6 +7,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "lib/base/fnv.h"
+
 /* A session whose principal is this prefix followed by a name is charged to that name, but holds
  * the gateway's own data. No client's principal has the prefix, so no client can access it. */
 #define PRINCIPAL_INTERNAL_PREFIX "internal:"
@@ -25,11 +27,7 @@ static inline bool principal_is_user(const char *name, size_t len)
 /* Return the 32-bit FNV-1a hash of a principal. Clients cannot choose their principal. */
 static inline uint32_t principal_name_hash(const char *name)
 {
-	uint64_t hash = 2166136261U;
-
-	for (; *name != '\0'; name++)
-		hash = (hash ^ (uint8_t)*name) * 16777619U & UINT32_MAX;
-	return (uint32_t)hash;
+	return fnv32_text(FNV32_BASIS, name);
 }
 
 /* Return a number below PRINCIPAL_GROUPS by which a buffer can track its users in a fixed table, as
