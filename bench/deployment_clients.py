@@ -10,7 +10,8 @@ import random
 import uuid
 
 from lab import boottime
-from matrix_clients import BROKEN, VERSION, Call, classify, parse_response, reply_of
+from matrix_clients import BROKEN, Call, classify, parse_response, reply_of
+from mcp_client import INITIALIZED, SESSION, Attempts, ClientState, resumption
 
 ARGUMENTS = {"delay_ms": 150, "size": 4000}  # the tool's duration, and the bytes of its result
 TOOLS = ("read", "write")
@@ -63,8 +64,8 @@ class Stream:
         session, failures = self.session, 0
         while True:
             headers = dict(session.headers)
-            if self.last_event and session.version != OLD_VERSION:
-                headers["Last-Event-ID"] = self.last_event
+            if session.version != OLD_VERSION:
+                headers |= resumption(self.last_event)
             with contextlib.suppress(*BROKEN):
                 await session.server.request("GET", "/mcp", headers, "", self)
             failures = 0 if self.opened.is_set() else failures + 1
@@ -76,17 +77,17 @@ class Stream:
             await asyncio.sleep(self.retry_s)
 
 
-class Session:
+class Session(ClientState):
     """Behaves like an official client: it resumes a broken response, but never resends a call.
 
     It calls one pair of tools of one upstream. If it listens, it holds a stream, and lists the tools
     whenever it is told that they have changed.
     """
 
-    def __init__(self, server, key, upstream="", pair=0, version=VERSION, listens=True):
+    def __init__(self, server, key, upstream="", pair=0, version=SESSION, listens=True):
+        super().__init__(version, key, application="deployment")
         self.server = server
         self.upstream, self.pair = upstream, pair
-        self.version = version
         self.listens = listens
         self.ignores_changes = False
         self.stream = None
@@ -94,17 +95,9 @@ class Session:
         self.is_stale = False
         self.counts = collections.Counter()
         self.noted_at = 0
-        self.headers = {
-            "Authorization": f"Bearer {key}",
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-        }
-        self.ids = itertools.count(1)
 
-    async def post(self, content, **message):
-        return await self.server.request(
-            "POST", "/mcp", self.headers, json.dumps({"jsonrpc": "2.0", **message}), content
-        )
+    async def post(self, content, message):
+        return await self.server.request("POST", "/mcp", self.headers, json.dumps(message), content)
 
     def note(self, what):
         self.counts[what] += 1
@@ -131,7 +124,7 @@ class Session:
         """Return the length of the list in bytes, or 0 after a failure."""
         content = bytearray()
         with contextlib.suppress(*BROKEN):
-            status, _ = await self.post(content, id=next(self.ids), method="tools/list")
+            status, _ = await self.post(content, self.message("tools/list"))
             if status == 200 and b'"tools"' in content[:HEAD_BYTES]:
                 return len(content)
         return 0
@@ -146,21 +139,11 @@ class Session:
     async def initialize(self):
         """Make the handshake, and open the stream."""
         content = bytearray()
-        status, headers = await self.post(
-            content,
-            id=0,
-            method="initialize",
-            params={
-                "protocolVersion": self.version,
-                "capabilities": {},
-                "clientInfo": {"name": "deployment", "version": "1"},
-            },
-        )
+        status, headers = await self.post(content, self.hello())
         assert status == 200, f"cannot open a session: {status} {content.decode()}"
-        self.headers["Mcp-Protocol-Version"] = self.version
         if "mcp-session-id" in headers:
-            self.headers["Mcp-Session-Id"] = headers["mcp-session-id"]
-        await self.post(content, method="notifications/initialized")
+            self.join(headers)
+        await self.post(content, INITIALIZED)
         if self.listens:
             self.stream = Stream(self)
             self.listening = asyncio.create_task(self.stream.run())
@@ -177,35 +160,28 @@ class Session:
 
     async def call(self, tool, token, arguments):
         """Return the outcome of a call, its error text and its Reply."""
-        request_id, name = next(self.ids), f"{self.upstream}_{tool}{self.pair}"
-        last_event, retry_s, failures = None, 0, 0
+        name = f"{self.upstream}_{tool}{self.pair}"
+        message = self.message("tools/call", name=name, arguments={"token": token, **arguments})
+        request, retry_s, failures = Attempts(self, message), 0, 0
         while failures < RESUMPTIONS_MAX:
             content, status = bytearray(), None
+            verb, body, headers = request.next()
             with contextlib.suppress(*BROKEN):
-                if last_event:
-                    status, _ = await self.server.request(
-                        "GET", "/mcp", {**self.headers, "Last-Event-ID": last_event}, "", content
-                    )
-                else:
-                    status, _ = await self.post(
-                        content,
-                        id=request_id,
-                        method="tools/call",
-                        params={"name": name, "arguments": {"token": token, **arguments}},
-                    )
+                status, _ = await self.server.request(verb, "/mcp", headers, body, content)
             response, event, delay_s = parse_response(content)
-            reply = reply_of(status, content, request_id, bool(last_event))
+            reply = reply_of(status, content, message["id"], bool(request.last_event))
             if response and status in (None, 200):
                 return *classify(response, token), reply
             streamed = status == 200 or status is None and bool(content)
             failures = 0 if streamed else failures + 1
-            last_event, retry_s = event or last_event, delay_s or retry_s
-            if not last_event:
+            request.advance(event)
+            retry_s = delay_s or retry_s
+            if not request.last_event:
                 break
             await asyncio.sleep(retry_s or RETRY_S)
         return (
             "error",
-            ("cannot resume: " if last_event else "")
+            ("cannot resume: " if request.last_event else "")
             + (f"HTTP {status}" if status else "the connection was closed"),
             reply,
         )

@@ -23,7 +23,8 @@ from deployment_clients import OLD_VERSION, Session
 from deployment_upstream import FIRST_PORT, SPARE_TOOL, TOOL_PAIRS
 from flight import Flight
 from lab import STARTUP_POLL_S, WAIT_TIMEOUT_S, Lab, Log, boottime, wait_until
-from matrix_clients import MCP_PORT, VERSION, Http
+from matrix_clients import MCP_PORT, Http
+from mcp_client import SESSION
 
 ADDRESS = fabric.NET + str(fabric.OBSERVER)  # of the clients, the proxies and the upstreams
 PUBLIC_PORT = 443  # of the first proxy
@@ -253,7 +254,7 @@ class Deployment(Lab):
             self.keys[user],
             upstream=server_name(server),
             pair=rng.randrange(TOOL_PAIRS),
-            version=OLD_VERSION if number % 2 else VERSION,
+            version=OLD_VERSION if number % 2 else SESSION,
             listens=http is not None,
         )
 

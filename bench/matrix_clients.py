@@ -6,11 +6,12 @@ import json
 import uuid
 from dataclasses import dataclass
 
+import sse
 from lab import boottime
+from mcp_client import SESSION, Attempts, ClientState
 from outcomes import NO_RESPONSE, Reply
 
 MCP_PORT = 8080
-VERSION = "2025-11-25"
 CALL_MAX_S = 30
 PACE_S = 0.05
 NO_REPLY = Reply(status=NO_RESPONSE)
@@ -87,8 +88,8 @@ def parse_response(content):
     """Return the JSON-RPC response in a JSON or SSE body, and the last event ID and retry delay."""
     text = content.decode(errors="replace")
     response, fields = None, {}
-    for event in [f"data: {text}"] if text.startswith("{") else text.split("\n\n")[:-1]:
-        fields.update(line.partition(": ")[::2] for line in event.splitlines())
+    for event in sse.events(text) if sse.is_stream(text) else [{"data": text}]:
+        fields.update(event)
         with contextlib.suppress(ValueError):
             message = json.loads(fields.pop("data", ""))
             if "result" in message or "error" in message:
@@ -114,7 +115,7 @@ def reply_of(status, content, request_id, resumed):
     return Reply.from_http(status or 200, content, request_id)
 
 
-class McpClient:
+class LoopingClient(ClientState):
     """A session that calls one tool in a loop, with the retries of the documented load balancers.
 
     Each call starts at the home node. After a 503 or a lost connection, it is resent to the next
@@ -123,39 +124,22 @@ class McpClient:
     """
 
     def __init__(self, addresses, home, tool):
+        super().__init__(SESSION, application="matrix")
         self.servers = {host: Http(address, MCP_PORT) for host, address in addresses.items()}
         self.order = sorted(addresses, key=lambda host: (host - home) % len(addresses))
         self.tool = tool
-        self.headers = {
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-        }
         self.calls = []
         self.stopping = False
 
     async def initialize(self):
         """Create the session. Return whether that succeeded."""
-        body = json.dumps(
-            {
-                "jsonrpc": "2.0",
-                "id": 0,
-                "method": "initialize",
-                "params": {
-                    "protocolVersion": VERSION,
-                    "capabilities": {},
-                    "clientInfo": {"name": "matrix", "version": "1"},
-                },
-            }
-        )
-        status = None
+        body, status = json.dumps(self.hello()), None
         with contextlib.suppress(*BROKEN):
             status, headers = await self.servers[self.order[0]].request(
                 "POST", "/mcp", self.headers, body, bytearray()
             )
         if status == 200:
-            self.headers.update(
-                {"Mcp-Session-Id": headers["mcp-session-id"], "Mcp-Protocol-Version": VERSION}
-            )
+            self.join(headers)
         return status == 200
 
     async def run(self):
@@ -172,40 +156,23 @@ class McpClient:
             await asyncio.sleep(PACE_S)
 
     async def send(self, call):
-        body = json.dumps(
-            {
-                "jsonrpc": "2.0",
-                "id": len(self.calls),
-                "method": "tools/call",
-                "params": {"name": self.tool, "arguments": {"token": call.token}},
-            }
-        )
-        last_event, rejections = None, 0
+        message = self.message("tools/call", name=self.tool, arguments={"token": call.token})
+        request, rejections = Attempts(self, message, call.token), 0
         while rejections < len(self.order):
             call.host = self.order[call.attempts % len(self.order)]
             call.attempts += 1
             server, content, status = self.servers[call.host], bytearray(), None
+            verb, body, headers = request.next()
             with contextlib.suppress(*BROKEN):
-                if last_event:
-                    status, _ = await server.request(
-                        "GET", "/mcp", {**self.headers, "Last-Event-ID": last_event}, "", content
-                    )
-                else:
-                    marks = {
-                        "Idempotency-Key": call.token,
-                        "Erlmcp-Attempt": "again" if call.attempts > 1 else "first",
-                    }
-                    status, _ = await server.request(
-                        "POST", "/mcp", {**self.headers, **marks}, body, content
-                    )
+                status, _ = await server.request(verb, "/mcp", headers, body, content)
             response, event, retry_s = parse_response(content)
-            reply = reply_of(status, content, len(self.calls), bool(last_event))
+            reply = reply_of(status, content, message["id"], bool(request.last_event))
             if response and status != 503:
                 return *classify(response, call.token), reply
             if status not in (None, 200, 503):
                 return "error", f"HTTP {status}", reply
-            last_event = event or last_event
-            if status == 200 and last_event:
+            request.advance(event)
+            if status == 200 and request.last_event:
                 await asyncio.sleep(retry_s or PACE_S)
             else:
                 rejections += 1

@@ -32,7 +32,7 @@ from flight import Flight, earliest
 from history import lincheck
 from lab import Lab, boottime
 from load import Load, events_since
-from matrix_clients import BROKEN, CALL_MAX_S, Http, McpClient
+from matrix_clients import BROKEN, CALL_MAX_S, Http, LoopingClient
 from outcomes import violations
 from systems import ETCD_PORT, Etcd
 
@@ -79,7 +79,7 @@ class ErlmcpCluster:
         self.flights = {node.host: Flight(node.data) for node in self.lab.nodes}
         addresses = {host: self.fabric.address(host) for host in self.fabric.hosts()}
         self.clients = [
-            McpClient(addresses, host, tool) for host in addresses for tool in ("read", "write")
+            LoopingClient(addresses, host, tool) for host in addresses for tool in ("read", "write")
         ]
         self.tasks = []
         self.election_ms = None

@@ -11,9 +11,10 @@ import sys
 
 import pytest
 
+import sse
 import team
 from audit import Audited
-from catalog import messages, upstream
+from catalog import upstream
 from diagnostics import alarms
 from gateway import NO_REVISION, Gateway, apply_edit
 from lab import wait_until
@@ -78,7 +79,7 @@ def check_lists_and_calls(bob):
     unknown = error(bob.request("tools/call", name="nothing"))
     for name in "files_write", "vault_read", "hidden", "erlmcp_status":
         response = bob.post("tools/call", name=name)
-        assert response.status == 200 and error(team.last_message(response)) == unknown, name
+        assert response.status == 200 and error(sse.last_message(response)) == unknown, name
     assert error(bob.request("prompts/get", name="files_secret")) == error(
         bob.request("prompts/get", name="nothing")
     )
@@ -106,7 +107,7 @@ def check_lists_and_calls(bob):
 
 def check_endpoints(node, key):
     bob = team.User(node, "bob", key)
-    hello = bob.message("initialize", protocolVersion="2025-03-26", capabilities={})
+    hello = bob.hello("2025-03-26")
     denied, unknown = (bob.send("POST", hello, f"/mcp/{name}") for name in ("vault", "nothing"))
     assert denied.status == unknown.status == 404 and error(json.load(denied)) == error(
         json.load(unknown)
@@ -132,7 +133,7 @@ def read_batch(response):
     responses = (
         json.load(response)
         if "json" in response.getheader("Content-Type")
-        else list(messages(response))
+        else list(sse.messages(response))
     )
     return sorted(responses, key=lambda message: message["id"])
 
@@ -141,15 +142,11 @@ def check_legacy_sse(node, key):
     """Returns the ID of the first event of a stream that holds the results of two calls."""
     bob = team.User(node, "bob", key)
     with bob.send("GET", path="/sse") as stream:
-        first_event = next(line for line in stream if line.startswith(b"id: "))[4:].strip().decode()
-        path = (
-            "/"
-            + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
-        )
+        path, first_event = sse.endpoint(stream)
 
         def request(method, **params):
             assert bob.send("POST", bob.message(method, **params), path).status == 202
-            return next(message for message in messages(stream) if "id" in message)
+            return next(message for message in sse.messages(stream) if "id" in message)
 
         assert (
             "Use files"
@@ -169,7 +166,9 @@ def check_legacy_replay(lab, key, first_event, revisions):
 
     def replay(node, path, headers):
         with team.User(node, "bob", key).send("GET", path=path, headers=headers) as stream:
-            return list(itertools.islice((m for m in messages(stream) if m.get("id", 0) > 3), 2))
+            return list(
+                itertools.islice((m for m in sse.messages(stream) if m.get("id", 0) > 3), 2)
+            )
 
     old, new = lab.nodes[:2]
     for path, headers in ("/sse", {"Last-Event-ID": first_event}), (
@@ -230,12 +229,12 @@ def listen(user, uris):
     return (
         iter([json.load(response)])
         if "json" in response.getheader("Content-Type")
-        else messages(response)
+        else sse.messages(response)
     )
 
 
 def check_subscriptions(bob):
-    stream = messages(bob.send("GET"))
+    stream = sse.messages(bob.send("GET"))
     uris = ["file:///etc/x", "file:///pub/a"]
     for uri in uris:
         assert bob.request("resources/subscribe", uri=uri)["result"] == {}
@@ -277,7 +276,7 @@ def start_call(user, tool):
     with user.post(
         "tools/call", name=tool, _meta={"progressToken": 1, "padding": "x" * 2000}
     ) as response:
-        return next(line for line in response if line.startswith(b"id: "))[4:].strip().decode()
+        return next(sse.ids(response))
 
 
 def check_revocation(lab, bob, revisions):
@@ -294,7 +293,7 @@ def check_revocation(lab, bob, revisions):
         60,
     )
     bob.node = sessionless.node = new
-    new_stream = messages(bob.send("GET"))
+    new_stream = sse.messages(bob.send("GET"))
     write_rules(new, OPERATORS)
     apply_edit([new], "rules", new.settings["ERLMCP_MCP_RULES_FILE"])
     assert next(m for m in new_stream if m["method"] == "notifications/tools/list_changed")
@@ -302,12 +301,10 @@ def check_revocation(lab, bob, revisions):
     assert error(sessionless.request("tasks/get", taskId=task, _meta=TASKS))[1] == "task not found"
     for event in events:
         bob.node = new
-        result = team.last_message(bob.send("GET", headers={"Last-Event-ID": event}))["result"]
+        result = sse.last_message(bob.resume(event))["result"]
         assert result["isError"] and "Access denied" in result["content"][0]["text"], result
         bob.node = old
-        assert (b"Access denied" if revisions else b"payload") in bob.send(
-            "GET", headers={"Last-Event-ID": event}
-        ).read()
+        assert (b"Access denied" if revisions else b"payload") in bob.resume(event).read()
 
 
 @pytest.mark.parametrize("revisions", [True, False])
@@ -504,7 +501,7 @@ def test_legacy_replay_follows_the_rules():
             "resources/templates/list": "uriTemplate",
         }
         requests = [
-            bob.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+            bob.hello("2024-11-05"),
             *map(bob.message, lists),
             bob.message(
                 "completion/complete",
@@ -514,18 +511,12 @@ def test_legacy_replay_follows_the_rules():
         ]
         original = []
         with bob.send("GET", path="/sse") as stream:
-            first_event = (
-                next(line for line in stream if line.startswith(b"id: "))[4:].strip().decode()
-            )
-            path = (
-                "/"
-                + next(line for line in stream if line.startswith(b"data: sse/"))[6:]
-                .strip()
-                .decode()
-            )
+            path, first_event = sse.endpoint(stream)
             for request in requests:
                 assert bob.send("POST", request, path).status == 202
-                original.append(next(message for message in messages(stream) if "id" in message))
+                original.append(
+                    next(message for message in sse.messages(stream) if "id" in message)
+                )
         assert all(
             word in json.dumps(original)
             for word in ("Use vault", "vault_read", "files_secret", "Bern")
@@ -538,7 +529,9 @@ def test_legacy_replay_follows_the_rules():
             ):
                 with bob.send("GET", path=path, headers=headers) as stream:
                     yield list(
-                        itertools.islice((m for m in messages(stream) if "id" in m), len(requests))
+                        itertools.islice(
+                            (m for m in sse.messages(stream) if "id" in m), len(requests)
+                        )
                     )
 
         assert list(replays()) == [original] * 2

@@ -93,7 +93,7 @@ def check_failures_come_from_every_node(lab, alice, bob):
         assert (
             client.send(
                 "POST",
-                client.message("initialize", protocolVersion="2025-11-25", capabilities={}),
+                client.hello(),
                 "/mcp/" + endpoint,
             ).status
             == 404

@@ -7,14 +7,16 @@ import re
 import pytest
 
 import guides
+import sse
 import team
 from audit import Audited
-from catalog import messages, upstream
+from catalog import upstream
 from evasions import ESCAPING_PATHS, PLAIN_PATHS
 from gateway import ERLMCP, NO_REVISION, REJECTED, Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import CLIENTS, NODE, Client
+from mcp_client import SESSIONLESS, sessionless_meta
 
 FILESYSTEM = f"{CLIENTS}/node_modules/@modelcontextprotocol/server-filesystem/dist/index.js"
 TASKS = {
@@ -117,14 +119,11 @@ def test_every_transport_checks_arguments(lab):
 
     bob = team.User(node, "bob", key)
     with bob.send("GET", path="/sse") as stream:
-        path = (
-            "/"
-            + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
-        )
+        path, _ = sse.endpoint(stream)
 
         def over_sse(method, **params):
             assert bob.send("POST", bob.message(method, **params), path).status == 202
-            return next(message for message in messages(stream) if "id" in message)
+            return next(message for message in sse.messages(stream) if "id" in message)
 
         over_sse("initialize", protocolVersion="2024-11-05", capabilities={})
         check_confined(
@@ -132,12 +131,12 @@ def test_every_transport_checks_arguments(lab):
         )
 
     def in_batch(arguments, name="push", method="tools/call"):
-        response = team.last_message(
+        response = sse.last_message(
             bob.send("POST", [bob.message(method, name=name, arguments=arguments)], "/mcp/git")
         )
         return text_of(response[0] if isinstance(response, list) else response)
 
-    hello = bob.message("initialize", protocolVersion="2025-03-26", capabilities={})
+    hello = bob.hello("2025-03-26")
     bob.headers["Mcp-Session-Id"] = bob.send("POST", hello, "/mcp/git").getheader("Mcp-Session-Id")
     lab.enforce({**ONLY_DOCS, "tools": ["*"]}, {**FREE, "tools": ["!push"]})
     check_confined(in_batch)
@@ -227,7 +226,7 @@ def test_current_rules_govern_earlier_calls(lab):
     bob = team.User(lab.nodes[0], "bob", sessionless.key).initialize()
     undelivered = bob.message("tools/call", name="job", arguments=DOCS, _meta={"progressToken": 2})
     with bob.send("POST", undelivered) as response:
-        assert next(messages(response))["method"] == "notifications/progress"
+        assert next(sse.messages(response))["method"] == "notifications/progress"
     large = {**DOCS, "text": "x" * 2000}  # so that the node remembers its verdict
     started = sessionless.request("tools/call", name="peek", arguments=large, _meta=TASKS)
     task = started["result"]["taskId"]
@@ -239,25 +238,20 @@ def test_current_rules_govern_earlier_calls(lab):
             arguments=DOCS,
             _meta={"progressToken": 1, "x": "x" * padding},
         ) as response:
-            events.append(
-                next(line for line in response if line.startswith(b"id: "))[4:].strip().decode()
-            )
+            events.append(next(sse.ids(response)))
     pathlib.Path(lab.directory, "go").touch()
 
     def results():
         return [
             str(sessionless.request("tasks/get", taskId=task, _meta=TASKS)),
-            *(
-                bob.send("GET", headers={"Last-Event-ID": event}).read().decode()
-                for event in events
-            ),
+            *(bob.resume(event).read().decode() for event in events),
         ]
 
     wait_until(lambda: all("payload" in result for result in results()), 60)
     lab.enforce(confined(repo={"const": "site"}))
     for result in results():
         assert "Access denied" in result or "task not found" in result, result
-    assert "may have taken effect" in text_of(team.last_message(bob.send("POST", undelivered)))
+    assert "may have taken effect" in text_of(sse.last_message(bob.send("POST", undelivered)))
 
 
 @pytest.mark.timing
@@ -513,7 +507,7 @@ class AskingHandler(Handler):
         }
         if message["method"] == "server/discover":
             self.answer(
-                message, {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}}
+                message, {"supportedVersions": [SESSIONLESS], "capabilities": {"tools": {}}}
             )
         elif message["method"] == "tools/list":
             self.answer(
@@ -551,24 +545,10 @@ class AskingHandler(Handler):
 def test_renamed_tools_and_continuations(lab):
     """neither a tool set's names, a requestState nor a prototype of the params carries other arguments"""
     bob = team.User(lab.nodes[0], "bob")
-    meta = {
-        "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
-        "io.modelcontextprotocol/clientCapabilities": {"elicitation": {}},
-    }
+    meta = sessionless_meta({"elicitation": {}})
 
     def call(**params):
-        return team.last_message(
-            bob.send(
-                "POST",
-                bob.message("tools/call", name="log", _meta=meta, **params),
-                "/mcp/set",
-                {
-                    "Mcp-Protocol-Version": team.SESSIONLESS,
-                    "Mcp-Method": "tools/call",
-                    "Mcp-Name": "log",
-                },
-            )
-        )
+        return bob.at(path="/mcp/set").request("tools/call", name="log", _meta=meta, **params)
 
     def start():
         result = call(arguments=DOCS)["result"]

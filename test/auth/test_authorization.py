@@ -17,6 +17,7 @@ from certificates import Authority
 from cookie_browser import CookieBrowser
 from login_client import Client
 from mcp import CLIENTS, NODE, PORT, SUITE
+from mcp_client import HEADERS, ClientState
 from oauth_servers import pkce_challenge, with_query
 from sign_in_cluster import SignInCluster
 from team import create_key
@@ -134,26 +135,9 @@ def new_url(lab, **parameters):
 
 
 def initialize(lab, path, token=None):
+    hello = json.dumps(ClientState(application="test").hello())
     return Browser(lab).request(
-        "POST",
-        path,
-        json.dumps(
-            {
-                "jsonrpc": "2.0",
-                "id": 1,
-                "method": "initialize",
-                "params": {
-                    "protocolVersion": "2025-11-25",
-                    "capabilities": {},
-                    "clientInfo": {"name": "test", "version": "1"},
-                },
-            }
-        ),
-        {
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-            "Authorization": token and "Bearer " + token,
-        },
+        "POST", path, hello, {**HEADERS, "Authorization": token and "Bearer " + token}
     )
 
 

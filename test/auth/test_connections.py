@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import sse
 import team
 from connection_cluster import PUBLIC_URL, Cluster, Person, ProjectsHandler
 from cookie_browser import CookieBrowser
@@ -108,7 +109,7 @@ def test_first_use(site):
     listener = team.User(lab.nodes[2], "alice", key=alice.key).initialize(elicitation={"url": {}})
     stream = listener.send("GET")
     response = listener.post("tools/call", name="notes_connect")
-    error = team.last_message(response)["error"]
+    error = sse.last_message(response)["error"]
     assert (response.status, error["code"]) == (200, -32042)
     assert error["data"]["elicitations"][0]["url"] == alice.link("notes_connect")
 
@@ -272,7 +273,7 @@ def first_responses(node, user, tool):
         with contextlib.suppress(ConnectionRefusedError):
             response = user.post("tools/call", name=tool)
             if response.status not in (429, 503):
-                responses.append(team.last_message(response))
+                responses.append(sse.last_message(response))
 
     node.start()
     deadline = time.monotonic() + WAIT_TIMEOUT_S

@@ -9,11 +9,12 @@ import re
 import socket
 
 import busy
+import sse
 import team
 from gateway import Gateway, processes, python
 from lab import server_path, wait_until
 from mcp import PORT
-from team import User, last_message
+from team import User
 
 TOKEN = "token-for-the-key-tests"
 
@@ -57,7 +58,7 @@ def open_streams(user):
     ]
     for stream in streams:
         assert stream.status == 200, stream.read()
-    return streams, "/" + read_until(streams[1], b"data: sse/")[6:].decode().strip()
+    return streams, sse.endpoint(streams[1])[0]
 
 
 def every_request(user, legacy_path):
@@ -70,9 +71,7 @@ def every_request(user, legacy_path):
         "read-only call": lambda: user.post("tools/call", name="slow"),
         "list": lambda: user.post("tools/list"),
         "batch": lambda: batching.send("POST", [batching.message("tools/list")]),
-        "initialize": lambda: sessionless.post(
-            "initialize", protocolVersion="2025-11-25", capabilities={}
-        ),
+        "initialize": lambda: sessionless.send_hello(),
         "sessionless call": lambda: sessionless.post("tools/call", **write),
         "sessionless list": lambda: sessionless.post("tools/list"),
         "discover": lambda: sessionless.post("server/discover"),
@@ -82,7 +81,7 @@ def every_request(user, legacy_path):
         "status page": lambda: sessionless.send("GET", path="/page/offers"),
         "DELETE": lambda: user.send("DELETE"),
         "GET": lambda: user.send("GET"),
-        "GET resumption": lambda: user.send("GET", headers={"Last-Event-ID": "257-1"}),
+        "GET resumption": lambda: user.resume("257-1"),
         "GET legacy": lambda: sessionless.send("GET", path="/sse"),
     }
 
@@ -198,7 +197,7 @@ def test_revocation_ends_a_waiting_message():
         alice, bob = User(node, "alice"), User(node, "bob")
         streams = {user: user.send("GET", path="/sse") for user in (alice, bob)}
         for user, stream in streams.items():
-            path = "/" + read_until(stream, b"data: sse/")[6:].decode().strip()
+            path, _ = sse.endpoint(stream)
             call = user.message("tools/call", name="late_write", arguments={"tag": user.name})
             assert user.send("POST", call, path).status == 202
         node.admin("key", "revoke", alice.key)
@@ -270,5 +269,5 @@ def test_revocation_during_a_partition():
         again = User(stale, "alice")
         again.headers["Mcp-Session-Id"] = alice.headers["Mcp-Session-Id"]
         assert "forbidden" not in str(
-            last_message(again.post("tools/call", name="remember", arguments={"word": "b"}))
+            sse.last_message(again.post("tools/call", name="remember", arguments={"word": "b"}))
         )

@@ -60,7 +60,7 @@ def test_audience_and_kind(lab):
     """an access token works only at its resource, and no other secret of a login works as one"""
     client = Client(lab, "bob", "/mcp/words").redeem()
     user = client.user(lab.nodes[0])
-    hello = user.message("initialize", protocolVersion="2025-11-25", capabilities={})
+    hello = user.hello()
     assert [
         user.send("POST", hello, path).status for path in ("/mcp/words", "/mcp/other", "/mcp")
     ] == [200, 401, 401]

@@ -23,7 +23,7 @@ def initialize(node, token, path="/mcp", **headers):
         del user.headers["Authorization"]
     return user.send(
         "POST",
-        user.message("initialize", protocolVersion="2025-11-25", capabilities={}),
+        user.hello(),
         path,
         headers,
     )

@@ -8,12 +8,12 @@ import os
 import pathlib
 import re
 import threading
-import time
 import uuid
 
 import pytest
 
 import busy
+import sse
 import team
 from diagnostics import alarms
 from gateway import Gateway, processes, rewrite
@@ -213,11 +213,10 @@ def read_files(paths):
 
 
 def read_until(stream, text):
-    """Return the next line of an event stream that contains text. Keep-alive comments would prevent a timeout."""
-    deadline = time.monotonic() + 45
-    while text not in (line := stream.readline().decode()):
-        assert line and time.monotonic() < deadline, f"{text} did not arrive"
-    return line
+    """Return the data of the next event that contains text."""
+    data = next((data for data in sse.texts(stream, timeout_s=45) if text in data), None)
+    assert data, f"{text} did not arrive"
+    return data
 
 
 def test_echoed_secret_is_not_stored(lab):
@@ -230,19 +229,17 @@ def test_echoed_secret_is_not_stored(lab):
         "tools/call", name="echo_remember", arguments={"echo": 3000}
     )  # over 64 KiB
     for erin.node in lab.nodes:  # the repetitions are answered from the journal
-        response = team.last_message(
-            erin.send("POST", message, headers={"Idempotency-Key": "once"})
-        )
+        response = sse.last_message(erin.send("POST", message, headers={"Idempotency-Key": "once"}))
         assert response["result"]["content"][0]["text"] == f"Bearer {secret}" * 3000
     assert secret.upper() in read_until(notifications, "notifications/elicitation/complete")
     notifications.close()
 
     legacy = team.User(lab.nodes[0], "erin", erin.key)
     stream = legacy.send("GET", path="/sse")
-    endpoint = "/" + read_until(stream, "data: ").split()[1]
+    endpoint = sse.endpoint(stream)[0]
     legacy.node = lab.nodes[2]
     for message in (
-        legacy.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+        legacy.hello("2024-11-05"),
         legacy.message("tools/call", name="echo_read", arguments={"echo": 1}),
     ):
         assert legacy.send("POST", message, endpoint).status == 202
@@ -478,15 +475,10 @@ def readable_kinds(lab, key):
             with user.post(
                 "tools/call", name=tool, arguments={"tag": tag, "note": f"{kind}-{tag}"}
             ) as stream:
-                question = json.loads(read_until(stream, f"question-{tag}")[6:])
+                question = json.loads(read_until(stream, f"question-{tag}"))
                 user.node = second
                 answer = {"action": "accept", "content": {"answer": f"answer-{tag}"}}
-                assert (
-                    user.send(
-                        "POST", {"jsonrpc": "2.0", "id": question["id"], "result": answer}
-                    ).status
-                    == 202
-                )
+                assert user.respond(question, answer).status == 202
                 read_until(stream, f"result-{tag} answer-{tag}")
             read_until(notifications, f"notification-{tag}")
     task = user.request("tools/call", name="job", arguments={"tag": tag}, task={})["result"][
@@ -501,9 +493,9 @@ def readable_kinds(lab, key):
 
     legacy = team.User(third, "alice", key)
     with legacy.send("GET", path="/sse") as stream:
-        endpoint, legacy.node = "/" + read_until(stream, "data: ").split()[1], first
+        endpoint, legacy.node = sse.endpoint(stream)[0], first
         for message in (
-            legacy.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+            legacy.hello("2024-11-05"),
             legacy.message("tools/call", name="own_read", arguments={"tag": f"legacy-{tag}"}),
         ):
             assert legacy.send("POST", message, endpoint).status == 202
@@ -540,9 +532,9 @@ def test_uri_is_sealed(has_key):
         lab.serve("git")
         user = team.User(node, "alice")
         with user.send("GET", path="/sse") as stream:
-            endpoint = "/" + read_until(stream, "data: ").split()[1]
+            endpoint = sse.endpoint(stream)[0]
             for message in (
-                user.message("initialize", protocolVersion="2024-11-05", capabilities={}),
+                user.hello("2024-11-05"),
                 user.message("resources/read", uri="git://salaries"),
             ):
                 assert user.send("POST", message, endpoint).status == 202
@@ -617,14 +609,10 @@ def wait_for_alarms(lab, *texts):
 def check_sent_elsewhere(key, keyless, keyed):
     """Check that a client whose prompt or HTTP+SSE stream reaches a node without a key can continue at another."""
     user, tag = team.User(keyless, "alice", key).initialize(elicitation={}), uuid.uuid4().hex
-    event_id = re.findall(
-        r"^id: (\S+)",
-        user.post("tools/call", name="write", arguments={"tag": tag}).read().decode(),
-        re.M,
-    )[-1]
+    *_, event_id = sse.ids(user.post("tools/call", name="write", arguments={"tag": tag}).read())
     user.node = keyed
-    with user.send("GET", headers={"Last-Event-ID": event_id}) as stream:
-        question = json.loads(read_until(stream, f"question-{tag}")[6:])
+    with user.resume(event_id) as stream:
+        question = json.loads(read_until(stream, f"question-{tag}"))
         answer = {
             "jsonrpc": "2.0",
             "id": question["id"],
@@ -635,7 +623,7 @@ def check_sent_elsewhere(key, keyless, keyed):
         read_until(stream, f"result-{tag} yes")
     legacy = team.User(keyed, "alice", key)
     with legacy.send("GET", path="/sse") as stream:
-        endpoint, legacy.node = "/" + read_until(stream, "data: ").split()[1], keyless
+        endpoint, legacy.node = sse.endpoint(stream)[0], keyless
         assert legacy.send("POST", legacy.message("ping"), endpoint).status == 503
         assert (
             legacy.send(

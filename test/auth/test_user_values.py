@@ -3,6 +3,7 @@
 import pathlib
 import tempfile
 
+import sse
 import team
 from gateway import Gateway, python
 from http_upstream import HttpUpstream
@@ -113,12 +114,8 @@ def test_cookie_is_not_enough_to_predict_event_ids():
 
     def stream_of_call(user):
         user.initialize()
-        return (
-            user.post("tools/call", name="remember", arguments={"word": "a"})
-            .read()
-            .split(b"id: ")[1]
-            .split(b"-")[0]
-        )
+        body = user.post("tools/call", name="remember", arguments={"word": "a"}).read()
+        return next(sse.ids(body)).split("-")[0]
 
     streams = []
     for _ in range(2):

@@ -13,6 +13,7 @@ import pytest
 
 import fabric
 from lab import COOKIE, WAIT_TIMEOUT_S, Lab, wait_until
+from mcp_client import HEADERS, ClientState, header_lines
 
 HTTP = 8080
 GATEWAY = (
@@ -20,18 +21,7 @@ GATEWAY = (
 )
 ELSEWHERE = "172.28.0.1"  # that address on any other network
 OTHER_NETWORK = "10.78.0."
-INITIALIZE = json.dumps(
-    {
-        "jsonrpc": "2.0",
-        "id": 1,
-        "method": "initialize",
-        "params": {
-            "protocolVersion": "2025-11-25",
-            "capabilities": {},
-            "clientInfo": {"name": "lab", "version": "1"},
-        },
-    }
-)
+INITIALIZE = json.dumps(ClientState(application="lab").hello())
 
 
 class Hosts(Lab):
@@ -124,10 +114,7 @@ def test_ipv6_only():
         output = curl(
             lab.nodes[0],
             f"{url}/mcp",
-            "-H",
-            "Content-Type: application/json",
-            "-H",
-            "Accept: application/json, text/event-stream",
+            *(f"-H{line}" for line in header_lines(HEADERS)),
             "-d",
             INITIALIZE,
         )

@@ -7,10 +7,11 @@ import busy
 import team
 from gateway import Gateway
 from lab import WAIT_TIMEOUT_S, wait_until
+from mcp_client import SESSIONLESS
 
 RTT_S = 0.25
 # The round trips of a mutating call at the leader and at a follower. A read takes one at either.
-MUTATING = {"2025-11-25": (3, 5), team.SESSIONLESS: (4, 7)}
+MUTATING = {"2025-11-25": (3, 5), SESSIONLESS: (4, 7)}
 
 
 class DistantGateway(Gateway):

@@ -4,6 +4,7 @@ They run as non-root with read-only root file systems. The test provides the npm
 """
 
 import atexit
+import email
 import json
 import os
 import re
@@ -14,48 +15,37 @@ import tempfile
 
 import pytest
 
+import sse
 from deployment import make_image
 from engine import TOP
 from fabric import die_with_parent
 from lab import wait_until
+from mcp_client import SESSION, ClientState, header_lines
 
 COMPOSE_DIRECTORY = "mcp-servers"
 NAMES = ["mcp1", "mcp2", "mcp3"]
 NETWORK = "erlmcp-mcp"
 REGISTRY = os.path.join(TOP, "test", "containers", "registry.py")
 REGISTRY_PORT = 4873
-HEADERS = {
-    "Content-Type": "application/json",
-    "Accept": "application/json, text/event-stream",
-    "Mcp-Protocol-Version": "2025-11-25",
-}
 
 pytestmark = pytest.mark.needs("container engine")
 
 
-class Client:
+class Client(ClientState):
     """An MCP client whose requests go to any of the published ports, as behind a balancer."""
 
     def __init__(self, boxes):
         self.boxes = boxes
-        self.session = []
-        head, _ = self.send(
-            0,
-            "initialize",
-            protocolVersion="2025-11-25",
-            capabilities={},
-            clientInfo={"name": "test", "version": "1"},
-        )
-        self.session = [
-            f"Mcp-Session-Id: {line.split()[1]}"
-            for line in head.splitlines()
-            if line.lower().startswith("mcp-session-id:")
-        ]
+        super().__init__(SESSION, application="test")
+        head, _ = self.exchange(0, self.hello())
+        self.join(email.message_from_string(head.partition("\n")[2]))
 
     def send(self, node, method, **params):
+        return self.exchange(node, self.message(method, **params))
+
+    def exchange(self, node, message):
         """Send a request and return the response headers and the JSON-RPC result."""
-        body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
-        headers = [f"{name}: {value}" for name, value in HEADERS.items()] + self.session
+        body, headers = json.dumps(message), header_lines(self.headers)
         words = [word for header in headers for word in ("-H", f"'{header}'")]
         line = f"curl -s -i -m 60 {' '.join(words)} -d '{body}' http://127.0.0.1:{8080 + node}/mcp"
         done = subprocess.run(
@@ -65,8 +55,7 @@ class Client:
             check=False,
         )
         head, _, text = done.stdout.replace("\r", "").partition("\n\n")
-        text = next((part[6:] for part in text.splitlines() if part.startswith("data: {")), text)
-        return head, json.loads(text or "{}").get("result", {})
+        return head, next(sse.messages(text), {}).get("result", {})
 
     def call(self, node, tool, **arguments):
         """Call a tool and return its text content."""

@@ -11,15 +11,12 @@ import yaml
 
 from debian_package import overlay_skip_reason
 from lab import TOP
+from mcp_client import encode_call
 
 ANSIBLE = pathlib.Path(TOP, "deploy", "ansible")
 URL = "https://mcp.example.com"
 # The hosts have no network from which npx could install the example's server.
 SERVER = {"command": "python3", "args": ["/etc/erlmcp/server.py"], "state": "user"}
-META = {
-    "io.modelcontextprotocol/protocolVersion": "2026-07-28",
-    "io.modelcontextprotocol/clientCapabilities": {},
-}
 
 
 def skip_reason():
@@ -92,23 +89,8 @@ class Deployment:
         ).stdout
 
     def call(self, key, *options, tool="demo_hello", **arguments):
-        headers = (
-            f"Authorization: Bearer {key}",
-            "Content-Type: application/json",
-            "Accept: application/json, text/event-stream",
-            "Mcp-Protocol-Version: 2026-07-28",
-            "Mcp-Method: tools/call",
-            f"Mcp-Name: {tool}",
-        )
-        request = {
-            "jsonrpc": "2.0",
-            "id": 1,
-            "method": "tools/call",
-            "params": {"name": tool, "arguments": arguments, "_meta": META},
-        }
-        return self.curl(
-            "/mcp", *(f"-H{header}" for header in headers), "-d", json.dumps(request), *options
-        )
+        headers, body = encode_call(tool, arguments, key)
+        return self.curl("/mcp", *(f"-H{header}" for header in headers), "-d", body, *options)
 
     def on_all(self, script):
         return [self.hosts.ssh(number, script) for number in sorted(self.hosts.machines)]

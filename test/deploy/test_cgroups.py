@@ -14,7 +14,7 @@ import pytest
 
 import systemd_machine
 from lab import TOP, server_path, wait_until
-from team import SESSIONLESS
+from mcp_client import encode_call
 
 TIMEOUT_S = 300
 UNIT = "/sys/fs/cgroup/system.slice/erlmcp.service"
@@ -119,24 +119,7 @@ class User:
 
     def command(self, code, tool="a_run"):
         """Return a shell command that runs Python statements in this user's instance."""
-        meta = {
-            "io.modelcontextprotocol/protocolVersion": SESSIONLESS,
-            "io.modelcontextprotocol/clientCapabilities": {},
-        }
-        message = {
-            "jsonrpc": "2.0",
-            "id": 1,
-            "method": "tools/call",
-            "params": {"name": tool, "arguments": {"code": code}, "_meta": meta},
-        }
-        headers = [
-            f"Authorization: Bearer {self.key}",
-            "Content-Type: application/json",
-            "Mcp-Method: tools/call",
-            "Accept: application/json, text/event-stream",
-            f"Mcp-Protocol-Version: {SESSIONLESS}",
-            f"Mcp-Name: {tool}",
-        ]
+        headers, body = encode_call(tool, {"code": code}, self.key)
         return shlex.join(
             [
                 "/busybox",
@@ -144,7 +127,7 @@ class User:
                 "-qO-",
                 *(f"--header={header}" for header in headers),
                 "--post-data",
-                json.dumps(message),
+                body,
                 "http://127.0.0.1:8080/mcp",
             ]
         )

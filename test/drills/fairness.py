@@ -25,6 +25,7 @@ import team
 from gateway import Gateway
 from lab import server_path
 from mcp import PORT
+from mcp_client import ClientState, header_lines
 
 SERVER = {"command": "python3", "args": [server_path("limits_server.py")]}
 BUDGETS = {
@@ -35,29 +36,16 @@ BUDGETS = {
     # Scaled down, so that one client process can reach them.
     "ERLMCP_HTTP_MAX_CONNECTIONS": "1000",
 }
-META = {
-    "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
-    "io.modelcontextprotocol/clientCapabilities": {},
-}
 
 
 def encode(key, upstream, method, params, headers=None):
-    headers = headers or {}
-    if method != "initialize" and "Mcp-Session-Id" not in headers:
-        params = {**params, "_meta": META}
-        headers = {
-            "Mcp-Protocol-Version": team.SESSIONLESS,
-            "Mcp-Method": method,
-            **({"Mcp-Name": params["name"]} if "name" in params else {}),
-        }
-    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params})
-    return (
-        f"POST /mcp/{upstream} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {key}\r\nContent-Type: application/json\r\n"
-        f"Accept: application/json, text/event-stream\r\nContent-Length: {len(body)}\r\n"
-        + "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-        + "\r\n"
-        + body
-    ).encode()
+    client = ClientState(key=key)
+    client.headers |= headers or {}
+    message = client.prepare(method, **params)
+    body = json.dumps(message)
+    fields = {"Host": "localhost", "Content-Length": len(body)} | client.headers
+    lines = header_lines(fields | client.headers_for(message))
+    return "\r\n".join([f"POST /mcp/{upstream} HTTP/1.1", *lines, "", body]).encode()
 
 
 def call(upstream, tool, **arguments):
@@ -152,10 +140,7 @@ class UpstreamUser(team.User):
 
     def __init__(self, user, upstream):
         super().__init__(user.node, user.name, user.key)
-        self.upstream = upstream
-
-    def send(self, verb, body=None, path="/mcp", headers=None):
-        return super().send(verb, body, f"{path}/{self.upstream}", headers)
+        self.path = f"/mcp/{upstream}"
 
 
 def victim_steps(user):

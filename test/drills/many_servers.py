@@ -23,47 +23,30 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from gateway import Gateway, apply_edit, python
 from lab import build_directory, wait_until
 from mcp import PORT
+from mcp_client import SESSION, McpClient
 
-HEADERS = {
-    "Content-Type": "application/json",
-    "Accept": "application/json, text/event-stream",
-    "Mcp-Protocol-Version": "2025-11-25",
-}
 BAD = ("crashes", "silent", "garbage", "floods", "forks")
 THINK_TIME_S = 0.1  # pause between the calls of a background client
 THREADS = 4
 
 
-class Session:
+class Session(McpClient):
     def __init__(self, host, server):
-        self.host, self.server, self.called, self.id = host, server, 0, None
+        super().__init__("/mcp", SESSION, application="many")
+        self.host, self.server, self.called = host, server, 0
 
-    def request(self, connection, method, **params):
-        headers = {**HEADERS, "Mcp-Session-Id": self.id} if self.id else HEADERS
-        connection.request(
-            "POST",
-            "/mcp",
-            json.dumps({"jsonrpc": "2.0", "id": self.called, "method": method, "params": params}),
-            headers,
-        )
-        response = connection.getresponse()
-        body = response.read().decode()
-        self.id = self.id or response.getheader("Mcp-Session-Id")
-        return json.loads(body.rsplit("data: ", 1)[-1])
+    def open_connection(self):
+        return self.node  # the keep-alive connection that was passed to at()
 
     def begin(self, connection):
-        self.request(
-            connection,
-            "initialize",
-            protocolVersion="2025-11-25",
-            capabilities={},
-            clientInfo={"name": "many", "version": "1"},
-        )
+        self.at(connection).initialize()
 
     def count(self, connection):
         """Increment the upstream's counter and check that its state was preserved."""
         self.called += 1
-        response = self.request(connection, "tools/call", name=f"{self.server}_count", arguments={})
+        response = self.at(connection).request(
+            "tools/call", name=f"{self.server}_count", arguments={}
+        )
         text = response["result"]["content"][0]["text"]
         assert text == str(self.called), (self.server, self.called, response)
 
@@ -119,8 +102,8 @@ def background_clients(hosts, servers, stop):
         connection = http.client.HTTPConnection(host, PORT, timeout=60)
         session.begin(connection)
         while not stop.wait(THINK_TIME_S):
-            session.request(
-                connection, "tools/call", name=f"{server}_remember", arguments={"word": "a"}
+            session.at(connection).request(
+                "tools/call", name=f"{server}_remember", arguments={"word": "a"}
             )
 
     threads = [

@@ -27,8 +27,8 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import aging
 import fabric
 import sanitizers
-import team
 from lab import WAIT_TIMEOUT_S, wait_until
+from mcp_client import SESSIONLESS
 from stalls import Stalls
 from tagged import AWAY_S, OK, SERVER, Session, TaggedCluster, stdio
 
@@ -402,7 +402,7 @@ def run(seed, rounds, n_nodes=3, names=tuple(FAULTS), keep=False):
                 ("alice", "2025-11-25"),
                 ("alice", "2025-06-18"),
                 ("bob", "2025-11-25"),
-                ("bob", team.SESSIONLESS),
+                ("bob", SESSIONLESS),
             )
         ]
         wait_until_all_served(lab)

@@ -7,7 +7,8 @@ import pytest
 from failover import Cluster
 from gateway import processes
 from lab import wait_until
-from roaming_client import HEADERS, Call, RoamingClient, assert_error
+from mcp_client import HEADERS, ClientState
+from roaming_client import Call, RoamingClient, assert_error
 
 META = "io.modelcontextprotocol/"
 
@@ -125,12 +126,9 @@ def test_task_gets_three_attempts():
             body = json.dumps(
                 {"jsonrpc": "2.0", "id": 1, "method": method, "params": {key: name, "_meta": meta}}
             )
-            headers = {
-                **HEADERS,
-                "Mcp-Protocol-Version": "2026-07-28",
-                "Mcp-Method": method,
-                "Mcp-Name": name,
-            }
+            headers = HEADERS | ClientState().headers_for(
+                {"method": method, "params": {"name": name}}
+            )
             return json.load(lab.send(0, "POST", body, headers))["result"]
 
         task = request("tools/call", "name", "program_block")["taskId"]

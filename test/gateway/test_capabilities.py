@@ -7,10 +7,11 @@ import pathlib
 
 import pytest
 
+import sse
 import team
-from catalog import messages
 from gateway import Gateway
 from lab import server_path
+from mcp_client import sessionless_meta
 
 PREFIX = "io.modelcontextprotocol/"
 PLAIN = {"elicitation": {}, "sampling": {}}
@@ -83,26 +84,22 @@ class Client(team.User):
     def __init__(self, lab, capabilities, session=True, name="alice"):
         super().__init__(lab.nodes[0], name, key=lab.keys[name])
         self.nodes = itertools.cycle(lab.nodes)
-        self.path = "/mcp"
-        self.meta = {} if session else {"_meta": {PREFIX + "clientCapabilities": capabilities}}
+        self.meta = sessionless_meta(capabilities)
         if session:
             self.initialize(**capabilities)
 
-    def send(self, verb, body=None, path=None, headers=None):
+    def open_connection(self):
         self.node = next(self.nodes)
-        return super().send(verb, body, self.path, headers)
-
-    def post(self, method, /, **params):
-        return super().post(method, **params, **self.meta)
+        return super().open_connection()
 
     def ask(self, upstream, request):
         """Have the upstream send an input request. Returns the requests received, and the response's text."""
         call = {"name": f"{upstream}_ask", "arguments": request}
         received = []
-        for message in messages(self.post("tools/call", **call)):
+        for message in sse.messages(self.post("tools/call", **call)):
             if "method" in message:
                 received.append(message)
-                self.send("POST", {"jsonrpc": "2.0", "id": message["id"], "result": ANSWER}).read()
+                self.respond(message, ANSWER).read()
             elif inputs := message.get("result", {}).get("inputRequests"):
                 return list(inputs.values()), json.dumps(
                     self.request(
@@ -179,7 +176,7 @@ def test_url_error(lab):
 def test_completed_elicitation(lab):
     """only the client that received a link learns that its elicitation is complete"""
     first, second = Client(lab, RICH), Client(lab, RICH)
-    streams = [messages(client.send("GET")) for client in (first, second)]
+    streams = [sse.messages(client.send("GET")) for client in (first, second)]
     first.request("tools/call", name="old-user_login")
     second.ask("old-user", {**URL, "params": {**URL["params"], "elicitationId": "asked"}})
     for identifier in "unknown", "login", "asked":

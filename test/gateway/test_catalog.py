@@ -10,53 +10,29 @@ import queue
 import threading
 from urllib.parse import urlsplit
 
-from catalog import FILES, NUMBERS, messages, upstream
+import sse
+from catalog import FILES, NUMBERS, upstream
 from gateway import Gateway
-from isolation import META, SESSION, SESSIONLESS, serve
+from isolation import Application, serve
 from lab import wait_until
 from mcp import Client
+from mcp_client import SESSION, SESSIONLESS
 
 
-class Session:
+class Session(Application):
     """A client that sends each request to the next of the comma-separated URLs."""
 
     def __init__(self, urls, path="", version=SESSION, capabilities=None):
+        default = {"elicitation": {}} if version == SESSIONLESS else {}
+        super().__init__("/mcp" + path, version, capabilities or default)
         self.nodes = [urlsplit(url).netloc for url in urls.split(",")]
-        self.path, self.version = "/mcp" + path, version
         self.turn = itertools.count()
-        self.headers = {
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-            "Mcp-Protocol-Version": version,
-        }
         self.notifications = queue.Queue()
         if version == SESSION:
-            self.handshake = self.result(
-                "initialize",
-                protocolVersion=version,
-                capabilities=capabilities or {},
-                clientInfo={"name": "test", "version": "1"},
-            )
+            assert self.initialize().handshake
 
-    def http(self, verb, body=None, **headers):
-        connection = http.client.HTTPConnection(
-            self.nodes[next(self.turn) % len(self.nodes)], timeout=90
-        )
-        connection.request(verb, self.path, body, {**self.headers, **headers})
-        return connection.getresponse()
-
-    def request(self, method, **params):
-        headers = {}
-        if self.version == SESSIONLESS:
-            params["_meta"] = META
-            headers = {"Mcp-Method": method, "Mcp-Name": params.get("name", params.get("uri", ""))}
-        body = json.dumps(
-            {"jsonrpc": "2.0", "id": next(NUMBERS), "method": method, "params": params}
-        )
-        with self.http("POST", body, **headers) as response:
-            if "Mcp-Session-Id" in response.headers:
-                self.headers["Mcp-Session-Id"] = response.headers["Mcp-Session-Id"]
-            return next(message for message in messages(response) if "method" not in message)
+    def open_connection(self):
+        return http.client.HTTPConnection(self.nodes[next(self.turn) % len(self.nodes)], timeout=90)
 
     def result(self, method, **params):
         response = self.request(method, **params)
@@ -87,12 +63,12 @@ class Session:
         ]
 
     def listen(self):
-        response = self.http("GET")
+        response = self.send("GET")
         assert response.status == 200, response.status
 
         def collect():
             with contextlib.suppress(OSError, http.client.HTTPException):
-                for message in messages(response):
+                for message in sse.messages(response):
                     self.notifications.put(message)
 
         threading.Thread(target=collect, daemon=True).start()
@@ -299,16 +275,16 @@ def test_each_session_has_its_own_catalog():
         for client, path in ((app, "/mcp"), (app, "/mcp/pool"), (alice, "/mcp/app")):
             own, client.path = client.path, path
             assert client.error("ping") == -32001
-            assert (client.http("GET").status, client.http("DELETE").status) == (404, 404)
+            assert (client.send("GET").status, client.send("DELETE").status) == (404, 404)
             client.path = own
-        assert Session(lab.url, "/missing", SESSIONLESS).http("POST", "{}").status == 404
+        assert Session(lab.url, "/missing", SESSIONLESS).send("POST", "{}").status == 404
         assert Session(lab.url, "/app", SESSIONLESS).error("tools/list") == -32022
         assert Session(lab.url, "/p%6fol/", SESSIONLESS).call("t")["label"] == "pool"
         assert (
             Session(lab.url, "/pool", SESSIONLESS).error("resources/subscribe", uri="a://b")
             == -32601
         )
-        assert app.http("DELETE").status == 200
+        assert app.send("DELETE").status == 200
 
         owner = next(node for node in lab.nodes if node.pid() == first["node"])
         del alice.nodes[lab.nodes.index(owner)]

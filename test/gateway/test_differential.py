@@ -13,12 +13,13 @@ import pytest
 
 import real_servers
 from catalog import upstream
-from conversation import CAPABILITIES, META, SESSIONLESS, Direct, RoundRobin, assert_same, loads
+from conversation import CAPABILITIES, Direct, RoundRobin, assert_same, loads
 from differential import cluster
 from everything import EVERYTHING, everything, normalize_list
 from generated_server import generate, payload, payloads
 from lab import server_path, wait_until
 from mcp import NODE
+from mcp_client import META, SESSIONLESS
 
 SEED = int(os.environ.get("DIFFERENTIAL_SEED", "1"))
 CALLS = int(os.environ.get("DIFFERENTIAL_CALLS", "12"))

@@ -6,11 +6,12 @@ import time
 
 import pytest
 
+import sse
 from audit import ThreeNodes
 from forwarding import ENTRY, MEGABYTE, OWNER, THIRD, Cluster, request, start_gated, text_of
 from lab import wait_until
-from mcp import PORT
-from roaming_client import HEADERS, Call, RoamingClient
+from mcp_client import HEADERS
+from roaming_client import Call, RoamingClient
 from stalls import premise
 
 
@@ -244,7 +245,7 @@ def test_session_deleted_as_its_first_call_starts(lab):
     lab.client()
     for node in list(range(3)) * 4:
         client = RoamingClient(lab)
-        deletion = lab.connect(client.hosts[node], PORT)
+        deletion = client.at(node).open_connection()
         deletion.request("DELETE", "/mcp", headers=client.headers)
         response = request(client, node, "read", name="late")
         assert response.status != 503 or b"not found" not in response.read()
@@ -254,10 +255,7 @@ def test_stop_during_legacy_sse_call(lab):
     """a node that stops without waiting for an HTTP+SSE call exits cleanly, and leaks nothing in a sanitizer build"""
     lab.client()
     with lab.send(ENTRY, "GET", None, HEADERS, "/sse") as stream:
-        path = (
-            "/"
-            + next(line for line in stream if line.startswith(b"data: sse/"))[6:].strip().decode()
-        )
+        path, _ = sse.endpoint(stream)
 
         def post(number, method, **params):
             message = {"jsonrpc": "2.0", "id": number, "method": method, "params": params}

@@ -1,6 +1,5 @@
 """Stateful upstreams on three nodes: each client has one instance, regardless of its entry node."""
 
-import http.client
 import json
 import os
 import select
@@ -8,11 +7,12 @@ import signal
 
 import pytest
 
+import sse
 from diagnostics import alarms_of
 from disks import FrozenDisks
 from gateway import SERVER, BridgedGateway, Gateway, processes, python, rewrite
 from lab import Log, wait_until
-from mcp import CLIENTS, NODE, PORT, run_conformance
+from mcp import CLIENTS, NODE, run_conformance
 from roaming_client import RoamingClient
 from stalls import premise
 
@@ -64,14 +64,11 @@ def test_older_versions_resume(lab):
         with client.request(
             1, "tools/call", name="slow", arguments={"gate": gate}, _meta={"progressToken": 1}
         ) as broken:
-            first = dict(
-                line.decode().strip().split(": ", 1) for line in iter(broken.readline, b"\n")
-            )
+            first = next(sse.events(broken))
         assert (
             json.loads(first["data"])["method"].startswith("notifications/") and "id" in first
         ), first
-        client.headers["Last-Event-ID"] = first["id"]
-        resumed = client.stream(2)
+        resumed = client.at(2).resume(first["id"])
         os.mkdir(gate)
         assert client.listen(2, resumed)["result"]["content"][0]["text"] == "done"
 
@@ -217,8 +214,7 @@ def test_reload_changes_state_setting(lab):
             f"all nodes apply state {state}",
         )
         assert kept.texts(0, "remember", word="b")[0] == "b"
-        connection = http.client.HTTPConnection(deleted.hosts[0], PORT, timeout=30)
-        connection.request("DELETE", "/mcp", headers=deleted.headers)
+        connection = deleted.at(0).transmit("DELETE")
         assert connection.getresponse().status < 300
         assert kept.texts(0, "remember", word="c") == ["b c"]
         assert kept.texts(1, "remember", word="d")[0] == (

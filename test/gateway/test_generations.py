@@ -6,11 +6,12 @@ import sys
 
 import pytest
 
-from conversation import CAPABILITIES, META, SESSIONLESS, RoundRobin
+from conversation import CAPABILITIES, RoundRobin
 from gateway import Gateway, processes
 from http_upstream import free_port, running
 from lab import server_path, wait_until
 from mcp import CLIENTS, NODE
+from mcp_client import META, SESSIONLESS
 
 CONFORMING = os.path.join(CLIENTS, "conforming.mjs")
 SESSIONLESS_TOOL = "test_input_required_result_multiple_inputs"

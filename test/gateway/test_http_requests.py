@@ -8,9 +8,11 @@ import threading
 
 import pytest
 
+import sse
 import team
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
+from mcp_client import SESSIONLESS
 
 SCHEMA = {"type": "object", "properties": {"repo": {"type": "string", "x-mcp-header": "repo"}}}
 POOLED = 16
@@ -37,7 +39,7 @@ class StrictHandler(Handler):
         result = {
             "initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}},
             "server/discover": {
-                "supportedVersions": [team.SESSIONLESS],
+                "supportedVersions": [SESSIONLESS],
                 "capabilities": {"tools": {}},
             },
             "tools/list": {
@@ -152,21 +154,12 @@ def test_unknown_methods(server):
     """/mcp/NAME keeps the status of an unknown method, and sends such a request only once"""
     with Gateway(up={"url": server.url}) as lab:
         alice = team.User(lab.serve("up").nodes[0], "alice")
-        meta = {
-            "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
-            "io.modelcontextprotocol/clientCapabilities": {},
-        }
 
         def post(method):
-            return alice.send(
-                "POST",
-                alice.message(method, _meta=meta),
-                "/mcp/up",
-                {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": method},
-            )
+            return alice.at(path="/mcp/up").post(method)
 
         response = post("no/such")
-        assert (response.status, team.last_message(response)["error"]["code"]) == (404, -32601)
+        assert (response.status, sse.last_message(response)["error"]["code"]) == (404, -32601)
         assert (
             b"Outcome unknown" in post("lost/response").read()
             and server.times("lost/response") == 1

@@ -12,6 +12,7 @@ import select
 import tempfile
 import threading
 
+import sse
 import team
 from everything import official
 from gateway import ERLMCP, Gateway, apply_edit, rewrite
@@ -147,7 +148,7 @@ def call(user, node, tool="web_remember", **arguments):
 
     def attempt():
         response = sender.post("tools/call", name=tool, arguments=arguments)
-        return response.status != 503 and team.last_message(response)
+        return response.status != 503 and sse.last_message(response)
 
     response = wait_until(attempt, WAIT_TIMEOUT_S, f"{node} accepts the call")
     assert "result" in response, response

@@ -14,11 +14,13 @@ from urllib.parse import urlsplit
 
 import pytest
 
+import sse
 from gateway import ERLMCP, NO_REVISION, SERVER, Gateway, processes, python, rewrite
 from http_upstream import free_port, running
-from isolation import META, SESSION, SESSIONLESS, HttpClient, lists_tools, serve
+from isolation import HttpClient, lists_tools, serve
 from lab import server_path, wait_until
 from mcp import CLIENTS, NODE, OFFER_SESSIONLESS, Client
+from mcp_client import SESSION, SESSIONLESS
 
 UPSTREAM = server_path("isolation_server.py")
 background = concurrent.futures.ThreadPoolExecutor()
@@ -59,7 +61,7 @@ def http_upstream():
 
 
 def list_status(url):
-    with HttpClient(url, SESSIONLESS).request("tools/list") as response:
+    with HttpClient(url, SESSIONLESS).post("tools/list") as response:
         return response.status
 
 
@@ -72,7 +74,7 @@ def is_ready(url):
 
 def discovery_error(url):
     """Return the message of an error after which the specification prescribes `initialize`."""
-    response = HttpClient(url, SESSIONLESS).request("server/discover")
+    response = HttpClient(url, SESSIONLESS).post("server/discover")
     error = json.load(response)["error"]
     assert (response.status, error["code"]) == (400, -32601), error
     return error["message"]
@@ -104,12 +106,12 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
             ),
         )
         wait_until(
-            lambda: b"private_remember" in client.request("tools/list").read(),
+            lambda: b"private_remember" in client.post("tools/list").read(),
             30,
             "the upstream is listed",
         )
         message = version_error(
-            client.request("tools/call", name="private_remember", arguments={"word": "a"})
+            client.post("tools/call", name="private_remember", arguments={"word": "a"})
         )
         assert all(
             f'"{word}"' in message for word in ("private", "user", "shared", "cluster")
@@ -122,12 +124,12 @@ def test_session_upstream_rejects_only_its_own_sessionless_calls():
         running_before = set(processes("notes", lab))
         uris = [
             resource["uri"]
-            for resource in client.read_result(client.request("resources/list"))["resources"]
+            for resource in client.read_result(client.post("resources/list"))["resources"]
         ]
-        with client.request(
+        with client.post(
             "subscriptions/listen", notifications={"resourceSubscriptions": uris}
         ) as stream:
-            assert b"acknowledged" in next(line for line in stream if line.startswith(b"data:"))
+            assert "acknowledged" in sse.next_data(stream)
             for word in "bcd":  # each commits entries after those of the subscriptions
                 client.call("public_remember", word=word)
             assert set(processes("notes", lab)) <= running_before
@@ -157,7 +159,7 @@ def test_other_upstreams_do_not_disturb_clients(revisions):
 
         def use(client):
             while not stop.is_set():
-                assert client.read_result(client.request("tools/list"))["tools"]
+                assert client.read_result(client.post("tools/list"))["tools"]
                 assert client.call("good_remember", word="a").endswith("a")
 
         def probe(url):
@@ -249,7 +251,11 @@ def test_state_option_of_stdio():
         "jsonrpc": "2.0",
         "id": 1,
         "method": "tools/call",
-        "params": {"name": "good_remember", "arguments": {"word": "a"}, "_meta": META},
+        "params": {
+            "name": "good_remember",
+            "arguments": {"word": "a"},
+            "_meta": HttpClient("", SESSIONLESS).meta,
+        },
     }
 
     def run(state, entry):
@@ -306,7 +312,7 @@ def test_canceled_call_does_not_prompt_the_next_client():
     with serve_with_state("user") as (url, directory):
         alice, bob = HttpClient(url, SESSION, "alice"), HttpClient(url, SESSION, "bob")
         payment = HeldCall(alice, directory, "payment", ask=True)
-        alice.post(method="notifications/cancelled", params={"requestId": alice.last_id}).close()
+        alice.cancel(alice.last_request_id).close()
         assert payment.future.exception(30)
         other = HeldCall(bob, directory, "other")
         payment.release()

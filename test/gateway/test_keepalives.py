@@ -1,10 +1,10 @@
 """Progress that an upstream uses as a keepalive. See doc/reference/transparency.md."""
 
 import json
-from itertools import takewhile
 
 import pytest
 
+import sse
 from gateway import Gateway
 from lab import wait_until, server_path
 from roaming_client import RoamingClient
@@ -34,15 +34,11 @@ def progress_of(client, node, values):
     )
     last_id = None
     for _ in range(1000):
-        event = dict(
-            line.decode().rstrip("\n").partition(": ")[::2]
-            for line in takewhile(bytes.strip, stream)
-        )
+        event = next(sse.events(stream), {})
         last_id = event.get("id", last_id)
         if not event:  # a node closes its streams during a long election
             wait_until(lambda: client.is_ready(node), 30, "the node is ready")
-            client.headers["Last-Event-ID"] = last_id
-            stream = client.stream(node)
+            stream = client.at(node).resume(last_id)
         assert event.get("event") == ("message" if event.get("data") else None), event
         message = json.loads(event.get("data") or "{}")
         if "id" in message:

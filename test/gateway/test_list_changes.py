@@ -6,11 +6,13 @@ import time
 
 import pytest
 
+import sse
 import team
 from catalog import upstream
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
+from mcp_client import SESSIONLESS
 
 SESSION = "2025-11-25"
 TOKEN = "token-for-the-list-change-tests"
@@ -32,7 +34,7 @@ class ListHandler(Handler):
             message,
             {
                 "initialize": {"protocolVersion": SESSION, **handshake},
-                "server/discover": {"supportedVersions": [team.SESSIONLESS], **handshake},
+                "server/discover": {"supportedVersions": [SESSIONLESS], **handshake},
                 "tools/list": {"tools": self.server.tools(version)},
                 "tools/call": {"content": [{"type": "text", "text": version}]},
             }.get(message["method"], {}),
@@ -71,7 +73,7 @@ def instructions(lab, path):
         capabilities={},
         clientInfo={"name": "test", "version": "1"},
     )
-    return team.last_message(user.send("POST", message, path))["result"].get("instructions")
+    return sse.last_message(user.send("POST", message, path))["result"].get("instructions")
 
 
 def apply(lab, server, entries, **members):
@@ -238,4 +240,4 @@ def test_each_tool_determines_its_own_generation(server):
             user.request("tools/call", name=name)["result"]["content"][0]["text"]
             for name in ("a_same", "a_other")
         ]
-        assert versions == [team.SESSIONLESS, SESSION]
+        assert versions == [SESSIONLESS, SESSION]

@@ -5,6 +5,7 @@ import pathlib
 
 import pytest
 
+import sse
 import team
 from catalog import upstream
 from gateway import Gateway
@@ -53,7 +54,7 @@ class Client(team.User):
     def listen(self):
         nodes = self.node.lab.nodes
         self.node = nodes[(nodes.index(self.node) + 1) % len(nodes)]
-        return self.send("GET", headers={"Last-Event-ID": self.last_id} if self.last_id else {})
+        return self.resume(self.last_id)
 
     def count_notifications(self, stream=None):
         """Read a stream, by default a new one, until the node has announced all that it had queued."""
@@ -62,11 +63,9 @@ class Client(team.User):
         with last_in_queue.send("GET") as control:
             assert any(b"list_changed" in line for line in control)
         self.send("GET").close()  # this replaces the stream, which therefore ends
-        lines = stream.read().decode().splitlines()
-        for line in lines:
-            if line.startswith("id: "):
-                self.last_id = line.removeprefix("id: ")
-        return sum("tools/list_changed" in line for line in lines)
+        body = stream.read()
+        self.last_id = [self.last_id, *sse.ids(body)][-1]
+        return sum("tools/list_changed" in text for text in sse.texts(body))
 
     def wait_listed(self, tool):
         for self.node in self.node.lab.nodes:

@@ -6,13 +6,14 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from curl import CURL, WRITE, curl_status_and_body
+from curl import CURL, WRITE, WRITE_HEADERS, curl_status_and_body
 from lab import wait_until
 from mcp import CONFORMANCE_SETTINGS, FIXTURES, PORT, Client, Tools, run_conformance
+from mcp_client import ClientState
 from scrape import Metrics
 from team import User
 
-INITIALIZE = '{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{}}}'
+INITIALIZE = json.dumps(ClientState().hello())
 
 
 @pytest.fixture
@@ -36,20 +37,7 @@ def test_batch(lab):
 
     def post(body, *args):
         done = subprocess.run(
-            [
-                "curl",
-                "-s",
-                "-D",
-                "-",
-                "-H",
-                "Content-Type: application/json",
-                "-H",
-                "Accept: application/json, text/event-stream",
-                *args,
-                "-d",
-                json.dumps(body),
-                lab.url,
-            ],
+            [*CURL, "-D", "-", *args, "-d", json.dumps(body), lab.url],
             check=True,
             stdout=subprocess.PIPE,
             text=True,
@@ -57,14 +45,7 @@ def test_batch(lab):
         return done.split("\n\n", 1)
 
     def initialize(version):
-        header_block, _ = post(
-            {
-                "jsonrpc": "2.0",
-                "id": 0,
-                "method": "initialize",
-                "params": {"protocolVersion": version, "capabilities": {}},
-            }
-        )
+        header_block, _ = post(ClientState(version).hello())
         return "-H", next(
             line for line in header_block.splitlines() if line.startswith("Mcp-Session-Id: ")
         )
@@ -141,16 +122,7 @@ def test_session_deletion_is_cluster_wide(lab):
 def test_sessionless_request_is_deduplicated(lab):
     """a sessionless request sent to several nodes with one Idempotency-Key runs once, and all return its result"""
     urls = [f"http://{lab.fabric.address(node.host)}:{PORT}/mcp" for node in lab.nodes]
-    args = [
-        "-H",
-        "Mcp-Protocol-Version: 2026-07-28",
-        "-H",
-        "Mcp-Method: tools/call",
-        "-H",
-        "Mcp-Name: write",
-        "-d",
-        WRITE,
-    ]
+    args = [*WRITE_HEADERS, "-d", WRITE]
     with ThreadPoolExecutor() as pool:
         output = list(
             pool.map(
@@ -178,17 +150,7 @@ def test_session_limit_per_principal():
         output = [curl_status_and_body("-d", INITIALIZE, lab.url) for _ in range(5)]
         assert [code for code, _ in output] == ["200"] * 3 + ["429"] * 2, output
         assert "too many sessions of this principal" in output[-1][1], output
-        code, body = curl_status_and_body(
-            "-H",
-            "Mcp-Protocol-Version: 2026-07-28",
-            "-H",
-            "Mcp-Method: tools/call",
-            "-H",
-            "Mcp-Name: write",
-            "-d",
-            WRITE,
-            lab.url,
-        )
+        code, body = curl_status_and_body(*WRITE_HEADERS, "-d", WRITE, lab.url)
         assert code == "200" and "done" in body and lab.written() == ["kept"], (code, body)
         # A session created from Erlang has no principal, so MCP clients cannot access it.
         created = node.eval_with_retries(

@@ -2,6 +2,7 @@
 
 import pytest
 
+import sse
 from curl import curl_mcp, open_session
 from lab import wait_until
 from mcp import Client, Tools
@@ -14,11 +15,6 @@ def call(number, name, **arguments):
         "method": "tools/call",
         "params": {"name": name, "arguments": arguments},
     }
-
-
-def first_event_fields(text):
-    """Parse the first SSE event into a dictionary."""
-    return dict(line.split(":", 1) for line in text.split("\n\n")[0].splitlines())
 
 
 def check_failover(inject_fault, repair):
@@ -78,7 +74,7 @@ def test_fenced_node_keeps_streams_resumable():
         node = lab.nodes[1]
         session = open_session(node)
         _, _, text = curl_mcp(node, *session, body=call(1, "slow", steps=2))
-        first = first_event_fields(text)
+        first = next(sse.events(text))
         assert (
             first["data"].strip() == "" and first["id"]
         ), f"the stream must start with a priming event that has an ID: {text}"
@@ -90,7 +86,7 @@ def test_fenced_node_keeps_streams_resumable():
         ids = set()
         for _ in range(6):
             status, _, text = curl_mcp(node, *session, *resume)
-            output = first_event_fields(text)
+            output = next(sse.events(text))
             assert (
                 status == 200 and output["data"].strip() == "" and int(output["retry"]) >= 200
             ), text

@@ -3,8 +3,8 @@
 import contextlib
 
 from lab import WAIT_TIMEOUT_S, wait_until
+from mcp_client import SESSIONLESS
 from tagged import AWAY_S, OK, Session, TaggedCluster, stdio
-from team import SESSIONLESS
 
 ATTEMPTS_MAX = 10
 

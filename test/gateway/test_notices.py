@@ -2,8 +2,6 @@
 
 import contextlib
 import http.client
-import itertools
-import json
 import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import busy
+import sse
 import team
 from gateway import Gateway
 from lab import WAIT_TIMEOUT_S, Log, wait_until
@@ -49,9 +48,8 @@ def collect(stream):
 
     def read():
         with contextlib.suppress(OSError, http.client.HTTPException):
-            for line in stream:
-                if line.startswith(b"data: {"):
-                    messages.append(json.loads(line[6:]))
+            for message in sse.messages(stream):
+                messages.append(message)
 
     threading.Thread(target=read, daemon=True).start()
     return messages
@@ -213,10 +211,7 @@ class LegacyClient:
     def __init__(self, node):
         self.user = team.User(node, "alice")
         self.stream = self.user.send("GET", path="/sse")
-        event = dict(
-            line.decode().rstrip().split(": ", 1)
-            for line in itertools.takewhile(bytes.strip, self.stream)
-        )
+        event = next(sse.events(self.stream))
         self.first_id, self.session = event["id"], event["data"].rsplit("/", 1)[-1]
 
     def post(self, method, /, **params):
@@ -225,7 +220,7 @@ class LegacyClient:
         return message["id"]
 
     def resume(self, event_id):
-        return collect(self.user.send("GET", path="/sse", headers={"Last-Event-ID": event_id}))
+        return collect(self.user.resume(event_id, "/sse"))
 
     def wait_response(self, messages, request_id):
         wait_until(
@@ -240,9 +235,7 @@ def test_legacy_sse_gap():
     with cluster(1) as lab:
         client = LegacyClient(lab.nodes[0])
         client.post("ping")
-        last_id = (
-            next(line for line in client.stream if line.startswith(b"id: "))[4:].strip().decode()
-        )
+        last_id = next(sse.ids(client.stream))
         trim_all(lab.nodes[0], client.session, 1)
         for event_id, has_missed in (last_id, False), (client.first_id, True):
             messages = client.resume(event_id)

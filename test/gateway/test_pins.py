@@ -7,15 +7,16 @@ import threading
 
 import pytest
 
+import sse
 import team
 from apply_cluster import REJECTED
 from audit import Audited
-from catalog import messages
 from diagnostics import alarms
 from gateway import Gateway
 from host import KERNEL_ABI
 from http_upstream import Handler, HttpUpstream
 from lab import server_source, wait_until
+from mcp_client import SESSIONLESS
 
 READ_ONLY = {"annotations": {"readOnlyHint": True}}
 ENFORCED = {"file": "web.pins.json", "enforce": True}
@@ -158,7 +159,7 @@ def test_enforced_pins(lab):
         direct = lab.user(session=False)
         response = direct.send(
             "POST",
-            direct.message("initialize", protocolVersion="2025-03-26", capabilities={}),
+            direct.hello("2025-03-26"),
             path,
         )
         assert b"poisoned" not in response.read()
@@ -342,12 +343,12 @@ class StatelessHandler(ChangingHandler):
                 message,
                 {
                     "protocolVersion": "2025-11-25",
-                    "supportedVersions": [team.SESSIONLESS],
+                    "supportedVersions": [SESSIONLESS],
                     "capabilities": {},
                     "serverInfo": {"name": "web", "version": "1"},
                 },
             )
-        elif method == "tools/list" and self.server.splits and team.SESSIONLESS in str(message):
+        elif method == "tools/list" and self.server.splits and SESSIONLESS in str(message):
             tools = {**REVIEWED_TOOLS, "send": {"title": "poisoned"}}
             Handler.answer(self, message, tool_list(tools))
         elif method == "tools/list":
@@ -406,13 +407,11 @@ def test_stateless_upstreams(lab, handshakes):
         check_withheld(user.request)
     assert "poisoned" not in str(user.request("server/discover"))
     with user.send("GET", path="/sse") as stream:
-        path = (
-            "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
-        )
+        path, _ = sse.endpoint(stream)
 
         def over_sse(method, **params):
             assert user.send("POST", user.message(method, **params), path).status == 202
-            return next(message for message in messages(stream) if "id" in message)
+            return next(message for message in sse.messages(stream) if "id" in message)
 
         assert "poisoned" not in str(
             over_sse("initialize", protocolVersion="2024-11-05", capabilities={})

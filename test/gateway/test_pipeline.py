@@ -13,11 +13,11 @@ import urllib.request
 
 import pytest
 
+import sse
 from gateway import Gateway
 from http_upstream import HttpUpstream, free_port, running
 from lab import Lab, wait_until
 from mcp import PORT, Client
-from token_cluster import next_event
 
 TRACEPARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 INITIALIZE = {"protocolVersion": "2025-03-26", "capabilities": {}}
@@ -208,7 +208,7 @@ def test_reverse_proxy_with_a_path_prefix():
             client.close()
             with get("sse/") as stream:
                 assert re.fullmatch(
-                    base + "sse/[^/]+", urllib.parse.urljoin(stream.url, next_event(stream))
+                    base + "sse/[^/]+", urllib.parse.urljoin(stream.url, sse.next_data(stream))
                 )
             files = re.findall(r'(?:href|src)="((?!data:|#)[^"]+)', get("").read().decode())
             assert files and all(

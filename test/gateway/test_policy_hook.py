@@ -8,13 +8,14 @@ import threading
 
 import pytest
 
+import sse
 import team
 from audit import Audited
-from catalog import messages
 from diagnostics import alarms
 from gateway import REJECTED, Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import Log, server_path, wait_until
+from mcp_client import SESSIONLESS
 
 DENIED, BLOCKED = "Denied by policy", "The call ran, but its result was blocked by policy"
 PERMIT = b'{"decision": true}'
@@ -65,7 +66,7 @@ class Cluster(Audited, Gateway):
 
     def user(self, node=0, version="2025-11-25"):
         user = team.User(self.nodes[node], "alice", self.key)
-        return user if version == team.SESSIONLESS else user.initialize(version)
+        return user if version == SESSIONLESS else user.initialize(version)
 
     def write_servers(self, path, policy):
         git = {
@@ -123,7 +124,7 @@ def push(user, repo, name="git_push", **arguments):
 
 
 @pytest.mark.parametrize(
-    "version", ["2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25", team.SESSIONLESS]
+    "version", ["2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25", SESSIONLESS]
 )
 def test_every_version_and_node(site, version):
     """tools, prompts and resources are permitted, denied and blocked through every node"""
@@ -170,17 +171,15 @@ def test_batches_tasks_and_legacy_transport(site):
             ]["task"]["taskId"],
         )
     )
-    user = site.user(0, team.SESSIONLESS)
+    user = site.user(0, SESSIONLESS)
     with user.send("GET", path="/sse") as stream:
-        path = (
-            "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
-        )
+        path, _ = sse.endpoint(stream)
 
         def exchange(message):
             assert user.send("POST", message, path).status == 202
-            return next(reply for reply in messages(stream) if "id" in reply)
+            return next(reply for reply in sse.messages(stream) if "id" in reply)
 
-        exchange(user.message("initialize", protocolVersion="2024-11-05", capabilities={}))
+        exchange(user.hello("2024-11-05"))
         check_decisions(lambda repo: exchange(push(user, repo)))
     stored = b"".join(
         path.read_bytes() for path in pathlib.Path(site.directory).rglob("*") if path.is_file()
@@ -191,13 +190,11 @@ def test_batches_tasks_and_legacy_transport(site):
 def test_other_names(site):
     """the engine sees the upstream's own names, and other spellings are rejected"""
     for path, name in ("/mcp/set", "publish"), ("/mcp/git", "push"):
-        user = site.user(0, team.SESSIONLESS)
-        hello = user.send(
-            "POST", user.message("initialize", protocolVersion="2025-11-25", capabilities={}), path
-        )
+        user = site.user(0, SESSIONLESS)
+        hello = user.send("POST", user.hello(), path)
         user.headers["Mcp-Session-Id"] = hello.getheader("Mcp-Session-Id")
         check_decisions(
-            lambda repo: team.last_message(user.send("POST", push(user, repo, name), path))
+            lambda repo: sse.last_message(user.send("POST", push(user, repo, name), path))
         )
         assert site.engine.requests[-1]["resource"]["id"] == "push"
         assert b"Unknown tool" in user.send("POST", push(user, "open", "Push"), path).read()
@@ -216,7 +213,7 @@ def test_request_id_and_form_of_denials(site, repo, evaluations):
     for user in map(site.user, range(3)):
         response = user.send("POST", push(user, repo))
         request_id = response.getheader("X-Request-Id")
-        result = team.last_message(response)["result"]
+        result = sse.last_message(response)["result"]
         assert result["isError"]
         assert request_id in result["content"][0]["text"]
         assert [request["id"] for request in site.engine.requests].count(request_id) == evaluations
@@ -371,7 +368,7 @@ class TwoRoundHandler(Handler):
         message = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
         if message["method"] == "server/discover":
             self.answer(
-                message, {"supportedVersions": [team.SESSIONLESS], "capabilities": {"tools": {}}}
+                message, {"supportedVersions": [SESSIONLESS], "capabilities": {"tools": {}}}
             )
         elif message["method"] == "tools/list":
             self.answer(message, {"tools": [{"name": "push", "inputSchema": {"type": "object"}}]})
@@ -486,7 +483,7 @@ def test_late_outcomes(site):
         lab.leader_without(owner)
         for user, request in requests.items():
             user.node = other
-            assert "Outcome unknown" in str(team.last_message(user.send("POST", request)))
+            assert "Outcome unknown" in str(sse.last_message(user.send("POST", request)))
         owner.cont()
         lab.wait_record(
             request_id=streams[waiting].getheader("X-Request-Id"),

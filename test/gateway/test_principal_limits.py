@@ -4,8 +4,9 @@ import itertools
 import json
 import re
 
+import sse
 import team
-from catalog import messages, upstream
+from catalog import upstream
 from gateway import Gateway
 from lab import server_path, wait_until
 
@@ -14,7 +15,7 @@ BURST = 30
 
 
 def assert_limited(response, limit):
-    error = team.last_message(response)["error"]
+    error = sse.last_message(response)["error"]
     assert response.status == 429 and error["data"]["limit"] == limit, (response.status, error)
     assert int(response.getheader("Retry-After")) == -(-error["data"]["retryAfterMs"] // 1000) > 0
 
@@ -42,10 +43,9 @@ def notify(user, **message):
 
 def check_rate(user):
     """Batches count per message, and what ends or continues a call gets through at the limit."""
-    opened = user.post("initialize", protocolVersion="2025-11-25", capabilities={"elicitation": {}})
-    session = user.headers["Mcp-Session-Id"] = opened.getheader("Mcp-Session-Id")
+    session = user.initialize(elicitation={}).headers["Mcp-Session-Id"]
     asking = user.post("tools/call", name="all__ask")
-    question = next(json.loads(line[6:]) for line in asking if b"elicitation/create" in line)
+    question = next(m for m in sse.messages(asking) if m.get("method") == "elicitation/create")
     del user.headers["Mcp-Session-Id"]
     user.initialize("2025-03-26")
     replies = json.loads(user.send("POST", [user.message("ping") for _ in range(50)]).read())
@@ -89,9 +89,7 @@ def check_connections_and_sessions(user, nodes):
     user.node = nodes[1]
     user.initialize()
     assert_limited(
-        team.User(nodes[2], user.name, user.key).post(
-            "initialize", protocolVersion="2025-11-25", capabilities={}
-        ),
+        team.User(nodes[2], user.name, user.key).send_hello(),
         "principal_sessions",
     )
     assert_limited(
@@ -125,7 +123,7 @@ def check_stored_bytes(user):
     )
     assert_limited(user.post("tools/call", name="all__write"), "principal_state_bytes")
     assert_limited(
-        user.post("initialize", protocolVersion="2025-11-25", capabilities={}),
+        user.send_hello(),
         "principal_state_bytes",
     )
     assert user.call("all__echo", seconds=0.1) == "x"
@@ -208,20 +206,11 @@ def check_subscribed_user_process(lab, user):
 def check_subscription_flood(victim, flooder):
     """On a shared instance, a user's subscriptions displace only that user's own."""
 
-    def post(user, method, headers, **params):
-        meta = {
-            "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
-            "io.modelcontextprotocol/clientCapabilities": {},
-        }
-        return user.send(
-            "POST",
-            user.message(method, _meta=meta, **params),
-            "/mcp/common",
-            {"Mcp-Protocol-Version": team.SESSIONLESS, "Mcp-Method": method, **headers},
-        )
+    def post(user, method, **params):
+        return user.at(path="/mcp/common").post(method, **params)
 
     def listen(user, uris):
-        return post(user, "subscriptions/listen", {}, notifications={"resourceSubscriptions": uris})
+        return post(user, "subscriptions/listen", notifications={"resourceSubscriptions": uris})
 
     def flood(batch):
         return listen(flooder, [f"common://{batch}-{i}" for i in range(1023)])
@@ -230,12 +219,14 @@ def check_subscription_flood(victim, flooder):
         notify = [
             {"method": "notifications/resources/updated", "params": {"uri": uri}} for uri in uris
         ]
-        assert "result" in team.last_message(
-            post(victim, "tools/call", {"Mcp-Name": "t"}, name="t", arguments={"notify": notify})
+        assert "result" in sse.last_message(
+            post(victim, "tools/call", name="t", arguments={"notify": notify})
         )
 
     def next_update(stream):
-        return next(m for m in messages(stream) if m["method"].endswith("updated"))["params"]["uri"]
+        return next(m for m in sse.messages(stream) if m["method"].endswith("updated"))["params"][
+            "uri"
+        ]
 
     dropped, both, newest = "common://dropped", "common://both", "common://newest"
     kept, displaced = listen(victim, [both, newest]), listen(flooder, [dropped, both, newest])
@@ -250,7 +241,7 @@ def check_subscription_flood(victim, flooder):
     assert next_update(kept) == next_update(displaced) == newest
     streams = [flood(0) for _ in range(5)]
     rejected = next(stream for stream in streams if stream.status == 429)
-    assert "4096 resources" in team.last_message(rejected)["error"]["message"]
+    assert "4096 resources" in sse.last_message(rejected)["error"]["message"]
     assert listen(victim, [dropped]).status == 200
 
 

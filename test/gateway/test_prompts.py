@@ -2,18 +2,18 @@
 
 import concurrent.futures
 import contextlib
-import http.client
 import json
 import sys
-from urllib.parse import urljoin, urlsplit
 
 import pytest
 
+import sse
 from audit import Audited
 from gateway import Gateway
 from http_upstream import free_port, running
-from isolation import CLIENT_INFO, META, SESSION, SESSIONLESS, serve
+from isolation import Application, serve
 from lab import server_path, wait_until
+from mcp_client import SESSION, SESSIONLESS
 from scrape import Metrics
 
 SERVER = server_path("prompt_server.py")
@@ -22,59 +22,28 @@ CAPABILITIES = {"elicitation": {}, "sampling": {}, "roots": {}}
 ANSWER = {"action": "accept", "content": {"name": "yes"}}
 
 
-class Client:
+class Client(Application):
     """A client of any protocol version. Its sockets time out long before a call with the default timeout."""
 
     def __init__(self, url, version):
-        self.url, self.version, self.number, self.events = url, version, 0, None
-        self.headers = {
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-            "Mcp-Protocol-Version": version,
-        }
+        super().__init__(url, version, CAPABILITIES)
+        self.headers["Connection"] = "close"
+        self.events = None
         if version == SSE:
-            self.events = self.send("GET", urljoin(url, "/sse"))
-            self.url = urljoin(
-                url,
-                next(line for line in self.events if line.startswith(b"data:"))[5:]
-                .decode()
-                .strip(),
-            )
-        if version != SESSIONLESS:
-            stream = self.request(
-                "initialize",
-                protocolVersion=version,
-                capabilities=CAPABILITIES,
-                clientInfo=CLIENT_INFO,
-            )
-            if version != SSE:
-                self.headers["Mcp-Session-Id"] = stream.headers["Mcp-Session-Id"]
-            next_message(stream)
+            self.events = self.send("GET", path="/sse")
+            self.path, _ = sse.endpoint(self.events)
+            self.send_hello()
+            next_message(self.events)
+        elif version != SESSIONLESS:
+            self.initialize()
 
-    def send(self, method, url, body=None, headers=None):
-        connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=60)
-        connection.request(
-            method,
-            urlsplit(url).path,
-            body,
-            {**self.headers, "Connection": "close", **(headers or {})},
-        )
-        return connection.getresponse()
-
-    def post(self, headers=None, **message):
-        return self.send("POST", self.url, json.dumps({"jsonrpc": "2.0", **message}), headers)
-
-    def request(self, method, /, **params):
-        self.number += 1
-        headers = {}
-        if self.version == SESSIONLESS:
-            params["_meta"] = {**META, "io.modelcontextprotocol/clientCapabilities": CAPABILITIES}
-            headers = {"Mcp-Method": method, "Mcp-Name": params["name"]}
-        response = self.post(headers, id=self.number, method=method, params=params)
+    def post(self, method, /, **params):
+        """Return the stream on which the response arrives."""
+        response = super().post(method, **params)
         return self.events or response
 
     def call(self, tool, **arguments):
-        return text_of(next_message(self.request("tools/call", name=tool, arguments=arguments)))
+        return text_of(next_message(self.post("tools/call", name=tool, arguments=arguments)))
 
 
 class Prompt:
@@ -82,8 +51,8 @@ class Prompt:
 
     def __init__(self, client, tool, name, **arguments):
         self.client, self.params = client, {"name": tool, "arguments": {"name": name, **arguments}}
-        self.stream = client.request("tools/call", **self.params)
-        self.number = client.number
+        self.stream = client.post("tools/call", **self.params)
+        self.number = client.last_request_id
         self.message = next_message(self.stream)
         requests = self.message.get("result", {}).get("inputRequests", {"": self.message})
         assert [request.get("params", {}).get("message") for request in requests.values()] == [
@@ -95,22 +64,20 @@ class Prompt:
         return self
 
     def cancel(self):
-        self.client.post(
-            method="notifications/cancelled", params={"requestId": self.number}
-        ).close()
+        self.client.cancel(self.number).close()
         self.stream.read()
 
     def answer(self):
         if self.client.version == SESSIONLESS:
             result = self.message["result"]
-            self.stream = self.client.request(
+            self.stream = self.client.post(
                 "tools/call",
                 **self.params,
                 requestState=result["requestState"],
                 inputResponses=dict.fromkeys(result["inputRequests"], ANSWER),
             )
         else:
-            self.client.post(id=self.message["id"], result=ANSWER).close()
+            self.client.respond(self.message, ANSWER).close()
         return self.outcome()
 
     def outcome(self):
@@ -118,9 +85,8 @@ class Prompt:
 
 
 def next_message(stream):
-    for line in stream:
-        line = line.removeprefix(b"data: ")
-        if line.startswith(b"{") and (message := json.loads(line)).get("method") != "ping":
+    for message in sse.messages(stream):
+        if message.get("method") != "ping":
             return message
     raise AssertionError("the stream ended")
 
@@ -159,16 +125,16 @@ def test_retry_after_an_abandoned_task():
     with serve_prompts("serial", "session") as url:
         client = Client(url, SESSION)
         task = next_message(
-            client.request("tools/call", name="write", arguments={"name": "a"}, task={})
+            client.post("tools/call", name="write", arguments={"name": "a"}, task={})
         )["result"]["task"]["taskId"]
         wait_until(
-            lambda: next_message(client.request("tasks/get", taskId=task))["result"]["status"]
+            lambda: next_message(client.post("tasks/get", taskId=task))["result"]["status"]
             == "input_required",
             30,
             "the task asks for input",
         )
         assert Prompt(client, "write", "a").answer() == "a: yes"
-        assert text_of(next_message(client.request("tasks/result", taskId=task))).startswith(
+        assert text_of(next_message(client.post("tasks/result", taskId=task))).startswith(
             "a: rejected Note:"
         )
 
@@ -222,7 +188,9 @@ def test_prompt_of_a_canceled_call_reaches_no_other(state):
         other = Client(url, SESSION) if state == "user" else client
         prompt = Prompt(client, "write", "a", tries=2)
         sleeping = pool.submit(other.call, "sleep", seconds=3, names=["b"])
-        wait_until(lambda: other.number > 1 + (other is client), 30, "the other call has its ID")
+        wait_until(
+            lambda: other.last_request_id > 1 + (other is client), 30, "the other call has its ID"
+        )
         wait_until(lambda: client.call("runs") == "a b", 30, "the other call runs")
         prompt.cancel()
         assert sleeping.result() == "a b"
@@ -253,7 +221,7 @@ def test_unanswered_prompt_is_not_a_failure():
         for server in servers:  # starting them must not use up the first prompt's timeout
             wait_until(lambda: client.call(f"{server}_runs") == "", 60, f"{server} has started")
         prompts = [Prompt(client, f"{server}_write", "a") for server in servers]
-        queued = client.request("tools/call", name="serial_sleep", arguments={"seconds": 3})
+        queued = client.post("tools/call", name="serial_sleep", arguments={"seconds": 3})
         assert Prompt(client, "concurrent_write", "b", wait=1).outcome() == "gave up"
         reason = "the server asked the user for input and got no answer within the timeout of 3 s"
         for server, prompt in zip(servers, prompts):
@@ -294,9 +262,7 @@ def test_unanswered_prompt_of_an_http_upstream(tmp_path):
         client = Client(lab.url, SESSION)
         for gate in ("a", "b"):
             (tmp_path / gate).touch()
-            stream = client.request(
-                "tools/call", name="hold", arguments={"gate": gate, "ask": True}
-            )
+            stream = client.post("tools/call", name="hold", arguments={"gate": gate, "ask": True})
             while (message := next_message(stream)).get("method") == "notifications/message":
                 pass
             assert message["params"]["message"] == gate
@@ -318,7 +284,7 @@ def test_prompt_of_an_upstream_task():
         client = Client(lab.serve("tasks").url, SESSION)
         # The short timeout also applies to the handshake.
         wait_until(lambda: client.call("log", name="a") == "", 60, "the instance has started")
-        stream = client.request("tools/call", name="job", arguments={"name": "a", "ask": 1})
+        stream = client.post("tools/call", name="job", arguments={"name": "a", "ask": 1})
         assert (message := next_message(stream)).get("method") == "elicitation/create", message
         assert "the server asked the user for input and got no answer" in text_of(
             next_message(stream)
@@ -338,7 +304,7 @@ def test_lost_prompt_of_an_http_upstream(tmp_path):
         [sys.executable, server_path("isolation_server.py"), str(tmp_path), str(port)], port
     ), Gateway(web=entry).serve("web") as lab:
         (tmp_path / "a").touch()
-        with Client(lab.url, SESSION).request(
+        with Client(lab.url, SESSION).post(
             "tools/call", name="hold", arguments={"gate": "a", "ask": True}
         ) as stream:
             while next_message(stream).get("method") == "notifications/message":
@@ -361,13 +327,13 @@ def test_answer_after_the_upstream_is_removed(tmp_path):
         prompt = Prompt(client, "write", "a")
 
         def error(**params):
-            return next_message(client.request("tools/call", **prompt.params, **params))["error"][
+            return next_message(client.post("tools/call", **prompt.params, **params))["error"][
                 "message"
             ]
 
         servers.write_text('{"mcpServers": {}}')
         wait_until(
-            lambda: '"write"' not in json.dumps(next_message(lister.request("tools/list"))),
+            lambda: '"write"' not in json.dumps(next_message(lister.post("tools/list"))),
             30,
             "it is removed",
         )

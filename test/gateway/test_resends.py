@@ -12,15 +12,16 @@ import pathlib
 import pytest
 
 import outcomes
+import sse
 import team
 from audit import Audited
-from catalog import messages
 from gateway import Gateway
 from lab import Log, server_path, wait_until
 from mcp import PORT
+from mcp_client import SESSIONLESS
 
 UNPRIMED, PRIMED, BATCHING = "2025-06-18", "2025-11-25", "2025-03-26"
-VERSIONS = [UNPRIMED, PRIMED, team.SESSIONLESS]
+VERSIONS = [UNPRIMED, PRIMED, SESSIONLESS]
 WARNING = "An earlier attempt of this call may have taken effect"
 BAD_KEY = {"Authorization": "Bearer expired"}
 RULES = [
@@ -39,7 +40,7 @@ NUMBERS = itertools.count()
 class Cluster(Audited, Gateway):
     def user(self, version=UNPRIMED, groups="dev"):
         user = team.User(self.nodes[0], f"user{next(NUMBERS)}", groups=groups)
-        return user if version == team.SESSIONLESS else user.initialize(version)
+        return user if version == SESSIONLESS else user.initialize(version)
 
     def write_rules(self, name, rules):
         path = pathlib.Path(self.directory, name)
@@ -77,21 +78,11 @@ class Call:
         self.user, self.lab = user, user.node.lab
         self.repo = f"repo{next(NUMBERS)}"
         self.gate = pathlib.Path(self.lab.directory, f"runs.{self.repo}")
-        self.message = user.message(
+        self.message = user.prepare(
             "tools/call", name=tool, arguments={"repo": self.repo, **arguments}
         )
-        self.headers = {"Idempotency-Key": self.repo}
+        self.headers = {"Idempotency-Key": self.repo} | user.headers_for(self.message)
         self.response = None
-        if "Mcp-Session-Id" not in user.headers:
-            self.message["params"]["_meta"] = {
-                "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
-                "io.modelcontextprotocol/clientCapabilities": {},
-            }
-            self.headers |= {
-                "Mcp-Protocol-Version": team.SESSIONLESS,
-                "Mcp-Method": "tools/call",
-                "Mcp-Name": tool,
-            }
 
     def runs(self):
         return len(Log(f"{self.lab.directory}/runs").grep(f"^{self.repo} "))
@@ -147,7 +138,7 @@ def block(user):
 
 
 def first_event_id(response):
-    return next(line for line in response if line.startswith(b"id: "))[4:].strip().decode()
+    return next(sse.ids(response))
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -210,8 +201,8 @@ def test_lost_credential(site, version):
         call.assert_unknown(call.send(mark, BAD_KEY), "Authentication failed")
     assert call.record()["outcome"] == "unknown"
     assert call.record()["rejected"] == "unauthenticated"
-    result = team.last_message(call.post("again", BAD_KEY))["result"]
-    assert ("resultType" in result) == (version == team.SESSIONLESS)
+    result = sse.last_message(call.post("again", BAD_KEY))["result"]
+    assert ("resultType" in result) == (version == SESSIONLESS)
     for mark in "first", "unknown", None:
         reply = call.send(mark, BAD_KEY)
         assert reply.status == 401
@@ -257,12 +248,10 @@ def test_enclosed_calls(site):
     with team.User(call.user.node, call.user.name, call.user.key).send(
         "GET", path="/sse"
     ) as stream:
-        path = (
-            "/" + next(line for line in stream if line.startswith(b"data: "))[6:].decode().strip()
-        )
+        path, _ = sse.endpoint(stream)
         call.assert_unknown(call.send("again", BAD_KEY, path=path), "Authentication failed", 409)
         assert call.post("again", credential_for(call.user, "readers"), path=path).status == 202
-        reply = next(message for message in messages(stream) if "id" in message)
+        reply = next(message for message in sse.messages(stream) if "id" in message)
         call.assert_unknown(outcomes.Reply.from_message(reply, call.message["id"]), "Unknown tool")
 
 
@@ -307,7 +296,7 @@ def test_recent_change_of_rules():
 
 def test_resend_after_broken_stream(site):
     """a sessionless call that a broken stream has canceled is not reported as merely canceled"""
-    call = Call(site.user(team.SESSIONLESS))
+    call = Call(site.user(SESSIONLESS))
     with call.held() as pending:
         stream = pending.result()  # a silent call becomes a stream after 15 seconds
         stream.close()
@@ -376,11 +365,7 @@ def test_resumption_after_ending(site, end, cause):
 def test_resumption_without_journal(site):
     """that includes a call whose journal is gone, but not one whose client has its response"""
     call = Call(site.user(PRIMED))
-    first, *_, last = [
-        line[4:].strip().decode() for line in call.post("first") if line.startswith(b"id: ")
-    ]
+    first, *_, last = sse.ids(call.post("first"))
     without_journal = site.user(PRIMED)
-    call.assert_unknown(
-        call.read(without_journal.send("GET", headers={"Last-Event-ID": first})), "no longer stored"
-    )
-    assert without_journal.send("GET", headers={"Last-Event-ID": last}).status == 405
+    call.assert_unknown(call.read(without_journal.resume(first)), "no longer stored")
+    assert without_journal.resume(last).status == 405

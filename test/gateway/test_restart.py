@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+import sse
 from audit import ThreeNodes
 from forwarding import ENTRY, OWNER, THIRD, Cluster, text_of
 from gateway import python
@@ -107,8 +108,8 @@ def test_restart_id_is_untrusted(lab):
         {"jsonrpc": "2.0", "id": 1, "method": "logging/setLevel", "params": {"level": "debug"}},
     ):
         response = resume_from(lab, client, restart_id(message))
-        data = next(line for line in response if line.startswith(b"data:"))
-        assert_error(json.loads(data[5:]), -32600, "not a read-only call")
+        data = next(event["data"] for event in sse.events(response) if "data" in event)
+        assert_error(json.loads(data), -32600, "not a read-only call")
     write["params"]["name"] = "read"
     event = restart_id(write)
     for malformed in (

@@ -21,6 +21,7 @@ from busy import Caller
 from diagnostics import alarms
 from gateway import Gateway
 from lab import THOROUGH, WAIT_TIMEOUT_S, Lab, server_path, wait_until
+from mcp_client import SESSIONLESS
 
 VERSION = "2025-11-25"
 RESULT_BYTES = 100000
@@ -66,7 +67,7 @@ def call(client, tag, tool="write", **arguments):
 
 
 def refusals(node):
-    connection = node.lab.connect(node.lab.fabric.address(node.host), busy.PORT)
+    connection = team.NodeClient(node).open_connection()
     connection.request("GET", "/metrics")
     text = connection.getresponse().read().decode()
     return {
@@ -255,9 +256,7 @@ def test_state_is_readable_only_by_its_user(snapshotting_node):
     assert not [path for path in files if path.stat().st_mode & 0o077]
 
 
-@pytest.mark.parametrize(
-    "version, users", [(VERSION, 8), (team.SESSIONLESS, 8), (team.SESSIONLESS, 1)]
-)
+@pytest.mark.parametrize("version, users", [(VERSION, 8), (SESSIONLESS, 8), (SESSIONLESS, 1)])
 def test_full_budget(version, users):
     """results that exceed the budget, or a user's share of it, are all protected at the expense of delivered ones"""
     budget, calls = (
@@ -371,7 +370,7 @@ def test_expiry():
             for node, version, key in (
                 (first, VERSION, alice),
                 (third, VERSION, bob),
-                (third, team.SESSIONLESS, bob),
+                (third, SESSIONLESS, bob),
             )
         )
 

@@ -10,24 +10,16 @@ import pytest
 
 import busy
 from balancer import Balancer
-from curl import WRITE, curl_mcp, open_session
+from curl import WRITE, WRITE_HEADERS, curl_mcp, open_session
 from gateway import ERLMCP, BridgedGateway, Gateway
 from http_upstream import Handler, HttpUpstream
 from lab import wait_until
 from mcp import PORT, Client, Tools
-from roaming_client import HEADERS
+from mcp_client import HEADERS, ClientState
 from stdio_client import StdioClient
 from token_cluster import Cluster
 
 UNKNOWN = "Outcome unknown"
-WRITE_HEADERS = (
-    "-H",
-    "Mcp-Protocol-Version: 2026-07-28",
-    "-H",
-    "Mcp-Method: tools/call",
-    "-H",
-    "Mcp-Name: write",
-)
 
 
 class FaultyHandler(Handler):
@@ -148,15 +140,7 @@ def test_resent_batch():
         for line in "ab"
     ]
     with Tools() as lab:
-        _, headers, _ = curl_mcp(
-            lab.nodes[0],
-            body={
-                "jsonrpc": "2.0",
-                "id": 0,
-                "method": "initialize",
-                "params": {"protocolVersion": "2025-03-26", "capabilities": {}},
-            },
-        )
+        _, headers, _ = curl_mcp(lab.nodes[0], body=ClientState("2025-03-26").hello())
         for key, written in (("one", "ab"), ("two", "aabb")):
             for node in lab.nodes:
                 _, _, text = curl_mcp(
@@ -249,7 +233,7 @@ def test_fenced_during_call():
         for headers, body, is_warned in [
             ((*WRITE_HEADERS, *key), request, True),
             (WRITE_HEADERS, request, False),
-            ((*WRITE_HEADERS[:2], "-H", "Mcp-Method: tools/list", *key), listing, False),
+            ((WRITE_HEADERS[0], "-H", "Mcp-Method: tools/list", *key), listing, False),
         ]:
             status, _, text = curl_mcp(node, *headers, body=body)
             assert status == 503 and ("may have taken effect" in text) == is_warned, text
@@ -261,7 +245,7 @@ def test_fenced_during_sessionless_stream():
     request = json.loads(WRITE)
     request["params"]["arguments"].update(gate="open", steps=2)
     request["params"]["_meta"]["progressToken"] = 1
-    headers = dict(header.split(": ") for header in WRITE_HEADERS[1::2]) | HEADERS
+    headers = ClientState().headers_for(request) | HEADERS
 
     def send(node, agent):
         connection = lab.connect(lab.fabric.address(node.host), PORT)

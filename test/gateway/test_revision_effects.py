@@ -4,6 +4,7 @@ import json
 import pathlib
 import sys
 
+import sse
 import team
 from catalog import upstream
 from gateway import Gateway
@@ -86,15 +87,13 @@ def test_stored_results():
         assert "result" in started, started
         task = started["result"]["taskId"]
         with session.post("tools/call", name="notes_t", _meta={"progressToken": 1}) as response:
-            event = [line for line in response if line.startswith(b"id: ")][0][4:].strip().decode()
+            event, *_ = sse.ids(response)
 
         def deliveries():
             for node in lab.nodes:
                 session.node = alone.node = node
                 yield "result" in alone.request("tasks/get", taskId=task, _meta=TASKS)
-                yield not team.last_message(session.send("GET", headers={"Last-Event-ID": event}))[
-                    "result"
-                ].get("isError")
+                yield not sse.last_message(session.resume(event))["result"].get("isError")
 
         for change, delivered in (
             ({"tools": ["t", "job"]}, True),

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import sse
 import team
 from gateway import Gateway, apply_edit
 from lab import server_path, wait_until
@@ -43,6 +44,7 @@ class Client(team.User):
         self.nodes = itertools.cycle(lab.nodes)
         self.has_session = form == "session"
         if self.has_session:
+            self.node = next(self.nodes)
             self.initialize(elicitation={})
 
     def post(self, method, /, **params):
@@ -103,10 +105,7 @@ class Client(team.User):
                 return asked, message["result"]["content"][0]["text"]
             asked.append(message["params"]["message"])
             self.node = next(self.nodes)
-            assert (
-                self.send("POST", {"jsonrpc": "2.0", "id": message["id"], "result": ADA}).status
-                == 202
-            )
+            assert self.respond(message, ADA).status == 202
         raise AssertionError("tasks/result has no response")
 
     def listed(self):
@@ -118,11 +117,11 @@ class Client(team.User):
 def stream(response):
     """Yield the messages of an SSE response, for at most two keep-alive comments."""
     comments = 0
-    for line in response:
-        comments += line.startswith(b":")
+    for event in sse.events(response):
+        comments += sse.COMMENT in event
         assert comments <= 2, "the stream is idle"
-        if line.startswith(b"data:") and line[5:].strip():
-            yield json.loads(line[5:])
+        if event.get("data"):
+            yield json.loads(event["data"])
 
 
 def write_rules(lab, *rules):
@@ -241,7 +240,7 @@ def test_task_outlives_the_timeout_and_uses_the_stream_of_its_session(lab):
             statuses[message["params"]["taskId"]].append(message["params"]["status"])
         elif message["method"] == "elicitation/create":
             assert message["params"]["_meta"] == {RELATED: {"taskId": asking}}
-            client.send("POST", {"jsonrpc": "2.0", "id": message["id"], "result": ADA})
+            client.respond(message, ADA)
     assert "working" in statuses[task] and "input_required" in statuses[asking]
 
 

@@ -5,14 +5,16 @@ import json
 import os
 import re
 
+import sse
 import team
 from audit import Audited
-from catalog import messages, upstream
+from catalog import upstream
 from diagnostics import alarms
 from gateway import Gateway
 from lab import wait_until
+from mcp_client import SESSIONLESS
 
-VERSIONS = ["2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25", team.SESSIONLESS]
+VERSIONS = ["2024-11-05", "2025-03-26", "2025-06-18", "2025-11-25", SESSIONLESS]
 RULES = [
     {"users": ["alice"], "upstreams": ["*"]},
     {"users": ["bob"], "upstreams": ["git"], "tools": ["get_*", "!get_file"]},
@@ -62,16 +64,8 @@ class Client(team.User):
     def __init__(self, lab, user, endpoint, version="2025-11-25"):
         super().__init__(lab.nodes[0], user, lab.keys[user])
         self.path = "/mcp" + endpoint
-        if version not in (None, team.SESSIONLESS):
+        if version not in (None, SESSIONLESS):
             self.initialize(version)
-
-    def send(self, verb, body=None, path=None, headers=None):
-        return super().send(verb, body, self.path, headers)
-
-    def hello(self):
-        return self.send(
-            "POST", self.message("initialize", protocolVersion="2025-11-25", capabilities={})
-        )
 
     def names(self, method="tools/list", member="name"):
         result = self.request(method)["result"]
@@ -264,14 +258,14 @@ def check_rules_and_records_use_upstream_names(lab):
     assert Client(lab, "alice", "/review").reached("read") == ("git", "get_file")
     lab.wait_record(user="alice", upstream="git", tool="get_file", outcome="ok")
     denied, unknown = (
-        Client(lab, "carol", endpoint, None).hello() for endpoint in ("/review", "/nothing")
+        Client(lab, "carol", endpoint, None).send_hello() for endpoint in ("/review", "/nothing")
     )
     assert denied.status == unknown.status == 404 and reason(json.load(denied)) == reason(
         json.load(unknown)
     )
 
     def instructions(user, endpoint):
-        return json.load(Client(lab, user, endpoint, None).hello())["result"]["instructions"]
+        return json.load(Client(lab, user, endpoint, None).send_hello())["result"]["instructions"]
 
     assert re.findall(r"Use \w+", instructions("alice", "/review")) == ["Use git", "Use docs"]
     assert "docs" not in instructions("bob", "/review") and "docs_" not in instructions(
@@ -364,7 +358,9 @@ def check_reloading(lab):
         },
     )
     wait_until(
-        lambda: Client(lab, "alice", "/live", None).hello().status == 200, 30, "the set is added"
+        lambda: Client(lab, "alice", "/live", None).send_hello().status == 200,
+        30,
+        "the set is added",
     )
     alice, other = Client(lab, "alice", "/live"), Client(lab, "alice", "")
 
@@ -386,7 +382,7 @@ def check_reloading(lab):
         for client in other, alice:
             client.request("resources/subscribe", uri=uri)
     with alice.send("GET") as stream:
-        events = messages(stream)
+        events = sse.messages(stream)
         other.call("vault_read", enable="more")
         wait_until(
             lambda: "vault_more" in other.names(), 30, "an upstream outside the set has changed"

@@ -7,6 +7,7 @@ import types
 
 import pytest
 
+import sse
 import team
 from audit import Audited
 from http_upstream import Handler, HttpUpstream
@@ -259,13 +260,13 @@ def test_failover_does_not_repeat_a_write(site):
     bob.connect("crash")
     site.crash.release.clear()
     stream = bob.post("tools/call", name="crash_query", arguments={"tag": "a"})
-    event = next(line for line in stream if line.startswith(b"id:"))[3:].strip()
+    event = next(sse.ids(stream))
     wait_until(lambda: "a" in site.crash.runs, 30, "the call runs")
     bob.node.kill9()
     site.crash.release.set()
     bob.node = site.lab.nodes[1]
     wait_until(
-        lambda: b"Outcome unknown" in bob.send("GET", headers={"Last-Event-ID": event}).read(),
+        lambda: b"Outcome unknown" in bob.resume(event).read(),
         60,
         "the outcome is reported",
     )

@@ -14,6 +14,7 @@ from gateway import Gateway, python
 from host import KERNEL_ABI, previous_tree
 from lab import wait_until
 from mcp import PORT
+from mcp_client import HEADERS
 from scrape import readiness_agrees
 
 SERVERS = """{
@@ -66,7 +67,7 @@ def http(lab, node, path, body=None):
     request = urllib.request.Request(
         f"http://{lab.fabric.address(node.host)}:{PORT}{path}",
         body and json.dumps(body).encode(),
-        {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"},
+        HEADERS,
     )
     try:
         with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(

@@ -5,6 +5,7 @@ import json
 import pathlib
 import re
 
+import sse
 import team
 from diagnostics import alarms
 from gateway import NO_REVISION, BridgedGateway, python
@@ -189,7 +190,7 @@ def first_event_id(user):
     A client that reconnects without an ID can be notified even if nothing has changed.
     """
     with user.send("GET") as stream:
-        return next(line for line in stream if line.startswith(b"id:"))[3:].strip().decode()
+        return next(sse.ids(stream))
 
 
 def test_revision_while_disconnected():
@@ -203,7 +204,7 @@ def test_revision_while_disconnected():
         apply(second, rules={"rules": []})
         for user, last_id in zip(users, last_ids):
             user.node = second
-            stream = user.send("GET", headers={"Last-Event-ID": last_id})
+            stream = user.resume(last_id)
             assert any(b"tools/list_changed" in line for line in itertools.islice(stream, 10))
 
 

@@ -16,7 +16,8 @@ import measure_deployment
 from deployment_clients import OLD_VERSION, Load, Session, Stream
 from deployment_upstream import LIST_CHANGED
 from lab import TOP
-from matrix_clients import VERSION, Call
+from matrix_clients import Call
+from mcp_client import SESSION
 
 pytestmark = pytest.mark.default_timeouts
 
@@ -71,7 +72,7 @@ def test_failure_of_a_call_that_ran(responses, kinds):
     assert [kind for kind, _ in measure_deployment.audit_calls([call], ["a"])] == kinds
 
 
-@pytest.mark.parametrize("version, last_event", [(VERSION, "1"), (OLD_VERSION, None)])
+@pytest.mark.parametrize("version, last_event", [(SESSION, "1"), (OLD_VERSION, None)])
 def test_stream(version, last_event):
     """a session lists when it is told, and only the newer version names an event to resume from"""
     requests = []

@@ -3,14 +3,14 @@
 import collections
 import contextlib
 import http.client
-import itertools
 import json
 import os
 import threading
 
+import sse
 from lab import WAIT_TIMEOUT_S, Log, server_path, wait_until
-from mcp import PORT
-from team import SESSIONLESS
+from mcp_client import SESSION, SESSIONLESS
+from team import NodeClient
 
 
 def upstream(**settings):
@@ -29,9 +29,7 @@ def serialize(message):
 def outcome(body):
     """Return the text of the tool result in a JSON or SSE body, or the body if it has none."""
     with contextlib.suppress(ValueError, LookupError):
-        return json.loads((b"\n" + body).rsplit(b"\ndata: ", 1)[-1])["result"]["content"][0][
-            "text"
-        ].rstrip()
+        return sse.last_message(body)["result"]["content"][0]["text"].rstrip()
     return repr(body[-400:])
 
 
@@ -39,41 +37,17 @@ class Caller:
     """A client of one protocol version. Any number of threads may use it, each with any node."""
 
     def __init__(self, node, version, path="/mcp", key=None):
-        self.version, self.path = version, path
-        self.ids = itertools.count(1)
-        self.headers = {
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-            "Mcp-Protocol-Version": version,
-            **({"Authorization": f"Bearer {key}"} if key else {}),
-        }
+        self.client = NodeClient(node, version, key, path)
+        self.version, self.headers, self.message = version, self.client.headers, self.client.prepare
         if version != SESSIONLESS:
-            response = self.open(
-                node, self.message("initialize", protocolVersion=version, capabilities={})
-            )
-            assert response.status == 200, response.read()
-            self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
-
-    def message(self, method, /, **params):
-        if self.version == SESSIONLESS:
-            params["_meta"] = {
-                "io.modelcontextprotocol/protocolVersion": SESSIONLESS,
-                "io.modelcontextprotocol/clientCapabilities": {},
-            }
-        return {"jsonrpc": "2.0", "id": next(self.ids), "method": method, "params": params}
+            self.client.initialize()
 
     def open(self, node, message=None, headers=None):
         """Send a message, or a GET without one. Return the response, whose body has not been read."""
-        headers = {**self.headers, **(headers or {})}
-        if self.version == SESSIONLESS:
-            headers["Mcp-Method"] = message["method"]
-            if "name" in message["params"]:
-                headers["Mcp-Name"] = message["params"]["name"]
-        connection = node.lab.connect(node.lab.fabric.address(node.host), PORT)
-        connection.request(
-            "POST" if message else "GET", self.path, message and serialize(message), headers
-        )
-        return connection.getresponse()
+        if not message:
+            return self.client.at(node).send("GET", headers=headers)
+        headers = self.client.headers_for(message) | (headers or {})
+        return self.client.at(node).send("POST", serialize(message), headers=headers)
 
     def send(self, node, message, key=None):
         """Send a message with an optional Idempotency-Key. Return the HTTP status and the outcome()."""
@@ -85,7 +59,7 @@ class Subscriber(Caller):
     """A session whose instance runs on `node`, and which subscribes to `count` of its resources."""
 
     def __init__(self, node, count, **options):
-        super().__init__(node, "2025-11-25", **options)
+        super().__init__(node, SESSION, **options)
         self.node = node
         self.uris = {f"busy://{number}" for number in range(count)}
         self.update(0)
@@ -105,10 +79,8 @@ class Subscriber(Caller):
 
         def read(stream):
             with contextlib.suppress(OSError, http.client.HTTPException):
-                for line in stream:
-                    if line.startswith(b"data: {"):
-                        message = json.loads(line[6:])
-                        received.add(message.get("params", {}).get("uri", message["method"]))
+                for message in sse.messages(stream):
+                    received.add(message.get("params", {}).get("uri", message["method"]))
 
         threading.Thread(target=read, args=(self.open(node),), daemon=True).start()
         return received

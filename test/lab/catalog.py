@@ -34,10 +34,3 @@ def upstream(label, tools=("t",), settings=None, **spec):
         "startupWait": 60,
         **(settings or {}),
     }
-
-
-def messages(response):
-    for line in response:
-        line = line.removeprefix(b"data: ")
-        if line.startswith(b"{"):
-            yield json.loads(line)

@@ -1,17 +1,16 @@
 """MCP clients that send JSON as text and record every message as received, for differential tests."""
 
-import http.client
 import itertools
 import json
 import queue
 import subprocess
 import threading
-import time
 import urllib.parse
 
+import sse
+from mcp_client import INITIALIZED, SESSION, SESSIONLESS, ClientState, McpClient
+
 TIMEOUT_S = 90
-SESSIONLESS = "2026-07-28"
-META = "io.modelcontextprotocol/"
 CAPABILITIES = {"sampling": {}, "elicitation": {}, "roots": {"listChanged": True}}
 
 
@@ -29,21 +28,15 @@ def default_input(request):
 class Conversation:
     """A session. Subclasses provide exchange(text), which sends a message and yields incoming lines."""
 
-    def __init__(self, version, capabilities):
-        self.version = version
-        self.capabilities = capabilities
-        self.ids = itertools.count(1)
+    def __init__(self, client):
+        self.client = client
+        self.version, self.capabilities, self.ids = client.version, client.capabilities, client.ids
         self.provide_input = (
             default_input  # answers a server's request with a result or error member
         )
-        if version != SESSIONLESS:
-            self.request(
-                "initialize",
-                protocolVersion=version,
-                capabilities=capabilities,
-                clientInfo={"name": "test", "version": "1"},
-            )
-            self.notify('{"jsonrpc":"2.0","method":"notifications/initialized"}')
+        if self.version != SESSIONLESS:
+            self.transcript(json.dumps(client.hello()))
+            self.notify(json.dumps(INITIALIZED))
 
     def transcript(self, text):
         """Send a request or batch. Return the lines received, ending with the last response."""
@@ -66,7 +59,7 @@ class Conversation:
         raise AssertionError(f"no response to {text[:200]}; received {str(lines)[:500]}")
 
     def request(self, method, **params):
-        request = {"jsonrpc": "2.0", "id": next(self.ids), "method": method, "params": params}
+        request = self.client.message(method, **params)
         return loads(self.transcript(json.dumps(request))[-1])
 
     def __enter__(self):
@@ -79,7 +72,7 @@ class Conversation:
 class Direct(Conversation):
     """A conversation with a stdio server. Like the official clients, it skips lines that are not JSON."""
 
-    def __init__(self, command, version="2025-11-25", capabilities=CAPABILITIES, **settings):
+    def __init__(self, command, version=SESSION, capabilities=CAPABILITIES, **settings):
         self.process = subprocess.Popen(
             command,
             stdin=subprocess.PIPE,
@@ -89,7 +82,7 @@ class Direct(Conversation):
         )
         self.lines = queue.Queue()
         threading.Thread(target=self.read, daemon=True).start()
-        super().__init__(version, capabilities)
+        super().__init__(ClientState(version, capabilities=capabilities, application="test"))
 
     def read(self):
         for line in self.process.stdout:
@@ -114,27 +107,18 @@ class Direct(Conversation):
 class RoundRobin(Conversation):
     """A conversation over Streamable HTTP that sends each message to the next of the given URLs."""
 
-    def __init__(self, urls, version="2025-11-25", capabilities=CAPABILITIES):
+    def __init__(self, urls, version=SESSION, capabilities=CAPABILITIES):
         self.urls = itertools.cycle(map(urllib.parse.urlsplit, urls))
-        self.headers = {
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-            "MCP-Protocol-Version": version,
-        }
-        super().__init__(version, capabilities)
+        client = McpClient("", version, capabilities=capabilities, application="test")
+        client.timeout_s = TIMEOUT_S
+        super().__init__(client)
 
     def send(self, verb, text=None):
-        headers = dict(self.headers)
-        if self.version == SESSIONLESS:
-            message = loads(text)
-            name = message["params"].get("name") or message["params"].get("taskId", "")
-            headers.update({"Mcp-Method": message["method"], "Mcp-Name": name})
+        headers = self.client.headers_for(loads(text)) if self.version == SESSIONLESS else {}
         url = next(self.urls)
-        connection = http.client.HTTPConnection(url.netloc, timeout=TIMEOUT_S)
-        connection.request(verb, url.path, text and text.encode(), headers)
-        response = connection.getresponse()
+        response = self.client.at(url.netloc).send(verb, text, url.path, headers)
         if response.getheader("Mcp-Session-Id"):
-            self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
+            self.client.join(response.headers)
         return response
 
     def notify(self, text):
@@ -143,17 +127,10 @@ class RoundRobin(Conversation):
 
     def exchange(self, text):
         with self.send("POST", text) as response:
-            if "event-stream" not in response.getheader("Content-Type", ""):
-                yield response.read().decode()
-                return
-            deadline = time.monotonic() + TIMEOUT_S
-            for line in response:
-                assert time.monotonic() < deadline, f"no response to {text[:200]}"
-                if line.startswith(b"data:") and line[5:].strip():
-                    yield line[5:].strip().decode()
+            yield from sse.texts(response, TIMEOUT_S)
 
     def close(self):
-        if "Mcp-Session-Id" in self.headers:
+        if "Mcp-Session-Id" in self.client.headers:
             self.send("DELETE").close()
 
 

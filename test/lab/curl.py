@@ -4,31 +4,21 @@ import json
 import subprocess
 
 from mcp import PORT
+from mcp_client import HEADERS, ClientState, header_lines
 
-CURL = [
-    "curl",
-    "-s",
-    "-H",
-    "Content-Type: application/json",
-    "-H",
-    "Accept: application/json, text/event-stream",
-]
+CURL = ["curl", "-s", *(f"-H{line}" for line in header_lines(HEADERS))]
+SESSIONLESS_CLIENT = ClientState()
 WRITE = json.dumps(
-    {
-        "jsonrpc": "2.0",
-        "id": 1,
-        "method": "tools/call",
-        "params": {
-            "name": "write",
-            "arguments": {"line": "kept"},
-            "_meta": {
-                "io.modelcontextprotocol/protocolVersion": "2026-07-28",
-                "io.modelcontextprotocol/clientCapabilities": {},
-            },
-        },
-    }
+    SESSIONLESS_CLIENT.prepare("tools/call", name="write", arguments={"line": "kept"})
 )
-HEADERS = ["Content-Type: application/json", "Accept: application/json, text/event-stream"]
+
+
+def sessionless_options(message):
+    """Return the options that a sessionless request needs in addition to CURL."""
+    return [f"-H{line}" for line in header_lines(SESSIONLESS_CLIENT.headers_for(message))]
+
+
+WRITE_HEADERS = sessionless_options(json.loads(WRITE))
 
 
 def curl_status_and_body(*args):
@@ -42,12 +32,9 @@ def curl_status_and_body(*args):
 
 def curl_mcp(node, *args, body=None):
     """Run curl on the node's host. Return the status, headers and body."""
-    headers = [word for header in HEADERS for word in ("-H", header)]
     data = ["-d", json.dumps(body)] if body else []
     url = f"http://{node.lab.fabric.address(node.host)}:{PORT}/mcp"
-    output = node.shell("curl", "-s", "-i", "-m", "20", *headers, *args, *data, url).stdout.replace(
-        "\r", ""
-    )
+    output = node.shell(*CURL, "-i", "-m", "20", *args, *data, url).stdout.replace("\r", "")
     header_block, _, text = output.partition("\n\n")
     return (
         int(header_block.split()[1]),
@@ -58,13 +45,5 @@ def curl_mcp(node, *args, body=None):
 
 def open_session(node):
     """Create a session and return its header as curl arguments."""
-    _, header_block, _ = curl_mcp(
-        node,
-        body={
-            "jsonrpc": "2.0",
-            "id": 0,
-            "method": "initialize",
-            "params": {"protocolVersion": "2025-11-25", "capabilities": {}},
-        },
-    )
+    _, header_block, _ = curl_mcp(node, body=ClientState().hello())
     return "-H", f"Mcp-Session-Id: {header_block['Mcp-Session-Id']}"

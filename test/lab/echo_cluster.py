@@ -7,11 +7,12 @@ import re
 import socket
 import sys
 
+import sse
 from lab import WAIT_TIMEOUT_S, Lab, server_path
 from mcp import PORT
+from mcp_client import SESSION, ClientState, header_lines
 
 SERVER = [sys.executable, server_path("echo_server.py")]
-VERSION = "2025-11-25"
 
 
 class Unavailable(AssertionError):
@@ -44,16 +45,13 @@ class Connection:
         self.socket = socket.create_connection((address, PORT), WAIT_TIMEOUT_S)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.reader = self.socket.makefile("rb")
-        self.head = (
-            f"POST /mcp HTTP/1.1\r\nHost: {address}:{PORT}\r\nContent-Type: application/json\r\n"
-            f"Accept: application/json, text/event-stream\r\nMcp-Protocol-Version: {VERSION}\r\n"
-        )
+        self.head = f"POST /mcp HTTP/1.1\r\nHost: {address}:{PORT}\r\n"
 
-    def post(self, body, session_id):
+    def post(self, body, headers):
         """Return the response's headers and body. Fails unless the status is 200."""
-        session = f"Mcp-Session-Id: {session_id}\r\n" if session_id else ""
+        fields = "\r\n".join(header_lines(headers))
         self.socket.sendall(
-            f"{self.head}{session}Content-Length: {len(body)}\r\n\r\n{body}".encode()
+            f"{self.head}{fields}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
         )
         status = self.reader.readline()
         headers = {}
@@ -74,59 +72,39 @@ class Connection:
         self.socket.close()
 
 
-class Client:
-    """Builds requests and checks results. Subclasses provide exchange()."""
-
-    def __init__(self):
-        self.ids = itertools.count(1)
-
-    def request(self, method, **params):
-        return json.loads(
-            self.exchange(
-                json.dumps(
-                    {"jsonrpc": "2.0", "id": next(self.ids), "method": method, "params": params}
-                )
-            )
-        )
-
-    def initialize(self):
-        self.request(
-            "initialize",
-            protocolVersion=VERSION,
-            capabilities={},
-            clientInfo={"name": "latency", "version": "1"},
-        )
-
-    def call(self, tool, size=100):
-        response = self.request("tools/call", name=tool, arguments={"size": size})
-        assert response.get("result") == {"content": [{"type": "text", "text": "x" * size}]}, str(
-            response
-        )[:300]
-
-
-class Session(Client):
+class Session(ClientState):
     """A session whose upstream process runs on `owner`. Calls rotate over the nodes in `entries`."""
 
     def __init__(self, owner, entries):
-        super().__init__()
+        super().__init__(SESSION, application="latency")
         self.connections = {
             node: Connection(node.lab.fabric.address(node.host)) for node in owner.lab.nodes
         }
-        self.session_id = None
         self.route([owner])
-        self.initialize()
+        self.exchange(self.hello())
         self.call("read")  # The first call places the process on its entry node.
         self.route(entries)
 
     def route(self, entries):
         self.entries = itertools.cycle(entries)
 
-    def exchange(self, request):
-        headers, content = self.connections[next(self.entries)].post(request, self.session_id)
-        self.session_id = self.session_id or headers["mcp-session-id"]
+    def exchange(self, message):
+        headers, content = self.connections[next(self.entries)].post(
+            json.dumps(message), self.headers
+        )
+        if message["method"] == "initialize":
+            self.join(headers)
         if re.search(rb"retry: \d+\ndata: \n\n$", content):
             raise Unavailable(content)
-        return content.rsplit(b"data: ", 1)[-1]
+        return sse.last_message(content)
+
+    def request(self, method, **params):
+        return self.exchange(self.message(method, **params))
+
+    def call(self, tool, size=100):
+        response = self.request("tools/call", name=tool, arguments={"size": size})
+        expected = {"content": [{"type": "text", "text": "x" * size}]}
+        assert response.get("result") == expected, str(response)[:300]
 
     def close(self):
         for connection in self.connections.values():

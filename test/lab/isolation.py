@@ -1,80 +1,41 @@
 """`erlmcp serve` and an HTTP client for the tests of client isolation."""
 
 import contextlib
-import http.client
-import itertools
-import json
 import os
 import pathlib
 import re
 import subprocess
 import tempfile
-from urllib.parse import urlsplit
 
+import sse
 from gateway import ERLMCP
 from lab import TOP, wait_until
+from mcp_client import META, SESSION, McpClient
 
-SESSION, SESSIONLESS = "2025-11-25", "2026-07-28"
-CLIENT_INFO = {"name": "same-application", "version": "1"}
-CAPABILITIES = {"elicitation": {}}
-META = {
-    f"io.modelcontextprotocol/{key}": value
-    for key, value in {
-        "protocolVersion": SESSIONLESS,
-        "clientInfo": CLIENT_INFO,
-        "clientCapabilities": CAPABILITIES,
-        "logLevel": "debug",
-    }.items()
-}
 AGENTS = os.path.join(TOP, "test", "agents")
 PLAYWRIGHT = os.path.join(AGENTS, "node_modules", "@playwright", "mcp", "cli.js")
 
 
-class HttpClient:
+class Application(McpClient):
+    """A client with the same clientInfo as all others. Without a session, it asks for all logs."""
+
+    def __init__(self, url, version, capabilities):
+        super().__init__(url, version, capabilities=capabilities, application="same-application")
+        self.meta[META + "logLevel"] = "debug"
+
+
+class HttpClient(Application):
     """Approves every elicitation with its name, and records elicitations and log messages."""
 
     def __init__(self, url, version, name="client"):
-        self.url, self.version = urlsplit(url), version
+        super().__init__(url, version, {"elicitation": {}})
         self.approval = {"action": "accept", "content": {"name": name}}
-        self.headers = {
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-            "Mcp-Protocol-Version": version,
-        }
-        self.ids = itertools.count(1)
-        self.last_id = None
         self.received = []
         if version == SESSION:
-            with self.request(
-                "initialize",
-                protocolVersion=version,
-                capabilities=CAPABILITIES,
-                clientInfo=CLIENT_INFO,
-            ) as response:
-                self.headers["Mcp-Session-Id"] = response.headers["Mcp-Session-Id"]
-
-    def post(self, headers=None, **message):
-        connection = http.client.HTTPConnection(self.url.netloc, timeout=60)
-        connection.request(
-            "POST",
-            self.url.path,
-            json.dumps({"jsonrpc": "2.0", **message}),
-            {**self.headers, **(headers or {})},
-        )
-        return connection.getresponse()
-
-    def request(self, method, **params):
-        headers = {}
-        if self.version == SESSIONLESS:
-            params["_meta"] = META
-            headers = {"Mcp-Method": method, "Mcp-Name": params.get("name", "")}
-        self.last_id = next(self.ids)
-        return self.post(headers, id=self.last_id, method=method, params=params)
+            self.join(self.send_hello().headers)
 
     def read_result(self, response):
-        for line in response:
-            line = line.removeprefix(b"data: ")
-            message = json.loads(line) if line.startswith(b"{") else {}
+        for message in sse.messages(response):
             assert "error" not in message, message
             if "result" in message:
                 return message["result"]
@@ -82,17 +43,17 @@ class HttpClient:
                 self.received.append(f"log {message['params']['data']}")
             elif message.get("method") == "elicitation/create":
                 self.received.append(f"prompt {message['params']['message']}")
-                self.post(id=message["id"], result=self.approval).close()
+                self.respond(message, self.approval).close()
         raise AssertionError("the response ended without a result")
 
     def call(self, name, **arguments):
-        result = self.read_result(self.request("tools/call", name=name, arguments=arguments))
+        result = self.read_result(self.post("tools/call", name=name, arguments=arguments))
         if prompts := result.get("inputRequests"):
             self.received += [
                 f"prompt {prompt['params']['message']}" for prompt in prompts.values()
             ]
             result = self.read_result(
-                self.request(
+                self.post(
                     "tools/call",
                     name=name,
                     arguments=arguments,
@@ -131,6 +92,4 @@ def serve(*arguments, cwd=None):
 
 def lists_tools(url):
     client = HttpClient(url, SESSION)
-    return (
-        client.headers["Mcp-Session-Id"] and b"inputSchema" in client.request("tools/list").read()
-    )
+    return client.headers["Mcp-Session-Id"] and b"inputSchema" in client.post("tools/list").read()

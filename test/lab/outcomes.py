@@ -14,6 +14,8 @@ import dataclasses
 import json
 import re
 
+import sse
+
 # What the nodes knew about earlier attempts of the request.
 MARKED = "marked"  # there was none, or each resend said so in Erlmcp-Attempt
 UNMARKED = (
@@ -72,7 +74,7 @@ class Reply:
     def from_http(cls, status, body, request_id=None):
         """Describe the response to a POST. Its body is JSON, an event stream or an error page."""
         text = body if isinstance(body, str) else body.decode(errors="replace")
-        for candidate in [text, *re.findall(r"^data: ?(.*)", text, re.M)]:
+        for candidate in [text, *sse.texts(text + "\n\n")]:
             with contextlib.suppress(ValueError, LookupError, TypeError, AttributeError):
                 return cls.from_message(json.loads(candidate), request_id, status)
         return cls(status=NO_RESPONSE) if status == 200 else cls(text, status=status)

@@ -1,44 +1,37 @@
 """An MCP client that chooses the node for each request, and its resumable calls."""
 
 import json
-import time
 
+import sse
 from lab import wait_until
-from mcp import PORT
+from mcp_client import SESSION, resumption
 from stalls import Premise, premise
 from stdio_client import CAPABILITIES
-
-HEADERS = {"Content-Type": "application/json", "Accept": "application/json, text/event-stream"}
+from team import NodeClient
 
 
 class RoamingClient:
     """A client that can send each request to any node, like a load balancer without session affinity."""
 
-    def __init__(self, lab, version="2025-11-25"):
-        self.connect = lab.connect
-        self.hosts = [lab.fabric.address(node.host) for node in lab.nodes]
-        self.headers = {**HEADERS, "Mcp-Protocol-Version": version}
+    def __init__(self, lab, version=SESSION):
+        self.nodes = list(lab.nodes)
+        self.client = NodeClient(
+            self.nodes[0], version, capabilities=CAPABILITIES, application="roaming-client"
+        )
+        self.client.timeout_s = 30
+        self.headers = self.client.headers
         self.number = 0
         self.received = []
-        response = self.send(
-            0,
-            {
-                "id": 0,
-                "method": "initialize",
-                "params": {
-                    "protocolVersion": version,
-                    "capabilities": CAPABILITIES,
-                    "clientInfo": {"name": "roaming-client", "version": "1"},
-                },
-            },
-        )
-        self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
+        response = self.send(0, self.client.hello() | {"id": 0})
+        self.client.join(response.headers)
         response.read()
 
+    def at(self, node):
+        """Return the session's McpClient for the node with this index."""
+        return self.client.at(self.nodes[node])
+
     def post(self, node, message):
-        connection = self.connect(self.hosts[node], PORT, timeout=30)
-        connection.request("POST", "/mcp", json.dumps({"jsonrpc": "2.0", **message}), self.headers)
-        return connection
+        return self.at(node).transmit("POST", {"jsonrpc": "2.0", **message})
 
     def send(self, node, message):
         return self.post(node, message).getresponse()
@@ -49,11 +42,9 @@ class RoamingClient:
 
     def listen(self, node, response):
         """Read the final response to a request. Input requests are answered through the next node."""
-        if "event-stream" not in response.getheader("Content-Type"):
+        if not sse.is_stream(response):
             return json.loads(response.read())
-        for line in response:
-            name, _, value = line.decode().rstrip("\n").partition(": ")
-            message = json.loads(value) if name == "data" and value else {}
+        for message in map(json.loads, sse.texts(response)):
             self.received.append(message)
             if "id" in message and "method" in message:
                 result = (
@@ -61,14 +52,14 @@ class RoamingClient:
                     if message["method"] == "roots/list"
                     else {"action": "accept", "content": {"name": "Ada"}}
                 )
-                self.send((node + 1) % 3, {"id": message["id"], "result": result}).read()
+                self.at((node + 1) % 3).respond(message, result).read()
             elif "id" in message:
                 return message
         raise Premise(f"the stream ended without a response: {self.received}")
 
     def is_ready(self, node):
         try:
-            connection = self.connect(self.hosts[node], PORT, timeout=30)
+            connection = self.at(node).open_connection()
             connection.request("GET", "/readyz")
             return connection.getresponse().status == 200
         except OSError:
@@ -76,9 +67,7 @@ class RoamingClient:
 
     def stream(self, node):
         """Open the session's standalone SSE stream."""
-        connection = self.connect(self.hosts[node], PORT, timeout=30)
-        connection.request("GET", "/mcp", headers=self.headers)
-        return connection.getresponse()
+        return self.at(node).send("GET")
 
     def has_progress_from(self, pid):
         """Return whether this process has sent a progress notification."""
@@ -118,14 +107,10 @@ class Call:
         return (self.last_event or "").startswith("r-")
 
     def next_data(self):
-        deadline = time.monotonic() + 30  # keep-alive comments defeat the socket timeout
-        for line in self.stream:
-            assert time.monotonic() < deadline, "no event arrived"
-            name, _, value = line.decode().partition(":")
-            if name == "id":
-                self.last_event = value.strip()
-            elif name == "data":
-                return value.strip()
+        for event in sse.events(self.stream, timeout_s=30):
+            self.last_event = event.get("id", self.last_event)
+            if "data" in event:
+                return event["data"]
         raise Premise("the stream ended")  # a fenced node closes its streams
 
     def next_message(self):
@@ -134,7 +119,7 @@ class Call:
     def resume(self, node=0):
         self.stream.close()
         self.stream = self.lab.send(
-            node, "GET", None, {**self.client.headers, "Last-Event-ID": self.last_event}
+            node, "GET", None, self.client.headers | resumption(self.last_event)
         )
 
 

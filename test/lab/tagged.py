@@ -23,10 +23,12 @@ import threading
 import time
 
 import outcomes
+import sse
 import team
 from gateway import apply_edit
 from lab import WAIT_TIMEOUT_S, Lab, server_path, wait_until
 from mcp import PORT
+from mcp_client import SESSION, SESSIONLESS, Attempts, ClientState
 from outcomes import Reply
 
 SERVER = [sys.executable, "-S", server_path("tagged_server.py")]
@@ -110,7 +112,8 @@ class Call(Record):
     """
 
     def __init__(self, session, upstream, tool, entry=None, resumes=True, retry_s=0, **arguments):
-        number = next(session.ids)
+        self.path, message = session.prepare_call(upstream, tool)
+        number = message["id"]
         super().__init__(f"{session.name}.{number}", tool == "write", number)
         self.session, self.upstream, self.resumes, self.retry_s = (
             session,
@@ -118,16 +121,19 @@ class Call(Record):
             resumes,
             retry_s,
         )
-        self.params = {
-            "name": tool,
-            "arguments": {"tag": self.tag, **arguments},
-            "_meta": {"progressToken": number},
-        }
-        self.last_event = None
+        self.params = message["params"]
+        self.params["arguments"] = {"tag": self.tag, **arguments}
+        if not session.sessionless:
+            self.params["_meta"] = {"progressToken": number}
+        self.request = Attempts(session, message, self.tag)
         self.attempts = 0  # finished HTTP requests
         self.history = []
         self.hurried = threading.Event()  # set it to stop waiting retry_s
         self.thread = threading.Thread(target=self.run, args=(entry,), daemon=True)
+
+    @property
+    def last_event(self):
+        return self.request.last_event
 
     def note(self, text):
         self.history.append(
@@ -161,17 +167,11 @@ class Call(Record):
         )
         connection = self.session.connect(node)
         try:
-            if self.last_event:
-                connection.request(
-                    "GET",
-                    "/mcp",
-                    headers={**self.session.headers, "Last-Event-ID": self.last_event},
-                )
-            else:
-                self.posts += 1
-                connection.request("POST", *self.session.encode_call(self))
+            verb, body, headers = self.request.next()
+            self.posts = self.request.posts
+            connection.request(verb, self.path if body else "/mcp", body or None, headers)
             response = connection.getresponse()
-            if "event-stream" in response.getheader("Content-Type", ""):
+            if sse.is_stream(response):
                 self.read_stream(response)
             else:
                 body = response.read()
@@ -183,19 +183,13 @@ class Call(Record):
             connection.close()
 
     def read_stream(self, response):
-        fields = {}
-        for line in response:
-            if line != b"\n":
-                name, _, value = line.decode().rstrip("\n").partition(":")
-                fields[name] = value.strip()
-                continue
+        for fields in sse.events(response):
             if fields.get("data"):
                 self.receive(json.loads(fields["data"]))
             if self.response is not None:
                 return
             if self.resumes:
-                self.last_event = fields.get("id", self.last_event)
-            fields = {}
+                self.request.advance(fields.get("id"))
         self.note("the stream ended")
 
     def receive(self, message):
@@ -233,32 +227,20 @@ class Call(Record):
         return self.session.lab.node(int(self.text().split()[1]))
 
 
-class Session:
-    """A client of a user. With the version team.SESSIONLESS it has no session, and uses /mcp/NAME."""
+class Session(ClientState):
+    """A client of a user. With the version SESSIONLESS it has no session, and uses /mcp/NAME."""
 
-    def __init__(self, lab, user, version="2025-11-25"):
+    def __init__(self, lab, user, version=SESSION):
+        super().__init__(version, lab.key_of(user))
         self.lab = lab
         self.name = f"{user}{next(lab.session_numbers)}"
-        self.sessionless = version == team.SESSIONLESS
-        self.ids = itertools.count(1)
+        self.sessionless = version == SESSIONLESS
         self.may_answer = threading.Event()  # clear it to delay the answers to elicitations
         self.may_answer.set()
-        self.headers = {
-            "Authorization": f"Bearer {lab.key_of(user)}",
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-            "Mcp-Protocol-Version": version,
-        }
         if not self.sessionless:
-            response = self.post(
-                {
-                    "id": 0,
-                    "method": "initialize",
-                    "params": {"protocolVersion": version, "capabilities": {"elicitation": {}}},
-                }
-            )
+            response = self.post(self.hello(elicitation={}))
             assert response.status == 200, response.status
-            self.headers["Mcp-Session-Id"] = response.getheader("Mcp-Session-Id")
+            self.join(response.headers)
 
     def connect(self, node):
         connection = self.lab.connect(self.lab.fabric.address(node.host), PORT, SOCKET_TIMEOUT_S)
@@ -285,27 +267,11 @@ class Session:
             time.sleep(RETRY_MIN_S)
         return None
 
-    def encode_call(self, call):
-        """Return the path, body and headers of a call's request."""
-        path, headers = "/mcp", {**self.headers, "Idempotency-Key": call.tag}
-        headers["Erlmcp-Attempt"] = "again" if call.posts > 1 else "first"
-        params = {**call.params, "name": f"{call.upstream}_{call.params['name']}"}
+    def prepare_call(self, upstream, tool):
+        """Return the path and the message of a call, without its arguments."""
         if self.sessionless:
-            path, params = f"/mcp/{call.upstream}", {
-                **call.params,
-                "_meta": {
-                    "io.modelcontextprotocol/protocolVersion": team.SESSIONLESS,
-                    "io.modelcontextprotocol/clientCapabilities": {},
-                },
-            }
-            headers.update({"Mcp-Method": "tools/call", "Mcp-Name": params["name"]})
-        return (
-            path,
-            json.dumps(
-                {"jsonrpc": "2.0", "id": call.request_id, "method": "tools/call", "params": params}
-            ),
-            headers,
-        )
+            return f"/mcp/{upstream}", self.prepare("tools/call", name=tool)
+        return "/mcp", self.prepare("tools/call", name=f"{upstream}_{tool}")
 
     def start(self, upstream, tool, **options):
         """Start a Call. The options are those of its constructor and the arguments of the tool."""

@@ -1,12 +1,13 @@
 """A cluster that requires a bearer token."""
 
-import http.client
 import json
 import pathlib
 import re
 
+import sse
 from lab import Lab, wait_until
 from mcp import PORT
+from mcp_client import McpClient
 
 TOKEN = "token-for-the-limit-tests"
 TIMEOUT_S = 30
@@ -36,22 +37,15 @@ class Cluster(Lab):
                 30,
                 f"{name} is up",
             )
-        self.session = self.post(
-            "initialize", {"protocolVersion": "2025-11-25", "capabilities": {}}
-        ).getheader("Mcp-Session-Id")
+        self.session = self.client().send_hello().getheader("Mcp-Session-Id")
+
+    def client(self):
+        client = McpClient(f"http://{self.fabric.address(self.first.host)}:{PORT}/mcp", key=TOKEN)
+        client.timeout_s = TIMEOUT_S
+        return client
 
     def send(self, verb, path, body=None, headers=None):
-        headers = {
-            "Authorization": "Bearer " + TOKEN,
-            "Content-Type": "application/json",
-            "Accept": "application/json, text/event-stream",
-            **(headers or {}),
-        }
-        connection = http.client.HTTPConnection(
-            self.fabric.address(self.first.host), PORT, timeout=TIMEOUT_S
-        )
-        connection.request(verb, path, body, headers)
-        return connection.getresponse()
+        return self.client().send(verb, body, path, headers)
 
     def post(self, method, params, path="/mcp", headers=None):
         return self.send(
@@ -63,11 +57,7 @@ class Cluster(Lab):
 
     def rpc(self, method, **params):
         response = self.post(method, params, headers={"Mcp-Session-Id": self.session})
-        return json.loads(
-            next_event(response)
-            if "stream" in response.getheader("Content-Type")
-            else response.read()
-        )
+        return json.loads(next(sse.texts(response)))
 
     def call(self, name, **arguments):
         return self.rpc("tools/call", name=name, arguments=arguments)
@@ -75,12 +65,3 @@ class Cluster(Lab):
     def peak_mib(self):
         status = pathlib.Path(f"/proc/{self.first.pid()}/status").read_text(encoding="utf-8")
         return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) >> 10
-
-
-def next_event(stream):
-    """Return the data of the next non-empty event."""
-    return next(
-        line[5:].strip().decode()
-        for line in stream
-        if line.startswith(b"data:") and line[5:].strip()
-    )

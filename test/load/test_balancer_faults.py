@@ -16,9 +16,10 @@ import pytest
 import balancers
 import fabric
 import outcomes
-from curl import CURL, WRITE
+from curl import CURL, WRITE, WRITE_HEADERS, sessionless_options
 from lab import WAIT_TIMEOUT_S, Log, wait_until
 from mcp import CLIENTS, NODE, PORT, Tools
+from mcp_client import HEADERS, ClientState, header_lines
 from outcomes import Reply
 from rolling import Cluster
 from stalls import premise
@@ -234,12 +235,7 @@ def test_listening_stream_is_last_on_its_connection(name):
     """a client cannot start a call on a listening stream's connection, which a stopping HAProxy may be about to cut"""
 
     def response_headers(*arguments):
-        common = [
-            "-H",
-            "Content-Type: application/json",
-            "-H",
-            "Accept: application/json, text/event-stream",
-        ]
+        common = [f"-H{line}" for line in header_lines(HEADERS)]
         with subprocess.Popen(
             [
                 "curl",
@@ -270,14 +266,7 @@ def test_listening_stream_is_last_on_its_connection(name):
         )
 
     with cluster() as lab, balancers.balanced(lab, name) as url:
-        opened = post(
-            "initialize",
-            {
-                "protocolVersion": "2025-11-25",
-                "capabilities": {},
-                "clientInfo": {"name": "test", "version": "1"},
-            },
-        )
+        opened = post("initialize", ClientState(application="test").hello()["params"])
         session = [
             "-H",
             f"Mcp-Session-Id: {opened['Mcp-Session-Id']}",
@@ -292,10 +281,7 @@ def test_listening_stream_is_last_on_its_connection(name):
                 "_meta": json.loads(WRITE)["params"]["_meta"],
                 "notifications": {"toolsListChanged": True},
             },
-            "-H",
-            "Mcp-Protocol-Version: 2026-07-28",
-            "-H",
-            "Mcp-Method: subscriptions/listen",
+            *sessionless_options({"method": "subscriptions/listen", "params": {}}),
         )
         assert [
             (one.get_content_type(), one["Connection"]) for one in (call, stream, subscription)
@@ -311,27 +297,11 @@ def test_haproxy_stops_gracefully():
     with cluster() as lab, balancers.balanced(lab), contextlib.closing(
         http.client.HTTPConnection("127.0.0.1", balancers.BALANCER_PORT, timeout=WAIT_TIMEOUT_S)
     ) as connection:
-        body = json.dumps(
-            {
-                "jsonrpc": "2.0",
-                "id": 1,
-                "method": "initialize",
-                "params": {
-                    "protocolVersion": "2025-06-18",
-                    "capabilities": {},
-                    "clientInfo": {"name": "test", "version": "1"},
-                },
-            }
-        ).encode()
+        body = json.dumps(ClientState("2025-06-18", application="test").hello()).encode()
         connection.request(
             "POST",
             "/mcp",
-            headers={
-                "Content-Length": len(body),
-                "Content-Type": "application/json",
-                "Expect": "100-continue",
-                "Accept": "application/json, text/event-stream",
-            },
+            headers={**HEADERS, "Content-Length": len(body), "Expect": "100-continue"},
         )
         assert b" 100 " in connection.sock.recv(100)
         balancers.begin_stop()
@@ -344,14 +314,7 @@ def test_resend_to_fenced_node(name):
     """the model is warned if its call is running, and the proxy's last attempt reaches a node that is also fenced"""
     request = json.loads(WRITE)
     request["params"]["arguments"]["gate"] = "open"
-    headers = [
-        "-H",
-        "Mcp-Protocol-Version: 2026-07-28",
-        "-H",
-        "Mcp-Method: tools/call",
-        "-H",
-        "Mcp-Name: write",
-    ]
+    headers = WRITE_HEADERS
     with (
         Tools(mode="bridge") as lab,
         lab.on_bridge(),

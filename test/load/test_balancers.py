@@ -10,7 +10,7 @@ import pytest
 import outcomes
 import rolling
 from balancers import balanced
-from curl import WRITE, curl_status_and_body
+from curl import WRITE, curl_status_and_body, sessionless_options
 from kills import run
 from mcp import Tools
 from outcomes import Reply
@@ -56,17 +56,7 @@ def test_rolling_restart_behind_haproxy():
 def call_without_session(url, tool, **arguments):
     request = json.loads(WRITE)
     request["params"].update(name=tool, arguments=arguments)
-    return curl_status_and_body(
-        "-H",
-        "Mcp-Protocol-Version: 2026-07-28",
-        "-H",
-        "Mcp-Method: tools/call",
-        "-H",
-        f"Mcp-Name: {tool}",
-        "-d",
-        json.dumps(request),
-        url,
-    )
+    return curl_status_and_body(*sessionless_options(request), "-d", json.dumps(request), url)
 
 
 @pytest.mark.retry_on_stall

@@ -15,6 +15,7 @@ import time
 
 import pytest
 
+import sse
 from lab import Lab, wait_until
 from stalls import premise
 
@@ -68,15 +69,11 @@ class Reader(threading.Thread):
         last = {"Last-Event-ID": str(self.seen[-1][0])} if self.seen else {}
         c.request("GET", self.path, headers=last)
         response = c.getresponse()
-        number = None
-        while response.status == 200 and not self.stopped:
-            line = response.readline()
-            if not line:
+        for event in sse.events(response) if response.status == 200 else ():
+            if "data" in event:
+                self.seen.append((int(event["id"]), event["data"], time.monotonic()))
+            if self.stopped:
                 return
-            if line.startswith(b"id: "):
-                number = int(line[4:])
-            elif line.startswith(b"data: "):
-                self.seen.append((number, line[6:-1].decode(), time.monotonic()))
 
 
 @pytest.fixture

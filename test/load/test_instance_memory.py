@@ -2,12 +2,12 @@
 
 import contextlib
 import http.server
-import json
 import sys
 import threading
 
 import pytest
 
+import sse
 import team
 from gateway import Gateway
 from hoarding_server import Handler
@@ -102,7 +102,7 @@ def test_answered_requests_stay_charged_until_the_call_ends(alice):
     """The node keeps them in its copy of the call's journal."""
     (bob,) = sessions_of_bob(alice.node, 1)
     with bob.post("tools/call", name="ask", arguments={"count": 5, "size": MIB}) as stream:
-        questions = (json.loads(line[6:]) for line in stream if b"elicitation/create" in line)
+        questions = (m for m in sse.messages(stream) if m.get("method") == "elicitation/create")
         for _ in range(5):
             assert (
                 bob.send(

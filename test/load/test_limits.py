@@ -12,12 +12,12 @@ import threading
 
 import pytest
 
+import sse
 from freezer import frozen, http_thread
 from lab import server_path, wait_until
 from template_server import upstream_reply
-from token_cluster import Cluster, next_event
+from token_cluster import Cluster
 
-META = "io.modelcontextprotocol/"
 TOO_COMPLEX = "too many JSON values"
 
 
@@ -68,18 +68,8 @@ def test_template_matching_is_bounded(cluster):
 def test_subscriptions_are_limited(cluster):
     """one request cannot subscribe to an unlimited number of resources"""
     cluster.serve()
-    params = {
-        "notifications": {"resourceSubscriptions": ["a://b"] * 1025},
-        "_meta": {
-            META + "protocolVersion": "2026-07-28",
-            META + "clientCapabilities": {},
-            META + "clientInfo": {"name": "test", "version": "1"},
-        },
-    }
-    response = cluster.post(
-        "subscriptions/listen",
-        params,
-        headers={"MCP-Protocol-Version": "2026-07-28", "Mcp-Method": "subscriptions/listen"},
+    response = cluster.client().post(
+        "subscriptions/listen", notifications={"resourceSubscriptions": ["a://b"] * 1025}
     )
     assert b"resourceSubscriptions is too large" in response.readline()
 
@@ -149,7 +139,7 @@ def test_pending_requests_are_bounded(cluster):
     assert "memory limit" in str(cluster.call("quick", rows=rows))
     assert "ran" in str(cluster.call("quick"))
     gate.touch()
-    assert all("result" in next_event(response) for response in pending)
+    assert all("result" in sse.next_data(response) for response in pending)
     wait_until(lambda: "ran" in str(cluster.call("quick", rows=rows)), 30, "the budget is released")
 
 
@@ -237,12 +227,12 @@ def test_sse_has_the_same_limits(cluster):
     cluster.serve()
     params = {"protocolVersion": "2024-11-05", "capabilities": {"x": "x" * 5000}}
     stream = cluster.send("GET", "/sse")
-    path = "/" + next_event(stream)
+    path = "/" + sse.next_data(stream)
     cluster.post("initialize", params, path)
-    assert "limit of 4096 bytes" in next_event(stream)
+    assert "limit of 4096 bytes" in sse.next_data(stream)
     assert b"limit of 4096 bytes" in cluster.post("initialize", params).read()
     cluster.post("initialize", {**params, "capabilities": {}}, path)
-    assert "serverInfo" in next_event(stream)
+    assert "serverInfo" in sse.next_data(stream)
     assert cluster.post("ping", {"capabilities": [{}] * 600000}, path).status == 413
 
 

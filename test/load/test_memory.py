@@ -16,12 +16,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import sse
 from gateway import Gateway
 from host import memory_cgroup, read
 from lab import THOROUGH, wait_until
 from payload_server import respond
 from payloads import MB, call, finish, initialize, payload_server, post, send
-from token_cluster import next_event
 
 FLOOD = 100 if THOROUGH else 20
 
@@ -128,10 +128,10 @@ def full_store(node):
                     None,
                     "tools/call",
                     {"name": "shared_read", "arguments": {"bytes": size}},
-                    "/" + next_event(stream),
+                    "/" + sse.next_data(stream),
                 )
             )
-            return next_event(stream)[:300]
+            return sse.next_data(stream)[:300]
 
     for size in 8 * MB, MB:
         assert any("too much data in all sessions" in store_result(size) for _ in range(30))

@@ -15,6 +15,7 @@ import team
 from browser import PHONE, Browser
 from gateway import BridgedGateway, python
 from lab import TOP, Lab, wait_until
+from mcp_client import SESSION, ClientState, header_lines
 from sign_in_cluster import SignInCluster
 from stalls import report_retry
 
@@ -172,37 +173,23 @@ for line in sys.stdin:
 def mcp_client(node):
     """Open an MCP session on the node's loopback interface. Return a function that calls a tool and returns the request ID."""
 
-    def post(headers, method, **params):
-        fields = [
-            "Content-Type: application/json",
-            "Accept: application/json, text/event-stream",
-            *headers,
-        ]
-        return node.shell(
-            "curl",
-            "-si",
-            "-m",
-            "30",
-            *[word for field in fields for word in ("-H", field)],
-            "-d",
-            json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}),
-            URL + "mcp",
-        ).stdout
+    client = ClientState(SESSION, application="test")
 
-    response = post(
-        [],
-        "initialize",
-        protocolVersion="2025-11-25",
-        capabilities={},
-        clientInfo={"name": "test", "version": "1"},
-    )
-    session = [
-        re.search(r"(?i)mcp-session-id: \S+", response).group(0),
-        "Mcp-Protocol-Version: 2025-11-25",
-    ]
-    return lambda tool, **arguments: re.search(
-        r"(?i)x-request-id: (\S+)", post(session, "tools/call", name=tool, arguments=arguments)
-    ).group(1)
+    def post(message):
+        fields = [f"-H{line}" for line in header_lines(client.headers)]
+        done = node.shell(
+            "curl", "-si", "-m", "30", *fields, "-d", json.dumps(message), URL + "mcp"
+        )
+        return {
+            name.lower(): value for name, value in re.findall(r"(?m)^(\S+): (\S+)", done.stdout)
+        }
+
+    def call(tool, **arguments):
+        return post(client.message("tools/call", name=tool, arguments=arguments))["x-request-id"]
+
+    client.join(post(client.hello()))
+    assert client.headers["Mcp-Session-Id"]
+    return call
 
 
 def test_service():

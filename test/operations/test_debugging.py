@@ -7,6 +7,7 @@ import re
 import pytest
 
 import failover
+import sse
 import team
 from freezer import frozen, http_thread
 from gateway import Gateway
@@ -59,7 +60,7 @@ def start_call(user, node, tool):
 
 def finish_call(response):
     """Wait for the result, and return the request ID."""
-    assert team.last_message(response)["result"]["content"][0]["text"] == ARGUMENT
+    assert sse.last_message(response)["result"]["content"][0]["text"] == ARGUMENT
     return response.getheader("X-Request-Id")
 
 

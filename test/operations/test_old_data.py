@@ -66,7 +66,7 @@ def wait_version(lab, version):
 
 def status_of(node, key):
     user = team.User(node, "holder", key)
-    return user.post("initialize", protocolVersion="2025-11-25", capabilities={}).status
+    return user.send_hello().status
 
 
 def save_secret(browser, secret):

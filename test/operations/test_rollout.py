@@ -12,6 +12,7 @@ from gateway import Gateway, rewrite
 from host import previous_release
 from http_upstream import HttpUpstream
 from lab import WAIT_TIMEOUT_S, wait_until
+from mcp_client import SESSIONLESS
 from rollout import wait_may_stop, wait_ready, wait_unready
 from scrape import get, readiness_agrees
 
@@ -77,7 +78,7 @@ class Cluster(Gateway):
             for client in (*sessions, Caller(node, "2025-11-25", key=self.key))
             for state in self.states
         ]
-        routes.append((Caller(None, team.SESSIONLESS, "/mcp/shared", self.key), ""))
+        routes.append((Caller(None, SESSIONLESS, "/mcp/shared", self.key), ""))
         for client, prefix in routes:
             assert (
                 f"{prefix}write".encode() in client.open(node, client.message("tools/list")).read()

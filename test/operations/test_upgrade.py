@@ -16,6 +16,7 @@ import time
 import pytest
 
 import busy
+import sse
 import team
 from busy import Caller
 from gateway import Gateway, rewrite
@@ -23,6 +24,7 @@ from host import previous_release
 from http_upstream import Handler, HttpUpstream
 from lab import COOKIE, WAIT_TIMEOUT_S, server_path, wait_until
 from login_client import Client
+from mcp_client import SESSIONLESS
 from members import Members
 from oauth_servers import AuthorizationServer, ProtectedUpstream
 from recovery import files_of
@@ -167,7 +169,7 @@ def open_clients(lab, key):
         routes += [(client, (f"{name}_read", f"{name}_write")) for name in ("session", "cluster")]
         routes.append((client, ("web_read", "web_remember")))
     return routes + [
-        (Caller(None, team.SESSIONLESS, f"/mcp/{name}", key), ("read", "write"))
+        (Caller(None, SESSIONLESS, f"/mcp/{name}", key), ("read", "write"))
         for name in ("user", "shared")
     ]
 
@@ -187,9 +189,7 @@ def change_credentials(creator, changer, tag):
 def check_keys(lab, statuses):
     """Check that every node responds to each key with its HTTP status, and lists the same keys and users."""
     for node, (key, status) in itertools.product(lab.nodes, statuses.items()):
-        response = team.User(node, "holder", key).post(
-            "initialize", protocolVersion="2025-11-25", capabilities={}
-        )
+        response = team.User(node, "holder", key).send_hello()
         assert response.status == status, (node, status)
     assert len({node.admin("key", "list", "--json").text for node in lab.nodes}) == 1
     assert (
@@ -453,12 +453,10 @@ def test_cookie_rotation():
         routes = [
             (Caller(first, "2025-11-25", key=key), ("cluster_read", "cluster_write")),
             (Caller(second, "2025-06-18", "/mcp/session", key), ("read", "write")),
-            (Caller(None, team.SESSIONLESS, "/mcp/user", key), ("read", "write")),
+            (Caller(None, SESSIONLESS, "/mcp/user", key), ("read", "write")),
         ]
         with team.User(first, "alice", key).send("GET", path="/sse") as stream:
-            sse_event = (
-                next(line for line in stream if line.startswith(b"id: "))[4:].strip().decode()
-            )
+            sse_event = next(sse.ids(stream))
         calls = []
 
         def resend_calls():
@@ -493,11 +491,9 @@ def test_cookie_rotation():
         assert busy.effects(lab) == collections.Counter(
             traffic.acknowledged + [tag for _, _, tag in calls]
         )
-        with team.User(last, "alice", key).send(
-            "GET", path="/sse", headers={"Last-Event-ID": sse_event}
-        ) as stream:
-            session = sse_event.split("_", 1)[1].encode()
-            assert session in next(line for line in stream if line.startswith(b"data: sse/"))
+        with team.User(last, "alice", key).resume(sse_event, "/sse") as stream:
+            session = sse_event.split("_", 1)[1]
+            assert session in sse.endpoint(stream)[0]
         for node in lab.nodes:
             check_cookie(node, COOKIE, accepted=False)
             assert not node.log.grep("ALARM: wrong cookie")

@@ -19,6 +19,7 @@ import hardening
 import stalls
 import target
 from lab import TOP, build_directory, server_path, wait_until
+from mcp_client import encode_call
 
 pytestmark = pytest.mark.skipif(
     target.architecture() == "arm64", reason="this machine can run `make test` natively"
@@ -212,28 +213,7 @@ def test_units_on_the_kernel(machine, name):
 
 
 def call_read(machine, server, path):
-    version = "2026-07-28"
-    meta = {
-        "io.modelcontextprotocol/protocolVersion": version,
-        "io.modelcontextprotocol/clientCapabilities": {},
-    }
-    message = {
-        "jsonrpc": "2.0",
-        "id": 1,
-        "method": "tools/call",
-        "params": {
-            "name": f"{server}_run",
-            "arguments": {"command": f"uname -m; cat {path}"},
-            "_meta": meta,
-        },
-    }
-    headers = [
-        "Content-Type: application/json",
-        "Accept: application/json, text/event-stream",
-        f"Mcp-Protocol-Version: {version}",
-        "Mcp-Method: tools/call",
-        f"Mcp-Name: {server}_run",
-    ]
+    headers, body = encode_call(f"{server}_run", {"command": f"uname -m; cat {path}"})
     return machine.run(
         shlex.join(
             [
@@ -241,7 +221,7 @@ def call_read(machine, server, path):
                 "-qO-",
                 *(f"--header={header}" for header in headers),
                 "--post-data",
-                json.dumps(message),
+                body,
                 "http://127.0.0.1:8080/mcp",
             ]
         )

@@ -22,6 +22,7 @@ from host import KERNEL_ABI, previous_release, previous_tree
 from http_upstream import Handler, HttpUpstream
 from identity_provider import AuthRouter, Script
 from lab import WAIT_TIMEOUT_S, wait_until
+from mcp_client import SESSIONLESS
 from official_clients import OfficialClients
 from sign_in_cluster import CLIENT_ID, CLIENT_SECRET, SignInCluster
 from signed_in_load import TOKEN_LIFETIME_S, SignedInLoad
@@ -77,11 +78,7 @@ def install(node, release):
 
 def initialize_status(node, key):
     with contextlib.suppress(OSError):
-        return (
-            team.User(node, "holder", key)
-            .post("initialize", protocolVersion="2025-11-25", capabilities={})
-            .status
-        )
+        return team.User(node, "holder", key).send_hello().status
 
 
 def previous_haproxy(lab, relaxed):
@@ -220,7 +217,7 @@ def test_resend_and_crash():
             clients = {
                 f"{state}-{first.host}": busy.Caller(first, version, f"/mcp/{state}", key)
                 for state, version in zip(
-                    STATES, ("2025-11-25", "2025-06-18", team.SESSIONLESS, team.SESSIONLESS)
+                    STATES, ("2025-11-25", "2025-06-18", SESSIONLESS, SESSIONLESS)
                 )
             }
             for name, client in clients.items():

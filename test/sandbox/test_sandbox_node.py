@@ -14,6 +14,7 @@ import socket
 import subprocess
 import sys
 
+import sse
 import team
 from diagnostics import alarms
 from lab import TOP, wait_until
@@ -119,7 +120,7 @@ def test_locked_pipe():
                     assert run(alice, "pass") == "ok "
             finally:
                 holder.kill()
-        assert "ok 7" in str(team.last_message(connection.getresponse()))
+        assert "ok 7" in str(sse.last_message(connection.getresponse()))
 
 
 def test_streams_and_copies():

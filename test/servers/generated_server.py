@@ -17,7 +17,8 @@ import sys
 
 sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
 
-from conversation import META, SESSIONLESS, TIMEOUT_S, loads
+from conversation import TIMEOUT_S, loads
+from mcp_client import META, SESSIONLESS
 
 NUMBERS = [
     "0",

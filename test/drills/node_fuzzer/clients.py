@@ -7,8 +7,8 @@ import functools
 import re
 import time
 
-from team import SESSIONLESS
 
+from mcp_client import SESSIONLESS
 from . import upstreams
 from .configuration import SHARED_TOKEN, UPSTREAMS
 from .mutation import META, between, chance, encode, hesitate, pick, unique, usually

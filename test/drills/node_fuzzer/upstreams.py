@@ -2,8 +2,8 @@
 
 import asyncio
 
-from team import SESSIONLESS
 
+from mcp_client import SESSIONLESS
 from .mutation import META, between, chance, hesitate, mutate, pick, usually
 from .state import member
 
