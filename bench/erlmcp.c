@@ -1,4 +1,4 @@
-/* Benchmark driver for erlmcp's client channel (test/channel/wire.h). Each
+/* Benchmark driver for erlmcp's client channel (test/support/channel/wire.h). Each
  * client uses its own session. */
 #include <stdio.h>
 #include <stdlib.h>

@@ -19,7 +19,7 @@ import sys
 import uuid
 
 TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [os.path.join(TOP, "test", "lab"), os.path.join(TOP, "test", "servers")]
+sys.path[:0] = [os.path.join(TOP, "test", "lab"), os.path.join(TOP, "test", "support", "servers")]
 
 import stalls
 from lab import wait_until

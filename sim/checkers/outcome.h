@@ -1,7 +1,7 @@
 /* Compares the response to a mutating call with what its tool executed.
  *
  * test/lab/outcomes.py applies the same rules to real clusters. Both checkers are tested with the
- * examples in test/golden/outcomes.txt. */
+ * examples in test/support/golden/outcomes.txt. */
 #ifndef SIM_CHECKERS_OUTCOME_H
 #define SIM_CHECKERS_OUTCOME_H
 

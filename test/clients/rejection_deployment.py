@@ -44,7 +44,7 @@ class Sdk(Agent):
     def configure(self, url, _headers):
         return [
             NODE,
-            str(HERE.parent / "sdk/scripted_agent.mjs"),
+            str(HERE.parent / "support/sdk/scripted_agent.mjs"),
             url,
             self.version,
             self.model.url,

@@ -1,4 +1,4 @@
-"""An npm registry that serves only test/sdk/hello, so that `npx -y hello-mcp` works offline.
+"""An npm registry that serves only test/support/sdk/hello, so that `npx -y hello-mcp` works offline.
 
     registry.py PORT
 """
@@ -10,7 +10,9 @@ import os
 import subprocess
 import sys
 
-PACKAGE = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "sdk", "hello")
+PACKAGE = os.path.join(
+    os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "support/sdk/hello"
+)
 ARCHIVE = "/hello-mcp/-/hello-mcp.tgz"
 
 

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.default_timeouts
 
 UNIT = os.path.join(TOP, "deploy", "systemd", "erlmcp.service")
 DROP_IN = os.path.join(TOP, "deploy", "systemd", "erlmcp-minority-stays-down.conf")
-HELLO = os.path.join(TOP, "test", "sdk", "hello", "index.js")
+HELLO = os.path.join(TOP, "test", "support", "sdk", "hello", "index.js")
 SANDBOX = os.path.join(TOP, "test", "deploy", "sandbox.py")
 CODES = os.path.join(TOP, "doc", "reference", "command-details.md")
 TIMEOUT_S = 90

@@ -23,7 +23,7 @@ import sys
 import time
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(TESTS / "lab"), str(TESTS / "servers")]
+sys.path[:0] = [str(TESTS / "lab"), str(TESTS / "support/servers")]
 
 import sanitizers
 from lab import build_directory

@@ -22,7 +22,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 TEST = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
-sys.path[:0] = [os.path.join(TEST, "lab"), os.path.join(TEST, "servers")]
+sys.path[:0] = [os.path.join(TEST, "lab"), os.path.join(TEST, "support/servers")]
 
 import team
 from audit import Audited

@@ -12,7 +12,7 @@ from oauth_servers import OAuthHandler, ProtectedUpstream
 from sign_in_cluster import SignInCluster
 
 REFRESH_S = 300
-SERVER = str(pathlib.Path(__file__).resolve().parents[1] / "servers/silent_server.py")
+SERVER = str(pathlib.Path(__file__).resolve().parents[1] / "support/servers/silent_server.py")
 
 
 class GrantHandler(OAuthHandler):

@@ -11,7 +11,7 @@ from outcomes import NO_RESPONSE, Reply
 
 def test_examples():
     """the checker agrees with the examples that it shares with the simulator"""
-    lines = pathlib.Path(TOP, "test/golden/outcomes.txt").read_text().splitlines()
+    lines = pathlib.Path(TOP, "test/support/golden/outcomes.txt").read_text().splitlines()
     examples = [line.split(maxsplit=6) for line in lines if line and not line.startswith("#")]
     assert {example[0] for example in examples} == {"none", *outcomes.VIOLATIONS}
     for expected, runs, attempt, status, match, source, text in examples:

@@ -7,7 +7,7 @@ set -eu
 
 here=$(dirname "$0")
 cases=$1
-expressions=${2:-$here/../golden/expressions.txt}
+expressions=${2:-$here/../support/golden/expressions.txt}
 
 command -v escript >/dev/null || {
 	echo "escript is not installed: skipped"

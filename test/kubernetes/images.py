@@ -23,7 +23,7 @@ import image  # noqa: E402 (needs sys.path)
 import image_archive  # noqa: E402
 import image_nodejs  # noqa: E402
 
-MODULES = os.path.join(TOP, "test", "sdk", "node_modules")
+MODULES = os.path.join(TOP, "test", "support", "sdk", "node_modules")
 PATH = "PATH=/opt/erlmcp/bin:/usr/local/sbin:/usr/sbin:/usr/bin"
 PAUSE = """\
 #include <signal.h>

@@ -153,8 +153,8 @@ def start_provider_and_colleague(operator):
         cp provider/ca.pem provider-ca.pem
         cat provider/ca.pem tls/ca.pem > trusted.pem
         kubectl -n mcp create secret generic test --from-file=trusted.pem --from-file=login.pem=provider/{host}.pem \\
-            --from-file=login.key=provider/{host}.key --from-file={TOP}/test/sdk/colleague.mjs \\
-            --from-file={TOP}/test/sdk/colleague_client.mjs --from-file={TOP}/test/sdk/sign_in_provider.mjs
+            --from-file=login.key=provider/{host}.key --from-file={TOP}/test/support/sdk/colleague.mjs \\
+            --from-file={TOP}/test/support/sdk/colleague_client.mjs --from-file={TOP}/test/support/sdk/sign_in_provider.mjs
         kubectl -n mcp create service clusterip login --tcp=443"""
     )
     wait_for(lambda: release.kubectl("get", "serviceaccount", "-o", "name"), "pods can be created")

@@ -79,7 +79,7 @@ def previous_values(site):
 
 @pytest.fixture
 def start_script(site):
-    """A function that starts a script of test/sdk in the clients' pod, until the test ends."""
+    """A function that starts a script of test/support/sdk in the clients' pod, until the test ends."""
     processes = []
 
     def start(name, *arguments):
@@ -103,7 +103,7 @@ def start_script(site):
             *IN_CLIENT_POD,
             "tee",
             f"/tmp/{name}.mjs",
-            stdin=(TOP / "test" / "sdk" / f"{name}.mjs").read_text(),
+            stdin=(TOP / "test" / "support" / "sdk" / f"{name}.mjs").read_text(),
         )
     yield start
     for process in processes:

@@ -13,7 +13,7 @@ import fabric
 from fabric import enter_namespace
 from lab import TOP, wait_until
 
-AXE = os.path.join(TOP, "test", "browser", "node_modules", "axe-core", "axe.min.js")
+AXE = os.path.join(TOP, "test", "support", "browser", "node_modules", "axe-core", "axe.min.js")
 PORT = 9515
 PHONE = {"width": 390, "height": 844, "deviceScaleFactor": 2, "mobile": True}
 
@@ -157,7 +157,7 @@ class Browser:
     def accessibility_violations(self):
         """Return the accessibility violations that axe-core finds."""
         if not os.path.exists(AXE):
-            raise SkipTest("no axe-core: tools/deps/node.sh test/browser installs it")
+            raise SkipTest("no axe-core: tools/deps/node.sh test/support/browser installs it")
         with open(AXE, encoding="utf-8") as file:
             self.run(file.read())
         found = self.request(

@@ -1,4 +1,4 @@
-"""A client of the client channel, written from test/channel/wire.h and src/replication/store/command.h."""
+"""A client of the client channel, written from test/support/channel/wire.h and src/replication/store/command.h."""
 
 import ctypes
 import hashlib

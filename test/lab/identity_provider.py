@@ -11,7 +11,7 @@ from mcp import CLIENTS, NODE
 
 
 class Script(contextlib.AbstractContextManager):
-    """A Node.js script in test/sdk that answers each JSON line with one."""
+    """A Node.js script in test/support/sdk that answers each JSON line with one."""
 
     def __init__(self, *arguments):
         if not os.path.exists(NODE) or not os.path.exists(

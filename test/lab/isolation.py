@@ -12,7 +12,7 @@ from gateway import ERLMCP
 from lab import TOP, wait_until
 from mcp_client import META, SESSION, McpClient
 
-AGENTS = os.path.join(TOP, "test", "agents")
+AGENTS = os.path.join(TOP, "test", "support", "agents")
 PLAYWRIGHT = os.path.join(AGENTS, "node_modules", "@playwright", "mcp", "cli.js")
 
 

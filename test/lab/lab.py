@@ -160,7 +160,7 @@ def logs_directory(build=None):
 
 def server_path(name):
     """Return the path of a fake server."""
-    return os.path.join(TOP, "test", "servers", name)
+    return os.path.join(TOP, "test", "support", "servers", name)
 
 
 def server_source(name):

@@ -15,7 +15,7 @@ from balancer import Balancer
 from lab import HTTP_PORT, POLL_MAX_S, TOP, Lab, check_exits, unexpected_exits, wait_until
 from stalls import premise
 
-CLIENTS = os.path.join(TOP, "test", "sdk")
+CLIENTS = os.path.join(TOP, "test", "support", "sdk")
 NODE = next(
     iter(glob.glob(os.path.join(CLIENTS, "node_modules", "node-linux-*", "bin", "node"))), ""
 )

@@ -14,7 +14,7 @@ channel_exe = executable('erlmcp-channel', erlmcp_src, 'programs/channel.c', dep
 defects_exe = executable('erlmcp-defects', erlmcp_src, 'programs/defects.c', dependencies: erlmcp_deps,
   link_args: '-Wl,--build-id,--wrap=hang_watch_progress,--wrap=json_stringn_nocheck,--wrap=catalog_resolve')
 freeze_exe = executable('freeze', 'programs/freeze.c')
-small_server_exe = executable('small_server', '../servers/small_server.c')
+small_server_exe = executable('small_server', '../support/servers/small_server.c')
 # The last of -shared and the sanitizer build's -no-pie wins.
 preloaded = {'link_args': '-shared'}
 # Shifts the wall clock of one process.

@@ -5,7 +5,7 @@
 
 Count executions as late as possible, because a call can start after its client has got an error.
 The simulator applies the same rules (sim/checkers/outcome.h). Both checkers are tested with the
-examples in test/golden/outcomes.txt.
+examples in test/support/golden/outcomes.txt.
 """
 
 import collections

@@ -16,7 +16,7 @@ from gateway import BridgedGateway
 from lab import TOP, wait_until
 from mcp import NODE
 
-BROWSER = os.path.join(TOP, "test", "browser")
+BROWSER = os.path.join(TOP, "test", "support", "browser")
 EXAMPLE = os.path.join(
     BROWSER, "node_modules", "@modelcontextprotocol", "server-basic-vanillajs", "dist", "index.js"
 )

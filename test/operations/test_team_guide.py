@@ -102,7 +102,7 @@ def guide_script(transcript):
     script = transcript.script(
         "guides/deploy-for-a-team.md",
         before={
-            "cat > servers.json": f"cp {TOP / 'test/servers/hostile_server.py'} .\n",
+            "cat > servers.json": f"cp {TOP / 'test/support/servers/hostile_server.py'} .\n",
             "on 1 erlmcp-admin calls": AUDITED,
             'call 3 "$alice" tickets_get-env': PASTE,
             "kill -9": PING + SNOOP + "(. ../daily.sh) > ../daily.txt\n",

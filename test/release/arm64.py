@@ -117,7 +117,13 @@ def machine(unpacked, tmp_path_factory):
     files |= {BUILD / name: BUILD / name for name in NEED_KERNEL}
     files |= {
         f"/source/{name}": os.path.join(TOP, name)
-        for name in ("pytest.ini", "test/conftest.py", "test/lab", "test/servers", "test/sandbox")
+        for name in (
+            "pytest.ini",
+            "test/conftest.py",
+            "test/lab",
+            "test/support/servers",
+            "test/sandbox",
+        )
     }
     with arm64_machine.boot(CROSS / "guest", files, directory) as booted:
         booted.run(

@@ -38,7 +38,7 @@ static void check_example(char *line)
 
 TEST(checker_agrees_with_the_examples)
 {
-	FILE *file = fopen("test/golden/outcomes.txt", "r");
+	FILE *file = fopen("test/support/golden/outcomes.txt", "r");
 	unsigned examples = 0;
 	char line[256];
 

@@ -5,5 +5,5 @@ tools/deps/ensure.sh tools/deps/packages-browser.txt || {
 	echo "deps: the browser tests will be skipped" >&2
 	exit 0
 }
-tools/deps/node.sh test/agents # LangChain and the browser MCP servers
-exec tools/deps/node.sh test/browser
+tools/deps/node.sh test/support/agents # LangChain and the browser MCP servers
+exec tools/deps/node.sh test/support/browser

@@ -1,9 +1,9 @@
 #!/bin/sh
 # Installs the packages in a package-lock.json, and Node.js if needed: node.sh [DIRECTORY]
-# The default is test/sdk (official MCP clients and the conformance suite). If the installation
+# The default is test/support/sdk (official MCP clients and the conformance suite). If the installation
 # fails, the dependent tests are skipped. A directory without a lock file gets the newest releases.
 cd "$(dirname "$0")/../.." || exit 1
-folder=${1:-test/sdk}
+folder=${1:-test/support/sdk}
 skip="deps: tests that need the packages of $folder will be skipped"
 
 command -v npm >/dev/null || tools/deps/ensure.sh tools/deps/packages-node.txt || {

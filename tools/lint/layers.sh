@@ -9,7 +9,7 @@
 set -eu
 cd "$(dirname "$0")/../.."
 for directory in $(tools/files.sh 'test/unit/*' | sed 's|^test/unit/||; s|/[^/]*$||' | sort -u); do
-	[ -d "src/$directory" ] || [ -d "$directory" ] || [ -d "test/$directory" ] || {
+	[ -d "src/$directory" ] || [ -d "$directory" ] || [ -d "test/support/$directory" ] || {
 		echo "test/unit/$directory: there is no src/$directory"
 		exit 1
 	}

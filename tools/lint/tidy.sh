@@ -28,4 +28,4 @@ check='
 	checks=--checks=; [ "$nodes" != 0 ] || checks="--checks=-clang-analyzer-*"
 	clang-tidy --quiet "$checks" -p "$build" --extra-arg=-Xclang --extra-arg=-analyzer-config \
 		--extra-arg=-Xclang --extra-arg=max-nodes="$nodes" "$1" 2>/dev/null && echo "$key" >"$stamp"'
-tools/files.sh 'src/*.c' 'sim/*.c' 'test/support/*.c' 'test/channel/*.c' | xargs -P "${JOBS:-2}" -n 1 sh -c "$check" tidy
+tools/files.sh 'src/*.c' 'sim/*.c' 'test/support/*.c' | grep -v ^test/support/servers/ | xargs -P "${JOBS:-2}" -n 1 sh -c "$check" tidy

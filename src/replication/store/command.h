@@ -1,5 +1,5 @@
 /* Encoding and decoding of store commands. Decoding is zero-copy. The encoders append to a buffer
- * and report errors through buf_status(). Samples are in test/golden.
+ * and report errors through buf_status(). Samples are in test/support/golden.
  *
  * Integers are big-endian. A text has a u32 length and a key a u16 length.
  *

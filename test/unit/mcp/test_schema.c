@@ -1,5 +1,5 @@
 /* Tests that JSON Schema errors give the path of the value and the violated rule.
- * test/sdk/schemas.sh checks that the results agree with ajv. */
+ * schemas.sh checks that the results agree with ajv. */
 #include "mcp/schema.h"
 
 #include <string.h>

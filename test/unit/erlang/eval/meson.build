@@ -6,8 +6,8 @@ endforeach
 
 eval_cases = executable('eval_cases', 'eval_cases.c', dependencies: eval_dep,
   include_directories: src_inc)
-expressions = files('../../../golden/expressions.txt')
+expressions = files('../../../support/golden/expressions.txt')
 test('expressions', find_program('golden.sh'), args: [eval_cases, expressions,
-  files('../../../golden/expressions.out')], suite: ['golden', 'eval'])
+  files('../../../support/golden/expressions.out')], suite: ['golden', 'eval'])
 test('eval_differential', find_program('../../../interop/eval_differential.sh'),
   args: [eval_cases, expressions], suite: ['area-interop', 'ci-sanitized', 'eval'])

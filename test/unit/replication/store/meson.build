@@ -6,7 +6,7 @@ foreach name : ['archive', 'commands', 'golden', 'lifetime', 'snapshot', 'digest
   test('store_' + name, executable('test_' + name, 'test_' + name + '.c', store_test_more.get(name, []),
     dependencies: [store_dep, cmocka_dep], include_directories: [src_inc, test_inc],
     link_args: store_test_args.get(name, []),
-    c_args: ['-DGOLDEN_DIR="' + meson.project_source_root() / 'test/golden' + '"']), suite: ['unit', 'store'],
+    c_args: ['-DGOLDEN_DIR="' + meson.project_source_root() / 'test/support/golden' + '"']), suite: ['unit', 'store'],
     timeout: 120, protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
 

@@ -1,6 +1,6 @@
-/* Compares the encoding of commands, results and backups with the files in test/golden. After the
- * first release, any encoding change requires a new version number. Run with GOLDEN_WRITE=1 to
- * regenerate the files. */
+/* Compares the encoding of commands, results and backups with the files in test/support/golden.
+ * After the first release, any encoding change requires a new version number. Run with
+ * GOLDEN_WRITE=1 to regenerate the files. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

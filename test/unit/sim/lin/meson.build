@@ -8,5 +8,5 @@ foreach name : ['history', 'lin', 'memo', 'memory']
 endforeach
 # The file name of a golden history starts with its expected result.
 test('golden histories', find_program('golden.sh'),
-  args: [lincheck_exe, meson.project_source_root() / 'test/golden/histories'],
+  args: [lincheck_exe, meson.project_source_root() / 'test/support/golden/histories'],
   suite: ['golden', 'lin'])

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Compares the JSON Schema validator with Ajv. Usage: schemas.sh PROGRAM [COUNT [SEED]]
 program=$(realpath "$1")
-cd "$(dirname "$0")" || exit 1
+cd "$(dirname "$0")/../../support/sdk" || exit 1
 for node in node_modules/node-linux-*/bin/node; do
 	if [ -x "$node" ]; then
 		"$node" schemas.mjs "${2:-400}" "${3:-1}" | "$program"

@@ -15,7 +15,7 @@ import random
 import re
 import sys
 
-sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lab"))
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../lab"))
 
 from conversation import TIMEOUT_S, loads
 from mcp_client import META, SESSIONLESS
