@@ -197,7 +197,7 @@ def markers_of_cases(path):
 
 
 def tier_of(test):
-    """Return "ci", "facility" or "other". CI runs all unit tests and schedules (test/harness/test_harness.py)."""
+    """Return "ci", "facility" or "other". CI runs all unit tests and schedules (test/selftest/test_harness.py)."""
     path, _, case = test.partition(" ")
     if not path.endswith(".py"):
         return "ci"

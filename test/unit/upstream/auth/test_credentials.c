@@ -1,5 +1,5 @@
 /* Tests for upstream credentials: static headers and token file rotation.
- * Token renewal is covered by the lab test test_gateway_http.py. */
+ * Token renewal is covered by the lab test test_http_upstreams.py. */
 #include "upstream/auth/credentials.h"
 
 #include <stdio.h>

@@ -30,7 +30,7 @@ def start_daemon(command):
     subprocess.run(["setsid", "--fork", "sh", "-c", command], check=True)
 
 def start_late_defect():
-    start_daemon(f"sleep 1; DEFECT=use-after-free exec '{build_directory()}/test/harness/defective_node'")
+    start_daemon(f"sleep 1; DEFECT=use-after-free exec '{build_directory()}/test/selftest/defective_node'")
 """
 needs_leak_checks = pytest.mark.skipif(
     "detect_leaks=0" in os.environ.get("ASAN_OPTIONS", ""),
@@ -92,7 +92,7 @@ def cluster():
     nodes[0].communicate()
 
 def test_first(cluster):
-    command = f"read line; DEFECT=use-after-free exec '{build_directory()}/test/harness/defective_node'"
+    command = f"read line; DEFECT=use-after-free exec '{build_directory()}/test/selftest/defective_node'"
     cluster.append(subprocess.Popen(["sh", "-c", command], stdin=subprocess.PIPE))
 
 def test_second(cluster): pass

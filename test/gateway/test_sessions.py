@@ -1,4 +1,4 @@
-"""Official MCP clients against three nodes behind a load balancer. See also test_mcp_timing.py."""
+"""Official MCP clients against three nodes behind a load balancer. See also test_official_clients.py."""
 
 import json
 import subprocess
