@@ -17,7 +17,7 @@ from lab import Lab, wait_until
 def test_case():
     with Lab(1, mode="loopback", DEFECT={!r}) as lab:
         node, = lab.nodes
-        node.release = os.path.join(lab.build, "test", "harness", "defective_node")
+        node.release = os.path.join(lab.build, "test", "selftest", "defective_node")
         node.start()
         wait_until(lambda: node.log.grep("ready") or not node.running(), 60, "the node has started")
 """
