@@ -47,7 +47,12 @@ RELATED = {
     "../troubleshooting/incidents.md": "doctor|timeline|explain",
     "../troubleshooting/incidents.md#reading-the-output-of-an-upstream": "logs",
     "api.md": "rpc|functions",
-    "command-details.md": "serve|start|config|eval|cluster status|upstreams|may-stop|drain",
+    "command-details.md": "serve|start|config",
+    "command-details.md#cluster-status": "cluster status",
+    "command-details.md#drain": "drain",
+    "command-details.md#erlang-expressions": "eval",
+    "command-details.md#may-stop": "may-stop",
+    "command-details.md#upstreams": "upstreams",
     "diagnostics.md#suspects-and-quarantine": "lift-quarantine",
     "metrics.md": "metrics",
     "node-options.md": "serve|start|foreground",
@@ -80,8 +85,10 @@ def describe_program(program):
     for group in help_of(program).split("\n\n")[1:-1]:
         heading, *rows = group.splitlines()
         yield f"### {heading.removesuffix(':')}"
-        for row in rows:
-            yield from describe_command(program, row.strip().split("  ")[0])
+        names = [row.strip().split("  ")[0] for row in rows]
+        yield ",\n".join(f"[`{name}`](#{program.name}-{name.replace(' ', '-')})" for name in names)
+        for name in names:
+            yield from describe_command(program, name)
 
 
 def main():
