@@ -139,6 +139,7 @@ class LoopingClient(ClientState):
                 "POST", "/mcp", self.headers, body, bytearray()
             )
         if status == 200:
+            assert "mcp-session-id" in headers
             self.join(headers)
         return status == 200
 

@@ -38,6 +38,7 @@ def progress_of(client, node, values):
         last_id = event.get("id", last_id)
         if not event:  # a node closes its streams during a long election
             wait_until(lambda: client.is_ready(node), 30, "the node is ready")
+            assert last_id is not None
             stream = client.at(node).resume(last_id)
         assert event.get("event") == ("message" if event.get("data") else None), event
         message = json.loads(event.get("data") or "{}")

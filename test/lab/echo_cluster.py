@@ -93,6 +93,7 @@ class Session(ClientState):
             json.dumps(message), self.headers
         )
         if message["method"] == "initialize":
+            assert "mcp-session-id" in headers
             self.join(headers)
         if re.search(rb"retry: \d+\ndata: \n\n$", content):
             raise Unavailable(content)

@@ -117,6 +117,7 @@ class Call:
         return json.loads(wait_until(self.next_data, 30, "a message arrives"))
 
     def resume(self, node=0):
+        assert self.last_event is not None
         self.stream.close()
         self.stream = self.lab.send(
             node, "GET", None, self.client.headers | resumption(self.last_event)
