@@ -7,10 +7,10 @@ import tempfile
 
 import pytest
 
-from lab import WAIT_TIMEOUT_S
+from lab import TOP, WAIT_TIMEOUT_S
 from mcp import CLIENTS, NODE, PORT, Tools
 
-EXAMPLES = os.path.join(os.path.dirname(os.path.dirname(CLIENTS)), "examples")
+EXAMPLES = os.path.join(TOP, "examples")
 
 
 def run_with_failover(*client, **settings):

@@ -39,9 +39,8 @@ def open_session(lab):
         session.begin(connection)
 
     def call(name, **arguments):
-        session.called += 1
         with connect(lab) as connection:
-            response = session.request(connection, "tools/call", name=name, arguments=arguments)
+            response = session.at(connection).request("tools/call", name=name, arguments=arguments)
         assert "result" in response, response
         return " ".join(item["text"] for item in response["result"]["content"])
 
