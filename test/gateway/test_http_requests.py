@@ -166,6 +166,20 @@ def test_unknown_methods(server):
         )
 
 
+def test_webhooks_are_refused(server):
+    """a webhook subscription does not reach the upstream, but a poll for events does"""
+    with Gateway(up={"url": server.url}) as lab:
+        alice = team.User(lab.serve("up").nodes[0], "alice")
+        for client in (alice.at(path="/mcp/up"), alice.at(path="/mcp/up").initialize()):
+            for method in ("events/subscribe", "Events/Subscribe"):
+                error = sse.last_message(client.post(method))["error"]
+                assert "refuses webhook subscriptions" in error["message"]
+                assert server.times(method) == 0
+            polls = server.times("events/poll")
+            client.post("events/poll").read()
+            assert server.times("events/poll") > polls
+
+
 def test_login_only_for_calls(server):
     """the error of a server that lists its tools to anyone names the setting that requires a login"""
     with Gateway(up={"url": server.url}) as lab:

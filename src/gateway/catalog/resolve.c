@@ -282,6 +282,15 @@ static bool may_pass_through(const struct provider *upstream, const char *method
 	         upstream_has_filter(upstream, CATALOG_RESOURCE));
 }
 
+/* The upstream would deliver a webhook (MCP Events) directly, past the rules, the policy hook and
+ * the audit log, and would not learn that its user has lost access. */
+static bool subscribes_webhook(const char *method)
+{
+	static const char *const subscribing[] = {"events/subscribe"};
+
+	return starts_with_any(method, subscribing, COUNT(subscribing));
+}
+
 /* Return the kind of upstream entries that a method lists, or CATALOG_METHOD if none. */
 static enum catalog_kind listed_kind(const char *method)
 {
@@ -315,6 +324,10 @@ static struct resolution resolve_method(const struct gateway *gw, const struct c
 		    upstream_set_awaits_handshake(gw->config.upstreams, endpoint_name(client));
 	} else if (strcmp(method, "subscriptions/listen") == 0) {
 		result.provisional = catalog_view_is_provisional(view, CATALOG_RESOURCE);
+	} else if (subscribes_webhook(method)) {
+		result = failure(RPC_METHOD_NOT_FOUND,
+		                 "Method not found: this gateway refuses webhook subscriptions, "
+		                 "which would outlive your access. Poll for events instead");
 	} else if (upstream != NULL && may_pass_through(upstream, method)) {
 		result.entry = upstream_unlisted_entry(upstream, CATALOG_METHOD, method, false);
 	}
