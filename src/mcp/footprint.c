@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SMALL_TREE_BYTES_MAX = 1 << 20, ARGUMENTS_TREE_BYTES_MAX = 512 << 10 };
+enum { SMALL_TREE_BYTES_MAX = 1 << 20, ARGUMENTS_TREE_BYTES_MAX = 2 << 20 };
 
 /* NOLINTNEXTLINE(misc-no-recursion): the depth of every decoded tree is limited */
 size_t footprint_of(json_t *value)

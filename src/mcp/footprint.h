@@ -24,8 +24,9 @@ json_t *footprint_compact(const json_t *value);
 json_t *footprint_expand_small(json_t *value, unsigned levels);
 
 /* Like payload_decode(), for a client's arguments that are decoded in order to check them. A value
- * costs far more to decode than to forward, so their tree may need only 512 KiB: about 10,000
- * numbers or 5,000 strings, of any length. reason is a message for the client. */
+ * costs far more to decode than to forward, so their tree may need only 2 MiB: about 40,000
+ * integers, or 20,000 short decimals or strings of any length. reason is a message for the client.
+ */
 json_t *footprint_decode_arguments(const json_t *arguments, char reason[PAYLOAD_REASON_MAX]);
 
 #endif

@@ -253,12 +253,15 @@ static json_t *decode_string(struct decoder *d, struct bytes_view text, bool exa
 	return lossless || !exact ? charge(d, value, COST_STRING) : keep_opaque(d, text);
 }
 
-/* A decoder's budget also bounds its time, and extreme magnitudes are slow to read and to write. */
-static size_t cost_of_real(double real)
+/* A decoder's budget also bounds its time. Decimals are slow to read and to write, especially those
+ * with extreme magnitudes, and those for which format_real() needs several attempts. */
+static size_t cost_of_real(double real, size_t text_len)
 {
 	const bool is_ordinary = real == 0 || (fabs(real) > 1e-30 && fabs(real) < 1e30);
 
-	return is_ordinary ? COST_NUMBER : 8 * COST_NUMBER;
+	if (!is_ordinary)
+		return 32 * COST_NUMBER;
+	return text_len <= DBL_DIG ? 2 * COST_NUMBER : 4 * COST_NUMBER;
 }
 
 static json_t *decode_number(struct decoder *d, struct bytes_view text, bool exact)
@@ -287,7 +290,7 @@ static json_t *decode_number(struct decoder *d, struct bytes_view text, bool exa
 		if (strcmp(canonical, digits) != 0)
 			return keep_opaque(d, text);
 	}
-	return charge(d, json_real(real), cost_of_real(real));
+	return charge(d, json_real(real), cost_of_real(real, text.len));
 }
 
 /* Decode a scalar, or keep a value of any type opaque. */

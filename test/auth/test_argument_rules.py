@@ -8,6 +8,7 @@ import pytest
 
 import guides
 import sse
+import large_arguments
 import team
 from audit import Audited
 from catalog import upstream
@@ -172,10 +173,20 @@ def test_evasions_are_denied(lab):
         ({"REPO": "prod"}, 'read as "repo"'),
         ({"\u017fkipChecks": True}, 'read as "skip_checks"'),
         ({"path": "a\0"}, "NUL"),
-        ({"rows": [1] * 20000}, "too many JSON values to check"),
+        ({"rows": [1] * 50000}, "too many JSON values to check"),
         ({"a" + "\xe9" * 99: 1, "A" + "\xe9" * 99: 2}, "only in case"),
     ]:
         assert reason in bob.call("git_push", **arguments), arguments
+
+
+def test_large_documents_are_accepted(lab):
+    """tables and pages of 80 kB pass a rule that constrains each of their items"""
+    bob = team.User(lab.nodes[0], "bob")
+    item = {"not": {"const": "secret"}}
+    lab.enforce(confined(repo={"const": "docs"}, items={"type": "array", "items": item}))
+    for name, items in large_arguments.DOCUMENTS.items():
+        assert DENIED not in bob.call("git_push", **DOCS, items=items), name
+        assert DENIED in bob.call("git_push", **DOCS, items=[*items, "secret"]), name
 
 
 def test_prototypes_and_unicode_spaces_are_denied(lab):

@@ -8,6 +8,7 @@ import threading
 
 import pytest
 
+import large_arguments
 import sse
 import team
 from audit import Audited
@@ -121,6 +122,14 @@ def check_decisions(send):
 
 def push(user, repo, name="git_push", **arguments):
     return user.message("tools/call", name=name, arguments={"repo": repo, **arguments})
+
+
+def test_large_documents_reach_the_engine(site):
+    """the engine decides on the whole of a table or page of 80 kB"""
+    user = site.user()
+    for name, items in large_arguments.DOCUMENTS.items():
+        assert "done: " in user.call("git_push", repo=name, items=items)
+        assert site.engine.requests[-1]["resource"]["properties"]["arguments"]["items"] == items
 
 
 @pytest.mark.parametrize(

@@ -87,9 +87,13 @@ static void expect_repeated(const char *before, const char *item, size_t count, 
 TEST(values_are_limited_in_number_but_not_in_length)
 {
 	expect_repeated("{'a':'", "0123456789", 200000, "'}", NULL);
-	expect_repeated("{'a':[", "1,", 10000, "1]}", NULL);
-	expect_repeated("{'a':[", "'',", 5000, "1]}", NULL);
-	expect_repeated("{'a':[", "1,", 11000, "1]}", "too many JSON values to check");
+	expect_repeated("{'a':[", "1,", 40000, "1]}", NULL);
+	expect_repeated("{'a':[", "'',", 20000, "1]}", NULL);
+	expect_repeated("{'a':[", "1.5,", 20000, "1]}", NULL);
+	expect_repeated("{'a':[", "1.5,", 22000, "1]}", "too many JSON values to check");
+	expect_repeated("{'a':[", "0.30000000000000004,", 11000, "1]}",
+	                "too many JSON values to check");
+	expect_repeated("{'a':[", "1,", 44000, "1]}", "too many JSON values to check");
 	expect_repeated("{'a':[", "1e-300,", 2000, "1]}", "too many JSON values to check");
 	expect_repeated("{'", "0123456789", 30000, "':1}", "keys are too long");
 }
