@@ -49,7 +49,9 @@ bool mcp_supports_priming(enum mcp_version v)
 /* Build the "extensions" capability, which is advertised from 2025-11-25 on. */
 static json_t *build_extensions(enum mcp_version v, bool has_skills)
 {
-	json_t *caps = json_object();
+	/* As with prompts and resources, an upstream that has apps may be added during a session.
+	 */
+	json_t *caps = json_pack("{s:{}}", MCP_META("ui"));
 
 	if (v > MCP_2025_11_25)
 		(void)json_object_set_new(caps, MCP_META("tasks"), json_object());
@@ -73,7 +75,7 @@ static json_t *build_capabilities(enum mcp_version v, bool has_skills)
 	/* In later versions, each request specifies its own log level. */
 	if (v <= MCP_2025_11_25)
 		(void)json_object_set_new(caps, "logging", json_object());
-	if (v > MCP_2025_11_25 || (v == MCP_2025_11_25 && has_skills))
+	if (v >= MCP_2025_11_25)
 		(void)json_object_set_new(caps, "extensions", build_extensions(v, has_skills));
 	return caps;
 }

@@ -89,6 +89,12 @@ def start_cluster():
         yield lab
 
 
+def test_extension_is_declared(lab):
+    """/mcp declares the extension, without which a host may show only text"""
+    user = team.User(lab.nodes[0], "alice").initialize("2025-11-25", **HOST)
+    assert "io.modelcontextprotocol/ui" in user.handshake["capabilities"]["extensions"]
+
+
 def read(user, uri):
     """Return the label of the upstream that serves a page, or the error message."""
     response = user.request("resources/read", uri=uri)
