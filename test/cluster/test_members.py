@@ -144,6 +144,11 @@ def test_replace_dead():
         c.wait_no_change(rest[0])
         c.wait_healthy(*rest, new)
         assert c.has_value(new, 5)
+        wait_until(
+            lambda: not any(node.status().get("link_errors") for node in rest),
+            WAIT_TIMEOUT_S,
+            "the removed member is not listed under connection errors",
+        )
         c.wait_put(new, 6)
 
 

@@ -1,7 +1,10 @@
 #include "node/watch/link_watch.h"
 
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 
+#include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
 #include "node/node_internal.h"
 
@@ -25,17 +28,46 @@ void link_watch_check(struct node *n)
 	node_set_alarm(n, ALARM_NAME, detail);
 }
 
-static void append_link_error(void *list, const char *node, const char *error)
+struct link_errors {
+	struct cluster_status cluster;
+	struct raft_view raft;
+	json_t *list;
+};
+
+/* A removed member is still dialed while it is a seed, but only a node that has yet to join needs
+ * its links to such peers. */
+static bool needs_link(const struct cluster_status *cluster, const char *node)
 {
-	(void)json_array_append_new(
-	    list, json_pack("{s:o, s:o}", "node", json_text(node), "error", json_text(error)));
+	for (size_t i = 0; i < cluster->n_members; i++) {
+		const struct member_status *peer = &cluster->members[i];
+
+		if (peer->self && !peer->member)
+			return true;
+		if (peer->member && strcmp(peer->name, node) == 0)
+			return true;
+	}
+	return false;
+}
+
+static void append_link_error(void *arg, const char *node, const char *error)
+{
+	struct link_errors *errors = arg;
+
+	if (!needs_link(&errors->cluster, node))
+		return;
+	(void)json_array_append_new(errors->list, json_pack("{s:o, s:o}", "node", json_text(node),
+	                                                    "error", json_text(error)));
 }
 
 json_t *link_watch_errors(struct node *n)
 {
+	struct link_errors *errors = xcalloc(1, sizeof *errors);
 	json_t *list = json_array();
 
+	errors->list = list;
+	core_status(n->core, &errors->cluster, &errors->raft);
 	if (n->net != NULL)
-		net_each_link_error(n->net, append_link_error, list);
+		net_each_link_error(n->net, append_link_error, errors);
+	free(errors);
 	return list;
 }
