@@ -250,6 +250,8 @@ static const char *suggest_for_load_error(const char *error)
 		return "remove or rename one of the two keys";
 	if (strstr(error, "contains a NUL character") != NULL)
 		return "remove that character";
+	if (strstr(error, JSONC_OTHER_FORMAT) != NULL)
+		return "write the same entries in JSON, enclosed in { and }";
 	if (strstr(error, ", line ") != NULL)
 		return "look for a missing or extra comma, quote or bracket here or just before";
 	if (strstr(error, "the file is empty") != NULL)

@@ -78,6 +78,15 @@ static const char *describe_parse_error(json_error_t *error)
 	return error->text;
 }
 
+static bool begins_object(struct bytes_view text)
+{
+	for (size_t i = 0; i < text.len; i++) {
+		if (strchr(" \t\r\n", text.at[i]) == NULL)
+			return text.at[i] == '{';
+	}
+	return false;
+}
+
 json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 {
 	json_error_t error;
@@ -97,7 +106,8 @@ json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 	file = json_loadb((const char *)b.base, b.len, JSON_REJECT_DUPLICATES, &error);
 	if (file == NULL)
 		(void)snprintf(errbuf, cap, "%s, line %d: %s", path, error.line,
-		               describe_parse_error(&error));
+		               begins_object(buf_view(&b)) ? describe_parse_error(&error)
+		                                           : JSONC_OTHER_FORMAT);
 	return file;
 }
 

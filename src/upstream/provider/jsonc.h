@@ -9,6 +9,9 @@
 
 enum { JSONC_FILE_MAX = 16 << 20 /* bytes */ };
 
+/* The error for an invalid file that does not even begin like a JSON object. */
+#define JSONC_OTHER_FORMAT "the file must be a JSON object; TOML and YAML are not supported"
+
 /* Parse a JSON file that may contain comments and trailing commas. Returns a new reference, or NULL
  * with a message such as "PATH, line 3: ..." in errbuf (cap bytes). The message never quotes the
  * file, which may contain secrets. */
