@@ -35,8 +35,8 @@ static void detach_cluster_wide(struct upstream *up)
 		return;
 	if (up->config->url == NULL && inst->transport != NULL)
 		up->exiting_pid = transport_stdio_pid(inst->transport);
-	instance_interrupt(inst, "upstream was stopped because this node lost contact with the "
-	                         "cluster");
+	instance_interrupt(inst, "upstream was stopped because this node paused or lost contact "
+	                         "with the cluster");
 }
 
 static bool is_exiting(struct provider *provider)

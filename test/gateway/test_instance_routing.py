@@ -311,6 +311,11 @@ def test_singleton_never_runs_twice():
         wait_until(another, 60, "another node runs the upstream")
         assert client.texts(survivors[1], "remember", word="b") == ["b"]
         os.kill(owner.pid(), signal.SIGCONT)
+        wait_until(
+            lambda: owner.log.grep("good: restarting because this node paused for [0-9]+ ms"),
+            60,
+            "the log names the pause",
+        )
         lab.wait_serving()
         assert client.texts(lab.nodes.index(owner), "remember", word="c") == ["b c"]
         assert all(len(pids) <= 1 for pids in seen + [processes("mcp_server.py", lab)]), seen
