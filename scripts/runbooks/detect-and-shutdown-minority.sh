@@ -15,7 +15,7 @@ usage: detect-and-shutdown-minority.sh [--help]
 
 Reports whether the node is in the majority or the minority of its cluster. With
 FORCE_SHUTDOWN=true, a minority node is polled every second for SHUTDOWN_DELAY seconds, and then
-stopped unless the partition has healed.
+stopped unless the partition has healed or its peers are only paused or slow.
 
 environment:
   FORCE_SHUTDOWN      true: stop a minority node; false: dry run (false)
@@ -54,12 +54,19 @@ wait_for_healing() {
 	done
 }
 
+quorum_is_stalled() {
+	[ "$(node_field "$node_json" quorum_stalled)" = true ]
+}
+
 # Exit the script if the last query leaves doubt that the node is cut off.
 require_partition() {
 	if [ "$node_timed_out" = true ]; then
 		unknown "$node_error. Not stopping it"
 	fi
-	if [ "$node_side" = unknown ] || [ "$(node_field "$node_json" quorum_stalled)" = true ]; then
+	if quorum_is_stalled; then
+		unknown "the node's peers are connected, but paused or slow. Not stopping it: it stays fenced until they resume"
+	fi
+	if [ "$node_side" = unknown ]; then
 		unknown "the node is $node_state, but may be connected to a quorum. Not stopping it; see erlmcp-admin cluster status"
 	fi
 }
@@ -97,7 +104,11 @@ esac
 
 echo "⚠️  MINORITY PARTITION DETECTED"
 echo "Reachable nodes: $node_reachable (need $node_needed for majority)"
-echo "MINORITY PARTITION DETECTED: Will shutdown"
+if quorum_is_stalled; then
+	echo "MINORITY PARTITION DETECTED: Will shutdown only if its paused or slow peers disconnect"
+else
+	echo "MINORITY PARTITION DETECTED: Will shutdown"
+fi
 if [ "$force" != true ]; then
 	echo "Dry run: FORCE_SHUTDOWN is not true, the node keeps running (and rejects requests)"
 	exit 1

@@ -169,6 +169,16 @@ def test_detect_slow_quorum():
         equal(world.calls(), "")
 
 
+def test_detect_paused_peers():
+    """the script does not announce an unconditional shutdown while the peers are only paused"""
+    world = FakeHost({**MINORITY, "quorum_stalled": True})
+    code, text = world.run(DETECT, SHUTDOWN_DELAY="0", FORCE_SHUTDOWN="true")
+    equal(code, 2)
+    assert "Will shutdown only if its paused or slow peers disconnect" in text
+    assert "it stays fenced until they resume" in world.errors
+    equal(world.calls(), "")
+
+
 def test_detect_container():
     """without a local node, the script queries and stops the container"""
     world = FakeHost(MINORITY, local=False)
