@@ -1,5 +1,6 @@
 """Upstreams whose tools depend on the user. See doc/reference/catalog.md."""
 
+import concurrent.futures
 import contextlib
 import re
 import threading
@@ -23,6 +24,7 @@ ENTRIES = {
     "wiki": {},
     "crash": {},
     "stale": {},
+    "hung": {},
 }
 
 
@@ -35,7 +37,7 @@ class RoleHandler(OAuthHandler):
 
     def answer(self, message, result, **headers):
         if "tools" in result:
-            if self.user == "slow":
+            if self.user in ("slow", "stuck"):
                 self.server.listing.wait(60)
             if self.user in self.server.unlisted:
                 self.respond(
@@ -250,6 +252,30 @@ def test_missing_list_is_loaded_on_demand(site):
     wait_until(
         lambda: "result" in dave.request("tools/call", name="wiki_export"), 30, "the tool is found"
     )
+
+
+def test_hung_upstream_does_not_hold_the_list(site):
+    """/mcp serves the common list and announces the user's own later, while /mcp/NAME waits for it"""
+    site.alice.connect("hung")
+    user = Person(site.lab, "stuck")
+    user.wait_hints("hung", query=None)
+    direct = team.NodeClient(user.node, key=user.key, path="/mcp/hung").initialize()
+    site.hung.tools["stuck"] = ["export"]
+    user.connect("hung")
+
+    def overtakes_direct_list():
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            waiting = pool.submit(direct.request, "tools/list")
+            for _ in range(3):
+                assert user.hints("hung") == {"query": None}
+            return not waiting.done()
+
+    wait_until(overtakes_direct_list, 30, "three lists of /mcp end before one of /mcp/hung")
+    with user.send("GET") as stream:
+        site.hung.listing.set()
+        methods = (message.get("method") for message in sse.messages(stream, 30))
+        assert "notifications/tools/list_changed" in methods
+    user.wait_hints("hung", export=True)
 
 
 def test_failover_does_not_repeat_a_write(site):

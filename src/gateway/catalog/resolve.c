@@ -97,12 +97,28 @@ static bool user_has_upstream_session(const struct gateway *gw, const struct cat
 	return json_object_get(record, "session") != NULL;
 }
 
+static bool has_own_tools(const struct catalog_source *source)
+{
+	return json_object_get(source->overridden, OVERRIDES_HINTS) != NULL;
+}
+
+bool catalog_has_own_tools(const struct gateway *gw, const struct catalog_client *client)
+{
+	const struct catalog_view view = catalog_open_view(gw, client);
+	bool found = false;
+
+	for (const struct catalog_source *s = view.sources; s < view.sources + view.n; s++)
+		found = found || has_own_tools(s);
+	free(view.sources);
+	return found;
+}
+
 static void start_loading_tools(const struct gateway *gw, const struct catalog_client *client,
                                 const struct catalog_source *source, uint64_t principal)
 {
 	const char *user = client->caller->identity.user;
 
-	if (json_object_get(source->overridden, OVERRIDES_HINTS) == NULL)
+	if (!has_own_tools(source))
 		upstream_load_tools(source->provider, principal, user, false);
 	else if (!user_has_upstream_session(gw, client, source->provider))
 		upstream_refresh_tools(source->provider, principal, user);

@@ -69,6 +69,9 @@ const struct catalog_entry *catalog_resolve_name(const struct gateway *gw, const
 struct catalog_view catalog_open_view(const struct gateway *gw,
                                       const struct catalog_client *client);
 
+/* Return whether the client's own list of tools is stored for any upstream of its endpoint. */
+bool catalog_has_own_tools(const struct gateway *gw, const struct catalog_client *client);
+
 /* Return whether this node is loading the client's own tools from an upstream that needs a login.
  * If start is true, first start that wherever its overrides lack them or may have expired. The
  * caller must be a user.
