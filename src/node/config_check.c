@@ -276,6 +276,7 @@ void config_check_servers(json_t *list, const struct node_config *c, json_t *doc
 	    .logged = json_object(),
 	    .guard = checks_logins ? &guard : NULL};
 	struct upstream_set_options options = {.local = c->local,
+	                                       .has_sign_in = is_set(c, "account_url"),
 	                                       .default_state = c->default_state};
 	const struct upstream_set_ops ops = {.arg = &u, .log = on_upstream_log};
 	char message[CONFIG_MESSAGE_MAX] = "out of memory";

@@ -34,6 +34,7 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 	struct upstream_set_options options = {
 	    .local = c->local,
 	    .temporary = c->local && c->quorum_size == 1,
+	    .has_sign_in = config_get_text(c, "account_url")[0] != '\0',
 	    .optional = c->upstreams_optional,
 	    .quarantine = quarantine_of_node(),
 	    .default_state = c->default_state,

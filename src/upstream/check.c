@@ -169,7 +169,9 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 	user_values_check_files(config);
 	error = config->credentials == NULL ? NULL
 	                                    : credentials_check_token_file(config->credentials, 1);
-	if (error != NULL) {
+	if (config->login_problem != NULL) {
+		st = upstream_config_error(reason, config->login_problem, "");
+	} else if (error != NULL) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX, "\"tokenFile\": %.512s", error);
 		st = ST_NOT_FOUND;
 	} else if (config->credentials != NULL &&

@@ -178,6 +178,9 @@ static enum status create_upstreams(struct upstream_set *set, struct upstream_fi
 				upstream_free(CONTAINER_OF(front, struct upstream, link));
 			return ST_NOMEM;
 		}
+		if (up->config->login_problem != NULL)
+			upstream_log(up->config, UPSTREAM_LOG_WARNING, "its calls will fail: %s",
+			             up->config->login_problem);
 		queue_push(upstreams, &up->link);
 	}
 	return ST_OK;
@@ -418,11 +421,8 @@ static void restart_for_login(struct upstream *up)
 
 void upstream_apply_login(struct upstream *up)
 {
-	if (up->removed || !up->config->allows_login)
+	if (up->removed || !up->config->allows_login || up->config->login != NULL)
 		return;
-	/* An upstream without lists cannot be called, so it waits for login_tick(). */
-	if (upstream_lists(up) != NULL)
-		login_adopt_configured(up);
 	if (up->config->needs_login !=
 	    json_is_string(json_object_get(up->set->logins, up->config->name)))
 		restart_for_login(up);
@@ -484,7 +484,6 @@ static enum status apply_file(struct upstream_set *set, struct upstream_file *pa
 	SWAP(file->skipped, parsed->skipped);
 	SWAP(file->tool_sets, parsed->tool_sets);
 	SWAP(file->invalid_tool_sets, parsed->invalid_tool_sets);
-	upstream_set_apply_logins(set); /* before an entry that has gained "oauth" is called */
 	report_tool_set_changes(set, parsed->tool_sets);
 	file->skipped_ms = upstream_set_now_ms(set);
 	upstream_file_log_skipped(file);

@@ -124,7 +124,7 @@ static enum upstream_check derive_check(struct upstream *up, struct upstream_sta
 	if (up->config->needs_login && up->set->served == NULL && login_may_be_wrong_key(up))
 		return fail_check(stats,
 		                  "it responds with HTTP 401: check the credentials in its entry");
-	if (up->config->needs_login)
+	if (up->config->needs_login && up->set->served == NULL)
 		return UPSTREAM_CHECK_SKIPPED;
 	if (stats->list_failing_ms > 0 && (stats->tools > 0 || !up->has_listed))
 		return fail_check(stats, stats->list_error);
@@ -154,6 +154,9 @@ void upstream_get_stats(struct upstream *up, struct upstream_stats *stats)
 		               oauth->discovery_problem[0] != '\0' ? oauth->discovery_problem
 		                                                   : oauth->request_problem);
 	}
+	if (up->config->login_problem != NULL)
+		(void)snprintf(stats->oauth_error, sizeof stats->oauth_error, "%s",
+		               up->config->login_problem);
 	output_history_report(up->output, stats);
 	if (up->is_refused)
 		(void)snprintf(stats->last_error, sizeof stats->last_error, "%.255s",

@@ -208,12 +208,25 @@ static void inherit_catalog(struct upstream *up, const struct upstream *old)
 	upstream_rebuild_catalog(up);
 }
 
+/* An entry that is already in force does not prevent changes to others. */
+static void check_login(struct upstream_trial *trial, const struct upstream_config *config)
+{
+	const struct upstream_file *served = trial->set.served->file;
+
+	if (config->login_problem == NULL)
+		return;
+	if (trial->tests_all ||
+	    !upstream_document_same_entry(served->json, trial->set.file->json, config->name))
+		fail(trial, config->name, config->login_problem);
+}
+
 static void prepare_upstream(struct upstream_trial *trial, struct upstream *up)
 {
 	const struct upstream_file *served = trial->set.served->file;
 	const char *name = up->config->name;
 	struct upstream *old = find_served(&trial->set, name);
 
+	check_login(trial, up->config);
 	if (old != NULL) {
 		up->under_test =
 		    upstream_trial_restarts(trial, name) || (trial->tests_all && !is_working(old));
@@ -299,7 +312,7 @@ static const char *find_exemption(const struct upstream *up)
 	    (old != NULL && upstream_config_runs_once(old->config)))
 		return "it may run only once";
 	/* An outage at the vendor must not prevent a narrower "scope". */
-	if ((config->needs_login || has_login_options(config)) && keeps_url(up))
+	if (config->needs_login && keeps_url(up))
 		return NEEDS_LOGIN;
 	if (config->user_templates != NULL && !config->needs_login &&
 	    json_object_size(config->discovery_values) == 0)

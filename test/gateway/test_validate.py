@@ -16,6 +16,7 @@ from lab import wait_until
 from mcp import PORT
 from mcp_client import HEADERS
 from scrape import readiness_agrees
+from sign_in_cluster import SignInCluster
 
 SERVERS = """{
   // "tool": "in a comment"
@@ -443,7 +444,7 @@ def test_previous_examples():
         if key in text and '"$schema"' not in text
     ]
     assert len(examples) >= 10
-    with Gateway() as lab:
+    with SignInCluster(provider=False) as lab:  # which the examples with "oauth" presuppose
         del lab.settings["ERLMCP_MCP_SERVERS_FILE"]  # the example rules are for other servers
 
         def problems(program, option, text):

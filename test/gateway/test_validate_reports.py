@@ -132,7 +132,7 @@ def check_reported(lab, text, *options, **settings):
 @pytest.mark.parametrize("name", ENTRIES)
 def test_entries(name):
     """a misleading entry is reported until it is fixed"""
-    with Gateway() as lab:
+    with SignInCluster(provider=False) as lab:
         entry, text, fix = json.loads(json.dumps(ENTRIES[name]).replace("DIR", lab.directory))
         if "sandbox" in entry and KERNEL_ABI < 1:
             pytest.skip("needs Landlock")

@@ -74,6 +74,9 @@ struct upstream_config {
 	/* Each instance with a client uses its user's grant. Implies that user_templates is set,
 	 * and that shared is not. See instance/login.h. */
 	bool needs_login;
+	/* Why users cannot log in although the entry requires it, as a static "CAUSE; FIX", or
+	 * NULL. The upstream is then asked only for its lists. */
+	const char *login_problem;
 	bool hides_descriptions; /* "shareDescriptions" of "oauth" is false */
 	json_t *login;           /* the options in "oauth" (auth/oauth_client/options.h), or NULL */
 

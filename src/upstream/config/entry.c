@@ -256,21 +256,48 @@ static enum status read_state(struct upstream_config *config, char *reason)
 	return ST_OK;
 }
 
-/* An upstream that has asked for a login gets instances per user, unless its entry has a "state".
- */
+static const char *find_login_conflict(const struct upstream_config *config)
+{
+	if (!config->allows_login)
+		return "\"oauth\" requires each user's login, which cannot be combined with an "
+		       "Authorization header, tokenFile or ${user:...}; remove one or the other "
+		       "from the server's entry";
+	if (json_object_get(config->entry, "state") != NULL && upstream_config_is_shared(config))
+		return "\"oauth\" requires each user's login, which cannot be combined with a "
+		       "shared "
+		       "state; remove one or the other from the server's entry";
+	return NULL;
+}
+
+static const char *find_login_problem(const struct upstream_config *config, const char *conflict)
+{
+	if (config->login == NULL)
+		return NULL;
+	if (conflict != NULL || config->file->set->options.has_sign_in)
+		return conflict;
+	return "\"oauth\" requires each user's login, but sign-in is off; set account_url on every "
+	       "node, or remove \"oauth\" from the server's entry";
+}
+
+/* An upstream needs a login if its entry says so, or else if it has asked for one. It then gets
+ * instances per user, unless its entry has a "state". On a local node, the entry's other
+ * credentials belong to the only user, so they can take the place of a login. */
 static void apply_login(struct upstream_config *config)
 {
+	const struct upstream_set *set = config->file->set;
 	const bool has_state = json_object_get(config->entry, "state") != NULL;
+	const bool has_asked = json_is_string(json_object_get(set->logins, config->name));
+	const char *conflict = find_login_conflict(config);
+	const char *problem = find_login_problem(config, conflict);
 
-	config->allows_login =
-	    config->allows_login && !(has_state && upstream_config_is_shared(config));
-	if (config->login != NULL && !config->allows_login)
+	if (!set->options.local)
+		config->login_problem = problem;
+	else if (config->login != NULL && conflict != NULL)
 		upstream_log(config, UPSTREAM_LOG_WARNING,
 		             "ignoring \"oauth\": each user's login cannot be combined with other "
 		             "credentials or a shared \"state\"");
-	config->needs_login =
-	    config->allows_login &&
-	    json_is_string(json_object_get(config->file->set->logins, config->name));
+	config->allows_login = conflict == NULL && problem == NULL;
+	config->needs_login = config->allows_login && (config->login != NULL || has_asked);
 	if (!config->needs_login)
 		return;
 	if (!has_state)

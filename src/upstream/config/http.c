@@ -219,6 +219,10 @@ static enum status read_oauth(struct upstream_config *config, json_t *oauth, cha
 	struct credentials_config *auth = credentials_config(config->credentials);
 	enum status st;
 
+	if (json_is_true(oauth)) { /* ignoring it would let calls run without a login */
+		config->login = json_object();
+		return ST_OK;
+	}
 	if (!json_is_object(oauth)) {
 		if (oauth != NULL)
 			log_ignored_option(config, "ignoring \"oauth\": it must be an object");

@@ -41,7 +41,8 @@ struct upstream_sandbox_options {
 /* Properties of the node that affect how the configuration file is interpreted. */
 struct upstream_set_options {
 	bool local; /* loopback-only `erlmcp serve` or `erlmcp stdio`, which has a single user */
-	bool temporary; /* a local node without peers, whose sessions end with it */
+	bool temporary;   /* a local node without peers, whose sessions end with it */
+	bool has_sign_in; /* account_url is set, so users can connect accounts */
 	/* for entries without "state"; borrowed; NULL means "session" */
 	const char *default_state;
 	const char *optional;    /* upstreams_optional; borrowed; may be NULL */

@@ -252,11 +252,18 @@ static void swap(json_t **a, json_t **b)
 	*b = first;
 }
 
+/* Before the first revision, a busy instance may take calls with its earlier settings, but not if
+ * those could lack the user's login. */
+static bool changes_apply_at_once(const struct upstream *up)
+{
+	return up->set->committed || up->config->needs_login;
+}
+
 /* Overlapping calls would keep an instance of an earlier revision in service forever. */
 static bool needs_successor(const struct instance *inst)
 {
 	return inst != NULL && inst->disposal == INSTANCE_RESTART &&
-	       inst->upstream->set->committed && instance_is_ready(inst) &&
+	       changes_apply_at_once(inst->upstream) && instance_is_ready(inst) &&
 	       !upstream_config_runs_once(inst->upstream->config);
 }
 
@@ -627,8 +634,13 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 	char ignored[UPSTREAM_REASON_MAX];
 
 	/* A cluster-wide upstream starts only on its owner. */
-	if (up->first_tick_ms == 0 && up->config->scope != UPSTREAM_SCOPE_CLUSTER && !up->set->held)
+	if (up->first_tick_ms == 0 && up->config->scope != UPSTREAM_SCOPE_CLUSTER &&
+	    !up->set->held) {
 		up->first_tick_ms = now_ms;
+		if (up->config->needs_login && up->config->login != NULL)
+			upstream_log(up->config, UPSTREAM_LOG_NOTICE,
+			             "each user must connect an account");
+	}
 	track_refusal(up, now_ms);
 	if (package_take_change(up->package))
 		rediscover(up);
@@ -665,7 +677,7 @@ void upstream_retire_instances(struct upstream *up, bool has_same_url)
 			retire_in_turn(inst);
 		else
 			instance_retire(inst);
-		inst->superseded = up->set->committed && instance_is_running(inst);
+		inst->superseded = changes_apply_at_once(up) && instance_is_running(inst);
 	}
 }
 

@@ -58,8 +58,9 @@ static bool is_current(const struct credential_wait *wait)
 {
 	const struct upstream *up = wait->upstream;
 	char *destination = user_values_destination(up->config);
-	const bool current = !up->removed && kind_of(up->config) == wait->kind &&
-	                     destination != NULL && strcmp(destination, wait->destination) == 0;
+	const bool current = !up->removed && up->config->login_problem == NULL &&
+	                     kind_of(up->config) == wait->kind && destination != NULL &&
+	                     strcmp(destination, wait->destination) == 0;
 
 	free(destination);
 	return current;
@@ -99,6 +100,10 @@ void credential_await(struct upstream *up, struct call *call, credential_ready_c
 	struct credential_wait *wait;
 	char *destination;
 
+	if (up->config->login_problem != NULL) {
+		fail_call(up, call, up->config->login_problem);
+		return;
+	}
 	if (kind == USER_CREDENTIAL_KINDS || user == NULL) {
 		on_ready(up, call, NULL);
 		return;

@@ -581,6 +581,8 @@ static const char *start_blocked_reason(const struct instance *inst, int64_t now
 		return refusal;
 	if (instance_is_blocked(inst))
 		return INSTANCE_BLOCKED_REASON;
+	if (inst->role == INSTANCE_ASSIGNED && inst->upstream->config->login_problem != NULL)
+		return inst->upstream->config->login_problem;
 	if (inst->upstream->set->held)
 		return "cannot start upstream: this node has not confirmed its configuration";
 	if (is_displaced(inst))

@@ -62,18 +62,13 @@ static json_t *placeholder_lists(const struct upstream *up)
 	return lists;
 }
 
-void login_adopt_configured(struct upstream *up)
-{
-	if (may_ask_for_login(up) && up->config->login != NULL &&
-	    !json_is_string(known_challenge(up)))
-		(void)json_object_set_new(up->set->logins, up->config->name, json_string(""));
-}
-
 void login_tick(struct upstream *up)
 {
 	if (!may_ask_for_login(up))
 		return;
-	login_adopt_configured(up);
+	/* If "oauth" is removed, logins stay in use until the upstream has listed without one. */
+	if (up->config->login != NULL && !json_is_string(known_challenge(up)))
+		(void)json_object_set_new(up->set->logins, up->config->name, json_string(""));
 	if (!up->config->needs_login || !upstream_lists_are_synced(up))
 		return;
 	if (!json_is_array(json_object_get(upstream_lists(up), "tools")))
@@ -184,9 +179,9 @@ static json_t *outline_tools(const json_t *tools)
 	return outlines;
 }
 
-static bool has_configured_login(const struct upstream *up)
+static bool serves_configured_login(const struct upstream *up)
 {
-	return up->config->needs_login && up->config->login != NULL;
+	return up->config->needs_login && up->config->login != NULL && up->set->served == NULL;
 }
 
 json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *reason)
@@ -206,7 +201,7 @@ json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *rea
 	}
 	/* Users who have tools still need "connect". */
 	if (json_is_array(tools) && json_array_size(tools) == 0 &&
-	    (instance_is_lister(inst) || has_configured_login(up))) {
+	    (instance_is_lister(inst) || serves_configured_login(up))) {
 		shared = json_copy(lists); /* any other lists of this event are empty as well */
 		(void)json_object_del(shared, "tools");
 		return shared;
@@ -224,6 +219,15 @@ json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *rea
 }
 
 /* --- Calls ------------------------------------------------------------------------------------ */
+
+bool login_is_missing(const struct instance *inst)
+{
+	const struct upstream_config *config = inst->upstream->config;
+
+	if (config->login_problem != NULL)
+		return true;
+	return config->needs_login && (inst->token == NULL || inst->superseded);
+}
 
 bool login_is_connect_call(const struct upstream *up, const struct call *call)
 {

@@ -2,7 +2,9 @@
  *
  * The instance without a client sends no token. If it receives a Bearer challenge, that is recorded
  * in upstream_set.logins instead of a failure, and the entry is read again with needs_login. The
- * periodic refresh of the lists repeats the test, so the conclusion can be reversed.
+ * periodic refresh of the lists repeats the test, so the conclusion can be reversed. An entry
+ * that requires a login with "oauth" depends on none of this: it has needs_login or login_problem
+ * from the moment it is read.
  *
  * A lister is an instance with one user's token, which takes no calls. It stores its lists as that
  * user's overrides, and ends. The catalog has one tool, "connect", until a lister has found tools
@@ -20,8 +22,6 @@ struct call;
 struct instance;
 struct upstream;
 
-/* Record that an upstream whose entry has "oauth" needs a login, even without a challenge. */
-void login_adopt_configured(struct upstream *up);
 /* Publish the challenge and, if no tools are known, the "connect" tool. Call it on every tick. */
 void login_tick(struct upstream *up);
 /* Return whether an HTTP upstream's request for a login could also mean that it rejects an API key
@@ -44,6 +44,8 @@ bool login_lists_only_connect(const struct upstream *up);
 /* Return whether a new lister is to share its tools, because the catalog's are unknown or a day
  * old. */
 bool login_claim_catalog(struct upstream *up);
+/* Return whether the upstream requires a login that the instance's requests may lack. */
+bool login_is_missing(const struct instance *inst);
 /* Return whether the call is one of the "connect" tool. */
 bool login_is_connect_call(const struct upstream *up, const struct call *call);
 

@@ -9,6 +9,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/keys.h"
 #include "upstream/core/state.h"
+#include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
 
 /* Per instance. So that the others cannot lock it out, each principal may have
@@ -19,6 +20,8 @@ static void send_subscription(struct instance *inst, const char *uri, bool subsc
 {
 	const struct upstream *up = inst->upstream;
 
+	if (subscribe && login_is_missing(inst)) /* it is sent at the next start with a login */
+		return;
 	mcp_client_set_subscription(inst->client, uri, subscribe,
 	                            upstream_set_now_ms(up->set) + up->config->timeout_ms);
 }

@@ -37,7 +37,8 @@ static void on_log(void *arg, enum upstream_log_level level, const char *text)
 	(void)snprintf(r->log + len, sizeof r->log - len, "%d %s\n", (int)level, text);
 }
 
-static enum status load_config(struct loaded_config *r, const char *text)
+static enum status load_with_options(struct loaded_config *r, const char *text,
+                                     const struct upstream_set_options *options)
 {
 	const struct upstream_set_ops ops = {.arg = r, .log = on_log};
 	char path[] = "/tmp/erlmcp-servers-XXXXXX";
@@ -48,14 +49,20 @@ static enum status load_config(struct loaded_config *r, const char *text)
 	assert_true(fd >= 0);
 	assert_int_equal(write(fd, text, strlen(text)), strlen(text));
 	(void)close(fd);
-	st = upstream_set_open(path,
-	                       &(struct upstream_set_options){.idle_timeout_ms = IDLE_TIMEOUT_MS},
-	                       &ops, &r->upstreams, r->error);
+	st = upstream_set_open(path, options, &ops, &r->upstreams, r->error);
 	(void)unlink(path);
 	/* Strip the file name from the start of the error message. */
 	if (strstr(r->error, path) != NULL)
 		memmove(r->error, r->error + strlen(path), strlen(r->error) - strlen(path) + 1);
 	return st;
+}
+
+static enum status load_config(struct loaded_config *r, const char *text)
+{
+	const struct upstream_set_options options = {.idle_timeout_ms = IDLE_TIMEOUT_MS,
+	                                             .has_sign_in = true};
+
+	return load_with_options(r, text, &options);
 }
 
 static const struct upstream *first_upstream(const struct loaded_config *r)
@@ -140,6 +147,44 @@ TEST(login_is_never_used_by_a_shared_instance)
 	assert_true(login.provider->affinity->per_user && !login.provider->affinity->cluster_wide);
 	assert_false(upstream_set_login_at(r.upstreams, 1, &login));
 	upstream_set_free(r.upstreams);
+}
+
+TEST(required_login_follows_from_the_entry_alone)
+{
+	static const struct {
+		struct upstream_set_options options;
+		const char *oauth; /* its value, and any further keys */
+		bool needs_login;
+		bool has_problem;
+	} cases[] = {
+	    {{.has_sign_in = true}, "{}", true, false},
+	    {{.has_sign_in = true}, "true", true, false},
+	    {{.has_sign_in = true}, "false", false, false},
+	    {{.has_sign_in = true, .default_state = "shared"}, "{}", true, false},
+	    {{.has_sign_in = true}, "{}, \"state\": \"shared\"", false, true},
+	    {{.has_sign_in = false}, "{}", false, true},
+	    {{.has_sign_in = false},
+	     "{\"tokenUrl\": \"http://a\", \"clientId\": \"b\", \"clientSecret\": \"c\"}",
+	     false,
+	     false},
+	    {{.local = true}, "{}", false, false},
+	    {{.local = true}, "{}, \"headers\": {\"Authorization\": \"b\"}", false, false},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		json_auto_t *text = json_sprintf(
+		    "{\"mcpServers\": {\"a\": {\"url\": \"http://a\", \"oauth\": %s}}}",
+		    cases[i].oauth);
+		const struct upstream_config *config;
+		struct loaded_config r;
+
+		assert_int_equal(load_with_options(&r, json_string_value(text), &cases[i].options),
+		                 ST_OK);
+		config = first_upstream(&r)->config;
+		assert_int_equal(config->needs_login, cases[i].needs_login);
+		assert_int_equal(config->login_problem != NULL, cases[i].has_problem);
+		upstream_set_free(r.upstreams);
+	}
 }
 
 TEST(misspelled_keys_get_a_suggestion)
