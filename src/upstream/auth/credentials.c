@@ -43,21 +43,24 @@ struct credentials {
 
 /* --- Token file ------------------------------------------------------------------------------ */
 
+/* An invalid token leaves the previous one in use. */
 static void set_token(struct credentials *credentials, int64_t now_ms, const char *text, size_t len)
 {
+	AUTO_BUF token = buf_with_limit(CREDENTIALS_TOKEN_MAX);
+
 	while (len > 0 && strchr(" \t\r\n", text[len - 1]) != NULL)
 		len--;
+	buf_bytes(&token, text, len);
+	if (len == 0 || buf_text(&token) == NULL || strlen(buf_text(&token)) != len ||
+	    !mcp_header_value_is_safe(buf_text(&token))) {
+		(void)snprintf(credentials->error, sizeof credentials->error,
+		               "bearer token is empty or not valid in an HTTP header");
+		return;
+	}
 	buf_reset(&credentials->token);
 	buf_bytes(&credentials->token, text, len);
 	credentials->obtained_ms = now_ms;
 	credentials->error[0] = '\0';
-	if (len > 0 && buf_text(&credentials->token) != NULL &&
-	    strlen(buf_text(&credentials->token)) == len &&
-	    mcp_header_value_is_safe(buf_text(&credentials->token)))
-		return;
-	buf_reset(&credentials->token);
-	(void)snprintf(credentials->error, sizeof credentials->error,
-	               "bearer token is empty or not valid in an HTTP header");
 }
 
 /* Reload the token file if it changed: Kubernetes and secret agents rotate tokens before they
@@ -180,6 +183,7 @@ static void accept_token(struct credentials *credentials, const struct oauth_res
 {
 	const bool expires = response->lifetime_ms > 0;
 
+	buf_reset(&credentials->token); /* the new lifetime is not that of the previous token */
 	set_token(credentials, now_ms, response->access_token, strlen(response->access_token));
 	credentials->expires_ms = expires ? now_ms + response->lifetime_ms : INT64_MAX;
 	credentials->renew_ms = expires ? now_ms + response->renew_after_ms : INT64_MAX;

@@ -72,7 +72,11 @@ TEST(token_file_is_reloaded_when_replaced)
 	assert_string_equal(build_headers(&s, ST_OK), "A: b\nAuthorization: Bearer one\n");
 	s.now_ms += CREDENTIALS_POLL_MS;
 	assert_string_equal(build_headers(&s, ST_OK), "A: b\nAuthorization: Bearer two\n");
-	/* While the file is temporarily missing, the last valid token is used. */
+	/* While the file is temporarily empty or missing, the last valid token is used. */
+	write_token(&s, "");
+	s.now_ms += CREDENTIALS_POLL_MS;
+	assert_string_equal(build_headers(&s, ST_OK), "A: b\nAuthorization: Bearer two\n");
+	assert_non_null(credentials_check_token_file(s.c, s.now_ms));
 	assert_int_equal(unlink(s.path), 0);
 	s.now_ms += CREDENTIALS_POLL_MS;
 	assert_string_equal(build_headers(&s, ST_OK), "A: b\nAuthorization: Bearer two\n");
