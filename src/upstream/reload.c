@@ -15,10 +15,12 @@
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
 #include "upstream/config/pins.h"
+#include "upstream/config/rotation.h"
 #include "upstream/core/state.h"
 #include "upstream/document.h"
 #include "upstream/instance/assignment.h"
 #include "upstream/instance/login.h"
+#include "upstream/instance/rotation.h"
 #include "upstream/package/package.h"
 #include "upstream/process/confinement.h"
 #include "upstream/provider.h"
@@ -33,14 +35,21 @@
 /* Intervals between attempts to read entries whose files were not responding. */
 enum { RETRY_MIN_MS = 1000, RETRY_MAX_MS = 60000 };
 
+enum {
+	ROTATION_TICKS = 10, /* between checks of one upstream's credential files */
+	/* Each file that hangs occupies a helper thread, and other work needs those too. */
+	ROTATION_TIMEOUTS_MAX = PATH_IO_DIRECTORY_HELPERS_MAX / 2,
+};
+
 struct upstream_reload {
 	bool unloaded;                         /* see upstream_set_is_unloaded() */
 	char file_error[UPSTREAM_REASON_MAX];  /* why the last load failed, or "" */
 	char entry_error[UPSTREAM_REASON_MAX]; /* the first invalid entry of the file, or "" */
 	json_t *definitions;    /* entries in force by name, without secrets; owned */
 	char *definitions_text; /* see upstream_set_definitions(); owned */
-	bool awaits_files;      /* an entry needs a file that was not responding */
+	bool awaits_files;      /* an entry needs a file that was not responding or not valid */
 	unsigned recoveries;    /* path_io_recoveries() before the entries were read */
+	unsigned ticks;         /* selects the upstreams whose credential files are checked */
 };
 
 struct upstream_reload *upstream_reload_new(void)
@@ -289,15 +298,22 @@ static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
 static bool keep_despite_error(const struct upstream *up, struct upstream_file *parsed)
 {
 	const json_t *skip = json_object_get(parsed->skipped, up->config->name);
+	const json_t *entry =
+	    json_object_get(upstream_config_entries(parsed->json), up->config->name);
+	const enum status st = skipped_status(skip);
+	const bool is_unchanged = json_equal(up->config->entry, entry) == 1;
+	const bool may_be_rotating = is_unchanged && rotation_has_files(up->config);
 	const bool must_be_unchanged = up->set->committed || is_skipped_for_hang(skip);
-	const enum status tolerated = must_be_unchanged ? ST_NOT_FOUND : ST_INVALID;
+	bool is_kept = st == ST_INVALID;
 
-	if (skipped_status(skip) != tolerated)
+	if (may_be_rotating)
+		is_kept = st == ST_INVALID || st == ST_NOT_FOUND;
+	else if (must_be_unchanged)
+		is_kept = is_unchanged && st == ST_NOT_FOUND;
+	if (!is_kept)
 		return false;
-	if (must_be_unchanged &&
-	    json_equal(up->config->entry, json_object_get(upstream_config_entries(parsed->json),
-	                                                  up->config->name)) != 1)
-		return false;
+	if (may_be_rotating && st == ST_INVALID) /* so that the error clears */
+		up->set->reload->awaits_files = true;
 	upstream_log(up->config, UPSTREAM_LOG_WARNING,
 	             "configuration reload failed: %s. Keeping the previous entry",
 	             skipped_reason(skip));
@@ -390,8 +406,7 @@ static void restart_for_login(struct upstream *up)
 	struct upstream *next = NULL;
 	struct upstream *old;
 
-	if (upstream_config_parse(set->file, up->config->name, up->config->entry, &config,
-	                          reason) == ST_OK)
+	if (upstream_config_reparse(up->config, &up->config->files, &config, reason) == ST_OK)
 		next = upstream_new(set, config);
 	if (next == NULL && path_io_history()->timeouts != timeouts)
 		return; /* the next tick tries again */
@@ -518,6 +533,23 @@ void upstream_set_retry_files(struct upstream_set *set)
 	delay_ms = set->reload->recoveries == path_io_recoveries() ? RETRY_MAX_MS : RETRY_MIN_MS;
 	if (upstream_set_now_ms(set) - set->file->skipped_ms >= delay_ms)
 		(void)apply_document(set, set->file->json, unused);
+}
+
+void upstream_set_rotate_credentials(struct upstream_set *set)
+{
+	unsigned turn = set->reload->ticks++;
+	unsigned timeouts = 0;
+
+	if (set->held) /* a stopped process could not be replaced */
+		return;
+	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
+		if (up->removed)
+			continue;
+		if (turn++ % ROTATION_TICKS == 0 && timeouts < ROTATION_TIMEOUTS_MAX)
+			rotation_check_files(up->config, upstream_set_now_ms(set));
+		timeouts += up->config->rotation.timeouts;
+		upstream_follow_rotation(up);
+	}
 }
 
 /* This allocates nothing that it depends on, because memory may have run out. */

@@ -63,6 +63,9 @@ const char *upstream_set_definitions(const struct upstream_set *set);
 /* Read all entries again if one needed a file that was not responding, and may be now. */
 void upstream_set_retry_files(struct upstream_set *set);
 
+/* Put changed credential files in force (config/rotation.h). Call it on every tick. */
+void upstream_set_rotate_credentials(struct upstream_set *set);
+
 /* If the upstream has begun or ceased to need a login (instance/login.h), read its entry again and
  * restart it. up stays valid, but may be marked as removed in favor of a successor. */
 void upstream_apply_login(struct upstream *up);

@@ -113,6 +113,7 @@ void upstream_set_tick(struct upstream_set *set)
 		set->serving_ms = now_ms;
 	schedule_grant_turns(set);
 	upstream_set_retry_files(set);
+	upstream_set_rotate_credentials(set);
 	upstream_set_apply_logins(set);
 	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		if (up->placed_here)

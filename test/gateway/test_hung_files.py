@@ -120,6 +120,9 @@ def test_mount(mount):
             wait_working(alice, "key")
         wait_working(alice, "user")
         wait_working(alice, "added")
+        (mount / "key").write_text("token-2")
+        web.tokens = {"token-2"}
+        wait_working(alice, "key")
         wait_until(lambda: "file_hangs" not in alarms(node), 60, "the alarm clears")
 
 

@@ -28,6 +28,12 @@ void upstream_config_free(struct upstream_config *config)
 	json_decref(config->input_defaults);
 	json_decref(config->secrets);
 	json_decref(config->personal_secrets);
+	json_decref(config->files.credentials);
+	json_decref(config->files.settings);
+	json_decref(config->files.env_files);
+	json_decref(config->rotation.secrets);
+	json_decref(config->rotation.times_ms);
+	json_decref(config->rotation.rejected);
 	json_decref(config->wanted_secrets);
 	json_decref(config->user_templates);
 	json_decref(config->discovery_values);

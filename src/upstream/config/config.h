@@ -33,6 +33,23 @@ enum upstream_scope {
 	UPSTREAM_SCOPE_CLUSTER, /* "cluster": one in the whole cluster */
 };
 
+/* What the files of an entry contained. Each member is an object by path. */
+struct entry_files {
+	json_t *credentials; /* of each ${file:PATH} that can rotate: the text, or [ERROR] */
+	json_t *settings;    /* likewise for the others, such as one in "url" */
+	json_t *env_files;   /* {NAME: VALUE} */
+};
+
+/* The state of config/rotation.h. It owns its members, which may be NULL. */
+struct rotation {
+	json_t *secrets;   /* those that the current files yield; see secrets_add() */
+	json_t *times_ms;  /* of the latest rotations, oldest first */
+	json_t *rejected;  /* the latest contents that made the entry invalid */
+	bool has_warned;   /* about a file that is still empty or unreadable */
+	unsigned timeouts; /* files that did not respond to the last check */
+	unsigned changes;  /* enum rotation_change bits that instances have yet to follow */
+};
+
 /* The settings of one upstream. It owns everything that it points to, except file. */
 struct upstream_config {
 	struct queue link; /* in upstream_file.configs, until an upstream takes it */
@@ -54,6 +71,9 @@ struct upstream_config {
 	/* The secrets of all users and of "discovery". Only for text that no client sees: a client
 	 * could test guesses by having them echoed. */
 	json_t *personal_secrets;
+
+	struct entry_files files;
+	struct rotation rotation;
 
 	struct upstream_policy *policy; /* NULL if the entry has none */
 

@@ -404,6 +404,8 @@ static enum status collect_credentials(struct upstream_config *config)
 	}
 	if (ok && config->policy != NULL)
 		ok = secret_text_collect_credentials(secrets, "", config->policy->url);
+	ok = ok && secrets_merge(&config->rotation.secrets, config->secrets) &&
+	     secrets_merge(&config->rotation.secrets, config->personal_secrets);
 	return ok ? ST_OK : ST_NOMEM;
 }
 
@@ -432,8 +434,9 @@ static void redact_pasted_names(json_t *object, char reason[UPSTREAM_REASON_MAX]
 	}
 }
 
-enum status upstream_config_parse(const struct upstream_file *file, const char *name, json_t *entry,
-                                  struct upstream_config **ret, char *reason)
+/* Takes ownership of the members of files. */
+static enum status parse_entry(const struct upstream_file *file, const char *name, json_t *entry,
+                               struct entry_files files, struct upstream_config **ret, char *reason)
 {
 	const uint64_t timeouts = path_io_history()->timeouts;
 	struct upstream_config *config = xcalloc(1, sizeof *config);
@@ -441,6 +444,7 @@ enum status upstream_config_parse(const struct upstream_file *file, const char *
 
 	queue_init(&config->link);
 	config->file = file;
+	config->files = files;
 	config->name = xstrdup(name);
 	config->entry = json_deep_copy(entry);
 	config->input_defaults = variables_input_defaults(file->json, entry);
@@ -464,4 +468,22 @@ enum status upstream_config_parse(const struct upstream_file *file, const char *
 	else
 		upstream_config_free(config);
 	return st;
+}
+
+enum status upstream_config_parse(const struct upstream_file *file, const char *name, json_t *entry,
+                                  struct upstream_config **ret, char *reason)
+{
+	const struct entry_files unread = {json_object(), json_object(), json_object()};
+
+	return parse_entry(file, name, entry, unread, ret, reason);
+}
+
+enum status upstream_config_reparse(const struct upstream_config *config,
+                                    const struct entry_files *files, struct upstream_config **ret,
+                                    char *reason)
+{
+	const struct entry_files copy = {json_copy(files->credentials), json_copy(files->settings),
+	                                 json_copy(files->env_files)};
+
+	return parse_entry(config->file, config->name, config->entry, copy, ret, reason);
 }

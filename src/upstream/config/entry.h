@@ -8,6 +8,7 @@
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 
+struct entry_files;
 struct upstream_config;
 struct upstream_file;
 
@@ -30,5 +31,11 @@ bool upstream_config_is_disabled(const json_t *entry);
 CHECKED enum status upstream_config_parse(const struct upstream_file *file, const char *name,
                                           json_t *entry, struct upstream_config **ret,
                                           char *reason);
+
+/* Like upstream_config_parse() for the entry of config, with the borrowed contents in files instead
+ * of those on disk. */
+CHECKED enum status upstream_config_reparse(const struct upstream_config *config,
+                                            const struct entry_files *files,
+                                            struct upstream_config **ret, char *reason);
 
 #endif

@@ -70,7 +70,7 @@ static enum status append_header(struct upstream_config *config, struct buf *b, 
 
 	if (valid_name && user_values_has_reference(config, written))
 		return user_values_add(config, name, written, reason);
-	st = variables_expand(config, written, name, &value, reason);
+	st = variables_expand_credential(config, written, name, &value, reason);
 	if (st == ST_OK && value[0] != '\0' &&
 	    (value[0] == ' ' || value[strlen(value) - 1] == ' ')) {
 		(void)snprintf(reason, UPSTREAM_REASON_MAX,
@@ -145,13 +145,17 @@ static enum status expand_option(struct upstream_config *config, const char *nam
                                  char *reason)
 {
 	const size_t n = json_is_array(value) ? json_array_size(value) : 1;
+	const bool is_credential =
+	    strcmp(name, "clientId") == 0 || strcmp(name, "clientSecret") == 0;
 	enum status st = ST_OK;
 
 	for (size_t i = 0; i < n && st == ST_OK; i++) {
 		json_t *item = json_is_array(value) ? json_array_get(value, i) : value;
 		char *text = NULL;
 
-		if (json_is_string(item))
+		if (json_is_string(item) && is_credential)
+			st = variables_expand_credential(config, item, name, &text, reason);
+		else if (json_is_string(item))
 			st = variables_expand(config, item, name, &text, reason);
 		if (text != NULL && (json_string_set_nocheck(item, text) != 0 ||
 		                     !collect_option(config, name, text)))

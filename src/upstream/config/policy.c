@@ -45,8 +45,8 @@ static enum status check_members(json_t *policy, char *reason)
 	return problem == NULL ? ST_OK : upstream_config_error(reason, problem, "");
 }
 
-static enum status expand_value(struct upstream_config *config, const json_t *value, char **ret,
-                                char *reason)
+static enum status expand_value(struct upstream_config *config, const json_t *value,
+                                bool is_credential, char **ret, char *reason)
 {
 	if (json_is_string(value) &&
 	    variables_find_user_reference(json_string_value(value), NULL) != NULL)
@@ -54,6 +54,8 @@ static enum status expand_value(struct upstream_config *config, const json_t *va
 		                             "\"policy\" cannot use ${user:...}; remove it, and "
 		                             "read the caller from the request's subject",
 		                             "");
+	if (is_credential)
+		return variables_expand_credential(config, value, "policy", ret, reason);
 	return variables_expand(config, value, "policy", ret, reason);
 }
 
@@ -74,7 +76,7 @@ static enum status append_header(struct upstream_config *config, struct buf *lin
 	            FNM_EXTMATCH | FNM_CASEFOLD) == 0)
 		return upstream_config_error(
 		    reason, "\"policy\" has a header that the gateway sets itself; remove ", name);
-	st = expand_value(config, template, &value, reason);
+	st = expand_value(config, template, true, &value, reason);
 	if (st == ST_OK && !mcp_header_value_is_safe(value))
 		st = upstream_config_error(
 		    reason,
@@ -119,7 +121,8 @@ enum status upstream_read_policy_config(struct upstream_config *config, char *re
 	config->policy->checks_results = json_get_bool(policy, "results");
 	config->policy->timeout_ms =
 	    timeout == NULL ? TIMEOUT_DEFAULT_MS : (int64_t)(json_number_value(timeout) * 1000);
-	st = expand_value(config, json_object_get(policy, "url"), &config->policy->url, reason);
+	st = expand_value(config, json_object_get(policy, "url"), false, &config->policy->url,
+	                  reason);
 	if (st == ST_OK && url_origin_length(config->policy->url) == 0)
 		return upstream_config_error(reason,
 		                             "\"url\" in \"policy\" must begin with http:// or "

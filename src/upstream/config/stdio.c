@@ -41,7 +41,7 @@ static enum status read_env_value(struct upstream_config *config, const char *na
 		(void)json_object_del(all, name);
 		return json_is_null(value) ? ST_OK : user_values_add(config, name, value, reason);
 	}
-	st = variables_expand(config, value, name, &text, reason);
+	st = variables_expand_credential(config, value, name, &text, reason);
 	if (st == ST_OK && (!secret_text_collect_value(&config->secrets, name, text) ||
 	                    json_object_set_new(all, name, json_string_nocheck(text)) != 0))
 		st = ST_NOMEM;
@@ -65,6 +65,28 @@ static enum status read_env_object(struct upstream_config *config, json_t *env, 
 			return st;
 	}
 	return ST_OK;
+}
+
+/* Add the variables of "envFile" to the object `all`. */
+static enum status add_env_file(struct upstream_config *config, const char *path, json_t *all,
+                                char *reason)
+{
+	json_auto_t *variables = json_incref(json_object_get(config->files.env_files, path));
+	enum status st = ST_OK;
+	const char *name;
+	json_t *value;
+
+	if (variables == NULL) {
+		variables = json_object();
+		st = variables_read_env_file(config, path, variables, reason);
+		(void)json_object_set_nocheck(config->files.env_files, path, variables);
+	}
+	json_object_foreach (variables, name, value) {
+		if (!secrets_add(&config->secrets, name, json_string_value(value), true) ||
+		    json_object_set_nocheck(all, name, value) != 0)
+			return ST_NOMEM;
+	}
+	return st;
 }
 
 static enum status store_env(struct upstream_config *config, json_t *all, char *reason)
@@ -99,7 +121,7 @@ static enum status read_env(struct upstream_config *config, char *reason)
 	if (st == ST_OK && json_string_length(file) > 0)
 		st = variables_expand(config, file, "envFile", &path, reason);
 	if (st == ST_OK && path != NULL)
-		st = variables_read_env_file(config, path, all, reason);
+		st = add_env_file(config, path, all, reason);
 	if (st == ST_OK)
 		st = read_env_object(config, json_object_get(config->entry, "env"), all, reason);
 	if (st == ST_OK)

@@ -48,8 +48,9 @@ static enum status expand_part(struct upstream_config *config, const char *text,
 	json_auto_t *part = json_stringn_nocheck(text, len);
 	char *expanded = NULL;
 	enum status st =
-	    part == NULL ? ST_NOMEM
-	                 : variables_expand(config, part, "a per-user value", &expanded, reason);
+	    part == NULL
+	        ? ST_NOMEM
+	        : variables_expand_credential(config, part, "a per-user value", &expanded, reason);
 
 	if (st == ST_OK && (*ret = json_string_nocheck(expanded)) == NULL)
 		st = ST_NOMEM;
@@ -199,7 +200,7 @@ static enum status read_discovery_value(struct upstream_config *config, const ch
 		                             "\"discovery\" can set only the variables or headers "
 		                             "that use ${user:...}, not ",
 		                             name);
-	st = variables_expand(config, value, name, &text, reason);
+	st = variables_expand_credential(config, value, name, &text, reason);
 	if (st == ST_OK && config->url != NULL && !mcp_header_value_is_safe(text))
 		st = upstream_config_error(reason,
 		                           "invalid value in \"discovery\" for HTTP header ", name);

@@ -136,7 +136,7 @@ static const char *parse_env_value(const char *text, struct buf *b)
 
 /* Parse one assignment, or skip a line that is none. Returns the rest of the text, or NULL if out
  * of memory. */
-static const char *parse_env_line(struct upstream_config *config, const char *at, json_t *env)
+static const char *parse_env_line(const char *at, json_t *env)
 {
 	char name[REFERENCE_MAX];
 	AUTO_BUF value = buf_with_limit(VARIABLE_BYTES_MAX);
@@ -152,7 +152,6 @@ static const char *parse_env_line(struct upstream_config *config, const char *at
 	if (len > 0 && *at == '=') {
 		at = parse_env_value(at + 1 + strspn(at + 1, " \t"), &value);
 		ok = buf_text(&value) != NULL &&
-		     secrets_add(&config->secrets, name, buf_text(&value), true) &&
 		     json_object_set_new_nocheck(env, name,
 		                                 json_string_nocheck(buf_text(&value))) == 0;
 	}
@@ -160,8 +159,8 @@ static const char *parse_env_line(struct upstream_config *config, const char *at
 	return ok ? at + (*at == '\n') : NULL;
 }
 
-enum status variables_read_env_file(struct upstream_config *config, const char *path, json_t *env,
-                                    char *reason)
+enum status variables_read_env_file(const struct upstream_config *config, const char *path,
+                                    json_t *env, char *reason)
 {
 	const char *at = "";
 	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
@@ -172,7 +171,7 @@ enum status variables_read_env_file(struct upstream_config *config, const char *
 	if (skip_prefix(at, "\xef\xbb\xbf") != NULL) /* byte order mark */
 		at += 3;
 	while (at != NULL && *at != '\0')
-		at = parse_env_line(config, at, env);
+		at = parse_env_line(at, env);
 	return at == NULL ? ST_NOMEM : st;
 }
 
@@ -312,23 +311,43 @@ enum status variables_read_file(const struct upstream_config *config, const char
 	return st == ST_OK && buf_text(b) == NULL ? ST_NOMEM : st;
 }
 
-static enum status append_file(struct upstream_config *config, const char *path, struct buf *b,
-                               char *reason)
+/* Return a new value for struct entry_files, or NULL if out of memory. */
+static json_t *read_contents(const struct upstream_config *config, const char *path)
 {
+	char reason[UPSTREAM_REASON_MAX];
 	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
-	enum status st = variables_read_file(config, path, &text, reason);
+	const enum status st = variables_read_file(config, path, &text, reason);
 
-	if (st == ST_OK && !remember_value(config, path, buf_text(&text)))
-		st = ST_NOMEM;
-	if (st == ST_OK)
-		buf_bytes(b, text.base, text.len);
-	return st;
+	if (st == ST_NOT_FOUND)
+		return json_pack("[o]", json_string_nocheck(reason));
+	return st == ST_OK ? json_stringn_nocheck(buf_text(&text), text.len) : NULL;
+}
+
+/* files is a member of config->files. A path that it already has is not read again. */
+static enum status append_file(struct upstream_config *config, json_t *files, const char *path,
+                               struct buf *b, char *reason)
+{
+	json_auto_t *contents = json_incref(json_object_get(files, path));
+
+	if (contents == NULL) {
+		contents = read_contents(config, path);
+		(void)json_object_set_nocheck(files, path, contents);
+	}
+	if (json_is_array(contents)) {
+		(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s",
+		               json_string_value(json_array_get(contents, 0)));
+		return ST_NOT_FOUND;
+	}
+	if (contents == NULL || !remember_value(config, path, json_string_value(contents)))
+		return ST_NOMEM;
+	buf_bytes(b, json_string_value(contents), json_string_length(contents));
+	return ST_OK;
 }
 
 /* Append the value of ${reference}. A variable that is not set is an error, although editors
  * substitute an empty string: that would turn the directory "${ROOT}/" into "/". */
-static enum status append_reference(struct upstream_config *config, const char *reference,
-                                    struct buf *b, char *reason)
+static enum status append_reference(struct upstream_config *config, json_t *files,
+                                    const char *reference, struct buf *b, char *reason)
 {
 	const char *env = skip_prefix(reference, "env:");
 	const char *name = env != NULL ? env : reference;
@@ -342,7 +361,7 @@ static enum status append_reference(struct upstream_config *config, const char *
 	if (skip_prefix(reference, "input:") != NULL)
 		return append_input(config, reference + strlen("input:"), b, reason);
 	if (skip_prefix(reference, "file:") != NULL)
-		return append_file(config, reference + strlen("file:"), b, reason);
+		return append_file(config, files, reference + strlen("file:"), b, reason);
 	if (append_env(config, name, b))
 		return ST_OK;
 	if (predefined != NULL) {
@@ -393,8 +412,8 @@ const char *variables_find_user_reference(const char *text, size_t *ret_len)
 
 /* A default may contain references itself, so it is scanned in place and only its closing brace is
  * dropped. */
-static enum status expand_references(struct upstream_config *config, const char *text,
-                                     struct buf *b, char *reason)
+static enum status expand_references(struct upstream_config *config, json_t *files,
+                                     const char *text, struct buf *b, char *reason)
 {
 	char reference[REFERENCE_MAX];
 	unsigned open_defaults = 0;
@@ -419,7 +438,7 @@ static enum status expand_references(struct upstream_config *config, const char 
 		fallback = strstr(reference, ":-");
 		if (fallback != NULL)
 			*fallback = '\0';
-		st = append_reference(config, reference, b, reason);
+		st = append_reference(config, files, reference, b, reason);
 		if (fallback != NULL && st != ST_NOMEM && st != ST_INVALID && b->len == before) {
 			st = ST_OK;
 			text += strlen("${") + strlen(reference) + strlen(":-");
@@ -444,25 +463,25 @@ static bool expand_bare_reference(struct upstream_config *config, const char *te
 	return append_env(config, name, b);
 }
 
-static enum status expand_text(struct upstream_config *config, const char *text, struct buf *b,
-                               char *reason)
+static enum status expand_text(struct upstream_config *config, json_t *files, const char *text,
+                               struct buf *b, char *reason)
 {
 	if (expand_bare_reference(config, text, b))
 		return ST_OK;
 	if (skip_prefix(text, "~/") != NULL && append_env(config, "HOME", b))
 		text++;
-	return expand_references(config, text, b, reason);
+	return expand_references(config, files, text, b, reason);
 }
 
-enum status variables_expand(struct upstream_config *config, const json_t *value, const char *what,
-                             char **ret, char *reason)
+static enum status expand_value(struct upstream_config *config, json_t *files, const json_t *value,
+                                const char *what, char **ret, char *reason)
 {
 	const bool expand = !json_is_false(json_object_get(config->entry, "expand"));
 	enum status st = ST_OK;
 	AUTO_BUF b = buf_with_limit(VARIABLE_BYTES_MAX);
 
 	if (expand && json_is_string(value) && json_string_length(value) < VARIABLE_BYTES_MAX)
-		st = expand_text(config, json_string_value(value), &b, reason);
+		st = expand_text(config, files, json_string_value(value), &b, reason);
 	else if (!append_scalar(&b, value))
 		st =
 		    upstream_config_error(reason, "expected a string, number or boolean in ", what);
@@ -473,4 +492,16 @@ enum status variables_expand(struct upstream_config *config, const json_t *value
 		st = *ret == NULL ? ST_NOMEM : ST_OK;
 	}
 	return st;
+}
+
+enum status variables_expand(struct upstream_config *config, const json_t *value, const char *what,
+                             char **ret, char *reason)
+{
+	return expand_value(config, config->files.settings, value, what, ret, reason);
+}
+
+enum status variables_expand_credential(struct upstream_config *config, const json_t *value,
+                                        const char *what, char **ret, char *reason)
+{
+	return expand_value(config, config->files.credentials, value, what, ret, reason);
 }

@@ -36,14 +36,18 @@ char *variables_find_workspace(const char *path, bool *ret_is_project);
 CHECKED enum status variables_expand(struct upstream_config *config, const json_t *value,
                                      const char *what, char **ret, char *reason);
 
+/* Like variables_expand(), for a value that follows the changes of its files (config/rotation.h).
+ */
+CHECKED enum status variables_expand_credential(struct upstream_config *config, const json_t *value,
+                                                const char *what, char **ret, char *reason);
+
 /* Return a new object with the "default", by ID, of each of the file's "inputs" that the entry
  * refers to. Returns NULL if entry is NULL or memory runs out. */
 json_t *variables_input_defaults(const json_t *file, const json_t *entry);
 
-/* Add the NAME=VALUE lines of a dotenv file to the JSON object env, and remember their secrets. A
- * relative path starts at the workspace. Returns ST_OK, ST_NOT_FOUND if the file cannot be read, or
- * ST_NOMEM. */
-CHECKED enum status variables_read_env_file(struct upstream_config *config, const char *path,
+/* Add the NAME=VALUE lines of a dotenv file to the JSON object env. A relative path starts at the
+ * workspace. Returns ST_OK, ST_NOT_FOUND if the file cannot be read, or ST_NOMEM. */
+CHECKED enum status variables_read_env_file(const struct upstream_config *config, const char *path,
                                             json_t *env, char *reason);
 
 /* Read a small regular file into the empty buffer b, without trailing white space. A relative path

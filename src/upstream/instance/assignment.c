@@ -259,12 +259,12 @@ static bool changes_apply_at_once(const struct upstream *up)
 	return up->set->committed || up->config->needs_login;
 }
 
-/* Overlapping calls would keep an instance of an earlier revision in service forever. */
+/* Overlapping calls would keep an earlier revision or credential in service forever. */
 static bool needs_successor(const struct instance *inst)
 {
 	return inst != NULL && inst->disposal == INSTANCE_RESTART &&
-	       changes_apply_at_once(inst->upstream) && instance_is_ready(inst) &&
-	       !upstream_config_runs_once(inst->upstream->config);
+	       (changes_apply_at_once(inst->upstream) || inst->superseded) &&
+	       instance_is_ready(inst) && !upstream_config_runs_once(inst->upstream->config);
 }
 
 /* Leave a busy instance to its calls, and return a new one for its client, or NULL. */

@@ -787,13 +787,16 @@ static bool should_give_up_calls(const struct instance *inst)
 	       ops->has_better_node != NULL && ops->has_better_node(ops->arg, &up->provider);
 }
 
-/* Return whether calls wait for a superseded instance that is executing none. They come last. */
+/* Return whether a superseded instance is executing no call, and subscribers of its process or
+ * calls wait for its successor. Those calls come last. */
 static bool is_restart_due(const struct instance *inst)
 {
 	struct queue *call = instance_is_ready(inst) ? inst->calls.next : inst->calls.prev;
 
-	return !queue_empty(&inst->calls) &&
-	       CONTAINER_OF(call, struct upstream_call, link)->awaits_restart;
+	if (queue_empty(&inst->calls))
+		return inst->superseded && inst->process != NULL && !inst->upstream->removed &&
+		       json_object_size(inst->subscriptions) > 0;
+	return CONTAINER_OF(call, struct upstream_call, link)->awaits_restart;
 }
 
 static bool is_stop_due(const struct instance *inst, int64_t now_ms)

@@ -120,7 +120,7 @@ struct instance {
 	bool sessionless_only; /* it was opened with server/discover, and has no session */
 	bool processing;       /* reentrancy guard for instance_process_events() */
 	bool ended;            /* see instance_end() */
-	bool superseded;       /* its process or session is of an earlier revision */
+	bool superseded;       /* its process or session has an earlier revision or credential */
 	bool has_state;        /* may hold state from calls since it started */
 	bool state_lost;       /* state was lost, and the client has not been notified */
 	bool home_lost;        /* with it, the private directories of an earlier node may be gone */

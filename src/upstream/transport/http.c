@@ -11,6 +11,7 @@
 #include "lib/http/io/pool.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/config/config.h"
+#include "upstream/config/rotation.h"
 #include "upstream/transport/signed_headers.h"
 
 enum { SESSION_DELETE_TIMEOUT_MS = 1000 /* short, because an undeleted session expires anyway */ };
@@ -265,6 +266,7 @@ static void run_action(struct http_transport *http, const struct mcp_http_action
 		break;
 	case MCP_HTTP_UNAUTHORIZED:
 		credentials_invalidate(http->credentials, now_ms(http));
+		rotation_check_files(http->upstream->config, now_ms(http));
 		renew_user_token(http);
 		refresh_credentials(http);
 		break;
@@ -456,8 +458,8 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .session = session,
 		    .redact = redact,
 		    .redact_arg = http,
-		    .renews_token =
-		        auth->token_file != NULL || auth->oauth != NULL || owner.token != NULL,
+		    .renews_token = auth->token_file != NULL || auth->oauth != NULL ||
+		                    owner.token != NULL || rotation_has_files(up->config),
 		    .http_id_base = http_pool_attach(up->set->http, &http->user, &user)};
 
 		*http = (struct http_transport){

@@ -1,0 +1,274 @@
+#include "upstream/config/rotation.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "lib/base/text.h"
+#include "lib/os/path_io.h"
+#include "upstream/auth/credentials.h"
+#include "upstream/auth/secrets.h"
+#include "upstream/config/config.h"
+#include "upstream/config/entry.h"
+#include "upstream/config/policy.h"
+#include "upstream/config/variables.h"
+#include "upstream/core/options.h"
+
+bool rotation_has_files(const struct upstream_config *config)
+{
+	return json_object_size(config->files.credentials) > 0 ||
+	       json_object_size(config->files.env_files) > 0;
+}
+
+/* --- Reading --------------------------------------------------------------------------------- */
+
+/* Return a new reference to the text of a file, or to previous if it has none. */
+static json_t *reread_credential(const struct upstream_config *config, const char *path,
+                                 json_t *previous, char *problem)
+{
+	char cause[UPSTREAM_REASON_MAX];
+	AUTO_BUF text = buf_with_limit(VARIABLE_BYTES_MAX);
+
+	(void)snprintf(cause, sizeof cause, "%.512s is empty or contains a NUL byte", path);
+	if (variables_read_file(config, path, &text, cause) == ST_OK && text.len > 0 &&
+	    memchr(text.base, '\0', text.len) == NULL)
+		return json_string_nocheck(buf_text(&text));
+	if (json_string_length(previous) > 0) /* otherwise, the file is optional */
+		(void)snprintf(problem, UPSTREAM_REASON_MAX, "%s", cause);
+	return json_incref(previous);
+}
+
+/* Return a copy of previous with the values that the file now has for the same names. */
+static json_t *reread_env_file(const struct upstream_config *config, const char *path,
+                               json_t *previous, char *problem)
+{
+	json_auto_t *found = json_object();
+	json_t *variables = json_copy(previous);
+	const char *name;
+	json_t *old_value;
+
+	if (variables_read_env_file(config, path, found, problem) != ST_OK)
+		return variables;
+	json_object_foreach (previous, name, old_value) {
+		json_t *value = json_object_get(found, name);
+
+		if (json_string_length(value) > 0)
+			(void)json_object_set_nocheck(variables, name, value);
+		else if (json_string_length(old_value) > 0)
+			(void)snprintf(problem, UPSTREAM_REASON_MAX,
+			               "a variable in %.512s is now missing or empty", path);
+	}
+	return variables;
+}
+
+/* Return [CREDENTIALS, ENV_FILES] for struct entry_files, as a new reference. problem
+ * (UPSTREAM_REASON_MAX bytes) receives a message if a previous value had to be kept. */
+static json_t *reread_files(const struct upstream_config *config, char *problem)
+{
+	json_t *credentials = json_object();
+	json_t *env_files = json_object();
+	const char *path;
+	json_t *previous;
+
+	json_object_foreach (config->files.credentials, path, previous)
+		(void)json_object_set_new_nocheck(
+		    credentials, path, reread_credential(config, path, previous, problem));
+	json_object_foreach (config->files.env_files, path, previous)
+		(void)json_object_set_new_nocheck(env_files, path,
+		                                  reread_env_file(config, path, previous, problem));
+	return json_pack("[o, o]", credentials, env_files);
+}
+
+/* --- Redaction ------------------------------------------------------------------------------- */
+
+/* In a set of secrets, give those in replaced the time now_ms as their value. Adding a secret again
+ * removes that mark. */
+static void mark_replaced(json_t *secrets, json_t *replaced, int64_t now_ms)
+{
+	const char *secret;
+	json_t *unused;
+
+	json_object_foreach (replaced, secret, unused) {
+		if (json_object_get(secrets, secret) != NULL)
+			(void)json_object_set_new_nocheck(secrets, secret, json_integer(now_ms));
+	}
+}
+
+static void take_secrets(struct upstream_config *config, const struct upstream_config *next,
+                         int64_t now_ms)
+{
+	struct rotation *rotation = &config->rotation;
+
+	mark_replaced(config->secrets, rotation->secrets, now_ms);
+	mark_replaced(config->personal_secrets, rotation->secrets, now_ms);
+	(void)!secrets_merge(&config->secrets, next->secrets);
+	(void)!secrets_merge(&config->personal_secrets, next->personal_secrets);
+	json_decref(rotation->secrets);
+	rotation->secrets = json_incref(next->rotation.secrets);
+	if (rotation->times_ms == NULL)
+		rotation->times_ms = json_array();
+	if (json_array_size(rotation->times_ms) == ROTATIONS_REDACTED)
+		(void)json_array_remove(rotation->times_ms, 0);
+	(void)json_array_append_new(rotation->times_ms, json_integer(now_ms));
+}
+
+static void forget_replaced(json_t *secrets, int64_t before_ms)
+{
+	const char *secret;
+	json_t *replaced_ms;
+	void *next;
+
+	json_object_foreach_safe(secrets, next, secret, replaced_ms)
+	{
+		if (json_is_integer(replaced_ms) && json_integer_value(replaced_ms) < before_ms)
+			(void)json_object_del(secrets, secret);
+	}
+}
+
+void rotation_forget_secrets(struct upstream_config *config, int64_t used_since_ms)
+{
+	const int64_t oldest_ms = json_integer_value(json_array_get(config->rotation.times_ms, 0));
+	const int64_t before_ms = oldest_ms < used_since_ms ? oldest_ms : used_since_ms;
+
+	forget_replaced(config->secrets, before_ms);
+	forget_replaced(config->personal_secrets, before_ms);
+}
+
+/* --- Taking over the values ------------------------------------------------------------------ */
+
+static void swap_texts(char **one, char **other)
+{
+	char *first = *one;
+
+	*one = *other;
+	*other = first;
+}
+
+/* Both have the same names in the same order. PATH stays, because it selects the command. */
+static void take_environment(struct upstream_config *config, struct upstream_config *next)
+{
+	for (size_t i = 0; i < config->n_own_variables && i < next->n_own_variables; i++) {
+		if (strcmp(config->env[i], next->env[i]) == 0 ||
+		    text_starts_with(config->env[i], "PATH="))
+			continue;
+		swap_texts(&config->env[i], &next->env[i]);
+		config->rotation.changes |= ROTATED_VALUES;
+	}
+}
+
+/* Open transports refer to these objects, so they change in place. */
+static void take_user_values(struct upstream_config *config, const struct upstream_config *next)
+{
+	const char *name;
+	json_t *parts;
+
+	json_object_foreach (config->user_templates, name, parts) {
+		for (size_t i = 0; i < json_array_size(parts); i++) {
+			json_t *part =
+			    json_array_get(json_object_get(next->user_templates, name), i);
+
+			if (!json_is_string(part) ||
+			    json_equal(part, json_array_get(parts, i)) == 1)
+				continue;
+			(void)json_array_set(parts, i, part);
+			config->rotation.changes |= ROTATED_VALUES;
+		}
+	}
+	if (json_object_size(config->discovery_values) > 0 &&
+	    json_equal(config->discovery_values, next->discovery_values) != 1) {
+		(void)json_object_update(config->discovery_values, next->discovery_values);
+		config->rotation.changes |= ROTATED_DISCOVERY;
+	}
+}
+
+static void take_option(json_t *options, const json_t *next, const char *name)
+{
+	if (json_object_get(next, name) != NULL)
+		(void)json_object_set(options, name, json_object_get(next, name));
+}
+
+static void take_http_credentials(struct upstream_config *config, struct upstream_config *next)
+{
+	struct credentials_config *auth = credentials_config(config->credentials);
+	struct credentials_config *next_auth = credentials_config(next->credentials);
+
+	swap_texts(&auth->headers, &next_auth->headers);
+	take_option(auth->oauth, next_auth->oauth, "clientId");
+	take_option(auth->oauth, next_auth->oauth, "clientSecret");
+	/* Users' grants belong to one client. */
+	if (json_equal(json_object_get(config->login, "clientId"),
+	               json_object_get(next->login, "clientId")) == 1)
+		take_option(config->login, next->login, "clientSecret");
+}
+
+/* Put the result of reread_files() in force. Returns the errors of upstream_config_parse(). */
+static enum status rotate(struct upstream_config *config, const json_t *contents, int64_t now_ms,
+                          char *reason)
+{
+	const struct entry_files previous = config->files;
+	const struct entry_files files = {.credentials = json_array_get(contents, 0),
+	                                  .settings = previous.settings,
+	                                  .env_files = json_array_get(contents, 1)};
+	struct upstream_config *next;
+	const enum status st = upstream_config_reparse(config, &files, &next, reason);
+
+	if (st != ST_OK)
+		return st;
+	take_secrets(config, next, now_ms);
+	take_environment(config, next);
+	take_user_values(config, next);
+	if (config->url != NULL)
+		take_http_credentials(config, next);
+	if (config->policy != NULL)
+		swap_texts(&config->policy->headers, &next->policy->headers);
+	config->files = next->files;
+	next->files = previous;
+	upstream_config_free(next);
+	config->rotation.changes |= ROTATED_FILES;
+	upstream_log(config, UPSTREAM_LOG_NOTICE, "reloaded a changed credential file");
+	return ST_OK;
+}
+
+/* Files that belong together may have been replaced between two reads, as by Kubernetes. */
+static bool is_stable(const struct upstream_config *config, const json_t *contents)
+{
+	char ignored[UPSTREAM_REASON_MAX];
+	json_auto_t *again = reread_files(config, ignored);
+
+	return json_equal(contents, again) == 1;
+}
+
+void rotation_check_files(struct upstream_config *config, int64_t now_ms)
+{
+	struct rotation *rotation = &config->rotation;
+	const uint64_t timeouts = path_io_history()->timeouts;
+	char problem[UPSTREAM_REASON_MAX] = "";
+	json_auto_t *contents = NULL;
+	json_auto_t *current = NULL;
+
+	if (!rotation_has_files(config))
+		return;
+	current = json_pack("[O, O]", config->files.credentials, config->files.env_files);
+	contents = reread_files(config, problem);
+	rotation->timeouts = (unsigned)(path_io_history()->timeouts - timeouts);
+	if (json_equal(contents, rotation->rejected) == 1)
+		return;
+	json_decref(rotation->rejected);
+	rotation->rejected = NULL;
+	if (json_equal(contents, current) != 1 && is_stable(config, contents)) {
+		char reason[UPSTREAM_REASON_MAX] = "out of memory";
+		const enum status st = rotate(config, contents, now_ms, reason);
+
+		if (st != ST_OK)
+			memcpy(problem, reason, sizeof problem);
+		if (st == ST_INVALID) {
+			rotation->rejected = json_incref(contents);
+			rotation->has_warned = false;
+		}
+	}
+	if (problem[0] != '\0' && !rotation->has_warned)
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "cannot reload a credential file: %s. Keeping the previous value "
+		             "until the file is corrected",
+		             problem);
+	rotation->has_warned = problem[0] != '\0';
+}
