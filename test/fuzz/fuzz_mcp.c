@@ -8,6 +8,7 @@
 #include "mcp/jsonrpc.h"
 #include "mcp/resume_token.h"
 #include "mcp/schema.h"
+#include "mcp/skim.h"
 #include "mcp/sse.h"
 #include "upstream/provider/limit_error.h"
 
@@ -23,6 +24,7 @@ static void fuzz_message(const uint8_t *data, size_t size)
 	struct buf b;
 
 	json_decref(rpc_parse_envelope(data, size));
+	json_decref(rpc_skim((struct bytes_view){data, size}));
 	if (value == NULL)
 		return;
 	buf_init(&b, SIZE_MAX);

@@ -238,6 +238,18 @@ def test_large_body_is_not_read_without_a_credential(site):
     call.assert_unknown(call.read(connection.getresponse()), "Authentication failed", 409)
 
 
+def test_resend_is_not_decoded_without_a_credential(site):
+    """its rejection has the right ID and form, even if the decoder would refuse the rest"""
+    call = Call(site.user())
+    call.message["params"]["ref"] = json.loads("[" * 100 + "]" * 100)
+    assert call.send("again").status == 400
+    call.assert_unknown(call.send("again", BAD_KEY), "Authentication failed")
+    call.message["params"]["task"] = {}
+    reply = json.load(call.post("again", BAD_KEY))
+    assert reply["id"] == call.message["id"]
+    assert reply["error"]["message"].startswith("Outcome unknown: ")
+
+
 def test_enclosed_calls(site):
     """a batch or an HTTP+SSE message cannot carry a result, so its resend gets 409"""
     call = Call(site.user(BATCHING)).run()

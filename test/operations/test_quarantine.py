@@ -170,7 +170,8 @@ def test_blocked_suspect():
         lab.wait_served(mallory)
         node.admin("user", "block", "mallory")
         lab.wait(lambda: attempt(mallory).startswith("403"), "the block")
-        assert attempt(mallory, "POISON").startswith("403")
+        # The error is plain text, because the body is not even scanned for its ID.
+        assert attempt(mallory, "POISON").startswith("403 this user has been blocked")
 
 
 def test_shared_token():
