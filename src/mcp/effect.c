@@ -49,3 +49,8 @@ bool effect_is_denied(const char *text)
 {
 	return contains(text, "did not run") || contains(text, "not executed");
 }
+
+bool effect_is_ruled_out(const char *text)
+{
+	return contains(text, ". The call did not run") && !effect_is_admitted(text);
+}

@@ -47,4 +47,8 @@ bool effect_is_admitted(const char *text);
  * NULL, and may come from an earlier release. */
 bool effect_is_denied(const char *text);
 
+/* Return true if text, an error of a node, is the one for EFFECT_NONE, which also covers the
+ * attempts that a proxy may have made. text may be NULL. */
+bool effect_is_ruled_out(const char *text);
+
 #endif

@@ -753,7 +753,7 @@ static bool cluster_handle_status(struct mcp_http *h, struct http_message *m)
 	}
 	if (code == 502 || code == 503 || code == 504) {
 		/* A proxy, or a node that is fenced in mid-call, returns these after dispatch. */
-		m->maybe_started = true;
+		m->maybe_started |= !effect_is_ruled_out(buf_text(&m->response_body));
 	} else if (code / 100 != 2 && code != 429 && m->id != NULL &&
 	           http_message_has_event_id(m)) {
 		/* The remaining events no longer exist, so the stream cannot be resumed. */

@@ -158,6 +158,36 @@ TEST(only_a_call_that_cannot_have_run_is_denied)
 	}
 }
 
+TEST(rejection_in_an_outage_is_not_an_attempt)
+{
+	static const char fenced[] = RPC_ERROR(NODE_TEXT("fenced. The call did not run"));
+	static const struct {
+		const char *body; /* of the first 503 */
+		bool may_have_run;
+	} cases[] = {
+	    {fenced, false},
+	    {"", true},
+	    {RPC_ERROR(NODE_TEXT("Outcome unknown: fenced")), true},
+	    {RPC_ERROR(NODE_TEXT("not executed")), true}, /* from a node that ignores marks */
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		const char *want = cases[i].may_have_run ? "Outcome unknown" : "did not run";
+		struct fixture f;
+
+		(void)open_session(&f);
+		client_send(&f, CALL("7", "t"));
+		(void)drain_trace(&f);
+		respond(&f, f.last_request, 503, cases[i].body);
+		assert_string_equal(drain_trace(&f), "POST b once\n");
+		assert_int_equal(has_header(&f, "Erlmcp-Attempt: again\n"), cases[i].may_have_run);
+		respond(&f, f.last_request, 503, fenced);
+		bridge_on_input_eof(f.b, f.now_ms, false);
+		assert_non_null(strstr(drain_trace(&f), want));
+		teardown(&f);
+	}
+}
+
 TEST(mutating_call_is_not_resent_after_its_stream_cannot_be_resumed)
 {
 	struct fixture f;
