@@ -1,6 +1,6 @@
 """What a node answers to each attempt of a call: "Resent calls" in doc/reference/timeouts.md.
 
-The tests play the load balancer, so that they choose each attempt's node and mark.
+Most tests play the load balancer, so that they choose each attempt's node and mark.
 """
 
 import concurrent.futures
@@ -11,6 +11,7 @@ import pathlib
 
 import pytest
 
+import balancers
 import outcomes
 import sse
 import team
@@ -304,6 +305,21 @@ def test_recent_change_of_rules():
         lab.nodes[0].admin("apply", "--force", "--rules", lab.write_rules("new.json", RULES[1:]))
         assert WARNING in call.send(None).text
         outcomes.check(call.send("first"), call.runs(), outcomes.DENIED)
+
+
+def test_outage_behind_haproxy():
+    """without a quorum, a new call did not run, and a resend is unknown, also in the audit log"""
+    with serve(3) as lab, balancers.balanced(lab):
+        call = Call(lab.user())
+        call.user.open_connection = lambda: lab.connect("127.0.0.1", balancers.BALANCER_PORT)
+        for node in lab.nodes[1:]:
+            node.kill9()
+        wait_until(lambda: "did not run" in call.send("first").text, 60, "the call is denied")
+        assert call.record()["outcome"] == "unavailable"
+        wait_until(lambda: "fenced" in call.send("again").text, 60, "the node rejects a resend")
+        assert call.record()["outcome"] == "unknown"
+        assert call.send("again").text.startswith("Outcome unknown: ")
+        assert call.runs() == 0
 
 
 def test_resend_after_broken_stream(site):

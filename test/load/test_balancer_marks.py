@@ -9,6 +9,7 @@ import socket
 import ssl
 import threading
 import types
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -87,9 +88,9 @@ class Scene:
 
     fabric = types.SimpleNamespace(address=lambda host: f"127.0.0.1{host}")
 
-    def __init__(self, name, directory):
+    def __init__(self, name, directory, health):
         self.name, self.directory = name, directory
-        self.health = "ready"
+        self.health = health
         self.released = threading.Event()
         self.expect()
         self.nodes = [Node(self, host) for host in (1, 2, 3)]
@@ -124,8 +125,8 @@ def lab():
 
 
 @contextlib.contextmanager
-def behind(lab, name, edit=balancers.patient):
-    scene = Scene(name, lab.directory)
+def behind(lab, name, edit=balancers.patient, health="ready"):
+    scene = Scene(name, lab.directory, health)
     try:
         with balancers.balanced(scene, name, edit=edit):
             yield scene
@@ -243,6 +244,44 @@ def test_last_node_explains_the_outage(lab, name):
             WAIT_TIMEOUT_S,
             "the node explains",
         )
+
+
+@pytest.mark.parametrize("name", ALL)
+def test_outage(lab, name):
+    """with no node ready, a request becomes a resend only if a node may have dispatched it"""
+
+    def check_often(text):
+        return balancers.patient(text).replace("check inter 60s", "check inter 300ms", 1)
+
+    with behind(lab, name, edit=check_often, health="not ready: no_majority") as scene:
+        if name != "nginx":
+            wait_until(
+                lambda: balancers.log(scene).grep("'?nodes'? has no server"),
+                WAIT_TIMEOUT_S,
+                "HAProxy notices the outage",
+            )
+        for headers, mark in ({}, "first"), (KEY, "unknown"), ({MARK: "again"}, "again"):
+            assert scene.post(FENCED, headers=headers) == (503, REASON)
+            assert set(scene.marks) == {mark}
+        for step in CRASH, 503:
+            assert scene.post(step, FENCED) == (503, REASON)
+            assert set(scene.marks[1:]) == {"again"}
+
+
+def test_nginx_finds_the_only_ready_node(lab):
+    """no request is taken for one in an outage because concurrent ones have used up its turns"""
+
+    def post(_):
+        with scene.connect() as connection:
+            connection.request("POST", "/mcp", b"{}")
+            return connection.getresponse().status
+
+    with behind(lab, "nginx") as scene, ThreadPoolExecutor(8) as pool:
+        for ready in scene.nodes:
+            for node in scene.nodes:
+                node.always = 200 if node is ready else FENCED
+            assert set(pool.map(post, range(40))) == {200}
+        assert set(scene.marks) == {"first"}
 
 
 def test_fenced_node_behind_nginx(lab):
