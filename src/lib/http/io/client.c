@@ -18,6 +18,7 @@
 #include "lib/base/queue.h"
 #include "lib/base/url.h"
 #include "lib/http/io/ca_cache.h"
+#include "lib/http/io/proxy_env.h"
 #include "lib/net/outgoing.h"
 #include "lib/net/socket.h"
 #include "lib/net/tls.h"
@@ -199,22 +200,6 @@ static const char *certificate_failure_text(const struct http_transfer *t)
 	             "certificate required; for an upstream, set \"clientCertFile\"";
 }
 
-/* Return the value of a proxy variable, or "". As in libcurl, the lowercase name comes first. */
-static const char *proxy_variable(const char *lowercase, const char *uppercase)
-{
-	const char *value = getenv(lowercase);
-
-	if (value == NULL || value[0] == '\0')
-		value = getenv(uppercase);
-	return value == NULL ? "" : value;
-}
-
-static bool environment_has_proxy(void)
-{
-	return proxy_variable("https_proxy", "HTTPS_PROXY")[0] != '\0' ||
-	       proxy_variable("all_proxy", "ALL_PROXY")[0] != '\0';
-}
-
 /* If a proxy setting may fix the failure, name it in t->error. */
 static void add_proxy_advice(struct http_transfer *t)
 {
@@ -230,7 +215,7 @@ static void add_proxy_advice(struct http_transfer *t)
 		               t->uses_guard_proxy ? " and its address to fetch_allowed_networks"
 		                                   : "");
 	else if (t->missing_proxy != NULL && get_info_long(t, CURLINFO_REQUEST_SIZE) == 0 &&
-	         (t->result == CURLE_COULDNT_RESOLVE_HOST || environment_has_proxy()))
+	         (t->result == CURLE_COULDNT_RESOLVE_HOST || proxy_env_covers_https()))
 		(void)snprintf(t->error + len, sizeof t->error - len,
 		               "; if the host needs a proxy, set %s", t->missing_proxy);
 }
@@ -594,59 +579,6 @@ static struct curl_slist *build_header_list(const char *headers, struct buf *coo
 	return list;
 }
 
-/* An element of NO_PROXY is an address, a CIDR range, or a domain that includes its subdomains. */
-static bool host_matches(const char *host, const char *element)
-{
-	const char *domain = element + (element[0] == '.');
-	size_t domain_len = strlen(domain);
-	size_t len = strlen(host);
-	struct address_ranges range;
-	union address address;
-
-	if (address_parse_forwarded(host, len, &address))
-		return address_ranges_parse(element, &range) &&
-		       address_ranges_contain(&range, &address);
-	len -= len > 0 && host[len - 1] == '.';
-	domain_len -= domain_len > 0 && domain[domain_len - 1] == '.';
-	return domain_len > 0 && len >= domain_len &&
-	       strncasecmp(host + len - domain_len, domain, domain_len) == 0 &&
-	       (len == domain_len || host[len - domain_len - 1] == '.');
-}
-
-/* libcurl applies the same rules, but does not say in time whether a socket leads to the proxy or
- * to the server, which the guard must know. */
-static bool is_in_no_proxy(const char *host)
-{
-	static const char separators[] = ", \t";
-	const char *at = proxy_variable("no_proxy", "NO_PROXY");
-	bool found = strcmp(at, "*") == 0;
-
-	while (!found && *at != '\0') {
-		const size_t len = strcspn(at, separators);
-		char *element = xstrndup(at, len);
-
-		found = host_matches(host, element);
-		free(element);
-		at += len + strspn(at + len, separators);
-	}
-	return found;
-}
-
-/* Return true if the host of url is a loopback host or is listed in NO_PROXY. */
-static bool bypasses_proxy(const char *url)
-{
-	union address address;
-	struct url parsed;
-
-	if (!url_parse(url, &parsed))
-		return false;
-	if (strcmp(parsed.host, "localhost") == 0 || strcmp(parsed.host, "[::1]") == 0)
-		return true;
-	if (address_parse(parsed.host, 0, &address) && address_is_loopback(&address))
-		return true;
-	return is_in_no_proxy(parsed.host);
-}
-
 /* Set the POST body. An at-most-once request on a shared connection uses read and seek callbacks,
  * so that libcurl cannot resend it. */
 static void set_body_options(struct http_transfer *t, const struct http_client_request *q)
@@ -769,7 +701,7 @@ static bool is_proxy_configured(const struct http_client_request *q)
 {
 	if (q->guard != NULL)
 		return q->guard->proxy != NULL;
-	return environment_has_proxy() || proxy_variable("http_proxy", "HTTP_PROXY")[0] != '\0';
+	return proxy_env_covers_https() || proxy_env_covers_http();
 }
 
 /* Only libcurl knows whether there is a proxy with TLS. Returns false if out of memory. */
@@ -794,7 +726,7 @@ static bool set_ca_options(struct http_transfer *t, const struct http_client_req
 {
 	struct http_client *c = t->client;
 	const char *path = q->ca_file != NULL ? q->ca_file : c->config.ca_file;
-	const bool may_use_proxy = is_proxy_configured(q) && !bypasses_proxy(q->url);
+	const bool may_use_proxy = is_proxy_configured(q) && !proxy_env_exempts(q->url);
 	const char *directories;
 
 	if (!url_is_https(q->url) && !may_use_proxy)
@@ -855,11 +787,11 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTDATA, t);
 	if (url_is_https(q->url))
 		set_certificate_options(t, q);
-	if (bypasses_proxy(q->url))
+	if (proxy_env_exempts(q->url))
 		(void)curl_easy_setopt(e, CURLOPT_PROXY, "");
 	else if (q->guard != NULL && q->guard->proxy == NULL)
 		t->missing_proxy = "fetch_proxy, because this request ignores HTTPS_PROXY";
-	else if (q->guard == NULL && url_is_https(q->url) && !environment_has_proxy())
+	else if (q->guard == NULL && url_is_https(q->url) && !proxy_env_covers_https())
 		t->missing_proxy = "HTTPS_PROXY";
 }
 
@@ -873,7 +805,7 @@ static bool set_guard_options(struct http_transfer *t, const struct http_client_
 	(void)curl_easy_setopt(e, CURLOPT_PIPEWAIT, 0L);
 	(void)curl_easy_setopt(e, CURLOPT_FRESH_CONNECT, 1L);
 	(void)curl_easy_setopt(e, CURLOPT_FORBID_REUSE, 1L);
-	t->uses_guard_proxy = q->guard->proxy != NULL && !bypasses_proxy(q->url);
+	t->uses_guard_proxy = q->guard->proxy != NULL && !proxy_env_exempts(q->url);
 	if (t->uses_guard_proxy)
 		return curl_easy_setopt(e, CURLOPT_PROXY, q->guard->proxy) == CURLE_OK &&
 		       curl_easy_setopt(e, CURLOPT_NOPROXY, "") == CURLE_OK;
