@@ -117,6 +117,19 @@ void net_socket_tune_clients(int fd)
 	set_int_option(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, NET_CLIENT_USER_TIMEOUT_MS);
 }
 
+bool net_socket_is_silent(int fd, int64_t silence_ms)
+{
+	/* These take over six seconds. One lost packet on an idle connection is no evidence. */
+	enum { RETRANSMISSIONS_MIN = 5 };
+	struct tcp_info info = {0};
+	socklen_t len = sizeof info;
+
+	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
+		return false;
+	return info.tcpi_state == TCP_ESTABLISHED && info.tcpi_retransmits >= RETRANSMISSIONS_MIN &&
+	       info.tcpi_last_ack_recv >= silence_ms;
+}
+
 /* CLOSE_WAIT means that a FIN was received. If a later write triggered a reset, the pending error
  * is EPIPE, whereas a reset without a FIN gives ECONNRESET (see tcp_reset() in Linux). */
 bool net_socket_received_fin(int fd)

@@ -31,6 +31,10 @@ void net_socket_tune_clients(int fd);
 /* Get the round-trip time and unacknowledged byte count of a TCP connection. Values that the kernel
  * does not report are zero. */
 void net_socket_path_stats(int fd, struct link_tcp_stats *ret);
+/* Return whether an established TCP connection is retransmitting, and has received no
+ * acknowledgment for at least silence_ms. A peer that is only slow to read or respond sends them.
+ */
+bool net_socket_is_silent(int fd, int64_t silence_ms);
 /* Get the local and remote addresses of a socket. Returns false if it is no longer connected. */
 bool net_socket_addresses(int fd, union address *ret_local, union address *ret_remote);
 /* Return true if the peer closed the connection gracefully (FIN), even if a reset followed. EOF

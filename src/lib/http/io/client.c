@@ -34,6 +34,8 @@ enum { TRANSFER_BUCKETS = 251 }; /* a prime, because pointers are aligned */
  * loop from its health probes until a load balancer removes the node. */
 enum { TIME_SLICE_NS = 5000000 };
 
+enum { STALL_CHECK_MS = 200, CHECKS_PER_SCAN = 10 }; /* see on_stall_check() */
+
 struct http_client {
 	struct http_client_ops ops;
 	struct http_client_config config;
@@ -47,9 +49,12 @@ struct http_client {
 	CURLM *multi;
 	uv_timer_t timer; /* drives libcurl's timeouts */
 	uv_idle_t idle;   /* starts the next time slice */
+	uv_timer_t stall_timer;
+	unsigned overdue_checks;
 	unsigned open_handles;
-	struct queue ready; /* sockets that wait for a time slice, oldest first */
-	uint64_t spent_ns;  /* of the current one */
+	struct queue sockets; /* struct socket_watcher */
+	struct queue ready;   /* sockets that wait for a time slice, oldest first */
+	uint64_t spent_ns;    /* of the current one */
 	struct queue transfers;
 	struct queue pending; /* transfers with callbacks to run */
 	size_t decoded;       /* bytes decompressed since callbacks last ran */
@@ -87,10 +92,16 @@ struct http_transfer {
 	const struct http_guard *guard; /* NULL if there is none, or its proxy checks addresses */
 	bool client_chose_url;
 	bool uses_guard_proxy;
-	const char *missing_proxy; /* the unset setting that would give it a proxy, or NULL */
-	bool address_refused;      /* the guard has refused an address */
-	bool socket_opened;        /* the guard has allowed one */
-	bool has_timeout;
+	const char *missing_proxy;       /* the unset setting that would give it a proxy, or NULL */
+	bool address_refused;            /* the guard has refused an address */
+	bool socket_opened;              /* the guard has allowed one */
+	struct address_list tried;       /* the first addresses for which it has opened a socket */
+	struct curl_slist *dns_eviction; /* set by reconnect_after_lookup(); owned */
+	CURLcode first_result;           /* before that lookup */
+	char *first_error; /* likewise; owned; NULL once the lookup has yielded a new address */
+	bool is_connecting;
+	int64_t started_ms;
+	int64_t timeout_ms;
 	bool at_most_once;
 	bool was_resent; /* see resend_on_new_connection() */
 	bool finished;
@@ -106,6 +117,7 @@ struct http_transfer {
 /* A socket that the loop polls on behalf of libcurl. */
 struct socket_watcher {
 	uv_poll_t poll;
+	struct queue link;
 	struct http_client *client;
 	curl_socket_t fd;
 	struct queue ready_link; /* in client->ready, or unlinked */
@@ -119,6 +131,8 @@ static void transfer_free(struct http_transfer *t)
 	(void)curl_multi_remove_handle(t->client->multi, t->easy);
 	curl_easy_cleanup(t->easy);
 	curl_slist_free_all(t->headers);
+	curl_slist_free_all(t->dns_eviction);
+	free(t->first_error);
 	queue_remove(&t->link);
 	queue_remove(&t->id_link);
 	queue_remove(&t->arg_link);
@@ -279,18 +293,94 @@ static void run_transfer_callbacks(struct http_transfer *t)
 	}
 }
 
+static int64_t age_ms(const struct http_transfer *t)
+{
+	return (int64_t)uv_now(t->client->loop) - t->started_ms;
+}
+
+/* Start the transfer again, with what remains of its timeout. Returns false if out of memory. */
+static bool restart_on_new_connection(struct http_transfer *t)
+{
+	const int64_t left_ms = t->timeout_ms - age_ms(t);
+
+	(void)curl_multi_remove_handle(t->client->multi, t->easy);
+	(void)curl_easy_setopt(t->easy, CURLOPT_FRESH_CONNECT, 1L);
+	if (t->timeout_ms > 0)
+		(void)curl_easy_setopt(t->easy, CURLOPT_TIMEOUT_MS,
+		                       left_ms > 0 ? (long)left_ms : 1L);
+	return curl_multi_add_handle(t->client->multi, t->easy) == CURLM_OK;
+}
+
+/* Return whether a repeatable request has had no response on a connection from the pool. */
+static bool may_resend(const struct http_transfer *t)
+{
+	return !t->at_most_once && !t->was_resent && !t->socket_opened &&
+	       get_info_long(t, CURLINFO_HEADER_SIZE) == 0;
+}
+
 /* A firewall or a restarted server can reset all idle connections. libcurl does not retry after a
  * socket error, and otherwise tries only a few other connections from the pool. */
 static bool resend_on_new_connection(struct http_transfer *t)
 {
-	if (t->at_most_once || t->was_resent ||
-	    (t->result != CURLE_SEND_ERROR && t->result != CURLE_RECV_ERROR) ||
-	    get_info_long(t, CURLINFO_HEADER_SIZE) > 0 || t->socket_opened)
+	if ((t->result != CURLE_SEND_ERROR && t->result != CURLE_RECV_ERROR) || !may_resend(t))
 		return false;
-	(void)curl_multi_remove_handle(t->client->multi, t->easy);
-	(void)curl_easy_setopt(t->easy, CURLOPT_FRESH_CONNECT, 1L);
 	t->was_resent = true;
-	return curl_multi_add_handle(t->client->multi, t->easy) == CURLM_OK;
+	return restart_on_new_connection(t);
+}
+
+/* A TLS handshake fails if the address now belongs to another server. */
+static bool has_failed_to_connect(const struct http_transfer *t)
+{
+	const bool may_have_been_sent = t->sent > 0 || get_info_long(t, CURLINFO_REQUEST_SIZE) > 0;
+
+	if (!t->is_connecting || (t->at_most_once && may_have_been_sent))
+		return false;
+	return t->result == CURLE_COULDNT_CONNECT || t->result == CURLE_OPERATION_TIMEDOUT ||
+	       t->result == CURLE_SSL_CONNECT_ERROR || t->result == CURLE_PEER_FAILED_VERIFICATION;
+}
+
+/* libcurl caches addresses for a minute, in which a server can be replaced. After a failed
+ * connection, drop the host from that cache, and try the addresses that are new. Returns whether
+ * the transfer continues. If there were none, it ends with its first error. */
+static bool reconnect_after_lookup(struct http_transfer *t)
+{
+	union address literal;
+	struct url parsed;
+	char *url = NULL;
+	char *eviction;
+
+	if (t->first_error != NULL) {
+		t->result = t->first_result;
+		(void)snprintf(t->error, sizeof t->error, "%s", t->first_error);
+	}
+	if (t->dns_eviction != NULL || !has_failed_to_connect(t))
+		return false;
+	(void)curl_easy_getinfo(t->easy, CURLINFO_EFFECTIVE_URL, &url);
+	if (!url_parse(url, &parsed) ||
+	    address_parse_forwarded(parsed.host, strlen(parsed.host), &literal))
+		return false;
+	eviction = xasprintf("-%s:%u", parsed.host, parsed.port);
+	t->dns_eviction = curl_slist_append(NULL, eviction);
+	free(eviction);
+	t->was_resent |= get_info_long(t, CURLINFO_REQUEST_SIZE) > 0;
+	t->first_result = t->result;
+	t->first_error = xstrdup(t->error);
+	(void)curl_easy_setopt(t->easy, CURLOPT_RESOLVE, t->dns_eviction);
+	return t->dns_eviction != NULL && restart_on_new_connection(t);
+}
+
+/* Record an attempt to connect to an address. Returns false if it has failed before the lookup. */
+static bool try_address(struct http_transfer *t, const union address *address)
+{
+	for (unsigned i = 0; i < t->tried.n; i++) {
+		if (address_is_same_host(&t->tried.addrs[i], address))
+			return t->dns_eviction == NULL;
+	}
+	if (t->tried.n < ADDRESS_LIST_MAX)
+		t->tried.addrs[t->tried.n++] = *address;
+	free(t->first_error);
+	t->first_error = NULL;
+	return true;
 }
 
 /* Collect finished transfers from libcurl and run all pending callbacks. Relies on the per-request
@@ -308,7 +398,7 @@ static void run_pending_callbacks(struct http_client *c)
 		(void)curl_easy_getinfo(m->easy_handle, CURLINFO_PRIVATE, &private);
 		t = (struct http_transfer *)(void *)private;
 		t->result = m->data.result;
-		t->finished = !resend_on_new_connection(t);
+		t->finished = !resend_on_new_connection(t) && !reconnect_after_lookup(t);
 		mark_pending(t);
 	}
 	while ((front = QUEUE_FIRST(struct http_transfer, &c->pending, pending_link)) != NULL) {
@@ -502,6 +592,7 @@ static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, v
 	if (what == CURL_POLL_REMOVE) {
 		if (s != NULL) {
 			queue_remove(&s->ready_link);
+			queue_remove(&s->link);
 			uv_close((uv_handle_t *)&s->poll, on_socket_closed);
 		}
 		(void)curl_multi_assign(c->multi, fd, NULL);
@@ -516,6 +607,7 @@ static int on_socket_update(CURL *easy, curl_socket_t fd, int what, void *arg, v
 		s->client = c;
 		s->fd = fd;
 		queue_init(&s->ready_link);
+		queue_push(&c->sockets, &s->link);
 		(void)curl_multi_assign(c->multi, fd, s);
 	}
 	return uv_poll_start(&s->poll, events, on_socket_ready) == 0 ? 0 : -1;
@@ -540,6 +632,73 @@ static int on_timer_update(CURLM *multi, long wait_ms, void *arg)
 	else
 		(void)uv_timer_start(&c->timer, on_timeout, (uint64_t)wait_ms, 0);
 	return 0;
+}
+
+/* --- Addresses that drop packets ------------------------------------------------------------- */
+
+static bool is_overdue(const struct http_transfer *t)
+{
+	return !t->headers_received && age_ms(t) >= t->client->config.connect_timeout_ms &&
+	       may_resend(t);
+}
+
+/* If a connection has gone silent under repeatable requests, close it and send them on new ones.
+ * Other requests can only gain from waiting, so they never cause that. */
+static void abandon_if_silent(struct http_client *c, curl_socket_t fd)
+{
+	union address local;
+	union address remote;
+	bool is_closed = false;
+
+	if (!net_socket_is_silent(fd, c->config.connect_timeout_ms) ||
+	    !net_socket_addresses(fd, &local, &remote))
+		return;
+	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
+		if (!is_overdue(t) || get_info_long(t, CURLINFO_LOCAL_PORT) != address_port(&local))
+			continue;
+		if (!is_closed) /* libcurl would keep an HTTP/2 connection in its pool */
+			(void)shutdown(fd, SHUT_RDWR);
+		is_closed = true;
+		t->result = CURLE_RECV_ERROR;
+		t->finished = !resend_on_new_connection(t);
+		mark_pending(t);
+	}
+}
+
+/* Before 8.4.0, libcurl sets no timer when it gives up on an address, and so never tries the next
+ * one (curl issue 11920). The end of a pause makes it run the transfer. */
+static void wake_if_connecting(const struct http_transfer *t)
+{
+	if (!t->is_connecting || curl_version_info(CURLVERSION_NOW)->version_num >= 0x080400)
+		return;
+	(void)curl_easy_pause(t->easy, CURLPAUSE_RECV);
+	(void)curl_easy_pause(t->easy, CURLPAUSE_CONT);
+}
+
+/* Runs periodically while any request has no response. */
+static void on_stall_check(uv_timer_t *timer)
+{
+	struct http_client *c = timer->data;
+	struct socket_watcher *s;
+	struct queue unchecked; /* libcurl may remove any of them meanwhile */
+	bool has_waiting = false;
+	bool has_overdue = false;
+
+	queue_init(&unchecked);
+	QUEUE_EACH (const struct http_transfer, t, &c->transfers, link) {
+		wake_if_connecting(t);
+		has_waiting = has_waiting || !t->headers_received;
+		has_overdue = has_overdue || is_overdue(t);
+	}
+	if (has_overdue && ++c->overdue_checks % CHECKS_PER_SCAN == 0)
+		queue_move_all(&c->sockets, &unchecked);
+	if (!has_waiting)
+		(void)uv_timer_stop(timer);
+	while ((s = QUEUE_FIRST(struct socket_watcher, &unchecked, link)) != NULL) {
+		queue_remove(&s->link);
+		queue_push(&c->sockets, &s->link);
+		abandon_if_silent(c, s->fd);
+	}
 }
 
 /* --- Requests -------------------------------------------------------------------------------- */
@@ -611,7 +770,9 @@ static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_so
 		t->address_refused = true;
 		return CURL_SOCKET_BAD;
 	}
-	t->socket_opened = true;
+	if (!try_address(t, &address))
+		return CURL_SOCKET_BAD;
+	t->socket_opened = t->is_connecting = true;
 	if (t->guard == NULL || !t->client_chose_url)
 		outgoing_report(&address);
 	fd = socket(peer->family, peer->socktype | SOCK_CLOEXEC, peer->protocol);
@@ -619,6 +780,14 @@ static curl_socket_t open_socket(void *arg, curlsocktype purpose, struct curl_so
 		return fd;
 	(void)close(fd);
 	return CURL_SOCKET_BAD;
+}
+
+/* NOLINTNEXTLINE(readability-non-const-parameter): libcurl's signature */
+static int on_connected(void *arg, char *peer, char *local, int peer_port, int local_port)
+{
+	(void)peer, (void)local, (void)peer_port, (void)local_port;
+	((struct http_transfer *)arg)->is_connecting = false;
+	return CURL_PREREQFUNC_OK;
 }
 
 static int on_socket_created(void *arg, curl_socket_t fd, curlsocktype purpose)
@@ -785,6 +954,8 @@ static void set_connection_options(struct http_transfer *t, const struct http_cl
 	(void)curl_easy_setopt(e, CURLOPT_OPENSOCKETDATA, t);
 	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTFUNCTION, on_socket_created);
 	(void)curl_easy_setopt(e, CURLOPT_SOCKOPTDATA, t);
+	(void)curl_easy_setopt(e, CURLOPT_PREREQFUNCTION, on_connected);
+	(void)curl_easy_setopt(e, CURLOPT_PREREQDATA, t);
 	if (url_is_https(q->url))
 		set_certificate_options(t, q);
 	if (proxy_env_exempts(q->url))
@@ -871,7 +1042,8 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 	t->arg = request->arg;
 	t->id = request->id;
 	t->at_most_once = request->at_most_once;
-	t->has_timeout = request->timeout_ms > 0;
+	t->timeout_ms = request->timeout_ms;
+	t->started_ms = (int64_t)uv_now(c->loop);
 	t->easy = curl_easy_init();
 	buf_init(&t->request, SIZE_MAX);
 	buf_init(&t->body, SIZE_MAX);
@@ -879,6 +1051,9 @@ enum status http_client_send(struct http_client *c, const struct http_client_req
 	queue_push(&c->transfers, &t->link);
 	queue_push(&c->by_id[t->id % TRANSFER_BUCKETS], &t->id_link);
 	queue_push(bucket_of_arg(c, t->arg), &t->arg_link);
+	if (uv_is_active((uv_handle_t *)&c->stall_timer) == 0)
+		(void)uv_timer_start(&c->stall_timer, on_stall_check, STALL_CHECK_MS,
+		                     STALL_CHECK_MS);
 	if (t->easy != NULL && set_header_options(t, request)) {
 		set_request_options(t, request);
 		if (set_ca_options(t, request) && set_guard_options(t, request) &&
@@ -956,14 +1131,17 @@ enum status http_client_open(struct uv_loop_s *loop, const struct http_client_co
 	queue_init(&c->transfers);
 	queue_init(&c->pending);
 	queue_init(&c->ready);
+	queue_init(&c->sockets);
 	for (size_t i = 0; i < TRANSFER_BUCKETS; i++) {
 		queue_init(&c->by_id[i]);
 		queue_init(&c->by_arg[i]);
 	}
 	(void)uv_timer_init(loop, &c->timer);
 	(void)uv_idle_init(loop, &c->idle);
-	c->timer.data = c->idle.data = c;
-	c->open_handles = 2;
+	(void)uv_timer_init(loop, &c->stall_timer);
+	uv_unref((uv_handle_t *)&c->stall_timer);
+	c->timer.data = c->idle.data = c->stall_timer.data = c;
+	c->open_handles = 3;
 	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETFUNCTION, on_socket_update);
 	(void)curl_multi_setopt(c->multi, CURLMOPT_SOCKETDATA, c);
 	(void)curl_multi_setopt(c->multi, CURLMOPT_TIMERFUNCTION, on_timer_update);
@@ -996,6 +1174,8 @@ void http_client_close(struct http_client *c)
 	(void)curl_multi_cleanup(c->multi);
 	curl_global_cleanup();
 	queue_remove(&c->ready);
+	queue_remove(&c->sockets);
+	uv_close((uv_handle_t *)&c->stall_timer, on_closed);
 	uv_close((uv_handle_t *)&c->idle, on_closed);
 	uv_close((uv_handle_t *)&c->timer, on_closed);
 }
@@ -1008,7 +1188,7 @@ void http_client_close_gracefully(struct http_client *c)
 	c->draining = true;
 	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
 		t->arg = NULL;
-		if (!t->has_timeout)
+		if (t->timeout_ms <= 0)
 			transfer_free(t);
 	}
 	if (queue_empty(&c->transfers))

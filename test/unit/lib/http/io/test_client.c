@@ -3,6 +3,9 @@
 #include "lib/http/io/client.h"
 
 #include <arpa/inet.h>
+#include <dlfcn.h>
+#include <linux/filter.h>
+#include <netdb.h>
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <pthread.h>
@@ -144,9 +147,9 @@ static void on_complete(void *arg, uint64_t request_id, const char *failure, boo
 	(void)usleep(s->completion_us);
 }
 
-static void fixture_open(struct fixture *s, bool share_connections)
+static void fixture_open_with(struct fixture *s, bool share_connections, int64_t connect_timeout_ms)
 {
-	const struct http_client_config config = {.connect_timeout_ms = 1500,
+	const struct http_client_config config = {.connect_timeout_ms = connect_timeout_ms,
 	                                          .multiplex = share_connections};
 	const struct http_client_ops ops = {
 	    .on_headers = on_headers, .on_body = on_body, .on_complete = on_complete};
@@ -154,6 +157,11 @@ static void fixture_open(struct fixture *s, bool share_connections)
 	memset(s, 0, sizeof *s);
 	assert_int_equal(uv_loop_init(&s->loop), 0);
 	assert_int_equal(http_client_open(&s->loop, &config, &ops, &s->client), ST_OK);
+}
+
+static void fixture_open(struct fixture *s, bool share_connections)
+{
+	fixture_open_with(s, share_connections, 1500);
 }
 
 static void fixture_close(struct fixture *s)
@@ -437,4 +445,145 @@ TEST(invalid_url_is_not_requested)
 	stop_server(&server);
 	assert_int_equal(server.requests, 0);
 	assert_string_equal(s.trace, "\n1: never sent\n");
+}
+
+/* --- Replicas behind one name ---------------------------------------------------------------- */
+
+#define REPLICATED_HOST "replicas.test"
+#define HEALTHY_ADDRESS "127.0.0.1"
+#define FAULTY_ADDRESS  "127.0.0.2"
+
+static const char *_Atomic published[2]; /* the addresses of REPLICATED_HOST, or NULL */
+static atomic_uint lookups;
+
+/* Replaces the C library's function for libcurl. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+__attribute__((visibility("default"))) int getaddrinfo(const char *name, const char *service,
+                                                       const struct addrinfo *hints,
+                                                       struct addrinfo **ret)
+{
+	int (*resolve)(const char *, const char *, const struct addrinfo *, struct addrinfo **);
+	void *symbol = dlsym(RTLD_NEXT, "getaddrinfo");
+	int error;
+
+	memcpy((void *)&resolve, (const void *)&symbol, sizeof resolve);
+	if (strcmp(name, REPLICATED_HOST) != 0)
+		return resolve(name, service, hints, ret);
+	lookups++;
+	error = resolve(published[0], service, hints, ret);
+	if (error == 0 && published[1] != NULL)
+		error = resolve(published[1], service, hints, &(*ret)->ai_next);
+	return error;
+}
+
+struct replicas {
+	struct fixture fixture;
+	struct scripted_server healthy;
+	int faulty; /* a listening socket with the same port, which the test serves itself */
+	char url[64];
+};
+
+static void replicas_open(struct replicas *r)
+{
+	static const char *const responses[] = {OK_RESPONSE, NULL};
+	struct sockaddr_in address = {0};
+	socklen_t len = sizeof address;
+
+	assert_int_equal(setenv("no_proxy", REPLICATED_HOST, 1), 0);
+	fixture_open_with(&r->fixture, false, 4000);
+	start_server(&r->healthy, responses);
+	assert_int_equal(getsockname(r->healthy.fd, (struct sockaddr *)&address, &len), 0);
+	address.sin_addr.s_addr = inet_addr(FAULTY_ADDRESS);
+	r->faulty = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	assert_int_equal(bind(r->faulty, (struct sockaddr *)&address, len), 0);
+	assert_int_equal(listen(r->faulty, 8), 0);
+	(void)snprintf(r->url, sizeof r->url, "http://" REPLICATED_HOST ":%u/",
+	               ntohs(address.sin_port));
+	published[0] = FAULTY_ADDRESS;
+	published[1] = NULL;
+	lookups = 0;
+}
+
+static void replicas_close(struct replicas *r)
+{
+	fixture_close(&r->fixture);
+	stop_server(&r->healthy);
+	close(r->faulty);
+	assert_int_equal(unsetenv("no_proxy"), 0);
+}
+
+static void drop_packets(int fd)
+{
+	struct sock_filter drop = BPF_STMT(BPF_RET, 0);
+	const struct sock_fprog program = {1, &drop};
+
+	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program), 0);
+}
+
+/* Send a request on a new connection, and return the faulty replica's end once it has arrived. */
+static int reach_faulty_replica(struct replicas *r)
+{
+	int fd;
+
+	r->fixture.completed = 0;
+	send_get(&r->fixture, 1, r->url, true);
+	run_until_readable(&r->fixture, r->faulty);
+	fd = accept(r->faulty, NULL, NULL);
+	run_until_readable(&r->fixture, fd);
+	assert_true(read_request(fd));
+	return fd;
+}
+
+static void assert_reaches_healthy_replica(struct replicas *r, bool once)
+{
+	send_get(&r->fixture, 2, r->url, once);
+	run_until_completed(&r->fixture, r->fixture.completed + 1);
+	assert_non_null(strstr(r->fixture.trace, "2: done"));
+	assert_int_equal(r->healthy.requests, 1);
+}
+
+TEST(silent_address_is_skipped)
+{
+	struct replicas r;
+
+	replicas_open(&r);
+	published[1] = HEALTHY_ADDRESS;
+	drop_packets(r.faulty);
+	assert_reaches_healthy_replica(&r, true);
+	replicas_close(&r);
+}
+
+TEST(name_is_looked_up_again_only_after_a_failed_connection)
+{
+	struct replicas r;
+
+	replicas_open(&r);
+	for (int i = 0; i < 2; i++) {
+		close(reach_faulty_replica(&r));
+		published[0] = HEALTHY_ADDRESS;
+		run_until_completed(&r.fixture, 1);
+	}
+	assert_string_equal(r.fixture.trace, "\n1: broke\n\n1: broke\n");
+	assert_int_equal(lookups, 1);
+	assert_int_equal(shutdown(r.faulty, SHUT_RDWR), 0);
+	assert_reaches_healthy_replica(&r, true);
+	assert_int_equal(lookups, 2);
+	replicas_close(&r);
+}
+
+TEST(repeatable_request_leaves_a_silent_connection)
+{
+	struct replicas r;
+	int fd;
+
+	replicas_open(&r);
+	fd = reach_faulty_replica(&r);
+	assert_int_equal(send(fd, OK_RESPONSE, strlen(OK_RESPONSE), 0), strlen(OK_RESPONSE));
+	run_until_completed(&r.fixture, 1);
+	drop_packets(fd);
+	assert_int_equal(shutdown(r.faulty, SHUT_RDWR), 0);
+	published[0] = HEALTHY_ADDRESS;
+	assert_reaches_healthy_replica(&r, false);
+	close(fd);
+	replicas_close(&r);
 }
