@@ -116,6 +116,32 @@ def test_upstream_failures():
         assert not wrong, "\n".join(wrong)
 
 
+class FlakyProxyHandler(Handler):
+    """Fails the first two attempts of each method since `deliveries` was cleared."""
+
+    def answer(self, message, result, **headers):
+        self.server.deliveries[message["method"]] += 1
+        if self.server.deliveries[message["method"]] <= 2:
+            self.respond(502)
+        else:
+            super().answer(message, result, **headers)
+
+
+def test_proxy_errors():
+    """a read rides out a proxy's errors, also those during the handshake of its session"""
+    web = HttpUpstream()
+    web.RequestHandlerClass = FlakyProxyHandler
+    web.deliveries = collections.Counter(initialize=2)
+    with web, Gateway(web={"url": web.url}).serve("web") as lab:
+        first, second = lab.stdio_client(), lab.stdio_client()
+        assert first.call("web_read", word="a") == "a a a"  # takes the spare session
+        web.deliveries.clear()
+        assert second.call("web_read", word="b") == "b b b"
+        assert web.deliveries["initialize"] > 2
+        first.close()
+        second.close()
+
+
 def test_bridge_after_session_loss():
     """the bridge does not resend a mutating call in a new session, which cannot deduplicate it"""
     for fault in "503 and session loss", "404":

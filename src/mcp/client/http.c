@@ -41,9 +41,10 @@ enum {
 /* State of the HTTP transport to one MCP server. */
 struct mcp_http {
 	enum mcp_http_kind kind;
-	bool cluster;      /* see struct mcp_http_config */
-	bool renews_token; /* see struct mcp_http_config */
-	bool anonymous;    /* see struct mcp_http_config */
+	bool cluster; /* for these four, see struct mcp_http_config */
+	bool renews_token;
+	bool anonymous;
+	bool retries_initialize;
 	struct http_error_redactor redactor;
 	size_t message_max;   /* bytes per message from the server */
 	uint64_t key_prefix;  /* of idempotency keys */
@@ -69,8 +70,7 @@ struct mcp_http {
 	char check_session_id[HEADER_VALUE_SIZE]; /* of the session that the check created */
 	bool lists_tools;                         /* tools/list has succeeded */
 	bool had_server_stream; /* the server has accepted a standalone GET stream */
-	char initialize_error[MCP_HTTP_REASON_MAX]; /* why initialize failed before the SSE fallback
-	                                             */
+	char initialize_error[MCP_HTTP_REASON_MAX]; /* the cause of the fallback to SSE */
 	bool paused;                                /* do not start new HTTP requests */
 	bool closed;
 };
@@ -390,7 +390,8 @@ void mcp_http_skip_backoff(struct mcp_http *h)
 
 struct mcp_http_backlog mcp_http_get_backlog(const struct mcp_http *h)
 {
-	struct mcp_http_backlog backlog = {.stream_due_ms = INT64_MAX};
+	struct mcp_http_backlog backlog = {.stream_due_ms = INT64_MAX,
+	                                   .had_stream = h->had_server_stream};
 
 	QUEUE_EACH (const struct http_message, m, &h->messages, link) {
 		backlog.bytes += m->text.len;
@@ -491,6 +492,7 @@ enum status mcp_http_new(const struct mcp_http_config *config, int64_t now_ms,
 	h->cluster = config->cluster;
 	h->renews_token = config->renews_token;
 	h->anonymous = config->anonymous;
+	h->retries_initialize = config->retries_initialize;
 	h->redactor = (struct http_error_redactor){config->redact, config->redact_arg};
 	h->message_max = config->cluster ? SSE_DATA_MAX : MCP_CLIENT_LINE_MAX;
 	h->random.state = config->http_id_base ^ config->seed;
@@ -684,7 +686,7 @@ static void handle_sse_data(struct mcp_http *h, struct http_message *m, const vo
 static bool retries_exhausted(const struct mcp_http *h, const struct http_message *m,
                               int64_t timeout_ms)
 {
-	return m->is_initialize ||
+	return (m->is_initialize && !h->retries_initialize) ||
 	       (m->failed_attempts > 0 && h->now_ms - m->first_failure_ms >= timeout_ms);
 }
 
@@ -850,8 +852,7 @@ static void handle_error_response(struct mcp_http *h, struct http_message *m)
 		                 h->initialize_error);
 		h->kind = MCP_HTTP_LEGACY_SSE;
 		mcp_http_open_server_stream(h);
-	} else if ((m->status_code == 429 || m->status_code == 503) &&
-	           !http_message_repeats_mutation(m) &&
+	} else if (http_error_is_outage(m->status_code) && !http_message_repeats_mutation(m) &&
 	           !retries_exhausted(h, m, MCP_HTTP_RETRY_TIMEOUT_MS)) {
 		http_message_back_off(m, &h->random, h->now_ms, BACKOFF_INITIAL_MS);
 	} else {

@@ -75,7 +75,8 @@ struct mcp_http_config {
 	bool cluster;
 	bool renews_token; /* the caller can obtain another token after MCP_HTTP_UNAUTHORIZED */
 	bool anonymous;    /* the caller adds no credentials; this only affects error messages */
-	uint64_t seed;     /* for a cluster, a random number that makes idempotency keys unique */
+	bool retries_initialize; /* after a proxy's transient error, like a read-only request */
+	uint64_t seed; /* for a cluster, a random number that makes idempotency keys unique */
 	/* Removes secrets from the server's text before it is quoted in a reason; or NULL. */
 	redact_cb redact;
 	const void *redact_arg; /* borrowed for the lifetime of the transport */
@@ -187,6 +188,7 @@ struct mcp_http_backlog {
 	unsigned messages; /* including streams; each needs its own connection */
 	bool awaited;      /* some message is expected to finish, unlike a notification stream */
 	bool needs_tick;   /* some message is waiting for a timer */
+	bool had_stream;   /* the server has accepted a GET stream */
 	int64_t stream_due_ms; /* when the GET stream is to be opened, or INT64_MAX */
 };
 

@@ -456,6 +456,8 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .url = up->config->url,
 		    .kind = up->config->kind,
 		    .session = session,
+		    /* A call waits for a client's session. Other starts are repeated anyway. */
+		    .retries_initialize = owner.key != NULL,
 		    .redact = redact,
 		    .redact_arg = http,
 		    .renews_token = auth->token_file != NULL || auth->oauth != NULL ||

@@ -388,6 +388,25 @@ TEST(status_503_retries_the_resumption_of_a_mutating_call_but_not_the_call)
 	fixture_close(&s);
 }
 
+TEST(proxy_errors_repeat_a_read_for_a_while_and_never_a_write)
+{
+	static const unsigned codes[] = {408, 502, 504, 522};
+	struct fixture s;
+
+	for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
+		fixture_open_ready(&s);
+		(void)client_sends(&s, CALL("2") "\n");
+		assert_non_null(strstr(respond(&s, 4, codes[i], ""), "< loses 2"));
+		s.read_only = true;
+		(void)client_sends(&s, CALL("3") "\n");
+		assert_string_equal(respond(&s, 5, codes[i], ""), "");
+		assert_string_equal(advance_ms(&s, MCP_HTTP_RETRY_TIMEOUT_MS),
+		                    "6: POST http://a/mcp\n" SESSION CALL("3") "\n");
+		assert_non_null(strstr(respond(&s, 6, codes[i], ""), "< loses 3"));
+		fixture_close(&s);
+	}
+}
+
 TEST(headers_and_read_only_flag_apply_to_every_attempt_of_one_call)
 {
 	struct fixture s;
