@@ -15,6 +15,7 @@
 #include "upstream/instance/calls.h"
 #include "upstream/instance/companion.h"
 #include "upstream/instance/credential.h"
+#include "upstream/instance/handover.h"
 #include "upstream/instance/instance.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
@@ -170,6 +171,18 @@ static bool is_active(struct provider *provider, const struct affinity_key *key)
 bool provider_is_upstream(const struct provider *provider)
 {
 	return provider->start == upstream_start_call;
+}
+
+enum upstream_handover upstream_get_handover(struct provider *provider,
+                                             const struct affinity_key *key)
+{
+	const struct instance *inst = NULL;
+
+	if (provider_is_upstream(provider))
+		inst = upstream_find_instance((struct upstream *)provider, key);
+	if (inst == NULL || !handover_is_needed(inst))
+		return HANDOVER_OPTIONAL;
+	return handover_would_miss_ping(inst) ? HANDOVER_AFTER_PING : HANDOVER_DUE;
 }
 
 bool upstream_has_sent_call(const struct call *call)

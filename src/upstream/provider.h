@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+struct affinity_key;
 struct provider;
 struct upstream;
 struct upstream_config;
@@ -18,6 +19,17 @@ void upstream_free(struct upstream *up);
 
 /* Return whether provider is an upstream rather than another kind of provider. */
 bool provider_is_upstream(const struct provider *provider);
+
+/* What a draining node owes an instance; see upstream/instance/handover.h. */
+enum upstream_handover {
+	HANDOVER_OPTIONAL,   /* its next call can find it an owner as well */
+	HANDOVER_DUE,        /* it should have a new owner before this node exits */
+	HANDOVER_AFTER_PING, /* likewise, but this is a bad moment to move it */
+};
+
+/* Return what a drain owes the instance of key. provider may be of any kind. */
+enum upstream_handover upstream_get_handover(struct provider *provider,
+                                             const struct affinity_key *key);
 
 struct call;
 

@@ -229,6 +229,39 @@ def test_crashes_and_restarts():
                 assert not any(node.log.grep(session) for node in lab.nodes)
 
 
+def test_sessions_are_attended_after_a_stop():
+    """without a call or a load balancer, the new owner listens to each session that has a stream"""
+    with Counter() as web, HttpUpstream() as plain, Cluster(
+        web={"url": web.url}, plain={"url": plain.url}
+    ).ready() as lab:
+        a, b, _ = lab.nodes
+        alice, bob = (team.User(a, name).initialize() for name in ("alice", "bob"))
+        assert call(alice, a, "plain_remember", word="x") == ["x"]
+        for user in alice, bob:
+            assert call(user, a, word=user.name) == ["1"]
+
+        def wait_for_stream(name, former=None):
+            def find():
+                stream = web.streams.get(web.session_of(name))
+                return stream is not former and stream
+
+            return wait_until(find, WAIT_TIMEOUT_S, f"{name}'s session has a new stream")
+
+        def ping(stream):
+            answered = web.times(None)
+            stream.wfile.write(b'data: {"jsonrpc":"2.0","id":%d,"method":"ping"}\n\n' % answered)
+            wait_until(lambda: web.times(None) > answered, WAIT_TIMEOUT_S, "the ping is answered")
+
+        streams = {name: wait_for_stream(name) for name in ("alice", "bob")}
+        ping(streams["alice"])
+        assert a.stop() == 0
+        for name, former in streams.items():
+            ping(wait_for_stream(name, former))
+        assert plain.times("ping") == 0
+        assert call(alice, b) == ["2"]
+        web.check_ids()
+
+
 def test_partition():
     """an isolated owner with a running call shares the session, gives up its stream, and gets both back"""
     with BridgedCluster() as lab, lab.on_bridge(), Counter(

@@ -100,6 +100,7 @@ struct upstream {
 	bool is_refused;        /* at the last tick; see upstream_refusal() */
 	bool installing;        /* its processes have to wait for its package */
 	bool stateless_http;    /* its last handshake over HTTP created no session */
+	bool offers_streams;    /* it has accepted a GET stream from this node */
 	bool discover_is_fatal; /* its process exited or hung when sent server/discover */
 	bool lists_fetched;     /* this node fetched the lists from the upstream itself */
 	int64_t refreshed_ms;   /* when the lists were last requested */

@@ -18,6 +18,7 @@
 #include "upstream/diagnostics/health.h"
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/companion.h"
+#include "upstream/instance/handover.h"
 #include "upstream/instance/instance.h"
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
@@ -605,6 +606,17 @@ static void track_refusal(struct upstream *up, int64_t now_ms)
 	up->is_refused = refusal != NULL;
 }
 
+static void resume_inherited_session(struct instance *inst)
+{
+	const char *principal = handover_tick(inst);
+	char ignored[UPSTREAM_REASON_MAX];
+
+	if (principal == NULL)
+		return;
+	instance_set_principal(inst, principal);
+	(void)instance_start(inst, ignored); /* otherwise the next call tries again */
+}
+
 static void tick_instances(struct upstream *up, int64_t now_ms)
 {
 	struct instance *inst;
@@ -614,6 +626,7 @@ static void tick_instances(struct upstream *up, int64_t now_ms)
 	while ((inst = schedule_begin_tick(&due)) != NULL) {
 		bool awaits_access_check;
 
+		resume_inherited_session(inst);
 		instance_tick(inst, now_ms);
 		stop_if_access_is_lost(inst, now_ms);
 		awaits_access_check = inst->state != INSTANCE_STOPPED &&

@@ -22,6 +22,7 @@
 #include "upstream/diagnostics/output.h"
 #include "upstream/instance/calls.h"
 #include "upstream/instance/companion.h"
+#include "upstream/instance/handover.h"
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/lists.h"
 #include "upstream/instance/login.h"
@@ -420,6 +421,7 @@ static void on_message(void *arg, const struct mcp_incoming *message)
 		mcp_client_set_stateless_http(inst->client);
 	if (!instance_is_ready(inst))
 		mcp_client_set_probe(inst->client, instance_choose_probe(inst));
+	handover_on_message(inst, message->value);
 	mcp_client_feed_message(inst->client, upstream_set_now_ms(inst->upstream->set), message);
 	instance_process_events(inst);
 	inst->message_cost = 0;

@@ -187,6 +187,8 @@ void remote_session_load(struct instance *inst)
 		remote->session = json_incref(session);
 		replace(&remote->cookies, unseal_cookies(inst, remote->record));
 		remote->last_id = (uint64_t)json_get_int(remote->record, "lastId");
+		remote->is_pinged = json_get_bool(remote->record, "pinged");
+		remote->is_unattended = true;
 		inst->has_state = true;
 	}
 	inst->state_lost = !upstream_config_is_shared(up->config) &&
@@ -228,15 +230,21 @@ static void update_record(struct instance *inst)
 	const bool lost =
 	    inst->state_lost || has_other_state || (was_lost && has_held_result(inst));
 	const json_int_t last_id = remote->session == NULL ? 0 : (json_int_t)remote->last_id;
+	const bool has_same_flags =
+	    lost == was_lost && remote->is_pinged == json_get_bool(remote->record, "pinged");
 
 	if (remote->session == NULL && remote->record == NULL)
 		return;
-	if (remote->session == json_object_get(remote->record, "session") && lost == was_lost &&
+	if (remote->session == json_object_get(remote->record, "session") && has_same_flags &&
 	    last_id == json_get_int(remote->record, "lastId") && !cookies_are_due(inst))
 		return;
 	replace(&remote->record,
 	        json_pack("{s:O*, s:I, s:b, s:o*}", "session", remote->session, "lastId", last_id,
 	                  "lost", lost, "cookies", seal_cookies(inst)));
+	if (remote->is_pinged)
+		(void)json_object_set_new(remote->record, "pinged", json_true());
+	if (remote->session != NULL && inst->principal != NULL)
+		(void)json_object_set_new(remote->record, "client", json_string(inst->principal));
 	submit_record(inst);
 }
 
@@ -272,6 +280,14 @@ struct mcp_http_session remote_session_get(const struct instance *inst)
 	                                 .cookies = inst->remote.cookies};
 }
 
+bool remote_session_is_current(const struct instance *inst)
+{
+	char identity[REMOTE_SESSION_IDENTITY_SIZE];
+
+	compute_identity(inst, identity);
+	return inst->remote.session != NULL && has_identity(inst->remote.session, identity);
+}
+
 uint64_t remote_session_start(struct instance *inst)
 {
 	struct remote_session *remote = &inst->remote;
@@ -280,6 +296,8 @@ uint64_t remote_session_start(struct instance *inst)
 	if (inst->upstream->config->scope == UPSTREAM_SCOPE_CLUSTER)
 		remote_session_load(inst);
 	compute_identity(inst, remote->identity);
+	remote->is_unattended = false;
+	remote->ping_due_ms = upstream_set_now_ms(inst->upstream->set);
 	remote->serving_ms = upstream_set_now_ms(inst->upstream->set);
 	if (remote->cookies == NULL || remote->session == NULL ||
 	    !has_identity(remote->session, remote->identity))
@@ -342,13 +360,11 @@ bool remote_session_on_close(struct instance *inst)
 static void abandon_session(struct instance *inst)
 {
 	struct remote_session *remote = &inst->remote;
-	char identity[REMOTE_SESSION_IDENTITY_SIZE];
 
-	compute_identity(inst, identity);
 	if (http_of(inst) != NULL) {
 		replace(&remote->delete_request, transport_http_prepare_delete(inst->transport));
 		mcp_http_forget_session(http_of(inst));
-	} else if (has_identity(remote->session, identity)) {
+	} else if (remote_session_is_current(inst)) {
 		replace(&remote->delete_request,
 		        transport_http_prepare_delete_recorded(
 		            inst->upstream, instance_get_owner(inst), remote_session_get(inst)));

@@ -7,6 +7,8 @@
  *              settings that it was created with
  *   "lastId"   the highest request ID that any owner so far may use in that session
  *   "lost"     true if the next owner must tell the client that state was lost
+ *   "pinged"   true if the server sends pings; see handover.h
+ *   "client"   the principal, so that the next owner can check its access without a call
  *   "cookies"  the session's cookies, sealed (auth/vault/keyring.h) for that session and
  *              its settings
  *
@@ -57,17 +59,22 @@ struct remote_session {
 	char identity[REMOTE_SESSION_IDENTITY_SIZE]; /* of the settings at the last start */
 	bool unsaved;                                /* record is not known to be committed */
 	bool rejected;                               /* the store has no room for it */
-	bool keep;          /* the instance is failing, but its session may be intact */
-	bool continued;     /* the open session was inherited, along with its subscriptions */
-	bool has_waiting;   /* calls may be waiting to be sent */
-	int64_t retry_ms;   /* when to submit record again, or 0 */
-	int64_t serving_ms; /* when this node was last seen to have a quorum */
+	bool keep;           /* the instance is failing, but its session may be intact */
+	bool continued;      /* the open session was inherited, along with its subscriptions */
+	bool has_waiting;    /* calls may be waiting to be sent */
+	bool is_pinged;      /* "pinged" of the next record */
+	bool is_unattended;  /* the session was inherited, and the instance has yet to start */
+	int64_t ping_due_ms; /* from then on, the server's next ping may be near */
+	int64_t retry_ms;    /* when to submit record again, or 0 */
+	int64_t serving_ms;  /* when this node was last seen to have a quorum */
 };
 
 /* Return whether an earlier owner has left a session for the instance of key. */
 bool remote_session_exists(struct upstream *up, const struct affinity_key *key);
 /* Read the record of an instance that has just been assigned, and set inst->state_lost from it. */
 void remote_session_load(struct instance *inst);
+/* Return whether the instance has a session that was created with its current settings. */
+bool remote_session_is_current(const struct instance *inst);
 /* Prepare to start the instance. Returns the mcp_client_config.resume_after_id with which to
  * continue remote_session_get(), or 0 for a handshake. */
 uint64_t remote_session_start(struct instance *inst);

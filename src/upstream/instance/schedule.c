@@ -143,3 +143,11 @@ bool schedule_take_turn(struct instance *inst, enum chore chore)
 		queue_push(&up->awaiting_turn, &inst->schedule.turn_link);
 	return false;
 }
+
+bool schedule_take_spare_turn(struct upstream_set *set, enum chore chore)
+{
+	if (set->chore_cost > 0)
+		return false;
+	set->chore_cost += chore;
+	return true;
+}

@@ -24,6 +24,7 @@ enum chore {
 	CHORE_RECONNECT = 1, /* open the GET stream again */
 	CHORE_STOP = 2,      /* end an HTTP session that is outdated or unused */
 	CHORE_REFRESH = 4,   /* fetch lists again */
+	CHORE_RESUME = 4,    /* continue an inherited HTTP session, which fetches its lists */
 };
 
 enum {
@@ -56,6 +57,9 @@ void schedule_grant_turns(struct upstream_set *set);
 /* Return whether the instance may do a chore now. If not, it is woken for its turn, and must ask
  * again during that tick. Only a client's instance without calls ever waits. */
 bool schedule_take_turn(struct instance *inst, enum chore chore);
+/* Return whether a chore without urgency may be done now: the node is not busy, and has had no
+ * other in this tick. If not, the caller asks again in a later tick. */
+bool schedule_take_spare_turn(struct upstream_set *set, enum chore chore);
 
 /* Return whether the upstream may start an instance for its catalog now, or must ask again in the
  * next tick. Hundreds of TLS handshakes at once would stall the HTTP thread of a starting node. */

@@ -106,7 +106,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             f"Bearer {token}" for token in self.server.tokens
         }:
             self.respond(401)
-        elif message["method"] == "initialize":
+        elif message.get("method") == "initialize":
             session = uuid.uuid4().hex
             self.server.sessions[session] = []
             self.answer(
@@ -120,7 +120,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             )
         elif self.headers["Mcp-Session-Id"] not in self.server.sessions:
             self.respond(404)
-        elif "id" not in message:
+        elif "id" not in message or "method" not in message:
             self.respond(202)
         elif message["method"] == "tools/list":
             self.answer(message, {"tools": TOOLS})

@@ -1,0 +1,67 @@
+#include "upstream/instance/handover.h"
+
+#include <string.h>
+
+#include "lib/base/json_text.h"
+#include "upstream/config/config.h"
+#include "upstream/instance/state.h"
+#include "upstream/transport/http.h"
+
+/* Playwright pings every three seconds. A rarer ping is unlikely to fall into a move. */
+enum {
+	QUIET_AFTER_PING_MS = 500,
+	PING_WAIT_MS = 5000,
+};
+
+void handover_on_message(struct instance *inst, const json_t *message)
+{
+	const char *method = json_opt_str(message, "method");
+
+	if (inst->remote.session == NULL || method == NULL || strcmp(method, "ping") != 0)
+		return;
+	inst->remote.is_pinged = true;
+	inst->remote.ping_due_ms = upstream_set_now_ms(inst->upstream->set) + QUIET_AFTER_PING_MS;
+}
+
+bool handover_is_needed(const struct instance *inst)
+{
+	const struct upstream *up = inst->upstream;
+
+	if (inst->remote.session == NULL || up->config->user_templates != NULL ||
+	    up->config->needs_login)
+		return false;
+	return inst->remote.is_pinged || up->offers_streams;
+}
+
+bool handover_would_miss_ping(const struct instance *inst)
+{
+	const struct mcp_http *http = transport_http_state(inst->transport);
+	const int64_t waited_ms =
+	    upstream_set_now_ms(inst->upstream->set) - inst->remote.ping_due_ms;
+
+	if (http == NULL || !inst->remote.is_pinged || waited_ms >= PING_WAIT_MS)
+		return false;
+	return waited_ms >= 0 || mcp_http_get_backlog(http).awaited;
+}
+
+static bool take_turn_to_resume(struct instance *inst)
+{
+	if (inst->remote.is_pinged)
+		return schedule_take_turn(inst, CHORE_RESUME);
+	return schedule_take_spare_turn(inst->upstream->set, CHORE_RESUME);
+}
+
+const char *handover_tick(struct instance *inst)
+{
+	const struct mcp_http *http = transport_http_state(inst->transport);
+	struct upstream *up = inst->upstream;
+
+	if (http != NULL && !up->offers_streams)
+		up->offers_streams = mcp_http_get_backlog(http).had_stream;
+	if (!inst->remote.is_unattended || up->removed || up->set->held)
+		return NULL;
+	if (!handover_is_needed(inst) || !take_turn_to_resume(inst))
+		return NULL;
+	inst->remote.is_unattended = false;
+	return remote_session_is_current(inst) ? json_opt_str(inst->remote.record, "client") : NULL;
+}
