@@ -96,6 +96,30 @@ def test_implicit_grant_in_etc(entry, directory, mode):
         assert "Permission denied" in alice.call("a_run", code=f"open('{directory}/private')")
 
 
+def test_general_directories():
+    """no implicit grant opens a general directory, however its path is written"""
+    entries = {
+        "root": {"cwd": "/"},
+        "dots": {"cwd": "/usr/../srv"},
+        "path": {"env": {"PATH": "/usr/bin:/srv/.:/srv/link"}},
+        "browsers": {"env": {"PLAYWRIGHT_BROWSERS_PATH": "/srv"}},
+        "granted": {"cwd": "/srv/app"},
+    }
+    mounts = with_mounts(
+        "mount -t tmpfs none /srv; mkdir /srv/app; touch /srv/app/key; ln -s . /srv/link"
+    )
+
+    def servers(top):
+        return {name: hostile(top, state="shared", **entry) for name, entry in entries.items()}
+
+    with sandboxed(servers) as lab:
+        node = start(lab, mounts, *entries)
+        alice = team.User(node, "alice").initialize()
+        results = {name: alice.call(f"{name}_run", code="open('/srv/app/key')") for name in entries}
+        assert [name for name in entries if results[name] == "ok "] == ["granted"]
+        assert node.run("erlmcp", "validate", "--json").stdout.count("a general directory") == 2
+
+
 class DualStackGateway(BridgedGateway):
     def make_fabric(self, n_nodes, mode, seed):
         return fabric.Bridge(n_nodes, (4, 6))

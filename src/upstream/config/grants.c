@@ -4,6 +4,7 @@
 #include <fnmatch.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -14,6 +15,7 @@
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 #include "upstream/sandbox/host_network.h"
+#include "upstream/sandbox/host_paths.h"
 #include "upstream/sandbox/sandbox.h"
 
 enum { QUOTED_PATH_MAX = 150 }; /* bytes */
@@ -48,10 +50,17 @@ static bool is_protected(const struct upstream_config *config, const char *path)
 	return is_covered(config->file->set->options.sandbox.protected_paths, path);
 }
 
+static bool is_granted_by_cwd(const struct upstream_config *config, const char *path)
+{
+	if (config->cwd == NULL || host_path_is_general(config->cwd, getenv("HOME")))
+		return false;
+	return is_within(path, config->cwd, strlen(config->cwd));
+}
+
 static bool is_readable(const struct upstream_config *config, const char *path)
 {
 	return is_listed(config, "read", path) || is_listed(config, "write", path) ||
-	       (config->cwd != NULL && is_within(path, config->cwd, strlen(config->cwd))) ||
+	       is_granted_by_cwd(config, path) ||
 	       fnmatch("/@(usr|bin|sbin|lib|lib32|lib64|proc|sys|dev/null)?(/*)", path,
 	               FNM_EXTMATCH) == 0;
 }
@@ -66,8 +75,27 @@ static bool needs_grant(const char *path, bool is_whole_argument)
 	       !(is_within(path, "/etc", strlen("/etc")) && (st.st_mode & S_IROTH) != 0);
 }
 
+static void check_working_directory(const struct upstream_config *config)
+{
+	char *real;
+
+	if (config->sandbox == NULL || config->cwd == NULL ||
+	    is_listed(config, "read", config->cwd) || is_listed(config, "write", config->cwd))
+		return;
+	real = path_io_realpath(config->cwd);
+	if (real != NULL && host_path_is_general(real, getenv("HOME")))
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "the sandbox does not grant %.*s, which is the \"cwd\", because it is a "
+		    "general directory; use one of the server's own, or add what it needs to "
+		    "sandbox.read",
+		    QUOTED_PATH_MAX, real);
+	free(real);
+}
+
 void grants_check_arguments(const struct upstream_config *config)
 {
+	check_working_directory(config);
 	if (grants_find_shared_scratch(config) != NULL)
 		upstream_log(config, UPSTREAM_LOG_WARNING,
 		             "the sandbox grants %s, so each user can read the others' files there",

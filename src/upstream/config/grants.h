@@ -12,9 +12,9 @@
 struct buf;
 struct upstream_config;
 
-/* Log a warning for each argument that names an existing path that the sandbox would deny, and for
- * the result of grants_find_shared_scratch(). Accesses the file system, so it must not run on an
- * event loop. */
+/* Log a warning for each argument that names an existing path that the sandbox would deny, for such
+ * a "cwd", and for the result of grants_find_shared_scratch(). Accesses the file system, so it must
+ * not run on an event loop. */
 void grants_check_arguments(const struct upstream_config *config);
 
 /* Likewise for what the arguments and variables name besides: addresses that the sandbox would

@@ -10,40 +10,17 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "upstream/sandbox/host_paths.h"
 #include "upstream/sandbox/internal.h"
 
 enum {
-	PROJECT_DEPTH_MAX = 3, /* levels between a script and the manifest of its project */
-	SHEBANG_MAX = 256,     /* bytes, as in the kernel */
-	BUNDLE_MAX = 4 << 20,  /* bytes in a file of certificates */
+	SHEBANG_MAX = 256,    /* bytes, as in the kernel */
+	BUNDLE_MAX = 4 << 20, /* bytes in a file of certificates */
 };
 
 /* The part of /etc/ssh that ssh(1) reads, as a pattern relative to /etc. */
 #define SSH_CLIENT_FILES "ssh/ssh_@(config?(.d)|known_hosts?(2))"
 
-/* Landlock keeps a process out of the sensitive files of other processes in /proc. */
-static const char *const system_paths[] = {"/usr",
-                                           "/bin",
-                                           "/sbin",
-                                           "/lib",
-                                           "/lib32",
-                                           "/lib64",
-                                           "/etc",
-                                           "/proc",
-                                           "/sys",
-                                           "/nix/store",
-                                           "/var/cache/fontconfig",
-                                           "/var/lib/ca-certificates", /* SUSE */
-                                           "/etc/resolv.conf",
-                                           "/run/systemd/resolve",
-                                           NULL};
-static const char *const system_secrets[] = {"/etc/erlmcp",      "/etc/ssh/sshd_config",
-                                             "/etc/ssl/private", "/etc/pki/tls/private",
-                                             "/etc/letsencrypt", "/etc/systemd",
-                                             "/etc/default",     "/etc/sysconfig",
-                                             "/etc/shadow",      "/etc/shadow-",
-                                             "/etc/gshadow",     "/etc/gshadow-",
-                                             "/etc/credstore",   NULL};
 /* These are searched for files that are not public. The other system paths are too large. */
 static const char *const configuration_paths[] = {"/etc", "/usr/local/etc", "/usr/etc", NULL};
 static const char *const devices[] = {"/dev/null",   "/dev/zero",    "/dev/full",
@@ -87,16 +64,11 @@ char *installation_find_program(char *name, const char *search_path)
 	return NULL;
 }
 
-/* Whether dir holds unrelated files, so that a program in it says nothing about the rest. */
 static bool is_general_directory(const char *dir)
 {
-	static const char *const general[] = {"",     "/",    "/home", "/root",    "/tmp", "/var",
-	                                      "/srv", "/run", "/opt",  "/var/tmp", "/etc", NULL};
 	const char *home = getenv("HOME") == NULL ? NULL : realpath(getenv("HOME"), NULL);
-	const bool is_own_home = home != NULL && strcmp(dir, home) == 0;
 
-	return is_one_of(dir, general) || strcmp(parent_of(dir), "/home") == 0 || is_own_home ||
-	       strcmp(strrchr(dir, '/'), "/.local") == 0;
+	return host_path_is_general(dir, home);
 }
 
 static bool is_below_configuration_path(const char *real)
@@ -108,16 +80,12 @@ void installation_grant_directory(struct ruleset *r, const char *dir)
 {
 	char *real = ruleset_resolve_grantable(r, dir);
 
+	if (real == NULL || is_general_directory(dir) || is_general_directory(real))
+		return;
 	/* The search of configuration_paths skips hidden directories, such as /etc/default. */
-	if (real != NULL && is_below_configuration_path(real) && !ruleset_is_untrusted(r, real))
+	if (is_below_configuration_path(real) && !ruleset_is_untrusted(r, real))
 		ruleset_hide_private_files(r, real);
-	(void)ruleset_grant(r, dir, GRANT_IMPLICIT);
-}
-
-static void grant_directory(struct ruleset *r, const char *dir)
-{
-	if (!is_general_directory(dir))
-		installation_grant_directory(r, dir);
+	(void)ruleset_grant(r, real, GRANT_IMPLICIT);
 }
 
 static bool has_manifest(const char *dir)
@@ -155,13 +123,13 @@ static void grant_surroundings(struct ruleset *r, const char *dir)
 	const bool is_trusted = !ruleset_is_untrusted(r, dir);
 	const char *root = dir;
 
-	grant_directory(r, dir);
+	installation_grant_directory(r, dir);
 	if (grant_libraries(r, dir) && (is_trusted || ruleset_is_untrusted(r, parent_of(dir))))
 		grant_prefix(r, parent_of(dir));
 	for (int depth = 0; depth < PROJECT_DEPTH_MAX && !has_manifest(root); depth++)
 		root = parent_of(root);
 	if (root != dir && has_manifest(root) && (is_trusted || ruleset_is_untrusted(r, root)))
-		grant_directory(r, root);
+		installation_grant_directory(r, root);
 	for (root = dir; root[0] != '\0'; root = parent_of(root))
 		installation_grant_directory(r, launcher_format("%s/node_modules", root));
 }
@@ -299,7 +267,7 @@ static void hide_ssh_server_files(struct ruleset *r)
 
 void installation_hide_system_secrets(struct ruleset *r)
 {
-	for (const char *const *path = system_secrets; *path != NULL; path++)
+	for (const char *const *path = host_system_secrets; *path != NULL; path++)
 		ruleset_exclude(r, &r->hidden, *path);
 	hide_ssh_server_files(r);
 	for (const char *const *path = configuration_paths; *path != NULL; path++)
@@ -312,7 +280,7 @@ void installation_grant(struct ruleset *r, const char *program, char *const *arg
 	const char *interpreter = find_interpreter(r, program, search_path);
 	char *rest = launcher_format("%s", search_path);
 
-	for (const char *const *path = system_paths; *path != NULL; path++)
+	for (const char *const *path = host_system_paths; *path != NULL; path++)
 		(void)ruleset_grant(r, *path, GRANT_SYSTEM);
 	for (const char *const *path = devices; *path != NULL; path++)
 		ruleset_grant_private(r, *path, true);
@@ -322,7 +290,7 @@ void installation_grant(struct ruleset *r, const char *program, char *const *arg
 		if (dir[0] != '/')
 			continue;
 		/* Not the whole prefix, which may hold credentials, as ~/.cargo does. */
-		grant_directory(r, dir);
+		installation_grant_directory(r, dir);
 		(void)grant_libraries(r, dir);
 	}
 	grant_program(r, program);

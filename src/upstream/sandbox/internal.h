@@ -111,7 +111,8 @@ char *installation_find_program(char *name, const char *search_path);
 void installation_hide_foreign(struct ruleset *r, const char *path);
 /* Hide the private files in /etc and similar directories. Call before any implicit grant. */
 void installation_hide_system_secrets(struct ruleset *r);
-/* Grant the directory dir implicitly, without the system's private files below it. */
+/* Grant the directory dir implicitly, without the system's private files below it. Does nothing
+ * if dir is, or leads to, a general directory (host_paths.h). */
 void installation_grant_directory(struct ruleset *r, const char *dir);
 /* Grant the directories of the operating system, the installations of program and its interpreter,
  * and the files named by the NULL-terminated args. search_path is the command's PATH. */

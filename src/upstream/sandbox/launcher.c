@@ -243,7 +243,7 @@ static void enter_configured_directory(struct ruleset *r, const char *dir, const
 		launcher_fail("cannot enter the working directory %s: " UNTRUSTED_LINK
 		              "; set \"cwd\" to its target instead",
 		              dir, link);
-	installation_grant_directory(r, canonical);
+	installation_grant_directory(r, dir);
 	if (chdir(canonical) != 0 || getcwd(entered, sizeof entered) == NULL)
 		launcher_fail("%s: cannot enter the working directory: %s", command,
 		              strerror(errno));
@@ -272,7 +272,7 @@ static void grant_command(struct ruleset *r, const struct sandbox_policy *policy
 
 	installation_grant(r, program, argv + 1, search_path == NULL ? DEFAULT_PATH : search_path);
 	for (size_t i = 0; i < implicit.n; i++)
-		(void)ruleset_grant(r, implicit.items[i], GRANT_IMPLICIT);
+		installation_grant_directory(r, implicit.items[i]);
 	for (size_t i = 0; i < trusted.n; i++)
 		installation_grant_certificates(r, trusted.items[i]);
 }
