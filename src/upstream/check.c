@@ -18,6 +18,7 @@
 #include "upstream/core/state.h"
 #include "upstream/login_check.h"
 #include "upstream/package/recipe.h"
+#include "upstream/process/path_warnings.h"
 
 enum { WARNINGS_MAX = 1000 };
 
@@ -223,6 +224,8 @@ json_t *upstream_check_warnings(const struct upstream_set *served, json_t *docum
 			}
 			upstream_check_usable(set, name, NULL);
 		}
+		path_warnings_check_secrets(served, set->file);
+		path_warnings_check_storage(served, set->file);
 	}
 	upstream_set_free(set);
 	return warnings;

@@ -18,7 +18,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'instance/handover.c',
   'instance/memory.c', 'instance/remote_session.c', 'instance/schedule.c', 'instance/state_loss.c',
   'instance/state.c', 'instance/subscriptions.c', 'process/confinement.c', 'process/pool.c',
-  'process/eviction.c', 'process/hung_paths.c', 'process/quotas.c',
+  'process/eviction.c', 'process/hung_paths.c', 'process/path_warnings.c', 'process/quotas.c',
   'package/command.c', 'package/contents.c', 'package/package.c', 'package/recipe.c',
   'package/store.c', 'catalog/tool_set_status.c', 'config/tool_sets.c',
   'document.c', 'trial.c', 'config/literals.c', 'login.c', 'instance/login.c', 'instance/token.c',
