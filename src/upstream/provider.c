@@ -19,6 +19,7 @@
 #include "upstream/instance/instance.h"
 #include "upstream/instance/login.h"
 #include "upstream/instance/state.h"
+#include "upstream/instance/state_loss.h"
 #include "upstream/package/package.h"
 #include "upstream/process/pool.h"
 #include "upstream/provider/result.h"
@@ -79,6 +80,8 @@ static void upstream_attach(struct provider *provider, const struct affinity_key
 	if (inst != NULL)
 		inst->home_lost = state_lost && up->config->sandbox != NULL;
 	if (up->config->scope == UPSTREAM_SCOPE_CLUSTER) {
+		if (state_lost && up->config->sandbox != NULL)
+			state_loss_record_move(up);
 		up->placed_here = true;
 		up->placed_at_ms = upstream_set_now_ms(up->set);
 	}
@@ -242,6 +245,7 @@ void upstream_free(struct upstream *up)
 	upstream_config_free(up->config);
 	upstream_catalog_free(up->catalog);
 	json_decref(up->mismatches);
+	json_decref(up->move_reminders);
 	json_decref(up->logged_hints);
 	json_decref(up->refreshed_users);
 	free(up->account);

@@ -134,13 +134,21 @@ def test_filesystem(site):
 
 
 def test_memory(site):
+    data = site.directory("memory")
+    recipe = {"env": {"MEMORY_FILE_PATH": f"{data}/graph.jsonl"}, "sandbox": {"write": [str(data)]}}
     entities = [{"name": "found", "entityType": "word", "observations": []}]
     check(
         site,
         OFFICIAL + "memory",
         ("create_entities", {"entities": entities}),
         "found",
-        [('`"install": false`', 'set "install": false', {"install": False})],
+        [
+            (
+                "[A path for its graph](#keeping-the-graph-of-server-memory)",
+                "MEMORY_FILE_PATH",
+                recipe,
+            )
+        ],
     )
 
 

@@ -2,9 +2,15 @@
 
 import json
 import pathlib
+import re
 
+import pytest
+
+import fabric
+import real_servers
 import team
-from gateway import Gateway, rewrite
+from gateway import BridgedGateway, Gateway, rewrite
+from lab import TOP, wait_until
 from sandbox_cluster import prepare_hostile_server, start, with_mounts
 
 
@@ -47,3 +53,53 @@ def test_secret_that_is_added_later():
         warnings = str(apply(node, servers, "--dry-run"))
         assert "new secret" not in warnings
         assert "local disk" not in warnings  # there is only one host
+
+
+def memory_recipe(directory):
+    """Return the reference's entry, with the installed server in place of npx."""
+    text = pathlib.Path(TOP, "doc/reference/sandbox.md").read_text("utf-8")
+    recipe = re.search(r'```json\n"memory": (.*?)```', text, re.S)[1]
+    entry = json.loads(recipe.replace("/srv/memory", str(directory)))
+    return entry | real_servers.program(entry["args"][1].rpartition("@")[0])
+
+
+def read_graph(user):
+    def attempt():
+        response = user.request("tools/call", name="read_graph", arguments={})
+        return response.get("result", {}).get("structuredContent")
+
+    return wait_until(attempt, 60, "the server responds")
+
+
+def test_rolling_restart():
+    """server-memory keeps its graph with the recipe; apply and a note to each user say that this takes shared storage"""
+    if fabric.why_no_namespaces():
+        pytest.skip("needs network namespaces")
+    with BridgedGateway(3) as lab, lab.on_bridge():
+        top, _ = prepare_hostile_server(lab)
+        first = lab.serve().nodes[0]
+        entry = memory_recipe(top / "work")
+        assert f"{top}/work is on a local disk" in str(apply(first, {"memory": entry}))
+        entry["sandbox"]["write"] += ["/dev/shm", f"{top}/absent"]
+        warnings = str(apply(first, {"memory": entry}, "--dry-run"))
+        assert re.findall(r"(\S+) is on a local disk", warnings) == [f"{top}/absent"]
+
+        alice, bob = (team.User(first, name).initialize() for name in ("alice", "bob"))
+        assert read_graph(bob)["entities"] == []
+        entities = [{"name": "Ada", "entityType": "person", "observations": []}]
+
+        def store():
+            alice.call("create_entities", entities=entities)
+            return read_graph(alice)["entities"]
+
+        wait_until(store, 60, "the graph is stored")
+        for node in lab.nodes:
+            node.stop()
+            node.start()
+            lab.wait_serving()
+        for user in alice, bob:
+            graph = read_graph(user)
+            assert graph["entities"] == entities
+            assert "its files stayed behind, except those on shared storage" in graph["erlmcpNote"]
+        # A pause of the owner restarts the server, which is reported again.
+        wait_until(lambda: "erlmcpNote" not in read_graph(alice), 60, "the note is not repeated")

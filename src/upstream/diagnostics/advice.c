@@ -21,9 +21,9 @@ enum {
 #define TERMINAL                                                                                  \
 	"opening a pseudo-terminal; it needs /dev/ptmx and /dev/pts in sandbox.write, where all " \
 	"users could read and write each other's terminals"
-#define DATABASE                                                                                 \
-	"a database; add its directory to sandbox.write, or if it is beside the server's code, " \
-	"set \"install\": false"
+#define DATABASE                                                                                \
+	"a database; keep it in a directory in sandbox.write, or if it is beside the server's " \
+	"code and may be lost, set \"install\": false"
 #define LOGIN                                                                                      \
 	"access to a login in the node user's home, because HOME is private; name its file in "    \
 	"the server's \"env\" or \"args\" and add it to sandbox.read, where all users could read " \
@@ -49,7 +49,7 @@ static const struct browser_server {
     {"", "have the server start it with --no-sandbox"},
 };
 
-/* Errors that name no path. */
+/* Errors that name no path, or one that should not be granted. */
 static const struct symptom {
 	const char *text;
 	bool needs_installation;
@@ -60,6 +60,9 @@ static const struct symptom {
     {"Permission denied (publickey", false,
      "access to the keys in ~/.ssh; name a key with \"ssh -i KEY\" in GIT_SSH_COMMAND and add it "
      "to sandbox.read, where all users could read it"},
+    {"/server-memory/dist/memory.json", true,
+     "writing the graph beside the server's code; set MEMORY_FILE_PATH in \"env\", and add its "
+     "directory to sandbox.write; with several hosts, it must be on shared storage"},
     {"out of pty devices", false, TERMINAL},
     {"create pseudo-terminal", false, TERMINAL},
     {"forkpty(3) failed", false, TERMINAL},

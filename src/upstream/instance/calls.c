@@ -296,25 +296,25 @@ static json_t *with_note(const struct upstream_call *pending, json_t *result)
 {
 	struct instance *inst = pending->instance;
 	const struct call *call = pending->call;
-	const bool is_news = inst->state_lost || call->input_withdrawn;
+	const bool is_news = state_loss_is_news(inst, call) || call->input_withdrawn;
 	char note[STATE_LOSS_NOTE_MAX] = "Note: " WITHDRAWN_REASON ".";
 	enum note_room room;
 	json_t *noted;
 
-	if ((!state_loss_is_pending(inst) && !call->input_withdrawn) ||
+	if ((!state_loss_is_pending(inst, call) && !call->input_withdrawn) ||
 	    call->entry->kind != CATALOG_TOOL || !note_fits_result(result))
 		return json_incref(result);
 	room = room_for_note(pending);
 	if (!is_news && note_needs_error(result, room))
 		return json_incref(result);
 	if (!call->input_withdrawn)
-		state_loss_describe(inst, note);
+		state_loss_describe(inst, call, note);
 	noted = call->may_have_old_schemas && room != NOTE_ROOM_OPEN ? note_add_text(result, note)
 	                                                             : note_add(result, note, room);
 	if (noted == NULL)
 		return json_incref(result);
 	if (!call->input_withdrawn)
-		state_loss_mark_sent(inst, note_may_be_cut_off(result));
+		state_loss_mark_sent(inst, call, note_may_be_cut_off(result));
 	return noted;
 }
 
@@ -324,14 +324,14 @@ static json_t *error_with_note(const struct upstream_call *pending, json_t *erro
 	char note[STATE_LOSS_NOTE_MAX];
 	json_t *noted;
 
-	if (!state_loss_is_pending(pending->instance) || pending->call->input_withdrawn ||
-	    pending->call->entry->kind != CATALOG_TOOL)
+	if (!state_loss_is_pending(pending->instance, pending->call) ||
+	    pending->call->input_withdrawn || pending->call->entry->kind != CATALOG_TOOL)
 		return json_incref(error);
-	state_loss_describe(pending->instance, note);
+	state_loss_describe(pending->instance, pending->call, note);
 	noted = note_add_to_error(error, note);
 	if (noted == NULL)
 		return json_incref(error);
-	state_loss_mark_sent(pending->instance, false);
+	state_loss_mark_sent(pending->instance, pending->call, false);
 	return noted;
 }
 
@@ -595,8 +595,9 @@ static bool waits_for_settling(const struct upstream_call *pending)
 /* Return whether the model must learn of a restart, and the call's result could not tell it. */
 static bool cannot_report_restart(const struct upstream_call *pending)
 {
-	return pending->instance->state_lost && pending->call->entry->kind == CATALOG_TOOL &&
-	       !pending->call->may_have_old_schemas && room_for_note(pending) == NOTE_ROOM_NONE;
+	return state_loss_is_news(pending->instance, pending->call) &&
+	       pending->call->entry->kind == CATALOG_TOOL && !pending->call->may_have_old_schemas &&
+	       room_for_note(pending) == NOTE_ROOM_NONE;
 }
 
 bool upstream_call_send(struct upstream_call *pending)
@@ -702,8 +703,8 @@ static bool reject_after_restart(struct upstream_call *pending)
 
 	if (!instance_is_ready(pending->instance))
 		return false;
-	state_loss_describe(pending->instance, note);
-	state_loss_mark_sent(pending->instance, false);
+	state_loss_describe(pending->instance, pending->call, note);
+	state_loss_mark_sent(pending->instance, pending->call, false);
 	upstream_call_free(pending);
 	provider_result_refuse(call, note, "restore any state that it needs, then repeat it");
 	return true;

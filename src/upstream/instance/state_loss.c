@@ -2,39 +2,97 @@
 
 #include <stdio.h>
 
+#include "lib/base/json_text.h"
 #include "upstream/config/config.h"
 #include "upstream/instance/state.h"
 
-enum { REMINDERS_MAX = 3 };
+enum {
+	REMINDERS_MAX = 3,
+	PRINCIPALS_MAX = 65536, /* in move_reminders; beyond that, all get the note again */
+};
 
-bool state_loss_is_pending(const struct instance *inst)
+void state_loss_record_move(struct upstream *up)
 {
-	return inst->state_lost || inst->reminders > 0;
+	json_decref(up->move_reminders);
+	up->move_reminders = json_object();
+}
+
+static const char *principal_of(const struct call *call)
+{
+	const char *principal = call->context.caller.principal;
+
+	return principal == NULL ? "" : principal;
+}
+
+static unsigned count_reminders(const struct instance *inst, const struct call *call)
+{
+	const json_t *by_principal = inst->upstream->move_reminders;
+
+	if (by_principal == NULL)
+		return inst->reminders;
+	return (unsigned)json_get_int(by_principal, principal_of(call));
+}
+
+bool state_loss_is_news(const struct instance *inst, const struct call *call)
+{
+	const json_t *by_principal = inst->upstream->move_reminders;
+
+	if (by_principal == NULL)
+		return inst->state_lost;
+	return json_object_get(by_principal, principal_of(call)) == NULL;
+}
+
+bool state_loss_is_pending(const struct instance *inst, const struct call *call)
+{
+	return state_loss_is_news(inst, call) || count_reminders(inst, call) > 0;
+}
+
+static const char *describe_files(const struct instance *inst)
+{
+	const struct upstream *up = inst->upstream;
+
+	if (!inst->home_lost && up->move_reminders == NULL)
+		return "";
+	if (json_array_size(json_object_get(up->config->sandbox, "write")) > 0)
+		return " If it has moved to another node, its files stayed behind, except those on "
+		       "shared storage.";
+	return " If it has moved to another node, the files in its home directory stayed behind.";
 }
 
 /* A model that took a reminder for another restart would rebuild its state again and again. */
-void state_loss_describe(const struct instance *inst, char ret[STATE_LOSS_NOTE_MAX])
+void state_loss_describe(const struct instance *inst, const struct call *call,
+                         char ret[STATE_LOSS_NOTE_MAX])
 {
-	static const char home[] =
-	    " If it has moved to another node, the files in its home directory stayed behind.";
 	static const char reminder[] =
 	    " This only repeats the note in a large result; the server has not restarted again.";
+	const bool is_news = state_loss_is_news(inst, call);
 
 	(void)snprintf(
 	    ret, STATE_LOSS_NOTE_MAX,
 	    "Note: the server \"%.128s\" was restarted %s. Its in-memory state was lost.%s%s",
-	    inst->upstream->config->name, inst->state_lost ? "since your last call" : "earlier",
-	    inst->home_lost ? home : "", inst->state_lost ? "" : reminder);
+	    inst->upstream->config->name, is_news ? "since your last call" : "earlier",
+	    describe_files(inst), is_news ? "" : reminder);
 }
 
-void state_loss_mark_sent(struct instance *inst, bool may_be_cut_off)
+void state_loss_mark_sent(struct instance *inst, const struct call *call, bool may_be_cut_off)
 {
+	json_t *by_principal = inst->upstream->move_reminders;
+	unsigned reminders = count_reminders(inst, call);
+
 	if (!may_be_cut_off)
-		inst->reminders = 0;
-	else if (inst->state_lost)
-		inst->reminders = REMINDERS_MAX;
-	else if (inst->reminders > 0)
-		inst->reminders--;
+		reminders = 0;
+	else if (state_loss_is_news(inst, call))
+		reminders = REMINDERS_MAX;
+	else if (reminders > 0)
+		reminders--;
+	if (by_principal != NULL) {
+		if (json_object_size(by_principal) >= PRINCIPALS_MAX)
+			(void)json_object_clear(by_principal);
+		(void)json_object_set_new_nocheck(by_principal, principal_of(call),
+		                                  json_integer(reminders));
+		return;
+	}
+	inst->reminders = (uint8_t)reminders;
 	inst->state_lost = false;
 	inst->home_lost = inst->home_lost && inst->reminders > 0;
 }

@@ -7,15 +7,25 @@
 
 #include <stdbool.h>
 
+struct call;
 struct instance;
+struct upstream;
 
 enum { STATE_LOSS_NOTE_MAX = 512 }; /* bytes */
 
-/* Return whether the instance's next response should carry the note or a reminder. */
-bool state_loss_is_pending(const struct instance *inst);
-/* Write the pending note or reminder. */
-void state_loss_describe(const struct instance *inst, char ret[STATE_LOSS_NOTE_MAX]);
-/* Record that a response carries that text. If may_be_cut_off is true, a reminder may follow. */
-void state_loss_mark_sent(struct instance *inst, bool may_be_cut_off);
+/* Record that a cluster-wide instance may have left its files on another node. All principals share
+ * those files, so each of them gets the note once. up->move_reminders maps those who have had it to
+ * the number of their remaining reminders. */
+void state_loss_record_move(struct upstream *up);
+
+/* Return whether the caller has yet to get the note for the first time. */
+bool state_loss_is_news(const struct instance *inst, const struct call *call);
+/* Return whether the response to call should carry the note or a reminder. */
+bool state_loss_is_pending(const struct instance *inst, const struct call *call);
+/* Write the note or reminder that is pending for call. */
+void state_loss_describe(const struct instance *inst, const struct call *call,
+                         char ret[STATE_LOSS_NOTE_MAX]);
+/* Record that its response carries that text. If may_be_cut_off is true, a reminder may follow. */
+void state_loss_mark_sent(struct instance *inst, const struct call *call, bool may_be_cut_off);
 
 #endif

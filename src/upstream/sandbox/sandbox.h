@@ -23,9 +23,9 @@
 /* How such a line ends if no setting would allow the access. */
 #define SANDBOX_PROTECTED_ADVICE "the path is protected and cannot be granted"
 /* How it ends if the path is in an installed package. */
-#define SANDBOX_PACKAGE_ADVICE                                                                   \
-	"all users share the installed package; set \"install\": false to give each a writable " \
-	"copy"
+#define SANDBOX_PACKAGE_ADVICE                                                                    \
+	"the installed package is read-only; point the server at a path in sandbox.write, or if " \
+	"the data may be lost, set \"install\": false"
 
 /* The entry of SANDBOX_HOMES that holds the installed packages. The sweep skips hidden names. */
 #define SANDBOX_PACKAGES ".packages"

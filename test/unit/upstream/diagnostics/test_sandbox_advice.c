@@ -70,6 +70,18 @@ TEST(a_write_to_an_installation_needs_a_copy)
 	              "/srv/a/b; to allow it");
 }
 
+TEST(data_that_matters_belongs_in_a_write_path)
+{
+	static const char graph[] =
+	    "EACCES: permission denied, open "
+	    "'/data/homes/.packages/a/server-memory/dist/memory.jsonl.1f.tmp'";
+	static const char other[] = "EACCES: permission denied, open '/data/homes/.packages/a/x'";
+
+	assert_advice("npx a", EVIDENCE(.text = graph, .is_installed = true), "MEMORY_FILE_PATH");
+	assert_advice("npx a", EVIDENCE(.text = other, .is_installed = true),
+	              "sandbox.write, or if the data may be lost");
+}
+
 TEST(shared_directories_are_named_as_such)
 {
 	assert_advice("a", EVIDENCE(.text = "java.nio.file.X: /tmp/x123.tmp (Permission denied)"),
