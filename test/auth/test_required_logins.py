@@ -9,7 +9,7 @@ import threading
 import pytest
 
 import team
-from gateway import Gateway, rewrite
+from gateway import Gateway, python, rewrite
 from http_upstream import Handler
 from lab import WAIT_TIMEOUT_S, wait_until
 from oauth_servers import OAuthHandler, ProtectedUpstream
@@ -85,16 +85,22 @@ def test_conflicting_entries(notes, tmp_path):
         "single": {"state": "cluster", "oauth": True},
     }
     broken = {name: {"url": notes.url, "oauth": {}, **more} for name, more in conflicts.items()}
-    plain = {"plain": {"url": notes.url}}
+    broken["process"] = python("good", oauth={}, state="shared", sandbox=False)
+    plain = {"plain": {"url": notes.url, "auth": "oauth"}}
     with SignInCluster(provider=False, **broken) as lab:
         node = lab.serve(*broken).nodes[0]
         key = team.create_key(node, "alice")
         report = node.shell("erlmcp", "validate")
         assert report.returncode == 78
-        for name in broken:
+        for name in conflicts:
             check_requests_fail(node, key, name, "cannot be combined")
+        refusal = team.User(node, "alice", key).initialize().call("process_remember", word="a")
+        assert "cannot be combined with a command" in refusal
+        for name in broken:
             assert re.search(f"error: .*{name}: .*cannot be combined", report.stdout)
-        assert apply(lab, broken | plain).returncode == 0
+        applied = apply(lab, broken | plain)
+        assert applied.returncode == 0
+        assert 'ignoring unknown key "auth"' in applied.stdout + applied.stderr
         for method in *REQUESTS, "resources/subscribe":
             assert notes.times(method) == 0, method
         assert team.User(node, "alice", key).initialize().call("plain_whoami") == "company"

@@ -271,8 +271,11 @@ static const char *find_login_conflict(const struct upstream_config *config)
 
 static const char *find_login_problem(const struct upstream_config *config, const char *conflict)
 {
-	if (config->login == NULL)
+	if (!upstream_config_requires_login(config->entry))
 		return NULL;
+	if (upstream_config_url(config->entry) == NULL)
+		return "\"oauth\" requires each user's login, which cannot be combined with a "
+		       "command; remove \"oauth\" from the server's entry, or use a \"url\"";
 	if (conflict != NULL || config->file->set->options.has_sign_in)
 		return conflict;
 	return "\"oauth\" requires each user's login, but sign-in is off; set account_url on every "

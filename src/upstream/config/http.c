@@ -201,9 +201,12 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 {
 	static const char *const need_issuer[] = {"clientId", "clientSecret", "authorizationUrl",
 	                                          "registrationUrl", "revocationUrl"};
-	json_auto_t *kept = json_copy(oauth);
+	json_auto_t *kept = json_is_object(oauth) ? json_copy(oauth) : json_object();
 	enum status st;
 
+	if (!json_is_object(oauth) && !json_is_true(oauth))
+		upstream_log(config, UPSTREAM_LOG_WARNING,
+		             "\"oauth\" must be an object, true or false; treating it as true");
 	for (size_t i = 0; i < sizeof need_issuer / sizeof need_issuer[0]; i++) {
 		if (json_object_get(kept, "issuer") == NULL &&
 		    json_object_del(kept, need_issuer[i]) == 0)
@@ -218,22 +221,28 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 	return st;
 }
 
+static bool has_client_credentials(const json_t *oauth)
+{
+	return json_object_get(oauth, "tokenUrl") != NULL &&
+	       json_object_get(oauth, "issuer") == NULL;
+}
+
+bool upstream_config_requires_login(const json_t *entry)
+{
+	const json_t *oauth = json_object_get(entry, "oauth");
+
+	return oauth != NULL && !json_is_false(oauth) && !has_client_credentials(oauth);
+}
+
 static enum status read_oauth(struct upstream_config *config, json_t *oauth, char *reason)
 {
 	struct credentials_config *auth = credentials_config(config->credentials);
 	enum status st;
 
-	if (json_is_true(oauth)) { /* ignoring it would let calls run without a login */
-		config->login = json_object();
-		return ST_OK;
-	}
-	if (!json_is_object(oauth)) {
-		if (oauth != NULL)
-			log_ignored_option(config, "ignoring \"oauth\": it must be an object");
-		return ST_OK;
-	}
-	if (json_object_get(oauth, "tokenUrl") == NULL || json_object_get(oauth, "issuer") != NULL)
+	if (upstream_config_requires_login(config->entry))
 		return read_login(config, oauth, reason);
+	if (!has_client_credentials(oauth))
+		return ST_OK;
 	st = read_options(config, oauth, OAUTH_CLIENT_CREDENTIALS, &auth->oauth, reason);
 	if (st == ST_OK &&
 	    (json_opt_str(auth->oauth, "clientId") == NULL ||

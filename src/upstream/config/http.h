@@ -2,6 +2,8 @@
 #ifndef UPSTREAM_CONFIG_HTTP_H
 #define UPSTREAM_CONFIG_HTTP_H
 
+#include <stdbool.h>
+
 #include "lib/base/json.h"
 #include "lib/base/status.h"
 
@@ -15,5 +17,9 @@ const json_t *upstream_config_url(const json_t *entry);
  * substituting variables. Returns ST_OK, ST_NOMEM, or ST_INVALID or ST_NOT_FOUND (see
  * variables_expand()) with a message in reason (UPSTREAM_REASON_MAX bytes). */
 CHECKED enum status upstream_read_http_config(struct upstream_config *config, char *reason);
+
+/* Return whether the "oauth" of a normalized entry asks for each user's login. A malformed one
+ * does, because ignoring it would let calls run without a login. */
+bool upstream_config_requires_login(const json_t *entry);
 
 #endif

@@ -13,9 +13,12 @@
 #include "lib/base/spelling.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry_keys.h"
+#include "upstream/config/file.h"
+#include "upstream/config/http.h"
 #include "upstream/config/pins.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/core/options.h"
+#include "upstream/core/state.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
@@ -200,6 +203,12 @@ static enum status check_unknown_key(const struct upstream_config *config, const
 	if (strcmp(name, "enforce") == 0 && pins_of(config->entry) != NULL)
 		return upstream_config_error(
 		    reason, "\"enforce\" has no effect here; move it into \"pins\"", "");
+	if (strcmp(name, "auth") == 0 && !json_is_null(value)) {
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "ignoring unknown key \"auth\"; use \"oauth\" to require each user's login");
+		return ST_OK;
+	}
 	if (is_ignorable_key(name, value) ||
 	    (nearest == NULL && !resembles_restriction(name, value))) {
 		upstream_log(config, UPSTREAM_LOG_NOTICE, "ignoring unknown key \"%.64s\"", name);
@@ -245,6 +254,9 @@ static void log_if_unused(const struct upstream_config *config, const char *name
 		return;
 	if (url == NULL && json_object_get(config->entry, "command") == NULL)
 		return;
+	if (strcmp(name, "oauth") == 0 && upstream_config_requires_login(config->entry) &&
+	    !config->file->set->options.local)
+		return; /* it becomes the entry's login_problem */
 	if (size == 0 && !json_is_number(value) && !json_is_boolean(value))
 		return;
 	upstream_log(config, UPSTREAM_LOG_NOTICE,
