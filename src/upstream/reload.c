@@ -301,7 +301,7 @@ static bool keep_despite_error(const struct upstream *up, struct upstream_file *
 	const json_t *entry =
 	    json_object_get(upstream_config_entries(parsed->json), up->config->name);
 	const enum status st = skipped_status(skip);
-	const bool is_unchanged = json_equal(up->config->entry, entry) == 1;
+	const bool is_unchanged = upstream_config_has_entry(up->config, entry);
 	const bool may_be_rotating = is_unchanged && rotation_has_files(up->config);
 	const bool must_be_unchanged = up->set->committed || is_skipped_for_hang(skip);
 	bool is_kept = st == ST_INVALID;

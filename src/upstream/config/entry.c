@@ -97,6 +97,17 @@ static void normalize_entry(const struct upstream_config *config)
 		(void)json_object_del(entry, type_keys[i]);
 	}
 	split_command_line(entry);
+	upstream_remove_null_keys(entry);
+}
+
+bool upstream_config_has_entry(const struct upstream_config *config, const json_t *entry)
+{
+	json_auto_t *copy = json_deep_copy(entry);
+	const struct upstream_config other = {
+	    .file = config->file, .name = config->name, .entry = copy};
+
+	normalize_entry(&other);
+	return json_equal(config->entry, copy) == 1;
 }
 
 /* Some clients specify "timeout" in seconds and others in milliseconds. The magnitude decides,
@@ -388,7 +399,6 @@ static enum status read_entry(struct upstream_config *config, char *reason)
 		                             "; rename the upstream, and set its prefix to "
 		                             "server-card_ to keep the names of its tools");
 	normalize_entry(config);
-	upstream_remove_null_keys(config->entry);
 	st = upstream_check_keys(config, upstream_config_url(config->entry), reason);
 	return st == ST_OK ? read_settings(config, reason) : st;
 }

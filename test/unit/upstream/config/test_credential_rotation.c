@@ -193,7 +193,9 @@ TEST(unchanged_entry_survives_a_reload_while_its_file_is_empty)
 {
 	char error[UPSTREAM_REASON_MAX];
 
-	load("`url`: `http://a`, `headers`: {`A`: `Bearer ${file:key}`}", "old");
+	load("`url`: `http://a`, `headers`: {`A`: `Bearer ${file:key}`},"
+	     "`transport`: `http`, `env`: null",
+	     "old");
 	set->ops.now_us = now_us;
 	rotate("");
 	assert_int_equal(upstream_set_apply(set, upstream_set_document(set), true), ST_OK);
