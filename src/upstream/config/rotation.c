@@ -1,9 +1,12 @@
 #include "upstream/config/rotation.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
-#include "lib/base/text.h"
+#include "lib/base/alloc.h"
+#include "lib/base/url.h"
 #include "lib/os/path_io.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
@@ -12,6 +15,7 @@
 #include "upstream/config/policy.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/options.h"
+#include "upstream/sandbox/host_network.h"
 
 bool rotation_has_files(const struct upstream_config *config)
 {
@@ -143,15 +147,49 @@ static void swap_texts(char **one, char **other)
 	*other = first;
 }
 
-/* Both have the same names in the same order. PATH stays, because it selects the command. */
+static bool has_same_destination(const char *one, const char *other)
+{
+	const struct url_span first = url_split(one, strlen(one)).host_and_port;
+	const struct url_span second = url_split(other, strlen(other)).host_and_port;
+	const bool has_same_scheme = strncmp(one, other, strcspn(one, ":") + 1) == 0;
+
+	return has_same_scheme && first.len > 0 && first.len == second.len &&
+	       memcmp(first.at, second.at, first.len) == 0;
+}
+
+/* Return whether a variable or header takes a new value. That must neither select another command
+ * nor change what the sandbox allows. Either text may be NULL. */
+static bool takes_value(const struct upstream_config *config, const char *name,
+                        const char *previous, const char *value)
+{
+	AUTO_BUF variable = buf_with_limit(SIZE_MAX);
+
+	if (previous == NULL || value == NULL || strcmp(previous, value) == 0)
+		return false;
+	if (config->url != NULL)
+		return true;
+	for (const char *const *fixed = upstream_granting_variables; *fixed != NULL; fixed++) {
+		if (strcasecmp(name, *fixed) == 0)
+			return false;
+	}
+	buf_printf(&variable, "%s=%s", name, value);
+	if (buf_text(&variable) != NULL && !host_network_is_service_variable(buf_text(&variable)))
+		return true;
+	return has_same_destination(previous, value);
+}
+
+/* Both have the same names in the same order. */
 static void take_environment(struct upstream_config *config, struct upstream_config *next)
 {
 	for (size_t i = 0; i < config->n_own_variables && i < next->n_own_variables; i++) {
-		if (strcmp(config->env[i], next->env[i]) == 0 ||
-		    text_starts_with(config->env[i], "PATH="))
-			continue;
-		swap_texts(&config->env[i], &next->env[i]);
-		config->rotation.changes |= ROTATED_VALUES;
+		const size_t len = strcspn(config->env[i], "=");
+		char *name = xstrndup(config->env[i], len);
+
+		if (takes_value(config, name, config->env[i] + len + 1, next->env[i] + len + 1)) {
+			swap_texts(&config->env[i], &next->env[i]);
+			config->rotation.changes |= ROTATED_VALUES;
+		}
+		free(name);
 	}
 }
 
@@ -159,6 +197,7 @@ static void take_environment(struct upstream_config *config, struct upstream_con
 static void take_user_values(struct upstream_config *config, const struct upstream_config *next)
 {
 	const char *name;
+	json_t *previous;
 	json_t *parts;
 
 	json_object_foreach (config->user_templates, name, parts) {
@@ -166,16 +205,20 @@ static void take_user_values(struct upstream_config *config, const struct upstre
 			json_t *part =
 			    json_array_get(json_object_get(next->user_templates, name), i);
 
-			if (!json_is_string(part) ||
-			    json_equal(part, json_array_get(parts, i)) == 1)
+			if (!takes_value(config, name, json_string_value(json_array_get(parts, i)),
+			                 json_string_value(part)))
 				continue;
 			(void)json_array_set(parts, i, part);
 			config->rotation.changes |= ROTATED_VALUES;
 		}
 	}
-	if (json_object_size(config->discovery_values) > 0 &&
-	    json_equal(config->discovery_values, next->discovery_values) != 1) {
-		(void)json_object_update(config->discovery_values, next->discovery_values);
+	json_object_foreach (config->discovery_values, name, previous) {
+		json_t *value = json_object_get(next->discovery_values, name);
+
+		if (!takes_value(config, name, json_string_value(previous),
+		                 json_string_value(value)))
+			continue;
+		(void)json_object_set(config->discovery_values, name, value);
 		config->rotation.changes |= ROTATED_DISCOVERY;
 	}
 }

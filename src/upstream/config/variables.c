@@ -34,6 +34,9 @@ enum {
 
 const char *const upstream_certificate_variables[] = {CERTIFICATE_VARIABLES, NULL};
 
+const char *const upstream_granting_variables[] = {"PATH", UPSTREAM_BROWSERS_VARIABLE,
+                                                   CERTIFICATE_VARIABLES, NULL};
+
 const char *const upstream_inherited_variables[] = {
     "PATH",        "HOME",        "USER",           "LOGNAME",
     "SHELL",       "TERM",        "LANG",           "LC_ALL",

@@ -24,6 +24,11 @@ extern const char *const upstream_inherited_variables[];
 /* Those among them that locate CA certificates, terminated by NULL. */
 extern const char *const upstream_certificate_variables[];
 
+/* The variable that locates the browsers that a sandbox may run. */
+#define UPSTREAM_BROWSERS_VARIABLE "PLAYWRIGHT_BROWSERS_PATH"
+/* All variables whose paths a sandbox is granted, terminated by NULL. They never rotate. */
+extern const char *const upstream_granting_variables[];
+
 /* Return the absolute directory that ${workspaceFolder} stands for in the file at path, which the
  * caller frees, or NULL with errno set. *ret_is_project is set if the file belongs to an editor's
  * project, as .vscode/mcp.json does, so that its servers expect to run in that directory. */

@@ -293,7 +293,7 @@ static void add_variable_path(struct buf *policy, enum sandbox_item item, const 
 static void add_variable_paths(struct buf *policy, const struct upstream_config *config)
 {
 	for (char *const *variable = config->env; *variable != NULL; variable++) {
-		add_variable_path(policy, SANDBOX_IMPLICIT, "PLAYWRIGHT_BROWSERS_PATH", *variable);
+		add_variable_path(policy, SANDBOX_IMPLICIT, UPSTREAM_BROWSERS_VARIABLE, *variable);
 		for (const char *const *name = upstream_certificate_variables; *name != NULL;
 		     name++)
 			add_variable_path(policy, SANDBOX_TRUST, *name, *variable);

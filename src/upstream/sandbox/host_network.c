@@ -34,10 +34,15 @@ void host_network_add_resolvers(struct network_policy *policy)
 		add_resolver(policy, "127.0.0.1");
 }
 
+bool host_network_is_service_variable(const char *variable)
+{
+	return fnmatch(SERVICE_VARIABLES, variable, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
 void host_network_add_proxies(struct network_policy *policy, char *const *env)
 {
 	for (; *env != NULL; env++) {
-		if (fnmatch(SERVICE_VARIABLES, *env, FNM_EXTMATCH | FNM_CASEFOLD) == 0)
+		if (host_network_is_service_variable(*env))
 			network_policy_add_url(policy, strchr(*env, '=') + 1);
 	}
 }

@@ -10,6 +10,8 @@ enum { DNS_PORT = 53 };
 
 /* Allow the name servers that are now in /etc/resolv.conf. */
 void host_network_add_resolvers(struct network_policy *policy);
+/* Return whether NAME=VALUE configures a proxy or a package registry. Performs no I/O. */
+bool host_network_is_service_variable(const char *variable);
 /* Allow the proxies and package registries that the NULL-terminated list of NAME=VALUE strings env
  * configures. */
 void host_network_add_proxies(struct network_policy *policy, char *const *env);

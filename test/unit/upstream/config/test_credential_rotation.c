@@ -150,6 +150,19 @@ TEST(variables_change_but_the_command_does_not)
 	unload();
 }
 
+TEST(variables_that_shape_the_sandbox_do_not_change)
+{
+	load("`command`: `x`, `discovery`: {`PATH`: `/${file:key}`},"
+	     "`env`: {`PATH`: `/${file:key}/${user:name}`, `ssl_cert_dir`: `/${file:key}`,"
+	     "`PLAYWRIGHT_BROWSERS_PATH`: `/${file:key}`, `ALL_PROXY`: `http://${file:key}`}",
+	     "old");
+	rotate("new");
+	assert_int_equal(config->rotation.changes, ROTATED_FILES);
+	rotate("user:password@old");
+	assert_true(has_variable("ALL_PROXY=http://user:password@old"));
+	unload();
+}
+
 TEST(env_file_changes_only_the_values_that_it_had)
 {
 	assert_int_equal(setenv("TERM", "inherited", 1), 0);
