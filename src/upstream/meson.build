@@ -8,7 +8,7 @@ upstream_src = files('catalog.c', 'check.c', 'login_check.c', 'forward_headers.c
   'config/secret_mask.c', 'config/secret_text.c', 'config/policy.c',
   'config/entry_keys.c', 'config/harmless_edit.c',
   'config/keys.c', 'config/layout.c', 'config/mask.c', 'config/sandbox.c', 'config/stdio.c',
-  'config/unversioned.c', 'config/rotation.c', 'instance/rotation.c',
+  'config/unversioned.c', 'config/rotation.c', 'instance/rotation.c', 'auth/write_paths.c',
   'config/pins.c', 'config/pin_form.c', 'catalog/mismatches.c', 'instance/pinning.c', 'pin_review.c',
   'config/user_values.c', 'config/variables.c', 'core/backoff.c', 'core/options.c',
   'diagnostics/call_window.c', 'diagnostics/crash_summary.c',

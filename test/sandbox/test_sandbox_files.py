@@ -9,7 +9,9 @@ import pytest
 import fabric
 import real_servers
 import team
+from diagnostics import alarms
 from gateway import BridgedGateway, Gateway, rewrite
+from http_upstream import HttpUpstream
 from lab import TOP, wait_until
 from sandbox_cluster import prepare_hostile_server, start, with_mounts
 
@@ -53,6 +55,42 @@ def test_secret_that_is_added_later():
         warnings = str(apply(node, servers, "--dry-run"))
         assert "new secret" not in warnings
         assert "local disk" not in warnings  # there is only one host
+
+
+def test_secret_in_a_write_path():
+    """a credential file that a sandbox has replaced does not rotate, but the others do"""
+    with HttpUpstream(secret="required") as web, Gateway() as lab:
+        top, entry = prepare_hostile_server(lab)
+        work = top / "work"
+        files = {"work/key": "old", "work/env": "C=old", "safe": "old", "private": "C=stolen"}
+        for name, contents in files.items():
+            (top / name).write_text(contents, encoding="utf-8")
+        (top / "link").symlink_to("work/key")
+        web.tokens = {"old"}
+        servers = {"a": entry(sandbox={"write": [str(work)]})}
+        rewrite(lab, **servers)
+        node = start(lab, (), "a")
+        alice = team.User(node, "alice")
+        assert alice.call("a_run", code="pass") == "ok "
+        paths = {"A": work / "key", "B": top / "link", "D": top / "safe"}
+        env = {name: f"${{file:{path}}}" for name, path in paths.items()}
+        servers["b"] = entry(env=env, envFile=f"{work}/env")
+        servers["web"] = {"url": web.url, "tokenFile": f"{work}/key", "state": "user"}
+        apply(node, servers)
+        assert alice.call("web_remember", word="a") == "a"
+
+        for name in "key", "env":
+            link = f"import os; os.symlink('{top}/private', '{work}/new')"
+            code = f"{link}; os.rename('{work}/new', '{work}/{name}')"
+            assert alice.call("a_run", code=code) == "ok "
+        wait_until(lambda: node.log.grep("b: .* credential file"), 60, "the node has noticed")
+        (top / "safe").write_text("new", encoding="utf-8")
+        wait_until(lambda: node.log.grep("b: reloaded a changed"), 60, "the rotation")
+        code = "import os; assert [os.environ[name] for name in 'ABCD'] == ['old'] * 3 + ['new']"
+        assert alice.call("b_run", code=code) == "ok "
+        assert len(node.log.grep("b: cannot reload .* path of a sandbox")) == 1
+        wait_until(lambda: "path of a sandbox" in str(alarms(node)), 60, "tokenFile is reported")
+        assert alice.call("web_remember", word="b") == "a b"
 
 
 def memory_recipe(directory):

@@ -14,6 +14,7 @@
 #include "lib/os/regular_file.h"
 #include "mcp/headers.h"
 #include "upstream/auth/client_certificate.h"
+#include "upstream/auth/write_paths.h"
 
 struct credentials {
 	unsigned refcount;
@@ -86,7 +87,9 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 	           memcmp(&st.st_mtim, &credentials->mtime, sizeof credentials->mtime) != 0) {
 		credentials->inode = st.st_ino;
 		credentials->mtime = st.st_mtim;
-		if (regular_file_read(path, &text, &cause) == ST_OK)
+		if (credentials->token.len > 0)
+			cause = write_paths_check(credentials->config.write_paths_file, path);
+		if (cause == NULL && regular_file_read(path, &text, &cause) == ST_OK)
 			set_token(credentials, now_ms, (const char *)text.base, text.len);
 	}
 	if (path_io_history()->delays != delays) /* the token may be older than st */
@@ -271,8 +274,14 @@ enum status credentials_append_headers(struct credentials *credentials, struct h
 
 void credentials_invalidate(struct credentials *credentials, int64_t now_ms)
 {
+	const char *path = credentials->config.token_file;
+
 	if (credentials->token.len == 0 || now_ms - credentials->obtained_ms < CREDENTIALS_RETRY_MS)
 		return;
+	if (path != NULL && write_paths_check(credentials->config.write_paths_file, path) != NULL) {
+		credentials->obtained_ms = now_ms; /* nothing can replace it */
+		return;
+	}
 	buf_reset(&credentials->token);
 	credentials->polled_ms = 0;
 }
@@ -320,6 +329,7 @@ void credentials_unref(struct credentials *credentials)
 	credentials_cancel_request(credentials);
 	free(credentials->config.headers);
 	free(credentials->config.token_file);
+	free(credentials->config.write_paths_file);
 	json_decref(credentials->config.oauth);
 	free(credentials->config.cert_file);
 	free(credentials->config.key_file);

@@ -27,8 +27,9 @@ enum {
 /* Authentication settings of an HTTP upstream. Unset fields are NULL. All strings are
  * heap-allocated and owned by the enclosing struct credentials. */
 struct credentials_config {
-	char *headers;    /* static headers, as "Name: value\n" lines */
-	char *token_file; /* path of a file containing a bearer token */
+	char *headers;          /* static headers, as "Name: value\n" lines */
+	char *token_file;       /* path of a file containing a bearer token */
+	char *write_paths_file; /* see write_paths_check() */
 	/* Owned options for the client credentials grant (auth/oauth_client/options.h). They have
 	 * no secret if the certificate authenticates the client (RFC 8705). */
 	json_t *oauth;

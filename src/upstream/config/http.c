@@ -312,6 +312,7 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 		    "");
 	config->kind = read_transport_kind(entry);
 	auth = credentials_config(config->credentials);
+	auth->write_paths_file = upstream_write_paths_file(config->file);
 	st = read_headers(config, json_object_get(entry, "headers"), &auth->headers, reason);
 	if (st == ST_OK)
 		st = read_string(config, entry, "tokenFile", &auth->token_file, reason);

@@ -10,9 +10,11 @@
 #include "lib/os/path_io.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
+#include "upstream/auth/write_paths.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/policy.h"
+#include "upstream/config/sandbox.h"
 #include "upstream/config/variables.h"
 #include "upstream/core/options.h"
 #include "upstream/sandbox/host_network.h"
@@ -64,6 +66,30 @@ static json_t *reread_env_file(const struct upstream_config *config, const char 
 	return variables;
 }
 
+/* Undo the changes in contents, an object by path, that a sandboxed process may have made. */
+static void revert_untrusted(const struct upstream_config *config, json_t *contents,
+                             json_t *previous, char *problem)
+{
+	char *record = upstream_write_paths_file(config->file);
+	const char *path;
+	json_t *kept;
+
+	json_object_foreach (previous, path, kept) {
+		json_auto_t *absolute = NULL;
+		const char *cause;
+
+		if (json_equal(json_object_get(contents, path), kept) == 1)
+			continue;
+		absolute = upstream_absolute_path(config->file, path);
+		cause = write_paths_check(record, json_string_value(absolute));
+		if (cause == NULL)
+			continue;
+		(void)snprintf(problem, UPSTREAM_REASON_MAX, "%.512s: %s", path, cause);
+		(void)json_object_set_nocheck(contents, path, kept);
+	}
+	free(record);
+}
+
 /* Return [CREDENTIALS, ENV_FILES] for struct entry_files, as a new reference. problem
  * (UPSTREAM_REASON_MAX bytes) receives a message if a previous value had to be kept. */
 static json_t *reread_files(const struct upstream_config *config, char *problem)
@@ -79,6 +105,8 @@ static json_t *reread_files(const struct upstream_config *config, char *problem)
 	json_object_foreach (config->files.env_files, path, previous)
 		(void)json_object_set_new_nocheck(env_files, path,
 		                                  reread_env_file(config, path, previous, problem));
+	revert_untrusted(config, credentials, config->files.credentials, problem);
+	revert_untrusted(config, env_files, config->files.env_files, problem);
 	return json_pack("[o, o]", credentials, env_files);
 }
 

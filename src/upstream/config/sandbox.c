@@ -14,6 +14,7 @@
 #include "upstream/config/variables.h"
 #include "upstream/core/state.h"
 #include "upstream/sandbox/network.h"
+#include "upstream/sandbox/sandbox.h"
 
 enum { PATHS_MAX = 256 /* in "read", and in "write" */ };
 
@@ -141,6 +142,13 @@ const char *upstream_client_key_setting(const json_t *entry)
 {
 	return json_is_string(json_object_get(entry, "clientKeyFile")) ? "clientKeyFile"
 	                                                               : "clientCertFile";
+}
+
+char *upstream_write_paths_file(const struct upstream_file *file)
+{
+	const char *homes = file->set->options.sandbox.homes;
+
+	return homes == NULL ? NULL : xasprintf("%s/" SANDBOX_WRITE_PATHS_FILE, homes);
 }
 
 static bool add_secret_path(json_t *paths, const struct upstream_file *file, const char *path)

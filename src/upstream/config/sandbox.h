@@ -19,6 +19,8 @@ CHECKED enum status upstream_read_sandbox_config(struct upstream_config *config,
 CHECKED enum status upstream_find_secret_files(const struct upstream_file *file, json_t *paths);
 /* Return the key of an entry that names the file with its TLS client key, if it has one. */
 const char *upstream_client_key_setting(const json_t *entry);
+/* Return the record for write_paths_check(), which the caller frees, or NULL if there is none. */
+char *upstream_write_paths_file(const struct upstream_file *file);
 /* Return path as a new JSON string. A relative one starts at the workspace, as in "envFile". */
 json_t *upstream_absolute_path(const struct upstream_file *file, const char *path);
 
