@@ -36,7 +36,8 @@
 enum { RETRY_MIN_MS = 1000, RETRY_MAX_MS = 60000 };
 
 enum {
-	ROTATION_TICKS = 10, /* between checks of one upstream's credential files */
+	ROTATION_TICKS = 10,       /* at least, between checks of one upstream's credential files */
+	ROTATION_BUDGET_US = 2000, /* after which a tick begins no further check */
 	/* Each file that hangs occupies a helper thread, and other work needs those too. */
 	ROTATION_TIMEOUTS_MAX = PATH_IO_DIRECTORY_HELPERS_MAX / 2,
 };
@@ -49,7 +50,8 @@ struct upstream_reload {
 	char *definitions_text; /* see upstream_set_definitions(); owned */
 	bool awaits_files;      /* an entry needs a file that was not responding or not valid */
 	unsigned recoveries;    /* path_io_recoveries() before the entries were read */
-	unsigned ticks;         /* selects the upstreams whose credential files are checked */
+	unsigned round_ticks;   /* since the round of checks of credential files began */
+	size_t n_checked;       /* upstreams that this round has passed */
 };
 
 struct upstream_reload *upstream_reload_new(void)
@@ -537,18 +539,30 @@ void upstream_set_retry_files(struct upstream_set *set)
 
 void upstream_set_rotate_credentials(struct upstream_set *set)
 {
-	unsigned turn = set->reload->ticks++;
+	struct upstream_reload *reload = set->reload;
+	int64_t now_us = set->ops.now_us(set->ops.arg);
+	const int64_t deadline_us = now_us + ROTATION_BUDGET_US;
 	unsigned timeouts = 0;
+	size_t position = 0;
 
 	if (set->held) /* a stopped process could not be replaced */
 		return;
 	QUEUE_EACH (struct upstream, up, &set->upstreams, link) {
 		if (up->removed)
 			continue;
-		if (turn++ % ROTATION_TICKS == 0 && timeouts < ROTATION_TIMEOUTS_MAX)
-			rotation_check_files(up->config, upstream_set_now_ms(set));
+		if (position == reload->n_checked && now_us < deadline_us) {
+			if (timeouts < ROTATION_TIMEOUTS_MAX)
+				rotation_check_files(up->config, now_us / 1000);
+			now_us = set->ops.now_us(set->ops.arg);
+			reload->n_checked++;
+		}
+		position++;
 		timeouts += up->config->rotation.timeouts;
 		upstream_follow_rotation(up);
+	}
+	if (++reload->round_ticks >= ROTATION_TICKS && reload->n_checked >= position) {
+		reload->round_ticks = 0;
+		reload->n_checked = 0;
 	}
 }
 

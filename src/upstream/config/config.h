@@ -45,6 +45,7 @@ struct rotation {
 	json_t *secrets;   /* those that the current files yield; see secrets_add() */
 	json_t *times_ms;  /* of the latest rotations, oldest first */
 	json_t *rejected;  /* the latest contents that made the entry invalid */
+	int64_t retry_ms;  /* until when a 401 causes no check */
 	bool has_warned;   /* about a file that is still empty or unreadable */
 	unsigned timeouts; /* files that did not respond to the last check */
 	unsigned changes;  /* enum rotation_change bits that instances have yet to follow */

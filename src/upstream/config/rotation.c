@@ -19,6 +19,8 @@
 #include "upstream/core/options.h"
 #include "upstream/sandbox/host_network.h"
 
+enum { REJECTION_INTERVAL_MS = 100 };
+
 bool rotation_has_files(const struct upstream_config *config)
 {
 	return json_object_size(config->files.credentials) > 0 ||
@@ -295,6 +297,7 @@ static enum status rotate(struct upstream_config *config, const json_t *contents
 	next->files = previous;
 	upstream_config_free(next);
 	config->rotation.changes |= ROTATED_FILES;
+	config->rotation.retry_ms = 0;
 	upstream_log(config, UPSTREAM_LOG_NOTICE, "reloaded a changed credential file");
 	return ST_OK;
 }
@@ -342,4 +345,12 @@ void rotation_check_files(struct upstream_config *config, int64_t now_ms)
 		             "until the file is corrected",
 		             problem);
 	rotation->has_warned = problem[0] != '\0';
+}
+
+void rotation_check_after_rejection(struct upstream_config *config, int64_t now_ms)
+{
+	if (now_ms < config->rotation.retry_ms)
+		return;
+	config->rotation.retry_ms = now_ms + REJECTION_INTERVAL_MS;
+	rotation_check_files(config, now_ms);
 }

@@ -28,6 +28,10 @@ bool rotation_has_files(const struct upstream_config *config);
  * is empty, unreadable or invalid keeps its value, with one warning. now_ms is monotonic time. */
 void rotation_check_files(struct upstream_config *config, int64_t now_ms);
 
+/* Like rotation_check_files(), after the server has responded with 401. Does nothing shortly after
+ * another such check that found no change. */
+void rotation_check_after_rejection(struct upstream_config *config, int64_t now_ms);
+
 /* Stop redacting values that are older than ROTATIONS_REDACTED rotations, unless they were still
  * current at the monotonic time used_since_ms. */
 void rotation_forget_secrets(struct upstream_config *config, int64_t used_since_ms);

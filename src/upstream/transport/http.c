@@ -266,7 +266,7 @@ static void run_action(struct http_transport *http, const struct mcp_http_action
 		break;
 	case MCP_HTTP_UNAUTHORIZED:
 		credentials_invalidate(http->credentials, now_ms(http));
-		rotation_check_files(http->upstream->config, now_ms(http));
+		rotation_check_after_rejection(http->upstream->config, now_ms(http));
 		renew_user_token(http);
 		refresh_credentials(http);
 		break;

@@ -222,6 +222,40 @@ TEST(unchanged_entry_survives_a_reload_while_its_file_is_empty)
 	unload();
 }
 
+static int64_t slow_now_us(void *arg)
+{
+	now_ms += 2;
+	return now_us(arg);
+}
+
+TEST(slow_files_take_turns)
+{
+	const struct upstream_config *second;
+
+	load("`command`: `x`, `envFile`: `key`}, `b`: {`command`: `x`, `envFile`: `key`", "A=1");
+	second = CONTAINER_OF(set->upstreams.prev, struct upstream, link)->config;
+	set->ops.now_us = slow_now_us;
+	write_file("key", "A=2");
+	upstream_set_rotate_credentials(set);
+	assert_true(has_variable("A=2"));
+	assert_false(json_equal(config->files.env_files, second->files.env_files));
+	upstream_set_rotate_credentials(set);
+	assert_true(json_equal(config->files.env_files, second->files.env_files));
+	unload();
+}
+
+TEST(rejections_cause_checks_at_a_bounded_rate)
+{
+	load("`url`: `http://a`, `headers`: {`A`: `${file:key}`}", "old");
+	rotation_check_after_rejection(config, now_ms);
+	write_file("key", "new");
+	rotation_check_after_rejection(config, now_ms + 1);
+	assert_int_equal(config->rotation.changes, 0);
+	rotation_check_after_rejection(config, now_ms + 100);
+	assert_int_equal(config->rotation.changes, ROTATED_FILES);
+	unload();
+}
+
 TEST(only_recent_and_used_values_stay_redacted)
 {
 	const int64_t started_ms = now_ms;
