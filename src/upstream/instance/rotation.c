@@ -5,6 +5,7 @@
 #include "upstream/core/state.h"
 #include "upstream/instance/schedule.h"
 #include "upstream/instance/state.h"
+#include "upstream/package/package.h"
 
 static bool has_process(const struct instance *inst)
 {
@@ -44,6 +45,7 @@ void upstream_follow_rotation(struct upstream *up)
 		return;
 	up->config->rotation.changes = 0;
 	up->backoff.retry_at_ms = 0;
+	package_retry(up->package);
 	QUEUE_EACH (struct instance, inst, &up->instances, link) {
 		inst->backoff.retry_at_ms = 0;
 		inst->user_values_ms = 0;

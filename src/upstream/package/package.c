@@ -521,6 +521,11 @@ const char *package_failure(const struct package *package)
 	           : NULL;
 }
 
+void package_retry(struct package *package)
+{
+	package->backoff.retry_at_ms = 0;
+}
+
 void package_verify(struct package *package)
 {
 	package->suspect = true;

@@ -51,6 +51,8 @@ bool package_is_ready(const struct package *package);
 bool package_is_installed(const struct package *package);
 /* Return why the package is missing until the next attempt, or NULL if there is no such failure. */
 const char *package_failure(const struct package *package);
+/* Repeat a failed installation without further delay, because its credentials have changed. */
+void package_retry(struct package *package);
 /* Check soon that the installation still exists, because a process failed to start. */
 void package_verify(struct package *package);
 /* Return whether a new version has replaced another since the last call. */
