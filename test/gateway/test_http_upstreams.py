@@ -1,13 +1,17 @@
 """HTTP upstreams and reloading of the servers file. See doc/reference/servers.md."""
 
+import concurrent.futures
 import contextlib
 import os
+import pathlib
 import re
 import shutil
+import threading
 import time
 
 import pytest
 
+import team
 from everything import compare, official
 from gateway import SERVER, Gateway, processes, python, rewrite
 from http_upstream import Handler, HttpUpstream, Proxy, free_port, make_certificate, running
@@ -118,6 +122,55 @@ def test_tls_through_a_proxy():
         assert f"mcp.example:{port}" in proxy.names
         with open(os.path.join(lab.directory, "access.log"), encoding="utf-8") as log:
             assert set(log.read().split()) == {"HTTP/2.0"}
+
+
+class BridgedGateway(Gateway):
+    mode = "bridge"
+
+
+@pytest.mark.timing
+def test_write_outlasts_a_silent_connection():
+    """a read leaves an HTTP/2 connection that drops packets, without ending the write on it"""
+    released = threading.Event()
+    host, port = "10.77.0.254", 8443
+    # This marks new connections, and drops the packets of the others.
+    drop_old_connections = f"""
+        add table inet silence
+        add set inet silence fresh {{ type inet_service; flags dynamic; }}
+        add chain inet silence in {{ type filter hook input priority 0; }}
+        add rule inet silence in tcp sport {port} tcp flags & syn != 0 add @fresh {{ tcp dport }}
+        add rule inet silence in tcp sport {port} tcp dport != @fresh drop
+    """
+
+    class SlowWrites(Handler):
+        def call(self, message):
+            if message.get("params", {}).get("name") == "remember":
+                released.wait(60)
+            super().call(message)
+
+    with contextlib.ExitStack() as stack:
+        lab = stack.enter_context(BridgedGateway(web={"url": f"https://{host}:{port}/mcp"}))
+        stack.enter_context(lab.on_bridge())
+        web = stack.enter_context(HttpUpstream())
+        web.RequestHandlerClass = SlowWrites
+        make_certificate(lab.directory, host, "IP")
+        config = NGINX.format(port=port, behind=web.server_port)
+        pathlib.Path(lab.directory, "nginx.conf").write_text(
+            config.replace("listen 127.0.0.1:", "listen "), encoding="utf-8"
+        )
+        nginx = shutil.which("nginx") or "/usr/sbin/nginx"
+        stack.enter_context(running([nginx, "-p", lab.directory, "-c", "nginx.conf"], port))
+        lab.settings.update(team.SETTINGS, SSL_CERT_FILE=os.path.join(lab.directory, "cert.pem"))
+        node = lab.serve("web").nodes[0]
+        alice = team.User(node, "alice").initialize()
+        pool = stack.enter_context(concurrent.futures.ThreadPoolExecutor())
+        write = pool.submit(alice.call, "web_remember", word="once")
+        wait_until(lambda: web.times("tools/call"), 30, "the write is running")
+        lab.fabric.on(node.host, "nft", "-f", "-", stdin=drop_old_connections)
+        assert alice.call("web_read") == ""
+        lab.fabric.on(node.host, "nft", "delete table inet silence")
+        released.set()
+        assert write.result() == "once"
 
 
 def test_each_client_has_a_session():

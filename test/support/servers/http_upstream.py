@@ -251,8 +251,8 @@ def running(command, port, **environment):
             process.kill()
 
 
-def make_certificate(directory, name):
-    """Write a self-signed certificate for a host name to cert.pem and key.pem."""
+def make_certificate(directory, name, kind="DNS"):
+    """Write a self-signed certificate for a host name, or an "IP", to cert.pem and key.pem."""
     subprocess.run(
         [
             "openssl",
@@ -268,7 +268,7 @@ def make_certificate(directory, name):
             "-subj",
             f"/CN={name}",
             "-addext",
-            f"subjectAltName=DNS:{name}",
+            f"subjectAltName={kind}:{name}",
             "-keyout",
             f"{directory}/key.pem",
             "-out",

@@ -642,23 +642,27 @@ static bool is_overdue(const struct http_transfer *t)
 	       may_resend(t);
 }
 
-/* If a connection has gone silent under repeatable requests, close it and send them on new ones.
- * Other requests can only gain from waiting, so they never cause that. */
+/* If a connection has gone silent under repeatable requests, send them on new ones. Close it unless
+ * it has an at-most-once request, which can only gain from waiting. */
 static void abandon_if_silent(struct http_client *c, curl_socket_t fd)
 {
 	union address local;
 	union address remote;
-	bool is_closed = false;
+	bool may_close = true;
 
 	if (!net_socket_is_silent(fd, c->config.connect_timeout_ms) ||
 	    !net_socket_addresses(fd, &local, &remote))
 		return;
+	QUEUE_EACH (const struct http_transfer, t, &c->transfers, link) {
+		if (get_info_long(t, CURLINFO_LOCAL_PORT) == address_port(&local))
+			may_close = may_close && (t->finished || !t->at_most_once);
+	}
 	QUEUE_EACH (struct http_transfer, t, &c->transfers, link) {
 		if (!is_overdue(t) || get_info_long(t, CURLINFO_LOCAL_PORT) != address_port(&local))
 			continue;
-		if (!is_closed) /* libcurl would keep an HTTP/2 connection in its pool */
+		if (may_close) /* libcurl would keep an HTTP/2 connection in its pool */
 			(void)shutdown(fd, SHUT_RDWR);
-		is_closed = true;
+		may_close = false;
 		t->result = CURLE_RECV_ERROR;
 		t->finished = !resend_on_new_connection(t);
 		mark_pending(t);
