@@ -17,6 +17,7 @@ import team
 from everything import official
 from gateway import ERLMCP, Gateway, apply_edit, rewrite
 from http_upstream import Handler, HttpUpstream, free_port
+from identity_provider import Provider
 from lab import WAIT_TIMEOUT_S, wait_until
 from stdio_client import StdioClient
 
@@ -36,6 +37,7 @@ class Counter(HttpUpstream):
         self.RequestHandlerClass = CounterHandler
         self.ids = collections.defaultdict(list)  # request IDs by session
         self.streams = {}  # the handler of the GET stream, by session
+        self.failing = {}  # the HTTP status of the next ping, by session
         self.released = threading.Event()
         self.lock = threading.Lock()
 
@@ -87,6 +89,9 @@ class CounterHandler(Handler):
 
     def call(self, message):
         session = self.headers["Mcp-Session-Id"]
+        if message["method"] == "ping" and session in self.server.failing:
+            self.respond(self.server.failing.pop(session))
+            return
         if message["method"] != "tools/call":
             self.answer(
                 message, {"resources": [{"uri": URI, "name": "counter"}], "resourceTemplates": []}
@@ -260,6 +265,53 @@ def test_sessions_are_attended_after_a_stop():
         assert plain.times("ping") == 0
         assert call(alice, b) == ["2"]
         web.check_ids()
+
+
+def test_inherited_sessions_without_calls():
+    """the new owner keeps a session whose probe fails, and ends those of JWT users who lose access"""
+
+    def allow(*groups):
+        text = json.dumps({"rules": [{"groups": groups, "upstreams": ["*"]}]})
+        rules.write_text(text, encoding="utf-8")
+
+    def token(name, group):
+        return provider.token(sub=name, realm_access={"roles": [group]})
+
+    with Counter() as web, Cluster(web={"url": web.url}) as lab, Provider(
+        lab, "https://mcp.example/mcp"
+    ) as provider:
+        rules = pathlib.Path(lab.directory, "rules.json")
+        allow("staff", "guests")
+        lab.settings["ERLMCP_MCP_RULES_FILE"] = str(rules)
+        a, b, _ = lab.serve().nodes
+        names = "unlucky", "allowed", "blocked", "demoted"
+        users = {name: team.User(a, name, token(name, "staff")).initialize() for name in names}
+        for name in names:
+            assert call(users[name], a, word=name) == ["1"]
+        users["demoted"].headers["Authorization"] = "Bearer " + token("demoted", "guests")
+        for count in "23":  # the second call waits until the new group is recorded
+            assert call(users["demoted"], a) == [count]
+        unlucky, *attended = sessions = [web.session_of(name) for name in names]
+        wait_until(lambda: set(sessions) <= set(web.streams), WAIT_TIMEOUT_S, "all have streams")
+        former = dict(web.streams)
+        web.failing[unlucky] = 500
+        assert a.stop() == 0
+        wait_until(
+            lambda: all(web.streams.get(each) not in (None, former[each]) for each in attended),
+            WAIT_TIMEOUT_S,
+            "the sessions have new streams",
+        )
+        wait_until(lambda: not web.failing, WAIT_TIMEOUT_S, "the probe has failed")
+
+        b.admin("user", "block", "blocked")
+        allow("staff")
+        apply_edit([b], "rules", str(rules))
+        for name in "blocked", "demoted":
+            wait_until(
+                lambda name=name: not web.session_of(name), WAIT_TIMEOUT_S, f"{name} has no session"
+            )
+        assert call(users["allowed"], b) == ["2"]
+        assert call(users["unlucky"], b) == ["2"]
 
 
 def test_partition():

@@ -614,7 +614,7 @@ static void resume_inherited_session(struct instance *inst)
 	if (principal == NULL)
 		return;
 	instance_set_principal(inst, principal);
-	(void)instance_start(inst, ignored); /* otherwise the next call tries again */
+	inst->remote.is_unprompted = instance_start(inst, ignored);
 }
 
 static void tick_instances(struct upstream *up, int64_t now_ms)

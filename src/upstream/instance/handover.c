@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "lib/base/json_text.h"
+#include "lib/base/principal.h"
+#include "lib/base/text.h"
 #include "upstream/config/config.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/http.h"
@@ -12,6 +14,8 @@ enum {
 	QUIET_AFTER_PING_MS = 500,
 	PING_WAIT_MS = 5000,
 };
+
+enum { RECORDED_NAMES_MAX = 100 }; /* groups and scopes, of which each session has a copy */
 
 void handover_on_message(struct instance *inst, const json_t *message)
 {
@@ -31,6 +35,23 @@ bool handover_is_needed(const struct instance *inst)
 	    up->config->needs_login)
 		return false;
 	return inst->remote.is_pinged || up->offers_streams;
+}
+
+/* The access of other clients follows from the principal alone. */
+static bool needs_identity(const char *principal)
+{
+	return principal != NULL && principal_is_user(principal, strlen(principal)) &&
+	       !text_starts_with(principal, "user:");
+}
+
+json_t *handover_get_identity(const struct instance *inst)
+{
+	const size_t n_names = json_array_size(json_object_get(inst->identity, "groups")) +
+	                       json_array_size(json_object_get(inst->identity, "scopes"));
+
+	if (!handover_is_needed(inst) || !needs_identity(inst->principal))
+		return NULL;
+	return n_names <= RECORDED_NAMES_MAX ? inst->identity : NULL;
 }
 
 bool handover_would_miss_ping(const struct instance *inst)
@@ -55,6 +76,7 @@ const char *handover_tick(struct instance *inst)
 {
 	const struct mcp_http *http = transport_http_state(inst->transport);
 	struct upstream *up = inst->upstream;
+	const char *principal;
 
 	if (http != NULL && !up->offers_streams)
 		up->offers_streams = mcp_http_get_backlog(http).had_stream;
@@ -63,5 +85,8 @@ const char *handover_tick(struct instance *inst)
 	if (!handover_is_needed(inst) || !take_turn_to_resume(inst))
 		return NULL;
 	inst->remote.is_unattended = false;
-	return remote_session_is_current(inst) ? json_opt_str(inst->remote.record, "client") : NULL;
+	principal = json_opt_str(inst->remote.record, "client");
+	if (needs_identity(principal) && inst->identity == NULL)
+		return NULL; /* nothing would stop it after a loss of access */
+	return remote_session_is_current(inst) ? principal : NULL;
 }

@@ -17,6 +17,9 @@ struct instance;
 void handover_on_message(struct instance *inst, const json_t *message);
 /* Return whether the instance has a session that its next owner would continue without a call. */
 bool handover_is_needed(const struct instance *inst);
+/* Return the borrowed identity with which the next owner checks the user's access. Returns NULL if
+ * it needs none, or if the identity is too large to record; the session then waits for a call. */
+json_t *handover_get_identity(const struct instance *inst);
 /* Return whether moving the instance now could lose a ping or the response to it. */
 bool handover_would_miss_ping(const struct instance *inst);
 /* Call this in each tick of the instance. If it should start now to continue an inherited session,

@@ -301,6 +301,12 @@ static void handle_failure(struct instance *inst, const char *cause)
 		stop_with_calls(inst, false, reason);
 		return;
 	}
+	if (remote_session_defer_probe(inst)) {
+		upstream_log(up->config, UPSTREAM_LOG_INFO,
+		             "cannot continue an idle session; its next call will try again");
+		stop_with_calls(inst, false, reason);
+		return;
+	}
 	if (login_explains_failure(inst, reason)) {
 		stop_with_calls(inst, false, reason);
 		return;

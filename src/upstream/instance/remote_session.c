@@ -14,6 +14,7 @@
 #include "mcp/skill.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
+#include "upstream/instance/handover.h"
 #include "upstream/instance/state.h"
 #include "upstream/transport/http.h"
 #include "upstream/transport/transport.h"
@@ -190,6 +191,8 @@ void remote_session_load(struct instance *inst)
 		remote->is_pinged = json_get_bool(remote->record, "pinged");
 		remote->is_unattended = true;
 		inst->has_state = true;
+		if (inst->identity == NULL)
+			inst->identity = json_incref(json_object_get(remote->record, "user"));
 	}
 	inst->state_lost = !upstream_config_is_shared(up->config) &&
 	                   (session != remote->session || json_get_bool(remote->record, "lost"));
@@ -218,6 +221,26 @@ static bool has_held_result(const struct instance *inst)
 	return false;
 }
 
+/* A renewed token causes no write, and calls with alternating tokens do not hold each other up. */
+static bool user_is_due(const struct instance *inst)
+{
+	static const char *const members[] = {"user", "groups", "scopes"};
+	const json_t *recorded = json_object_get(inst->remote.record, "user");
+	const json_t *current = handover_get_identity(inst);
+
+	if (current == recorded || !queue_empty(&inst->calls))
+		return false;
+	for (size_t i = 0; i < sizeof members / sizeof members[0]; i++) {
+		const json_t *was = json_object_get(recorded, members[i]);
+		const json_t *is = json_object_get(current, members[i]);
+
+		if (was != is && json_equal(was, is) != 1)
+			return true;
+	}
+	return (json_opt_str(recorded, "login_id") == NULL) !=
+	       (json_opt_str(current, "login_id") == NULL);
+}
+
 /* Submit a new record if the current one is out of date. An instance with neither a session nor a
  * record needs none, because its next owner then assumes that state was lost. */
 static void update_record(struct instance *inst)
@@ -236,11 +259,13 @@ static void update_record(struct instance *inst)
 	if (remote->session == NULL && remote->record == NULL)
 		return;
 	if (remote->session == json_object_get(remote->record, "session") && has_same_flags &&
-	    last_id == json_get_int(remote->record, "lastId") && !cookies_are_due(inst))
+	    last_id == json_get_int(remote->record, "lastId") && !cookies_are_due(inst) &&
+	    !user_is_due(inst))
 		return;
 	replace(&remote->record,
-	        json_pack("{s:O*, s:I, s:b, s:o*}", "session", remote->session, "lastId", last_id,
-	                  "lost", lost, "cookies", seal_cookies(inst)));
+	        json_pack("{s:O*, s:I, s:b, s:o*, s:O*}", "session", remote->session, "lastId",
+	                  last_id, "lost", lost, "cookies", seal_cookies(inst), "user",
+	                  handover_get_identity(inst)));
 	if (remote->is_pinged)
 		(void)json_object_set_new(remote->record, "pinged", json_true());
 	if (remote->session != NULL && inst->principal != NULL)
@@ -343,6 +368,17 @@ void remote_session_on_request_failed(struct instance *inst)
 	inst->remote.keep = inst->remote.phase == REMOTE_SESSION_PROBING;
 }
 
+bool remote_session_defer_probe(struct instance *inst)
+{
+	const bool is_awaited =
+	    !queue_empty(&inst->calls) || json_object_size(inst->subscriptions) > 0;
+
+	if (!inst->remote.is_unprompted || instance_is_ready(inst) || is_awaited)
+		return false;
+	inst->remote.keep = true;
+	return true;
+}
+
 /* The record is not changed until there is a new session. If the upstream has only rejected this
  * node's credentials, another node can then still continue the old one. */
 bool remote_session_on_close(struct instance *inst)
@@ -350,7 +386,7 @@ bool remote_session_on_close(struct instance *inst)
 	struct remote_session *remote = &inst->remote;
 
 	remote->keep = remote->session != NULL && mcp_http_get_session(http_of(inst)).id != NULL;
-	if (remote->keep)
+	if (remote->keep || remote_session_defer_probe(inst))
 		return false;
 	replace(&remote->session, NULL);
 	return remote->phase == REMOTE_SESSION_PROBING;
@@ -390,7 +426,7 @@ bool remote_session_stop(struct instance *inst)
 	    remote->session != NULL && (may_be_intact(inst) || instance_is_released(inst));
 
 	remote->phase = REMOTE_SESSION_NONE;
-	remote->keep = remote->continued = false;
+	remote->keep = remote->continued = remote->is_unprompted = false;
 	if (lives_on && http_of(inst) != NULL)
 		mcp_http_forget_session(http_of(inst));
 	if (instance_is_released(inst)) {

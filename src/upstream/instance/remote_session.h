@@ -9,6 +9,7 @@
  *   "lost"     true if the next owner must tell the client that state was lost
  *   "pinged"   true if the server sends pings; see handover.h
  *   "client"   the principal, so that the next owner can check its access without a call
+ *   "user"     the user's identity, if that check needs it; see handover_get_identity()
  *   "cookies"  the session's cookies, sealed (auth/vault/keyring.h) for that session and
  *              its settings
  *
@@ -64,6 +65,7 @@ struct remote_session {
 	bool has_waiting;    /* calls may be waiting to be sent */
 	bool is_pinged;      /* "pinged" of the next record */
 	bool is_unattended;  /* the session was inherited, and the instance has yet to start */
+	bool is_unprompted;  /* it has started only in order to listen to that session */
 	int64_t ping_due_ms; /* from then on, the server's next ping may be near */
 	int64_t retry_ms;    /* when to submit record again, or 0 */
 	int64_t serving_ms;  /* when this node was last seen to have a quorum */
@@ -88,6 +90,9 @@ void remote_session_on_request_failed(struct instance *inst);
 /* Report that the transport is closing by itself. Returns true if that is because the session to be
  * continued has expired, which is not a failure of the upstream. */
 bool remote_session_on_close(struct instance *inst);
+/* Report that the instance has failed. Returns true if it was probing a session that nobody waits
+ * for. The session is then kept, because the fault may be over by its next call. */
+bool remote_session_defer_probe(struct instance *inst);
 /* Decide what becomes of the session, before the instance's transport is closed. Returns true if it
  * lives on, to be continued by this node or another. */
 bool remote_session_stop(struct instance *inst);

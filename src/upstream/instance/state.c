@@ -54,6 +54,8 @@ bool instance_is_blocked(const struct instance *inst)
 	if (set->ops.is_blocked == NULL || principal_group(inst->principal) == 0)
 		return false;
 	user = json_opt_str(set->user_names, inst->principal);
+	if (user == NULL)
+		user = json_opt_str(inst->identity, "user");
 	return set->ops.is_blocked(set->ops.arg, inst->principal,
 	                           user != NULL ? user : inst->output.user);
 }
