@@ -47,8 +47,8 @@ bool effect_is_admitted(const char *text);
  * NULL, and may come from an earlier release. */
 bool effect_is_denied(const char *text);
 
-/* Return true if text, an error of a node, is the one for EFFECT_NONE, which also covers the
- * attempts that a proxy may have made. text may be NULL. */
+/* Return true if text, a node's error or NULL, is the one for EFFECT_NONE. That covers a proxy's
+ * resends only if it adds X-Forwarded-For, as doc/reference/load-balancers.md requires. */
 bool effect_is_ruled_out(const char *text);
 
 #endif
