@@ -203,7 +203,7 @@ static void collect_warning(void *warnings, enum upstream_log_level level, const
 		(void)json_array_append_new(warnings, json_text(text));
 }
 
-json_t *upstream_check_warnings(const struct upstream_set *served, json_t *document)
+json_t *upstream_check_warnings(const struct upstream_set *served, json_t *document, bool check_all)
 {
 	json_t *warnings = json_array();
 	const struct upstream_set_ops ops = {.arg = warnings, .log = collect_warning};
@@ -225,7 +225,7 @@ json_t *upstream_check_warnings(const struct upstream_set *served, json_t *docum
 			upstream_check_usable(set, name, NULL);
 		}
 		path_warnings_check_secrets(served, set->file);
-		path_warnings_check_storage(served, set->file);
+		path_warnings_check_storage(served, set->file, check_all);
 	}
 	upstream_set_free(set);
 	return warnings;

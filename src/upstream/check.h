@@ -46,7 +46,8 @@ CHECKED enum status upstream_check_tool_set(const struct upstream_set *set, cons
 
 /* Run the checks above on a borrowed document, with the options of a set in service and without
  * contacting any upstream. Returns a new array of their messages about the entries, and of those
- * in process/path_warnings.h. */
-json_t *upstream_check_warnings(const struct upstream_set *served, json_t *document);
+ * in process/path_warnings.h, which explains check_all. */
+json_t *upstream_check_warnings(const struct upstream_set *served, json_t *document,
+                                bool check_all);
 
 #endif

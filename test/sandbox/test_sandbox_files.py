@@ -118,6 +118,8 @@ def test_rolling_restart():
         first = lab.serve().nodes[0]
         entry = memory_recipe(top / "work")
         assert f"{top}/work is on a local disk" in str(apply(first, {"memory": entry}))
+        warnings = str(apply(first, {"memory": entry}, "--check-all", "--dry-run"))
+        assert f"{top}/work is on a local disk" in warnings
         entry["sandbox"]["write"] += ["/dev/shm", f"{top}/absent"]
         warnings = str(apply(first, {"memory": entry}, "--dry-run"))
         assert re.findall(r"(\S+) is on a local disk", warnings) == [f"{top}/absent"]

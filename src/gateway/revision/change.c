@@ -507,7 +507,8 @@ static bool check_exposure(struct change *change)
 		           "also in backups: use ${VARIABLES} or set secrets_key_file\n",
 		           name);
 	if (!change->request.force)
-		revision_preview_server_warnings(change->gw, servers, &change->report);
+		revision_preview_server_warnings(change->gw, servers, change->request.check_all,
+		                                 &change->report);
 	if (json_is_null(change->proposed[REVISION_RULES]))
 		buf_printf(&change->report,
 		           "warning: without rules, every accepted client may use all upstreams\n");

@@ -153,12 +153,13 @@ static void append_warnings(const json_t *warnings, struct buf *ret)
 	}
 }
 
-void revision_preview_server_warnings(const struct gateway *gw, json_t *servers, struct buf *ret)
+void revision_preview_server_warnings(const struct gateway *gw, json_t *servers, bool check_all,
+                                      struct buf *ret)
 {
 	json_auto_t *warnings = NULL;
 
 	if (gw->config.upstreams != NULL && json_is_object(servers))
-		warnings = upstream_check_warnings(gw->config.upstreams, servers);
+		warnings = upstream_check_warnings(gw->config.upstreams, servers, check_all);
 	append_warnings(warnings, ret);
 }
 

@@ -31,8 +31,10 @@ void revision_preview_cancel(struct revision_preview *preview);
  * Can take seconds. Any thread. */
 void revision_preview_describe(const struct revision_preview *preview, struct buf *ret);
 
-/* Append the warnings of `erlmcp validate` about a borrowed servers document, which may be NULL. */
-void revision_preview_server_warnings(const struct gateway *gw, json_t *servers, struct buf *ret);
+/* Append the warnings of `erlmcp validate` about a borrowed servers document, which may be NULL.
+ * check_all includes the write paths that are already in force. */
+void revision_preview_server_warnings(const struct gateway *gw, json_t *servers, bool check_all,
+                                      struct buf *ret);
 
 /* Return whether the proposal adds or widens an ineffective rule (gateway/access/tool_check.h). If
  * so, append the problem and its fix to ret. Can take seconds. Any thread. */

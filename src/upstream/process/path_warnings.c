@@ -193,7 +193,8 @@ static void warn_about_secret(const struct upstream_file *proposed, const char *
 	(void)snprintf(
 	    text, sizeof text,
 	    "servers that are already running may be able to read the new secret %s; "
-	    "move it to the node's CREDENTIALS_DIRECTORY, or restart each node after this change",
+	    "restart each node after this change, or move it to a directory that no server "
+	    "is granted, such as /etc/erlmcp",
 	    path);
 	QUEUE_EACH (const struct upstream_config, config, &proposed->configs, link)
 		upstream_redact(config, text, sizeof text);
@@ -301,7 +302,7 @@ static bool has_write_grant(const struct upstream_set *served, const char *name,
 }
 
 void path_warnings_check_storage(const struct upstream_set *served,
-                                 const struct upstream_file *proposed)
+                                 const struct upstream_file *proposed, bool check_all)
 {
 	if (!has_other_hosts(served))
 		return;
@@ -311,7 +312,9 @@ void path_warnings_check_storage(const struct upstream_set *served,
 		for (size_t i = 0; i < json_array_size(paths); i++) {
 			const char *path = json_string_value(json_array_get(paths, i));
 
-			if (has_write_grant(served, config->name, path) || !is_local_storage(path))
+			if (!check_all && has_write_grant(served, config->name, path))
+				continue;
+			if (!is_local_storage(path))
 				continue;
 			upstream_log(
 			    config, UPSTREAM_LOG_WARNING,

@@ -3,6 +3,8 @@
 #ifndef UPSTREAM_PROCESS_PATH_WARNINGS_H
 #define UPSTREAM_PROCESS_PATH_WARNINGS_H
 
+#include <stdbool.h>
+
 struct upstream_file;
 struct upstream_set;
 
@@ -11,8 +13,9 @@ struct upstream_set;
 void path_warnings_check_secrets(const struct upstream_set *served,
                                  const struct upstream_file *proposed);
 
-/* Likewise for each new "write" path on a local disk, if a member is on another host. */
+/* Likewise for each new "write" path on a local disk, if a member is on another host. With
+ * check_all, every path counts as new. */
 void path_warnings_check_storage(const struct upstream_set *served,
-                                 const struct upstream_file *proposed);
+                                 const struct upstream_file *proposed, bool check_all);
 
 #endif
