@@ -155,7 +155,7 @@ class Colleague:
         reply = self.lab.ledger.read(
             tagged, user.post("tools/call", name=tool, arguments={"bytes": size, **tagged})
         )
-        text = reply.text.partition(" ")[0]  # a note may follow
+        text = max(reply.text.split(" "), key=len)  # a note may precede or follow
         return (
             "succeeded" if text == "x" * size else "wrong" if text.startswith("xxx") else "failed"
         )
