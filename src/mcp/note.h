@@ -15,8 +15,12 @@
 #define NOTE_MEMBER "erlmcpNote"
 
 /* A member that the gateway adds to the stored capabilities of a session, if it fits. It records
- * that the client's lists declare NOTE_MEMBER. Upstreams do not receive it. */
-#define NOTE_CAPABILITY "erlmcp/notes"
+ * that the client's lists declare NOTE_MEMBER. Upstreams do not receive it.
+ *
+ * Release 0.7 does not declare the member for cluster-wide upstreams. The value is true if the
+ * client may get a list from that release, and otherwise NOTE_CAPABILITY_ALL. */
+#define NOTE_CAPABILITY     "erlmcp/notes"
+#define NOTE_CAPABILITY_ALL "all"
 
 /* Whether an outputSchema allows NOTE_MEMBER, from best to worst. */
 enum note_room {

@@ -1,5 +1,6 @@
 """What operators and models are told about files that a sandbox exposes or leaves behind."""
 
+import contextlib
 import json
 import pathlib
 import re
@@ -11,9 +12,14 @@ import real_servers
 import team
 from diagnostics import alarms
 from gateway import BridgedGateway, Gateway, rewrite
+from host import previous_release
 from http_upstream import HttpUpstream
 from lab import TOP, wait_until
+from mcp import PORT, Client
 from sandbox_cluster import prepare_hostile_server, start, with_mounts
+
+ENTITIES = [{"name": "Ada", "entityType": "person", "observations": []}]
+LEFT_BEHIND = "its files stayed behind, except those on shared storage"
 
 
 def apply(node, servers, *options):
@@ -103,10 +109,48 @@ def memory_recipe(directory):
 
 def read_graph(user):
     def attempt():
-        response = user.request("tools/call", name="read_graph", arguments={})
-        return response.get("result", {}).get("structuredContent")
+        result = user.request("tools/call", name="read_graph", arguments={}).get("result", {})
+        return "structuredContent" in result and result
 
     return wait_until(attempt, 60, "the server responds")
+
+
+def call_with_sdk(client, tool, **arguments):
+    """Return the result of a call that may be repeated. The SDK must not reject any attempt."""
+
+    def attempt():
+        event = client.end(client.call(tool, **arguments))
+        assert "output schema" not in event.get("error", "")
+        return "structuredContent" in event.get("result", {}) and event["result"]
+
+    return wait_until(attempt, 60, "the server responds")
+
+
+@contextlib.contextmanager
+def validating_sdk(node):
+    url = f"http://{node.lab.fabric.address(node.host)}:{PORT}/mcp"
+    with contextlib.closing(Client("v1", url, team.create_key(node, "sdk"))) as client:
+        assert "read_graph" in client.tools()  # it validates only what it has listed
+        yield client
+
+
+def wait_releases_known(node):
+    """Wait until the node has compared the members' reports, which it does once per second."""
+    wait_until(
+        lambda: all(member["report"] for member in node.wait_status()["members"]),
+        60,
+        "all members have reported",
+    )
+    due_ms = node.wait_status()["uptime_ms"] + 1100
+    wait_until(lambda: node.wait_status()["uptime_ms"] > due_ms, 60, "the next comparison")
+
+
+def restart_with_this_release(lab, nodes):
+    for node in nodes:
+        node.stop()
+        node.release = "erlmcp"
+        node.start()
+        lab.wait_serving()
 
 
 def test_rolling_restart():
@@ -124,22 +168,69 @@ def test_rolling_restart():
         warnings = str(apply(first, {"memory": entry}, "--dry-run"))
         assert re.findall(r"(\S+) is on a local disk", warnings) == [f"{top}/absent"]
 
-        alice, bob = (team.User(first, name).initialize() for name in ("alice", "bob"))
-        assert read_graph(bob)["entities"] == []
-        entities = [{"name": "Ada", "entityType": "person", "observations": []}]
-
-        def store():
-            alice.call("create_entities", entities=entities)
-            return read_graph(alice)["entities"]
-
-        wait_until(store, 60, "the graph is stored")
-        for node in lab.nodes:
-            node.stop()
-            node.start()
-            lab.wait_serving()
-        for user in alice, bob:
-            graph = read_graph(user)
-            assert graph["entities"] == entities
-            assert "its files stayed behind, except those on shared storage" in graph["erlmcpNote"]
+        wait_releases_known(first)
+        alice, sessionless = team.User(first, "alice").initialize(), team.User(first, "bob")
+        assert read_graph(alice)["structuredContent"]["entities"] == []
+        with validating_sdk(first) as sdk:
+            call_with_sdk(sdk, "create_entities", entities=ENTITIES)
+            restart_with_this_release(lab, lab.nodes)
+            for result in call_with_sdk(sdk, "read_graph"), read_graph(alice):
+                assert result["structuredContent"]["entities"] == ENTITIES
+                assert LEFT_BEHIND in result["structuredContent"]["erlmcpNote"]
+        result = read_graph(sessionless)
+        assert "erlmcpNote" not in result["structuredContent"]
+        assert LEFT_BEHIND in result["content"][-1]["text"]
+        assert "your last call" not in str(result)
         # A pause of the owner restarts the server, which is reported again.
-        wait_until(lambda: "erlmcpNote" not in read_graph(alice), 60, "the note is not repeated")
+        wait_until(lambda: LEFT_BEHIND not in str(read_graph(alice)), 60, "the note ends")
+
+
+def test_note_in_an_upgrade():
+    """a session that may have a list from the previous release gets the note only as text"""
+    with Gateway(3) as lab:
+        top, _ = prepare_hostile_server(lab)
+        rewrite(lab, memory=memory_recipe(top / "work"))
+        new, _, old = lab.nodes
+        old.release = previous_release()
+        lab.serve()
+        wait_releases_known(new)
+        alice = team.User(new, "alice").initialize()
+        alice.node = old
+        read_graph(alice)
+        with validating_sdk(old) as sdk:
+            restart_with_this_release(lab, reversed(lab.nodes))
+            written = call_with_sdk(sdk, "create_entities", entities=ENTITIES)
+        for result in written, read_graph(alice):
+            assert "erlmcpNote" not in result["structuredContent"]
+            assert LEFT_BEHIND in result["content"][-1]["text"]
+
+
+ROOMLESS_SERVER = """import json, sys
+tool = {"name": "count", "inputSchema": {"type": "object"},
+        "outputSchema": {"type": "object", "maxProperties": 1}}
+results = {
+    "initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}}},
+    "tools/list": {"tools": [tool]},
+    "tools/call": {"content": [], "structuredContent": {"count": 1}},
+}
+for request in map(json.loads, sys.stdin):
+    result = results.get(request["method"])
+    reply = {"result": result} if result else {"error": {"code": -32601, "message": "unknown"}}
+    if "id" in request:
+        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], **reply}), flush=True)
+"""
+
+
+def test_note_without_room():
+    """the note of a cluster server neither refuses a call nor turns its result into an error"""
+    with Gateway() as lab:
+        top, entry = prepare_hostile_server(lab)
+        script = top / "code/roomless.py"
+        script.write_text(ROOMLESS_SERVER, encoding="utf-8")
+        rewrite(lab, a=entry(state="cluster") | {"args": [str(script)]})
+        node = lab.serve("a").nodes[0]
+        restart_with_this_release(lab, [node])
+        alice = team.User(node, "alice").initialize()
+        result = alice.request("tools/call", name="a_count", arguments={})["result"]
+        assert result.get("structuredContent") == {"count": 1}
+        assert "was started within the last" in result["content"][-1]["text"]

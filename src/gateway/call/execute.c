@@ -161,11 +161,18 @@ static const struct call_ops call_ops = {.complete = on_result,
                                          .reroute = on_reroute,
                                          .presence = get_presence};
 
+/* Nothing shows when a sessionless client listed the tools, and SDKs keep their validators. */
 static bool may_have_old_schemas(const struct gateway_call *call)
 {
+	const bool is_cluster_wide = gateway_call_is_cluster_wide(call);
+	const json_t *mark =
+	    json_object_get(call_context_capabilities(call->request, false), NOTE_CAPABILITY);
+
 	if (call->client.sessionless)
+		return is_cluster_wide;
+	if (json_is_str(mark, NOTE_CAPABILITY_ALL))
 		return false;
-	return !json_get_bool(call_context_capabilities(call->request, false), NOTE_CAPABILITY);
+	return is_cluster_wide || !json_is_true(mark);
 }
 
 static void start_provider(struct gateway_call *call)

@@ -120,6 +120,14 @@ static void mark_read_only(json_t *tool)
 	                          json_true());
 }
 
+/* A cluster-wide server gets notes only in a sandbox, which can be enabled after a client lists. */
+static bool may_get_notes(const struct upstream_config *config)
+{
+	if (config->scope == UPSTREAM_SCOPE_CLUSTER)
+		return config->url == NULL;
+	return !upstream_config_is_shared(config);
+}
+
 /* Turn a copy of a list item into the definition that clients see. Returns the first defect that
  * was repaired, or NULL. */
 static const char *adapt_definition(const struct upstream *up, enum catalog_kind kind,
@@ -138,7 +146,7 @@ static const char *adapt_definition(const struct upstream *up, enum catalog_kind
 	}
 	if (kind == CATALOG_TOOL) {
 		schema_defect = definition_repair_input_schema(definition);
-		if (!upstream_config_is_shared(up->config))
+		if (may_get_notes(up->config))
 			note_declare(definition);
 		if (!differs_from_pins && is_declared_read_only(up, json_string_value(key)))
 			mark_read_only(definition);

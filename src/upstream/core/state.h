@@ -145,7 +145,7 @@ struct upstream {
 	bool placed_here;       /* this node owns the cluster-wide instance */
 	int64_t placed_at_ms;   /* if placed_here: when it became the owner */
 	pid_t exiting_pid;      /* process of the last detached cluster-wide instance, or 0 */
-	json_t *move_reminders; /* see state_loss_record_move(); owned; NULL if it has not moved */
+	json_t *move_reminders; /* see state_loss_record_move(); owned; NULL unless just moved */
 
 	/* The parts; owned. */
 	struct upstream_config *config; /* a reload changes its contents, but not its address */

@@ -26,6 +26,7 @@
 #include "upstream/instance/remote_session.h"
 #include "upstream/instance/schedule.h"
 #include "upstream/instance/state.h"
+#include "upstream/instance/state_loss.h"
 #include "upstream/package/package.h"
 #include "upstream/process/pool.h"
 
@@ -659,6 +660,7 @@ void upstream_tick(struct upstream *up, int64_t now_ms)
 		rediscover(up);
 	discover(up, now_ms);
 	login_tick(up);
+	state_loss_expire_move(up, now_ms);
 	upstream_trim_overrides(up, now_ms);
 	if (!up->removed && companion_is_due(up))
 		(void)upstream_start_companion(up, ignored);

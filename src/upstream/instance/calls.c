@@ -299,6 +299,7 @@ static json_t *with_note(const struct upstream_call *pending, json_t *result)
 	const bool is_news = state_loss_is_news(inst, call) || call->input_withdrawn;
 	char note[STATE_LOSS_NOTE_MAX] = "Note: " WITHDRAWN_REASON ".";
 	enum note_room room;
+	bool is_text_only;
 	json_t *noted;
 
 	if ((!state_loss_is_pending(inst, call) && !call->input_withdrawn) ||
@@ -309,8 +310,9 @@ static json_t *with_note(const struct upstream_call *pending, json_t *result)
 		return json_incref(result);
 	if (!call->input_withdrawn)
 		state_loss_describe(inst, call, note);
-	noted = call->may_have_old_schemas && room != NOTE_ROOM_OPEN ? note_add_text(result, note)
-	                                                             : note_add(result, note, room);
+	is_text_only = (call->may_have_old_schemas && room != NOTE_ROOM_OPEN) ||
+	               (state_loss_is_advisory(inst) && note_needs_error(result, room));
+	noted = is_text_only ? note_add_text(result, note) : note_add(result, note, room);
 	if (noted == NULL)
 		return json_incref(result);
 	if (!call->input_withdrawn)
@@ -596,6 +598,7 @@ static bool waits_for_settling(const struct upstream_call *pending)
 static bool cannot_report_restart(const struct upstream_call *pending)
 {
 	return state_loss_is_news(pending->instance, pending->call) &&
+	       !state_loss_is_advisory(pending->instance) &&
 	       pending->call->entry->kind == CATALOG_TOOL && !pending->call->may_have_old_schemas &&
 	       room_for_note(pending) == NOTE_ROOM_NONE;
 }

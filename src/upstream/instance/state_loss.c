@@ -9,12 +9,27 @@
 enum {
 	REMINDERS_MAX = 3,
 	PRINCIPALS_MAX = 65536, /* in move_reminders; beyond that, all get the note again */
+	MINUTE_MS = 60000,
+	MOVE_NOTE_MS = 24 * 60 * MINUTE_MS,
 };
 
 void state_loss_record_move(struct upstream *up)
 {
 	json_decref(up->move_reminders);
 	up->move_reminders = json_object();
+}
+
+void state_loss_expire_move(struct upstream *up, int64_t now_ms)
+{
+	if (now_ms - up->placed_at_ms < MOVE_NOTE_MS)
+		return;
+	json_decref(up->move_reminders);
+	up->move_reminders = NULL;
+}
+
+bool state_loss_is_advisory(const struct instance *inst)
+{
+	return inst->upstream->move_reminders != NULL;
 }
 
 static const char *principal_of(const struct call *call)
@@ -66,12 +81,24 @@ void state_loss_describe(const struct instance *inst, const struct call *call,
 	static const char reminder[] =
 	    " This only repeats the note in a large result; the server has not restarted again.";
 	const bool is_news = state_loss_is_news(inst, call);
+	const struct upstream *up = inst->upstream;
 
+	/* This may be the caller's first call, the same node, or even the first process. */
+	if (state_loss_is_advisory(inst)) {
+		const int64_t age_ms = upstream_set_now_ms(up->set) - up->placed_at_ms;
+
+		(void)snprintf(ret, STATE_LOSS_NOTE_MAX,
+		               "Note: the server \"%.128s\" was started within the last %d min. "
+		               "Any earlier in-memory state was lost.%s%s",
+		               up->config->name, (int)(age_ms / MINUTE_MS) + 1,
+		               describe_files(inst), is_news ? "" : reminder);
+		return;
+	}
 	(void)snprintf(
 	    ret, STATE_LOSS_NOTE_MAX,
 	    "Note: the server \"%.128s\" was restarted %s. Its in-memory state was lost.%s%s",
-	    inst->upstream->config->name, is_news ? "since your last call" : "earlier",
-	    describe_files(inst), is_news ? "" : reminder);
+	    up->config->name, is_news ? "since your last call" : "earlier", describe_files(inst),
+	    is_news ? "" : reminder);
 }
 
 void state_loss_mark_sent(struct instance *inst, const struct call *call, bool may_be_cut_off)

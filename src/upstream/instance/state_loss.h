@@ -6,6 +6,7 @@
 #define UPSTREAM_INSTANCE_STATE_LOSS_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct call;
 struct instance;
@@ -17,6 +18,11 @@ enum { STATE_LOSS_NOTE_MAX = 512 }; /* bytes */
  * those files, so each of them gets the note once. up->move_reminders maps those who have had it to
  * the number of their remaining reminders. */
 void state_loss_record_move(struct upstream *up);
+/* Forget that move once it is a day old. now_ms is monotonic time. */
+void state_loss_expire_move(struct upstream *up, int64_t now_ms);
+/* Return whether the note is about such a move. Its reader may have lost nothing, so it must
+ * never make a call fail. */
+bool state_loss_is_advisory(const struct instance *inst);
 
 /* Return whether the caller has yet to get the note for the first time. */
 bool state_loss_is_news(const struct instance *inst, const struct call *call);

@@ -119,7 +119,7 @@ struct call {
 	/* The capabilities that this call's client declared; borrowed. In a session, they are known
 	 * only to upstreams. */
 	json_t *client_capabilities;
-	/* The session lacks NOTE_CAPABILITY, so its client may reject a note (mcp/note.h). */
+	/* The client's list may not declare the note; see NOTE_CAPABILITY in mcp/note.h. */
 	bool may_have_old_schemas;
 	/* The span of this attempt, to be passed on with context.tracestate. Empty if tracing is
 	 * off. */

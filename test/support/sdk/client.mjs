@@ -1,4 +1,4 @@
-// Official SDK client driven by the lab tests. Usage: client.mjs VERSION {URL | COMMAND [ARGUMENT...]}
+// Official SDK client driven by the lab tests. Usage: client.mjs VERSION {URL [KEY] | COMMAND [ARGUMENT...]}
 // Reads JSON lines from stdin: {"name": TOOL, "arguments": {...}} calls a tool, {"answer": {...}} responds to an
 // elicitation, {"cancel": ID} cancels a call, and {"list": true} lists the tools. Prints one JSON line per event.
 // VERSION: v1, v2 or old select an SDK from package.json; sse is old with the 2024-11-05 transport;
@@ -29,7 +29,8 @@ async function transport() {
   if (version === "sse") return new (await import(`${packages.sse}/sse.js`)).SSEClientTransport(new URL("sse", command));
   const { StreamableHTTPClientTransport } = await import(old ? `${packages[version]}/streamableHttp.js`
     : "@modelcontextprotocol/client");
-  return new StreamableHTTPClientTransport(new URL(command));
+  const headers = args.length > 0 ? { Authorization: `Bearer ${args[0]}` } : undefined;
+  return new StreamableHTTPClientTransport(new URL(command), headers && { requestInit: { headers } });
 }
 
 async function connect() {

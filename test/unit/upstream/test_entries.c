@@ -13,6 +13,7 @@
 #include "upstream/instance/isolation.h"
 #include "upstream/instance/pinning.h"
 #include "upstream/instance/state.h"
+#include "upstream/instance/state_loss.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
@@ -195,4 +196,18 @@ TEST(different_elicitation_ids_are_not_confused)
 	assert_false(is_notified("\"\\ud800\"", "\"\""));
 	assert_false(is_notified("\"a\\u0000b\"", "\"a\""));
 	assert_false(is_notified("\"a\"", "\"a\\u0000b\""));
+}
+
+TEST(a_move_is_reported_for_one_day)
+{
+	const int64_t day_ms = 86400000;
+	struct upstream up = {.placed_at_ms = 5};
+	const struct instance inst = {.upstream = &up};
+	const struct call call = {.session = 7};
+
+	state_loss_record_move(&up);
+	state_loss_expire_move(&up, up.placed_at_ms + day_ms - 1);
+	assert_true(state_loss_is_pending(&inst, &call));
+	state_loss_expire_move(&up, up.placed_at_ms + day_ms);
+	assert_false(state_loss_is_pending(&inst, &call));
 }
