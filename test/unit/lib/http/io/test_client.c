@@ -451,7 +451,7 @@ TEST(invalid_url_is_not_requested)
 
 #define REPLICATED_HOST "replicas.test"
 #define HEALTHY_ADDRESS "127.0.0.1"
-#define FAULTY_ADDRESS  "127.0.0.2"
+#define FAULTY_ADDRESS  "127.0.77.2" /* no other test occupies its ports */
 
 static const char *_Atomic published[2]; /* the addresses of REPLICATED_HOST, or NULL */
 static atomic_uint lookups;
@@ -495,6 +495,8 @@ static void replicas_open(struct replicas *r)
 	assert_int_equal(getsockname(r->healthy.fd, (struct sockaddr *)&address, &len), 0);
 	address.sin_addr.s_addr = inet_addr(FAULTY_ADDRESS);
 	r->faulty = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	assert_int_equal(setsockopt(r->faulty, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)),
+	                 0);
 	assert_int_equal(bind(r->faulty, (struct sockaddr *)&address, len), 0);
 	assert_int_equal(listen(r->faulty, 8), 0);
 	(void)snprintf(r->url, sizeof r->url, "http://" REPLICATED_HOST ":%u/",
