@@ -302,7 +302,7 @@ static json_t *decode_leaf(struct decoder *d, enum payload_mode mode)
 		return NULL;
 	if (text.at[0] == 't' || text.at[0] == 'f' || text.at[0] == 'n')
 		return charge(d, text.at[0] == 'n' ? json_null() : json_boolean(text.at[0] == 't'),
-		              sizeof(json_t *));
+		              COST_NUMBER);
 	if (mode == PAYLOAD_OPAQUE || text.at[0] == '{' || text.at[0] == '[')
 		return keep_opaque(d, text);
 	return text.at[0] == '"' ? decode_string(d, text, mode == PAYLOAD_EXACT)

@@ -94,6 +94,7 @@ TEST(values_are_limited_in_number_but_not_in_length)
 	expect_repeated("{'a':[", "0.30000000000000004,", 11000, "1]}",
 	                "too many JSON values to check");
 	expect_repeated("{'a':[", "1,", 44000, "1]}", "too many JSON values to check");
+	expect_repeated("{'a':[", "true,", 44000, "1]}", "too many JSON values to check");
 	expect_repeated("{'a':[", "1e-300,", 2000, "1]}", "too many JSON values to check");
 	expect_repeated("{'", "0123456789", 30000, "':1}", "keys are too long");
 }
