@@ -199,8 +199,8 @@ static enum status read_options(struct upstream_config *config, const json_t *oa
  * server as the recipient of its secret. The limits in the other keys still apply. */
 static enum status read_login(struct upstream_config *config, json_t *oauth, char *reason)
 {
-	static const char *const need_issuer[] = {"clientId", "clientSecret", "authorizationUrl",
-	                                          "registrationUrl", "revocationUrl"};
+	static const char *const need_issuer[] = {"clientId", "clientSecret",    "authorizationUrl",
+	                                          "tokenUrl", "registrationUrl", "revocationUrl"};
 	json_auto_t *kept = json_is_object(oauth) ? json_copy(oauth) : json_object();
 	enum status st;
 
@@ -213,7 +213,8 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 			upstream_log(
 			    config, UPSTREAM_LOG_WARNING,
 			    "ignoring \"%s\" in \"oauth\": each user's login requires \"issuer\", "
-			    "and the client credentials grant \"tokenUrl\"",
+			    "and the client credentials grant \"tokenUrl\" without "
+			    "\"authorizationUrl\"",
 			    need_issuer[i]);
 	}
 	st = read_options(config, kept, OAUTH_CONNECTION, &config->login, reason);
@@ -224,6 +225,7 @@ static enum status read_login(struct upstream_config *config, json_t *oauth, cha
 static bool has_client_credentials(const json_t *oauth)
 {
 	return json_object_get(oauth, "tokenUrl") != NULL &&
+	       json_object_get(oauth, "authorizationUrl") == NULL &&
 	       json_object_get(oauth, "issuer") == NULL;
 }
 

@@ -171,6 +171,11 @@ TEST(required_login_follows_from_the_entry_alone)
 	     "{\"tokenUrl\": \"http://a\", \"clientId\": \"b\", \"clientSecret\": \"c\"}",
 	     false,
 	     false},
+	    {{.has_sign_in = true},
+	     "{\"tokenUrl\": \"http://a\", \"clientId\": \"b\", \"clientSecret\": \"c\", "
+	     "\"authorizationUrl\": \"http://a\"}",
+	     true,
+	     false},
 	    {{.local = true}, "{}", false, false},
 	    {{.local = true}, "{}, \"headers\": {\"Authorization\": \"b\"}", false, false},
 	};
