@@ -98,6 +98,13 @@ def test_secret_in_a_write_path():
         wait_until(lambda: "path of a sandbox" in str(alarms(node)), 60, "tokenFile is reported")
         assert alice.call("web_remember", word="b") == "a b"
 
+        # A node that has never run the server has no record of its path.
+        (record,) = pathlib.Path(lab.directory).rglob(".write-paths")
+        record.unlink()
+        (top / "safe").write_text("newer", encoding="utf-8")
+        wait_until(lambda: len(node.log.grep("b: reloaded a changed")) > 1, 60, "the next rotation")
+        assert alice.call("b_run", code=code.replace("new", "newer")) == "ok "
+
 
 def memory_recipe(directory):
     """Return the reference's entry, with the installed server in place of npx."""

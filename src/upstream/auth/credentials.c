@@ -14,7 +14,6 @@
 #include "lib/os/regular_file.h"
 #include "mcp/headers.h"
 #include "upstream/auth/client_certificate.h"
-#include "upstream/auth/write_paths.h"
 
 struct credentials {
 	unsigned refcount;
@@ -25,7 +24,9 @@ struct credentials {
 	int64_t renew_ms;                   /* when to start renewing the token */
 	char error[CREDENTIALS_REASON_MAX]; /* why the last attempt failed, or "" */
 
-	int64_t polled_ms; /* last check of the token file */
+	int64_t polled_ms;           /* last check of the token file */
+	int64_t next_forced_poll_ms; /* limits the checks that rejections cause */
+	bool was_polled;             /* a check has finished, so any further read is a reload */
 	struct timespec mtime;
 	ino_t inode;
 
@@ -87,14 +88,16 @@ static void poll_token_file(struct credentials *credentials, int64_t now_ms)
 	           memcmp(&st.st_mtim, &credentials->mtime, sizeof credentials->mtime) != 0) {
 		credentials->inode = st.st_ino;
 		credentials->mtime = st.st_mtim;
-		if (credentials->token.len > 0)
-			cause = write_paths_check(credentials->config.write_paths_file, path);
+		if (credentials->was_polled && credentials->config.check_reload != NULL)
+			cause = credentials->config.check_reload(credentials->config.set, path);
 		if (cause == NULL && regular_file_read(path, &text, &cause) == ST_OK)
 			set_token(credentials, now_ms, (const char *)text.base, text.len);
 	}
 	if (path_io_history()->delays != delays) /* the token may be older than st */
 		credentials->inode = 0;
-	if (path_io_history()->timeouts != timeouts && credentials->token.len > 0)
+	if (path_io_history()->timeouts == timeouts)
+		credentials->was_polled = true;
+	else if (credentials->token.len > 0)
 		return;
 	if (cause != NULL)
 		(void)snprintf(credentials->error, sizeof credentials->error, "%s: %s", path,
@@ -274,16 +277,16 @@ enum status credentials_append_headers(struct credentials *credentials, struct h
 
 void credentials_invalidate(struct credentials *credentials, int64_t now_ms)
 {
-	const char *path = credentials->config.token_file;
+	enum { FORCED_POLL_INTERVAL_MS = 100 };
 
-	if (credentials->token.len == 0 || now_ms - credentials->obtained_ms < CREDENTIALS_RETRY_MS)
-		return;
-	if (path != NULL && write_paths_check(credentials->config.write_paths_file, path) != NULL) {
-		credentials->obtained_ms = now_ms; /* nothing can replace it */
-		return;
+	if (credentials->config.token_file == NULL) {
+		if (now_ms - credentials->obtained_ms >= CREDENTIALS_RETRY_MS)
+			buf_reset(&credentials->token);
+	} else if (now_ms >= credentials->next_forced_poll_ms) {
+		credentials->next_forced_poll_ms = now_ms + FORCED_POLL_INTERVAL_MS;
+		credentials->polled_ms = 0;
+		credentials->inode = 0;
 	}
-	buf_reset(&credentials->token);
-	credentials->polled_ms = 0;
 }
 
 void credentials_cancel_request(struct credentials *credentials)
@@ -329,7 +332,6 @@ void credentials_unref(struct credentials *credentials)
 	credentials_cancel_request(credentials);
 	free(credentials->config.headers);
 	free(credentials->config.token_file);
-	free(credentials->config.write_paths_file);
 	json_decref(credentials->config.oauth);
 	free(credentials->config.cert_file);
 	free(credentials->config.key_file);

@@ -24,12 +24,16 @@ enum {
 	OAUTH_PROBLEM_SIZE = 768,
 };
 
+struct upstream_set;
+
 /* Authentication settings of an HTTP upstream. Unset fields are NULL. All strings are
  * heap-allocated and owned by the enclosing struct credentials. */
 struct credentials_config {
-	char *headers;          /* static headers, as "Name: value\n" lines */
-	char *token_file;       /* path of a file containing a bearer token */
-	char *write_paths_file; /* see write_paths_check() */
+	char *headers;    /* static headers, as "Name: value\n" lines */
+	char *token_file; /* path of a file containing a bearer token */
+	/* Returns why token_file must not be reloaded, as a static text, or NULL. */
+	const char *(*check_reload)(const struct upstream_set *set, const char *path);
+	const struct upstream_set *set; /* borrowed, for check_reload */
 	/* Owned options for the client credentials grant (auth/oauth_client/options.h). They have
 	 * no secret if the certificate authenticates the client (RFC 8705). */
 	json_t *oauth;
@@ -78,7 +82,8 @@ const char *credentials_check_certificate(struct credentials *credentials, int64
 /* Return the value for http_client_request.client_pem, valid until the next reload. */
 const char *credentials_client_pem(const struct credentials *credentials);
 /* Discard the cached token after the upstream rejected it, since it may have expired. A token
- * obtained within the last CREDENTIALS_RETRY_MS is kept. */
+ * obtained within the last CREDENTIALS_RETRY_MS is kept. A token file is read again instead, and
+ * its previous token stays unless it has a valid one. */
 void credentials_invalidate(struct credentials *credentials, int64_t now_ms);
 /* Cancel any OAuth token request in flight. Call this before closing the HTTP pool. Accepts
  * NULL. */

@@ -47,7 +47,7 @@ static int list_places(const char *path, int option, struct buf *b)
 	return 0;
 }
 
-const char *write_paths_check(const char *record, const char *path)
+const char *write_paths_check(const char *record, const json_t *granted, const char *path)
 {
 	AUTO_BUF grants = buf_with_limit(SIZE_MAX);
 	AUTO_BUF places = buf_with_limit(SIZE_MAX);
@@ -56,9 +56,16 @@ const char *write_paths_check(const char *record, const char *path)
 	    record == NULL ? ST_NOT_FOUND : regular_file_read(record, &grants, &cause);
 	int error;
 
-	if (st == ST_NOT_FOUND)
+	if (st == ST_NOT_FOUND && json_array_size(granted) == 0)
 		return NULL;
-	if (st != ST_OK || buf_text(&grants) == NULL)
+	for (size_t i = 0; i < json_array_size(granted); i++) {
+		const char *written = json_string_value(json_array_get(granted, i));
+		char *canonical = path_io_realpath(written);
+
+		buf_printf(&grants, "\n%s", canonical == NULL ? written : canonical);
+		free(canonical);
+	}
+	if ((st != ST_OK && st != ST_NOT_FOUND) || buf_text(&grants) == NULL)
 		return "cannot tell whether a sandbox can write to it; check upstream_home_dir";
 	error = path_io_run(list_places, path, 0, &places);
 	if (error != 0 || buf_text(&places) == NULL)

@@ -14,6 +14,7 @@
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/config/config.h"
+#include "upstream/config/file.h"
 #include "upstream/config/sandbox.h"
 #include "upstream/config/secret_text.h"
 #include "upstream/config/user_values.h"
@@ -314,7 +315,8 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 		    "");
 	config->kind = read_transport_kind(entry);
 	auth = credentials_config(config->credentials);
-	auth->write_paths_file = upstream_write_paths_file(config->file);
+	auth->check_reload = upstream_check_reload;
+	auth->set = config->file->set;
 	st = read_headers(config, json_object_get(entry, "headers"), &auth->headers, reason);
 	if (st == ST_OK)
 		st = read_string(config, entry, "tokenFile", &auth->token_file, reason);

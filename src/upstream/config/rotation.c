@@ -10,9 +10,9 @@
 #include "lib/os/path_io.h"
 #include "upstream/auth/credentials.h"
 #include "upstream/auth/secrets.h"
-#include "upstream/auth/write_paths.h"
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
+#include "upstream/config/file.h"
 #include "upstream/config/policy.h"
 #include "upstream/config/sandbox.h"
 #include "upstream/config/variables.h"
@@ -72,7 +72,6 @@ static json_t *reread_env_file(const struct upstream_config *config, const char 
 static void revert_untrusted(const struct upstream_config *config, json_t *contents,
                              json_t *previous, char *problem)
 {
-	char *record = upstream_write_paths_file(config->file);
 	const char *path;
 	json_t *kept;
 
@@ -83,13 +82,12 @@ static void revert_untrusted(const struct upstream_config *config, json_t *conte
 		if (json_equal(json_object_get(contents, path), kept) == 1)
 			continue;
 		absolute = upstream_absolute_path(config->file, path);
-		cause = write_paths_check(record, json_string_value(absolute));
+		cause = upstream_check_reload(config->file->set, json_string_value(absolute));
 		if (cause == NULL)
 			continue;
 		(void)snprintf(problem, UPSTREAM_REASON_MAX, "%.512s: %s", path, cause);
 		(void)json_object_set_nocheck(contents, path, kept);
 	}
-	free(record);
 }
 
 /* Return [CREDENTIALS, ENV_FILES] for struct entry_files, as a new reference. problem
@@ -187,6 +185,16 @@ static bool has_same_destination(const char *one, const char *other)
 	       memcmp(first.at, second.at, first.len) == 0;
 }
 
+static bool refuse_value(const struct upstream_config *config, const char *name)
+{
+	upstream_log(
+	    config, UPSTREAM_LOG_WARNING,
+	    "keeping the previous value of %.64s, which decides what the server may run or "
+	    "reach; change the entry to apply it",
+	    name);
+	return false;
+}
+
 /* Return whether a variable or header takes a new value. That must neither select another command
  * nor change what the sandbox allows. Either text may be NULL. */
 static bool takes_value(const struct upstream_config *config, const char *name,
@@ -200,12 +208,12 @@ static bool takes_value(const struct upstream_config *config, const char *name,
 		return true;
 	for (const char *const *fixed = upstream_granting_variables; *fixed != NULL; fixed++) {
 		if (strcasecmp(name, *fixed) == 0)
-			return false;
+			return refuse_value(config, name);
 	}
 	buf_printf(&variable, "%s=%s", name, value);
 	if (buf_text(&variable) != NULL && !host_network_is_service_variable(buf_text(&variable)))
 		return true;
-	return has_same_destination(previous, value);
+	return has_same_destination(previous, value) || refuse_value(config, name);
 }
 
 /* Both have the same names in the same order. */

@@ -8,6 +8,7 @@
 
 #include "lib/base/alloc.h"
 #include "lib/os/path_io.h"
+#include "upstream/auth/write_paths.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
@@ -144,11 +145,18 @@ const char *upstream_client_key_setting(const json_t *entry)
 	                                                               : "clientCertFile";
 }
 
-char *upstream_write_paths_file(const struct upstream_file *file)
+const char *upstream_check_reload(const struct upstream_set *set, const char *path)
 {
-	const char *homes = file->set->options.sandbox.homes;
+	const char *homes = set->options.sandbox.homes;
+	char *record = homes == NULL ? NULL : xasprintf("%s/" SANDBOX_WRITE_PATHS_FILE, homes);
+	json_auto_t *granted = json_array();
+	const char *cause;
 
-	return homes == NULL ? NULL : xasprintf("%s/" SANDBOX_WRITE_PATHS_FILE, homes);
+	QUEUE_EACH (const struct upstream, up, &set->upstreams, link)
+		(void)json_array_extend(granted, json_object_get(up->config->sandbox, "write"));
+	cause = write_paths_check(record, granted, path);
+	free(record);
+	return cause;
 }
 
 static bool add_secret_path(json_t *paths, const struct upstream_file *file, const char *path)

@@ -8,6 +8,7 @@
 
 struct upstream_config;
 struct upstream_file;
+struct upstream_set;
 
 /* Read "sandbox" from the entry into config->sandbox. Returns ST_INVALID if it is malformed or the
  * kernel cannot enforce it, or the errors of variables_expand(), with a message in reason
@@ -19,8 +20,9 @@ CHECKED enum status upstream_read_sandbox_config(struct upstream_config *config,
 CHECKED enum status upstream_find_secret_files(const struct upstream_file *file, json_t *paths);
 /* Return the key of an entry that names the file with its TLS client key, if it has one. */
 const char *upstream_client_key_setting(const json_t *entry);
-/* Return the record for write_paths_check(), which the caller frees, or NULL if there is none. */
-char *upstream_write_paths_file(const struct upstream_file *file);
+/* Return NULL if the credential file at path may be read again, or a static description of why
+ * not. See write_paths_check(). */
+const char *upstream_check_reload(const struct upstream_set *set, const char *path);
 /* Return path as a new JSON string. A relative one starts at the workspace, as in "envFile". */
 json_t *upstream_absolute_path(const struct upstream_file *file, const char *path);
 

@@ -104,7 +104,7 @@ TEST(invalid_token_is_never_sent)
 	teardown(&s);
 }
 
-TEST(rejected_token_is_reloaded_unless_recently_read)
+TEST(rejected_token_is_reloaded_but_never_lost)
 {
 	struct fixture s;
 
@@ -114,9 +114,33 @@ TEST(rejected_token_is_reloaded_unless_recently_read)
 	(void)build_headers(&s, ST_OK);
 	write_token(&s, "two");
 	credentials_invalidate(s.c, s.now_ms);
-	assert_string_equal(build_headers(&s, ST_OK), "Authorization: Bearer one\n");
+	assert_string_equal(build_headers(&s, ST_OK), "Authorization: Bearer two\n");
+	write_token(&s, "");
 	s.now_ms += CREDENTIALS_RETRY_MS;
 	credentials_invalidate(s.c, s.now_ms);
 	assert_string_equal(build_headers(&s, ST_OK), "Authorization: Bearer two\n");
+	teardown(&s);
+}
+
+static const char *refuse_reload(const struct upstream_set *set, const char *path)
+{
+	(void)set;
+	(void)path;
+	return "untrusted";
+}
+
+TEST(token_that_appears_later_counts_as_a_reload)
+{
+	struct fixture s;
+
+	setup(&s);
+	credentials_config(s.c)->token_file = strdup(s.path);
+	credentials_config(s.c)->check_reload = refuse_reload;
+	write_token(&s, "");
+	(void)build_headers(&s, ST_REFUSED);
+	write_token(&s, "planted");
+	s.now_ms += CREDENTIALS_POLL_MS;
+	(void)build_headers(&s, ST_REFUSED);
+	assert_non_null(strstr(s.error, "untrusted"));
 	teardown(&s);
 }
