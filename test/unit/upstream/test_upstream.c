@@ -114,7 +114,7 @@ TEST(desktop_client_config_is_accepted_unmodified)
 	    "1 ignoring unknown top-level key \"theme\"\n"
 	    "1 my files: ignoring unknown key \"autoApprove\"\n"
 	    "2 web: ignoring \"clientId\" in \"oauth\": each user's login requires \"issuer\", "
-	    "and the client credentials grant \"tokenUrl\"\n");
+	    "and the client credentials grant \"tokenUrl\" without \"authorizationUrl\"\n");
 	upstream_set_free(r.upstreams);
 }
 

@@ -146,7 +146,7 @@ TEST(variables_change_but_the_command_does_not)
 	assert_string_equal(config->argv[0], "old");
 	assert_string_equal(config->argv[1], "old");
 	assert_string_equal(config->cwd, "old");
-	assert_int_equal(warnings, 0);
+	assert_int_equal(warnings, 1); /* about PATH */
 	unload();
 }
 
