@@ -301,6 +301,45 @@ void config_help_json(struct buf *b)
 	buf_printf(b, "\n]\n");
 }
 
+static void append_common_settings(struct buf *b)
+{
+	static const struct {
+		const char *name;
+		const char *purpose;
+	} common[] = {
+	    {"node_name", "This node's name and host"},
+	    {"seed_nodes", "The names of all members"},
+	    {"cookie", "The secret that members share"},
+	    {"join", "Makes a new node join an existing cluster"},
+	    {"data_dir", "Where the replicated state is stored"},
+	    {"http_interface", "The address for clients"},
+	    {"http_port", "The port for clients"},
+	    {"http_tls_cert_file", "The certificate for HTTPS"},
+	    {"http_tls_key_file", "Its private key"},
+	    {"http_trusted_proxies", "The addresses of your load balancers"},
+	    {"dist_tls_cert_file", "The certificate for connections between nodes"},
+	    {"dist_tls_key_file", "Its private key"},
+	    {"dist_tls_ca_file", "The CA of the members' certificates"},
+	    {"mcp_servers_file", "The MCP servers behind the gateway"},
+	    {"mcp_rules_file", "Who may use which tools"},
+	    {"mcp_api_keys", "Requires personal API keys"},
+	    {"account_url", "The public URL; turns on the account page"},
+	    {"secrets_key_file", "The key that encrypts users' tokens"},
+	    {"oidc_issuer", "Your identity provider, for sign-in"},
+	    {"oidc_client_id", "The gateway's client ID there"},
+	    {"oidc_client_secret", "Its secret"},
+	    {"oidc_allow", "Who may sign in"},
+	    {"audit_log", "Where calls are recorded"},
+	};
+
+	buf_printf(b, "\n## Common settings\n\n"
+	              "Most deployments set only these, and leave the others at their defaults.\n\n"
+	              "| Setting | Purpose |\n|---|---|\n");
+	for (size_t i = 0; i < sizeof common / sizeof common[0]; i++)
+		buf_printf(b, "| [`%s`](#%s) | %s |\n", common[i].name, common[i].name,
+		           common[i].purpose);
+}
+
 void config_help_markdown(struct buf *b)
 {
 	buf_printf(b, "# Configuration\n\n"
@@ -317,6 +356,7 @@ void config_help_markdown(struct buf *b)
 	              "is invalid, startup fails\n"
 	              "with exit code 78 and an error that explains the problem, where the value "
 	              "was set and how to fix it.\n");
+	append_common_settings(b);
 	for (size_t i = 0; i < config_n_keys; i++) {
 		const struct config_key *key = &config_keys[i];
 
