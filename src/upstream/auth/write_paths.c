@@ -62,6 +62,9 @@ const char *write_paths_check(const char *record, const json_t *granted, const c
 		const char *written = json_string_value(json_array_get(granted, i));
 		char *canonical = path_io_realpath(written);
 
+		if (canonical == NULL && errno != ENOENT && errno != EACCES)
+			return "cannot tell whether a sandbox can write to it; check that all "
+			       "\"write\" paths respond";
 		buf_printf(&grants, "\n%s", canonical == NULL ? written : canonical);
 		free(canonical);
 	}
