@@ -233,7 +233,7 @@ const char *config_getenv(const struct config_input *in, const char *name)
 static bool is_reserved_variable(const char *name)
 {
 	static const char *const known[] = {"ERLMCP_ROOT", "ERLMCP_VM_ARGS", "ERLMCP_SYS_CONFIG",
-	                                    "ERLMCP_CONTAINER"};
+	                                    "ERLMCP_CONTAINER", "ERLMCP_DIR"};
 
 	for (size_t i = 0; i < sizeof known / sizeof known[0]; i++) {
 		if (strcmp(name, known[i]) == 0)

@@ -43,6 +43,8 @@ bool sandbox_options_init(const struct node_config *config, struct upstream_sand
 	/* The cookie and the token can be in any of the sources of settings. */
 	bool ok = add_path(paths, getenv("HOME"), "/.erlang.cookie") &&
 	          add_path(paths, "/etc/erlmcp", "/erlmcp.env") &&
+	          add_path(paths, getenv("ERLMCP_DIR"), "/erlmcp.env") &&
+	          add_path(paths, config->root_dir, "/etc/erlmcp.env") &&
 	          add_path(paths, getenv("CREDENTIALS_DIRECTORY"), "") &&
 	          add_path(paths, getenv("ERLMCP_VM_ARGS"), "") &&
 	          add_path(paths, getenv("ERLMCP_SYS_CONFIG"), "") &&

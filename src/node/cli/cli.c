@@ -13,7 +13,9 @@
 #include "lib/os/lockfile.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/help.h"
+#include "node/cli/options.h"
 #include "node/cli/serve_instance.h"
+#include "node/cli/settings_file.h"
 
 enum {
 	LOOKUP_TIMEOUT_MS = 1000, /* for the local host name, which should resolve locally */
@@ -459,11 +461,60 @@ static int check_usage(const struct cli *c, const struct cli_command *cmd, int n
 	return CLI_USAGE;
 }
 
+static int load_named_settings(const struct cli *c, const char *dir)
+{
+	const char *cause;
+
+	if (dir[0] == '\0') {
+		(void)fprintf(stderr, "%s: option --dir needs a value: --dir DIR\n", c->program);
+		return CLI_USAGE;
+	}
+	if (settings_file_load_directory(dir, &cause) == ST_OK)
+		return CLI_OK;
+	(void)fprintf(stderr,
+	              "%s: cannot read %s/" SETTINGS_FILE ": %s; set --dir or ERLMCP_DIR to a "
+	              "node's directory, and run as its owner\n",
+	              c->program, dir, cause);
+	return CLI_CONFIG;
+}
+
+/* The file holds secrets, so most users cannot read it. They can still use the other commands,
+ * including the temporary nodes of `serve` and `stdio`. */
+static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
+{
+	const bool starts_node = cmd->group == CLI_GROUP_RUN && cmd->settings != NULL;
+	const char *cause;
+	enum status st;
+
+	find_root(c);
+	if (c->root[0] == '\0')
+		return CLI_OK;
+	st = settings_file_load_installed(c->root, &cause);
+	if (st == ST_OK || st == ST_NOT_FOUND || !starts_node)
+		return CLI_OK;
+	(void)fprintf(stderr,
+	              "%s: cannot read %s/etc/" SETTINGS_FILE ": %s; run as the node's user, or "
+	              "name another node's directory with --dir\n",
+	              c->program, c->root, cause);
+	return CLI_CONFIG;
+}
+
+/* dir is the value of --dir, or NULL. Returns CLI_OK, or an exit status after printing an error. */
+static int load_settings_file(struct cli *c, const struct cli_command *cmd, const char *dir)
+{
+	if (cmd->group == CLI_GROUP_GENERAL)
+		return CLI_OK;
+	if (dir == NULL)
+		dir = getenv_nonempty("ERLMCP_DIR");
+	return dir == NULL ? load_installed_settings(c, cmd) : load_named_settings(c, dir);
+}
+
 /* cmd is any command whose first word is c->command. */
 static int run_command(struct cli *c, const struct cli_command *cmd, int argc, char **argv)
 {
 	const int n_own = count_own_args(argc, argv);
 	int code = CLI_USAGE;
+	const char *dir;
 	char **args;
 	int kept;
 	int n;
@@ -476,6 +527,7 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 	args = xcalloc((size_t)argc * 2 + 1, sizeof *args);
 	kept = extract_options(c, cmd, split_flag_values(c, argc, argv, args), args, &n);
 	args[kept] = NULL;
+	dir = cli_take_option(c, "--dir");
 	if (cli_command_second_word(cmd) != NULL) {
 		cmd = select_subcommand(c, kept, args);
 		/* These commands run no other program, so what follows "--" counts too. */
@@ -483,6 +535,8 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 	}
 	if (cmd != NULL)
 		code = check_usage(c, cmd, n);
+	if (code == CLI_OK)
+		code = load_settings_file(c, cmd, dir);
 	if (code == CLI_OK)
 		code = cmd->run(c, kept, args);
 	free(args);

@@ -34,6 +34,15 @@ static size_t option_width(const struct cli *c, size_t i)
 	return strchr(c->options[i], '=') != NULL || i + 1 == c->n_options ? 1 : 2;
 }
 
+static const char *option_value(const struct cli *c, size_t i)
+{
+	const char *equals = strchr(c->options[i], '=');
+
+	if (equals != NULL)
+		return equals + 1;
+	return i + 1 < c->n_options ? c->options[i + 1] : "";
+}
+
 static bool is_same_option(const char *a, const char *b)
 {
 	const struct config_key *key = config_option_key(a);
@@ -65,10 +74,27 @@ bool cli_add_option(struct cli *c, const char *name, const char *value)
 	return true;
 }
 
-static bool is_relative_path(const char *option, const char *value)
+const char *cli_take_option(struct cli *c, const char *name)
 {
-	const struct config_key *key = config_option_key(option);
+	const char *value = NULL;
 
+	for (size_t i = 0; i < c->n_options;) {
+		const size_t width = option_width(c, i);
+
+		if (!is_same_option(name, c->options[i])) {
+			i += width;
+			continue;
+		}
+		value = option_value(c, i);
+		c->n_options -= width;
+		memmove(c->options + i, c->options + i + width,
+		        (c->n_options - i) * sizeof c->options[0]);
+	}
+	return value;
+}
+
+bool cli_is_relative_path(const struct config_key *key, const char *value)
+{
 	if (key == NULL || value[0] == '/' || value[0] == '\0')
 		return false;
 	if (strcmp(key->name, "audit_log") == 0)
@@ -85,11 +111,10 @@ static void encode_options(const struct cli *c, struct buf *b)
 	for (size_t i = 0; i < c->n_options; i += option_width(c, i)) {
 		const char *option = c->options[i];
 		const size_t len = strcspn(option, "=");
-		const char *value = option_width(c, i) == 2 ? c->options[i + 1]
-		                                            : option + len + (option[len] == '=');
+		const char *value = option_value(c, i);
 
 		buf_printf(b, "%.*s=", (int)len, option);
-		if (has_cwd && is_relative_path(option, value))
+		if (has_cwd && cli_is_relative_path(config_option_key(option), value))
 			buf_printf(b, "%s/", cwd);
 		buf_bytes(b, value, strlen(value) + 1);
 	}

@@ -1,0 +1,114 @@
+#include "node/cli/settings_file.h"
+
+#include <errno.h>
+#include <fnmatch.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "config/config.h"
+#include "lib/base/alloc.h"
+#include "lib/base/json.h"
+#include "lib/os/regular_file.h"
+#include "node/cli/options.h"
+
+#define UPPERCASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+
+static bool is_relative_path(const char *name, const char *value)
+{
+	if (value[0] == '/' || value[0] == '\0')
+		return false;
+	for (size_t i = 0; i < config_n_keys; i++) {
+		if (config_keys[i].env != NULL && strcmp(config_keys[i].env, name) == 0)
+			return cli_is_relative_path(&config_keys[i], value);
+	}
+	return fnmatch("@(CREDENTIALS_DIRECTORY|ERLMCP_VM_ARGS|ERLMCP_SYS_CONFIG)", name,
+	               FNM_EXTMATCH) == 0;
+}
+
+/* base is the directory of relative paths, or NULL to leave them as they are. */
+static void set_default(const char *name, const char *value, const char *base)
+{
+	const char *current = getenv(name);
+	char *path = NULL;
+
+	if (current != NULL && current[0] != '\0')
+		return;
+	if (base != NULL && is_relative_path(name, value))
+		path = xasprintf("%s/%s", base, value);
+	if (setenv(name, path == NULL ? value : path, 1) != 0)
+		abort_for_lack_of_memory();
+	free(path);
+}
+
+static void parse_line(char *line, json_t *variables)
+{
+	char *name = line + strspn(line, " \t");
+	char *value = name + strspn(name, UPPERCASE "0123456789_");
+	size_t len;
+
+	if (strspn(name, UPPERCASE) == 0 || *value != '=')
+		return;
+	*value++ = '\0';
+	len = strlen(value);
+	while (len > 0 && strchr(" \t\r", value[len - 1]) != NULL)
+		len--;
+	if (len >= 2 && strchr("\"'", value[0]) != NULL && value[len - 1] == value[0]) {
+		value++;
+		len -= 2;
+	}
+	(void)json_object_set_new(variables, name, json_stringn_nocheck(value, len));
+}
+
+static enum status load_file(const char *path, const char *base, const char **ret_cause)
+{
+	AUTO_BUF text = buf_with_limit(CONFIG_FILE_MAX);
+	const enum status st = regular_file_read(path, &text, ret_cause);
+	json_auto_t *variables = json_object();
+	const char *name;
+	json_t *value;
+	char *lines;
+
+	if (st != ST_OK || text.len == 0)
+		return st;
+	if (memchr(text.base, '\0', text.len) != NULL) {
+		*ret_cause = "not a text file";
+		return ST_IO;
+	}
+	lines = xstrndup((const char *)text.base, text.len);
+	for (char *rest = lines; rest != NULL;)
+		parse_line(strsep(&rest, "\n"), variables);
+	free(lines);
+	/* The file cannot redirect to another one: the sandbox would hide the wrong file. */
+	(void)json_object_del(variables, "ERLMCP_DIR");
+	json_object_foreach (variables, name, value)
+		set_default(name, json_string_value(value), base);
+	return ST_OK;
+}
+
+enum status settings_file_load_installed(const char *root, const char **ret_cause)
+{
+	char path[PATH_MAX];
+
+	(void)snprintf(path, sizeof path, "%s/etc/" SETTINGS_FILE, root);
+	return load_file(path, NULL, ret_cause);
+}
+
+enum status settings_file_load_directory(const char *dir, const char **ret_cause)
+{
+	char path[PATH_MAX + sizeof SETTINGS_FILE];
+	char base[PATH_MAX];
+	enum status st;
+
+	if (realpath(dir, base) == NULL || setenv("ERLMCP_DIR", base, 1) != 0) {
+		*ret_cause = strerror(errno);
+		return ST_IO;
+	}
+	(void)snprintf(path, sizeof path, "%s/" SETTINGS_FILE, base);
+	st = load_file(path, base, ret_cause);
+	if (st != ST_OK)
+		return st;
+	set_default("ERLMCP_DATA_DIR", "data", base);
+	set_default("ERLMCP_LOG_DIR", "log", base);
+	return ST_OK;
+}

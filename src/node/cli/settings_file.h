@@ -1,0 +1,24 @@
+/* Reads erlmcp.env, which gives a node and all commands the same environment variables.
+ *
+ * Each line is NAME=value, with optional quotes around the value. Other lines are ignored. There
+ * are no escapes, continuation lines or expansions. As in systemd, the last line for a name
+ * applies. A variable that already has a value in the environment keeps it.
+ *
+ * These functions change the environment, so call them before any thread uses it. They return the
+ * status of regular_file_read(), and on failure a static description in *ret_cause. */
+#ifndef NODE_CLI_SETTINGS_FILE_H
+#define NODE_CLI_SETTINGS_FILE_H
+
+#include "lib/base/status.h"
+
+#define SETTINGS_FILE "erlmcp.env"
+
+/* Add the variables in ROOT/etc/erlmcp.env to the environment. */
+CHECKED enum status settings_file_load_installed(const char *root, const char **ret_cause);
+
+/* Add the variables in DIR/erlmcp.env to the environment, and set ERLMCP_DIR to dir's absolute
+ * path. So that dir can be moved, it is the base of the file's relative paths, and holds the data
+ * and log directories by default. */
+CHECKED enum status settings_file_load_directory(const char *dir, const char **ret_cause);
+
+#endif
