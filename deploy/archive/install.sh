@@ -44,7 +44,7 @@ install_programs() {
 		mv "$staging/$name" "$prefix/"
 	done
 	for program in erlmcp erlmcp-admin; do
-		install -m 755 share/erlmcp/with-settings "/usr/bin/$program"
+		ln -sf "$prefix/bin/$program" "/usr/bin/$program"
 	done
 	mkdir -p /usr/share/doc
 	[ -e /usr/share/doc/erlmcp ] || ln -s "$prefix/share/doc/erlmcp" /usr/share/doc/

@@ -33,7 +33,6 @@ FILES = {
         "deploy/systemd/*.service",
         "deploy/systemd/*.timer",
         "deploy/debian/erlmcp.env",
-        "deploy/debian/with-settings",
     ),
 }
 SOURCES = """\

@@ -28,7 +28,8 @@ stage_files() {
 	mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
 	gzip -9n "$root"/usr/share/man/man1/*.1
 	for program in erlmcp erlmcp-admin; do
-		install -m 755 deploy/debian/with-settings "$root/usr/bin/$program"
+		# Relative, so that a package that is only unpacked runs its own `validate`.
+		ln -s "../../opt/erlmcp/bin/$program" "$root/usr/bin/$program"
 	done
 	install -m 644 deploy/systemd/*.service deploy/systemd/*.timer "$root/usr/lib/systemd/system/"
 	install -m 640 deploy/debian/erlmcp.env "$root/etc/erlmcp/"

@@ -14,7 +14,7 @@ def node_names(hosts, hostvars):
 
 
 def environment(settings):
-    """Format settings in the syntax that systemd and deploy/debian/with-settings have in common."""
+    """Format settings in the syntax that systemd, the shell and erlmcp have in common."""
     text = HEADER
     for name, value in sorted(settings.items()):
         # The plan has checked the settings, but one that uses a host's facts can change afterward.

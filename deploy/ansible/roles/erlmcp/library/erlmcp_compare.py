@@ -17,6 +17,7 @@ from ansible.module_utils.basic import AnsibleModule
 # Arguments: the copy of /etc/erlmcp, and the command.
 WITH_COPY = 'mount --bind "$1" /etc/erlmcp && shift && exec runuser -u erlmcp -- "$@"'
 # Arguments: the program. erlmcp.env is in a syntax that the shell shares with systemd.
+# The program may be that of 0.7.0, which does not read the file itself.
 VALIDATE = f'set -a; ERLMCP_DATA_DIR=/var/lib/erlmcp; . {host.SETTINGS}; exec "$0" validate --json'
 
 
