@@ -3,6 +3,7 @@
 #define CONFIG_CONFIG_INTERNAL_H
 
 #include "config/config.h"
+#include "config/options.h"
 
 /* Add a printf-formatted diagnostic to c. Diagnostics beyond CONFIG_DIAGNOSTICS_MAX are counted but
  * not stored. */
@@ -25,9 +26,6 @@ int config_find_env(const char *name);
  * the text is invalid, returns an error and writes the violated rule and the fix to reason. */
 CHECKED enum status config_parse(const struct config_key *key, const char *text,
                                  struct node_config *values, char *reason, size_t reason_cap);
-
-/* Append the key's value to b in configuration syntax. Secrets are not redacted. */
-void config_format(const struct config_key *key, const struct node_config *values, struct buf *b);
 
 /* Set config_keys[k] from text and record its origin. An invalid value adds an error diagnostic and
  * keeps the old value. Does nothing if the current value comes from a source of higher

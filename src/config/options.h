@@ -1,12 +1,14 @@
-/* Lookups of settings by their command-line spelling. */
+/* Lookups of settings by their command-line spelling, and their values as text. */
 #ifndef CONFIG_OPTIONS_H
 #define CONFIG_OPTIONS_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
+struct buf;
 struct config;
 struct config_key;
+struct node_config;
 
 /* Return the setting that option, given as "--name" or "--name=value", refers to, or NULL if there
  * is none. Accepts the short forms --config and --port. */
@@ -26,5 +28,8 @@ bool config_is_set(const struct config *c, const char *name);
 /* Return true if the node must not run without its HTTP port, because the port, HTTPS or anything
  * about MCP is configured. Nodes without such settings may share a host and its default port. */
 bool config_requires_http(const struct config *c);
+
+/* Append the key's value to b in configuration syntax. Secrets are not redacted. */
+void config_format(const struct config_key *key, const struct node_config *values, struct buf *b);
 
 #endif

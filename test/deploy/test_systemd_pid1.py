@@ -122,7 +122,7 @@ systemctl start erlmcp
 report started
 await serving
 await "property StatusText | grep 'serving: leader'"
-erlmcp config 2>/dev/null | grep -o 'environment ERLANG_COOKIE'
+erlmcp config 2>/dev/null | grep -o 'erlmcp.env ERLANG_COOKIE'
 erlmcp eval 'erlmcp_session:create(#{client => me}).' | grep -o '^{ok'
 process=$(property MainPID)
 grep -E 'CapBnd|NoNewPrivs|^Seccomp:' "/proc/$process/status" | tr -s '\t\n' ' '
@@ -283,7 +283,7 @@ ARTIFACTS = {
 }
 EXPECTED = (
     "started: active 0",
-    "environment ERLANG_COOKIE",
+    "erlmcp.env ERLANG_COOKIE",
     "{ok",
     "CapBnd: 0000000000000000 NoNewPrivs: 1 Seccomp: 2",
     "etc/erlmcp/written: Read-only file system",

@@ -258,10 +258,18 @@ def test_doctor():
         wait_until(
             lambda: first.run("erlmcp-admin", "doctor").returncode == 0, 60, "without --json"
         )
-        # With a wrong cookie, only the local node responds, over the control socket.
-        _, report = doctor(first, 2, {"ERLANG_COOKIE": "TSRQPONMLKJIHGFEDCBA"}, peers="failure")
+        # A terminal that lacks the node's settings is no fault of the cluster.
+        unset = dict.fromkeys(["ERLANG_COOKIE", "ERLMCP_SEED_NODES", "ERLMCP_QUORUM_SIZE"], "")
+        _, report = doctor(first, 1, unset, peers="warning", quorum="ok")
+        assert "cookie differs from the node's" in report, report
+        assert "single-node" not in report, report
+        # Without a local node to compare it with, a wrong cookie fails at the peers.
+        no_node = {"ERLMCP_DATA_DIR": first.data + ".unused"}
+        _, report = doctor(
+            first, 2, {**no_node, "ERLANG_COOKIE": "TSRQPONMLKJIHGFEDCBA"}, peers="failure"
+        )
         assert "compare the cookies" in report, report
-        doctor(first, 2, {"ERLANG_COOKIE": "short"}, cookie="warning")
+        doctor(first, 2, {**no_node, "ERLANG_COOKIE": "short"}, cookie="warning")
         # Loss of full-size packets must not be diagnosed as a wrong cookie.
         lab.fabric.drop_large(second.host, first.host)
         wait_until(

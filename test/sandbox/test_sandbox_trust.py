@@ -496,9 +496,11 @@ def test_settings_of_the_installation_are_protected():
         etc.mkdir()
         for name, text in ("vm.args", ""), ("sys.config", "[]."), ("other", ""):
             (etc / name).write_text(text)
-        lab.settings["ERLMCP_ROOT"] = str(etc.parent)
+        (etc / "erlmcp.env").touch()
+        (etc / "../erlmcp.env").touch()
+        lab.settings["ERLMCP_ROOT"] = lab.settings["ERLMCP_DIR"] = str(etc.parent)
         rewrite(lab, box=entry(sandbox={"read": [str(etc.parent)]}))
         bob = team.User(lab.serve("box").nodes[0], "bob").initialize()
         assert run(bob, "box", f"open('{etc}/other')").startswith("ok")
-        for name in "vm.args", "sys.config":
+        for name in "vm.args", "sys.config", "erlmcp.env", "../erlmcp.env":
             assert run(bob, "box", f"open('{etc}/{name}')").startswith("denied"), name

@@ -465,7 +465,8 @@ static struct cli_help pages = {
         "erlmcp-admin contacts the local node over its control socket and other nodes over Erlang "
         "distribution. Membership changes run one at a time. A change that would lose the quorum "
         "is rejected, with the vote counts. Changes continue in the background, even if the leader "
-        "changes; --no-wait returns as soon as one has started.",
+        "changes; --no-wait returns as soon as one has started. --dir DIR or ERLMCP_DIR selects "
+        "the node whose settings are in DIR/erlmcp.env.",
     .commands = commands,
     .exit_codes = exit_codes,
     .n_exit_codes = sizeof exit_codes / sizeof exit_codes[0],

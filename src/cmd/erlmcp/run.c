@@ -24,6 +24,7 @@
 #include "node/cli/options.h"
 #include "node/cli/remote.h"
 #include "node/cli/serve_instance.h"
+#include "node/cli/start_settings.h"
 #include "node/cli/status.h"
 #include "node/feature/debugging/commands.h"
 #include "node/node.h"
@@ -93,6 +94,8 @@ int run_node(struct cli *c, bool detached)
 		return EXIT_START;
 	}
 	log_diagnostics(&c->config, log);
+	if (!v->supervised)
+		start_settings_record(c);
 	code = raise_fd_limit(v, log) ? node_main(v, config_requires_http(&c->config), log)
 	                              : EXIT_START;
 	log_close(log);
@@ -427,12 +430,14 @@ int run_stop(struct cli *c, int argc, char **argv)
 /* Return to the previous working directory, on which the commands of upstreams may depend. */
 static int enter_previous_directory(struct cli *c, const char *dir)
 {
+	const char *data_dir = getenv("ERLMCP_DATA_DIR");
+	const bool is_absolute = data_dir != NULL && data_dir[0] == '/';
 	char cwd[CLI_PATH_MAX];
 
 	if (getcwd(cwd, sizeof cwd) != NULL && strcmp(cwd, dir) == 0)
 		return CLI_OK;
 	/* The data directory may have been given relative to the current directory. */
-	if (!cli_has_option(c, "--data-dir") &&
+	if (!is_absolute && !cli_has_option(c, "--data-dir") &&
 	    !cli_add_option(c, "--data-dir", c->config.values.data_dir)) {
 		(void)fprintf(stderr, "erlmcp: too many options\n");
 		return CLI_USAGE;
@@ -488,6 +493,18 @@ static int restore_start(struct cli *c)
 	return code;
 }
 
+/* This does not load the configuration for running, which would create a missing cookie. Errors are
+ * left to that later step. Returns the exit code. */
+static int refuse_to_drop_settings(struct cli *c)
+{
+	int code = cli_load_config(c, CLI_LOAD_SHOW);
+
+	if (code == CLI_OK && c->config.n_errors == 0 && !start_settings_allow_restart(c))
+		code = CLI_CONFIG;
+	config_close(&c->config);
+	return code;
+}
+
 int run_restart(struct cli *c, int argc, char **argv)
 {
 	json_auto_t *servers = NULL;
@@ -500,6 +517,8 @@ int run_restart(struct cli *c, int argc, char **argv)
 	code = parse_arguments(c, argc - n_flags, argv + n_flags, &servers);
 	if (code == CLI_OK)
 		code = restore_start(c);
+	if (code == CLI_OK)
+		code = refuse_to_drop_settings(c);
 	if (code == CLI_OK)
 		code = cli_load_config(c, CLI_LOAD_RUN);
 	if (code == CLI_OK && lockfile_holder(c->config.values.data_dir, &pid) == ST_OK)

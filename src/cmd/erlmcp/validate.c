@@ -8,6 +8,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
+#include "node/cli/start_settings.h"
 #include "node/config_check.h"
 #include "node/revision_check.h"
 
@@ -64,6 +65,8 @@ int run_validate(struct cli *c, int argc, char **argv)
 	int code;
 
 	(void)signal(SIGPIPE, SIG_IGN);
+	if (loaded && online)
+		start_settings_warn(c);
 	problems = loaded ? config_check(&c->config, online) : NULL;
 	if (problems != NULL)
 		revision = revision_check_node(problems, &c->config.values, online);

@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +17,7 @@
 #include "node/cli/options.h"
 #include "node/cli/serve_instance.h"
 #include "node/cli/settings_file.h"
+#include "node/cli/start_settings.h"
 
 enum {
 	LOOKUP_TIMEOUT_MS = 1000, /* for the local host name, which should resolve locally */
@@ -115,6 +117,19 @@ static bool resolve_with_timeout(void *arg, const char *host, char *ret, size_t 
 	return found;
 }
 
+/* The file's variables reach config_load() through the environment. */
+static void attribute_to_settings_file(struct config *config)
+{
+	for (size_t k = 0; k < config_n_keys; k++) {
+		struct config_origin *origin = &config->origins[k];
+
+		if (origin->source == SOURCE_ENVIRONMENT &&
+		    settings_file_supplies(config_keys[k].env))
+			(void)snprintf(origin->location, sizeof origin->location,
+			               SETTINGS_FILE " %s", config_keys[k].env);
+	}
+}
+
 static int load_config(struct cli *c, enum cli_load_mode mode)
 {
 	struct config_host_ops host = config_host_system;
@@ -136,6 +151,7 @@ static int load_config(struct cli *c, enum cli_load_mode mode)
 	else if (mode != CLI_LOAD_RUN)
 		host.resolve = resolve_with_timeout;
 	st = config_load(&in, &c->config);
+	attribute_to_settings_file(&c->config);
 	if (st == ST_OK || (st == ST_INVALID && mode != CLI_LOAD_RUN && !c->config.bad_options))
 		return CLI_OK;
 	cli_print_diagnostics(c, DIAGNOSTIC_ERROR);
@@ -143,6 +159,12 @@ static int load_config(struct cli *c, enum cli_load_mode mode)
 		(void)fprintf(stderr, "%s: cannot read the configuration: %s\n", c->program,
 		              status_text(st));
 	return CLI_CONFIG;
+}
+
+/* Scripts compare the whole output of these commands, which no setting affects. */
+static bool has_fixed_output(const struct cli *c)
+{
+	return fnmatch("@(eval|rpc|ping|pid)", c->command, FNM_EXTMATCH) == 0;
 }
 
 int cli_load_config(struct cli *c, enum cli_load_mode mode)
@@ -153,6 +175,8 @@ int cli_load_config(struct cli *c, enum cli_load_mode mode)
 	if (code != CLI_OK || (mode != CLI_LOAD_CONNECT && mode != CLI_LOAD_DIAGNOSE))
 		return code;
 	found = serve_instance_select(c);
+	if (found == SERVE_INSTANCE_NONE && mode == CLI_LOAD_CONNECT && !has_fixed_output(c))
+		start_settings_warn(c);
 	if (found != SERVE_INSTANCE_SELECTED)
 		return found == SERVE_INSTANCE_NONE ? CLI_OK : CLI_USAGE;
 	config_close(&c->config);

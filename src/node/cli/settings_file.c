@@ -14,6 +14,13 @@
 
 #define UPPERCASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
+static json_t *supplied; /* the set of names for settings_file_supplies() */
+
+bool settings_file_supplies(const char *name)
+{
+	return json_object_get(supplied, name) != NULL;
+}
+
 static bool is_relative_path(const char *name, const char *value)
 {
 	if (value[0] == '/' || value[0] == '\0')
@@ -30,15 +37,17 @@ static bool is_relative_path(const char *name, const char *value)
 static void set_default(const char *name, const char *value, const char *base)
 {
 	const char *current = getenv(name);
-	char *path = NULL;
+	const bool needs_base = base != NULL && is_relative_path(name, value);
+	char *resolved = needs_base ? xasprintf("%s/%s", base, value) : xstrdup(value);
 
-	if (current != NULL && current[0] != '\0')
-		return;
-	if (base != NULL && is_relative_path(name, value))
-		path = xasprintf("%s/%s", base, value);
-	if (setenv(name, path == NULL ? value : path, 1) != 0)
-		abort_for_lack_of_memory();
-	free(path);
+	if (supplied == NULL)
+		supplied = json_object();
+	if (current == NULL || current[0] == '\0' || strcmp(current, resolved) == 0) {
+		if (setenv(name, resolved, 1) != 0)
+			abort_for_lack_of_memory();
+		(void)json_object_set_new(supplied, name, json_true());
+	}
+	free(resolved);
 }
 
 static void parse_line(char *line, json_t *variables)

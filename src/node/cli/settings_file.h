@@ -4,10 +4,12 @@
  * are no escapes, continuation lines or expansions. As in systemd, the last line for a name
  * applies. A variable that already has a value in the environment keeps it.
  *
- * These functions change the environment, so call them before any thread uses it. They return the
+ * Loading changes the environment, so do it before any thread uses that. It returns the
  * status of regular_file_read(), and on failure a static description in *ret_cause. */
 #ifndef NODE_CLI_SETTINGS_FILE_H
 #define NODE_CLI_SETTINGS_FILE_H
+
+#include <stdbool.h>
 
 #include "lib/base/status.h"
 
@@ -20,5 +22,9 @@ CHECKED enum status settings_file_load_installed(const char *root, const char **
  * path. So that dir can be moved, it is the base of the file's relative paths, and holds the data
  * and log directories by default. */
 CHECKED enum status settings_file_load_directory(const char *dir, const char **ret_cause);
+
+/* Return true if the file that was loaded has the variable's current value, even if systemd or the
+ * caller had already set it. */
+bool settings_file_supplies(const char *name);
 
 #endif

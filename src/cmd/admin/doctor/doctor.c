@@ -6,6 +6,7 @@
 #include "cmd/admin/doctor/doctor.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,6 +21,7 @@
 #include "node/cli/fork_task.h"
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
+#include "node/cli/start_settings.h"
 #include "node/cli/status.h"
 
 enum {
@@ -84,6 +86,18 @@ static const struct check {
 };
 
 enum { N_CHECKS = sizeof checks / sizeof checks[0] };
+
+/* Checks that would find false faults if these settings differ from the running node's. */
+static const struct {
+	const char *check;
+	const char *settings; /* pattern for fnmatch() */
+} dependencies[] = {
+    {"configuration", "@(node_name|seed_nodes|quorum_size)"},
+    {"cookie", "cookie"},
+    {"names", "node_name"},
+    {"epmd", "@(node_name|cookie|epmd_port)"},
+    {"peers", "@(" CONNECTION_SETTINGS ")"},
+};
 
 /* One execution of a check in a child process. */
 struct task {
@@ -288,12 +302,47 @@ static void add_peer_tasks(struct task *tasks, size_t *n, const struct doctor *d
 		add_task(tasks, n, d, check, "");
 }
 
+/* Return a setting that makes the check meaningless, or NULL. */
+static const char *find_obstacle(const struct doctor *d, const char *check)
+{
+	/* If peers reject the node's cookie, it helps to know whether they accept this one. */
+	if (doctor_find_rejected_peer(d, "wrong_cookie") != NULL)
+		return NULL;
+	for (size_t i = 0; i < sizeof dependencies / sizeof dependencies[0]; i++) {
+		if (strcmp(dependencies[i].check, check) != 0)
+			continue;
+		for (size_t k = 0; k < json_array_size(d->different_settings); k++) {
+			const char *name =
+			    json_string_value(json_array_get(d->different_settings, k));
+
+			if (fnmatch(dependencies[i].settings, name, FNM_EXTMATCH) == 0)
+				return name;
+		}
+	}
+	return NULL;
+}
+
+static void report_skipped_checks(struct doctor *d)
+{
+	for (size_t i = 0; i < N_CHECKS; i++) {
+		const char *setting = find_obstacle(d, checks[i].name);
+
+		d->check = checks[i].name;
+		if (setting != NULL)
+			doctor_report(
+			    d, DOCTOR_WARNING, "use the node's --dir, environment and options",
+			    "not checked: this command's %s differs from the node's", setting);
+	}
+}
+
 static size_t make_tasks(struct task *tasks, const struct doctor *d)
 {
 	const struct node_config *v = &d->cli->config.values;
 	size_t n = 0;
 
 	for (size_t i = 0; i < N_CHECKS; i++) {
+		if (find_obstacle(d, checks[i].name) != NULL)
+			continue;
 		if (checks[i].scope == ONCE)
 			add_task(tasks, &n, d, &checks[i], "");
 		else if (checks[i].scope == EACH_MEMBER)
@@ -414,18 +463,23 @@ static void run_checks(struct doctor *d)
 	d->status = fetch_local_status(d->cli);
 	fetched_ms = clock_ms(CLOCK_MONOTONIC);
 	d->node_up = json_is_object(d->status);
+	d->different_settings = d->node_up ? start_settings_diagnose(d->cli) : NULL;
 	d->reachable_voters = 0;
 	n = make_tasks(tasks, d);
 	rtt_us = json_get_int(json_object_get(d->status, "timing"), "rtt_us");
 	run_tasks(d, tasks, n, deadline_ms + PEER_ROUND_TRIPS * rtt_us / 1000);
 	d->reachable_voters += d->node_up;
+	if (find_obstacle(d, "peers") != NULL)
+		d->reachable_voters = (unsigned)json_get_int(d->status, "reachable");
 	d->findings = json_array();
+	report_skipped_checks(d);
 	recheck_node_state(d, fetched_ms);
 	d->check = "quorum";
 	doctor_check_quorum(d);
 	emit_findings(d, d->findings);
 	for (size_t i = 0; i < n; i++)
 		json_decref(tasks[i].findings);
+	json_decref(d->different_settings);
 }
 
 void doctor_print_public(struct cli *c, struct buf *b)

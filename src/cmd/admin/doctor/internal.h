@@ -23,6 +23,7 @@ struct doctor {
 	int worst_level;      /* highest severity so far (DOCTOR_*) */
 	bool node_up;         /* the local node responds */
 	json_t *status;       /* the local node's `explain` output, or NULL if it is down; owned */
+	json_t *different_settings; /* from start_settings_diagnose(), or NULL; owned */
 	struct dist_client
 	    *client; /* client for querying peers, or NULL if it could not be opened */
 	unsigned reachable_voters; /* voters that responded, including the local node */

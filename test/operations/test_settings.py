@@ -1,0 +1,144 @@
+"""erlmcp.env, and commands whose settings differ from those of the node."""
+
+import contextlib
+import json
+import os
+import pathlib
+import subprocess
+
+import pytest
+from host import previous_release
+from lab import COOKIE, Lab, wait_until
+
+KEYS = {"ERLMCP_MCP_API_KEYS": "true"}
+DIFFERENT = "settings differ from the running node's: "
+
+
+class Host:
+    """Runs each command in a new terminal. The directory `node` has the settings of one node."""
+
+    def __init__(self, lab):
+        self.lab = lab
+        self.top = pathlib.Path(lab.directory).resolve()
+        self.file = self.top / "node/erlmcp.env"
+        self.file.parent.mkdir()
+        self.settings = {
+            name: value
+            for name, value in lab.nodes[0].environment().items()
+            if name.startswith("ERL") and name != "ERLMCP_DATA_DIR"
+        }
+        self.write()
+
+    def write(self, **more):
+        lines = [f"{name}={value}\n" for name, value in {**self.settings, **more}.items()]
+        self.file.write_text("".join(lines))
+
+    def run(self, command, code=0, **variables):
+        program, *arguments = command.split()
+        done = subprocess.run(
+            self.lab.fabric.command(self.lab.nodes[0].host, self.lab.program(program), *arguments),
+            cwd=self.top,
+            env={**os.environ, "HOME": str(self.top), **variables},
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
+        assert code in (None, done.returncode), done
+        return done
+
+    def config(self, options="", **variables):
+        values = json.loads(self.run(f"erlmcp config --json {options}", **variables).stdout)
+        return {name: entry["value"] for name, entry in values["values"].items()}
+
+    @contextlib.contextmanager
+    def started(self, command="erlmcp --dir node start", **variables):
+        try:
+            self.run(command, **variables)
+            yield
+        finally:
+            self.run("erlmcp --dir node stop", code=None)
+
+
+@pytest.fixture(name="host")
+def host_fixture():
+    with Lab(1, mode="loopback") as lab:
+        yield Host(lab)
+
+
+def test_syntax_and_precedence(host):
+    """the file is parsed without a shell, and yields to the environment and to options"""
+    host.file.write_text(
+        "#ERLMCP_HTTP_PORT=1\nexport ERLMCP_HTTP_PORT=2\nERLMCP_HTTP_PORT\n=\n\n"
+        "ERLMCP_LOG_FILES=2\n\t ERLMCP_LOG_FILES='3' \r\nERLMCP_AUDIT_LOG=stdout\n"
+        'ERLMCP_MCP_SERVERS_FILE="$HOME #a=b"'
+    )
+    values = host.config("--dir node")
+    assert values["http_port"] == 8080
+    assert values["log_files"] == 3
+    assert values["audit_log"] == "stdout"
+    assert values["mcp_servers_file"] == f"{host.top}/node/$HOME #a=b"
+    assert values["data_dir"] == f"{host.top}/node/data"
+    assert host.config(ERLMCP_DIR="node", ERLMCP_LOG_FILES="")["log_files"] == 3
+    assert host.config("--dir=node", ERLMCP_LOG_FILES="4")["log_files"] == 4
+    assert host.config("--dir node --log-files 6", ERLMCP_DIR="other")["log_files"] == 6
+
+
+def test_which_file_is_read(host):
+    """the installation's file is the default, and only starting a node requires reading it"""
+    root = {"ERLMCP_ROOT": str(host.top)}
+    installed = host.top / "etc/erlmcp.env"
+    installed.parent.mkdir()
+    (host.top / "erlmcp.env").write_text("ERLMCP_LOG_FILES=77\n")
+    assert host.config()["log_files"] != 77
+    (host.top / "erlmcp.env").rename(installed)
+    assert host.config(**root)["log_files"] == 77
+    assert host.config("--dir node", **root)["log_files"] != 77
+    installed.unlink()
+    installed.mkdir()  # which even root cannot read
+    host.config(**root)
+    for command in "start", "foreground", "restart":
+        assert f"cannot read {installed}" in host.run(f"erlmcp {command}", 78, **root).stderr
+    assert "cannot read typo/erlmcp.env" in host.run("erlmcp-admin --dir typo status", 78).stderr
+    host.run("erlmcp status --dir", 64)
+
+
+def test_settings_of_another_terminal(host):
+    """commands name the settings that they lack, and restart refuses to drop them"""
+    host.write(ERLMCP_MCP_API_KEYS="false")
+    with host.started(**KEYS, OTEL_SERVICE_NAME="gateway"):
+        pid = host.run("erlmcp --dir node pid").stdout
+        refusal = host.run("erlmcp --dir node restart", 78).stderr
+        assert "lose these settings: mcp_api_keys, OTEL_SERVICE_NAME." in refusal
+        assert host.run("erlmcp --dir node pid").stdout == pid
+        wait_until(
+            lambda: f"{DIFFERENT}mcp_api_keys."
+            in host.run("erlmcp-admin --dir node status", None).stderr,
+            60,
+            "status names the setting",
+        )
+        assert host.run("erlmcp-admin --dir node status", None, **KEYS).stderr == ""
+        for command in "ping", "eval node().":
+            assert host.run(f"erlmcp --dir node {command}").stderr == ""
+        host.run("erlmcp --dir node stop")
+        assert host.run("erlmcp --dir node restart", 78).stderr == refusal
+        assert COOKIE not in (host.top / "node/data/start-settings").read_text()
+
+
+def test_restart_after_an_edit(host):
+    """restart applies an edit of the node's file, but refuses to run without the file"""
+    host.write(**KEYS, ERLMCP_LOG_FILES="77")
+    with host.started():
+        assert "mcp_api_keys" in host.run("erlmcp restart --data-dir node/data", 78).stderr
+        host.write(**KEYS)
+        assert "this restart changes log_files\n" in host.run("erlmcp --dir node restart").stderr
+
+
+def test_restart_of_the_previous_release(host):
+    """restart also protects the settings of a node that runs the previous release"""
+    paths = {"ERLMCP_DATA_DIR": "node/data", "ERLMCP_LOG_DIR": "node/log"}
+    with host.started(f"{previous_release()} start", **{**host.settings, **paths, **KEYS}):
+        refusal = host.run("erlmcp --dir node restart", 78).stderr
+        assert "lose these settings: mcp_api_keys." in refusal
+        host.write(**KEYS)
+        host.run("erlmcp --dir node restart")
