@@ -161,7 +161,8 @@ static void resolve_members(struct config *c)
 	struct node_config *v = &c->values;
 	bool includes_self = false;
 
-	v->standalone = v->n_seeds == 0 && field_source(c, &v->quorum_size) == SOURCE_DEFAULT;
+	v->quorum_size_is_default = field_source(c, &v->quorum_size) == SOURCE_DEFAULT;
+	v->standalone = v->n_seeds == 0 && v->quorum_size_is_default;
 	v->n_expected = v->n_seeds;
 	memcpy(v->expected, v->seeds, sizeof v->seeds);
 	for (size_t i = 0; i < v->n_seeds; i++)
@@ -183,7 +184,8 @@ static void resolve_members(struct config *c)
 	config_report(
 	    c, DIAGNOSTIC_NOTE,
 	    "neither seed_nodes nor quorum_size is set: %s runs as a single-node cluster, without "
-	    "fault tolerance. Set ERLMCP_SEED_NODES on every node to form a larger one",
+	    "fault tolerance. To grow it, restart it with all names in ERLMCP_SEED_NODES, then "
+	    "start the new nodes with those seeds and ERLMCP_JOIN=voter",
 	    v->node_name);
 }
 

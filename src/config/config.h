@@ -41,6 +41,7 @@ struct node_config {
 	size_t n_expected;
 	uint32_t quorum_size; /* cluster size; 1 if neither this nor seed_nodes is set */
 	bool standalone;      /* single-node cluster without fault tolerance */
+	bool quorum_size_is_default;
 	int64_t shutdown_delay_ms;
 	bool force_shutdown;
 	int64_t standby_after_ms; /* 0 disables automatic standby promotion */

@@ -10,6 +10,7 @@ void config_to_cluster_config(const struct node_config *from, struct cluster_con
 	*ret = (struct cluster_config){
 	    .n_expected = from->n_expected,
 	    .quorum_size = from->quorum_size,
+	    .quorum_size_is_default = from->quorum_size_is_default,
 	    .heartbeat_interval_us = (int64_t)from->heartbeat_ms * 1000,
 	    .detection_us = (int64_t)from->detection_ms * 1000,
 	    .shutdown_delay_us = from->shutdown_delay_ms * 1000,

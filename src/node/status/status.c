@@ -43,6 +43,12 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 	}
 	if (size / 2 <= voters / 2)
 		return false;
+	if (voters == 1 && n->config->quorum_size_is_default && n->config->n_expected > 1) {
+		(void)snprintf(ret, cap,
+		               "the cluster has one voter and no fault tolerance: start the other "
+		               "nodes of ERLMCP_SEED_NODES as new nodes, with ERLMCP_JOIN=voter");
+		return true;
+	}
 	(void)snprintf(ret, cap,
 	               "ERLMCP_QUORUM_SIZE is %u, but the cluster has %u voter%s: %s. Set it to %u "
 	               "on every node (RB-008, False Positive)",

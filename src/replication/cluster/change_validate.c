@@ -123,7 +123,8 @@ static bool check_reachable(struct validation *v)
 	if (m == NULL || (!m->linked && !m->foreign))
 		return reject(v, ST_NOT_FOUND,
 		              "%.100s is not connected to leader %.100s: start it with "
-		              "ERLMCP_SEED_NODES naming a member, and with the cluster's cookie",
+		              "ERLMCP_SEED_NODES naming a member, ERLMCP_JOIN=voter or standby, "
+		              "and the cluster's cookie",
 		              name, v->c->config.self);
 	if (m->foreign)
 		return reject(v, ST_REFUSED,

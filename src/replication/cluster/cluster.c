@@ -16,6 +16,7 @@
 #include "replication/cluster/crash_detector.h"
 #include "replication/cluster/detectors.h"
 #include "replication/cluster/disks.h"
+#include "replication/cluster/growth.h"
 #include "replication/cluster/heartbeats.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"
@@ -342,8 +343,10 @@ static void begin_step(struct cluster *c, const struct cluster_event *ev)
 	if (!ev->raft->started)
 		return;
 	c->term = ev->raft->term;
-	if (!c->has_initial_stored)
+	if (!c->has_initial_stored) {
 		c->initial_stored = ev->raft->last_stored;
+		c->raft_started_us = c->now_us;
+	}
 	c->has_initial_stored = true;
 	c->sole_voter = ev->raft->n_voters == 1 && view_is_voter(c, ev->raft, cluster_self(c));
 	/* Once a leadership transfer starts, the lease must not be renewed in this term. */
@@ -419,6 +422,7 @@ void cluster_step(struct cluster *c, const struct cluster_event *ev, struct clus
 		handle_event(c, ev);
 	if (c->state != CLUSTER_STOPPED) {
 		view_update_reachability(c);
+		growth_advance(c);
 		crash_detector_advance(c);
 		conflict_advance(c);
 		nonmembers_advance(c);

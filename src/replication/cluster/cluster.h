@@ -59,6 +59,7 @@ struct cluster_config {
 	char expected[MEMBERS_MAX][NODE_NAME_MAX]; /* bootstrap members, including this node */
 	size_t n_expected;                         /* at least 1 */
 	unsigned quorum_size;          /* ERLMCP_QUORUM_SIZE; can only raise the quorum */
+	bool quorum_size_is_default;   /* nobody has set it; see growth.h */
 	int64_t heartbeat_interval_us; /* heartbeat period between members */
 	int64_t detection_us;          /* failure detection timeout */
 	/* SHUTDOWN_DELAY: length of the minority shutdown countdown */

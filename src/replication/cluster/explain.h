@@ -18,12 +18,15 @@
 	  "A cluster is bootstrapped once every expected member is reachable.",                \
 	  "RB-010, Prerequisites",                                                             \
 	  "Start the missing members. If some will never start, run `erlmcp-admin cluster "    \
-	  "bootstrap --members ...` with more than half of them.")                             \
+	  "bootstrap --members ...` with more than half of them. Never do that if a missing "  \
+	  "member already has a cluster, because it would create a second one: set "           \
+	  "ERLMCP_JOIN=voter on the new nodes instead.")                                       \
 	X(NOT_ADMITTED, "not_admitted",                                                        \
 	  "A node without data waits until the leader of the cluster admits it.",              \
 	  "RB-008, Step 4: Network Healing and Rejoin",                                        \
 	  "A member that lost its disk is readmitted automatically within seconds. For a "     \
-	  "new node, run `erlmcp-admin cluster join NODE` on a serving node.")                 \
+	  "new node, set ERLMCP_JOIN=voter, or run `erlmcp-admin cluster join NODE` on a "     \
+	  "serving node.")                                                                     \
 	X(STARTING, "starting", "A member loads its Raft log before it participates.",         \
 	  "RB-008, Step 4: Network Healing and Rejoin",                                        \
 	  "Wait. If this persists, check the node's log and disk.")                            \

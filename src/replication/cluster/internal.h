@@ -13,6 +13,7 @@
 
 #include "lib/base/buf.h"
 #include "replication/cluster/cluster.h"
+#include "replication/cluster/growth.h"
 #include "replication/cluster/outbox.h"
 #include "replication/cluster/path_rtt.h"
 #include "replication/cluster/wire.h"
@@ -187,6 +188,8 @@ struct cluster {
 	uint64_t run;       /* random ID of this process; 0 until the first event */
 	bool restarted;     /* the identity predates this process, so earlier promises were lost */
 	bool sole_voter;    /* this node is the only voter in the latest configuration */
+	enum growth_state growth;
+	int64_t raft_started_us;  /* when the log had been loaded */
 	bool bootstrap_committed; /* the first commit after bootstrap is known to have happened */
 
 	const struct raft_view *raft;  /* Raft state for the current step; NULL between steps */

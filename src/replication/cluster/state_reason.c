@@ -299,6 +299,9 @@ static void format_forming(struct reason_writer *w)
 		       "%.100s belongs to a cluster; waiting for admission (if this node is new, "
 		       "run `erlmcp-admin cluster join %.100s` on a serving node)",
 		       find_admitting_peer(c)->name, c->config.self);
+	} else if (c->config.join != JOIN_NONE) {
+		append(w, "waiting to join an existing cluster (ERLMCP_JOIN)");
+		append_member_problems(w);
 	} else {
 		append(w, "waiting for all %zu expected members to bootstrap a cluster",
 		       c->config.n_expected);

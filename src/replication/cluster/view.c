@@ -497,6 +497,8 @@ unsigned view_quorum_for(const struct cluster *c, size_t n_voters)
 {
 	const bool undersized = n_voters > 0 && n_voters < c->config.quorum_size;
 
+	if (n_voters == 1 && c->growth == GROWTH_EXEMPT)
+		return 1;
 	return quorum_needed(c->identity.recovering && undersized ? (unsigned)n_voters
 	                                                          : c->config.quorum_size,
 	                     n_voters);

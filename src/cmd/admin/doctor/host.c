@@ -70,7 +70,8 @@ void doctor_check_config(struct doctor *d)
 	}
 	if (c->values.standalone)
 		doctor_report(d, DOCTOR_WARNING,
-		              "set ERLMCP_SEED_NODES to the names of all members, on each of them",
+		              "restart this node with all names in ERLMCP_SEED_NODES, then start "
+		              "two new nodes with those seeds and ERLMCP_JOIN=voter",
 		              "single-node cluster without fault tolerance");
 	if (config_quorum_warning(&c->values, warning, sizeof warning))
 		doctor_report(
