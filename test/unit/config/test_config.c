@@ -250,6 +250,7 @@ TEST(seeds_may_contain_spaces_duplicates_and_own_name)
 	assert_false(s.c.values.short_names);
 	assert_false(s.c.values.standalone);
 	assert_int_equal(s.c.values.quorum_size, 3);
+	assert_true(s.c.values.quorum_size_is_default);
 	assert_null(strstr(s.text, "warning"));
 	teardown(&s);
 }
@@ -269,6 +270,7 @@ TEST(quorum_size_mismatch_warns)
 	teardown(&s);
 	assert_int_equal(load(&few), ST_OK);
 	assert_false(few.c.values.standalone);
+	assert_false(few.c.values.quorum_size_is_default);
 	assert_diagnostic(&few, "warning: ERLMCP_QUORUM_SIZE is 3, but 1 member is expected");
 	teardown(&few);
 }

@@ -282,7 +282,9 @@ static void on_request_vote(struct sim_raft *r, int64_t now_us, const struct sim
 		goto reply;
 	if (!m->pre_vote && m->term > r->term)
 		set_term(r, m->term, now_us);
-	if (m->term < r->term || !is_voter(r, r->id) || log_is_older(m, r))
+	if (m->term < r->term || log_is_older(m, r))
+		goto reply;
+	if (!is_voter(r, r->id) && !r->votes_as_learner)
 		goto reply;
 	if (m->pre_vote) {
 		reply.granted = true;

@@ -77,8 +77,9 @@ struct sim_raft {
 	uint64_t voted_for;
 	size_t last; /* the log consists of log[1..last] */
 	struct sim_entry log[SIM_LOG_MAX];
-	bool disk_full;  /* the follower stores no new entries */
-	size_t unstored; /* entries that a slow disk has not stored yet */
+	bool votes_as_learner; /* as in deliver_vote_request(): it may have missed its promotion */
+	bool disk_full;        /* the follower stores no new entries */
+	size_t unstored;       /* entries that a slow disk has not stored yet */
 	/* Volatile state */
 	bool started;
 	enum raft_role role;

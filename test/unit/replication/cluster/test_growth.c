@@ -1,0 +1,232 @@
+/* Growth of a single node, a, to three. The simulation checks after every step that at most one
+ * node holds a lease. */
+#include "node_fixture.h"
+#include "replication/cluster/internal.h"
+#include "sim_cluster.h"
+#include "testing.h"
+
+enum { GROWTH_MS = 1400, SETTLE_MS = 3000 };
+/* The first join begins after 500 ms, and the leader takes one step every 100 ms. */
+enum { FIRST_FAULT_MS = 430, FAULT_STEP_MS = 100 };
+
+/* Run a alone and stop it. Then configure all nodes as the membership guide says. */
+static struct sim *prepare_growth(void)
+{
+	const struct sim_options options = {.seed = 1, .initial_members = 1};
+	struct sim *s = sim_new(3, &options);
+
+	sim_start(s, "a");
+	sim_await(s, "a", CLUSTER_SERVING, SETTLE_MS);
+	sim_kill(s, 'a');
+	for (const char *node = "abc"; *node != '\0'; node++) {
+		struct cluster_config *config = &sim_node(s, *node)->config;
+
+		sim_set_seed_nodes(s, *node, "abc");
+		sim_node(s, *node)->raft.votes_as_learner = true;
+		config->quorum_size = 3;
+		config->quorum_size_is_default = true;
+		config->join = *node == 'a' ? JOIN_NONE : JOIN_VOTER;
+	}
+	sim_trace_clear(s);
+	return s;
+}
+
+static struct sim *start_sole_voter(void)
+{
+	struct sim *s = prepare_growth();
+
+	sim_start(s, "a");
+	sim_await(s, "a", CLUSTER_SERVING, SETTLE_MS);
+	return s;
+}
+
+static unsigned voter_count(struct sim *s)
+{
+	struct cluster_status status;
+
+	sim_status(s, 'a', &status);
+	return status.configured;
+}
+
+static void assert_never_serves(struct sim *s, char node)
+{
+	for (int ms = 0; ms < SETTLE_MS; ms++) {
+		sim_run_ms(s, 1);
+		assert_int_not_equal(sim_state(s, node), CLUSTER_SERVING);
+		assert_int_not_equal(sim_state(s, node), CLUSTER_DEGRADED);
+	}
+}
+
+static void assert_starts_fenced(struct sim *s)
+{
+	sim_start(s, "a");
+	assert_never_serves(s, 'a');
+	assert_int_equal(sim_state(s, 'a'), CLUSTER_FENCED);
+}
+
+TEST(sole_voter_serves_throughout_growth)
+{
+	struct sim *s = start_sole_voter();
+
+	sim_start(s, "bc");
+	for (int ms = 0; ms < GROWTH_MS; ms++) {
+		sim_run_ms(s, 1);
+		assert_true(sim_may_serve(s, 'a'));
+	}
+	assert_int_equal(voter_count(s), 3);
+	sim_partition(s, "a|bc");
+	sim_await(s, "a", CLUSTER_FENCED, SETTLE_MS);
+	sim_await(s, "bc", CLUSTER_DEGRADED, SETTLE_MS);
+	sim_free(s);
+}
+
+TEST(explicit_quorum_size_fences_sole_voter)
+{
+	struct sim *s = prepare_growth();
+
+	sim_node(s, 'a')->config.quorum_size_is_default = false;
+	assert_starts_fenced(s);
+	sim_free(s);
+}
+
+TEST(sole_voter_that_is_its_only_seed_stays_fenced)
+{
+	struct sim *s = prepare_growth();
+
+	sim_set_seed_nodes(s, 'a', "a");
+	assert_starts_fenced(s);
+	sim_free(s);
+}
+
+TEST(sole_voter_without_state_version_stays_fenced)
+{
+	struct sim *s = prepare_growth();
+
+	sim_node(s, 'a')->config.min_state_version = 1;
+	assert_starts_fenced(s);
+	sim_free(s);
+}
+
+TEST(sole_voter_waits_while_seed_is_in_another_cluster)
+{
+	struct sim *s = prepare_growth();
+
+	sim_set_seed_nodes(s, 'b', "b");
+	sim_node(s, 'b')->config.join = JOIN_NONE;
+	sim_start(s, "b");
+	sim_await(s, "b", CLUSTER_FENCED, SETTLE_MS);
+	assert_starts_fenced(s);
+	sim_kill(s, 'b');
+	sim_await(s, "a", CLUSTER_SERVING, SETTLE_MS);
+	sim_free(s);
+}
+
+TEST(two_voters_need_each_other_and_cannot_shrink)
+{
+	struct sim *s = start_sole_voter();
+	const char *text;
+
+	sim_start(s, "b");
+	sim_run_ms(s, GROWTH_MS);
+	assert_int_equal(voter_count(s), 2);
+	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'b', 0, &text), ST_REFUSED);
+	assert_int_equal(sim_request_change(s, PLAN_DEMOTE, 'b', 0, &text), ST_REFUSED);
+	sim_partition(s, "a|bc");
+	sim_await(s, "ab", CLUSTER_FENCED, SETTLE_MS);
+	sim_free(s);
+}
+
+/* The Raft model cannot represent diverged logs, so the tests of an old disk use a single node. */
+static void open_sole_voter(struct node_fixture *f)
+{
+	fixture_open(f, 3, 3, true);
+	f->c->config.quorum_size_is_default = true;
+	f->view.n_members = 1;
+	f->view.n_voters = 1;
+	fixture_tick(f);
+	assert_true(cluster_in_minority(f->c, &f->view));
+}
+
+static bool is_quorum_after_waiting(struct node_fixture *f)
+{
+	f->now_us += f->c->config.promise_max_us;
+	fixture_tick(f);
+	return !cluster_in_minority(f->c, &f->view);
+}
+
+TEST(copy_of_disk_from_before_growth_does_not_serve)
+{
+	struct wire_heartbeat heartbeat;
+	struct node_fixture f;
+
+	open_sole_voter(&f);
+	heartbeat = fixture_make_heartbeat(&f, 'b');
+	heartbeat.leader_id = 0;
+	heartbeat.commit = f.view.last_stored + 1;
+	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
+	assert_false(is_quorum_after_waiting(&f));
+	fixture_close(&f);
+}
+
+TEST(report_of_another_leader_ends_exemption)
+{
+	struct wire_heartbeat heartbeat;
+	struct node_fixture f;
+
+	open_sole_voter(&f);
+	assert_true(is_quorum_after_waiting(&f));
+	heartbeat = fixture_make_heartbeat(&f, 'b');
+	heartbeat.echo_us = f.now_us;
+	heartbeat.leader_id = 3;
+	heartbeat.commit = 0;
+	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
+	assert_true(cluster_in_minority(f.c, &f.view));
+	assert_false(is_quorum_after_waiting(&f));
+	fixture_close(&f);
+}
+
+TEST(growth_completes_after_partition_at_any_moment)
+{
+	static const char *const partitions[] = {"a|bc", "b|ac", "c|ab"};
+
+	for (int ms = FIRST_FAULT_MS; ms < GROWTH_MS; ms += FAULT_STEP_MS) {
+		for (size_t i = 0; i < 3; i++) {
+			struct sim *s = start_sole_voter();
+
+			sim_start(s, "bc");
+			sim_run_ms(s, ms);
+			sim_partition(s, partitions[i]);
+			sim_run_ms(s, GROWTH_MS);
+			sim_heal(s);
+			sim_run_ms(s, SETTLE_MS);
+			sim_await(s, "abc", CLUSTER_SERVING, SETTLE_MS);
+			assert_int_equal(voter_count(s), 3);
+			sim_free(s);
+		}
+	}
+}
+
+TEST(lost_disk_at_any_moment_never_lets_second_cluster_serve)
+{
+	static const char *const victims[] = {"a", "b", "c"};
+
+	for (int ms = FIRST_FAULT_MS; ms < GROWTH_MS; ms += FAULT_STEP_MS) {
+		for (size_t i = 0; i < 3; i++) {
+			struct sim *s = start_sole_voter();
+			const uint64_t cluster_id = sim_node(s, 'a')->disk.cluster_id;
+
+			sim_start(s, "bc");
+			sim_run_ms(s, ms);
+			sim_kill(s, victims[i][0]);
+			sim_wipe(s, victims[i][0]);
+			sim_start(s, victims[i]);
+			sim_run_ms(s, SETTLE_MS);
+			for (const char *node = "abc"; *node != '\0'; node++) {
+				if (sim_may_serve(s, *node))
+					assert_int_equal(sim_node(s, *node)->disk.cluster_id,
+					                 cluster_id);
+			}
+			sim_free(s);
+		}
+	}
+}
