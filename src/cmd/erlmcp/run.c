@@ -12,6 +12,7 @@
 
 #include "cmd/erlmcp/main.h"
 #include "cmd/erlmcp/upstream_command.h"
+#include "cmd/erlmcp/validate.h"
 #include "config/log.h"
 #include "config/options.h"
 #include "lib/base/json_text.h"
@@ -366,6 +367,9 @@ static int start_daemon(struct cli *c, const json_t *servers)
 		print_log_tail(crash, 0);
 	} else {
 		warn_if_without_http(c);
+		validate_print_problems(c);
+		if (c->config.values.mcp_servers_file[0] != '\0')
+			validate_warn_if_root();
 	}
 	return code;
 }

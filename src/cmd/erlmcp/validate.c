@@ -4,13 +4,17 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
 #include "node/cli/cli.h"
+#include "node/cli/fork_task.h"
 #include "node/cli/start_settings.h"
 #include "node/config_check.h"
 #include "node/revision_check.h"
+
+enum { CHECK_TIMEOUT_MS = 10000 };
 
 static size_t count_errors(const json_t *problems)
 {
@@ -23,8 +27,6 @@ static size_t count_errors(const json_t *problems)
 
 static void format_problems(const json_t *problems, struct buf *b)
 {
-	const size_t errors = count_errors(problems);
-	const size_t warnings = json_array_size(problems) - errors;
 	const json_t *problem;
 	size_t i;
 
@@ -35,6 +37,13 @@ static void format_problems(const json_t *problems, struct buf *b)
 		printable_text(b, json_get_str(problem, "suggestion"));
 		buf_printf(b, "\n");
 	}
+}
+
+static void format_verdict(const json_t *problems, struct buf *b)
+{
+	const size_t errors = count_errors(problems);
+	const size_t warnings = json_array_size(problems) - errors;
+
 	buf_printf(b, "The configuration is %s: %zu error%s, %zu warning%s.\n",
 	           errors == 0 ? "valid" : "invalid", errors, errors == 1 ? "" : "s", warnings,
 	           warnings == 1 ? "" : "s");
@@ -53,6 +62,44 @@ static void format_ignored_settings(const struct config *config, struct buf *b)
 		printable_text(b, diagnostic->text);
 		buf_printf(b, "\n");
 	}
+}
+
+/* Runs in a child process, which has its own copy of the configuration. */
+static void write_problems(void *arg, int fd)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	json_auto_t *problems = NULL;
+	struct config *config = arg;
+
+	config->n_diagnostics = 0;
+	config->n_dropped = 0;
+	problems = config_check(config, false);
+	if (problems == NULL)
+		return;
+	(void)revision_check_node(problems, &config->values, false);
+	format_problems(problems, &text);
+	(void)dprintf(fd, "%s", buf_text(&text));
+}
+
+void validate_print_problems(struct cli *c)
+{
+	struct fork_task task;
+
+	(void)fflush(stdout);
+	if (!fork_task_run(&task, write_problems, &c->config, CHECK_TIMEOUT_MS))
+		(void)fprintf(stderr, "erlmcp: warning: the check of the configuration did not "
+		                      "finish; run `erlmcp validate`\n");
+	else if (task.out.len > 0)
+		(void)fwrite(task.out.base, 1, task.out.len, stderr);
+	fork_task_close(&task);
+}
+
+void validate_warn_if_root(void)
+{
+	if (geteuid() == 0)
+		(void)fprintf(
+		    stderr, "erlmcp: warning: do not run a node as root, because its servers then "
+		            "own root's files; give its directory to an unprivileged user\n");
 }
 
 int run_validate(struct cli *c, int argc, char **argv)
@@ -77,6 +124,7 @@ int run_validate(struct cli *c, int argc, char **argv)
 	} else {
 		format_ignored_settings(&c->config, &b);
 		format_problems(problems, &b);
+		format_verdict(problems, &b);
 		if (revision > 0)
 			buf_printf(&b, "This includes revision %" PRIu64 ", which is in force.\n",
 			           revision);

@@ -8,4 +8,11 @@ struct cli;
  * Returns CLI_OK, CLI_CONFIG if there is an error, or CLI_FAILED if out of memory. */
 int run_validate(struct cli *c, int argc, char **argv);
 
+/* Print to stderr the problems that `erlmcp validate` finds in the loaded c->config, except for
+ * those that cli_print_diagnostics() prints. Gives up after a few seconds if a file hangs. */
+void validate_print_problems(struct cli *c);
+
+/* Print to stderr the advice against running servers as root, if the caller is root. */
+void validate_warn_if_root(void);
+
 #endif

@@ -93,6 +93,23 @@ static void check_working_directory(const struct upstream_config *config)
 	free(real);
 }
 
+/* server-memory starts without a grant, and fails only at its first write. */
+static void check_memory_server(const struct upstream_config *config)
+{
+	static const char variable[] = "MEMORY_FILE_PATH=";
+
+	if (json_object_get(config->user_templates, "MEMORY_FILE_PATH") != NULL)
+		return;
+	for (size_t i = 0; config->env[i] != NULL; i++) {
+		if (strncmp(config->env[i], variable, strlen(variable)) == 0 &&
+		    is_listed(config, "write", config->env[i] + strlen(variable)))
+			return;
+	}
+	upstream_log(config, UPSTREAM_LOG_WARNING,
+	             "the sandbox grants no lasting place for its graph; set MEMORY_FILE_PATH in "
+	             "\"env\", and add its directory to sandbox.write");
+}
+
 void grants_check_arguments(const struct upstream_config *config)
 {
 	check_working_directory(config);
@@ -105,6 +122,9 @@ void grants_check_arguments(const struct upstream_config *config)
 		const char *equals = argument[0] == '-' ? strchr(argument, '=') : NULL;
 		const char *path = equals == NULL ? argument : equals + 1;
 
+		if (fnmatch("@modelcontextprotocol/server-memory?(@*)", argument, FNM_EXTMATCH) ==
+		    0)
+			check_memory_server(config);
 		if (path[0] == '/' && !is_readable(config, path) &&
 		    needs_grant(path, path == argument))
 			upstream_log(config, UPSTREAM_LOG_WARNING,
