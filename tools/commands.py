@@ -30,6 +30,7 @@ RELATED = {
     "../guides/authentication.md": "(key|user) .*",
     "../guides/connected-accounts.md#disconnecting-everyone-from-an-upstream": "connections revoke",
     "../guides/connecting.md#clients-that-start-a-command": "stdio",
+    "../guides/deploy-for-a-team.md": "init",
     "../guides/pinning.md": "pin",
     "../guides/secrets-key.md": "secrets-key .*",
     "../operations/audit-log.md#calls-and-usage": "calls|usage",

@@ -1,11 +1,13 @@
 #include "node/sandbox_options.h"
 
 #include <fnmatch.h>
+#include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "upstream/sandbox/host_paths.h"
 #include "upstream/sandbox/sandbox.h"
 
 bool sandbox_is_default(const struct node_config *config)
@@ -37,6 +39,22 @@ static bool add_path(json_t *paths, const char *dir, const char *name)
 	return json_array_append_new(paths, json_string_nocheck(path)) == 0;
 }
 
+/* `erlmcp init` writes a node's directory beside the CA and those of the other nodes. They must
+ * stay hidden if the whole deployment is moved, which outdates its CREDENTIALS_DIRECTORY. */
+static bool add_deployment(json_t *paths, const char *data_dir)
+{
+	char marker[CONFIG_PATH_MAX + 16];
+	char copy[CONFIG_PATH_MAX];
+	const char *deployment;
+
+	(void)snprintf(copy, sizeof copy, "%s", data_dir);
+	deployment = dirname(dirname(copy));
+	(void)snprintf(marker, sizeof marker, "%s/erlmcp-hosts", deployment);
+	if (access(marker, F_OK) != 0 || host_path_is_general(deployment, getenv("HOME")))
+		return true;
+	return add_path(paths, deployment, "");
+}
+
 bool sandbox_options_init(const struct node_config *config, struct upstream_sandbox_options *ret)
 {
 	json_t *paths = json_array();
@@ -50,7 +68,8 @@ bool sandbox_options_init(const struct node_config *config, struct upstream_sand
 	          add_path(paths, getenv("ERLMCP_SYS_CONFIG"), "") &&
 	          add_path(paths, config->root_dir, "/etc/vm.args") &&
 	          add_path(paths, config->root_dir, "/etc/sys.config") &&
-	          add_path(paths, config->root_dir, "/releases");
+	          add_path(paths, config->root_dir, "/releases") &&
+	          add_deployment(paths, config->data_dir);
 
 	for (size_t i = 0; ok && i < config_n_keys; i++) {
 		const char *value = (const char *)config + config_keys[i].offset;

@@ -207,16 +207,25 @@ static bool append_scalar(struct buf *b, const json_t *value)
 	return true;
 }
 
-static const char *predefined_value(const struct upstream_config *config, const char *name)
+const char *variables_workspace_value(const char *dir, const char *name)
 {
 	static const char *const workspace[] = {
 	    "workspaceFolder", "workspaceRoot",      "workspacePath",      "cwd",
 	    "extensionPath",   "CLAUDE_PROJECT_DIR", "CLAUDE_PLUGIN_ROOT", NULL};
 
 	if (is_one_of(name, workspace))
-		return config->file->workspace;
+		return dir;
 	if (strcmp(name, "workspaceFolderBasename") == 0)
-		return strrchr(config->file->workspace, '/') + 1;
+		return strrchr(dir, '/') + 1;
+	return NULL;
+}
+
+static const char *predefined_value(const struct upstream_config *config, const char *name)
+{
+	const char *value = variables_workspace_value(config->file->workspace, name);
+
+	if (value != NULL)
+		return value;
 	if (strcmp(name, "pathSeparator") == 0 || strcmp(name, "/") == 0)
 		return "/";
 	return strcmp(name, "userHome") == 0 ? getenv("HOME") : NULL;

@@ -34,6 +34,10 @@ extern const char *const upstream_granting_variables[];
  * project, as .vscode/mcp.json does, so that its servers expect to run in that directory. */
 char *variables_find_workspace(const char *path, bool *ret_is_project);
 
+/* Return the value of ${name} if it derives from dir, a result of variables_find_workspace(), and
+ * otherwise NULL. The value points into dir. */
+const char *variables_workspace_value(const char *dir, const char *name);
+
 /* Convert a JSON string, number or boolean to text, substitute its variables unless the entry
  * disables that, and remember substituted secrets for redaction. what names the value in messages.
  * The caller frees *ret. Returns ST_OK, ST_NOT_FOUND for a variable that cannot be resolved on this

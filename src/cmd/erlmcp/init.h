@@ -1,0 +1,11 @@
+/* The `erlmcp init` command. */
+#ifndef CMD_ERLMCP_INIT_H
+#define CMD_ERLMCP_INIT_H
+
+struct cli;
+
+/* Run `erlmcp init DIRECTORY [--config FILE] HOST...`: read the servers file, and replace this
+ * process with scripts/init-deployment.sh. Returns an exit code only after printing an error. */
+int run_init(struct cli *c, int argc, char **argv);
+
+#endif

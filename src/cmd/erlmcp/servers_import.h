@@ -1,0 +1,12 @@
+/* Prepares a servers file for use from another directory. */
+#ifndef CMD_ERLMCP_SERVERS_IMPORT_H
+#define CMD_ERLMCP_SERVERS_IMPORT_H
+
+#include "lib/base/json.h"
+
+/* Load the servers file at path, and make its relative paths absolute. Variables that do not depend
+ * on the file's location stay unexpanded. Prints warnings to stderr. Returns a new reference, or
+ * NULL after printing an error. */
+json_t *servers_import(const char *path);
+
+#endif

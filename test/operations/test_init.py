@@ -1,0 +1,99 @@
+"""Checks the files that `erlmcp init` writes. test_team_guide.py runs them."""
+
+import json
+import os
+import pathlib
+import subprocess
+
+from lab import build_directory
+
+
+def init(directory, *arguments, status=0):
+    done = subprocess.run(
+        [pathlib.Path(build_directory(), "src/cmd/erlmcp").absolute(), "init", *arguments],
+        cwd=directory,
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
+    assert done.returncode == status, done.stderr
+    return done
+
+
+def contents(directory):
+    return {path: path.read_text() for path in directory.rglob("*") if path.is_file()}
+
+
+def test_adding_hosts(tmp_path):
+    """a second run adds hosts that only join, and keeps secrets and edits"""
+    (tmp_path / "mcp.json").write_text('{"mcpServers": {"a": {"command": "cat"}}}')
+    init(tmp_path, "my team", "--config", "mcp.json", "192.0.2.1", "192.0.2.2")
+    team = tmp_path / "my team"
+    settings, balancer = team / "192.0.2.1/erlmcp.env", team / "haproxy/haproxy.cfg"
+    settings.write_text(settings.read_text() + "ERLMCP_LOG_LEVEL=debug")
+    balancer.write_text(balancer.read_text().replace(":8443", ":443"))
+    (team / "192.0.2.1/rules.json").write_text('{"rules": []}')
+    before = contents(team)
+    init(tmp_path, "my team", "--config", "mcp.json", "192.0.2.1", "192.0.2.3")
+    after = contents(team)
+    for path, text in before.items():
+        kept = after[path].replace(",erlmcp@192.0.2.3", "").replace(",192.0.2.3", "")
+        assert [line for line in kept.splitlines() if "192.0.2.3" not in line] == text.splitlines()
+    assert "SEED_NODES=erlmcp@192.0.2.1,erlmcp@192.0.2.2,erlmcp@192.0.2.3\n" in after[settings]
+    assert after[balancer].count("server 192.0.2.3 192.0.2.3:8080") == 3
+    own = set(after[team / "192.0.2.3/erlmcp.env"].splitlines()) - set(after[settings].splitlines())
+    assert own == {"ERLMCP_NODE_NAME=erlmcp@192.0.2.3", "ERLMCP_JOIN=voter"}
+    for name in "secrets.key", "rules.json":
+        assert after[team / "192.0.2.3" / name] == before[team / "192.0.2.1" / name]
+    assert list(after.values()).count(after[team / "ca/ca.key"]) == 1
+    assert not [path for path in after if path.suffix != ".pem" and path.stat().st_mode & 0o77]
+    init(tmp_path, "my team", "192.0.2.3")
+    assert contents(team) == after
+
+
+def test_desktop_file(tmp_path):
+    """relative paths keep their meaning, and missing grants get a warning"""
+    (tmp_path / "notes").mkdir()
+    for name in "server.py", "run", "token", ".env":
+        (tmp_path / name).write_text("A=b")
+
+    def servers(base, workspace):
+        return {
+            "own": {
+                "command": "python3",
+                "args": [f"{base}server.py", "run", f"--root={base}notes/", "a/b"],
+                "env": {
+                    "KEY": "literal",
+                    "TOKEN": f"${{file:{base}token}}",
+                    "AT": workspace + "/${HOME}",
+                },
+                "envFile": f"{base}.env",
+                "sandbox": {"write": [f"{base}out"]},
+            },
+            "memory": {
+                "command": "npx",
+                "args": ["-y", "@modelcontextprotocol/server-memory@1.0.0"],
+            },
+        }
+
+    (tmp_path / "mcp.json").write_text(json.dumps({"servers": servers("", "${workspaceFolder}")}))
+    warnings = init(tmp_path, "team", "--config", "mcp.json", "localhost").stderr
+    copy = json.loads((tmp_path / "team/localhost/servers.json").read_text())
+    assert copy["servers"] == servers(f"{tmp_path}/", str(tmp_path))
+    assert f"does not grant {tmp_path}/notes" in warnings
+    assert "set MEMORY_FILE_PATH" in warnings
+    assert 'if "run" means the path' in warnings
+    assert "hides only the nodes' copies of mcp.json" in warnings
+    assert ("as root" in warnings) == (os.geteuid() == 0)
+
+
+def test_refusals(tmp_path):
+    """invalid arguments are refused before anything is written"""
+    (tmp_path / "mcp.json").write_text('{"mcpServers": {}}')
+    for hosts in [], ["../a"], ["a b"], ["ca"], ["127.0.0.1", "gw2"], ["gw1", "--port", "1"]:
+        init(tmp_path, "team", "--config", "mcp.json", *hosts, status=64)
+    init(tmp_path, "team", "gw1", status=64)
+    init(tmp_path, "team", "--config", "missing.json", "gw1", status=78)
+    init(tmp_path, ".", "--config", "mcp.json", "gw1", status=1)
+    assert os.listdir(tmp_path) == ["mcp.json"]
