@@ -363,3 +363,32 @@ def test_full_disk():
     with Cluster(1).serve("notes") as lab:
         done = lab.nodes[0].shell("sh", "-c", "erlmcp-admin show --servers >/dev/full")
         assert done.returncode == 1 and "No space left" in done.stderr, done
+
+
+def test_standard_input():
+    """apply and diff read a pipe, and rules cannot make them open a file"""
+    with Cluster(1).serve("notes") as lab:
+        node = lab.nodes[0]
+
+        def pipe(path, arguments, code=0):
+            done = node.shell("sh", "-c", f"cat {path} | erlmcp-admin {arguments}")
+            assert done.returncode == code, done
+            return done.stdout + done.stderr
+
+        rules = lab.save("// a comment\n" * 10000 + json.dumps(allow("bob")))
+        assert "+++ standard input" in pipe(rules, "diff --rules -", 1)
+        assert "applied: revision 1" in pipe(rules, "apply --rules -")
+        assert pipe(rules, "diff --rules=-") == ""
+        assert "unchanged" in pipe(lab.servers()[1], f"apply --servers - --rules {rules}")
+        assert "only one file" in pipe(rules, "apply --servers - --rules -", 64)
+        for path, error in (
+            ("/dev/null", "standard input: the file is empty"),
+            ("/dev/zero", "standard input: the file is too large"),
+            (lab.save('{"rules":\n['), "standard input, line 2"),
+            (lab.save("null"), "must be a JSON object"),
+        ):
+            assert error in pipe(path, "apply --rules -", REJECTED)
+        probe = lab.save({"mcpServers": {"a": {"command": "x", "pins": {"file": "/missing"}}}})
+        assert "/missing" in pipe(probe, "apply --servers -", REJECTED)
+        assert "/missing" not in pipe(probe, "apply --rules -", REJECTED)
+        assert history(node) == [1]

@@ -1,8 +1,10 @@
 #include "upstream/provider/jsonc.h"
 
+#include <errno.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "lib/base/buf.h"
 #include "lib/os/regular_file.h"
@@ -87,10 +89,27 @@ static bool begins_object(struct bytes_view text)
 	return false;
 }
 
-json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
+/* Modifies text. name stands for its source in errors. */
+static json_t *parse_text(struct buf *text, const char *name, char *errbuf, size_t cap)
 {
 	json_error_t error;
-	json_t *file = NULL;
+	json_t *file;
+
+	if (text->len == 0) {
+		(void)snprintf(errbuf, cap, "%s: the file is empty", name);
+		return NULL;
+	}
+	strip_extensions((char *)text->base, (char *)text->base + text->len);
+	file = json_loadb((const char *)text->base, text->len, JSON_REJECT_DUPLICATES, &error);
+	if (file == NULL)
+		(void)snprintf(errbuf, cap, "%s, line %d: %s", name, error.line,
+		               begins_object(buf_view(text)) ? describe_parse_error(&error)
+		                                             : JSONC_OTHER_FORMAT);
+	return file;
+}
+
+json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
+{
 	const char *cause;
 	AUTO_BUF b = buf_with_limit(JSONC_FILE_MAX);
 
@@ -98,17 +117,28 @@ json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap)
 		(void)snprintf(errbuf, cap, "%s: %s", path, cause);
 		return NULL;
 	}
-	if (b.len == 0) {
-		(void)snprintf(errbuf, cap, "%s: the file is empty", path);
-		return NULL;
+	return parse_text(&b, path, errbuf, cap);
+}
+
+json_t *jsonc_load_stream(int fd, const char *name, char *errbuf, size_t cap)
+{
+	AUTO_BUF text = buf_with_limit(JSONC_FILE_MAX);
+	char chunk[4096];
+
+	while (buf_status(&text) == ST_OK) {
+		const ssize_t len = read(fd, chunk, sizeof chunk);
+
+		if (len == 0)
+			return parse_text(&text, name, errbuf, cap);
+		if (len > 0) {
+			buf_bytes(&text, chunk, (size_t)len);
+		} else if (errno != EINTR) {
+			(void)snprintf(errbuf, cap, "%s: %s", name, strerror(errno));
+			return NULL;
+		}
 	}
-	strip_extensions((char *)b.base, (char *)b.base + b.len);
-	file = json_loadb((const char *)b.base, b.len, JSON_REJECT_DUPLICATES, &error);
-	if (file == NULL)
-		(void)snprintf(errbuf, cap, "%s, line %d: %s", path, error.line,
-		               begins_object(buf_view(&b)) ? describe_parse_error(&error)
-		                                           : JSONC_OTHER_FORMAT);
-	return file;
+	(void)snprintf(errbuf, cap, "%s: the file is too large", name);
+	return NULL;
 }
 
 json_t *jsonc_load_without_base(const char *path, char *errbuf, size_t cap)

@@ -17,6 +17,10 @@ enum { JSONC_FILE_MAX = 16 << 20 /* bytes */ };
  * file, which may contain secrets. */
 json_t *jsonc_load_file(const char *path, char *errbuf, size_t cap);
 
+/* Like jsonc_load_file(), but read fd to its end, and call it name in errors. This can block
+ * indefinitely, so only commands may use it. */
+json_t *jsonc_load_stream(int fd, const char *name, char *errbuf, size_t cap);
+
 /* The top-level key in which `erlmcp-admin show` records the revision that a file is based on. Only
  * `erlmcp-admin apply` reads it; see gateway/revision/base.h. */
 #define BASE_REVISION_KEY "baseRevision"

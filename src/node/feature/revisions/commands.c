@@ -41,6 +41,7 @@ struct command {
 	json_t *request;
 	uint32_t id;
 	char node[NODE_NAME_MAX];
+	bool has_read_stdin;
 	bool assumes_yes;
 	bool asks; /* for confirmation */
 	bool is_remote;
@@ -65,14 +66,30 @@ static bool add_member(struct command *command, const char *name, json_t *value)
 /* The node also learns of a file that cannot be parsed, so that the attempt is audited. */
 static bool add_file(struct command *command, const char *part, const char *path)
 {
+	const bool is_rules = strcmp(part, "rules") == 0;
+	const bool is_stdin = strcmp(path, "-") == 0;
+	const char *name = is_stdin ? "standard input" : path;
 	char error[CLI_PATH_MAX + 256];
-	json_auto_t *file = jsonc_load_file(path, error, sizeof error);
-	const bool is_loaded = file != NULL && pins_resolve_files(file, path, error, sizeof error);
+	json_auto_t *file = NULL;
+	bool is_loaded;
 
+	if (is_stdin && command->has_read_stdin) {
+		(void)fprintf(stderr, "%s: %s: only one file can come from standard input\n",
+		              command->cli->program, command->cli->command);
+		return false;
+	}
+	if (is_stdin) {
+		command->has_read_stdin = true;
+		file = jsonc_load_stream(STDIN_FILENO, name, error, sizeof error);
+	} else {
+		file = jsonc_load_file(path, error, sizeof error);
+	}
+	/* Rules must not open files: their author may have no other access to this host. */
+	is_loaded =
+	    file != NULL && (is_rules || pins_resolve_files(file, name, error, sizeof error));
 	if (!is_loaded)
 		(void)add_member(command, "invalid", json_text(error));
-	(void)add_member(command, strcmp(part, "rules") == 0 ? "rules_path" : "servers_path",
-	                 json_text(path));
+	(void)add_member(command, is_rules ? "rules_path" : "servers_path", json_text(name));
 	return add_member(command, part, is_loaded ? json_incref(file) : json_false());
 }
 
@@ -458,8 +475,8 @@ static int run_command(struct cli *c, int argc, char **argv)
 }
 
 static const struct cli_flag apply_flags[] = {
-    {"--servers", "FILE", "The new list of upstream MCP servers."},
-    {"--rules", "FILE", "The new access rules."},
+    {"--servers", "FILE", "The new upstream MCP servers; - is standard input."},
+    {"--rules", "FILE", "The new access rules; - is standard input."},
     {"--no-servers", NULL, "Remove the list of servers."},
     {"--no-rules", NULL, "Remove the access rules."},
     {"--allow-lockout", NULL, "Accept that most active users lose their access."},
@@ -498,8 +515,8 @@ static const struct cli_flag show_flags[] = {
 };
 
 static const struct cli_flag diff_flags[] = {
-    {"--servers", "FILE", "Compare the servers with FILE."},
-    {"--rules", "FILE", "Compare the access rules with FILE."},
+    {"--servers", "FILE", "Compare the servers with FILE; - is standard input."},
+    {"--rules", "FILE", "Compare the rules with FILE; - is standard input."},
     {"--node", "NODE", "Contact NODE with the cookie, instead of the local node."},
     {0},
 };
