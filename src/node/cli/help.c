@@ -150,10 +150,43 @@ static void suggest_subcommand(const struct cli_help *p, const char *first, cons
 	}
 }
 
+/* Return the only program that has a command with this first word, or NULL. Neither program links
+ * the other's table, so test/unit/cmd/cli.sh checks that these lists are complete. */
+static const char *find_program(const char *word)
+{
+	static const struct {
+		const char *name;
+		const char *commands;
+	} programs[] = {
+	    {"erlmcp", "config eval foreground functions init pid ping restart rpc serve start "
+	               "stdio stop validate"},
+	    {"erlmcp-admin",
+	     "apply backup bug-report calls can-i cluster connections diff doctor drain explain "
+	     "history in-flight key lift-quarantine log-level logs may-stop metrics pin restore "
+	     "rollback secrets-key servers show timeline upstreams usage user"},
+	};
+
+	for (size_t i = 0; i < sizeof programs / sizeof programs[0]; i++) {
+		size_t len;
+
+		for (const char *at = programs[i].commands; (len = next_word(&at)) > 0; at += len) {
+			if (len == strlen(word) && strncmp(at, word, len) == 0)
+				return programs[i].name;
+		}
+	}
+	return NULL;
+}
+
 void cli_report_unknown_command(const struct cli_help *p, const char *first, const char *second)
 {
+	const char *program = find_program(first);
 	char meant[WORD_SIZE] = "";
 
+	if (program != NULL && strcmp(program, p->program) != 0) {
+		(void)fprintf(stderr, "%s: \"%s\" is a command of %s; run `%s %s`\n", p->program,
+		              first, program, program, first);
+		return;
+	}
 	if (second == NULL)
 		suggest_command(p, first, meant);
 	else

@@ -100,6 +100,19 @@ status --verbose|erlmcp-admin help status
 apply rules.json|write --servers rules.json or --rules rules.json
 status now|too many arguments
 EOF
+for program in erlmcp erlmcp-admin; do
+	"$bin/$program" help | awk '/^  [a-z]/ { print $1 }' | sort -u >"$home/$program.commands"
+done
+check_referrals() { # the wrong program, the right one
+	for word in $(comm -13 "$home/$1.commands" "$home/$2.commands"); do
+		run "$bin/$1" "$word"
+		expect "$1 $word names $2" 64 err "run \`$2 $word\`"
+	done
+}
+check_referrals erlmcp erlmcp-admin
+check_referrals erlmcp-admin erlmcp
+run "$bin/erlmcp" help apply
+expect "help names the other program too" 64 err "is a command of erlmcp-admin"
 run "$bin/erlmcp" help exit-codes
 expect "help lists the exit code for a minority shutdown" 0 out " 76  foreground: stopped itself"
 run "$bin/erlmcp" config
