@@ -121,12 +121,8 @@ def test_schemas(web, has_session):
     ).serve("web", "shared") as lab:
         user = team.User(lab.nodes[0], "alice")
         listed = listed_schemas(user.initialize() if has_session else user)
-        wait_until(
-            lambda: "erlmcpNote" in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout
-            and lab.log.grep("MCP server web: .*erlmcpNote"),
-            20,
-            "the changed schemas are reported",
-        )
+        assert "erlmcpNote" not in lab.nodes[0].run("erlmcp-admin", "upstreams").stdout
+        assert not lab.log.grep("MCP server web: .*erlmcpNote")
         results = []
         for name in SCHEMAS:
             schema = listed[f"web_{name}"]

@@ -185,13 +185,29 @@ static void note_tool_compatibility(json_t *notes, const struct catalog_entry *t
 		               "such as \"int\" for \"integer\"; correct it in the server");
 }
 
-/* The result is compared with the listed item, so that no kind of change can go unreported. */
-static void note_changes(json_t *notes, json_t *item, const struct catalog_entry *entry,
-                         const char *defect)
+/* Return a new reference to item with the declaration of notes, if the gateway adds one. That is
+ * routine, and nothing that an operator could act on. */
+static json_t *expected_definition(const struct upstream *up, enum catalog_kind kind, json_t *item)
 {
+	json_t *copy;
+
+	if (kind != CATALOG_TOOL || !may_get_notes(up->config))
+		return json_incref(item);
+	if (note_find_room(item) != NOTE_ROOM_DECLARED)
+		return json_incref(item);
+	copy = json_deep_copy(item);
+	note_declare(copy);
+	return copy;
+}
+
+/* The result is compared with the listed item, so that no other change can go unreported. */
+static void note_changes(const struct upstream *up, json_t *notes, json_t *item,
+                         const struct catalog_entry *entry, const char *defect)
+{
+	json_auto_t *expected = expected_definition(up, entry->kind, item);
 	AUTO_BUF change = buf_with_limit(SIZE_MAX);
 
-	if (list_notes_describe_difference(item, entry->definition, &change))
+	if (list_notes_describe_difference(expected, entry->definition, &change))
 		list_notes_add(notes, entry->name, defect != NULL, "%s%s%s", buf_text(&change),
 		               defect == NULL ? "" : ", because ", defect == NULL ? "" : defect);
 	if (entry->kind == CATALOG_TOOL)
@@ -254,5 +270,5 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		list_notes_add(notes, name, true, "omitted from the catalog: %s",
 		               st == ST_INVALID || st == ST_EXISTS ? reason : status_text(st));
 	else if (notes != NULL)
-		note_changes(notes, item, catalog_find(catalog, kind, name), defect);
+		note_changes(up, notes, item, catalog_find(catalog, kind, name), defect);
 }
