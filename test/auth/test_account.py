@@ -9,7 +9,7 @@ import team
 from account_cluster import AccountCluster
 from cookie_browser import CookieBrowser
 from http_upstream import Handler, HttpUpstream
-from lab import wait_until
+from lab import server_path, wait_until
 from mcp import PORT
 from oauth_servers import pkce_challenge, with_query
 from sign_in_cluster import SignInCluster
@@ -314,3 +314,16 @@ def test_search_for_failures_commits_no_revision():
             )
         time.sleep(4)  # files would be reported every second, and adopted after two rounds
         assert not any(node.wait_status().get("revision") for node in lab.nodes)
+
+
+def test_failures_name_no_setting():
+    """the page omits the advice that a failure's record has for operators"""
+    server = {"command": "python3", "args": [server_path("fragile_server.py")], "state": "shared"}
+    with SignInCluster(1, provider=False, notes=server) as lab:
+        alice = team.User(lab.serve("notes").nodes[0], "alice")
+        browser = lab.sign_in("alice", alice.key)
+        for how, shown in ("result", "reported an error"), ("error", "returned error -32603"):
+            arguments = {"how": how, "text": "a confidential argument"}
+            alice.request("tools/call", name="notes_quote", arguments=arguments)
+            wait_until(lambda: shown in browser.open("/account").text, 30, shown)
+        assert "audit_log_arguments" not in browser.open("/account").text

@@ -3,6 +3,7 @@
 #include <curl/curl.h>
 #include <fnmatch.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "gateway/access/access.h"
 #include "gateway/auth/auth.h"
@@ -575,12 +576,25 @@ static bool names_own_target(const struct account_view *view, const struct call_
 	       access_allows(view->gateway, view->caller, &target);
 }
 
+/* Return a new copy of a record's reason without its advice to operators, who alone can change
+ * settings. */
+static char *without_operator_advice(const char *reason)
+{
+	char *copy = xstrdup(reason);
+	char *advice = strstr(copy, "; audit_log_arguments ");
+
+	if (advice != NULL)
+		*advice = '\0';
+	return copy;
+}
+
 /* Returns false if the record is not shown. */
 static bool render_failure(struct buf *html, const struct account_view *view, const json_t *json)
 {
 	const char *reason = json_opt_str(json, "reason");
 	struct call_record record;
 	bool hidden;
+	char *shown;
 
 	if (!call_record_decode(json, &record))
 		return false;
@@ -596,8 +610,10 @@ static bool render_failure(struct buf *html, const struct account_view *view, co
 	else
 		html_printf(html, "%s", record.method != NULL ? record.method : "Request");
 	html_printf(html, "</b><br>");
-	put_linked(html, reason != NULL ? reason : call_outcome_name(record.outcome),
-	           view->caller->identity.user);
+	shown =
+	    without_operator_advice(reason != NULL ? reason : call_outcome_name(record.outcome));
+	put_linked(html, shown, view->caller->identity.user);
+	free(shown);
 	html_printf(html, "<br><small class=\"muted\">");
 	put_time(html, "", record.time_ms);
 	if (record.request_id != NULL)
