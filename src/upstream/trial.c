@@ -474,6 +474,22 @@ json_t *upstream_trial_missing_paths(const struct upstream_trial *trial)
 	return trial == NULL ? NULL : trial->missing_paths;
 }
 
+const char *upstream_trial_awaited(const struct upstream_trial *trial, bool *ret_installing)
+{
+	const char *name = NULL;
+
+	*ret_installing = false;
+	if (trial == NULL)
+		return NULL;
+	QUEUE_EACH (const struct upstream, up, &trial->set.upstreams, link) {
+		if (up->under_test && !*ret_installing) {
+			name = up->config->name;
+			*ret_installing = up->installing;
+		}
+	}
+	return name;
+}
+
 const struct upstream_set *upstream_trial_set(const struct upstream_trial *trial)
 {
 	return &trial->set;

@@ -44,6 +44,10 @@ const char *upstream_trial_warnings(struct upstream_trial *trial);
  */
 json_t *upstream_trial_missing_paths(const struct upstream_trial *trial);
 
+/* Return the borrowed name of an upstream that the trial is waiting for, or NULL if there is none
+ * or trial is NULL. One whose package is being installed comes first, and sets *ret_installing. */
+const char *upstream_trial_awaited(const struct upstream_trial *trial, bool *ret_installing);
+
 /* Return the proposed upstreams, borrowed, for queries about their settings and catalogs. One that
  * has not listed its tools has those of its predecessor. */
 const struct upstream_set *upstream_trial_set(const struct upstream_trial *trial);

@@ -7,14 +7,17 @@ import os
 import pathlib
 import pty
 import select
+import shutil
 import signal
 import subprocess
 
 import pytest
 
-from apply_cluster import CONFLICT, REJECTED, Cluster, allow, history
+from apply_cluster import CONFLICT, REJECTED, UNAVAILABLE, Cluster, allow, history
+from gateway import Gateway
 from host import KERNEL_ABI, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
+from registries import NpmRegistry
 
 MASK = "<masked>"
 URL = "http://127.0.0.1:1/mcp"
@@ -392,3 +395,42 @@ def test_standard_input():
         assert "/missing" in pipe(probe, "apply --servers -", REJECTED)
         assert "/missing" not in pipe(probe, "apply --rules -", REJECTED)
         assert history(node) == [1]
+
+
+@pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
+@pytest.mark.skipif(not shutil.which("npx"), reason="npx is not installed")
+def test_progress_of_an_installation():
+    """a slow apply names the server whose package is being installed"""
+    with NpmRegistry() as registry, Gateway(1) as lab:
+        registry.publish({"name": "server", "version": "1.0.0", "bin": "main"}, {"main": b""})
+        registry.gate.clear()
+        lab.settings.update(
+            ERLMCP_UPSTREAM_SANDBOX="auto", ERLMCP_UPSTREAM_HOME_DIR=f"{lab.directory}/homes"
+        )
+        node = lab.serve().nodes[0]
+        servers = pathlib.Path(lab.directory, "new.json")
+        servers.write_text(json.dumps({"mcpServers": {"wiki": registry.entry("server")}}), "utf-8")
+        notice = f"{node.name} is installing the package of server wiki"
+        with on_terminal(
+            node, "apply", "--servers", str(servers), until=notice, answer=None, code=UNAVAILABLE
+        ):
+            assert history(node) == []
+
+
+def test_progress_of_another_member():
+    """a slow apply names the member and the server that it is waiting for"""
+    lab = Cluster()
+    first, _, last = lab.nodes
+    last.settings["DELAY"] = "120"
+    with lab.serve("notes"):
+        words = [
+            "-c",
+            'sleep ${DELAY:-0}; exec "$@"',
+            "sh",
+            lab.notes["command"],
+            *lab.notes["args"],
+        ]
+        servers = lab.servers(slow={**lab.notes, "command": "sh", "args": words})
+        notice = f"{last.name} is testing server slow"
+        with on_terminal(first, "apply", *servers, until=notice, answer=None, code=UNAVAILABLE):
+            assert history(first) == []

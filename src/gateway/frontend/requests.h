@@ -34,6 +34,7 @@ enum node_request_type {
 	TO_NODE_CATALOG_STATUS,  /* the JSON of upstream_set_catalog_status() */
 	TO_NODE_FILES_STATUS,    /* a string about the servers and rules files, or "" */
 	TO_NODE_REVISION,        /* the revision in force, as its entry in revision_history() */
+	TO_NODE_CHANGE_PROGRESS, /* JSON with the "id" of an `apply`, and its "progress" */
 	TO_NODE_PREREQUISITES,   /* struct prerequisites */
 	TO_NODE_REVIEW,          /* a pointer to a struct review; one at a time */
 

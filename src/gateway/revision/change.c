@@ -63,6 +63,7 @@ struct participant {
 	enum check_state state;
 	int64_t heard_us;
 	int64_t resend_us;
+	char progress[REVISION_PROGRESS_MAX]; /* see describe_progress() */
 };
 
 /* In PHASE_STORE, a callback of the store is pending, and only that may finish the change. */
@@ -89,6 +90,7 @@ struct change {
 	json_t *proposed[REVISION_PARTS]; /* NULL if a part stays */
 	struct check local;
 	struct participant participants[PARTICIPANTS_MAX];
+	char progress[REVISION_PROGRESS_MAX]; /* the last text for on_progress */
 	json_t *checked;
 	json_t *missing_paths; /* {WARNING: {NODE: true}} */
 	struct buf report;
@@ -177,6 +179,20 @@ static void update_check(struct check *check)
 		fail_check(check, REVISION_SERVERS, reason);
 }
 
+/* Store what a check is waiting for in ret, or "" if nothing. check may be NULL. */
+static void describe_progress(const struct gateway *gw, const struct check *check,
+                              char ret[REVISION_PROGRESS_MAX])
+{
+	bool is_installing;
+	const char *name =
+	    upstream_trial_awaited(check == NULL ? NULL : check->trial, &is_installing);
+
+	ret[0] = '\0';
+	if (name != NULL)
+		(void)snprintf(ret, REVISION_PROGRESS_MAX, "%s is %s server %s", node_name(gw),
+		               is_installing ? "installing the package of" : "testing", name);
+}
+
 static struct check *find_check(struct gateway *gw, uint64_t coordinator, json_int_t id)
 {
 	QUEUE_EACH (struct check, check, &gw->revision_changes->checks, link) {
@@ -200,6 +216,7 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 	json_t *const parts[] = {json_object_get(message, "servers"),
 	                         json_object_get(message, "rules")};
 	struct check *check = find_check(gw, from, id);
+	char progress[REVISION_PROGRESS_MAX];
 
 	/* A node that lags would misjudge which upstreams have changed. */
 	if ((json_int_t)revision_current(gw).number < json_get_int(message, "base"))
@@ -221,11 +238,13 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 		check->polled_us = frontend_now_us(gw->frontend);
 		update_check(check);
 	}
+	describe_progress(gw, check, progress);
 	send_message(gw, from,
-	             json_pack("{s:s, s:I, s:s, s:i, s:o, s:O*}", "type", "state", "id", id, "node",
-	                       node_name(gw), "state",
+	             json_pack("{s:s, s:I, s:s, s:i, s:o, s:o, s:O*}", "type", "state", "id", id,
+	                       "node", node_name(gw), "state",
 	                       check == NULL ? CHECK_MISSING : (int)check->state, "cause",
-	                       json_text(check == NULL ? "" : check->cause), "missing_paths",
+	                       json_text(check == NULL ? "" : check->cause), "progress",
+	                       json_text(progress), "missing_paths",
 	                       check == NULL ? NULL : upstream_trial_missing_paths(check->trial)));
 }
 
@@ -792,6 +811,22 @@ static bool poll_members(struct change *change)
 	return passed;
 }
 
+static void report_progress(struct change *change)
+{
+	const int64_t now_us = frontend_now_us(change->gw->frontend);
+	char text[REVISION_PROGRESS_MAX];
+
+	describe_progress(change->gw, &change->local, text);
+	for (size_t i = 0; i < PARTICIPANTS_MAX && text[0] == '\0'; i++) {
+		if (now_us - change->participants[i].heard_us <= SILENCE_US)
+			memcpy(text, change->participants[i].progress, sizeof text);
+	}
+	if (change->request.on_progress == NULL || strcmp(text, change->progress) == 0)
+		return;
+	memcpy(change->progress, text, sizeof text);
+	change->request.on_progress(change->arg, text);
+}
+
 static void advance_checks(struct change *change)
 {
 	const struct revision_change *request = &change->request;
@@ -821,6 +856,8 @@ static void advance_checks(struct change *change)
 	else if (frontend_now_us(change->gw->frontend) > change->deadline_us)
 		fail(change, CHANGE_UNAVAILABLE, "the members' checks took over %d s",
 		     REVISION_CHANGE_TIMEOUT_S);
+	else
+		report_progress(change);
 }
 
 static void on_confirmed(void *arg, enum status st, uint64_t number)
@@ -873,6 +910,7 @@ static void on_state(struct change *change, uint64_t from, json_t *message)
 		return;
 	p->heard_us = frontend_now_us(change->gw->frontend);
 	p->state = (enum check_state)state;
+	(void)snprintf(p->progress, sizeof p->progress, "%s", json_get_str(message, "progress"));
 	record_missing_paths(change, node, json_object_get(message, "missing_paths"));
 	if (state == CHECK_PASSED)
 		(void)json_object_set_new(change->checked, node, json_true());

@@ -22,6 +22,7 @@ struct revision_changes;
 
 enum {
 	REVISION_CHANGE_TIMEOUT_S = 900, /* the longest that a change waits for its trials */
+	REVISION_PROGRESS_MAX = 512,     /* bytes in a text for on_progress, with its NUL */
 };
 
 /* A request to change the configuration. */
@@ -54,6 +55,10 @@ struct revision_change {
 
 	bool allow_lockout;     /* accept that it locks out most users; see lockout.h */
 	const char *oidc_allow; /* that setting, which must outlive the change; may be NULL */
+
+	/* Called with the arg of revision_change_start() and a borrowed text whenever the change
+	 * begins to wait for something else, such as an installation. May be NULL. */
+	void (*on_progress)(void *arg, const char *text);
 };
 
 /* How a change has ended. Only CHANGE_APPLIED and CHANGE_UNKNOWN can have changed anything. */

@@ -238,6 +238,7 @@ static json_t *failure(const struct command *command, enum revision_change_outco
 static void send_and_wait(const struct command *command, const char *text, json_t **response)
 {
 	const struct timespec interval = {.tv_nsec = POLL_MS * 1000000L};
+	char shown[REVISION_PROGRESS_MAX] = "";
 	sigset_t signals;
 
 	(void)sigemptyset(&signals);
@@ -247,9 +248,15 @@ static void send_and_wait(const struct command *command, const char *text, json_
 	(void)send_request(command, text, response);
 	for (int i = 0; i < POLLS_MAX && json_get_bool(*response, "pending"); i++) {
 		const bool interrupted = sigtimedwait(&signals, NULL, &interval) > 0;
+		const char *progress = json_get_str(*response, "progress");
+		const bool is_new = progress[0] != '\0' && strcmp(progress, shown) != 0;
 
-		if (i == POLLS_BEFORE_NOTICE)
+		if (i >= POLLS_BEFORE_NOTICE && is_new) {
+			(void)snprintf(shown, sizeof shown, "%s", progress);
+			(void)fprintf(stderr, "waiting for the members: %s\n", shown);
+		} else if (i == POLLS_BEFORE_NOTICE) {
 			(void)fprintf(stderr, "waiting for the members...\n");
+		}
 		(void)send_request(command, interrupted ? REVISION_REQUEST_CANCEL : "", response);
 	}
 }

@@ -31,7 +31,14 @@ struct job {
 	struct frontend_query query;
 	int64_t id; /* chosen by the command */
 	int64_t polled_us;
+	char progress[REVISION_PROGRESS_MAX];
 	struct buf response; /* from send_response(); set in JOB_DONE */
+};
+
+/* Precedes the request in the payload of TO_FRONTEND_REVISION. */
+struct job_header {
+	struct api_caller caller;
+	int64_t id;
 };
 
 /* --- HTTP thread ----------------------------------------------------------------------------- */
@@ -90,12 +97,23 @@ static void on_change_done(void *arg, const struct revision_change_result *resul
 	                   (json_int_t)result->fingerprint, "missed", json_text(result->missed)));
 }
 
+static void on_change_progress(void *arg, const char *text)
+{
+	const struct frontend_request *message = arg;
+	const struct job_header *header = message->payload;
+	AUTO_BUF payload = buf_with_limit(API_MEMORY_MAX);
+
+	json_write(&payload, json_pack("{s:I, s:o}", "id", (json_int_t)header->id, "progress",
+	                               json_text(text)));
+	frontend_notify_node(message->frontend, TO_NODE_CHANGE_PROGRESS, payload.base, payload.len);
+}
+
 static json_t *parse_request(const struct frontend_request *message)
 {
-	const struct api_caller *caller = message->payload;
+	const struct job_header *header = message->payload;
 
 	return json_parse(
-	    (struct bytes_view){(const uint8_t *)(caller + 1), message->len - sizeof *caller});
+	    (struct bytes_view){(const uint8_t *)(header + 1), message->len - sizeof *header});
 }
 
 static void on_read_confirmed(void *arg, enum status st, uint64_t number)
@@ -139,7 +157,8 @@ static bool is_valid_message(const char *text)
 void revisions_on_request(struct frontend_request *message)
 {
 	struct gateway *gw = get_gateway();
-	const struct api_caller *caller = message->payload;
+	const struct job_header *header = message->payload;
+	const struct api_caller *caller = &header->caller;
 	const char *peer = caller->node[0] != '\0' ? caller->node : caller->origin;
 	json_auto_t *request = parse_request(message);
 	const char *action = json_get_str(request, "action");
@@ -160,6 +179,7 @@ void revisions_on_request(struct frontend_request *message)
 	    .invalid = json_opt_str(request, "invalid"),
 	    .author = peer[0] == '\0' ? caller->operator_name : json_get_str(request, "operator"),
 	    .message = json_get_str(request, "message"),
+	    .on_progress = on_change_progress,
 	    .via = via};
 
 	if (peer[0] != '\0')
@@ -193,6 +213,17 @@ void revisions_set_in_force(struct bytes_view entry)
 {
 	json_decref(in_force);
 	in_force = json_parse(entry);
+}
+
+void revisions_set_progress(struct bytes_view payload)
+{
+	json_auto_t *update = json_parse(payload);
+
+	for (struct job *job = jobs; job < jobs + JOBS_MAX; job++) {
+		if (job->id == json_get_int(update, "id"))
+			(void)snprintf(job->progress, sizeof job->progress, "%s",
+			               json_get_str(update, "progress"));
+	}
 }
 
 uint64_t revisions_in_force(void)
@@ -275,6 +306,7 @@ static json_t *start_job(int64_t id, struct bytes_view request, const struct api
 {
 	const struct feature_host *host = feature_context(&revisions_feature)->host;
 	const int64_t now_us = host->api->ops->now_us(host->api->arg);
+	const struct job_header header = {*caller, id};
 	struct job *unused = NULL;
 	AUTO_BUF payload = buf_with_limit(API_MEMORY_MAX);
 
@@ -289,7 +321,7 @@ static json_t *start_job(int64_t id, struct bytes_view request, const struct api
 		return unavailable("the node's HTTP port is not open: use another node");
 	if (unused == NULL)
 		return unavailable("the node has too many requests in progress: try again");
-	buf_bytes(&payload, caller, sizeof *caller);
+	buf_bytes(&payload, &header, sizeof header);
 	buf_bytes(&payload, request.at, request.len);
 	if (buf_status(&payload) != ST_OK)
 		return unavailable("the node is out of memory");
@@ -317,7 +349,8 @@ static void handle_request(int64_t id, struct bytes_view request, const struct a
 		if (job->state == JOB_DONE)
 			take_response(api, job, ret);
 		else
-			json_write(ret, json_pack("{s:b}", "pending", true));
+			json_write(ret, json_pack("{s:b, s:o}", "pending", true, "progress",
+			                          json_text(job->progress)));
 		return;
 	}
 	if (request.len == 0 || cancels)

@@ -7,8 +7,8 @@
  * A request is a JSON object with "action" and, optionally, "servers", "rules", "target", "force",
  * "dry_run", "if_revision", "if_fingerprint", "message", "operator" and "invalid", the reason why
  * the command could not parse a file. The response is {"version": N} for an unknown ID, {"pending":
- * true}, or the members of a struct revision_change_result with "unchecked" or "history".
- * gateway/revision/inspect.h describes `show` and `diff`. */
+ * true, "progress": TEXT}, or the members of a struct revision_change_result with "unchecked" or
+ * "history". gateway/revision/inspect.h describes `show` and `diff`. */
 #ifndef NODE_FEATURE_REVISIONS_FEATURE_H
 #define NODE_FEATURE_REVISIONS_FEATURE_H
 
@@ -19,7 +19,7 @@
 
 struct frontend_request;
 
-/* Handle TO_FRONTEND_REVISION. The payload is a struct api_caller followed by the command's
+/* Handle TO_FRONTEND_REVISION. The payload is a struct api_caller, the command's ID and its
  * request, and the reply is the response without "unchecked". HTTP thread only. */
 void revisions_on_request(struct frontend_request *message);
 
@@ -29,6 +29,9 @@ void revisions_cancel_abandoned(int64_t now_us);
 
 /* Handle the payload of TO_NODE_REVISION, on the node's loop. */
 void revisions_set_in_force(struct bytes_view entry);
+
+/* Handle the payload of TO_NODE_CHANGE_PROGRESS, on the node's loop. */
+void revisions_set_progress(struct bytes_view payload);
 
 /* Return the revision that this node serves, or 0 if there is none. Call it on the node's loop. */
 uint64_t revisions_in_force(void);
