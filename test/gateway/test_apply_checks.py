@@ -114,7 +114,7 @@ def test_preview():
             ({"anonymous": True}, "anonymous:\n  gains notes_t"),
             ({"name": "renamed"}, "nobody gains or loses"),
         ):
-            output = apply(lab, [{**tools, **change}], "--dry-run")
+            output = apply(lab, [{**tools, **change}], "--dry-run").replace("\n    ", " ")
             assert (
                 expected in output and f"rule 1 added: {json.dumps({**tools, **change})}" in output
             ), output

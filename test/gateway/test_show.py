@@ -414,9 +414,10 @@ def test_progress_of_an_installation():
         with on_terminal(
             node, "apply", "--servers", str(servers), until=notice, answer=None, code=UNAVAILABLE
         ):
-            assert history(node) == []
+            assert "wiki" not in node.admin("show").stdout
 
 
+@pytest.mark.thorough
 def test_progress_of_another_member():
     """a slow apply names the member and the server that it is waiting for"""
     lab = Cluster()
@@ -434,3 +435,17 @@ def test_progress_of_another_member():
         notice = f"{last.name} is testing server slow"
         with on_terminal(first, "apply", *servers, until=notice, answer=None, code=UNAVAILABLE):
             assert history(first) == []
+
+
+def test_long_lines():
+    """the summary is wrapped without losing anything, but scripts get each warning on one line"""
+    with Cluster(1).serve("notes") as lab:
+        node = lab.nodes[0]
+        rule = {"users": [f"user{n}" for n in range(100)], "upstreams": ["notes", "x" * 70]}
+        rules = "--rules", lab.save({"rules": [rule]})
+        output = node.admin("apply", *rules, "--dry-run").stdout
+        assert json.dumps(rule) in output.replace("\n    ", " ")
+        assert all(len(line) <= 100 or line.startswith("warning") for line in output.splitlines())
+        assert f'warning: rule 1: "{"x" * 70}" in "upstreams" matches nothing' in output
+        with on_terminal(node, "apply", *rules) as output:
+            assert max(map(len, output.splitlines())) <= 100

@@ -107,4 +107,5 @@ def test_many_upstreams(tmp_path):
         rules = tmp_path / "rules.json"
         rules.write_text('{"rules": []}', encoding="utf-8")
         preview = f"apply --dry-run --force --allow-lockout --rules {rules}"
-        expect(node, preview, "full access to good7, full access to good8")
+        summary = expect(node, preview, "full access to good7,").stdout
+        assert "full access to good7, full access to good8" in " ".join(summary.split())

@@ -306,7 +306,7 @@ static void print_report(const json_t *result)
 	const json_t *name;
 	size_t i;
 
-	(void)fputs(json_get_str(result, "report"), stdout);
+	revisions_print_report(json_get_str(result, "report"));
 	json_array_foreach (json_object_get(result, "unchecked"), i, name)
 		(void)printf("warning: not checked on %s, which is unreachable or not serving\n",
 		             json_string_value(name));
@@ -421,7 +421,7 @@ static int print_diff(const struct command *command, const json_t *result)
 		(void)print_result(command, result, false);
 		return DIFF_TROUBLE;
 	}
-	print_report(result);
+	(void)fputs(json_get_str(result, "report"), stdout);
 	return json_get_str(result, "report")[0] == '\0' ? DIFF_SAME : DIFF_DIFFERENT;
 }
 

@@ -1,11 +1,16 @@
 #include "node/feature/revisions/display.h"
 
 #include <stdio.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "lib/base/calendar.h"
 #include "lib/base/json_text.h"
 #include "lib/base/printable.h"
+#include "lib/base/text.h"
 #include "node/cli/cli.h"
+
+enum { REPORT_WIDTH = 100, CONTINUATION_INDENT = 4 };
 
 static void print_history_entry(const json_t *entry)
 {
@@ -72,4 +77,48 @@ int revisions_print_parts(const json_t *shown)
 	(void)print_part(shown, "servers", stdout);
 	(void)print_part(shown, "rules", stdout);
 	return CLI_OK;
+}
+
+/* Return the offset of the space at which to break a line of len bytes, or len. A space after a
+ * comma is preferred, because it keeps the items of a list whole. */
+static size_t find_break(const char *line, size_t len, size_t width)
+{
+	if (len <= width)
+		return len;
+	for (size_t i = width; i > width / 2; i--) {
+		if (line[i] == ' ' && line[i - 1] == ',')
+			return i;
+	}
+	for (size_t i = width; i > CONTINUATION_INDENT; i--) {
+		if (line[i] == ' ')
+			return i;
+	}
+	return width + strcspn(line + width, " \n");
+}
+
+static void print_wrapped_line(const char *line, size_t len, size_t width)
+{
+	size_t indent = 0;
+
+	for (size_t start = 0; start <= len; indent = CONTINUATION_INDENT) {
+		const size_t piece = find_break(line + start, len - start, width - indent);
+
+		(void)printf("%*s", (int)indent, "");
+		(void)fwrite(line + start, 1, piece, stdout);
+		(void)putchar('\n');
+		start += piece + 1;
+	}
+}
+
+void revisions_print_report(const char *report)
+{
+	const bool is_terminal = isatty(STDOUT_FILENO) != 0;
+
+	while (*report != '\0') {
+		const size_t len = strcspn(report, "\n");
+		const bool wraps = is_terminal || !text_starts_with(report, "warning: ");
+
+		print_wrapped_line(report, len, wraps ? REPORT_WIDTH : len);
+		report += len + strspn(report + len, "\n");
+	}
 }

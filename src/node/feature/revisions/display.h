@@ -1,4 +1,4 @@
-/* Prints the responses to the commands that read revisions. All arguments are borrowed. */
+/* Prints the responses to the commands about revisions. All arguments are borrowed. */
 #ifndef NODE_FEATURE_REVISIONS_DISPLAY_H
 #define NODE_FEATURE_REVISIONS_DISPLAY_H
 
@@ -12,5 +12,9 @@ void revisions_print_history(const json_t *history, bool as_json);
 /* Print the result of revision_show(), and return the exit code. The heading of a single part goes
  * to standard error, so that the output is plain JSON. */
 int revisions_print_parts(const json_t *shown);
+
+/* Print the lines of a change's report, wrapped. Warnings are wrapped only on a terminal, so that
+ * scripts can select them with grep. */
+void revisions_print_report(const char *report);
 
 #endif
