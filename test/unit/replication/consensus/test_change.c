@@ -81,6 +81,31 @@ TEST(a_learner_is_added_catches_up_and_becomes_a_voter)
 	rc_close(&rc);
 }
 
+TEST(second_voter_that_missed_its_promotion_elects_the_first)
+{
+	struct consensus *c;
+	struct rc_node *node;
+
+	rc_init(&rc, 1, 11);
+	rc_start_all(&rc);
+	create_sessions(await_leader(), 0, 1);
+	node = rc_add_node(&rc);
+	rc_start(&rc, node->index);
+	c = rc.nodes[0].consensus;
+	assert_int_equal(consensus_add_learner(c, node->id, node->name, rc_change_cb, &rc), ST_OK);
+	assert_int_equal(wait_change(3000), ST_OK);
+	rc_run_ms(&rc, 1000);
+	rc_isolate(&rc, node->index, true);
+	assert_int_equal(consensus_promote(c, node->id, rc_change_cb, &rc), ST_OK);
+	rc_run_ms(&rc, 5000);
+	assert_false(rc_has_leader(&rc, 0));
+	assert_int_equal(rc_view(&rc, node->index).n_voters, 1);
+	rc_isolate(&rc, node->index, false);
+	create_sessions(await_leader(), 1, 1);
+	assert_int_equal(rc_view(&rc, node->index).n_voters, 2);
+	rc_close(&rc);
+}
+
 TEST(follower_can_be_demoted_but_leader_cannot)
 {
 	struct consensus *c;
