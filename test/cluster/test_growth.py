@@ -226,7 +226,7 @@ def test_old_copy_with_witnesses(cluster):
 
 @pytest.mark.timing
 def test_old_copy_without_witnesses(cluster):
-    """such a disk serves while it is cut off, but stops when it meets the majority"""
+    """such a disk serves while it is cut off, but stops when it meets the others, which keep their data"""
     restore_copy_from_before_growth(cluster)
     cluster.isolate(cluster.old)
     cluster.old.start()
@@ -234,8 +234,8 @@ def test_old_copy_without_witnesses(cluster):
     cluster.heal()
     wait_until(lambda: cluster.get(cluster.old) != 1, WAIT_TIMEOUT_S, "the old value is gone")
     for node in cluster.newcomers:
-        assert cluster.read(node) == 2
-        cluster.wait_put(node, 3, key="later")
+        cluster.wait_sees(node, cluster.old)
+        assert not node.log.grep("removed from the cluster|move its data aside")
 
 
 @pytest.mark.timing
@@ -251,9 +251,11 @@ def test_old_copy_with_quorum_size(cluster):
 
 @pytest.mark.timing
 def test_own_name_as_only_seed(cluster):
-    """an empty node that is its only seed stays fenced, even after its seeds are corrected"""
-    cluster.old.settings = {"ERLMCP_SEED_NODES": cluster.old.name}
-    cluster.lose_disk(cluster.old)
-    cluster.assert_not_serving(cluster.old)
+    """empty nodes that are their own only seeds stay fenced, also when one gets the other as a seed"""
+    nodes = cluster.nodes[:2]
+    for node in nodes:
+        node.settings = {"ERLMCP_SEED_NODES": node.name}
+        cluster.lose_disk(node)
+    cluster.assert_not_serving(*nodes)
     cluster.restart_with_seeds()
-    cluster.assert_not_serving(cluster.old)
+    cluster.assert_not_serving(*nodes)

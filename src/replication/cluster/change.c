@@ -119,6 +119,7 @@ static void update_two_voters_alarm(struct cluster *c)
 	if (raft->n_voters == 2)
 		alarm_raise(c, cluster_self(c), ALARM_TWO_VOTERS,
 		            "the cluster cannot tolerate any failure; add a third voter with "
+		            "ERLMCP_JOIN=voter or "
 		            "`erlmcp-admin cluster join`");
 	else
 		alarm_clear(c, cluster_self(c), ALARM_TWO_VOTERS);

@@ -4,13 +4,7 @@
 
 static bool is_eligible(const struct cluster *c)
 {
-	/* Nodes whose seeds name only themselves each bootstrap a cluster, which stays fenced and
-	 * so never raises its state version. Correcting their seeds must not make them all serve.
-	 */
-	const bool has_served = c->raft->state_version >= c->config.min_state_version;
-
-	return c->sole_voter && c->config.quorum_size_is_default && c->config.n_expected > 1 &&
-	       has_served;
+	return c->sole_voter && c->config.quorum_size_is_default && c->config.n_expected > 1;
 }
 
 /* A sole voter is the only possible leader, and stores every entry before it is committed. */
@@ -29,7 +23,8 @@ static bool has_peer_moved_on(const struct cluster *c)
 	return false;
 }
 
-/* A silent seed may not exist yet, so it gets only as long as a restarted voter abstains. */
+/* A silent seed may not exist yet, so it gets only as long as a restarted voter abstains. A seed in
+ * another cluster may be a sole voter too, and then neither must serve. */
 static bool must_wait_for_seeds(const struct cluster *c)
 {
 	const bool just_started = c->now_us < c->raft_started_us + c->config.promise_max_us;

@@ -115,25 +115,26 @@ TEST(removed_leader_stops_and_stops_again_after_restart)
 	assert_int_equal(sim_request_change(s, PLAN_LEAVE, leader, 0, &reply_text), ST_OK);
 	assert_non_null(strstr(reply_text, "WARNING: a cluster with two voters"));
 	sim_run_ms(s, 2500);
-	assert_trace(s, "[  283] b: yields to a\n"
-	                "[  284] a: serving -> fenced\n"
-	                "[  284] b: serving -> fenced\n"
-	                "[  285] c: serving -> fenced\n"
-	                "[  286] a: leads term 3\n"
-	                "[  305] a: fenced -> syncing\n"
-	                "[  305] a: syncing -> serving\n"
-	                "[  305] a: expels b\n"
-	                "[  306] b: fenced -> syncing\n"
-	                "[  307] a: alarm raised: two voters: the cluster cannot tolerate any "
-	                "failure; add a third voter with `erlmcp-admin cluster join`\n"
-	                "[  308] b: syncing -> stopped\n"
-	                "[  329] c: fenced -> syncing\n"
-	                "[  331] c: syncing -> serving\n"
-	                "[  331] c: alarm raised: two voters: the cluster cannot tolerate any "
-	                "failure; add a third voter with `erlmcp-admin cluster join`\n"
-	                "[  405] a: plan ends: the member was removed\n"
-	                "[  553] c: b lost\n"
-	                "[  555] a: b lost\n");
+	assert_trace(
+	    s, "[  283] b: yields to a\n"
+	       "[  284] a: serving -> fenced\n"
+	       "[  284] b: serving -> fenced\n"
+	       "[  285] c: serving -> fenced\n"
+	       "[  286] a: leads term 3\n"
+	       "[  305] a: fenced -> syncing\n"
+	       "[  305] a: syncing -> serving\n"
+	       "[  305] a: expels b\n"
+	       "[  306] b: fenced -> syncing\n"
+	       "[  307] a: alarm raised: two voters: the cluster cannot tolerate any "
+	       "failure; add a third voter with ERLMCP_JOIN=voter or `erlmcp-admin cluster join`\n"
+	       "[  308] b: syncing -> stopped\n"
+	       "[  329] c: fenced -> syncing\n"
+	       "[  331] c: syncing -> serving\n"
+	       "[  331] c: alarm raised: two voters: the cluster cannot tolerate any "
+	       "failure; add a third voter with ERLMCP_JOIN=voter or `erlmcp-admin cluster join`\n"
+	       "[  405] a: plan ends: the member was removed\n"
+	       "[  553] c: b lost\n"
+	       "[  555] a: b lost\n");
 	assert_int_equal(sim_state(s, leader), CLUSTER_STOPPED);
 	sim_start(s, (char[]){leader, '\0'});
 	sim_run_ms(s, 1500);

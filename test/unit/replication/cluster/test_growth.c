@@ -98,15 +98,6 @@ TEST(sole_voter_that_is_its_only_seed_stays_fenced)
 	sim_free(s);
 }
 
-TEST(sole_voter_without_state_version_stays_fenced)
-{
-	struct sim *s = prepare_growth();
-
-	sim_node(s, 'a')->config.min_state_version = 1;
-	assert_starts_fenced(s);
-	sim_free(s);
-}
-
 TEST(sole_voter_waits_while_seed_is_in_another_cluster)
 {
 	struct sim *s = prepare_growth();
