@@ -17,6 +17,7 @@ from members import Members
 pytestmark = pytest.mark.default_timeouts
 
 OBSERVE_S = 4  # longer than a sole voter listens to its seeds
+STALE_WRITES = 200  # more entries than the growth adds to the log
 
 
 class Growing(Members):
@@ -225,17 +226,31 @@ def test_old_copy_with_witnesses(cluster):
 
 
 @pytest.mark.timing
-def test_old_copy_without_witnesses(cluster):
-    """such a disk serves while it is cut off, but stops when it meets the others, which keep their data"""
+@pytest.mark.parametrize("majority", ["running", "restarted"])
+def test_old_copy_without_witnesses(cluster, majority):
+    """such a disk serves while it is cut off, but its longer log never reaches the majority"""
     restore_copy_from_before_growth(cluster)
+    stopped = cluster.newcomers if majority == "restarted" else []
+    for node in stopped:
+        node.kill9()
     cluster.isolate(cluster.old)
     cluster.old.start()
     cluster.wait_serving(cluster.old)
+    cluster.old.eval(
+        f"[erlmcp_session:put({cluster.session}, k, N) || N <- lists:seq(1, {STALE_WRITES})]."
+    )
+    value = cluster.read(cluster.old)
+    assert value == STALE_WRITES
     cluster.heal()
-    wait_until(lambda: cluster.get(cluster.old) != 1, WAIT_TIMEOUT_S, "the old value is gone")
+    for node in stopped:
+        node.start()
+    wait_until(lambda: cluster.get(cluster.old) != value, WAIT_TIMEOUT_S, "the old value is gone")
     for node in cluster.newcomers:
-        cluster.wait_sees(node, cluster.old)
-        assert not node.log.grep("removed from the cluster|move its data aside")
+        assert cluster.read(node) == 2
+        cluster.wait_put(node, 3, key="later")
+    cluster.restart_with_seeds()
+    wait_rejoined(cluster)
+    assert [cluster.read(node, key="later") for node in cluster.nodes] == [3] * 3
 
 
 @pytest.mark.timing

@@ -300,6 +300,8 @@ static void handle_message(struct cluster *c, struct member *m, const struct clu
 	st = wire_get_header(&in, &header);
 	if (st == ST_OK && handle_header(c, m, &header))
 		st = dispatch_message(c, m, &in);
+	else if (st == ST_OK)
+		growth_on_foreign_message(c, m, &in);
 	if (st == ST_UNSUPPORTED)
 		alarm_raise(c, m, ALARM_MALFORMED,
 		            "ignoring %.100s: it uses cluster protocol version %u, but this node "

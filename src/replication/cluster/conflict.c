@@ -27,6 +27,9 @@ static uint64_t find_missing_entry(const struct cluster *c, const struct member 
 	const struct raft_dispute *dispute = &c->raft->dispute;
 	const uint64_t commit = m->local_sample.commit;
 
+	/* A sole voter commits alone at every start, possibly in a term that m has used too. */
+	if (growth_may_be_old_copy(c))
+		return c->raft->commit;
 	if (dispute->leader_id == m->header.raft_id && dispute->term == heartbeat->term)
 		return dispute->index;
 	/* A rolled-back disk also forgets votes, so a term can be used twice. Different entries

@@ -64,6 +64,8 @@ static void heartbeat_fill(const struct cluster *c, struct wire_heartbeat *heart
 
 static void heartbeat_send(struct cluster *c, struct member *m, struct wire_heartbeat *heartbeat)
 {
+	const int64_t lease_left_us = heartbeat->lease_left_us;
+
 	/* Request an immediate reply if this node is the leader and so needs fresh promises, if the
 	 * peer has sent no heartbeat on this link yet, or if its view of the members differs. A
 	 * reply never requests another reply. */
@@ -73,7 +75,10 @@ static void heartbeat_send(struct cluster *c, struct member *m, struct wire_hear
 	heartbeat->echo_us = m->sent_us;
 	heartbeat->echo_delay_us = m->sent_us == 0 ? 0 : c->now_us - m->arrived_us;
 	cluster_message_begin(c, WIRE_HEARTBEAT);
+	if (growth_hides_lease(c, m))
+		heartbeat->lease_left_us = 0;
 	wire_put_heartbeat(&c->scratch, heartbeat);
+	heartbeat->lease_left_us = lease_left_us; /* for the next peer */
 	cluster_message_send(c, m);
 	m->reply_due = false;
 	m->next_heartbeat_us = c->now_us + c->config.heartbeat_interval_us;

@@ -85,6 +85,7 @@ struct member {
 	bool foreign;              /* belongs to another cluster; never considered reachable */
 	bool untrusted; /* its log is rolled back or in conflict; its promises and acks are ignored
 	                 */
+	bool unlisted;  /* in this cluster, but not in the configuration of this sole voter */
 	bool alive;     /* heard from within the failure detection timeout */
 	int64_t last_contact_us; /* latest local time at which it was certainly alive, or -1 */
 	/* latest time at which the network is known to have worked to its host and back, however

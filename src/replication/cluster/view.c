@@ -546,6 +546,9 @@ uint64_t cluster_peer_id(const struct cluster *c, const char *peer)
 	if (m == NULL || !m->identified || !m->linked || m->untrusted ||
 	    c->identity.state == IDENTITY_EMPTY || m->header.cluster_id != c->identity.cluster_id)
 		return 0;
+	/* An old copy of a sole voter must neither vote nor append to its diverged log. */
+	if (m->unlisted || (c->sole_voter && c->growth == GROWTH_OUTDATED))
+		return 0;
 	return m->header.raft_id;
 }
 

@@ -108,7 +108,20 @@ TEST(sole_voter_waits_while_seed_is_in_another_cluster)
 	sim_await(s, "b", CLUSTER_FENCED, SETTLE_MS);
 	assert_starts_fenced(s);
 	sim_kill(s, 'b');
+	assert_never_serves(s, 'a');
+	sim_wipe(s, 'b');
+	sim_set_seed_nodes(s, 'b', "abc");
+	sim_start(s, "b");
 	sim_await(s, "a", CLUSTER_SERVING, SETTLE_MS);
+	sim_free(s);
+}
+
+TEST(sole_voter_that_is_told_to_join_stays_fenced)
+{
+	struct sim *s = prepare_growth();
+
+	sim_node(s, 'a')->config.join = JOIN_VOTER;
+	assert_starts_fenced(s);
 	sim_free(s);
 }
 
@@ -172,6 +185,58 @@ TEST(report_of_another_leader_ends_exemption)
 	heartbeat.commit = 0;
 	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
 	assert_true(cluster_in_minority(f.c, &f.view));
+	assert_false(is_quorum_after_waiting(&f));
+	fixture_close(&f);
+}
+
+TEST(unlisted_peer_suspends_exemption_and_is_ignored)
+{
+	struct wire_heartbeat heartbeat;
+	struct node_fixture f;
+
+	open_sole_voter(&f);
+	assert_true(is_quorum_after_waiting(&f));
+	assert_int_equal(fixture_sent_heartbeat(&f, 'b').lease_left_us, 0);
+	heartbeat = fixture_make_heartbeat(&f, 'b');
+	heartbeat.leader_id = 0;
+	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
+	assert_true(cluster_in_minority(f.c, &f.view));
+	assert_int_equal(cluster_peer_id(f.c, "erlmcp@b"), 0);
+	assert_true(is_quorum_after_waiting(&f));
+	fixture_close(&f);
+}
+
+TEST(serving_leader_fences_old_copy_durably)
+{
+	struct wire_heartbeat heartbeat;
+	struct node_fixture f;
+
+	open_sole_voter(&f);
+	heartbeat = fixture_make_heartbeat(&f, 'b');
+	heartbeat.role = ROLE_LEADER;
+	heartbeat.leader_id = 2;
+	heartbeat.term--;
+	heartbeat.lease_left_us = 1000;
+	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
+	assert_int_equal(cluster_identity(f.c)->conflict_index, f.view.commit);
+	fixture_close(&f);
+}
+
+TEST(foreign_seed_ends_exemption_only_if_it_serves)
+{
+	struct wire_heartbeat heartbeat;
+	struct node_fixture f;
+
+	open_sole_voter(&f);
+	f.c->identity.cluster_id++;
+	assert_true(is_quorum_after_waiting(&f));
+	heartbeat = fixture_make_heartbeat(&f, 'b');
+	heartbeat.state = CLUSTER_FENCED;
+	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
+	assert_true(is_quorum_after_waiting(&f));
+	heartbeat.state = CLUSTER_SERVING;
+	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
+	fixture_link_event(&f, CLUSTER_LINK_DOWN, 'b', 1);
 	assert_false(is_quorum_after_waiting(&f));
 	fixture_close(&f);
 }
