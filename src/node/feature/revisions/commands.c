@@ -14,6 +14,7 @@
 #include "gateway/revision/change.h"
 #include "lib/base/arena.h"
 #include "lib/base/json_text.h"
+#include "lib/base/printable.h"
 #include "node/cli/help.h"
 #include "node/cli/remote.h"
 #include "node/feature/revisions/display.h"
@@ -233,6 +234,14 @@ static json_t *failure(const struct command *command, enum revision_change_outco
 	                 json_sprintf("%s: %s", command->node, cause));
 }
 
+static void print_progress(const char *progress)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	printable_text(&text, progress);
+	(void)fprintf(stderr, "waiting for the members: %s\n", buf_text(&text));
+}
+
 /* An interruption cancels the request, whose result then tells whether that was in time. The
  * signals stay blocked, so that the result is printed. */
 static void send_and_wait(const struct command *command, const char *text, json_t **response)
@@ -253,7 +262,7 @@ static void send_and_wait(const struct command *command, const char *text, json_
 
 		if (i >= POLLS_BEFORE_NOTICE && is_new) {
 			(void)snprintf(shown, sizeof shown, "%s", progress);
-			(void)fprintf(stderr, "waiting for the members: %s\n", shown);
+			print_progress(shown);
 		} else if (i == POLLS_BEFORE_NOTICE) {
 			(void)fprintf(stderr, "waiting for the members...\n");
 		}
