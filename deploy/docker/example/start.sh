@@ -64,6 +64,7 @@ if [ "$1" = proxy ]; then
 	# The nodes start later, which HAProxy would report as an emergency without -q.
 	exec haproxy -q -db -f /opt/example/haproxy.cfg
 fi
-[ -z "$problem" ] || export ERLMCP_UPSTREAM_SANDBOX=off
 share_cookie
+# With a variable instead, each command in `docker exec` would warn that it lacks the setting.
+[ -z "$problem" ] || exec erlmcp foreground --upstream-sandbox off
 exec erlmcp foreground
