@@ -12,6 +12,7 @@
 # repeated.
 set -euf
 umask 077
+unset ERLMCP_DIR # that of another node
 unset CDPATH
 scripts=$(dirname "$(realpath "$0")")
 bin=$1

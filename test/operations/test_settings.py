@@ -103,6 +103,50 @@ def test_which_file_is_read(host):
     host.run("erlmcp status --dir", 64)
 
 
+@pytest.mark.parametrize("way", ["mode", "link", "owner", "group"])
+def test_file_that_another_user_controls(host, way):
+    """a file is refused if another user could have put LD_PRELOAD in it"""
+    if way == "mode":
+        host.file.chmod(0o646)
+    elif way == "link":
+        host.file.symlink_to(host.file.rename(host.top / "elsewhere"))
+        host.config("--dir node")
+        host.file.parent.chmod(0o777)
+    else:
+        host.file.chmod(0o664)
+        host.config("--dir node")
+        try:
+            os.chown(host.file, *((12345, -1) if way == "owner" else (-1, 12345)))
+        except OSError:
+            pytest.skip("needs root")
+    assert "run as its owner (sudo -u)" in host.run("erlmcp --dir node config", 78).stderr
+
+
+def test_init_ignores_another_node(host):
+    """init validates the new node without the settings of an existing one"""
+    host.write(ERLMCP_LOG_FILES="many")
+    (host.top / "mcp.json").write_text(json.dumps({"mcpServers": {"a": {"command": "cat"}}}))
+    host.run("erlmcp init team --config mcp.json 127.0.0.1", ERLMCP_DIR="node")
+
+
+def test_restart_without_a_node(host):
+    """restart does not create a node when --dir is forgotten"""
+    variables = {**host.settings, "ERLMCP_DATA_DIR": "data", "ERLMCP_LOG_DIR": "log"}
+    try:
+        assert "--dir, or use `erlmcp start`" in host.run("erlmcp restart", 78, **variables).stderr
+    finally:
+        host.run("erlmcp stop", None, **variables)
+
+
+def test_restart_without_a_variable_of_a_server(host):
+    """restart names a variable that a server had from another terminal"""
+    server = {"command": "true", "env": {"TOKEN": "${NOTES_TOKEN}"}}
+    (host.top / "node/servers.json").write_text(json.dumps({"mcpServers": {"notes": server}}))
+    host.write(ERLMCP_MCP_SERVERS_FILE="servers.json")
+    with host.started(NOTES_TOKEN="a-token-for-this-test"):
+        assert "NOTES_TOKEN" in host.run("erlmcp --dir node restart").stderr
+
+
 def test_settings_of_another_terminal(host):
     """commands name the settings that they lack, and restart refuses to drop them"""
     host.write(ERLMCP_MCP_API_KEYS="false")

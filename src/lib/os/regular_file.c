@@ -2,13 +2,18 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "lib/os/path_io.h"
+
+#define READ_FLAGS (O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC)
 
 /* Returns 0 or an errno value. ENXIO is also how opening a socket, or a device without a driver,
  * fails. */
@@ -55,7 +60,7 @@ static int read_contents(int fd, struct buf *b)
 
 static int blocking_read(const char *path, int option, struct buf *b)
 {
-	const int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+	const int fd = open(path, READ_FLAGS);
 	int error;
 
 	(void)option;
@@ -66,10 +71,43 @@ static int blocking_read(const char *path, int option, struct buf *b)
 	return error;
 }
 
-enum status regular_file_read(const char *path, struct buf *b, const char **ret_cause)
+static bool is_trusted(const struct stat *info)
 {
-	const int error = path_io_run(blocking_read, path, 0, b);
+	if (info->st_uid != 0 && info->st_uid != geteuid())
+		return false;
+	/* Systems that give each user a group make new files writable for it. */
+	if ((info->st_mode & S_IWGRP) != 0 && info->st_gid != getegid())
+		return false;
+	return (info->st_mode & S_IWOTH) == 0;
+}
 
+static bool is_in_trusted_directory(const char *path)
+{
+	char copy[PATH_MAX];
+	struct stat info;
+
+	(void)snprintf(copy, sizeof copy, "%s", path);
+	return stat(dirname(copy), &info) == 0 && is_trusted(&info);
+}
+
+/* Another user's link could lead to a file of root's that quotes that user, such as a log. */
+static int blocking_read_trusted(const char *path, int option, struct buf *b)
+{
+	const int fd = open(path, READ_FLAGS | (is_in_trusted_directory(path) ? 0 : O_NOFOLLOW));
+	struct stat info;
+	int error = EPERM;
+
+	(void)option;
+	if (fd < 0)
+		return errno == ELOOP ? EPERM : errno;
+	if (fstat(fd, &info) == 0 && is_trusted(&info))
+		error = read_contents(fd, b);
+	(void)close(fd);
+	return error;
+}
+
+static enum status status_of_read(int error, struct buf *b, const char **ret_cause)
+{
 	*ret_cause = describe_error(error);
 	if (error == ETIMEDOUT)
 		return ST_TIMEOUT;
@@ -78,4 +116,19 @@ enum status regular_file_read(const char *path, struct buf *b, const char **ret_
 	if (buf_status(b) != ST_OK)
 		*ret_cause = strerror(buf_status(b) == ST_LIMIT ? EFBIG : ENOMEM);
 	return buf_status(b);
+}
+
+enum status regular_file_read(const char *path, struct buf *b, const char **ret_cause)
+{
+	return status_of_read(path_io_run(blocking_read, path, 0, b), b, ret_cause);
+}
+
+enum status regular_file_read_trusted(const char *path, struct buf *b, const char **ret_cause)
+{
+	const int error = path_io_run(blocking_read_trusted, path, 0, b);
+
+	if (error != EPERM)
+		return status_of_read(error, b, ret_cause);
+	*ret_cause = "another user owns it or can write to it";
+	return ST_REFUSED;
 }

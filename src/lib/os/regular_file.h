@@ -21,4 +21,10 @@ const char *regular_file_check(const char *path);
  * success. */
 CHECKED enum status regular_file_read(const char *path, struct buf *b, const char **ret_cause);
 
+/* Like regular_file_read(), for a file whose author can make this process run code. Returns
+ * ST_REFUSED unless it belongs to the caller or root, and nobody outside the caller's primary group
+ * can write to it. If path is a symbolic link, the same must hold for its directory. */
+CHECKED enum status regular_file_read_trusted(const char *path, struct buf *b,
+                                              const char **ret_cause);
+
 #endif

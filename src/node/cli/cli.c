@@ -485,20 +485,23 @@ static int check_usage(const struct cli *c, const struct cli_command *cmd, int n
 	return CLI_USAGE;
 }
 
+#define UNTRUSTED_FILE_FIX "run as its owner (sudo -u), and let only the owner write (chmod go-w)"
+
 static int load_named_settings(const struct cli *c, const char *dir)
 {
+	const char *fix = "set --dir or ERLMCP_DIR to a node's directory, and run as its owner";
 	const char *cause;
+	enum status st;
 
 	if (dir[0] == '\0') {
 		(void)fprintf(stderr, "%s: option --dir needs a value: --dir DIR\n", c->program);
 		return CLI_USAGE;
 	}
-	if (settings_file_load_directory(dir, &cause) == ST_OK)
+	st = settings_file_load_directory(dir, &cause);
+	if (st == ST_OK)
 		return CLI_OK;
-	(void)fprintf(stderr,
-	              "%s: cannot read %s/" SETTINGS_FILE ": %s; set --dir or ERLMCP_DIR to a "
-	              "node's directory, and run as its owner\n",
-	              c->program, dir, cause);
+	(void)fprintf(stderr, "%s: cannot read %s/" SETTINGS_FILE ": %s; %s\n", c->program, dir,
+	              cause, st == ST_REFUSED ? UNTRUSTED_FILE_FIX : fix);
 	return CLI_CONFIG;
 }
 
@@ -507,6 +510,7 @@ static int load_named_settings(const struct cli *c, const char *dir)
 static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 {
 	const bool starts_node = cmd->group == CLI_GROUP_RUN && cmd->settings != NULL;
+	const char *fix = "run as the node's user, or name another node's directory with --dir";
 	const char *cause;
 	enum status st;
 
@@ -516,17 +520,16 @@ static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 	st = settings_file_load_installed(c->root, &cause);
 	if (st == ST_OK || st == ST_NOT_FOUND || !starts_node)
 		return CLI_OK;
-	(void)fprintf(stderr,
-	              "%s: cannot read %s/etc/" SETTINGS_FILE ": %s; run as the node's user, or "
-	              "name another node's directory with --dir\n",
-	              c->program, c->root, cause);
+	(void)fprintf(stderr, "%s: cannot read %s/etc/" SETTINGS_FILE ": %s; %s\n", c->program,
+	              c->root, cause, st == ST_REFUSED ? UNTRUSTED_FILE_FIX : fix);
 	return CLI_CONFIG;
 }
 
 /* dir is the value of --dir, or NULL. Returns CLI_OK, or an exit status after printing an error. */
 static int load_settings_file(struct cli *c, const struct cli_command *cmd, const char *dir)
 {
-	if (cmd->group == CLI_GROUP_GENERAL)
+	/* An existing node's variables would override those of the nodes that init validates. */
+	if (cmd->group == CLI_GROUP_GENERAL || strcmp(cmd->name, "init") == 0)
 		return CLI_OK;
 	if (dir == NULL)
 		dir = getenv_nonempty("ERLMCP_DIR");

@@ -72,7 +72,7 @@ static void parse_line(char *line, json_t *variables)
 static enum status load_file(const char *path, const char *base, const char **ret_cause)
 {
 	AUTO_BUF text = buf_with_limit(CONFIG_FILE_MAX);
-	const enum status st = regular_file_read(path, &text, ret_cause);
+	const enum status st = regular_file_read_trusted(path, &text, ret_cause);
 	json_auto_t *variables = json_object();
 	const char *name;
 	json_t *value;

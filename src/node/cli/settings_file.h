@@ -5,7 +5,7 @@
  * applies. A variable that already has a value in the environment keeps it.
  *
  * Loading changes the environment, so do it before any thread uses that. It returns the
- * status of regular_file_read(), and on failure a static description in *ret_cause. */
+ * status of regular_file_read_trusted(), and on failure a static description in *ret_cause. */
 #ifndef NODE_CLI_SETTINGS_FILE_H
 #define NODE_CLI_SETTINGS_FILE_H
 

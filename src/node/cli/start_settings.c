@@ -3,6 +3,7 @@
  * "file", and is absent for a default. */
 #include "node/cli/start_settings.h"
 
+#include <errno.h>
 #include <fnmatch.h>
 #include <openssl/evp.h>
 #include <stdio.h>
@@ -355,6 +356,18 @@ static bool check_restart(const struct cli *c, const json_t *record)
 	return false;
 }
 
+/* Without --dir or data, the caller probably means a node in another directory. */
+static bool is_unknown_node(const struct cli *c)
+{
+	const char *dir = getenv("ERLMCP_DIR");
+	char path[CONFIG_PATH_MAX + 32];
+
+	if (dir != NULL && dir[0] != '\0')
+		return false;
+	(void)snprintf(path, sizeof path, "%s/raft", c->config.values.data_dir);
+	return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
 bool start_settings_allow_restart(const struct cli *c)
 {
 	pid_t pid = 0;
@@ -363,6 +376,13 @@ bool start_settings_allow_restart(const struct cli *c)
 
 	if (record != NULL)
 		return check_restart(c, record);
+	if (!running && is_unknown_node(c)) {
+		(void)fprintf(stderr,
+		              "erlmcp: cannot restart: no node has run in %s. Name the node's "
+		              "directory with --dir, or use `erlmcp start` for a new node\n",
+		              c->config.values.data_dir);
+		return false;
+	}
 	if (!running) {
 		(void)fprintf(stderr,
 		              "erlmcp: warning: no earlier settings are recorded in %s, so "

@@ -29,7 +29,8 @@ void start_settings_warn(const struct cli *c);
 json_t *start_settings_diagnose(const struct cli *c);
 
 /* Name the settings that a restart would change on stderr. Returns false after printing an error if
- * it would lose one that the caller has neither replaced nor deleted from the node's files. */
+ * it would lose one that the caller has neither replaced nor deleted from the node's files, or if
+ * there is no node to restart. */
 bool start_settings_allow_restart(const struct cli *c);
 
 #endif
