@@ -141,6 +141,20 @@ static uint64_t check_revision(json_t *list, const struct node_config *config,
 	return cause == NULL ? number : 0;
 }
 
+void revision_check_applied_servers(json_t *list, const struct node_config *config)
+{
+	json_t *parts[REVISION_PARTS] = {NULL, NULL};
+	uint32_t state_version = STATE_VERSION_NONE;
+	uint64_t number = 0;
+
+	if (fetch_revision(config, &number, &state_version, parts) == NULL &&
+	    json_is_object(parts[REVISION_SERVERS]))
+		config_check_servers(list, config, parts[REVISION_SERVERS], "the revision in force",
+		                     false);
+	json_decref(parts[REVISION_SERVERS]);
+	json_decref(parts[REVISION_RULES]);
+}
+
 uint64_t revision_check_node(json_t *list, const struct node_config *config, bool online)
 {
 	const char *rules_file = config_get_text(config, "mcp_rules_file");

@@ -15,4 +15,8 @@ struct node_config;
  * read gets a warning. Blocks. */
 uint64_t revision_check_node(json_t *list, const struct node_config *config, bool online);
 
+/* Add the problems that the servers of the local node's revision have in this process's
+ * environment, without contacting them. Adds nothing if no revision can be read. Blocks. */
+void revision_check_applied_servers(json_t *list, const struct node_config *config);
+
 #endif

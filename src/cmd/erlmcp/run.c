@@ -525,8 +525,12 @@ int run_restart(struct cli *c, int argc, char **argv)
 		code = refuse_to_drop_settings(c);
 	if (code == CLI_OK)
 		code = cli_load_config(c, CLI_LOAD_RUN);
-	if (code == CLI_OK && lockfile_holder(c->config.values.data_dir, &pid) == ST_OK)
+	if (code == CLI_OK && lockfile_holder(c->config.values.data_dir, &pid) == ST_OK) {
+		/* Name the variables that this shell lacks while the node can export its servers.
+		 */
+		validate_print_revision_problems(c);
 		code = stop_and_wait(c, n_flags > 0);
+	}
 	if (code == CLI_OK)
 		code = start_daemon(c, servers);
 	config_close(&c->config);

@@ -81,17 +81,38 @@ static void write_problems(void *arg, int fd)
 	(void)dprintf(fd, "%s", buf_text(&text));
 }
 
-void validate_print_problems(struct cli *c)
+static void write_revision_problems(void *arg, int fd)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	json_auto_t *problems = json_array();
+	const struct config *config = arg;
+
+	revision_check_applied_servers(problems, &config->values);
+	format_problems(problems, &text);
+	(void)dprintf(fd, "%s", buf_text(&text));
+}
+
+static void print_check(struct cli *c, void (*check)(void *arg, int fd))
 {
 	struct fork_task task;
 
 	(void)fflush(stdout);
-	if (!fork_task_run(&task, write_problems, &c->config, CHECK_TIMEOUT_MS))
+	if (!fork_task_run(&task, check, &c->config, CHECK_TIMEOUT_MS))
 		(void)fprintf(stderr, "erlmcp: warning: the check of the configuration did not "
 		                      "finish; run `erlmcp validate`\n");
 	else if (task.out.len > 0)
 		(void)fwrite(task.out.base, 1, task.out.len, stderr);
 	fork_task_close(&task);
+}
+
+void validate_print_problems(struct cli *c)
+{
+	print_check(c, write_problems);
+}
+
+void validate_print_revision_problems(struct cli *c)
+{
+	print_check(c, write_revision_problems);
 }
 
 void validate_warn_if_root(void)

@@ -15,4 +15,7 @@ void validate_print_problems(struct cli *c);
 /* Print to stderr the advice against running servers as root, if the caller is root. */
 void validate_warn_if_root(void);
 
+/* Like validate_print_problems(), for the servers that were applied to the running node. */
+void validate_print_revision_problems(struct cli *c);
+
 #endif
