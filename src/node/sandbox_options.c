@@ -40,15 +40,21 @@ static bool add_path(json_t *paths, const char *dir, const char *name)
 }
 
 /* `erlmcp init` writes a node's directory beside the CA and those of the other nodes. They must
- * stay hidden if the whole deployment is moved, which outdates its CREDENTIALS_DIRECTORY. */
-static bool add_deployment(json_t *paths, const char *data_dir)
+ * stay hidden if the whole deployment is moved, which outdates its CREDENTIALS_DIRECTORY. If only
+ * some of the directories are copied to a host, there is no marker, but there can be keys. */
+static bool add_deployment(json_t *paths, const char *node_dir)
 {
 	char marker[CONFIG_PATH_MAX + 16];
 	char copy[CONFIG_PATH_MAX];
 	const char *deployment;
 
-	(void)snprintf(copy, sizeof copy, "%s", data_dir);
-	deployment = dirname(dirname(copy));
+	if (node_dir == NULL || node_dir[0] == '\0')
+		return true;
+	(void)snprintf(copy, sizeof copy, "%s", node_dir);
+	deployment = dirname(copy);
+	if (!add_path(paths, deployment, "/haproxy/mcp.pem.key") ||
+	    !add_path(paths, deployment, "/ca/ca.key"))
+		return false;
 	(void)snprintf(marker, sizeof marker, "%s/erlmcp-hosts", deployment);
 	if (access(marker, F_OK) != 0 || host_path_is_general(deployment, getenv("HOME")))
 		return true;
@@ -69,7 +75,7 @@ bool sandbox_options_init(const struct node_config *config, struct upstream_sand
 	          add_path(paths, config->root_dir, "/etc/vm.args") &&
 	          add_path(paths, config->root_dir, "/etc/sys.config") &&
 	          add_path(paths, config->root_dir, "/releases") &&
-	          add_deployment(paths, config->data_dir);
+	          add_deployment(paths, getenv("ERLMCP_DIR"));
 
 	for (size_t i = 0; ok && i < config_n_keys; i++) {
 		const char *value = (const char *)config + config_keys[i].offset;

@@ -497,10 +497,14 @@ def test_settings_of_the_installation_are_protected():
         for name, text in ("vm.args", ""), ("sys.config", "[]."), ("other", ""):
             (etc / name).write_text(text)
         (etc / "erlmcp.env").touch()
-        (etc / "../erlmcp.env").touch()
-        lab.settings["ERLMCP_ROOT"] = lab.settings["ERLMCP_DIR"] = str(etc.parent)
+        copied = "../node/erlmcp.env", "../haproxy/mcp.pem.key", "../ca/ca.key"
+        for name in copied:
+            (etc / name).parent.mkdir()
+            (etc / name).touch()
+        lab.settings["ERLMCP_ROOT"] = str(etc.parent)
+        lab.settings["ERLMCP_DIR"] = str(etc.parent / "node")
         rewrite(lab, box=entry(sandbox={"read": [str(etc.parent)]}))
         bob = team.User(lab.serve("box").nodes[0], "bob").initialize()
         assert run(bob, "box", f"open('{etc}/other')").startswith("ok")
-        for name in "vm.args", "sys.config", "erlmcp.env", "../erlmcp.env":
+        for name in "vm.args", "sys.config", "erlmcp.env", *copied:
             assert run(bob, "box", f"open('{etc}/{name}')").startswith("denied"), name
