@@ -46,8 +46,15 @@ address_of() {
 	fi
 }
 
+# A directory's owner could plant links in it, which init would follow with the caller's privileges.
+check_owner() {
+	foreign=$(find -L "$1" -maxdepth 1 -type d ! -uid "$(id -u)" -printf '%P belongs to %u' -quit)
+	[ -z "$foreign" ] || fail 1 "$dir/$foreign; run init as that user, who must own all of $dir"
+}
+
 check_directory() {
 	case $dir in *[[:cntrl:]\']*) fail 64 "the directory's path must have no single quotes or control characters" ;; esac
+	[ ! -e "$dir" ] || check_owner "$dir"
 	if [ -e "$dir" ] && [ ! -e "$dir/erlmcp-hosts" ] && [ -n "$(ls -A "$dir")" ]; then
 		fail 1 "$dir is neither empty nor a deployment; name a new directory"
 	fi
@@ -60,6 +67,23 @@ check_host() {
 	esac
 }
 
+# An interrupted run leaves directories that erlmcp-hosts does not list. Those of a first run could
+# form a second cluster, and may have other secrets.
+check_node_directory() {
+	settings=$dir/$1/erlmcp.env
+	case "$old_nodes " in
+	*"@$1 "*)
+		[ -e "$settings" ] || fail 1 "$1 is already in the deployment, but $settings is missing;" \
+			"copy the directory back from that host, or name only new hosts"
+		;;
+	*)
+		if [ -e "$settings" ] && ! grep -qx ERLMCP_JOIN=voter "$settings"; then
+			fail 1 "$dir/$1 was not written to join this cluster; move it away, and try again"
+		fi
+		;;
+	esac
+}
+
 # Set old_nodes, new_nodes and nodes to lists of node names, and first to the first node's host.
 plan_nodes() {
 	old_nodes=
@@ -69,6 +93,7 @@ plan_nodes() {
 	for host; do
 		host=$(printf %s "$host" | tr '[:upper:]' '[:lower:]')
 		check_host "$host"
+		[ -z "$old_nodes" ] || check_node_directory "$host"
 		case "$nodes " in *"@$host "*) continue ;; esac
 		name=erlmcp
 		# Nodes on one machine may share a port mapper, in which each needs its own name.
@@ -146,6 +171,12 @@ write_first_files() {
 	END
 }
 
+warn_about_absolute_paths() {
+	names=$(sed -En "s,^[[:space:]]*(ERLMCP_[A-Z0-9_]*_(DIR|FILE|LOG))=[\"']?/.*,\1,p" "$1/erlmcp.env" | xargs)
+	[ -z "$names" ] || warn "$dir/$1/erlmcp.env has another node's absolute paths in $names;" \
+		"check them, because each node needs its own data, logs and certificate"
+}
+
 write_node() {
 	host=${1#*@}
 	model=$(find_model)
@@ -169,6 +200,7 @@ write_node() {
 	} >>.new/erlmcp.env
 	mv -T .new "$host"
 	echo "Wrote $dir/$host"
+	warn_about_absolute_paths "$host"
 }
 
 # edit FILE AWK_ARGUMENT...: filter a file, and keep its owner and mode.
@@ -233,8 +265,10 @@ add_balancer_server() {
 	address=$(address_of "$1")
 	port=$(sed -n 's/^ERLMCP_HTTP_PORT=[^0-9]*\([0-9]*\).*/\1/p' "$1/erlmcp.env" | head -n 1)
 	line="server $1 ${address:-$1}:${port:-8080} tcp-ut 5s verifyhost $1"
+	also=
+	[ "$1" != "$first" ] || also=", and in ERLMCP_HTTP_TRUSTED_PROXIES in each erlmcp.env"
 	[ -n "$address" ] || warn "cannot find the address of $1; before you use haproxy/haproxy.cfg, put it" \
-		"in the server lines, because HAProxy detects dead connections only to addresses"
+		"in the server lines, because HAProxy detects dead connections only to addresses$also"
 	grep -q '# erlmcp init adds' haproxy/haproxy.cfg ||
 		warn "haproxy/haproxy.cfg no longer marks its lists of servers; add this to each backend: $line"
 	# shellcheck disable=SC2016
@@ -254,7 +288,8 @@ print_command() {
 
 print_next_steps() {
 	echo
-	is_loopback "$first" || echo "Run each command on its host. Copy only that host's directory there, and never ca/."
+	is_loopback "$first" || echo "Copy each host's directory to that host, and never ca/." \
+		"Run its commands there, as the user who owns the copy."
 	if [ -n "$old_nodes" ] && [ -n "$new_nodes" ]; then
 		echo "Restart each existing node with its updated erlmcp.env, one at a time:"
 		for node in $old_nodes; do print_command erlmcp "${node#*@}" restart; done
@@ -267,6 +302,12 @@ print_next_steps() {
 	fi
 	if [ "$old_nodes" = "${nodes%% *}" ] && has_several_nodes; then
 		echo "Once there are three voters, add ERLMCP_QUORUM_SIZE=3 to erlmcp.env on $first."
+	fi
+	# init leaves this to the operator, because logins and registered redirect URIs depend on the URL.
+	if has_several_nodes && grep -qxF "ERLMCP_ACCOUNT_URL=https://$first:8080" "$(find_model)/erlmcp.env"; then
+		echo "To sign in through the load balancer, set this in each erlmcp.env, and restart each node:"
+		echo "  ERLMCP_ACCOUNT_URL=$(public_url)"
+		echo "Keys stay valid. Clients that signed in must do so again, and redirect URIs change."
 	fi
 	echo "Create a personal key:"
 	print_command erlmcp-admin "$first" "key create --user $(quote "${SUDO_USER:-${USER:-admin}}") --groups sre"
@@ -289,6 +330,8 @@ else
 fi
 mkdir -p "$dir"
 cd "$dir"
+# The owner of a parent directory could have replaced this one since the first check.
+check_owner .
 exec 9>>erlmcp-hosts
 if ! flock -n 9 || [ "$(xargs <erlmcp-hosts)" != "$old_nodes" ]; then
 	fail 1 "another \`erlmcp init\` is changing $dir; try again"

@@ -3,7 +3,10 @@
 import json
 import os
 import pathlib
+import shutil
 import subprocess
+
+import pytest
 
 from lab import build_directory
 
@@ -50,6 +53,46 @@ def test_adding_hosts(tmp_path):
     assert not [path for path in after if path.suffix != ".pem" and path.stat().st_mode & 0o77]
     init(tmp_path, "my team", "192.0.2.3")
     assert contents(team) == after
+
+
+def one_node(directory):
+    (directory / "mcp.json").write_text('{"mcpServers": {"a": {"command": "cat"}}}')
+    init(directory, "team", "--config", "mcp.json", "192.0.2.1")
+    return directory / "team"
+
+
+def test_advice_on_growth(tmp_path):
+    """growth names the settings that the operator must review"""
+    settings = one_node(tmp_path) / "192.0.2.1/erlmcp.env"
+    settings.write_text(settings.read_text() + f"ERLMCP_DATA_DIR='{tmp_path}/data'\n")
+    done = init(tmp_path, "team", "192.0.2.2")
+    assert "absolute paths in ERLMCP_DATA_DIR;" in done.stderr
+    assert "ERLMCP_ACCOUNT_URL=https://192.0.2.1:8443" in done.stdout
+
+
+def test_lost_and_leftover_directories(tmp_path):
+    """a listed host needs its directory, and an added one cannot reuse that of a first run"""
+    team = one_node(tmp_path)
+    shutil.copytree(team / "192.0.2.1", team / "192.0.2.2")
+    (team / "erlmcp-hosts").write_text("erlmcp@192.0.2.1\nerlmcp@192.0.2.3\n")
+    before = contents(team)
+    assert "move it away" in init(tmp_path, "team", "192.0.2.2", status=1).stderr
+    assert "is missing" in init(tmp_path, "team", "192.0.2.3", status=1).stderr
+    assert contents(team) == before
+
+
+def test_directories_of_other_users(tmp_path):
+    """root does not follow links that another user could have planted"""
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
+    team = one_node(tmp_path)
+    (team / "192.0.2.1/erlmcp.env.new").symlink_to(tmp_path / "mcp.json")
+    before = contents(tmp_path)
+    for directory in team, team / "192.0.2.1", team / "ca", team / "haproxy":
+        os.chown(directory, 65534, -1)
+        assert "run init as that user" in init(tmp_path, "team", "192.0.2.2", status=1).stderr
+        os.chown(directory, 0, -1)
+    assert contents(tmp_path) == before
 
 
 def test_desktop_file(tmp_path):
