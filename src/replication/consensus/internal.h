@@ -202,6 +202,7 @@ struct consensus {
 	int64_t last_tick_us;        /* limits ticks to one per millisecond */
 	unsigned chosen_timeout_ms;  /* election timeout last set by timer.c */
 	int64_t promise_end_ms;      /* end of the promise not to vote, or 0 */
+	int64_t learner_asked_ms;    /* last vote request that arrived while not a voter, or 0 */
 	raft_term dead_leader_term;  /* term whose leader is known to be dead, or 0 */
 	raft_id dead_leader_id;      /* leader of dead_leader_term */
 	bool failover_timeout;       /* the timeout was chosen for a dead leader */

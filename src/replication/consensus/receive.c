@@ -110,18 +110,6 @@ static enum status deliver_snapshot(struct consensus *c, const struct wire_raft_
 	return st;
 }
 
-/* Return true if the request comes from this learner's leader, the only voter that it knows, for a
- * later term. That leader has stepped down, but a learner has no election timeout that would make
- * libraft forget it, and libraft rejects vote requests while it has a leader. */
-static bool is_from_former_sole_leader(const struct consensus *c, const struct raft_message *m)
-{
-	const struct raft *r = &c->raft;
-
-	return r->state == RAFT_FOLLOWER && r->follower_state.current_leader.id == m->server_id &&
-	       m->request_vote.term > r->current_term &&
-	       configuration_voter_count(&r->configuration) == 1;
-}
-
 /* A candidate that requests our vote considers this node a voter, even if the local log does not
  * yet: committing the promotion may depend on this vote (Raft thesis, 4.2.2). libraft would refuse
  * based on its own configuration, which could leave the cluster leaderless forever. Act as a voter
@@ -139,8 +127,8 @@ static void deliver_vote_request(struct consensus *c, struct raft_message *m)
 		return;
 	}
 	role = conf->servers[i].role;
-	if (role != RAFT_VOTER && is_from_former_sole_leader(c, m))
-		m->request_vote.disrupt_leader = true;
+	if (role != RAFT_VOTER)
+		c->learner_asked_ms = consensus_now_ms(c);
 	conf->servers[i].role = RAFT_VOTER;
 	deliver(c, m);
 	/* Nothing in a vote request changes the configuration. */

@@ -3,6 +3,25 @@
 
 #include "replication/consensus/internal.h"
 
+/* libraft rejects vote requests while a follower has a leader. */
+static void forget_leader(struct raft *r)
+{
+	raft_free(r->follower_state.current_leader.address);
+	r->follower_state.current_leader.address = NULL;
+	r->follower_state.current_leader.id = 0;
+}
+
+/* Call this when the election timer has expired, and with it the promise not to vote. A voter then
+ * gives up its leader by campaigning, but libraft only restarts a learner's timer. A learner that
+ * missed its promotion would never cast the vote that a quorum may need. */
+static void release_learner_vote(struct consensus *c)
+{
+	struct raft *r = &c->raft;
+
+	if (r->state == RAFT_FOLLOWER && c->learner_asked_ms > (int64_t)r->election_timer_start)
+		forget_leader(r);
+}
+
 void consensus_on_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term)
 {
 	struct raft *r = &c->raft;
@@ -14,10 +33,7 @@ void consensus_on_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t 
 	libraft_enter(c);
 	c->dead_leader_term = term;
 	c->dead_leader_id = leader_id;
-	/* Clear the leader: libraft rejects vote requests while it has one. */
-	raft_free(r->follower_state.current_leader.address);
-	r->follower_state.current_leader.address = NULL;
-	r->follower_state.current_leader.id = 0;
+	forget_leader(r);
 	libraft_leave(c);
 }
 
@@ -76,6 +92,7 @@ void consensus_tick(struct consensus *c)
 	if (consensus_now_ms(c) < (int64_t)raft_timeout(&c->raft))
 		return;
 	libraft_enter(c);
+	release_learner_vote(c);
 	election_timer_before_tick(c);
 	c->tick_cb(&c->io);
 	libraft_leave(c);

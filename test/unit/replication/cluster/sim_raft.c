@@ -278,8 +278,8 @@ static void on_request_vote(struct sim_raft *r, int64_t now_us, const struct sim
 	struct sim_raft_message reply = {.pre_vote = m->pre_vote};
 	bool has_leader = r->role == ROLE_LEADER || (r->role == ROLE_FOLLOWER && r->leader_id != 0);
 
-	if (r->votes_as_learner && !is_voter(r, r->id) && m->from == r->leader_id &&
-	    m->term > r->term)
+	if (r->votes_as_learner && !is_voter(r, r->id) && r->role == ROLE_FOLLOWER &&
+	    now_us - r->timer_us >= r->timeout_us)
 		has_leader = false;
 	if (has_leader && !m->disrupt)
 		goto reply;

@@ -106,6 +106,36 @@ TEST(second_voter_that_missed_its_promotion_elects_the_first)
 	rc_close(&rc);
 }
 
+/* As when a member with a new disk is readmitted, while its old identity is still a voter. */
+TEST(fourth_voter_that_missed_its_promotion_completes_the_quorum)
+{
+	struct consensus *c;
+	struct rc_node *node;
+	unsigned leader;
+
+	rc_init(&rc, 3, 11);
+	rc_start_all(&rc);
+	leader = await_leader();
+	create_sessions(leader, 0, 1);
+	rc_isolate(&rc, (leader + 1) % 3, true);
+	node = rc_add_node(&rc);
+	rc_start(&rc, node->index);
+	c = rc.nodes[leader].consensus;
+	assert_int_equal(consensus_add_learner(c, node->id, node->name, rc_change_cb, &rc), ST_OK);
+	assert_int_equal(wait_change(3000), ST_OK);
+	rc_run_ms(&rc, 1000);
+	rc_isolate(&rc, node->index, true);
+	assert_int_equal(consensus_promote(c, node->id, rc_change_cb, &rc), ST_OK);
+	rc_run_ms(&rc, 5000);
+	assert_false(rc_has_leader(&rc, 0));
+	assert_int_equal(rc_view(&rc, node->index).n_voters, 3);
+	rc_isolate(&rc, node->index, false);
+	rc_isolate(&rc, (leader + 1) % 3, true);
+	create_sessions(await_leader(), 1, 1);
+	assert_int_equal(rc_view(&rc, node->index).n_voters, 4);
+	rc_close(&rc);
+}
+
 TEST(follower_can_be_demoted_but_leader_cannot)
 {
 	struct consensus *c;
