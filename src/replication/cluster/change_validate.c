@@ -229,6 +229,25 @@ static bool validate_standby(struct validation *v)
 	return true;
 }
 
+/* A sole voter cannot tell a removed member that still runs from a sign that it is an old copy, and
+ * would fence itself. Nor does its exemption pass to a successor. See growth.h. */
+static bool check_removal_during_growth(struct validation *v, const struct raft_member *removed)
+{
+	const struct member *node = view_find_incarnation(v->c, removed);
+
+	if (v->c->growth != GROWTH_EXEMPT)
+		return true;
+	if (removed->voter)
+		return reject(v, ST_REFUSED,
+		              "%.100s is the only voter: grow the cluster to three voters first",
+		              removed->name);
+	if (node != NULL && node->alive)
+		return reject(v, ST_REFUSED,
+		              "%.100s would fence the only voter after its removal: stop it first",
+		              removed->name);
+	return true;
+}
+
 static bool validate_replace(struct validation *v)
 {
 	uint64_t id;
@@ -246,6 +265,8 @@ static bool validate_replace(struct validation *v)
 	if (v->subject != NULL && !check_reachable(v))
 		return false;
 	if (v->subject == NULL && !check_admissible(v))
+		return false;
+	if (!check_removal_during_growth(v, v->other))
 		return false;
 	id = v->node->header.raft_id;
 	if (!v->other->voter)
@@ -284,6 +305,8 @@ static bool validate_leave(struct validation *v)
 	if (!check_subject_is_member(v))
 		return false;
 	if (!v->subject->voter) {
+		if (!check_removal_during_growth(v, v->subject))
+			return false;
 		append_message(v, "standbys do not vote, so the quorum is unchanged");
 		return true;
 	}

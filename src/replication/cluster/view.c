@@ -547,7 +547,7 @@ uint64_t cluster_peer_id(const struct cluster *c, const char *peer)
 	    c->identity.state == IDENTITY_EMPTY || m->header.cluster_id != c->identity.cluster_id)
 		return 0;
 	/* An old copy of a sole voter must neither vote nor append to its diverged log. */
-	if (m->unlisted || (c->sole_voter && c->growth == GROWTH_OUTDATED))
+	if (m->unlisted || (growth_may_be_old_copy(c) && c->growth == GROWTH_OUTDATED))
 		return 0;
 	return m->header.raft_id;
 }

@@ -140,6 +140,26 @@ TEST(two_voters_need_each_other_and_cannot_shrink)
 	sim_free(s);
 }
 
+TEST(sole_voter_refuses_changes_that_would_fence_it)
+{
+	struct sim *s = start_sole_voter();
+	const char *text;
+
+	sim_node(s, 'b')->config.join = JOIN_STANDBY;
+	sim_start(s, "b");
+	sim_run_ms(s, SETTLE_MS);
+	assert_int_equal(sim_request_change(s, PLAN_REPLACE, 'b', 'a', &text), ST_REFUSED);
+	assert_non_null(strstr(text, "grow the cluster"));
+	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'b', 0, &text), ST_REFUSED);
+	assert_non_null(strstr(text, "stop it first"));
+	sim_kill(s, 'b');
+	sim_run_ms(s, SETTLE_MS);
+	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'b', 0, &text), ST_OK);
+	sim_run_ms(s, SETTLE_MS);
+	assert_true(sim_may_serve(s, 'a'));
+	sim_free(s);
+}
+
 /* The Raft model cannot represent diverged logs, so the tests of an old disk use a single node. */
 static void open_sole_voter(struct node_fixture *f)
 {
