@@ -50,6 +50,8 @@ address_of() {
 check_owner() {
 	foreign=$(find -L "$1" -maxdepth 1 -type d ! -uid "$(id -u)" -printf '%P belongs to %u' -quit)
 	[ -z "$foreign" ] || fail 1 "$dir/$foreign; run init as that user, who must own all of $dir"
+	writable=$(find -L "$1" -maxdepth 1 -type d \( -perm -002 -o -perm -020 ! -gid "$(id -g)" \) -print -quit)
+	[ -z "$writable" ] || fail 1 "other users can write to $writable; run chmod go-w on it"
 }
 
 check_directory() {

@@ -92,6 +92,10 @@ def test_directories_of_other_users(tmp_path):
         os.chown(directory, 65534, -1)
         assert "run init as that user" in init(tmp_path, "team", "192.0.2.2", status=1).stderr
         os.chown(directory, 0, -1)
+        mode = directory.stat().st_mode
+        directory.chmod(0o777)
+        assert "other users can write" in init(tmp_path, "team", "192.0.2.2", status=1).stderr
+        directory.chmod(mode)
     assert contents(tmp_path) == before
 
 
