@@ -98,7 +98,7 @@ struct http_transfer {
 	struct address_list tried;       /* the first addresses for which it has opened a socket */
 	struct curl_slist *dns_eviction; /* set by reconnect_after_lookup(); owned */
 	CURLcode first_result;           /* before that lookup */
-	char *first_error; /* likewise; owned; NULL once the lookup has yielded a new address */
+	char *first_error;               /* likewise; owned */
 	bool is_connecting;
 	int64_t started_ms;
 	int64_t timeout_ms;
@@ -341,7 +341,7 @@ static bool has_failed_to_connect(const struct http_transfer *t)
 
 /* libcurl caches addresses for a minute, in which a server can be replaced. After a failed
  * connection, drop the host from that cache, and try the addresses that are new. Returns whether
- * the transfer continues. If there were none, it ends with its first error. */
+ * the transfer continues. If those cannot be reached either, it ends with its first error. */
 static bool reconnect_after_lookup(struct http_transfer *t)
 {
 	union address literal;
@@ -349,7 +349,8 @@ static bool reconnect_after_lookup(struct http_transfer *t)
 	char *url = NULL;
 	char *eviction;
 
-	if (t->first_error != NULL) {
+	if (t->first_error != NULL && t->is_connecting &&
+	    t->result != CURLE_PEER_FAILED_VERIFICATION) {
 		t->result = t->first_result;
 		(void)snprintf(t->error, sizeof t->error, "%s", t->first_error);
 	}
@@ -378,8 +379,6 @@ static bool try_address(struct http_transfer *t, const union address *address)
 	}
 	if (t->tried.n < ADDRESS_LIST_MAX)
 		t->tried.addrs[t->tried.n++] = *address;
-	free(t->first_error);
-	t->first_error = NULL;
 	return true;
 }
 
