@@ -73,7 +73,7 @@ def test_capabilities_of_canceled_tasks(args):
 
 def test_small_messages_do_not_each_cause_a_measurement():
     with hostile_user() as bob:
-        for size in range(20, 50):
+        for size in range(20, 60):
             assert "taskId" in call(bob, "task", size=size, status="input_required")
         wait_until(lambda: budget(bob, "in_use") > 45 * MIB, 30, "the input requests are charged")
         before = cpu_seconds(bob.node)

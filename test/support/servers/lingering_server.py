@@ -1,7 +1,7 @@
 """A stdio server of MCP 2026-07-28 that abuses the state of unfinished calls.
 
 task   creates a task with a `status` and an ID of `size` bytes, and ignores its cancellation;
-       if it requires input, its request has 10,000 members
+       if it requires input, its request has 7,500 members
 flood  sends `count` notifications at once, and returns the process ID
 
 With --sessions, it speaks MCP 2025-11-25, and has only the first tool.
@@ -36,7 +36,7 @@ def get_task(request):
     return {
         "status": "input_required",
         "pollIntervalMs": 30000,
-        "inputRequests": {"question": {**QUESTION, **dict.fromkeys(range(10000))}},
+        "inputRequests": {"question": {**QUESTION, **dict.fromkeys(range(7500))}},
     }
 
 
