@@ -243,7 +243,8 @@ static bool check_removal_during_growth(struct validation *v, const struct raft_
 		              removed->name);
 	if (node != NULL && node->alive)
 		return reject(v, ST_REFUSED,
-		              "%.100s would fence the only voter after its removal: stop it first",
+		              "%.100s would fence the only voter after its removal: stop it first, "
+		              "and delete its data before it starts again",
 		              removed->name);
 	return true;
 }
