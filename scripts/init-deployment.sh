@@ -66,7 +66,12 @@ check_host() {
 	case $1 in
 	ca | haproxy | erlmcp-hosts) fail 64 "the name \"$1\" is reserved; use the host's full name or its address" ;;
 	'' | [.-]* | *[!A-Za-z0-9.-]*) fail 64 "\"$1\" is not a host name or an IPv4 address" ;;
+	0.0.0.0) fail 64 "clients cannot connect to 0.0.0.0; use the host's name or its address" ;;
 	esac
+	octet='(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])'
+	if is_address "$1" && ! echo "$1" | grep -Eqx "($octet\.){3}$octet"; then
+		fail 64 "\"$1\" is not a valid IPv4 address"
+	fi
 }
 
 # An interrupted run leaves directories that erlmcp-hosts does not list. Those of a first run could

@@ -140,6 +140,8 @@ def test_refusals(tmp_path):
     (tmp_path / "mcp.json").write_text('{"mcpServers": {}}')
     for hosts in [], ["../a"], ["a b"], ["ca"], ["127.0.0.1", "gw2"], ["gw1", "--port", "1"]:
         init(tmp_path, "team", "--config", "mcp.json", *hosts, status=64)
+    for address in "0.0.0.0", "192.0.2", "192.0.2.256":
+        init(tmp_path, "team", "--config", "mcp.json", address, status=64)
     init(tmp_path, "team", "gw1", status=64)
     init(tmp_path, "team", "--config", "missing.json", "gw1", status=78)
     init(tmp_path, ".", "--config", "mcp.json", "gw1", status=1)
