@@ -305,7 +305,10 @@ print_next_steps() {
 	for node in ${new_nodes:-$nodes}; do print_command erlmcp "${node#*@}" start; done
 	if has_several_nodes; then
 		echo "Start the load balancer on $first; to replace a running one, add -sf PID:"
-		echo "  haproxy -D -f $(quote "$dir/haproxy/haproxy.cfg")"
+		# An ordinary user's PATH on Debian lacks /usr/sbin.
+		haproxy=haproxy
+		command -v haproxy >/dev/null || haproxy=/usr/sbin/haproxy
+		echo "  $haproxy -D -f $(quote "$dir/haproxy/haproxy.cfg")"
 	fi
 	if [ "$old_nodes" = "${nodes%% *}" ] && has_several_nodes; then
 		echo "Once there are three voters, add ERLMCP_QUORUM_SIZE=3 to erlmcp.env on $first."
@@ -319,6 +322,7 @@ print_next_steps() {
 	echo "Create a personal key:"
 	print_command erlmcp-admin "$first" "key create --user $(quote "${SUDO_USER:-${USER:-admin}}") --groups sre"
 	echo "Connect a client with that KEY and the CA's certificate:"
+	[ -z "$old_nodes" ] || echo "  claude mcp remove --scope user erlmcp"
 	echo "  claude mcp add --scope user --transport http erlmcp $(public_url)/mcp \\"
 	echo '    --header "Authorization: Bearer KEY"'
 	echo "  NODE_EXTRA_CA_CERTS=$(quote "$dir/ca/ca.pem") claude"

@@ -70,6 +70,16 @@ def test_advice_on_growth(tmp_path):
     assert "ERLMCP_ACCOUNT_URL=https://192.0.2.1:8443" in done.stdout
 
 
+def test_commands_after_growth(tmp_path, monkeypatch):
+    """the printed commands work without sbin in the PATH, and for a client that has the old URL"""
+    monkeypatch.setenv("PATH", "/usr/bin:/bin")
+    one_node(tmp_path)
+    printed = init(tmp_path, "team", "192.0.2.2").stdout
+    haproxy = "haproxy" if shutil.which("haproxy") else "/usr/sbin/haproxy"
+    assert f"  {haproxy} -D" in printed
+    assert "claude mcp remove --scope user erlmcp\n  claude mcp add" in printed
+
+
 def test_lost_and_leftover_directories(tmp_path):
     """a listed host needs its directory, and an added one cannot reuse that of a first run"""
     team = one_node(tmp_path)
