@@ -114,14 +114,14 @@ class Deployment(Release):
             self.directory / "values.yaml",
         )
 
-    def connect(self, host, port):
+    def connect(self, host, port, timeout=60):
         """Return an HTTPS connection that starts in the client pod."""
         near, far = socket.socketpair()
         with far:
             self.cluster.spawn(
                 *IN_CLIENT_POD, "nc", host, port, stdin=far, stdout=far, stderr=subprocess.DEVNULL
             )
-        near.settimeout(60)
+        near.settimeout(timeout)
         connection = http.client.HTTPConnection(host, port)
         connection.sock = ssl.create_default_context(
             cafile=self.directory / "tls" / "ca.pem"

@@ -293,14 +293,8 @@ class Site:
     def call(self, user, tool, arguments):
         """Call a tool as a new user, who therefore gets a new process, and return the response as text."""
         client = team.User(self.node, user)
-        connect = self.lab.connect
-        self.lab.connect = lambda address, port: connect(address, port, timeout=200)
-        try:
-            return json.dumps(
-                client.initialize().request("tools/call", name=tool, arguments=arguments)
-            )
-        finally:
-            del self.lab.connect
+        client.timeout_s = 200
+        return json.dumps(client.initialize().request("tools/call", name=tool, arguments=arguments))
 
 
 @contextlib.contextmanager
