@@ -140,7 +140,7 @@ def with_background_load(lab, hosts, servers, action):
 def write(lab, servers):
     """Replace the upstream configuration. The nodes reload it and keep their sessions."""
     for server in servers.values():
-        server["env"] = {"LAB": lab.directory}
+        server["env"] = {"LAB": "${LAB}"}
     with open(lab.file + ".new", "w", encoding="utf-8") as file:
         json.dump({"mcpServers": servers}, file)
     os.replace(lab.file + ".new", lab.file)
