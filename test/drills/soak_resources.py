@@ -49,7 +49,8 @@ def run_session(lab, ledger, rng, counts):
                 counts["abandoned"] += 1
                 continue
             with contextlib.closing(connection):
-                text = ledger.read(tagged, connection.getresponse()).text.partition(" ")[0]
+                reply = ledger.read(tagged, connection.getresponse())
+            text = max(reply.text.split(" "), key=len)  # a note may precede or follow
         except ConnectionRefusedError:
             continue
         except (OSError, http.client.HTTPException):
