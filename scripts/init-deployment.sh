@@ -184,6 +184,21 @@ warn_about_absolute_paths() {
 		"check them, because each node needs its own data, logs and certificate"
 }
 
+# print_configuration NODE_DIRECTORY servers|rules
+#
+# After an `apply`, a new node would mistake the outdated file for an edit. So prefer the revision in
+# force, if the node runs on this host. A new node cannot start with masked secrets.
+print_configuration() {
+	if "$bin/erlmcp-admin" --dir "$1" history --json 2>/dev/null | grep -q '{' &&
+		shown=$("$bin/erlmcp-admin" --dir "$1" show --no-base "--$2" 2>/dev/null); then
+		case $shown in
+		'' | *'<masked>'*) ;;
+		*) printf '%s\n' "$shown" && return ;;
+		esac
+	fi
+	cat "$1/$2.json"
+}
+
 write_node() {
 	host=${1#*@}
 	model=$(find_model)
@@ -192,7 +207,8 @@ write_node() {
 	if [ -z "$model" ]; then
 		write_first_files
 	else
-		cp "$model/secrets.key" "$model/servers.json" "$model/rules.json" .new/
+		cp "$model/secrets.key" .new/
+		for part in servers rules; do print_configuration "$model" $part >.new/$part.json; done
 		grep -Ev '^[[:space:]]*ERLMCP_(NODE_NAME|JOIN|QUORUM_SIZE|HTTP_INTERFACE|DIST_INTERFACE)=' \
 			"$model/erlmcp.env" >.new/erlmcp.env
 	fi
