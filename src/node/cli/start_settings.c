@@ -250,6 +250,9 @@ static bool concerns_command(const struct comparison *comparison, const char *na
 	/* The Helm chart and the systemd drop-in set these for the node alone. */
 	if (strcmp(name, "join") == 0 || strcmp(name, "upstream_home_dir") == 0)
 		return false;
+	/* By default, each user has a cookie of their own, which only matters for other nodes. */
+	if (strcmp(name, "cookie") == 0 && comparison->cli->config.values.n_expected <= 1)
+		return comparison->thorough;
 	if (comparison->thorough || !has_source(started, "option"))
 		return true;
 	return fnmatch("@(" CONNECTION_SETTINGS ")", name, FNM_EXTMATCH) == 0;
