@@ -84,6 +84,17 @@ def test_syntax_and_precedence(host):
     assert host.config("--dir node --log-files 6", ERLMCP_DIR="other")["log_files"] == 6
 
 
+@pytest.mark.parametrize("line", ["export ERLMCP_MCP_TOKEN=hidden", "ERLMCP_MCP_TOKEN = hidden"])
+def test_malformed_line(host, line):
+    """start and validate point to a line that has no effect, without showing it"""
+    host.file.write_text(f"# A comment\n\r\nno_proxy=a\n{line}\n{host.file.read_text()}")
+    host.file.with_name("log").touch()  # ends the start early
+    for command in "validate", "start":
+        stderr = host.run(f"erlmcp --dir node {command}", None, no_proxy="a").stderr
+        assert "ignoring line 4 of erlmcp.env" in stderr
+        assert "hidden" not in stderr
+
+
 def test_which_file_is_read(host):
     """the installation's file is the default, and only starting a node requires reading it"""
     root = {"ERLMCP_ROOT": str(host.top)}
@@ -129,6 +140,24 @@ def test_init_ignores_another_node(host):
     host.run("erlmcp init team --config mcp.json 127.0.0.1", ERLMCP_DIR="node")
 
 
+def test_init_after_apply(host):
+    """an added host gets the rules in force, and no masked secrets"""
+    address = host.lab.fabric.address(host.lab.nodes[0].host)
+    servers = {"mcpServers": {"a": {"command": "cat", "env": {"TOKEN": "a-token-for-this-test"}}}}
+    rules = {"rules": [{"groups": ["few"], "upstreams": ["*"]}]}
+    (host.top / "mcp.json").write_text(json.dumps(servers))
+    (host.top / "rules.json").write_text(json.dumps(rules))
+    host.run(f"erlmcp init team --config mcp.json {address}")
+    host.file.parent.rename(host.top / "unused")
+    host.file.parent.symlink_to(f"team/{address}")
+    with host.started(**host.settings):
+        apply = "erlmcp-admin --dir node apply --force --rules rules.json"
+        wait_until(lambda: host.run(apply, None).returncode == 0, 60, "the rules are applied")
+        host.run("erlmcp init team 127.0.0.2")
+    assert json.loads((host.top / "team/127.0.0.2/rules.json").read_text()) == rules
+    assert json.loads((host.top / "team/127.0.0.2/servers.json").read_text()) == servers
+
+
 def test_restart_without_a_node(host):
     """restart does not create a node when --dir is forgotten"""
     variables = {**host.settings, "ERLMCP_DATA_DIR": "data", "ERLMCP_LOG_DIR": "log"}
@@ -162,6 +191,8 @@ def test_settings_of_another_terminal(host):
             "status names the setting",
         )
         assert host.run("erlmcp-admin --dir node status", None, **KEYS).stderr == ""
+        other_user = {**KEYS, "ERLANG_COOKIE": COOKIE[::-1]}
+        assert host.run("erlmcp-admin --dir node status", None, **other_user).stderr == ""
         for command in "ping", "eval node().":
             assert host.run(f"erlmcp --dir node {command}").stderr == ""
         host.run("erlmcp --dir node stop")

@@ -217,7 +217,7 @@ static void report_not_running(const struct cli *c, const char *socket)
 	(void)fprintf(
 	    stderr,
 	    "%s: node %s is not running%s (no response at %s): start it with `erlmcp start` or "
-	    "`erlmcp foreground`, or set ERLMCP_DATA_DIR to its data directory%s\n",
+	    "`erlmcp foreground`, or select another with --dir or ERLMCP_DATA_DIR%s\n",
 	    c->program, v->node_name, empty ? ", or has lost its data directory" : "", socket,
 	    empty ? ". If its process is still running, restart it" : "");
 }
@@ -245,11 +245,12 @@ static void report_request_failure(const struct cli *c, enum status st, int time
 		              "suspended or overloaded\n",
 		              c->program, v->node_name, (long)pid, timeout_ms / 1000);
 	else if (st == ST_REFUSED && access(path, F_OK) != 0 && errno == EACCES)
-		(void)fprintf(stderr,
-		              "%s: cannot look for a node in %s: permission denied. If the node "
-		              "uses another data directory, set ERLMCP_DATA_DIR to it; otherwise "
-		              "run as the node's user or as root\n",
-		              c->program, v->data_dir);
+		(void)fprintf(
+		    stderr,
+		    "%s: cannot look for a node in %s: permission denied. If the node "
+		    "uses another directory, name it with --dir or ERLMCP_DATA_DIR; otherwise "
+		    "run as the node's user or as root\n",
+		    c->program, v->data_dir);
 	else if (st == ST_REFUSED && access(path, F_OK) == 0 && access(path, R_OK | W_OK) != 0)
 		(void)fprintf(stderr,
 		              "%s: permission denied for node %s: %s belongs to another user; run "
@@ -505,11 +506,15 @@ static int load_named_settings(const struct cli *c, const char *dir)
 	return CLI_CONFIG;
 }
 
+static bool starts_node(const struct cli_command *cmd)
+{
+	return cmd->group == CLI_GROUP_RUN && cmd->settings != NULL;
+}
+
 /* The file holds secrets, so most users cannot read it. They can still use the other commands,
  * including the temporary nodes of `serve` and `stdio`. */
 static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 {
-	const bool starts_node = cmd->group == CLI_GROUP_RUN && cmd->settings != NULL;
 	const char *fix = "run as the node's user, or name another node's directory with --dir";
 	const char *cause;
 	enum status st;
@@ -518,7 +523,7 @@ static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 	if (c->root[0] == '\0')
 		return CLI_OK;
 	st = settings_file_load_installed(c->root, &cause);
-	if (st == ST_OK || st == ST_NOT_FOUND || !starts_node)
+	if (st == ST_OK || st == ST_NOT_FOUND || !starts_node(cmd))
 		return CLI_OK;
 	(void)fprintf(stderr, "%s: cannot read %s/etc/" SETTINGS_FILE ": %s; %s\n", c->program,
 	              c->root, cause, st == ST_REFUSED ? UNTRUSTED_FILE_FIX : fix);
@@ -564,6 +569,8 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 		code = check_usage(c, cmd, n);
 	if (code == CLI_OK)
 		code = load_settings_file(c, cmd, dir);
+	if (code == CLI_OK && (starts_node(cmd) || strcmp(cmd->name, "validate") == 0))
+		settings_file_warn();
 	if (code == CLI_OK)
 		code = cmd->run(c, kept, args);
 	free(args);

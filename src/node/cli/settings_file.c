@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,11 +15,22 @@
 
 #define UPPERCASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-static json_t *supplied; /* the set of names for settings_file_supplies() */
+static json_t *supplied;      /* the set of names for settings_file_supplies() */
+static unsigned ignored_line; /* the first malformed one, or 0 */
 
 bool settings_file_supplies(const char *name)
 {
 	return json_object_get(supplied, name) != NULL;
+}
+
+void settings_file_warn(void)
+{
+	if (ignored_line > 0)
+		(void)fprintf(stderr,
+		              "erlmcp: warning: ignoring line %u of " SETTINGS_FILE
+		              ": write NAME=value, "
+		              "with an uppercase name, no `export` and no spaces around `=`\n",
+		              ignored_line);
 }
 
 static bool is_relative_path(const char *name, const char *value)
@@ -50,14 +62,23 @@ static void set_default(const char *name, const char *value, const char *base)
 	free(resolved);
 }
 
-static void parse_line(char *line, json_t *variables)
+/* systemd accepts more names in the same file, such as https_proxy. */
+static bool is_set_anyway(char *assignment)
+{
+	return getenv(strsep(&assignment, "=")) != NULL;
+}
+
+/* Returns false if the line was probably meant to have an effect, but has none. */
+static bool parse_line(char *line, json_t *variables)
 {
 	char *name = line + strspn(line, " \t");
 	char *value = name + strspn(name, UPPERCASE "0123456789_");
 	size_t len;
 
+	if (name[0] == '\0' || strchr("#;\r", name[0]) != NULL)
+		return true;
 	if (strspn(name, UPPERCASE) == 0 || *value != '=')
-		return;
+		return is_set_anyway(name);
 	*value++ = '\0';
 	len = strlen(value);
 	while (len > 0 && strchr(" \t\r", value[len - 1]) != NULL)
@@ -67,6 +88,7 @@ static void parse_line(char *line, json_t *variables)
 		len -= 2;
 	}
 	(void)json_object_set_new(variables, name, json_stringn_nocheck(value, len));
+	return true;
 }
 
 static enum status load_file(const char *path, const char *base, const char **ret_cause)
@@ -77,6 +99,7 @@ static enum status load_file(const char *path, const char *base, const char **re
 	const char *name;
 	json_t *value;
 	char *lines;
+	unsigned number = 1;
 
 	if (st != ST_OK || text.len == 0)
 		return st;
@@ -85,8 +108,10 @@ static enum status load_file(const char *path, const char *base, const char **re
 		return ST_IO;
 	}
 	lines = xstrndup((const char *)text.base, text.len);
-	for (char *rest = lines; rest != NULL;)
-		parse_line(strsep(&rest, "\n"), variables);
+	for (char *rest = lines; rest != NULL; number++) {
+		if (!parse_line(strsep(&rest, "\n"), variables) && ignored_line == 0)
+			ignored_line = number;
+	}
 	free(lines);
 	/* The file cannot redirect to another one: the sandbox would hide the wrong file. */
 	(void)json_object_del(variables, "ERLMCP_DIR");
