@@ -350,7 +350,8 @@ static bool reconnect_after_lookup(struct http_transfer *t)
 	char *eviction;
 
 	if (t->first_error != NULL && t->is_connecting &&
-	    t->result != CURLE_PEER_FAILED_VERIFICATION) {
+	    (t->result == CURLE_COULDNT_CONNECT || t->result == CURLE_OPERATION_TIMEDOUT ||
+	     t->result == CURLE_COULDNT_RESOLVE_HOST)) {
 		t->result = t->first_result;
 		(void)snprintf(t->error, sizeof t->error, "%s", t->first_error);
 	}
