@@ -184,19 +184,21 @@ warn_about_absolute_paths() {
 		"check them, because each node needs its own data, logs and certificate"
 }
 
-# print_configuration NODE_DIRECTORY servers|rules
+ask_model() { env -u ERLMCP_DATA_DIR "$bin/erlmcp-admin" --dir "$model" "$@" 2>/dev/null; }
+
+# print_configuration servers|rules
 #
 # After an `apply`, a new node would mistake the outdated file for an edit. So prefer the revision in
-# force, if the node runs on this host. A new node cannot start with masked secrets.
+# force, if the model runs on this host. A new node cannot start with masked secrets.
 print_configuration() {
-	if "$bin/erlmcp-admin" --dir "$1" history --json 2>/dev/null | grep -q '{' &&
-		shown=$("$bin/erlmcp-admin" --dir "$1" show --no-base "--$2" 2>/dev/null); then
+	if [ -n "$old_nodes" ] && [ "$(ask_model history --json)" != '[]' ]; then
+		shown=$(ask_model show --no-base "--$1") || shown=
 		case $shown in
-		'' | *'<masked>'*) ;;
+		'' | *'<masked>'*) warn "if you have changed the $1 with \`apply\`, copy that file to $host/$1.json" ;;
 		*) printf '%s\n' "$shown" && return ;;
 		esac
 	fi
-	cat "$1/$2.json"
+	cat "$model/$1.json"
 }
 
 write_node() {
@@ -208,7 +210,7 @@ write_node() {
 		write_first_files
 	else
 		cp "$model/secrets.key" .new/
-		for part in servers rules; do print_configuration "$model" $part >.new/$part.json; done
+		for part in servers rules; do print_configuration $part >.new/$part.json; done
 		grep -Ev '^[[:space:]]*ERLMCP_(NODE_NAME|JOIN|QUORUM_SIZE|HTTP_INTERFACE|DIST_INTERFACE)=' \
 			"$model/erlmcp.env" >.new/erlmcp.env
 	fi

@@ -233,7 +233,7 @@ def test_deploy_for_a_team():
     """the team guide leads to three nodes with TLS, two users with different rights and an audit trail, and hides its secrets"""
     if not NODE or not os.path.isdir(os.path.join(CLIENTS, "node_modules")):
         pytest.skip("server-everything is not installed: tools/deps/node.sh")
-    if not shutil.which("haproxy"):
+    if not shutil.which("/usr/sbin/haproxy"):
         pytest.skip("haproxy is not installed")
     # The nodes are daemons. They end with the process namespace, even if the script fails.
     unshare = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]
