@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import subprocess
 
 import pytest
@@ -87,11 +88,11 @@ def test_syntax_and_precedence(host):
 @pytest.mark.parametrize("line", ["export ERLMCP_MCP_TOKEN=hidden", "ERLMCP_MCP_TOKEN = hidden"])
 def test_malformed_line(host, line):
     """start and validate point to a line that has no effect, without showing it"""
-    host.file.write_text(f"# A comment\n\r\nno_proxy=a\n{line}\n{host.file.read_text()}")
+    host.file.write_text(f"# A comment\n\r\nno_proxy=a\n{line}\n?\n{host.file.read_text()}")
     host.file.with_name("log").touch()  # ends the start early
     for command in "validate", "start":
         stderr = host.run(f"erlmcp --dir node {command}", None, no_proxy="a").stderr
-        assert "ignoring line 4 of erlmcp.env" in stderr
+        assert re.findall(r"ignoring line (\d+) of erlmcp.env", stderr) == ["4", "5"]
         assert "hidden" not in stderr
 
 
@@ -153,7 +154,8 @@ def test_init_after_apply(host):
     with host.started(**host.settings):
         apply = "erlmcp-admin --dir node apply --force --rules rules.json"
         wait_until(lambda: host.run(apply, None).returncode == 0, 60, "the rules are applied")
-        host.run("erlmcp init team 127.0.0.2")
+        done = host.run("erlmcp init team 127.0.0.2", ERLMCP_DATA_DIR="other")
+    assert "copy that file to 127.0.0.2/servers.json" in done.stderr
     assert json.loads((host.top / "team/127.0.0.2/rules.json").read_text()) == rules
     assert json.loads((host.top / "team/127.0.0.2/servers.json").read_text()) == servers
 

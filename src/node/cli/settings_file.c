@@ -15,8 +15,8 @@
 
 #define UPPERCASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
-static json_t *supplied;      /* the set of names for settings_file_supplies() */
-static unsigned ignored_line; /* the first malformed one, or 0 */
+static json_t *supplied; /* the set of names for settings_file_supplies() */
+static json_t *ignored;  /* the numbers of the malformed lines */
 
 bool settings_file_supplies(const char *name)
 {
@@ -25,12 +25,12 @@ bool settings_file_supplies(const char *name)
 
 void settings_file_warn(void)
 {
-	if (ignored_line > 0)
+	for (size_t i = 0; i < json_array_size(ignored); i++)
 		(void)fprintf(stderr,
 		              "erlmcp: warning: ignoring line %u of " SETTINGS_FILE
 		              ": write NAME=value, "
 		              "with an uppercase name, no `export` and no spaces around `=`\n",
-		              ignored_line);
+		              (unsigned)json_integer_value(json_array_get(ignored, i)));
 }
 
 static bool is_relative_path(const char *name, const char *value)
@@ -107,10 +107,12 @@ static enum status load_file(const char *path, const char *base, const char **re
 		*ret_cause = "not a text file";
 		return ST_IO;
 	}
+	if (ignored == NULL)
+		ignored = json_array();
 	lines = xstrndup((const char *)text.base, text.len);
 	for (char *rest = lines; rest != NULL; number++) {
-		if (!parse_line(strsep(&rest, "\n"), variables) && ignored_line == 0)
-			ignored_line = number;
+		if (!parse_line(strsep(&rest, "\n"), variables))
+			(void)json_array_append_new(ignored, json_integer(number));
 	}
 	free(lines);
 	/* The file cannot redirect to another one: the sandbox would hide the wrong file. */

@@ -23,8 +23,8 @@ CHECKED enum status settings_file_load_installed(const char *root, const char **
  * and log directories by default. */
 CHECKED enum status settings_file_load_directory(const char *dir, const char **ret_cause);
 
-/* Print the number of the loaded file's first malformed line on stderr, if it has one. The line
- * itself may hold a secret. */
+/* Print the numbers of the loaded file's malformed lines on stderr. The lines themselves may hold
+ * secrets. */
 void settings_file_warn(void);
 
 /* Return true if the file that was loaded has the variable's current value, even if systemd or the
