@@ -324,6 +324,8 @@ def test_preview_warnings_and_can_i(lab):
     assert "git_push as limited by rule 1" in loosened.split("gains")[1].split("\n")[0]
     assert loosened.count("^(docs|site)$") == 1
     assert "warning" not in loosened.lower()
+    several = lab.preview({**confined(repo={"const": "site"}), "tools": ["log", "push"]})
+    assert "gains (git_log, git_push) as limited by rule 1\n" in several
     freed = lab.preview(FREE)
     assert "gains git_push with any arguments" in freed and "loses" not in freed
     assert "not anchored" in lab.preview(confined(repo={"pattern": "^docs|site$"}))

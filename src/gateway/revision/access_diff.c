@@ -406,12 +406,39 @@ static json_t *list_entries(struct side *side, const struct caller *caller, cons
 	return names;
 }
 
+/* Return a new string that names the rule once for all the labels whose arguments it limits. */
+static json_t *describe_limited(const json_t *labels, const char *rule)
+{
+	const bool has_several = json_array_size(labels) > 1;
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	const json_t *label;
+	size_t i;
+
+	json_array_foreach (labels, i, label)
+		buf_printf(&text, "%s%s", i == 0 ? "" : ", ", json_string_value(label));
+	return json_sprintf(has_several ? "(%s) as limited by %s" : "%s as limited by %s",
+	                    text_of(&text), rule);
+}
+
+static void add_limited(json_t *limited, const json_t *rule_number, const char *label)
+{
+	json_auto_t *rule = json_sprintf("rule %lld", json_integer_value(rule_number));
+	const char *key = json_string_value(rule);
+
+	if (json_object_get(limited, key) == NULL)
+		(void)json_object_set_new(limited, key, json_array());
+	(void)json_array_append_new(json_object_get(limited, key), json_string(label));
+}
+
 /* Return a new array that describes what grants allows and except may not. Schemas are compared as
  * text, so a changed one is both a gain and a loss. */
 static json_t *subtract_grants(json_t *grants, const json_t *except)
 {
+	json_auto_t *limited = json_object(); /* arrays of labels, by rule */
 	json_t *rest = json_array();
 	const char *label;
+	const char *rule;
+	json_t *labels;
 	json_t *own;
 
 	json_object_foreach (grants, label, own) {
@@ -427,11 +454,11 @@ static json_t *subtract_grants(json_t *grants, const json_t *except)
 			                       other != NULL ? " with any arguments" : ""));
 		json_object_foreach (own, schema, number) {
 			if (json_object_get(other, schema) == NULL)
-				(void)json_array_append_new(
-				    rest, json_sprintf("%s as limited by rule %lld", label,
-				                       json_integer_value(number)));
+				add_limited(limited, number, label);
 		}
 	}
+	json_object_foreach (limited, rule, labels)
+		(void)json_array_append_new(rest, describe_limited(labels, rule));
 	return rest;
 }
 
