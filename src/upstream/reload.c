@@ -12,6 +12,7 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/file.h"
+#include "upstream/config/http.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
 #include "upstream/config/pins.h"
@@ -295,7 +296,8 @@ static struct upstream *find_by_name_and_scope(const struct queue *upstreams,
 	return NULL;
 }
 
-/* An upstream whose entry has become invalid keeps running as before, which grants nothing new.
+/* An upstream whose entry has become invalid keeps running as before, which grants nothing new,
+ * unless the new entry asks for logins and the old one would run calls without them.
  * A committed entry must not be replaced by another, but may have lost a file since it was read. */
 static bool keep_despite_error(const struct upstream *up, struct upstream_file *parsed)
 {
@@ -308,6 +310,9 @@ static bool keep_despite_error(const struct upstream *up, struct upstream_file *
 	const bool must_be_unchanged = up->set->committed || is_skipped_for_hang(skip);
 	bool is_kept = st == ST_INVALID;
 
+	if (upstream_config_requires_login(entry) &&
+	    !upstream_config_requires_login(up->config->entry))
+		return false;
 	if (may_be_rotating)
 		is_kept = st == ST_INVALID || st == ST_NOT_FOUND;
 	else if (must_be_unchanged)

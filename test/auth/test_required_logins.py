@@ -162,3 +162,16 @@ def test_busy_session_gains_login(notes):
         assert earlier.result() == "wait"
         for method, headers in notes.received:
             assert method != "resources/subscribe" or "Authorization" in headers
+
+
+def test_invalid_edit_adds_login(notes):
+    """an invalid entry that asks for logins ends the use of the previous entry's shared key"""
+    shared = {"url": notes.url, "headers": {"Authorization": "Bearer company-token"}}
+    with SignInCluster(provider=False, notes=shared, invalid={}) as lab:
+        node = lab.following_files().serve("notes").nodes[0]
+        alice = team.User(node, "alice").initialize()
+        assert alice.call("notes_whoami") == "company"
+        rewrite(lab, notes={"url": notes.url, "oauth": {"issuer": "no URL"}}, invalid={})
+        wait_until(lambda: node.log.grep("notes: .*issuer"), WAIT_TIMEOUT_S, "the reload")
+        alice.request("tools/call", name="notes_whoami")
+        assert notes.times("tools/call") == 1
