@@ -14,6 +14,8 @@ from outcomes import NO_RESPONSE, Reply
 MCP_PORT = 8080
 CALL_MAX_S = 30
 PACE_S = 0.05
+# HAProxy closes a connection that has been idle for 60 s, which fails a request sent at that moment.
+IDLE_MAX_S = 55
 NO_REPLY = Reply(status=NO_RESPONSE)
 BROKEN = (OSError, EOFError, ValueError, IndexError)  # a connection was lost in mid-response
 
@@ -25,20 +27,24 @@ class Http:
         self.address = address
         self.port = port
         self.tls = tls
-        self.idle = []
+        self.idle = []  # (reader, writer, time of the last use)
+
+    async def connection(self):
+        """Return the reader and writer of the newest usable idle connection, or of a new one."""
+        while self.idle:
+            reader, writer, used = self.idle.pop()
+            is_open = not reader.at_eof() and not writer.is_closing()
+            if is_open and boottime() - used < IDLE_MAX_S:
+                return reader, writer
+            writer.close()
+        return await asyncio.open_connection(self.address, self.port, ssl=self.tls)
 
     async def request(self, method, path, headers, body, content):
         """Return (status, headers) and append the body to `content`, even if it is interrupted.
 
         For a chunked body, content.extend() gets b"" after the headers, and then each chunk.
         """
-        while self.idle and (self.idle[-1][0].at_eof() or self.idle[-1][1].is_closing()):
-            self.idle.pop()[1].close()
-        reader, writer = (
-            self.idle.pop()
-            if self.idle
-            else await asyncio.open_connection(self.address, self.port, ssl=self.tls)
-        )
+        reader, writer = await self.connection()
         headers = {"Host": f"{self.address}:{self.port}", "Content-Length": len(body), **headers}
         try:
             writer.write(
@@ -64,7 +70,7 @@ class Http:
         if received.get("connection") == "close":
             writer.close()
         else:
-            self.idle.append((reader, writer))
+            self.idle.append((reader, writer, boottime()))
         return int(first.split()[1]), received
 
 
