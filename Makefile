@@ -196,7 +196,7 @@ bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (35 minutes
 bench-mcp: ## against other gateways: build/bench/gateways.md (root; OPTIONS=--quick or --help)
 	@tools/bench.sh mcp $(OPTIONS)
 
-bench-deployment: ## a team and a company behind HAProxy: latency, costs and failures (root, 30 minutes; OPTIONS=--help)
+bench-deployment: ## a team and a company behind HAProxy: latency, costs and failures (root, 35 minutes; OPTIONS=--help)
 	@tools/bench.sh deployment $(OPTIONS)
 
 sim: build ## simulate SEEDS=200 clusters in virtual time and summarize the injected faults

@@ -1,7 +1,7 @@
 """Measure what the clients of the recommended deployment see, at two sizes.
 
 team     the added latency, the loss of the leader, and overload (20 minutes)
-company  the cost of requests beside a team's, and events that affect everyone (10 minutes)
+company  the cost of requests beside a team's, and events that affect everyone (15 minutes)
 
 Three nodes and HAProxy run with the settings of the Ansible playbook and the default timeouts. Each
 size writes SIZE.md, SIZE.json with every call, and SIZE.log with the logs of HAProxy and the nodes.
