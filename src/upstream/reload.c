@@ -12,7 +12,6 @@
 #include "upstream/config/config.h"
 #include "upstream/config/entry.h"
 #include "upstream/config/file.h"
-#include "upstream/config/http.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
 #include "upstream/config/pins.h"
@@ -310,8 +309,7 @@ static bool keep_despite_error(const struct upstream *up, struct upstream_file *
 	const bool must_be_unchanged = up->set->committed || is_skipped_for_hang(skip);
 	bool is_kept = st == ST_INVALID;
 
-	if (upstream_config_requires_login(entry) &&
-	    !upstream_config_requires_login(up->config->entry))
+	if (upstream_config_gains_login(up->config, entry))
 		return false;
 	if (may_be_rotating)
 		is_kept = st == ST_INVALID || st == ST_NOT_FOUND;

@@ -171,7 +171,10 @@ def test_invalid_edit_adds_login(notes):
         node = lab.following_files().serve("notes").nodes[0]
         alice = team.User(node, "alice").initialize()
         assert alice.call("notes_whoami") == "company"
+        rewrite(lab, notes=shared | {"oauth": None, "state": "typo"}, invalid={})
+        wait_until(lambda: node.log.grep("notes: .*state"), WAIT_TIMEOUT_S, "the first reload")
+        assert alice.call("notes_whoami") == "company"
         rewrite(lab, notes={"url": notes.url, "oauth": {"issuer": "no URL"}}, invalid={})
-        wait_until(lambda: node.log.grep("notes: .*issuer"), WAIT_TIMEOUT_S, "the reload")
+        wait_until(lambda: node.log.grep("notes: .*issuer"), WAIT_TIMEOUT_S, "the second reload")
         alice.request("tools/call", name="notes_whoami")
-        assert notes.times("tools/call") == 1
+        assert notes.times("tools/call") == 2

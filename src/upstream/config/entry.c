@@ -100,14 +100,29 @@ static void normalize_entry(const struct upstream_config *config)
 	upstream_remove_null_keys(entry);
 }
 
-bool upstream_config_has_entry(const struct upstream_config *config, const json_t *entry)
+/* Return a new, normalized copy of an entry that a file has under the name of config. */
+static json_t *normalize_copy(const struct upstream_config *config, const json_t *entry)
 {
-	json_auto_t *copy = json_deep_copy(entry);
 	const struct upstream_config other = {
-	    .file = config->file, .name = config->name, .entry = copy};
+	    .file = config->file, .name = config->name, .entry = json_deep_copy(entry)};
 
 	normalize_entry(&other);
+	return other.entry;
+}
+
+bool upstream_config_has_entry(const struct upstream_config *config, const json_t *entry)
+{
+	json_auto_t *copy = normalize_copy(config, entry);
+
 	return json_equal(config->entry, copy) == 1;
+}
+
+bool upstream_config_gains_login(const struct upstream_config *config, const json_t *entry)
+{
+	json_auto_t *copy = normalize_copy(config, entry);
+
+	return upstream_config_requires_login(copy) &&
+	       !upstream_config_requires_login(config->entry);
 }
 
 /* Some clients specify "timeout" in seconds and others in milliseconds. The magnitude decides,

@@ -27,6 +27,10 @@ bool upstream_config_is_disabled(const json_t *entry);
 /* Return whether entry, as a file has it, is the one that config was read from. Accepts NULL. */
 bool upstream_config_has_entry(const struct upstream_config *config, const json_t *entry);
 
+/* Return whether entry, as a file has it, requires logins although config does not. Accepts NULL.
+ */
+bool upstream_config_gains_login(const struct upstream_config *config, const json_t *entry);
+
 /* Read a borrowed entry of file into *ret, which the caller frees with upstream_config_free().
  * Returns ST_OK or ST_NOMEM or, with a message in reason (UPSTREAM_REASON_MAX bytes), ST_INVALID
  * for an error in the entry, ST_NOT_FOUND if it refers to a variable or file that this node lacks,
