@@ -277,13 +277,10 @@ static void reject(struct gateway_call *call, int code, const char *message)
 
 static void reject_overdue(struct gateway_call *call)
 {
-	const bool was_forwarded = call->begin.after != 0;
-
 	reject(call, RPC_REJECTED,
 	       "no node could take the call within the upstream's "
 	       "timeout. Retry later, or ask an operator to check `erlmcp-admin status`");
-	if (was_forwarded)
-		gateway_call_shorten_commit_wait(call, call->waits.owner_us);
+	gateway_call_shorten_commit_wait(call, call->waits.owner_us);
 }
 
 void gateway_call_route(struct gateway_call *call)
