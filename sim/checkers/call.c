@@ -15,6 +15,7 @@ enum {
 	CALL_IDLE_MAX_US = 4000000, /* longer than any tool execution, including a restart */
 	TASK_WORK_MAX_US = 8000000, /* also allows for polling and for an owner with a hung disk */
 	DEADLINE_SLACK_US = 2000000, /* for ticks, elections and commits on slow disks */
+	DEADLINE_US = SIM_UPSTREAM_TIMEOUT_US + TOOL_PARTITION_GRACE_MS * 1000 + DEADLINE_SLACK_US,
 	BACKOFF_US = 8000000, /* a node may delay restarting a failed upstream for this long */
 	/* The reads and commits that place an instance and record its session, at a follower. */
 	PLACEMENT_ROUND_TRIPS = 16,
@@ -418,12 +419,19 @@ static bool may_place_instance(const struct tool_call *t)
 	return t->previous_server == 0 || (node_failed && tool_is_active);
 }
 
+/* Return the microseconds that distance alone can add to the call. */
+static int placement_delay_us(const struct tool_call *t)
+{
+	if (!may_place_instance(t))
+		return 0;
+	return PLACEMENT_ROUND_TRIPS * (int)t->caller->world->plan.rtt_ms * 1000;
+}
+
 void check_call_not_stuck(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
 	const struct node *n = sim_http_serving_node(&t->conn);
-	const int round_trips = may_place_instance(t) ? PLACEMENT_ROUND_TRIPS : 0;
-	const int idle_max_us = CALL_IDLE_MAX_US + round_trips * (int)w->plan.rtt_ms * 1000;
+	const int idle_max_us = CALL_IDLE_MAX_US + placement_delay_us(t);
 	const int64_t since_us = w->now_us - idle_max_us;
 
 	/* The tool is waiting for an input response that was lost or was sent to a dead node. */
@@ -461,8 +469,7 @@ void check_call_deadline(struct tool_call *t)
 	since_us = tools_ledger_entry(w, t->number)->active_us;
 	if (since_us < t->watched_us)
 		since_us = t->watched_us;
-	if (w->now_us - since_us >
-	    SIM_UPSTREAM_TIMEOUT_US + TOOL_PARTITION_GRACE_MS * 1000 + DEADLINE_SLACK_US)
+	if (w->now_us - since_us > DEADLINE_US + placement_delay_us(t))
 		world_fail(w, CHECK_CALL_DEADLINE,
 		           "%s has kept call %" PRIu64 " of %s open for %" PRId64
 		           " ms without progress",

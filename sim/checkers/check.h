@@ -92,7 +92,7 @@
 	X(CALL_RESULT, "call-result", "a call receives a result or error that is not its own")     \
 	X(CALL_DEADLINE, "call-deadline",                                                          \
 	  "a running node keeps a request open for longer than the upstream timeout plus the "     \
-	  "partition grace after the call last made progress")                                     \
+	  "partition grace, and any round trips of placement, after the call last made progress")  \
 	X(CALL_ANSWERED, "call-answered",                                                          \
 	  "a call fails or hangs for a reason that doc/reference/mcp.md does not permit")          \
 	X(CALL_UNKNOWN, "call-unknown",                                                            \
