@@ -452,6 +452,13 @@ def test_without_a_quorum():
         browser.close()
 
 
+def await_health_checks(lab):
+    """Wait until HAProxy knows that no node is ready and two are dead. A request can fail until then."""
+    log = balancers.log(lab)
+    wait_until(lambda: log.grep("backend 'nodes' has no server"), 30, "no node is ready")
+    wait_until(lambda: len(log.grep("Server anybody/.* is DOWN")) == 2, 30, "two nodes are dead")
+
+
 @pytest.mark.parametrize("name", ["haproxy", "chart", "nginx"])
 @pytest.mark.default_timeouts
 def test_without_a_quorum_behind_a_balancer(name):
@@ -467,6 +474,8 @@ def test_without_a_quorum_behind_a_balancer(name):
             for peer in lab.others(node):
                 peer.kill9()
             wait_until(lambda: node.wait_status()["state"] == "fenced", 30, "the node is fenced")
+            if name != "nginx":
+                await_health_checks(lab)
             browser.open(f"http://{lab.fabric.address(0)}:{port}/")
             await_limited_view(lab, node, browser)
             assert browser.run("return fetch('metrics').then((one) => one.status)") == 403
