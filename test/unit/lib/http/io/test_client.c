@@ -4,7 +4,6 @@
 
 #include <arpa/inet.h>
 #include <dlfcn.h>
-#include <linux/filter.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -514,12 +513,12 @@ static void replicas_close(struct replicas *r)
 	assert_int_equal(unsetenv("no_proxy"), 0);
 }
 
+/* Require a TTL that no packet has. A socket filter would need privileges on recent kernels. */
 static void drop_packets(int fd)
 {
-	struct sock_filter drop = BPF_STMT(BPF_RET, 0);
-	const struct sock_fprog program = {1, &drop};
+	const int ttl = 255;
 
-	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program), 0);
+	assert_int_equal(setsockopt(fd, IPPROTO_IP, IP_MINTTL, &ttl, sizeof ttl), 0);
 }
 
 /* Send a request on a new connection, and return the faulty replica's end once it has arrived. */
