@@ -161,6 +161,7 @@ static int connect_from(const struct fixture *s, in_addr_t address)
 {
 	const struct sockaddr_in from = {.sin_family = AF_INET,
 	                                 .sin_addr = {.s_addr = htonl(address)}};
+	const struct sockaddr *to = (const struct sockaddr *)&s->address;
 	const struct timeval timeout = {.tv_sec = 1};
 	const int fd = socket(AF_INET, SOCK_STREAM, 0);
 
@@ -168,7 +169,8 @@ static int connect_from(const struct fixture *s, in_addr_t address)
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout), 0);
 	if (bind(fd, (const struct sockaddr *)&from, sizeof from) != 0)
 		fail_msg("bind: %s", strerror(errno));
-	if (connect(fd, (const struct sockaddr *)&s->address, sizeof s->address) != 0)
+	/* The io_uring of libuv 1.45 can interrupt a call on a socket that has a timeout. */
+	if (TEMP_FAILURE_RETRY(connect(fd, to, sizeof s->address)) != 0)
 		fail_msg("connect to port %u: %s", ntohs(s->address.sin_port), strerror(errno));
 	return fd;
 }

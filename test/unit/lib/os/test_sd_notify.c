@@ -1,3 +1,4 @@
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -47,7 +48,7 @@ static void manager_close(struct manager *m)
 static void expect_notification(const struct manager *m, const char *wanted)
 {
 	char text[TEXT_MAX];
-	const ssize_t len = recv(m->fd, text, sizeof text - 1, 0);
+	const ssize_t len = TEMP_FAILURE_RETRY(recv(m->fd, text, sizeof text - 1, 0));
 
 	assert_true(len > 0);
 	text[len] = '\0';
