@@ -4,6 +4,8 @@ import json
 import pathlib
 import re
 
+import pytest
+
 import team
 from host import OLD_FORMATS, previous_release
 from lab import WAIT_TIMEOUT_S, wait_until
@@ -110,6 +112,7 @@ def test_scope_and_issuer():
         alice.wait_connected()
 
 
+@pytest.mark.old_formats
 def test_connections_of_the_previous_release():
     """a connection made with release 0.6.0 works until its scope is narrowed"""
     with ProtectedUpstream() as notes, Cluster(1, notes) as lab:

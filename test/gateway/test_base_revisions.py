@@ -131,6 +131,7 @@ def test_message(node):
         assert "one line" in grant(node, {}, "eve", "--message", message, code=REJECTED)
 
 
+@pytest.mark.old_formats
 def test_previous_release():
     """release 0.6.0 keeps lineage and messages, and is not asked to check a base"""
     lab = Cluster()

@@ -12,7 +12,8 @@ from lab import TOP, wait_until
 
 KERNEL_ABI = ctypes.CDLL(None).syscall(444, None, ctypes.c_size_t(0), 1)  # landlock_create_ruleset
 # The last release that wrote state versions 1 and 2 and did not mark resends. Clusters that have
-# been upgraded since still have its data and its load balancer configurations.
+# been upgraded since still have its data and its load balancer configurations. A case that runs
+# it has the marker old_formats.
 OLD_FORMATS = "0.6.0"
 MEMORY_CGROUPS = "/sys/fs/cgroup/memory"
 
@@ -72,5 +73,7 @@ def previous_release(*programs, version=""):
 
 def previous_tree(installable=False, version=""):
     """Return the source directory of that release. If installable, its `build` has all programs."""
-    programs = ("erlmcp-admin", "epmd", "erl") if installable else ()
-    return pathlib.Path(previous_release(*programs, version=version)).parents[3]
+    if not installable:
+        return pathlib.Path(previous_release("--source", version=version))
+    program = previous_release("erlmcp-admin", "epmd", "erl", version=version)
+    return pathlib.Path(program).parents[3]

@@ -4,9 +4,13 @@ Every case is in CI unless it has one of these markers:
 
     @pytest.mark.needs("virtual machine")      one of FACILITIES
     @pytest.mark.timing                        it needs an idle machine, or waits for over a minute
+    @pytest.mark.old_formats                   it runs the release OLD_FORMATS of host.py
+    @pytest.mark.thorough                      it runs only with LAB_THOROUGH=1
 
-LAB_CASES=ci selects the cases without them, and LAB_CASES=timing those that need only time. Without
-that variable, all cases run.
+LAB_CASES=ci selects the cases without them. LAB_CASES=timing and LAB_CASES=thorough select those that
+have that marker and need no facility. Without that variable, all cases run.
+
+With LAB_NO_SKIPS=1, as in the release tests, a skipped case fails.
 """
 
 import collections
@@ -36,25 +40,42 @@ def facilities(item):
 def exclusion(item, tier):
     """Return why a case is not in a tier, or None if it is."""
     needed = facilities(item)
-    is_timing = item.get_closest_marker("timing") is not None
-    if item.get_closest_marker("thorough") and not THOROUGH:
+    markers = [
+        name for name in ("thorough", "timing", "old_formats") if item.get_closest_marker(name)
+    ]
+    if "thorough" in markers and not THOROUGH:
         return "thorough"
-    if tier and needed:
+    if not tier:
+        return None
+    if needed:
         return needed[0]
-    if tier == "ci" and is_timing:
-        return "timing"
-    if tier == "timing" and not is_timing:
-        return "ci"
-    return None
+    own_tier = markers[0] if markers else "ci"
+    return None if own_tier == tier else own_tier
 
 
 def pytest_collection_modifyitems(config, items):
     tier = os.environ.get("LAB_CASES", "")
-    if tier not in ("", "ci", "timing"):
-        raise pytest.UsageError(f"LAB_CASES is {tier!r}; it must be ci, timing or empty")
+    if tier not in ("", "ci", "timing", "thorough"):
+        raise pytest.UsageError(f"LAB_CASES is {tier!r}; it must be ci, timing, thorough or empty")
     reasons = {item: exclusion(item, tier) for item in items}
     items[:] = [item for item in items if reasons[item] is None]
     config.excluded = collections.Counter(filter(None, reasons.values()))
+
+
+def reject_skip(report):
+    if report.skipped and os.environ.get("LAB_NO_SKIPS") == "1":
+        report.outcome = "failed"
+        report.longrepr = f"skip not allowed: {report.longrepr[2]}"
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport():
+    reject_skip((yield).get_result())
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report():
+    reject_skip((yield).get_result())
 
 
 def pytest_report_collectionfinish(config):

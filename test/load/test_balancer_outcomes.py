@@ -338,6 +338,7 @@ def test_bridge_behind_previous_configuration(lab, change):
             outcomes.check(Reply(call.result(WAIT_TIMEOUT_S)), runs=1)
 
 
+@pytest.mark.old_formats
 @pytest.mark.parametrize("lab", ["previous"], indirect=True)
 def test_bridge_with_previous_release(lab):
     """the same holds for the bridge if the nodes ignore its marks"""

@@ -16,6 +16,8 @@ from recovery import files_of
 from scrape import get
 from sign_in_cluster import SignInCluster
 
+pytestmark = pytest.mark.old_formats
+
 HOLD = "ERLMCP_STATE_VERSION_MAX"
 TOO_OLD = "too old for this release"
 SNAPSHOTS = {"ERLMCP_SNAPSHOT_THRESHOLD": "16", "ERLMCP_SNAPSHOT_TRAILING": "1"}

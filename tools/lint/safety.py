@@ -204,7 +204,7 @@ def tier_of(test):
     markers = markers_of_cases(path).get(case, set())
     if "needs" in markers or path.startswith("test/kubernetes/"):
         return "facility"
-    if markers & {"timing", "thorough"} or path.startswith("test/release/"):
+    if markers & {"timing", "thorough", "old_formats"} or path.startswith("test/release/"):
         return "other"
     return "ci"
 
