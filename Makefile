@@ -5,8 +5,8 @@
 #   build/demo     unoptimized, for `make run`      build/coverage  clang with counters
 #   build/checked  asan, with libraft's assertions   build/seeds  the optimized simulator, with them
 #
-# BUILD sets their parent directory. AREA, CASES, CONFIG, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, DESTDIR
-# and PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
+# BUILD sets their parent directory. AREA, CASES, CONFIG, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, STEPS,
+# DESTDIR and PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
 # With ARCH=arm64, `build`, `package`, `image` and `dist` cross-compile, and write to build/arm64.
 
 BUILD ?= build
@@ -15,6 +15,7 @@ DESTDIR ?=
 AREA ?=
 CASES ?=
 TESTS =
+STEPS =
 CUTS ?= 20
 KILLS ?= 0
 SECONDS ?= 30
@@ -49,16 +50,14 @@ selected = $(if $(AREA),$(filter $(1),$(AREA)),$(1))
 
 pytest = LAB_BUILD="$(BUILD)/release" /usr/bin/python3 -B -m pytest -v -s
 
-# Builds the release that tests upgrade from, and OLD_FORMATS of test/lab/host.py. If a commit is
-# missing, its tests are skipped.
-previous_release = for version in '' 0.6.0; do \
-	LAB_RELEASE=$$version tools/release/release-before.sh erlmcp-admin >/dev/null || [ $$? = 77 ] || exit; done
+# Builds the release that tests upgrade from. If its commit is missing, those tests are skipped.
+previous_release = tools/release/release-before.sh erlmcp-admin >/dev/null || [ $$? = 77 ]
 
 # Used by the scripts in tools/.
 export BUILD CROSS_ROOT JOBS
 
 .PHONY: help help-all deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-timing test-system \
-	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants coverage soak soak-team soak-files bench bench-mcp fuzz \
+	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants coverage soak soak-team bench bench-mcp fuzz \
 	fuzz-nodes bench-deployment install image engine package dist release release-assets publish format clean config-exists
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
@@ -118,7 +117,7 @@ lint: deps-lint ## formatting, spelling and static analysis of scripts; the verd
 	@tools/test.sh lint
 
 test-ci: deps-system ## every system test that needs no special facility; .ci/run adds run, test and lint
-	@$(previous_release)
+	@LAB_CASES=ci $(previous_release)
 	@tools/test.sh ci
 
 test-timing: deps-system ## the cases that need an idle machine or wait for over a minute
@@ -142,22 +141,22 @@ test-kubernetes: deps-test deps-dist build ## the chart on a private Kubernetes 
 	@$(previous_release)
 	@$(pytest) test/kubernetes $(filter --%,$(CASES)) -k "$(subst $() , or ,$(filter-out --%,$(CASES)))"
 
-test-fresh: ## `make run` and `make test` in fresh Debian 12 and 13 systems (root, 1 hour); CASES selects
+test-fresh: ## `make run`, `make test` and Compose on fresh Debian systems (root, 2 hours); CASES selects
 	@tools/deps/ensure.sh tools/deps/packages-test.txt tools/deps/packages-fresh.txt
-	@$(pytest) test/release/fresh_systems.py -k "$(subst $() , or ,$(CASES))"
+	@$(pytest) test/release/fresh_systems.py test/release/compose_from_source.py -k "$(subst $() , or ,$(CASES))"
 
 test-arm64: deps build ## cross-compile, then run the unit tests and the artifacts under QEMU; CASES selects
 	@tools/deps/ensure.sh tools/deps/packages-test.txt tools/deps/packages-qemu.txt
 	@$(pytest) test/release/arm64.py -k "$(subst $() , or ,$(CASES))"
 
-test-release: deps-system ## long runs: soaks, thousands of seeds, 100 kills, all mutants
-	@tools/deps/browser.sh
-	@tools/deps/node.sh test/clients
-	@tools/deps/glewlwyd.sh
-	@tools/deps/ensure.sh tools/deps/packages-fresh.txt tools/deps/packages-qemu.txt
+test-release: deps-system deps-dist build ## the release tests that are due, or only STEPS="search faults/soak ..." (root, 3 hours)
 	@tools/deps/container.sh
+	@tools/deps/browser.sh
+	@tools/deps/ensure.sh tools/deps/packages-deploy.txt tools/deps/packages-fresh.txt
+	@tools/deps/node.sh test/clients
+	@tools/deps/node.sh test/clients/newest
 	@$(previous_release)
-	@tools/test.sh release
+	@tools/release/gate.py $(STEPS)
 
 docs: ## build the documentation site in build/site; fails on a broken link
 	@tools/deps/ensure.sh tools/deps/packages-docs.txt
@@ -182,9 +181,6 @@ soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a no
 
 soak-team: build ## two hours of signed-in users, configuration changes and faults; fails if memory keeps growing
 	@LAB_BUILD="$(BUILD)/release" python3 -B test/drills/soak_team.py $(OPTIONS)
-
-soak-files: deps-system build ## kill a node at each of several hundred system calls (several minutes)
-	@LAB_THOROUGH=1 $(pytest) test/storage/test_files.py
 
 bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (35 minutes, root)
 	@tools/bench.sh --rounds "$(ROUNDS)"

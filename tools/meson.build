@@ -21,9 +21,5 @@ test('mutants apply', find_program('python3'), args: [files('mutants.py'), 'chec
 test('one mutant', python, args: [files('mutants.py'), 'run', '--build', meson.current_build_dir() / 'mutants', '82-'],
   suite: 'area-analysis', env: {'CFLAGS': '-Og'}, timeout: 600)
 if cc.get_id() == 'clang'
-  test('tidy', find_program('lint/tidy.sh'), args: [meson.project_build_root(), '0'], suite: 'area-analysis',
-    timeout: 1500)
+  test('tidy', find_program('lint/tidy.sh'), args: meson.project_build_root(), suite: 'area-analysis', timeout: 1500)
 endif
-# make test-release runs this in the Clang build.
-test('tidy in depth', find_program('lint/tidy.sh'), args: meson.project_build_root(),
-  suite: ['release', 'deep-analysis'], timeout: 1500)

@@ -1,4 +1,4 @@
-"""Summarize test results: tally.py [--no-skips] DIRECTORY...
+"""Summarize test results: tally.py DIRECTORY...
 
 Lists the slowest programs and every retry, skip and failure, and counts the cases that belong to
 another tier. The last line is
@@ -8,7 +8,7 @@ A program that prints TAP counts once per case, any other program once. A progra
 timed out without a failed case counts as one failure, as does a part that did not complete
 (NAME.broken) and a directory without results. A failure is followed by the command that repeats it.
 
-With --no-skips, every skip is a failure. With REQUIRE_INSTALLED=1 in the environment, as in CI, so
+With LAB_NO_SKIPS=1 in the environment, every skip is a failure. With REQUIRE_INSTALLED=1, as in CI, so
 is a skip for lack of something that the Makefile installs.
 """
 
@@ -94,10 +94,12 @@ def program_hints(log, test):
 
 
 def is_allowed(skip):
+    if os.environ.get("LAB_NO_SKIPS") == "1":
+        return False
     return not (os.environ.get("REQUIRE_INSTALLED") == "1" and NOT_INSTALLED.search(skip))
 
 
-def report(directories, allow_skips):
+def report(directories):
     """Print the summary and return the exit code."""
     passed = 0
     retried, skipped, failures, times = [], [], [], []
@@ -127,7 +129,7 @@ def report(directories, allow_skips):
         ]
         if not tests and not broken:
             failures.append(f"{directory.name}: nothing was run")
-    allowed = [skip for skip in skipped if allow_skips and is_allowed(skip)]
+    allowed = [skip for skip in skipped if is_allowed(skip)]
     failures += [f"skip not allowed: {skip}" for skip in skipped if skip not in allowed]
     skipped = allowed
     for seconds, name in sorted(times, reverse=True)[:SLOWEST]:
@@ -150,8 +152,4 @@ def report(directories, allow_skips):
 
 
 if __name__ == "__main__":
-    sys.exit(
-        report(
-            [word for word in sys.argv[1:] if word != "--no-skips"], "--no-skips" not in sys.argv
-        )
-    )
+    sys.exit(report(sys.argv[1:]))

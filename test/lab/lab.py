@@ -36,9 +36,7 @@ import fabric
 import sanitizers
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-THOROUGH = bool(
-    os.environ.get("LAB_THOROUGH")
-)  # selects the long forms of tests, for `make test-release`
+THOROUGH = bool(os.environ.get("LAB_THOROUGH"))  # selects the long forms of tests
 COOKIE = "lab-cookie-7f3a9c1e5b"  # a short one would raise an alarm
 # tools/test.sh sets another port if a server on the host has taken the default.
 HTTP_PORT = int(os.environ.get("LAB_HTTP_PORT", 8080))

@@ -14,12 +14,12 @@ from lab import TOP
 def summarize(tmp_path):
     """A function that returns the exit code and the lines of tally.py for the output of one test program."""
 
-    def run(output, result="OK", options=()):
+    def run(output, result="OK"):
         (tmp_path / "testlog-part.json").write_text(
             json.dumps({"name": "program", "result": result, "duration": 1, "stdout": output})
         )
         done = subprocess.run(
-            [sys.executable, f"{TOP}/tools/tally.py", *options, tmp_path],
+            [sys.executable, f"{TOP}/tools/tally.py", tmp_path],
             stdout=subprocess.PIPE,
             text=True,
             check=False,

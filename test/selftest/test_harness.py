@@ -133,7 +133,7 @@ def test_wait_for_closed_port():
         wait_until(lambda: scrape.get(lab.nodes[0], "/readyz"), 0)
 
 
-def test_skips(summarize):
+def test_skips(summarize, monkeypatch):
     """skipped cases and programs are listed and counted, and fail a release run"""
     for output, result, passed in (
         ("ok 1 - a\nok 2 - b # SKIP no tool", "OK", 1),
@@ -144,8 +144,29 @@ def test_skips(summarize):
         code, lines = summarize(output, result)
         assert (code, lines[-1]) == (0, f"{passed} passed, 0 failed, 1 skipped"), lines
         assert lines[-2].startswith("skipped: ") and "no tool" in lines[-2], lines
-        code, lines = summarize(output, result, ["--no-skips"])
+        with monkeypatch.context() as environment:
+            environment.setenv("LAB_NO_SKIPS", "1")
+            code, lines = summarize(output, result)
         assert (code, lines[-1]) == (1, f"{passed} passed, 1 failed"), lines
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "def test_case(): pytest.skip('no tool')",
+        "def test_case(): raise unittest.SkipTest('no tool')",
+        "@pytest.mark.skipif(True, reason='no tool')\ndef test_case(): pass",
+        "pytest.skip('no tool', allow_module_level=True)",
+    ],
+    ids=["case", "helper", "marker", "file"],
+)
+def test_skips_fail_pytest(run_pytest, monkeypatch, source):
+    """most release tests run pytest without tally.py, so pytest itself has to fail"""
+    monkeypatch.setenv("LAB_NO_SKIPS", "1")
+    output, lines = run_pytest(f"import pytest, unittest\n{source}")
+    assert "skip not allowed: Skipped: no tool" in output
+    assert "skipped" not in output.splitlines()[-1]
+    assert lines[-1] == "0 passed, 1 failed"
 
 
 @pytest.mark.parametrize(
@@ -193,16 +214,26 @@ def test_machine(): pass
 @pytest.mark.timing
 @pytest.mark.needs("container engine")
 def test_slow_container(): pass
+@pytest.mark.old_formats
+def test_old(): pass
+@pytest.mark.thorough
+def test_long(): pass
 """
 
 
 @pytest.mark.parametrize(
     "tier, cases",
-    [("ci", ["plain"]), ("timing", ["slow"]), ("", ["plain", "slow", "machine", "slow_container"])],
+    [
+        ("ci", ["plain"]),
+        ("timing", ["slow"]),
+        ("thorough", ["long"]),
+        ("", ["plain", "slow", "machine", "slow_container", "old"]),
+    ],
 )
 def test_selection(run_pytest, monkeypatch, tier, cases):
     """a case is in CI unless it says what it needs"""
     monkeypatch.setenv("LAB_CASES", tier)
+    monkeypatch.setenv("LAB_THOROUGH", "1" if tier == "thorough" else "")
     output, lines = run_pytest(MARKED_CASES)
     assert re.findall(r"^ok - test_(\w+)", output, re.MULTILINE) == cases
     assert lines[-1] == f"{len(cases)} passed, 0 failed"
@@ -283,20 +314,24 @@ def outside_tiers(*tiers):
     return tests
 
 
+def omitted_from(*tiers):
+    """Return the names of the Meson tests that none of these tiers runs. CI has its own entry for a serial file."""
+    tests = json.loads(meson("introspect", "--tests", build_directory()))
+    outside = {test["name"] for test in outside_tiers(*tiers)}
+    selected = {test["name"] for test in tests} - outside
+    covered = {name.removesuffix(" in CI") for name in selected}
+    return {name for name in outside if name.removesuffix(" in CI") not in covered}
+
+
 def test_every_test_has_a_tier():
     """the tiers together select every Meson test"""
-    assert outside_tiers("lint")
-    assert not [test["name"] for test in outside_tiers("test", "lint", "system", "release")]
+    assert omitted_from("lint")
+    assert not omitted_from("test", "lint", "system")
 
 
 def test_ci_omits_no_file():
-    """apart from the long runs of a release, CI leaves out only these Meson tests"""
-    omitted = [
-        test["name"]
-        for test in outside_tiers("test", "lint", "ci")
-        if "erlmcp:release" not in test["suite"]
-    ]
-    assert sorted(set(omitted) - {"tidy"}) == ["kubernetes", "one mutant"]
+    """CI leaves out only these Meson tests"""
+    assert omitted_from("test", "lint", "ci") - {"tidy"} == {"kubernetes", "one mutant"}
 
 
 def test_every_area_has_a_job():
