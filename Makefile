@@ -5,7 +5,7 @@
 #   build/demo     unoptimized, for `make run`      build/coverage  clang with counters
 #   build/checked  asan, with libraft's assertions   build/seeds  the optimized simulator, with them
 #
-# BUILD sets their parent directory. AREA, CASES, CONFIG, CUTS, KILLS, MINUTES, ROUNDS, SECONDS, SEEDS, STEPS,
+# BUILD sets their parent directory. AREA, CASES, CONFIG, CUTS, KILLS, MINUTES, SECONDS, SEEDS, STEPS,
 # DESTDIR and PREFIX apply to individual targets. With WERROR=1, new build directories treat warnings as errors.
 # With ARCH=arm64, `build`, `package`, `image` and `dist` cross-compile, and write to build/arm64.
 
@@ -20,7 +20,6 @@ CUTS ?= 20
 KILLS ?= 0
 SECONDS ?= 30
 SEEDS ?= 200
-ROUNDS ?= 3
 MINUTES ?= 10
 DIST_VERSION =
 JOBS ?= $(shell tools/jobs.sh)
@@ -57,7 +56,7 @@ previous_release = tools/release/release-before.sh erlmcp-admin >/dev/null || [ 
 export BUILD CROSS_ROOT JOBS
 
 .PHONY: help help-all deps deps-test deps-lint deps-system deps-dist build run check test lint test-ci test-timing test-system \
-	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants coverage soak soak-team bench bench-mcp fuzz \
+	test-kubernetes test-fresh test-arm64 test-release docs pictures drill drill-matrix sim model mutants coverage soak soak-team bench-mcp fuzz \
 	fuzz-nodes bench-deployment install image engine package dist release release-assets publish format clean config-exists
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
@@ -181,13 +180,6 @@ soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a no
 
 soak-team: build ## two hours of signed-in users, configuration changes and faults; fails if memory keeps growing
 	@LAB_BUILD="$(BUILD)/release" python3 -B test/drills/soak_team.py $(OPTIONS)
-
-bench: ## ROUNDS=3 against etcd and Redis, then scaling: build/bench (35 minutes, root)
-	@tools/bench.sh --rounds "$(ROUNDS)"
-	@tools/bench.sh nodes
-	@tools/bench.sh sessions
-	@tools/bench.sh streams
-	@tools/bench.sh signed-in
 
 bench-mcp: ## against other gateways: build/bench/gateways.md (root; OPTIONS=--quick or --help)
 	@tools/bench.sh mcp $(OPTIONS)

@@ -1,8 +1,7 @@
-/* Load generator for replicated stores and MCP servers. Every system is measured with
- * the same event loop, clients and clock.
+/* Load generator for MCP servers and gateways. Every system is measured with the same event loop,
+ * clients and clock.
  *
- * Each client has one outstanding request. Several clients can share a connection if the protocol
- * multiplexes requests (HTTP/2 streams for etcd, tags for erlmcp). A struct protocol encodes
+ * Each client has its own connection and one outstanding request. A struct protocol encodes
  * requests and parses responses; everything else is in load.c.
  *
  * Without a rate, a client sends its next request as soon as it has a response. With a rate,
@@ -17,26 +16,18 @@
 
 #include "histogram.h"
 #include "lib/base/buf.h"
-#include "lib/base/prng.h"
 
 enum {
-	SERVERS_MAX = 16,  /* limit on target hosts, and on monitored server processes */
-	VALUE_MAX = 65536, /* maximum value size in bytes */
+	SERVERS_MAX = 16, /* limit on target hosts, and on monitored server processes */
 	CONNECTIONS_MAX = 16384,
 	CONN_BUFFER_MAX = 16 << 20, /* limit on each I/O buffer of a connection, in bytes */
 	ERROR_KINDS_MAX = 8,        /* distinct errors counted; the rest share the last counter */
-	RETRY_MS = 10,              /* delay before retrying a failed request */
-	RECONNECT_MS = 400,         /* delay before reopening a broken SSE stream */
 };
 
 enum op {
 	OP_SETUP, /* one of the setup requests that precede the measurement */
-	OP_READ,
-	OP_WRITE,
-	OP_CREATE,   /* create a new session or key */
-	OP_STREAM,   /* open an SSE stream and keep it open */
+	OP_CALL,
 	OP_TEARDOWN, /* delete the session after the measurement */
-	OP_COUNT,
 };
 
 /* Which host receives a call. The owner is the host that runs the session's upstream. */
@@ -49,66 +40,43 @@ enum route {
 
 struct load;
 
-/* A benchmark client, which has at most one outstanding request. */
-struct load_client {
-	struct connection *connection;
-	unsigned number;     /* index among all clients */
-	unsigned index;      /* index among the clients of its connection */
-	unsigned setup_step; /* number of setup steps completed */
-	enum op op;          /* operation in progress */
-	uint64_t since_ns;   /* start of the latency: the first attempt, or due_ns with a rate */
-	unsigned retries;    /* failed attempts of the current request */
-	uint64_t due_ns;     /* when its queued or outstanding request should be sent */
-};
-
 /* An error message and the number of requests that failed with it. */
 struct error_count {
 	char text[96];
 	uint64_t n;
 };
 
-/* Record written to the --trace file for each response, in host byte order. */
-struct trace_record {
-	uint64_t since_ns; /* start of the latency (CLOCK_REALTIME) */
-	uint32_t latency_us;
-	uint32_t op_flags; /* enum op, plus 256 if the request failed */
-};
-
-/* A TCP connection to the system under test, used by one or more clients. */
+/* One client's connection to the system under test. It has at most one outstanding request. */
 struct connection {
 	struct load *load;
-	int fd;                      /* -1 after a failure, until the client's retry reconnects */
-	unsigned host;               /* index into options.hosts */
-	int idle_fds[SERVERS_MAX];   /* open sockets to the other hosts, or 0 */
-	bool write_blocked;          /* the socket buffer is full; waiting for EPOLLOUT */
-	struct buf in;               /* partially received response */
-	struct buf out;              /* bytes not yet sent */
-	void *state;                 /* private state of the protocol driver */
-	struct load_client *clients; /* array of load->clients_per_conn clients */
+	int fd;
+	unsigned host;             /* index into options.hosts */
+	int idle_fds[SERVERS_MAX]; /* open sockets to the other hosts, or 0 */
+	bool write_blocked;        /* the socket buffer is full; waiting for EPOLLOUT */
+	struct buf in;             /* partially received response */
+	struct buf out;            /* bytes not yet sent */
+	void *state;               /* private state of the protocol driver */
+	unsigned setup_step;       /* number of setup steps completed */
+	enum op op;                /* operation in progress */
+	uint64_t since_ns; /* start of the latency: when it was sent, or due_ns with a rate */
+	uint64_t due_ns;   /* when its queued or outstanding request should be sent */
 };
 
 /* Protocol driver: encodes requests and parses responses for one system under test. */
 struct protocol {
 	const char *name;
 	unsigned setup_steps; /* requests that each client sends before the measurement */
-	bool multiplexed;     /* several clients may share a connection */
 	bool has_teardown;    /* clients finish their last request and then send OP_TEARDOWN */
-	/* Initialize the protocol state of a new connection. The driver must call
-	 * connection_ready(), now or after its handshake, before the connection is given any
-	 * requests. */
+	/* Initialize the protocol state of a new connection. */
 	void (*open)(struct connection *c);
 	void (*close)(struct connection *c);
 	/* Encode the client's current request and append it to c->out. */
-	void (*encode_request)(struct connection *c, struct load_client *s);
+	void (*encode_request)(struct connection *c);
 	/* Parse received bytes and call request_complete() for each complete response. Returns the
 	 * number of bytes consumed. */
 	size_t (*on_data)(struct connection *c, const uint8_t *bytes, size_t len);
 };
 
-extern const struct protocol erlmcp_protocol;
-extern const struct protocol redis_protocol;
-extern const struct protocol etcd_protocol;
-extern const struct protocol mcp_protocol;
 extern const struct protocol mcp_gateway_protocol;
 extern const struct protocol mcp_stdio_protocol;
 
@@ -118,29 +86,18 @@ struct options {
 	const char *hosts[SERVERS_MAX]; /* assigned to connections round-robin */
 	unsigned n_hosts;
 	uint16_t port;
-	const char *cookie;    /* erlmcp: cookie for authentication */
-	const char *token;     /* mcp: bearer token, or NULL */
+	const char *token;     /* bearer token, or NULL */
 	const char *ca_file;   /* connect with TLS and trust this CA; NULL for plain TCP */
-	const char *prefix;    /* key prefix, which keeps runs from colliding */
 	unsigned clients;      /* total number of clients */
-	unsigned connections;  /* number of connections that the clients share */
-	unsigned read_percent; /* percentage of requests that are reads */
-	bool create;           /* each request creates a new session or key */
-	bool retry;            /* retry failed requests until they succeed */
-	bool hold_streams;     /* hold SSE streams open until the process is killed */
-	const char *tool;      /* mcp: tool to call */
-	const char *arguments; /* mcp: tool arguments as JSON */
+	const char *tool;      /* tool to call */
+	const char *arguments; /* tool arguments as JSON */
 	enum route route;      /* mcp-gateway: which host receives each call */
-	size_t result_bytes;   /* mcp: a shorter response to a call is an error */
+	size_t result_bytes;   /* a shorter response to a call is an error */
 	bool take_turns;       /* only one client at a time has a request outstanding */
 	unsigned rate;         /* requests per second over all clients, or 0 for no limit */
 	unsigned min_requests; /* extend the warm-up and the measurement to this many responses */
-	const char *trace;     /* path of the per-response trace file, or NULL */
-	unsigned value_bytes;
 	double warm_up_s;
-	double seconds;         /* duration of the measurement */
-	uint64_t requests;      /* request limit, or 0 to run for `seconds` */
-	unsigned wait_replicas; /* redis: replicas to WAIT for; 0 disables WAIT */
+	double seconds; /* duration of the measurement */
 	unsigned n_servers;
 	long server_pids[SERVERS_MAX]; /* processes whose resource usage is measured */
 };
@@ -165,34 +122,25 @@ struct usage {
 struct load {
 	struct options options;
 	int epoll;
-	unsigned clients_per_conn;
 	struct connection *connections;
-	unsigned n_ready;          /* connections that have completed their handshake */
-	unsigned n_set_up;         /* clients that have completed their setup */
-	unsigned n_streams_opened; /* SSE streams opened, including reconnects */
-	unsigned n_torn_down;      /* clients that have completed OP_TEARDOWN */
-	uint64_t n_warm_up;        /* responses during the warm-up */
-	bool started;              /* all clients have started the workload */
-	bool measuring;            /* the warm-up has finished */
+	unsigned n_set_up;    /* clients that have completed their setup */
+	unsigned n_torn_down; /* clients that have completed OP_TEARDOWN */
+	uint64_t n_warm_up;   /* responses during the warm-up */
+	bool started;         /* all clients have started the workload */
+	bool measuring;       /* the warm-up has finished */
 	bool ended;
 	uint64_t start_ns; /* start of the measurement window */
 	uint64_t end_ns;
-	uint64_t n_issued; /* requests issued, excluding setup and retries */
 	uint64_t errors;
 	struct error_count error_counts[ERROR_KINDS_MAX]; /* in order of first occurrence */
-	struct load_client **queue; /* clients that wait to send: a ring buffer ordered by due_ns */
+	struct connection **queue; /* clients that wait to send: a ring buffer ordered by due_ns */
 	unsigned queue_head;
 	unsigned queue_len;
-	uint64_t next_due_ns;    /* with options.rate: due time of the first unassigned request */
-	void *trace;             /* FILE pointer of the trace file, or NULL */
-	uint64_t wall_offset_ns; /* CLOCK_REALTIME minus now_ns() */
-	struct histogram reads;
-	struct histogram writes;
+	uint64_t next_due_ns; /* with options.rate: due time of the first unassigned request */
+	struct histogram latencies;
 	struct usage before;
 	struct usage after;
 	double client_cpu_s;
-	struct prng prng;
-	uint8_t value[VALUE_MAX];
 };
 
 /* Run the benchmark described by l->options and store the results in l. Returns 0; fatal errors
@@ -201,38 +149,21 @@ int load_run(struct load *l);
 
 /* Return CLOCK_MONOTONIC in nanoseconds. */
 uint64_t now_ns(void);
-/* Mark a connection's handshake as complete and start the setup requests of its clients. Called by
- * the protocol driver. */
-void connection_ready(struct connection *c);
 /* Send the connection's next request to another host. No request may be outstanding. The socket to
  * the previous host stays open for reuse. */
 void connection_switch_host(struct connection *c, unsigned host);
-/* Record the response to a client's request, and issue its next request or schedule a retry. error
- * is NULL on success. An error during setup is fatal. */
-void request_complete(struct load_client *s, const char *error);
-/* Count a newly opened SSE stream. Prints "all streams are open" when the count reaches the number
- * of clients. */
-void load_stream_opened(const struct load_client *s);
-/* Return a value of options.value_bytes bytes for a write request. The buffer belongs to l, and
- * each call randomizes its first bytes. */
-const uint8_t *load_next_value(struct load *l);
+/* Record the response to a client's request, and issue its next request. error is NULL on success.
+ * An error during setup is fatal. */
+void request_complete(struct connection *c, const char *error);
 /* Print a formatted error message to stderr and exit with status 1. */
 void die(const char *fmt, ...) __attribute__((noreturn, format(printf, 1, 2)));
 
 /* Read the resource usage of o->server_pids from /proc. Exits on failure. */
 void usage_read(const struct options *o, struct usage *ret);
 
-/* Run the TCP echo server that probe_run() connects to. Does not return. */
-int echo_run(const char *host, uint16_t port);
-
 /* Serve the benchmark's MCP tools on stdin and stdout. Returns 0 at the end of input. */
 int mcp_upstream_run_stdio(void);
 /* Serve the benchmark's MCP tools over Streamable HTTP. Does not return. */
 int mcp_upstream_run_http(const char *host, uint16_t port);
-
-/* Measure the latency of a round trip to the echo server at host:port and of a durable write in
- * directory, each for the given duration, and print the results as JSON. Returns 0; errors exit the
- * process. */
-int probe_run(const char *directory, const char *host, uint16_t port, double seconds);
 
 #endif

@@ -24,7 +24,7 @@ sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 import fabric
 import gateway_report
 import team
-from compare import machine
+from conditions import machine
 from gateway_report import HEAVY_MUTATING, PATHS, ROUTES, SUITES
 from lab import build_directory, wait_until
 from systems import Erlmcp, Servers, load
@@ -142,10 +142,6 @@ class Proxy(Servers):
     def target(self):
         return self.fabric.address(1), self.port
 
-    @staticmethod
-    def shape(_clients):
-        return []
-
 
 def secured_settings(directory):
     """All clients share one key, so the limits for a user are raised."""
@@ -189,8 +185,6 @@ class Cluster(Erlmcp):
 
     protocol = "mcp-gateway"
     options = ()
-    release = "erlmcp"
-    environment = {}
 
     def __init__(self, build, transport, program, secured=False, encrypted=False):
         self.resources = contextlib.ExitStack()
@@ -243,8 +237,6 @@ def run_cell(system, program, cell, seconds):
     """Return the measurements of one cell, or the load generator's message if it fails."""
     warm_up = seconds * WARM_UP_SHARE
     arguments = [
-        "--reads",
-        "100",
         "--tool",
         cell.tool,
         "--rate",
@@ -275,12 +267,12 @@ def run_cell(system, program, cell, seconds):
         return {"failure": f"not finished after {timeout:.0f} s"}
     except RuntimeError as failure:
         return {"failure": str(failure).rpartition("erlmcp-bench: ")[2]}
-    if done["read"]["n"] == 0:
+    if done["latency"]["n"] == 0:
         return {"failure": "every call failed: " + ", ".join(done["reasons"])}
     return {
-        "calls": done["read"]["n"],
-        "p50_us": done["read"]["p50_us"],
-        "p99_us": done["read"]["p99_us"],
+        "calls": done["latency"]["n"],
+        "p50_us": done["latency"]["p50_us"],
+        "p99_us": done["latency"]["p99_us"],
         **{
             key: done[key]
             for key in ("per_s", "cpu_us", "disk_bytes", "rss_max", "errors", "reasons")

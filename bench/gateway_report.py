@@ -8,7 +8,7 @@ import re
 import statistics
 import sys
 
-import report
+import plot
 
 Path = collections.namedtuple("Path", "title transports color")
 BOTH = ("stdio", "http")
@@ -249,7 +249,7 @@ class Report:
         values = [value for points in lines.values() for _, value in points]
         if not values:
             return
-        panel = report.Panel(column, row, SIZES, *report.axis(values))
+        panel = plot.Panel(column, row, SIZES, *plot.axis(values))
         yield from panel.frame(
             f"{TRANSPORTS[transport]}, {TOOLS[tool]}: {title}", "", SIZE_TITLES.get
         )
@@ -265,13 +265,13 @@ class Report:
         paths = [
             path for path in PATHS if any(cell.path == path for cell in self.measured("instant"))
         ]
-        out = report.svg_header(
-            report.LEFT + 3 * (report.WIDTH + report.GAP) - report.GAP // 2,
-            report.TOP + len(rows) * (report.HEIGHT + report.GAP) - report.GAP // 2,
+        out = plot.svg_header(
+            plot.LEFT + 3 * (plot.WIDTH + plot.GAP) - plot.GAP // 2,
+            plot.TOP + len(rows) * (plot.HEIGHT + plot.GAP) - plot.GAP // 2,
         )
-        x = report.LEFT
+        x = plot.LEFT
         for path in paths:
-            out.append(report.legend_entry(x, PATHS[path].title, PATHS[path].color))
+            out.append(plot.legend_entry(x, PATHS[path].title, PATHS[path].color))
             x += 45 + 6 * len(PATHS[path].title)
         for (row, (transport, tool)), column in itertools.product(enumerate(rows), range(3)):
             out += self.panel(column, row, transport, tool)

@@ -40,14 +40,6 @@ uint64_t now_ns(void)
 	return (uint64_t)t.tv_sec * 1000000000U + (uint64_t)t.tv_nsec;
 }
 
-const uint8_t *load_next_value(struct load *l)
-{
-	const uint64_t word = prng_next(&l->prng);
-
-	memcpy(l->value, &word, sizeof word < l->options.value_bytes ? sizeof word : 1);
-	return l->value;
-}
-
 static double process_cpu_s(void)
 {
 	struct rusage u;
@@ -57,48 +49,43 @@ static double process_cpu_s(void)
 	       (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec) / 1e6;
 }
 
-static void issue_request(struct load_client *s, uint64_t since_ns)
+static void issue_request(struct connection *c, uint64_t since_ns)
 {
-	struct load *l = s->connection->load;
+	struct load *l = c->load;
 
-	if (s->setup_step < l->options.protocol->setup_steps)
-		s->op = OP_SETUP;
+	if (c->setup_step < l->options.protocol->setup_steps)
+		c->op = OP_SETUP;
 	else if (l->ended)
-		s->op = OP_TEARDOWN;
-	else if (l->options.hold_streams)
-		s->op = OP_STREAM;
-	else if (l->options.create)
-		s->op = OP_CREATE;
+		c->op = OP_TEARDOWN;
 	else
-		s->op = prng_next(&l->prng) % 100 < l->options.read_percent ? OP_READ : OP_WRITE;
-	s->since_ns = since_ns;
-	s->retries = 0;
-	l->options.protocol->encode_request(s->connection, s);
-	if (buf_status(&s->connection->out) != ST_OK)
+		c->op = OP_CALL;
+	c->since_ns = since_ns;
+	l->options.protocol->encode_request(c);
+	if (buf_status(&c->out) != ST_OK)
 		die("out of memory for requests");
 }
 
 static void flush_output(struct connection *c);
 
-static void enqueue(struct load_client *s, uint64_t due_ns)
+static void enqueue(struct connection *c, uint64_t due_ns)
 {
-	struct load *l = s->connection->load;
+	struct load *l = c->load;
 
-	s->due_ns = due_ns;
-	l->queue[(l->queue_head + l->queue_len++) % l->options.clients] = s;
+	c->due_ns = due_ns;
+	l->queue[(l->queue_head + l->queue_len++) % l->options.clients] = c;
 }
 
 /* Issue the client's next request or, with options.rate, assign it the next one of the schedule.
  * That request is overdue if all clients were busy at its time. */
-static void issue_in_turn(struct load_client *s, uint64_t now)
+static void issue_in_turn(struct connection *c, uint64_t now)
 {
-	struct load *l = s->connection->load;
+	struct load *l = c->load;
 
 	if (l->options.rate == 0) {
-		issue_request(s, now);
+		issue_request(c, now);
 		return;
 	}
-	enqueue(s, l->next_due_ns);
+	enqueue(c, l->next_due_ns);
 	l->next_due_ns += 1000000000U / l->options.rate;
 }
 
@@ -107,33 +94,14 @@ static void start_workload(struct load *l)
 {
 	const uint64_t now = now_ns();
 	unsigned i;
-	unsigned k;
 
 	l->started = true;
 	l->next_due_ns = now;
 	l->start_ns = now + (uint64_t)(l->options.warm_up_s * 1e9);
 	l->end_ns = l->start_ns + (uint64_t)(l->options.seconds * 1e9);
-	for (i = 0; i < (l->options.take_turns ? 1 : l->options.connections); i++) {
-		for (k = 0; k < l->clients_per_conn; k++) {
-			l->n_issued++;
-			issue_in_turn(&l->connections[i].clients[k], now);
-		}
+	for (i = 0; i < (l->options.take_turns ? 1 : l->options.clients); i++) {
+		issue_in_turn(&l->connections[i], now);
 		flush_output(&l->connections[i]);
-	}
-}
-
-void connection_ready(struct connection *c)
-{
-	struct load *l = c->load;
-	const uint64_t now = now_ns();
-	unsigned k;
-
-	l->n_ready++;
-	for (k = 0; k < l->clients_per_conn; k++) {
-		if (l->options.protocol->setup_steps > 0 && !l->options.create)
-			issue_request(&c->clients[k], now);
-		else
-			l->n_set_up++;
 	}
 }
 
@@ -150,19 +118,6 @@ static void count_error(struct load *l, const char *error)
 		               error);
 }
 
-static void write_trace_record(struct load *l, const struct load_client *s, uint64_t now,
-                               bool failed)
-{
-	const struct trace_record t = {
-	    .since_ns = l->wall_offset_ns + s->since_ns,
-	    .latency_us = (uint32_t)((now - s->since_ns) / 1000),
-	    .op_flags = (uint32_t)s->op | (failed ? 256U : 0U),
-	};
-
-	if (l->trace != NULL && fwrite(&t, sizeof t, 1, l->trace) != 1)
-		die("%s: %s", l->options.trace, strerror(errno));
-}
-
 static void close_window(struct load *l, uint64_t now)
 {
 	l->ended = true;
@@ -175,11 +130,9 @@ static void close_window(struct load *l, uint64_t now)
  * has just completed. Closing the window then would omit the slowest requests. */
 static bool has_backlog(const struct load *l)
 {
-	for (unsigned i = 0; l->options.rate > 0 && i < l->options.connections; i++) {
-		for (unsigned k = 0; k < l->clients_per_conn; k++) {
-			if (l->connections[i].clients[k].due_ns < l->end_ns)
-				return true;
-		}
+	for (unsigned i = 0; l->options.rate > 0 && i < l->options.clients; i++) {
+		if (l->connections[i].due_ns < l->end_ns)
+			return true;
 	}
 	return false;
 }
@@ -194,88 +147,62 @@ static void update_window(struct load *l, uint64_t now)
 		usage_read(&l->options, &l->before);
 		l->client_cpu_s = -process_cpu_s();
 	}
-	if (l->measuring && !l->ended && l->options.requests == 0 && now >= l->end_ns &&
-	    l->reads.n + l->writes.n + l->errors >= l->options.min_requests && !has_backlog(l))
+	if (l->measuring && !l->ended && now >= l->end_ns &&
+	    l->latencies.n + l->errors >= l->options.min_requests && !has_backlog(l))
 		close_window(l, now);
 }
 
-static void record_response(struct load *l, const struct load_client *s, const char *error)
+static void record_response(struct load *l, const struct connection *c, const char *error)
 {
 	const uint64_t now = now_ns();
 
 	update_window(l, now);
 	if (!l->measuring || l->ended)
 		return;
-	write_trace_record(l, s, now, error != NULL);
 	if (error != NULL)
 		count_error(l, error);
 	else
-		histogram_add(s->op == OP_READ ? &l->reads : &l->writes, now - s->since_ns);
-	if (l->options.requests > 0 &&
-	    l->reads.n + l->writes.n + (l->options.retry ? 0 : l->errors) >= l->options.requests)
-		close_window(l, now);
+		histogram_add(&l->latencies, now - c->since_ns);
 }
 
-static void schedule_retry(struct load_client *s, uint64_t ms)
+/* Issue the request that follows the response to c. */
+static void issue_next_request(struct connection *c)
 {
-	enqueue(s, now_ns() + ms * 1000000U);
-}
-
-void load_stream_opened(const struct load_client *s)
-{
-	struct load *l = s->connection->load;
-
-	if (++l->n_streams_opened != l->options.clients)
-		return;
-	(void)puts("all streams are open");
-	(void)fflush(stdout);
-}
-
-/* Issue the request that follows the response to s. */
-static void issue_next_request(struct load_client *s)
-{
-	struct load *l = s->connection->load;
+	struct load *l = c->load;
 	struct connection *next;
 
 	if (!l->options.take_turns) {
-		issue_in_turn(s, now_ns());
+		issue_in_turn(c, now_ns());
 		return;
 	}
-	next = &l->connections[(s->number + 1) % l->options.connections];
-	issue_request(&next->clients[0], now_ns());
+	next = &l->connections[(c - l->connections + 1) % l->options.clients];
+	issue_request(next, now_ns());
 	flush_output(next);
 }
 
-void request_complete(struct load_client *s, const char *error)
+void request_complete(struct connection *c, const char *error)
 {
-	struct load *l = s->connection->load;
+	struct load *l = c->load;
 
-	if (s->op == OP_SETUP) {
+	if (c->op == OP_SETUP) {
 		if (error != NULL)
 			die("client setup failed: %s", error);
-		s->setup_step++;
-		if (s->setup_step < l->options.protocol->setup_steps)
-			issue_request(s, now_ns());
+		c->setup_step++;
+		if (c->setup_step < l->options.protocol->setup_steps)
+			issue_request(c, now_ns());
 		else
 			l->n_set_up++;
 		return;
 	}
-	if (s->op == OP_TEARDOWN) {
+	if (c->op == OP_TEARDOWN) {
 		if (++l->n_torn_down < l->options.clients && l->options.take_turns)
-			issue_next_request(s);
+			issue_next_request(c);
 		return;
 	}
-	record_response(l, s, error);
-	if (error != NULL && l->options.retry && !l->ended) {
-		s->retries++;
-		schedule_retry(s, RETRY_MS);
+	record_response(l, c, error);
+	if (l->ended && !l->options.protocol->has_teardown)
 		return;
-	}
-	if (l->ended ? !l->options.protocol->has_teardown
-	             : l->options.requests > 0 && l->n_issued >= l->options.requests)
-		return;
-	l->n_issued++;
-	issue_next_request(s);
+	issue_next_request(c);
 }
 
 static void set_write_interest(struct connection *c, bool enable)
@@ -290,23 +217,6 @@ static void set_write_interest(struct connection *c, bool enable)
 		die("epoll: %s", strerror(errno));
 }
 
-/* Handle a failed connection. A client that only holds an SSE stream reconnects to the next host
- * after a delay; any other failure is fatal. */
-static void handle_disconnect(struct connection *c, const char *error)
-{
-	struct load *l = c->load;
-
-	if (!l->options.hold_streams || !l->started)
-		die("%s", error);
-	(void)close(c->fd);
-	c->fd = -1;
-	c->host = (c->host + 1) % l->options.n_hosts;
-	c->write_blocked = false;
-	buf_reset(&c->in);
-	buf_reset(&c->out);
-	schedule_retry(&c->clients[0], RECONNECT_MS);
-}
-
 static void flush_output(struct connection *c)
 {
 	while (c->out.len > 0) {
@@ -316,10 +226,8 @@ static void flush_output(struct connection *c)
 			set_write_interest(c, true);
 			return;
 		}
-		if (n < 0) {
-			handle_disconnect(c, strerror(errno));
-			return;
-		}
+		if (n < 0)
+			die("%s", strerror(errno));
 		buf_consume(&c->out, (size_t)n);
 	}
 	set_write_interest(c, false);
@@ -334,10 +242,8 @@ static void read_input(struct connection *c)
 
 	if (n < 0 && errno == EAGAIN)
 		return;
-	if (n <= 0) {
-		handle_disconnect(c, n < 0 ? strerror(errno) : "the server closed the connection");
-		return;
-	}
+	if (n <= 0)
+		die("%s", n < 0 ? strerror(errno) : "the server closed the connection");
 	if (c->in.len == 0) {
 		done = p->on_data(c, chunk, (size_t)n);
 		buf_bytes(&c->in, chunk + done, (size_t)n - done);
@@ -391,10 +297,8 @@ static void connect_to(struct load *l, struct connection *c)
 	c->fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	if (c->fd < 0)
 		die("%s", strerror(errno));
-	if (connect(c->fd, (struct sockaddr *)&address, sizeof address) != 0) {
-		handle_disconnect(c, strerror(errno));
-		return;
-	}
+	if (connect(c->fd, (struct sockaddr *)&address, sizeof address) != 0)
+		die("%s", strerror(errno));
 	(void)setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 	if (l->options.ca_file != NULL)
 		tls_start(c->fd, l->options.ca_file);
@@ -425,16 +329,6 @@ static void open_connection(struct load *l, unsigned i)
 	c->host = i % l->options.n_hosts;
 	buf_init(&c->in, CONN_BUFFER_MAX);
 	buf_init(&c->out, CONN_BUFFER_MAX);
-	c->clients = calloc(l->clients_per_conn, sizeof *c->clients);
-	if (c->clients == NULL)
-		die("out of memory");
-	for (k = 0; k < l->clients_per_conn; k++) {
-		c->clients[k].connection = c;
-		c->clients[k].index = k;
-		c->clients[k].number = i * l->clients_per_conn + k;
-		if (l->options.create)
-			c->clients[k].setup_step = l->options.protocol->setup_steps;
-	}
 	if (l->options.protocol == &mcp_stdio_protocol)
 		spawn_upstream(c);
 	else
@@ -443,6 +337,7 @@ static void open_connection(struct load *l, unsigned i)
 	for (k = 0; l->options.route != ROUTE_NONE && k < l->options.n_hosts; k++)
 		connection_switch_host(c, (c->host + 1) % l->options.n_hosts);
 	l->options.protocol->open(c);
+	issue_request(c, now_ns());
 	flush_output(c);
 }
 
@@ -453,21 +348,14 @@ static uint64_t send_due_requests(struct load *l)
 	const uint64_t now = now_ns();
 
 	while (l->queue_len > 0) {
-		struct load_client *s = l->queue[l->queue_head];
+		struct connection *c = l->queue[l->queue_head];
 
-		if (s->due_ns > now)
-			return s->due_ns - now;
+		if (c->due_ns > now)
+			return c->due_ns - now;
 		l->queue_head = (l->queue_head + 1) % l->options.clients;
 		l->queue_len--;
-		if (s->connection->fd < 0)
-			connect_to(l, s->connection);
-		if (s->connection->fd < 0)
-			continue;
-		if (l->options.rate > 0)
-			issue_request(s, s->due_ns);
-		else
-			l->options.protocol->encode_request(s->connection, s);
-		flush_output(s->connection);
+		issue_request(c, c->due_ns);
+		flush_output(c);
 	}
 	return 0;
 }
@@ -493,8 +381,7 @@ static void run_loop_once(struct load *l)
 	int n;
 	int i;
 
-	if (!l->started && l->n_ready == l->options.connections &&
-	    l->n_set_up == l->options.clients)
+	if (!l->started && l->n_set_up == l->options.clients)
 		start_workload(l);
 	wait_ns = send_due_requests(l);
 	if (wait_ns > 0)
@@ -512,61 +399,35 @@ static void run_loop_once(struct load *l)
 			read_input(c);
 		if (c->out.len > 0)
 			flush_output(c);
-		else if (c->fd >= 0)
+		else
 			set_write_interest(c, false);
 	}
-}
-
-static void open_trace(struct load *l)
-{
-	struct timespec t;
-
-	(void)clock_gettime(CLOCK_REALTIME, &t);
-	l->wall_offset_ns = (uint64_t)t.tv_sec * 1000000000U + (uint64_t)t.tv_nsec - now_ns();
-	if (l->options.trace == NULL)
-		return;
-	l->trace = fopen(l->options.trace, "wb");
-	if (l->trace == NULL)
-		die("%s: %s", l->options.trace, strerror(errno));
-}
-
-static void close_trace(struct load *l)
-{
-	if (l->trace != NULL && fclose(l->trace) != 0)
-		die("%s: %s", l->options.trace, strerror(errno));
 }
 
 int load_run(struct load *l)
 {
 	unsigned i;
 
-	open_trace(l);
-	l->clients_per_conn = l->options.clients / l->options.connections;
-	l->prng.state = now_ns() ^ (uint64_t)getpid() << 32;
-	for (i = 0; i < l->options.value_bytes; i++)
-		l->value[i] = (uint8_t)prng_next(&l->prng);
 	l->epoll = epoll_create1(EPOLL_CLOEXEC);
-	l->connections = calloc(l->options.connections, sizeof *l->connections);
-	l->queue = calloc(l->options.clients, sizeof(struct load_client *));
+	l->connections = calloc(l->options.clients, sizeof *l->connections);
+	l->queue = calloc(l->options.clients, sizeof(struct connection *));
 	if (l->epoll < 0 || l->connections == NULL || l->queue == NULL)
 		die("cannot start the benchmark: %s", strerror(errno));
-	for (i = 0; i < l->options.connections; i++)
+	for (i = 0; i < l->options.clients; i++)
 		open_connection(l, i);
 	while (!l->ended ||
 	       (l->options.protocol->has_teardown && l->n_torn_down < l->options.clients))
 		run_loop_once(l);
-	for (i = 0; i < l->options.connections; i++) {
+	for (i = 0; i < l->options.clients; i++) {
 		struct connection *c = &l->connections[i];
 
 		l->options.protocol->close(c);
 		(void)close(c->fd);
 		buf_close(&c->in);
 		buf_close(&c->out);
-		free(c->clients);
 	}
 	free(l->connections);
 	free(l->queue);
 	(void)close(l->epoll);
-	close_trace(l);
 	return 0;
 }

@@ -22,7 +22,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [os.path.join(TOP, "test", name) for name in ("lab", "drills")]
 
 import fabric
-from compare import machine
+from conditions import machine
 from drill import excused, until
 from flight import earliest
 from lab import boottime, build_directory

@@ -10,7 +10,7 @@ import sys
 import textwrap
 
 from gateway_report import number, replace_block, table
-from report import legend_entry, svg_header
+from plot import legend_entry, svg_header
 
 DELAY_MS = 30  # in each direction, between nodes in different zones
 LOSS = 0.05

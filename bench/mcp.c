@@ -38,7 +38,6 @@ static void mcp_open(struct connection *c)
 		die("out of memory");
 	buf_init(&m->body, BODY_MAX);
 	c->state = m;
-	connection_ready(c);
 }
 
 static void mcp_close(struct connection *c)
@@ -144,19 +143,19 @@ static void encode_call(struct connection *c)
 	                     (unsigned long long)++m->id, o->tool, o->arguments));
 }
 
-static void mcp_encode_request(struct connection *c, struct load_client *s)
+static void mcp_encode_request(struct connection *c)
 {
 	struct mcp_driver *m = c->state;
 
 	m->state = PARSE_HEADERS;
-	if (s->op == OP_CREATE || (s->op == OP_SETUP && s->setup_step == SETUP_INITIALIZE)) {
+	if (c->op == OP_SETUP && c->setup_step == SETUP_INITIALIZE) {
 		encode_initialize(c);
-	} else if (s->op == OP_SETUP && s->setup_step == SETUP_INITIALIZED) {
+	} else if (c->op == OP_SETUP && c->setup_step == SETUP_INITIALIZED) {
 		encode_initialized(c);
-	} else if (s->op == OP_SETUP) {
+	} else if (c->op == OP_SETUP) {
 		encode_locate(c);
-	} else if (s->op == OP_STREAM || s->op == OP_TEARDOWN) {
-		append_headers(c, s->op == OP_STREAM ? "GET" : "DELETE");
+	} else if (c->op == OP_TEARDOWN) {
+		append_headers(c, "DELETE");
 		buf_bytes(&c->out, "\r\n", 2);
 	} else {
 		route_call(c);
@@ -276,18 +275,17 @@ static void finish_response(struct connection *c)
 {
 	const struct options *o = &c->load->options;
 	struct mcp_driver *m = c->state;
-	struct load_client *s = &c->clients[0];
 	const char *error = response_error(m);
 
-	if (error == NULL && s->op == OP_READ && body_length(m) < o->result_bytes)
+	if (error == NULL && c->op == OP_CALL && body_length(m) < o->result_bytes)
 		error = "the result is too short";
-	if (error == NULL && s->op == OP_SETUP && s->setup_step == SETUP_LOCATE &&
+	if (error == NULL && c->op == OP_SETUP && c->setup_step == SETUP_LOCATE &&
 	    o->route != ROUTE_NONE)
 		m->owner = find_owner(o, m);
 	m->state = PARSE_HEADERS;
 	m->dropped = 0;
 	buf_reset(&m->body);
-	request_complete(s, error);
+	request_complete(c, error);
 }
 
 /* Only one request is outstanding, so a newline can only be the last byte. */
@@ -306,7 +304,6 @@ static size_t stdio_on_data(struct connection *c, const uint8_t *bytes, size_t l
 static size_t mcp_on_data(struct connection *c, const uint8_t *bytes, size_t len)
 {
 	struct mcp_driver *m = c->state;
-	struct load_client *s = &c->clients[0];
 	size_t at = 0;
 	size_t used;
 	bool complete;
@@ -315,28 +312,13 @@ static size_t mcp_on_data(struct connection *c, const uint8_t *bytes, size_t len
 		at = parse_headers(m, bytes, len);
 		if (at == 0)
 			return 0;
-		if (s->op == OP_STREAM && m->code == 200)
-			load_stream_opened(s);
-		else if (s->op == OP_STREAM)
-			(void)shutdown(c->fd, SHUT_RDWR); /* handled like a closed stream */
 	}
-	if (s->op == OP_STREAM)
-		return len; /* discard the events */
 	complete = parse_body(m, bytes + at, len - at, &used);
 	drop_middle_of_body(m);
 	if (complete)
 		finish_response(c);
 	return at + used;
 }
-
-const struct protocol mcp_protocol = {
-    .name = "mcp",
-    .setup_steps = SETUP_LOCATE,
-    .open = mcp_open,
-    .close = mcp_close,
-    .encode_request = mcp_encode_request,
-    .on_data = mcp_on_data,
-};
 
 const struct protocol mcp_gateway_protocol = {
     .name = "mcp-gateway",

@@ -1,8 +1,4 @@
-"""Start and stop the benchmarked systems on lab hosts.
-
-Each data store syncs writes to disk before responding, configured as its documentation recommends.
-All other settings are defaults.
-"""
+"""Start and stop the benchmarked systems on lab hosts."""
 
 import json
 import os
@@ -12,14 +8,11 @@ import signal
 import subprocess
 import tempfile
 
-import channel
 import fabric
-from lab import COOKIE, Lab, wait_until
+from lab import Lab, wait_until
 
-ERLMCP_PORT = 9200
 ETCD_PORT = 2379
 ETCD_PEER_PORT = 2380
-REDIS_PORT = 6379
 
 
 class Servers:
@@ -47,9 +40,6 @@ class Servers:
         self.processes.append(process)
         return process
 
-    def pids(self):
-        return [process.pid for process in self.processes]
-
     def observer(self, *argv):
         """Return the command line that runs argv on the clients' host."""
         return self.fabric.command(0, *argv)
@@ -76,12 +66,7 @@ class Servers:
 class Etcd(Servers):
     """etcd with default settings: an acknowledged write is durable on a quorum."""
 
-    name = "etcd"
-    options = ()
-    protocol = "etcd"
-    settings = "3 members, defaults (fsync before each response)"
-
-    def __init__(self, n_nodes=3, network=fabric.Bridge, flags=("--log-level", "error")):
+    def __init__(self, n_nodes, network, flags):
         super().__init__(n_nodes, network)
         urls = {host: f"http://{self.fabric.address(host)}" for host in self.fabric.hosts()}
         members = ",".join(f"m{host}={url}:{ETCD_PEER_PORT}" for host, url in urls.items())
@@ -105,7 +90,7 @@ class Etcd(Servers):
                 members,
                 *flags,
             )
-        self.leader = wait_until(self.find_leader, 30, "etcd has a leader")
+        wait_until(self.find_leader, 30, "etcd has a leader")
 
     @staticmethod
     def version():
@@ -131,105 +116,14 @@ class Etcd(Servers):
     def find_leader(self):
         return next((host for host in self.fabric.hosts() if self.is_leader(host)), None)
 
-    def target(self):
-        return self.fabric.address(self.leader), ETCD_PORT
-
-    def shape(self, clients):
-        """Multiplex clients over a few connections, which is fastest for etcd."""
-        return ["--connections", str(min(clients, 16))]
-
-
-class Redis(Servers):
-    """Redis with two replicas. An acknowledged write is durable on the primary and, because of
-    WAIT, in the memory of one replica. Clients do not wait for the replicas' disks.
-    """
-
-    name = "redis"
-    options = ("--wait", "1")
-    protocol = "redis"
-    settings = "1 master, 2 replicas, appendonly yes, appendfsync always, WAIT 1; GET on the master"
-
-    def __init__(self, n_nodes=3):
-        super().__init__(n_nodes)
-        for host in self.fabric.hosts():
-            argv = [
-                "redis-server",
-                "--bind",
-                self.fabric.address(host),
-                "--port",
-                str(REDIS_PORT),
-                "--dir",
-                self.data(host),
-                "--appendonly",
-                "yes",
-                "--appendfsync",
-                "always",
-                "--protected-mode",
-                "no",
-                "--save",
-                "",
-            ]
-            if host > 1:
-                argv += ["--replicaof", self.fabric.address(1), str(REDIS_PORT)]
-            self.spawn(host, *argv)
-        wait_until(
-            lambda: self.info("connected_slaves") == str(n_nodes - 1),
-            30,
-            "the replicas are connected",
-        )
-        wait_until(
-            lambda: "state=online" in (self.info(f"slave{n_nodes - 2}") or ""),
-            30,
-            "the replicas are in sync",
-        )
-
-    @staticmethod
-    def version():
-        text = subprocess.run(
-            ["redis-server", "--version"], capture_output=True, text=True, check=True
-        ).stdout
-        return re.search(r"v=(\S+)", text).group(1)
-
-    def info(self, field):
-        done = subprocess.run(
-            self.observer(
-                "redis-cli",
-                "-h",
-                self.fabric.address(1),
-                "-p",
-                str(REDIS_PORT),
-                "info",
-                "replication",
-            ),
-            capture_output=True,
-            text=True,
-            check=False,
-        )
-        found = re.search(rf"^{field}:(.*?)\r?$", done.stdout, re.M)
-        return found and found.group(1)
-
-    def target(self):
-        return self.fabric.address(1), REDIS_PORT
-
-    @staticmethod
-    def shape(_clients):
-        return []
-
 
 class Erlmcp:
     """An erlmcp cluster: an acknowledged write is durable on a quorum."""
 
     name = "erlmcp"
-    protocol = "erlmcp"
-    settings = "3 members, defaults (fsync before each response; reads confirmed by a majority)"
-    options = ("--cookie", COOKIE)
-    release = channel.PROGRAM
-    environment = {"ERLMCP_CLIENT_PORT": str(ERLMCP_PORT), "ERLMCP_CLIENT_INTERFACE": "0.0.0.0"}
 
-    def __init__(self, n_nodes=3, build=None, audit=False, **settings):
-        self.lab = Lab(n_nodes, build=build, **{**self.environment, **settings})
-        for node in self.lab.nodes:
-            node.release = self.release
+    def __init__(self, n_nodes, build, audit=False, **settings):
+        self.lab = Lab(n_nodes, build=build, **settings)
         for node in self.lab.nodes if audit else ():
             node.settings["ERLMCP_AUDIT_LOG"] = os.path.join(
                 self.lab.directory, f"audit{node.host}.jsonl"
@@ -242,13 +136,6 @@ class Erlmcp:
 
     def observer(self, *argv):
         return self.lab.fabric.command(0, *argv)
-
-    def target(self):
-        return self.lab.fabric.address(self.leader.host), ERLMCP_PORT
-
-    @staticmethod
-    def shape(_clients):
-        return []
 
     def version(self):
         return self.leader.run("erlmcp", "version").stdout.split()[-1]
@@ -263,11 +150,11 @@ class Erlmcp:
         self.close()
 
 
-def load(system, program, clients, *options, pids=None, timeout=300):
+def load(system, program, clients, *options, timeout):
     """Run the load generator against a system and return its parsed output."""
     host, port = system.target()
-    argv = [program, "--clients", str(clients), *system.shape(clients), *system.options, *options]
-    for pid in system.pids() if pids is None else pids:
+    argv = [program, "--clients", str(clients), *system.options, *options]
+    for pid in system.pids():
         argv += ["--pid", str(pid)]
     done = subprocess.run(
         system.observer(*argv, system.protocol, host, str(port)),

@@ -15,7 +15,7 @@ targets=()
 case $kind in
 release) targets=("${programs[@]}" lab-programs sim/lin/lincheck sim/sim) ;;
 demo)
-	options=(-Dunit_tests=disabled -Dbench=disabled -Doptimization=0 -Ddebug=false)
+	options=(-Dunit_tests=disabled -Doptimization=0 -Ddebug=false)
 	targets=("${programs[@]}")
 	;;
 asan) options=("${sanitized[@]}" '-Db_sanitize=address,undefined' -Db_pie=false) ;;

@@ -15,9 +15,7 @@ retried a limited number of times.
 
 import argparse
 import asyncio
-import contextlib
 import json
-import math
 import os
 import platform
 import random
@@ -34,13 +32,11 @@ from lab import Lab, boottime
 from large_results import LargeResults
 from load import Load, events_since
 from stalls import Stalls, report_retry
-from streams import Streams
 
 POLL_S = 0.005
 ROUND_MAX_S = 30.0  # events that take longer are reported as missing
 CUT_MAX_S = 0.1  # well below the detection time
 HEAL_MAX_S = 120.0
-CALM_MAX_S = 60.0
 REPEATS_MAX = 5
 REFUSALS_MIN = 20
 VOTE_DELAY_S = 2.2  # a restarted node withholds its vote for the longest promise
@@ -119,19 +115,6 @@ class Drill:
                     return self.lab.node(name)
             await asyncio.sleep(0.02)
         return None
-
-    async def election_ms(self):
-        """The longest election timeout in force."""
-        seen = [await self.status(node) for node in self.lab.nodes]
-        return max(status.get("raft", {}).get("election_ms", math.inf) for status in seen)
-
-    async def wait_election_timeout(self, election_ms):
-        """Wait for the election timeout to return to election_ms. A burst of connections delays
-        heartbeats, which raises the timeout for 30 seconds (failure_detector.h).
-        """
-        end = boottime() + CALM_MAX_S
-        while await self.election_ms() > election_ms and boottime() < end:
-            await asyncio.sleep(0.1)
 
     async def run(self, cuts):
         for number in range(1, cuts + 1):
@@ -344,20 +327,13 @@ async def drill(lab, options):
     if await work.settled(HEAL_MAX_S) is None:
         raise AssertionError("the cluster did not start to serve")
     await load.begin()
-    load.extra_sessions_max += (
-        options.streams
-    )  # each stream has a session that the load did not create
     if options.large_results:
         load.extra_sessions_max += (
             options.large_results + 1
         )  # one session per client, and the catalog
-    if options.streams or options.large_results:
         load.extra_sessions_max += 1  # the internal session that holds the credentials
-    before = await work.election_ms()
-    with Streams(lab, options.streams) if options.streams else contextlib.nullcontext():
-        await work.wait_election_timeout(before)
-        await work.run(options.cuts)
-        await work.kill(options.kills)
+    await work.run(options.cuts)
+    await work.kill(options.kills)
     back = await work.settled(HEAL_MAX_S)
     if back is not None:
         await load.end()
@@ -411,12 +387,6 @@ def parse_options():
     parser.add_argument("--cuts", type=int, default=20)
     parser.add_argument("--kills", type=int, default=0, help="leader kills after the partitions")
     parser.add_argument(
-        "--streams",
-        type=int,
-        default=0,
-        help="event streams of MCP clients that stay open meanwhile (erlmcp-bench)",
-    )
-    parser.add_argument(
         "--large-results",
         type=int,
         default=0,
@@ -431,12 +401,7 @@ def parse_options():
         "--tls", action="store_true", help="use HTTPS and mutual TLS between the nodes"
     )
     parser.add_argument("--keep", action="store_true", help="keep the nodes' data and logs")
-    options = parser.parse_args()
-    if options.tls and options.streams:
-        parser.error(
-            "--streams uses plain HTTP; test_tls.py with LAB_THOROUGH=1 opens 5,000 TLS connections"
-        )
-    return options
+    return parser.parse_args()
 
 
 def main():

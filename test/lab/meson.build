@@ -14,7 +14,6 @@ channel_exe = executable('erlmcp-channel', erlmcp_src, 'programs/channel.c', dep
 defects_exe = executable('erlmcp-defects', erlmcp_src, 'programs/defects.c', dependencies: erlmcp_deps,
   link_args: '-Wl,--build-id,--wrap=hang_watch_progress,--wrap=json_stringn_nocheck,--wrap=catalog_resolve')
 freeze_exe = executable('freeze', 'programs/freeze.c')
-small_server_exe = executable('small_server', '../support/servers/small_server.c')
 # The last of -shared and the sanitizer build's -no-pie wins.
 preloaded = {'link_args': '-shared'}
 # Shifts the wall clock of one process.
@@ -22,5 +21,5 @@ shift_lib = shared_library('wallclock', 'programs/wallclock.c', kwargs: preloade
 # Slows down the fsync() calls of one process.
 slowsync_lib = shared_library('slowsync', 'programs/slowsync.c', kwargs: preloaded)
 
-alias_target('lab-programs', wire_exe, writer_exe, next_exe, events_exe, channel_exe, freeze_exe, small_server_exe,
-  defects_exe, shift_lib, slowsync_lib)
+alias_target('lab-programs', wire_exe, writer_exe, next_exe, events_exe, channel_exe, freeze_exe, defects_exe,
+  shift_lib, slowsync_lib)

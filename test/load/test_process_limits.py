@@ -11,10 +11,15 @@ from contextlib import closing
 from gateway import Gateway, processes
 from host import memory_cgroup, read
 from lab import THOROUGH, server_path, wait_until
-from many_servers import Session
 from mcp import PORT
+from mcp_client import SESSION, McpClient
 
 SESSIONS = 200 if THOROUGH else 24
+
+
+class Session(McpClient):
+    def open_connection(self):
+        return self.node  # the connection that was passed to at()
 
 
 def hungry(**settings):
@@ -34,9 +39,9 @@ def connect(lab):
 
 def open_session(lab):
     """Return a function that calls a tool in a new session and returns the text of the result."""
-    session = Session(None, None)
+    session = Session("/mcp", SESSION)
     with connect(lab) as connection:
-        session.begin(connection)
+        session.at(connection).initialize()
 
     def call(name, **arguments):
         with connect(lab) as connection:

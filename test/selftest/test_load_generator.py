@@ -32,15 +32,11 @@ def serving_upstream(generator):
 @pytest.mark.parametrize("seconds", [3, STALL_S], ids=["within the measurement", "beyond its end"])
 def test_stall_shows_in_p99(seconds):
     """the requests that are due during a stall are sent afterwards, and timed from when they were due"""
-    if not os.path.exists(PROGRAM):
-        pytest.skip("erlmcp-bench is not built: it needs libnghttp2-dev")
     with subprocess.Popen(
         [
             PROGRAM,
             "--rate",
             str(RATE),
-            "--reads",
-            "100",
             "--warm-up",
             "0",
             "--seconds",
@@ -59,6 +55,6 @@ def test_stall_shows_in_p99(seconds):
             time.sleep(STALL_S)
         finally:
             os.kill(upstream, signal.SIGCONT)
-        reads = json.loads(generator.communicate(timeout=WAIT_TIMEOUT_S)[0])["read"]
-    assert reads["p99_us"] > 0.8 * STALL_S * 1e6, reads
-    assert reads["n"] >= 0.95 * RATE * seconds, reads
+        latency = json.loads(generator.communicate(timeout=WAIT_TIMEOUT_S)[0])["latency"]
+    assert latency["p99_us"] > 0.8 * STALL_S * 1e6, latency
+    assert latency["n"] >= 0.95 * RATE * seconds, latency

@@ -51,7 +51,7 @@ enum {
 	STORE_RESULT_MAX = 64,
 	/* bytes; fits the largest inline value with its key, IDs and framing */
 	COMMAND_MAX = 80 * 1024,
-	SESSIONS_MAX = 2 * 1024 * 1024, /* twice the session count used in benchmarks */
+	SESSIONS_MAX = 2 * 1024 * 1024, /* twice the largest count that was measured */
 	/* Default session limit per principal: a third of SESSIONS_MAX, so that two principals
 	 * cannot fill the store. */
 	PRINCIPAL_SESSIONS_DEFAULT = 700000,

@@ -1,6 +1,5 @@
-/* Adds the client channel (test/support/channel) to a node, so that tests and benchmarks can read
- * and write the store directly. ERLMCP_CLIENT_PORT and ERLMCP_CLIENT_INTERFACE say where it
- * listens.
+/* Adds the client channel (test/support/channel) to a node, so that tests can read and write the
+ * store directly. ERLMCP_CLIENT_PORT and ERLMCP_CLIENT_INTERFACE say where it listens.
  *
  * Runs on the node's loop thread. Each request allocates one small block, and a command is copied
  * once, into the request that waits for its commit. */

@@ -1,4 +1,4 @@
-# The client channel, a binary protocol with which tests and benchmarks reach the store directly.
+# The client channel, a binary protocol with which tests reach the store directly.
 # Only erlmcp-channel (test/lab/programs/channel.c) serves it.
 channel_inc = include_directories('..', '../../../src')
 channel_deps = [base_dep, net_dep, uv_dep, crypto_dep]

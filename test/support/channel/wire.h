@@ -1,5 +1,5 @@
-/* Wire format of the client channel, version 1. The channel is internal: tests and benchmarks use
- * it to reach the store, and it may change in any release. Performs no I/O.
+/* Wire format of the client channel, version 1. The channel is internal: tests use it to reach the
+ * store, and it may change in any release. Performs no I/O.
  *
  * A frame consists of a u32 length of the remaining bytes, a u8 type and a payload. Integers are
  * big-endian. The last field of write, read and done extends to the end of the frame. The server

@@ -9,9 +9,3 @@ foreach name : ['archive', 'commands', 'golden', 'lifetime', 'snapshot', 'digest
     c_args: ['-DGOLDEN_DIR="' + meson.project_source_root() / 'test/support/golden' + '"']), suite: ['unit', 'store'],
     timeout: 120, protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
-
-# Manual benchmark: the cost of a million sessions.
-executable('measure_state', 'measure_state.c', dependencies: [store_dep], build_by_default: false)
-
-# Manual benchmark: how long blobs block other operations.
-executable('measure_blob', 'measure_blob.c', dependencies: [store_dep], include_directories: [src_inc, test_inc], build_by_default: false)
