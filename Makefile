@@ -178,7 +178,7 @@ drill-matrix: build ## every partition shape, and etcd: build/matrix (root; OPTI
 soak: build ## MINUTES=10 of 5 % loss and 20 ms jitter under load; fails if a node is fenced
 	@python3 test/drills/soak.py --build "$(BUILD)/release" --minutes "$(MINUTES)"
 
-soak-team: build ## two hours of signed-in users, configuration changes and faults; fails if memory keeps growing
+soak-team: build ## two hours of signed-in users, configuration changes and faults; fails on a leak (OPTIONS=--help)
 	@LAB_BUILD="$(BUILD)/release" python3 -B test/drills/soak_team.py $(OPTIONS)
 
 bench-mcp: ## against other gateways: build/bench/gateways.md (root; OPTIONS=--quick or --help)
