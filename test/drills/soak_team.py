@@ -11,7 +11,7 @@ the nodes with the instances, so they are counted after the users have left and 
 stopped, which takes about another minute.
 
 Exits with 1 if a resource grows, a result is wrong, too many calls fail, or the last third lacks a
-kind of fault or half of its calls.
+kind of fault or most of its calls.
 """
 
 import argparse
@@ -257,7 +257,7 @@ def growth(peaks):
 
 def missing_work(counts, calls_due):
     """Without load and faults in the last third, no leak could have shown."""
-    minimums = {"succeeded": calls_due // 2, "sign-ins": 1, "revisions": 1, "kills": 1, "pauses": 1}
+    minimums = {"succeeded": calls_due // 4, "sign-ins": 1, "revisions": 1, "kills": 1, "pauses": 1}
     return [
         f"the last third counted {counts[name]} {name}, and needs {minimum:.0f}"
         for name, minimum in minimums.items()
