@@ -24,7 +24,7 @@ sys.path.insert(0, os.path.join(TOP, "test", "lab"))
 import fabric
 import gateway_report
 import team
-from conditions import machine
+from conditions import initial_load, machine
 from gateway_report import HEAVY_MUTATING, PATHS, ROUTES, SUITES
 from lab import build_directory, wait_until
 from systems import Erlmcp, Servers, load
@@ -315,6 +315,8 @@ def measure_cells(system, cells, options, result):
         values = run_cell(system, options.program, cell, duration_s(cell, options))
         result["cells"].append({**cell._asdict(), **values})
         log(" ".join(f"{name}={value}" for name, value in result["cells"][-1].items()))
+        if options.publish:
+            gateway_report.Report(result).require_steady_controls()
         if "failure" in values:
             return
 
@@ -396,7 +398,7 @@ def parse_options():
     parser.add_argument(
         "--publish",
         action="store_true",
-        help="update the tables and the plot in doc/ for the suites that were run",
+        help="update the tables and the plot in doc/ for the suites that were run; needs an idle machine",
     )
     parser.add_argument(
         "--report", metavar="JSON", help="format the results of an earlier run instead of measuring"
@@ -431,7 +433,7 @@ def measure(options, json_path):
         sys.exit(f"bench: network namespaces are needed: {reason}")
     result = {
         "machine": machine(),
-        "load_average": os.getloadavg()[0],
+        "load_average": initial_load(options.publish),
         "versions": {},
         "cells": [],
         "rounds": options.rounds,

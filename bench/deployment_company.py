@@ -11,6 +11,7 @@ import uuid
 import balancers
 import deployment_cluster
 import deployment_company_report as report
+from conditions import machine
 from deployment_clients import ARGUMENTS, TOOLS, Load, Session, for_each
 from deployment_cluster import COMPANY, TEAM, Size, progress
 from deployment_report import records
@@ -28,7 +29,6 @@ PACED_S = 15
 SAMPLES = {"call": 1000, "handshake": 300, "list": 400}
 LEAD_S = 1  # of load before an event
 DOWN_S = 20  # of a killed node
-PARTITION_S = 30
 REJOIN_S = 2  # HAProxy checks a node once a second
 QUIET_S = 5  # without a notification, a list or a closed stream, after which an event is over
 SETTLE_MAX_S = 400  # one node may have to notify all streams
@@ -60,7 +60,7 @@ def kill(lab):
 def partition(lab):
     leader, since = lab.leader(), boottime()
     lab.isolate(leader)
-    lab.pass_time(PARTITION_S)
+    lab.pass_time(report.PARTITION_S)
     lab.heal()
     lab.wait_ready(leader)
     return since, leader
@@ -250,6 +250,8 @@ async def measure_company(lab, options):
     for name in options.events:
         result["events"].append(await measure_event(lab, load, name))
         progress(report.describe_event(result["events"][-1], result["usual_ms"]))
+        if options.publish:
+            report.require_clean_event(result["events"][-1], machine()["cpus"])
     result["violations"] = audit_calls(load.calls, [token for token, _ in lab.effects()])
     return result
 

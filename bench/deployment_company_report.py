@@ -2,12 +2,19 @@
 
 import collections
 import statistics
-import sys
 
-from deployment_report import error_lines, machine_text
+import conditions
+from deployment_report import (
+    error_lines,
+    machine_text,
+    missed_lines,
+    readme_condition_lines,
+    seconds,
+)
 from gateway_report import number, replace_block, table
 from matrix_report import paragraph
 
+PARTITION_S = 30
 RECOVERY_S = 10  # after an event, until the median must be back
 WINDOW_S = 10
 MEDIAN_RATIO_MAX = 2
@@ -41,6 +48,12 @@ EVENTS = {
     "kill": "Leader killed",
     "partition": "Leader cut off",
     "restart": "Rolling restart",
+}
+README_EVENTS = {
+    "apply": "`apply` changes everyone's permissions",
+    "restart": "All nodes restart in turn",
+    "kill": "The leader is killed",
+    "partition": f"The leader is cut off for {PARTITION_S} seconds",
 }
 DEFAULT_EVENTS = [name for name in EVENTS if name != "upgrade"]
 
@@ -170,6 +183,20 @@ def event_table(events, columns):
     return table(["Event", *columns(events[0])], rows)
 
 
+def failover_lines(events):
+    """The medians that recovered_ms() leaves out."""
+    first = {
+        event["name"]: seconds(medians_ms(event["calls"], event["calls"][0]["due"])[0])
+        for event in events
+    }
+    if not first.keys() >= {"kill", "partition"}:
+        return []
+    return paragraph(
+        f"In the first {WINDOW_S} seconds, the median call took {first['kill']} when the leader was "
+        f"killed, and {first['partition']} when it was cut off."
+    )
+
+
 def event_lines(result):
     events = result["events"]
     if not events:
@@ -183,6 +210,7 @@ def event_lines(result):
             f"the worst {WINDOW_S} s, from {RECOVERY_S} s after the event."
         ),
         *event_table(events, outcome_columns),
+        *failover_lines(events),
         *error_lines(call for event in events for call in event["calls"]),
         *paragraph(
             "The next table shows how many processors each kind of process used on average, and "
@@ -192,17 +220,60 @@ def event_lines(result):
     ]
 
 
+def tls_text(result):
+    connections = "All connections" if result["tls"] else "Only the connections to the upstreams"
+    return f"{connections} had TLS."
+
+
 def markdown(result):
-    lines = cost_lines(result) + event_lines(result)
-    if found := failures(result):
-        lines += ["The run did not meet these requirements:", ""]
-        lines += [*(f"- {text}" for text in found), ""]
-    tls = "All connections" if result["tls"] else "Only the connections to the upstreams"
-    return "\n".join(lines + paragraph(f"{machine_text(result)} {tls} had TLS."))
+    lines = cost_lines(result) + event_lines(result) + missed_lines(failures(result))
+    return "\n".join(lines + paragraph(f"{machine_text(result)} {tls_text(result)}"))
 
 
-def publish(result, page):
-    names = {event["name"] for event in result["events"]}
-    if "team" not in result or not names.issuperset(DEFAULT_EVENTS):
-        sys.exit("bench: not published: a run needs the costs and all default events")
+def readme_row(event):
+    return [
+        README_EVENTS[event["name"]],
+        f"{number(count_failed(event))} of {number(len(event['calls']))}",
+        number(len(event["unknown_on"])),
+        seconds(max(call["ms"] for call in event["calls"])),
+    ]
+
+
+def readme(result):
+    """Return the summary for the README."""
+    events, size = result["events"], result["company"]
+    memory_mib = max(event["footprint"]["nodes"]["mib"] for event in events)
+    lines = [
+        *paragraph(
+            f"**A company** of {number(result['users'])} users held {number(size['sessions'])} sessions, and "
+            f"made {result['rate']} calls per second to {size['servers']} servers. {tls_text(result)} The median "
+            f"call took {number(result['usual_ms'])} ms, and no node needed more than {number(memory_mib)} MiB:"
+        ),
+        *table(
+            ["Event", "Failed calls", '"Outcome unknown"', "Slowest call"],
+            [readme_row(event) for event in events if event["name"] in README_EVENTS],
+        ),
+        *failover_lines(events),
+        *readme_condition_lines(result, failures(result)),
+    ]
+    return "\n".join(lines)
+
+
+def require_size(has_costs, event_names):
+    if not has_costs or not set(event_names).issuperset(DEFAULT_EVENTS):
+        conditions.refuse(
+            "a run needs the costs and all default events", "Omit --no-costs and --events"
+        )
+
+
+def require_clean_event(event, cpus):
+    conditions.require_alone(f'"{EVENTS[event["name"]]}"', event["processors"], cpus)
+
+
+def publish(result, page, readme_path):
+    require_size("team" in result, [event["name"] for event in result["events"]])
+    conditions.require_idle(result["load_average"])
+    for event in result["events"]:
+        require_clean_event(event, result["machine"]["cpus"])
     replace_block(page, "company", markdown(result))
+    replace_block(readme_path, "company", readme(result))

@@ -8,6 +8,7 @@ import re
 import statistics
 import sys
 
+import conditions
 import plot
 
 Path = collections.namedtuple("Path", "title transports color")
@@ -42,6 +43,11 @@ TYPICAL_INSTANT = TYPICAL._replace(delay_ms=0)
 TYPICAL_MUTATING = TYPICAL._replace(tool="write", size=4000, rate=200)
 HEAVY_MUTATING = TYPICAL._replace(path="encrypted", tool="write", size=20_000)
 SLOW_CPU_RATIO_MAX = 1.5
+# Light loads, whose calls only a busy machine delays by milliseconds.
+CONTROLS = [
+    TYPICAL_INSTANT,
+    *(Cell(transport, "direct", tool, 100, 1) for transport in TRANSPORTS for tool in TOOLS),
+]
 SUITES = {
     "typical": [
         *(
@@ -284,14 +290,25 @@ class Report:
             with open(os.path.join(directory, name), "w", encoding="utf-8") as file:
                 file.write(text)
 
+    def require_steady_controls(self):
+        for cell in CONTROLS:
+            for values in self.rounds.get(cell, ()):
+                if "failure" in values:
+                    conditions.refuse(f"a control failed: {values['failure']}")
+                conditions.require_steady(
+                    f'the instant calls on the path "{PATHS[cell.path].title}"',
+                    values["p50_us"] / 1000,
+                    values["p99_us"] / 1000,
+                )
+
     def publish(self, doc):
         """Update the documentation for each suite that was run."""
         page = os.path.join(doc, "internals", "gateway-performance")
         for suite in filter(self.measured, SUITES):
             if any(cell.path != "baseline" and cell not in self.rounds for cell in SUITES[suite]):
-                sys.exit(
-                    f"bench: cannot publish: the {suite} suite is incomplete; run it without --paths"
-                )
+                conditions.refuse(f"the {suite} suite is incomplete", "Run it without --paths")
+        conditions.require_idle(self.result["load_average"])
+        self.require_steady_controls()
         if self.measured("typical"):
             replace_block(page + ".md", "typical", "\n".join(self.typical_lines()))
         if self.measured("instant"):

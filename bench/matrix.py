@@ -22,7 +22,7 @@ TOP = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path[:0] = [os.path.join(TOP, "test", name) for name in ("lab", "drills")]
 
 import fabric
-from conditions import machine
+from conditions import initial_load, machine
 from drill import excused, until
 from flight import earliest
 from lab import boottime, build_directory
@@ -298,7 +298,7 @@ async def run_trials(cluster, cell, numbers, options):
     return trials, await cluster.end()
 
 
-def run_cell(cell, options):
+def run_cell(cell, options, load_average):
     """Measure one cell and write its file. Return its safety violations."""
     system = SYSTEMS[cell.system]
     kind = EtcdCluster if system.is_etcd else ErlmcpCluster
@@ -329,6 +329,7 @@ def run_cell(cell, options):
         "seed": options.seed,
         "date": datetime.date.today().isoformat(),
         "machine": machine(),
+        "load_average": load_average,  # before the first cell of this run
         "jobs": options.jobs,
         "nice": os.nice(0),
         "seconds": round(boottime() - started),
@@ -381,7 +382,9 @@ def parse_options():
         "--keep", action="store_true", help="keep the data and logs of erlmcp's nodes"
     )
     parser.add_argument(
-        "--publish", action="store_true", help="update doc/concepts/partition-report.md"
+        "--publish",
+        action="store_true",
+        help="update doc/concepts/partition-report.md; needs an idle machine",
     )
     options = parser.parse_args()
     if options.trials < 1 or options.jobs < 1:
@@ -410,13 +413,16 @@ def main():
             for cell in selected
             if not os.path.exists(os.path.join(options.out, f"{cell.name}.json"))
         ]
+    if options.publish and options.resume:
+        Report.read(options.out).require_quiet_machine()
+    load_average = initial_load(options.publish and bool(selected))
     # Namespaces are named after the process, so concurrent cells need separate processes.
     with concurrent.futures.ProcessPoolExecutor(
         options.jobs, initializer=fabric.die_with_parent
     ) as pool:
         try:
             for done in concurrent.futures.as_completed(
-                [pool.submit(run_cell, cell, options) for cell in selected]
+                [pool.submit(run_cell, cell, options, load_average) for cell in selected]
             ):
                 if done.result():
                     break  # a safety violation

@@ -6,9 +6,9 @@ import json
 import math
 import os
 import statistics
-import sys
 import textwrap
 
+import conditions
 from gateway_report import number, replace_block, table
 from plot import legend_entry, svg_header
 
@@ -511,11 +511,21 @@ class Report:
         }
         return [cell.name for cell in cells() if cell not in complete]
 
+    def require_quiet_machine(self):
+        """For a part of the matrix, refuse only what the remaining cells cannot make up for."""
+        for result in self.results:
+            conditions.require_idle(result["load_average"])
+        stalls = values(self.results, "stalls")
+        conditions.require_few_stalls(
+            sum(map(bool, stalls)), max(len(stalls), TRIALS_MIN * len(cells()))
+        )
+
     def publish(self, directory):
         if missing := self.incomplete():
-            sys.exit(
-                f"matrix: not published: fewer than {TRIALS_MIN} trials of {', '.join(missing)}"
+            conditions.refuse(
+                f"fewer than {TRIALS_MIN} trials of {', '.join(missing)}", "Measure these cells"
             )
+        self.require_quiet_machine()
         self.write_plot(directory)
         replace_block(
             os.path.join(directory, "partition-report.md"), "results", self.markdown(detailed=False)

@@ -1,17 +1,22 @@
-"""Unit tests of the clients, the configuration and the report of bench/measure_deployment.py."""
+"""Unit tests of the clients, the configuration and the report of bench/measure_deployment.py, and of
+the conditions under which the benchmarks publish.
+"""
 
 import asyncio
 import json
 import pathlib
 import re
+import sys
 import time
 
 import pytest
 
 import certificates
+import conditions
 import deployment_cluster
 import deployment_company_report
 import deployment_report
+import gateway_report
 import measure_deployment
 from deployment_clients import OLD_VERSION, Load, Session, Stream
 from deployment_upstream import LIST_CHANGED
@@ -190,21 +195,44 @@ def test_settings_of_the_playbook(tmp_path):
     ), text
 
 
-def test_report():
-    """the added latency is relative to the control, each outcome is counted, and a short run is not published"""
+HOST = {"cpus": 2, "cpu": "x", "file_system": "ext4"}
+RUN = {
+    "date": "2030-01-02",
+    "version": "1.2.3",
+    "haproxy": "2",
+    "load_average": 0.2,
+    "machine": HOST,
+}
+ALONE = {"nodes": 1.0, "clients": 0.2, "idle": 0.75}
+CROWDED = {"nodes": 1.0, "clients": 0.2, "idle": 0.1}
+BLOCKS = "".join(
+    f"before\n<!-- {name}:begin -->\nold\n<!-- {name}:end -->\n"
+    for name in ("deployment", "team", "company", "typical")
+)
 
-    def calls(*times_ms, outcome="ok"):
-        return [
-            {"tool": tool, "ms": ms, "outcome": outcome, "detail": "HTTP 503"}
-            for tool in ("read", "write")
-            for ms in times_ms
-        ]
 
+def calls(*times_ms, outcome="ok"):
+    return [
+        {"tool": tool, "ms": ms, "outcome": outcome, "detail": "HTTP 503"}
+        for tool in ("read", "write")
+        for ms in times_ms
+    ]
+
+
+def team_result(repeats=deployment_report.CALLS_MIN, trials=deployment_report.TRIALS_MIN):
+    phase = {
+        "calls": calls(200, 900) + calls(5, outcome="unknown"),
+        "completed_per_s": 310,
+        "removed": 0,
+        "fenced": 1,
+        "alarms": 3,
+    }
     result = {
+        **RUN,
         "rounds": [
             {
-                "direct": calls(150, 150.2, 151),
-                "gateway": calls(151, 151.5, 160),
+                "direct": calls(150, 150.2, 151) * repeats,
+                "gateway": calls(151, 151.5, 160) * repeats,
                 "paused": calls(215),
             }
         ],
@@ -212,33 +240,21 @@ def test_report():
         "trials": [
             {
                 "fault": fault,
+                "processors": ALONE,
                 "calls": calls(152, 450, 650)
                 + calls(9000, outcome="unknown")
                 + calls(5, outcome="error"),
             }
-            for fault in deployment_report.FAULTS
+            for fault in list(deployment_report.FAULTS) * trials
         ],
         "overload": {
             "millicores": 150,
             "seconds": 20,
-            "phases": {
-                "Capacity": {
-                    "calls": calls(200, 900) + calls(5, outcome="unknown"),
-                    "completed_per_s": 310,
-                    "removed": 0,
-                    "fenced": 1,
-                    "alarms": 3,
-                }
-            },
+            "phases": {"Capacity": phase, "2 times the capacity": phase | {"completed_per_s": 155}},
         },
         "violations": [("duplicate", "")],
         "executions": 9,
         "failed_but_ran": 0,
-        "date": "",
-        "version": "1",
-        "haproxy": "2",
-        "load_average": 0,
-        "machine": {"cpus": 2, "cpu": "x", "file_system": "ext4"},
         "users": 1,
         "rate": 1,
         "rules": 1,
@@ -247,15 +263,213 @@ def test_report():
         "delay_ms": 150,
         "size": 4000,
     }
-    text = deployment_report.markdown(json.loads(json.dumps(result)))
-    assert "| Read-only | 3 | 150.2 | 151.5 | **1.3** | 151.0 | 160.0 | **9.0** |" in text, text
-    assert "after a pause, it was **64.8** ms" in " ".join(text.split()), text
-    assert "| Capacity | 310 | 200 | 900 | 2 | 0 | 1 | 3 |" in text, text
-    assert "| Killed | Mutating | 5 | 3 | 1 | 1 | 2 | 400 / 500 | 9,000 |" in text, text
-    assert "| 3 | mutating: HTTP 503 |" in text and "ran twice: 1." in " ".join(text.split()), text
-    with pytest.raises(SystemExit, match="not published"):
-        deployment_report.publish(result, "unused")
-    result["trials"] *= deployment_report.TRIALS_MIN
-    result["rounds"][0]["gateway"] += calls(*[1] * deployment_report.CALLS_MIN, outcome="error")
-    with pytest.raises(SystemExit, match="calls failed without a fault"):
-        deployment_report.publish(result, "unused")
+    return json.loads(json.dumps(result))
+
+
+def company_result():
+    footprint = {kind: {"mib": 600, "descriptors": 9} for kind in ("nodes", "proxies")}
+    costs = dict.fromkeys([*deployment_company_report.SIZES, *deployment_company_report.COSTS], 10)
+    event = {
+        "at": 0,
+        "seconds": 60,
+        "calls": minute_of_calls(slow=range(10)),
+        "ran_twice": 0,
+        "unknown_on": ["a"],
+        "victim": "a",
+        "settled": True,
+        "told": 0,
+        "processors": ALONE,
+        "footprint": footprint,
+    }
+    return {
+        **RUN,
+        "users": 5000,
+        "rate": 30,
+        "tls": True,
+        "usual_ms": 150,
+        "team": costs | {"footprint": footprint},
+        "company": costs | {"footprint": footprint, "list": 21},
+        "events": [event | {"name": name} for name in deployment_company_report.DEFAULT_EVENTS],
+        "violations": [],
+    }
+
+
+def gateways_result():
+    cells = [
+        {**cell._asdict(), "p50_us": 500, "p99_us": 1000, "errors": 0}
+        for suite in gateway_report.SUITES.values()
+        for cell in suite
+    ]
+    return {**RUN, "rounds": 1, "versions": {}, "cells": cells}
+
+
+@pytest.fixture(name="pages")
+def fixture_pages(tmp_path):
+    """The page of the benchmarks, and the README."""
+    (tmp_path / "internals").mkdir()
+    paths = tmp_path / "internals" / "gateway-performance.md", tmp_path / "README.md"
+    for path in paths:
+        path.write_text(BLOCKS)
+    return paths
+
+
+def block(path, name):
+    """Return the text of a generated block, as one line."""
+    found = re.search(f"<!-- {name}:begin -->(.*)<!-- {name}:end -->", path.read_text(), re.S)
+    return " ".join(found[1].split())
+
+
+def test_report():
+    """the added latency is relative to the control, and each outcome is counted"""
+    text = " ".join(deployment_report.markdown(team_result(repeats=1, trials=1)).split())
+    assert "| Read-only | 3 | 150.2 | 151.5 | **1.3** | 151.0 | 160.0 | **9.0** |" in text
+    assert "after a pause, it was **64.8** ms" in text
+    assert "| Capacity | 310 | 200 | 900 | 2 | 0 | 1 | 3 |" in text
+    assert "| Killed | Mutating | 5 | 3 | 1 | 1 | 2 | 400 / 500 | 9,000 |" in text
+    assert "| 3 | mutating: HTTP 503 |" in text
+    assert "ran twice: 1." in text
+
+
+def test_readme_of_the_team(pages):
+    """publishing writes the team's figures, conditions and missed targets to its block only"""
+    page, readme = pages
+    deployment_report.publish(team_result(), page, readme)
+    text = block(readme, "team")
+    assert "| Latency added to a mutating call | 1 ms | 9 ms |" in text
+    assert "raises the added median to 65 ms" in text
+    assert "| Is killed | 0.5 s | 2.0 calls | 9.0 s | 6 |" in text
+    assert "\nMeasured with erlmcp 1.2.3 on 2030-01-02" in readme.read_text()
+    assert "on 2 processors (x) at an initial load average of 0.2." in text
+    assert "ran twice: 1." in text
+    assert "- At twice the capacity, 50% of it was completed instead of 75%" in text
+    assert block(readme, "company") == "old"
+    assert "### Added latency" in block(page, "deployment")
+
+
+def test_readme_of_the_company(pages):
+    """publishing writes the company's figures, conditions and missed targets to its block only"""
+    page, readme = pages
+    deployment_company_report.publish(company_result(), page, readme)
+    text = block(readme, "company")
+    assert "The median call took 150 ms, and no node needed more than 600 MiB" in text
+    assert "| The leader is killed | 0 of 60 | 1 | 0.5 s |" in text
+    assert "the median call took 0.5 s when the leader was killed" in text
+    assert "\nMeasured with erlmcp 1.2.3 on 2030-01-02" in readme.read_text()
+    assert "- CPU time of a list, ms: more than 2 times the team's" in text
+    assert block(readme, "team") == "old"
+    assert "### Events" in block(page, "company")
+
+
+@pytest.mark.parametrize("size", measure_deployment.REPORTS)
+def test_blocks_of_the_real_readme(size):
+    """the README has a block for each size, which names the version that was measured"""
+    text = block(pathlib.Path(measure_deployment.README), size)
+    assert re.search(r"Measured with erlmcp \d+\.\d+\.\d+ on ", text)
+
+
+def test_gateways_are_published(pages):
+    """the comparison of gateways publishes a run whose controls were steady"""
+    gateway_report.Report(gateways_result()).publish(pages[1].parent)
+    assert "initial load average of 0.2" in block(pages[0], "typical")
+
+
+def publish_gateways(result, _page, readme):
+    gateway_report.Report(result).publish(readme.parent)
+
+
+def be_busy(result):
+    result["load_average"] = 0.9
+
+
+def delay_direct_calls(result):
+    result["rounds"][0]["direct"] += calls(*[170] * 100)
+
+
+def fail_a_call(result):
+    result["rounds"][0]["gateway"] += calls(1, outcome="error")
+
+
+def delay_cells(path):
+    def change(result):
+        for cell in result["cells"]:
+            if cell["path"] == path:
+                cell["p99_us"] = 20000
+
+    return change
+
+
+TEAM = team_result, deployment_report.publish
+COMPANY = company_result, deployment_company_report.publish
+GATEWAYS = gateways_result, publish_gateways
+REFUSALS = {
+    "team, busy": (TEAM, be_busy, "load average of 0.90.*Stop all other work"),
+    "team, control": (TEAM, delay_direct_calls, "the direct calls was 19.8 ms above"),
+    "team, other work": (
+        TEAM,
+        lambda result: result["trials"][-1].update(processors=CROWDED),
+        "other work took 0.70 processors",
+    ),
+    "team, failed call": (TEAM, fail_a_call, "calls failed without a fault"),
+    "team, few calls": (TEAM, lambda result: result.update(team_result(repeats=1)), "2000 calls"),
+    "team, few trials": (TEAM, lambda result: result.update(team_result(trials=2)), "3 trials"),
+    "company, busy": (COMPANY, be_busy, "load average of 0.90"),
+    "company, other work": (
+        COMPANY,
+        lambda result: result["events"][-1].update(processors=CROWDED),
+        'other work took 0.70 processors during "Rolling restart"',
+    ),
+    "company, few events": (COMPANY, lambda result: result["events"].pop(), "all default events"),
+    "company, no costs": (COMPANY, lambda result: result.pop("team"), "needs the costs"),
+    "gateways, busy": (GATEWAYS, be_busy, "load average of 0.90"),
+    "gateways, typical control": (GATEWAYS, delay_cells("round-robin"), "was 19.5 ms above"),
+    "gateways, direct control": (GATEWAYS, delay_cells("direct"), "was 19.5 ms above"),
+    "gateways, few cells": (GATEWAYS, lambda result: result["cells"].pop(0), "is incomplete"),
+}
+
+
+@pytest.mark.parametrize("case", REFUSALS)
+def test_refusal(pages, case):
+    """a short or disturbed run is refused with its cause, and changes no page"""
+    (make_result, publish), spoil, cause = REFUSALS[case]
+    result = make_result()
+    spoil(result)
+    with pytest.raises(SystemExit, match=f"not published: .*{cause}"):
+        publish(result, *pages)
+    assert [path.read_text() for path in pages] == [BLOCKS, BLOCKS]
+
+
+def fake_loads(monkeypatch, *loads):
+    """Each sleep advances to the next load average, and the last one stays. Return the sleeps."""
+    sleeps = []
+    monkeypatch.setattr(conditions.time, "sleep", sleeps.append)
+    monkeypatch.setattr(
+        conditions.os, "getloadavg", lambda: [loads[min(len(sleeps), len(loads) - 1)]]
+    )
+    return sleeps
+
+
+@pytest.mark.parametrize("will_publish, load", [(True, 0.4), (False, 6)])
+def test_wait_for_idle_machine(monkeypatch, will_publish, load):
+    """only a run that will publish waits for the load to fall"""
+    fake_loads(monkeypatch, 6, 2, 0.4, 0.1)
+    assert conditions.initial_load(will_publish) == load
+
+
+def test_wait_is_bounded(monkeypatch):
+    """a run that will publish gives up on a machine that stays busy"""
+    sleeps = fake_loads(monkeypatch, 6)
+    with pytest.raises(SystemExit, match="load average of 6.00"):
+        conditions.initial_load(True)
+    assert sum(sleeps) == conditions.IDLE_WAIT_S
+
+
+@pytest.mark.parametrize(
+    "options, cause",
+    [(["--trials", "2"], "3 trials"), (["--rounds", "3"], "2000 calls"), (["--no-costs"], "costs")],
+)
+def test_short_run_is_refused_at_once(monkeypatch, tmp_path, options, cause):
+    """options that cannot give a publishable result are refused before anything is measured"""
+    monkeypatch.setattr(sys, "argv", ["bench", "--publish", "--out", str(tmp_path), *options])
+    monkeypatch.delattr(measure_deployment, "measure")
+    with pytest.raises(SystemExit, match=cause):
+        measure_deployment.main()

@@ -2,8 +2,10 @@
 
 from xml.etree import ElementTree
 
+import pytest
+
 from matrix_clients import Call, classify, parse_response
-from matrix_report import Report, cells, longest_gap
+from matrix_report import TRIALS_MIN, Report, cells, longest_gap
 from matrix_systems import audit_calls
 from outcomes import Reply
 
@@ -48,6 +50,7 @@ def result(trials, **changes):
         "date": "2026-01-01",
         "jobs": 1,
         "nice": 0,
+        "load_average": 0.2,
         "machine": {"cpus": 2, "cpu": "x", "kernel": "6"},
         "trials": trials,
         "violations": [],
@@ -172,3 +175,30 @@ def test_responses():
         == "unknown"
     )
     assert classify(parse_response(b'{"error": {"message": "x"}}')[0], "a") == ("error", "x")
+
+
+def whole_matrix(stalled_trials, **changes):
+    trials = [
+        trial(number, stalls=[50] if number <= stalled_trials else [])
+        for number in range(1, TRIALS_MIN + 1)
+    ]
+    return Report([result(trials, **cell._asdict(), **changes) for cell in cells()])
+
+
+def test_rare_stalls_are_published(tmp_path):
+    """a matrix from an idle machine is published although it stalled in a few trials"""
+    page = tmp_path / "partition-report.md"
+    page.write_text("<!-- results:begin -->\n<!-- results:end -->\n")
+    whole_matrix(stalled_trials=1).publish(tmp_path)
+    assert "### Conditions" in page.read_text()
+
+
+@pytest.mark.parametrize(
+    "stalled_trials, load, cause",
+    [(0, 0.9, "load average of 0.90"), (2, 0.2, "stalled in 72 of 360")],
+)
+def test_busy_machine_is_not_published(tmp_path, stalled_trials, load, cause):
+    """a matrix is refused if the machine was busy at the start, or stalled in many trials"""
+    with pytest.raises(SystemExit, match=f"not published: .*{cause}"):
+        whole_matrix(stalled_trials, load_average=load).publish(tmp_path)
+    assert not list(tmp_path.iterdir())
