@@ -30,6 +30,13 @@ run = echo soak >>build/ran
 ALL = ["seeds", "drill", "soak"]
 
 
+def figures(**versions):
+    return "".join(
+        f"<!-- {size}:begin -->\nMeasured with erlmcp {version} on a day.\n<!-- {size}:end -->\n"
+        for size, version in versions.items()
+    )
+
+
 class Repository:
     def __init__(self, directory):
         self.top = directory
@@ -66,6 +73,7 @@ class Repository:
     def set_version(self, version):
         self.write("CHANGELOG.md", f"## {version} (2030-01-01)\n")
         self.write("deploy/helm/erlmcp/Chart.yaml", f"version: {version}\n")
+        self.write("README.md", figures(team=version, company=version))
         self.commit("meson.build", f"  version: '{version}',\n")
 
     def call(self, *command):
@@ -219,6 +227,17 @@ def test_release_needs_every_step(repository):
     done = repository.release()
     assert done.returncode == 0, done
     assert repository.git("tag") == "v1.0.0"
+
+
+@pytest.mark.parametrize(
+    "readme",
+    [figures(team="0.9.0", company="1.0.0"), figures(team="1.0.0", company="0.9.0"), ""],
+    ids=["team", "company", "none"],
+)
+def test_release_needs_its_own_figures(tested, readme):
+    tested.commit("README.md", readme)
+    assert "README.md has no figures of 1.0.0" in tested.release().stderr
+    assert tested.git("tag") == ""
 
 
 def test_real_table():
