@@ -11,6 +11,10 @@
 #define SECOND INT64_C(1000000)
 #define MS     INT64_C(1000)
 
+/* test/mutants are known to be caught by the seeds up to this one, so those get no new workloads.
+ */
+enum { MUTANT_SEEDS = 600 };
+
 static const struct {
 	const char *word;
 	const char *text;
@@ -267,11 +271,9 @@ static unsigned pick_old_release_node(uint64_t seed, unsigned n)
 	return prng_next(&p) % 8 == 0 ? (unsigned)prng_range(&p, 1, n) : 0;
 }
 
-/* Return true for half of the seeds, except those with which test/mutants are known to be caught.
- */
+/* Return true for half of the seeds above MUTANT_SEEDS. */
 static bool picks_denials(uint64_t seed)
 {
-	enum { MUTANT_SEEDS = 600 };
 	struct prng p = world_derive_prng(seed, 170);
 
 	return seed > MUTANT_SEEDS && prng_next(&p) % 2 == 0;
@@ -546,6 +548,18 @@ static void add_distance(uint64_t seed, struct plan *plan)
 	plan->remote = prng_next(&p) & 1 ? 0 : (unsigned)prng_range(&p, 1, plan->nodes);
 }
 
+/* Enable policy hooks, upstream grants and logins, each in one run out of four. */
+static void add_authorization(uint64_t seed, struct plan *plan)
+{
+	struct prng p = world_derive_prng(seed, 172);
+
+	if (seed <= MUTANT_SEEDS)
+		return;
+	plan->policy = prng_next(&p) % 4 == 0 && plan->n_upstreams > 0;
+	plan->grants = prng_next(&p) % 4 == 0;
+	plan->logins = prng_next(&p) % 4 == 0;
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -599,6 +613,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_revisions(seed, ret);
 	add_resources(seed, ret);
 	add_distance(seed, ret);
+	add_authorization(seed, ret);
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 

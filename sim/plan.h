@@ -170,7 +170,7 @@ struct plan {
 	struct plan_upstream upstreams[SIM_UPSTREAMS_MAX];
 	/* Nonzero if the upstreams have resources, and clients subscribe to them. */
 	unsigned resources;
-	unsigned policy;    /* nonzero if every upstream has a policy hook; never generated */
+	unsigned policy;    /* nonzero if every upstream has a policy hook */
 	unsigned grants;    /* nonzero if the nodes compete to refresh a grant */
 	unsigned keys;      /* nonzero if users with API keys join the MCP clients */
 	unsigned revisions; /* nonzero if operators commit configuration revisions */

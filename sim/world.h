@@ -227,6 +227,8 @@ struct sim_options {
 	X(RESTARTED, "tool executions restarted")                 \
 	X(RESUMED, "streams resumed")                             \
 	X(ELICITATION, "elicitations")                            \
+	X(POLICY_DENIED, "requests denied by a policy")           \
+	X(POLICY_BLOCKED, "results blocked by a policy")          \
 	X(GRANT_REFRESH, "grants refreshed")                      \
 	X(KEY_ACCEPTED, "requests served with an API key")        \
 	X(KEY_REJECTED, "requests rejected after a revocation")   \

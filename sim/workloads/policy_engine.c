@@ -35,14 +35,17 @@ const char *policy_engine_evaluate(struct world *w, const char *body)
 	if (call == 0)
 		return permit;
 	world_trace(w, NULL, "server", "policy evaluates %s of call %" PRIu64, action, call);
-	if (strcmp(action, "tools/call:result") == 0)
+	if (strcmp(action, "tools/call:result") == 0) {
+		w->stats.calls[SIM_CALL_POLICY_BLOCKED] += blocks_result(call);
 		return blocks_result(call) ? deny : permit;
+	}
 	if (has_run_as_requested(tools_ledger_entry(w, call)))
 		world_fail(w, CHECK_CALL_POLICY,
 		           "a permit was requested for mutating call %" PRIu64
 		           " after it had started",
 		           call);
 	tools_report_decision(w, call, choice >= 2);
+	w->stats.calls[SIM_CALL_POLICY_DENIED] += choice < 2;
 	if (choice < 2)
 		return choice == 0 ? NULL : deny;
 	return permit;

@@ -12,6 +12,7 @@ static void assert_plans_equal(const struct plan *x, const struct plan *y)
 	            x->framed == y->framed && x->old_release_node == y->old_release_node &&
 	            x->length_us == y->length_us && x->n == y->n);
 	assert_true(x->retention == y->retention && x->budget == y->budget);
+	assert_true(x->policy == y->policy && x->grants == y->grants && x->logins == y->logins);
 	for (size_t i = 0; i < x->n; i++) {
 		const struct plan_fault *a = &x->faults[i];
 		const struct plan_fault *b = &y->faults[i];
@@ -36,7 +37,7 @@ TEST(same_seed_generates_same_plan)
 
 TEST(plan_round_trips_through_text)
 {
-	for (uint64_t seed = 1; seed < 200; seed++) {
+	for (uint64_t seed = 1; seed < 800; seed++) {
 		struct plan x;
 		struct plan y;
 		unsigned line;
@@ -50,6 +51,34 @@ TEST(plan_round_trips_through_text)
 		assert_plans_equal(&x, &y);
 		assert_int_equal(fclose(file), 0);
 	}
+}
+
+TEST(seeds_of_mutants_have_no_policy_grants_or_logins)
+{
+	for (uint64_t seed = 1; seed <= 600; seed++) {
+		struct plan p;
+
+		plan_generate(seed, 0, 0, &p);
+		assert_int_equal(p.policy, 0);
+		assert_int_equal(p.grants, 0);
+		assert_int_equal(p.logins, 0);
+	}
+}
+
+TEST(higher_seeds_have_every_combination_of_policy_grants_and_logins)
+{
+	bool seen[8] = {false};
+
+	for (uint64_t seed = 601; seed <= 1600; seed++) {
+		struct plan p;
+
+		plan_generate(seed, 0, 0, &p);
+		seen[p.policy << 2 | p.grants << 1 | p.logins] = true;
+		if (p.policy)
+			assert_int_not_equal(p.n_upstreams, 0);
+	}
+	for (size_t i = 0; i < sizeof seen / sizeof seen[0]; i++)
+		assert_true(seen[i]);
 }
 
 TEST(parse_error_reports_line_number)
