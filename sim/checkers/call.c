@@ -5,6 +5,7 @@
 
 #include "sim/checkers/internal.h"
 #include "sim/checkers/outcome.h"
+#include "sim/environment/network.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_client.h"
 #include "sim/workloads/policy_engine.h"
@@ -427,6 +428,23 @@ static int placement_delay_us(const struct tool_call *t)
 	return PLACEMENT_ROUND_TRIPS * (int)t->caller->world->plan.rtt_ms * 1000;
 }
 
+/* Return true if a node that the call waits for may lag because of packet loss. Each lost packet
+ * delays its link by at least 200 ms (doc/operations/slow-links.md), so only check_call_deadline()
+ * limits that wait. A stateful instance may run on any node. */
+static bool is_delayed_by_loss(const struct tool_call *t, const struct node *node, int64_t since_us)
+{
+	const struct world *w = t->caller->world;
+	const struct ledger_entry *entry = tools_ledger_entry(w, t->number);
+	const bool is_stateful =
+	    entry->tool->upstream && w->plan.upstreams[entry->upstream].state != PLAN_STATE_SHARED;
+
+	for (unsigned i = 0; i < w->n; i++) {
+		if ((i == node->index || is_stateful) && network_lost_packet_since(w, i, since_us))
+			return true;
+	}
+	return false;
+}
+
 void check_call_not_stuck(const struct tool_call *t)
 {
 	struct world *w = t->caller->world;
@@ -444,7 +462,8 @@ void check_call_not_stuck(const struct tool_call *t)
 	    sim_upstream_disrupted_since(w, tools_ledger_entry(w, t->number)->upstream, since_us))
 		return;
 	if (n != NULL && called_tool(t)->read_only && called_tool(t)->behavior != TOOL_SLOW &&
-	    t->conn.last_activity_us < since_us && all_served_since(w, since_us))
+	    t->conn.last_activity_us < since_us && all_served_since(w, since_us) &&
+	    !is_delayed_by_loss(t, n, since_us))
 		world_fail(w, CHECK_CALL_ANSWERED,
 		           "the client of call %" PRIu64 " has received no data from %s for %d ms",
 		           t->number, n->name, idle_max_us / 1000);

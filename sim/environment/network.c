@@ -72,7 +72,8 @@ struct net_path {
 	int partitions;
 	int64_t delay_us;
 	int64_t slow_us;
-	int loss; /* percentage of packets that need retransmission */
+	int loss;        /* percentage of packets that need retransmission */
+	int64_t lost_us; /* when it last lost a packet, or 0 */
 	int corrupt;
 	int duplicate;
 	int64_t reorder_us; /* maximum delay of one traffic class relative to the others */
@@ -217,6 +218,7 @@ static void stream_push(struct world *w, struct conn *c, unsigned from, unsigned
 	              prng_range(&net->random, 0, path->delay_us / 2);
 
 	if (path->loss > 0 && prng_range(&net->random, 0, 99) < path->loss) {
+		path->lost_us = w->now_us;
 		/* A lost segment blocks all later data, regardless of traffic class. */
 		due += prng_range(&net->random, RTO_MIN_US, INT64_C(4) * RTO_MIN_US);
 		for (unsigned i = 0; i < N_CLASSES; i++) {
@@ -800,4 +802,14 @@ bool network_link_healthy(const struct world *w, unsigned a, unsigned b)
 	return network_can_connect(w, a, b) && member_linked(w, a, b) && forward->slow_us == 0 &&
 	       reverse->slow_us == 0 && forward->loss == 0 && reverse->loss == 0 &&
 	       forward->corrupt == 0 && reverse->corrupt == 0;
+}
+
+bool network_lost_packet_since(const struct world *w, unsigned node, int64_t since_us)
+{
+	for (unsigned peer = 0; peer < w->n; peer++) {
+		if (w->net->paths[node][peer].lost_us > since_us ||
+		    w->net->paths[peer][node].lost_us > since_us)
+			return true;
+	}
+	return false;
 }

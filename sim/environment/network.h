@@ -82,4 +82,8 @@ void network_heal(struct world *w);
  * in either direction. */
 bool network_link_healthy(const struct world *w, unsigned a, unsigned b);
 
+/* Return true if a lossy link of this node has lost a packet, in either direction, after since_us.
+ * since_us must not be negative. */
+bool network_lost_packet_since(const struct world *w, unsigned node, int64_t since_us);
+
 #endif

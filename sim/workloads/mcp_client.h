@@ -262,7 +262,7 @@ void check_upstream_result(const struct tool_call *t, const json_t *result);
 /* Fail the run if the client had to give up on a call that should have been answered. */
 void check_call_failed(const struct tool_call *t, const char *reason);
 /* Fail the run if a read-only call has received nothing for too long, although its client is
- * connected and the cluster is healthy. */
+ * connected, the cluster is healthy and no packet loss explains the delay. */
 void check_call_not_stuck(const struct tool_call *t);
 /* Fail the run if a task that reports the status "working" should have finished, because
  * the cluster has been healthy for much longer than the tool runs. */
