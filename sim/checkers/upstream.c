@@ -11,6 +11,9 @@ enum {
 	RELOAD_US = 8000000
 }; /* even a node that was paused has reloaded the file after this long */
 
+/* Without faults, an owner has recorded a note as sent after this time and these round trips. */
+enum { NOTE_COMMIT_US = 200000, NOTE_COMMIT_ROUND_TRIPS = 3 };
+
 void check_server_call(struct sim_server *server, uint64_t call)
 {
 	const struct ledger_entry *entry = tools_ledger_entry(server->world, call);
@@ -37,16 +40,40 @@ static bool has_new_note(const json_t *result)
 	return json_array_size(content) > 1;
 }
 
+void check_upstream_notes_tick(struct world *w)
+{
+	const int64_t recorded_us =
+	    w->now_us - NOTE_COMMIT_US - NOTE_COMMIT_ROUND_TRIPS * (int64_t)w->plan.rtt_ms * 1000;
+
+	if (check_all_nodes_healthy(w))
+		return;
+	QUEUE_EACH (struct sim_server, server, &w->upstreams->servers, link) {
+		if (server->noted_us != 0 && server->noted_us >= recorded_us)
+			server->note_in_doubt = true;
+	}
+}
+
+/* If an HTTP session loses its state at the moment when it changes owners, the note may be repeated
+ * (doc/concepts/limitations.md). That takes a fault before the old owner has recorded the note as
+ * sent, and each change of owners excuses only one repetition. */
+static void check_repeated_note(const struct tool_call *t, struct sim_server *server)
+{
+	if (!server->note_in_doubt || !server->changed_owner)
+		world_fail(t->caller->world, CHECK_CALL_MEMORY,
+		           "call %" PRIu64 " reported lost state, but still used server %" PRIu64,
+		           t->number, server->id);
+	server->note_in_doubt = false;
+	server->changed_owner = false;
+}
+
 /* The note goes with the first response of the new server, which may not reach any client. */
-static void check_state_loss_note(const struct tool_call *t, const struct sim_server *server,
+static void check_state_loss_note(const struct tool_call *t, struct sim_server *server,
                                   bool has_note)
 {
 	struct world *w = t->caller->world;
 
 	if (has_note && server->id == t->previous_server)
-		world_fail(w, CHECK_CALL_MEMORY,
-		           "call %" PRIu64 " reported lost state, but still used server %" PRIu64,
-		           t->number, server->id);
+		check_repeated_note(t, server);
 	if (!has_note && server->id != t->previous_server && server->responses == 1)
 		world_fail(w, CHECK_CALL_MEMORY,
 		           "call %" PRIu64 " used server %" PRIu64 " instead of %" PRIu64
@@ -75,9 +102,11 @@ void check_upstream_result(const struct tool_call *t, const json_t *result)
 	const struct ledger_entry *entry = tools_ledger_entry(w, t->number);
 	const enum plan_state state = w->plan.upstreams[entry->upstream].state;
 	const json_t *id = json_object_get(json_object_get(result, "structuredContent"), "server");
-	const struct sim_server *server = sim_server_find(w, (uint64_t)json_integer_value(id));
+	struct sim_server *server = sim_server_find(w, (uint64_t)json_integer_value(id));
 	struct sim_server *previous;
 
+	if (has_new_note(result))
+		server->noted_us = w->now_us;
 	/* A repeated request may be answered with the first one's result. */
 	if (state == PLAN_STATE_SHARED || entry->requested > 1)
 		return;

@@ -146,6 +146,17 @@ static void write_message(struct server_output *output, struct bytes_view messag
 		send_to_node(request, deliver_end, "");
 }
 
+static void record_sender(struct sim_server *server, const struct delivery_route *sender)
+{
+	const bool is_same_process =
+	    server->sender == sender->node && server->sender_generation == sender->generation;
+
+	if (server->sender != NULL && !is_same_process)
+		server->changed_owner = true;
+	server->sender = sender->node;
+	server->sender_generation = sender->generation;
+}
+
 static void serve_request(void *arg, const char *body)
 {
 	struct upstream_request *request = arg;
@@ -162,6 +173,7 @@ static void serve_request(void *arg, const char *body)
 	server = request->session == 0 ? sim_server_new(request->node, request->upstream)
 	                               : sim_server_find(w, request->session);
 	request->session = server->id;
+	record_sender(server, &request->to_node);
 	if (server->stopped) {
 		send_status(request, 404);
 	} else if (strcmp(request->method, "GET") == 0) {

@@ -281,6 +281,7 @@ void callers_tick(struct world *w)
 	struct callers *all = w->mcp_clients;
 
 	callers_sample_availability(w);
+	check_upstream_notes_tick(w);
 	for (unsigned i = 0; i < all->n; i++) {
 		for (unsigned k = 0; k < CALLER_CONCURRENCY; k++)
 			tool_call_tick(&all->list[i].calls[k]);

@@ -259,6 +259,9 @@ void check_call_rejected(const struct tool_call *t, const struct sim_http_part *
 void check_call_deadline(struct tool_call *t);
 /* Fail the run if an upstream's result comes from stale state or misreports lost state. */
 void check_upstream_result(const struct tool_call *t, const json_t *result);
+/* Mark the notes about lost state that coincide with a fault, and may therefore be repeated. Call
+ * on every tick. */
+void check_upstream_notes_tick(struct world *w);
 /* Fail the run if the client had to give up on a call that should have been answered. */
 void check_call_failed(const struct tool_call *t, const char *reason);
 /* Fail the run if a read-only call has received nothing for too long, although its client is

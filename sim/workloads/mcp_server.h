@@ -34,6 +34,13 @@ struct sim_server {
 	unsigned responses;     /* number of tool results and errors that it has returned */
 	uint64_t owner;         /* ledger_entry.owner of its calls, or 0 */
 	int64_t replaced_us;    /* when a client first saw that it had been replaced, or 0 */
+
+	/* For the repetition of a note about lost state, which only HTTP sessions are allowed. */
+	const struct node *sender;  /* of its latest HTTP request, or NULL */
+	uint64_t sender_generation; /* which of that node's successive processes */
+	int64_t noted_us;           /* when a client last received a note with its result, or 0 */
+	bool note_in_doubt; /* a fault may have kept that note from being recorded as sent */
+	bool changed_owner; /* since its start, or since the last repeated note */
 };
 
 /* Start a server of an upstream at the request of a node. It lives until sim_servers_free(). */

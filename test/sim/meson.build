@@ -21,7 +21,8 @@ foreach name : [
   'transfers', 'transfers-slow-disks', 'upstreams-cluster', 'upstreams-fail', 'policy-hook',
   'upstreams-flap',
   'upstreams-http', 'upstreams-lagging-owner', 'wipe-and-split', 'minority-shuts-down',
-  'syncing-unknown-keys', 'distant-catch-up', 'stalled-only-voter', 'lossy-follower']
+  'syncing-unknown-keys', 'distant-catch-up', 'stalled-only-voter', 'lossy-follower',
+  'note-repeated']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan')], suite: kept_suite, timeout: 120)
 endforeach
 # Several seeds, because any change in timing affects which of them restart a call during an elicitation.
