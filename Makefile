@@ -205,7 +205,7 @@ fuzz: ## SECONDS=30 of libFuzzer for each decoder
 	@tools/fuzz.sh "$(SECONDS)"
 
 fuzz-nodes: deps-test ## MINUTES=10 of hostile traffic to whole nodes, with sanitizers (OPTIONS=--help)
-	@tools/build.sh checked
+	@tools/build.sh checked --programs
 	@LAB_BUILD="$(BUILD)/checked" python3 -B test/drills/fuzz_nodes.py --minutes "$(MINUTES)" $(OPTIONS)
 
 install: build ## install below DESTDIR and PREFIX=/opt/erlmcp

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Configures and builds one of the build directories that the Makefile lists: tools/build.sh KIND
+# Configures and builds one of the build directories that the Makefile lists: tools/build.sh KIND [--programs]
 #
+# With --programs, it builds only what a cluster in the lab needs, and no C tests.
 # With WERROR=1, as in CI, a new build directory treats compiler warnings as errors.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -30,7 +31,7 @@ tsan)
 	;;
 clang)
 	export CC=clang
-	options=(-Dunit_tests=enabled -Dhold_points=true)
+	options=(-Dunit_tests=enabled -Dhold_points=true -Ddebug=false)
 	;;
 fuzz)
 	export CC=clang
@@ -50,6 +51,7 @@ lint) targets=(build.ninja) ;; # the linters need only the list of tests
 	exit 64
 	;;
 esac
+[ "${2:-}" != --programs ] || targets=("${programs[@]}" lab-programs)
 [ -z "${CROSS_ROOT:-}" ] || options+=(--cross-file "$CROSS_ROOT/meson.ini")
 
 for tool in meson ninja "${CC:-cc}"; do

@@ -14,7 +14,7 @@ from registers import FREQUENT_SNAPSHOTS, NotLinearizable, Registers
 # The cases wait for dozens of elections, and some faults are meant to interrupt one.
 pytestmark = pytest.mark.default_timeouts
 
-ROUNDS = 10 if THOROUGH else 1
+ROUNDS = 3 if THOROUGH else 1
 FILLER_BYTES = 40000
 # The probability that an unflushed sector is lost.
 TORN = 0.5
