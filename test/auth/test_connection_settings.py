@@ -23,14 +23,10 @@ class Cluster(SignInCluster):
         self.settings["ERLMCP_FETCH_ALLOWED_NETWORKS"] = "127.0.0.1/32"
         del self.settings["ERLMCP_MCP_SERVERS_FILE"]
 
-    def configure(self, *options, names=("notes",), **oauth):
+    def configure(self, *options, names=("notes",), query="", **oauth):
+        entry = {"url": self.notes.url + query, "oauth": oauth}
         path = pathlib.Path(self.directory, "proposed.json")
-        path.write_text(
-            json.dumps(
-                {"mcpServers": {name: {"url": self.notes.url, "oauth": oauth} for name in names}}
-            ),
-            encoding="utf-8",
-        )
+        path.write_text(json.dumps({"mcpServers": dict.fromkeys(names, entry)}), encoding="utf-8")
         wait_until(
             lambda: "state version"
             not in self.nodes[0].run("erlmcp-admin", "rollback", "999").stderr,
@@ -110,6 +106,18 @@ def test_scope_and_issuer():
         assert alice.must_connect()
         lab.nodes[0].admin("rollback")
         alice.wait_connected()
+
+
+def test_url_changes_during_an_attempt():
+    """a code that was issued for an upstream's former URL is not redeemed for the new one"""
+    with ProtectedUpstream() as notes, Cluster(1, notes) as lab:
+        lab.serve().configure()
+        alice = Person(lab, "alice")
+        authorization = alice.browser.open(alice.link(), follow=False).location
+        callback = alice.browser.open(authorization, follow=False).location
+        lab.configure(query="?tenant=other")
+        assert "latest attempt" in alice.browser.open(callback).text
+        assert notes.counts["authorization_code"] == 0
 
 
 @pytest.mark.old_formats

@@ -4,3 +4,6 @@ foreach name, module_dep : {'clock': node_dep, 'health': [node_dep, jansson_dep]
     include_directories: [src_inc, test_inc]), suite: ['unit', 'node'], protocol: 'tap',
     env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
+test('connect_link', executable('test_connect_link', 'test_connect_link.c', dependencies: [feature_dep, cmocka_dep],
+  include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=secrets_keyring,--wrap=sign_in_base_url'),
+  suite: ['unit', 'node'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

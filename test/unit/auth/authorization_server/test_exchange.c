@@ -143,6 +143,25 @@ TEST(code_is_bound_to_its_request_and_expires)
 	(void)expect(request_with(code), OUTCOME_INVALID_GRANT);
 }
 
+TEST(refresh_token_is_bound_to_its_client_and_resource)
+{
+	struct token_request request;
+	uint64_t revision;
+
+	create_login("");
+	request = request_with(next_token(code));
+	revision = row.revision;
+	request.resource = "/mcp/ab";
+	(void)expect(request, OUTCOME_INVALID_TARGET);
+	request = request_with(request.token);
+	request.client_id = "other";
+	(void)expect(request, OUTCOME_INVALID_GRANT);
+	request.revoke = true;
+	(void)expect(request, OUTCOME_INVALID_GRANT);
+	assert_int_equal(row.revision, revision);
+	(void)next_token(request.token);
+}
+
 TEST(only_an_access_token_identifies_and_none_is_stored)
 {
 	struct exchange issued;

@@ -301,6 +301,17 @@ TEST(test_identity)
 	assert_json(user_identity_decode(token.identity).groups, "[]");
 }
 
+TEST(test_principal_depends_on_the_issuer)
+{
+	char first[OAUTH_PRINCIPAL_SIZE];
+
+	(void)validate(sign(ec, "{}", "{}"), NULL);
+	memcpy(first, token.principal, sizeof first);
+	strcpy(settings.issuer, "https://idp.example/other");
+	(void)validate(sign(ec, "{}", "{'iss':'https://idp.example/other'}"), NULL);
+	assert_string_not_equal(token.principal, first);
+}
+
 static bool audience_matches(const char *claims, const char *path)
 {
 	(void)validate(sign(ec, "{}", claims), NULL);

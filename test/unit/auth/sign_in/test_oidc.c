@@ -8,6 +8,7 @@
 
 #include "auth/identity/allow_list.h"
 #include "auth/identity/browser_session.h"
+#include "auth/identity/tables.h"
 #include "auth/sign_in/pending.h"
 #include "support/testing.h"
 
@@ -80,6 +81,7 @@ TEST(test_verified_email)
 
 	assert_true(accepts(google, "{'email':'a@b.c','email_verified':true,'hd':'b.c'}", "{}"));
 	assert_false(accepts(google, "{'email':'a@b.c','email_verified':true}", "{}"));
+	assert_false(accepts(google, "{'email':'a@b.c','email_verified':true,'hd':'d.e'}", "{}"));
 	assert_true(accepts(google, "{'email':'a@gmail.com','email_verified':'true'}", "{}"));
 	assert_false(accepts("", "{'email':'a@b.c','xms_edov':false}", "{}"));
 	assert_false(accepts("", "{'email':'a@b.c','xms_edov':true,'hasgroups':true}", "{}"));
@@ -379,6 +381,33 @@ TEST(test_name_passes_only_from_the_previous_issuer_to_the_same_person)
 		assert_int_equal(sign_in_user_succeeds(&settings, allow, &user, account),
 		                 cases[i].succeeds);
 	}
+}
+
+TEST(test_name_passes_to_nobody_without_a_previous_issuer)
+{
+	const struct sign_in_user user = {.name = "ann", .email = "ann@example.com"};
+	json_auto_t *account = parse("{'email':'ann@example.com'}");
+	struct sign_in_settings settings = defaults;
+
+	assert_false(sign_in_user_succeeds(&settings, NULL, &user, account));
+	strcpy(settings.previous_issuer, "https://old");
+	assert_true(sign_in_user_succeeds(&settings, NULL, &user, account));
+}
+
+TEST(test_accounts_are_linked_by_any_principal_or_alias)
+{
+	static const char *const linked[] = {"{'principal':'a'}", "{'principal':'c'}",
+	                                     "{'principal':'x','aliases':['y','a']}",
+	                                     "{'principal':'x','aliases':['y','c']}"};
+	json_auto_t *account = parse("{'principal':'a','aliases':['b','c']}");
+	json_auto_t *stranger = parse("{'principal':'x','aliases':['y']}");
+
+	for (size_t i = 0; i < sizeof linked / sizeof linked[0]; i++) {
+		json_auto_t *other = parse(linked[i]);
+
+		assert_true(accounts_are_linked(account, other));
+	}
+	assert_false(accounts_are_linked(account, stranger));
 }
 
 /* Return the outcome of a refresh whose userinfo request fails with an HTTP status. */

@@ -98,6 +98,8 @@ TEST(hostile_metadata_is_rejected)
 	static const char *const cases[][3] = {
 	    {RESOURCE("https://other.example/team/mcp", "https://up:9/t"), "", "another resource"},
 	    {RESOURCE("https://up/tea", "https://up:9/t"), "", "another resource"},
+	    {RESOURCE("https://up/beam", "https://up:9/t"), "", "another resource"},
+	    {RESOURCE("http://up:443", "https://up:9/t"), "", "another resource"},
 	    {RESOURCE("https://up:8443", "https://up:9/t"), "", "another resource"},
 	    {RESOURCE(UPSTREAM, "http://127.0.0.1"), "", "HTTPS"},
 	    {RESOURCE(UPSTREAM, "file:///etc/passwd"), "", "HTTPS"},
@@ -168,10 +170,52 @@ TEST(responses_are_checked)
 	    {plain, STATE "&error=access_denied&iss=https://evil", "issuer"},
 	    {plain, STATE "&error=access_denied&code=c", "denied"},
 	    {plain, STATE "A&code=c", "attempt"},
+	    {plain, "state=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAB&code=c", "attempt"},
 	    {plain, "code=c", "attempt"},
 	    {plain, STATE, "no valid code"}};
 
 	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
 		assert_non_null(strstr(read_response(cases[i][0], cases[i][1], 0), cases[i][2]));
 	assert_non_null(strstr(read_response(plain, STATE "&code=c", 600000), "expired"));
+}
+
+TEST(attempt_ends_with_its_scope_or_issuer)
+{
+	static const uint8_t random[AUTHORIZATION_RANDOM_SIZE];
+	json_auto_t *client = json_pack("{s:s}", "client_id", "id");
+	json_auto_t *other_scope = json_pack("{s:s}", "scope", "read");
+	json_auto_t *other_issuer = json_pack("{s:s}", "issuer", "https://other");
+	const struct authorization_request request = {&discovery, client, "https://gw/c",
+	                                              NULL,       random, 0};
+	AUTO_BUF url = buf_with_limit(SIZE_MAX);
+	json_auto_t *pending = NULL;
+
+	discover(RESOURCE(UPSTREAM, "https://up:9/t"), SERVER(""), NULL);
+	pending = authorization_begin(&request, &url);
+	assert_true(authorization_is_current(pending, discovery.options));
+	assert_false(authorization_is_current(pending, other_scope));
+	assert_false(authorization_is_current(pending, other_issuer));
+	discovery_close(&discovery);
+}
+
+TEST(registered_client_is_used_only_for_its_purpose)
+{
+	static const char resource[] = RESOURCE(UPSTREAM, "https://up:9/t");
+	json_auto_t *request = json_pack("{s:[s]}", "redirect_uris", "https://gw/c");
+	json_auto_t *registration = NULL;
+
+	discover(resource, SERVER(""), NULL);
+	registration = registration_read_response(&discovery, request, 201,
+	                                          text_view("{\"client_id\":\"id\"}"), 0);
+	assert_true(registration_is_current(registration, &discovery, "https://gw/c", 0));
+	assert_false(registration_is_current(registration, &discovery, "https://gw/d", 0));
+	assert_int_equal(
+	    json_object_set_new(discovery.options, "authMethod", json_string("client_secret_post")),
+	    0);
+	assert_false(registration_is_current(registration, &discovery, "https://gw/c", 0));
+	discover(resource, SERVER(", 'token_endpoint': 'https://up:9/other'"), NULL);
+	assert_false(registration_is_current(registration, &discovery, "https://gw/c", 0));
+	discover(resource, SERVER(""), "https://up:9/other");
+	assert_false(registration_is_current(registration, &discovery, "https://gw/c", 0));
+	discovery_close(&discovery);
 }

@@ -43,6 +43,16 @@ TEST(configured_secret_goes_only_to_its_issuer)
 	json_decref(grant);
 }
 
+TEST(configured_secret_goes_only_to_its_client)
+{
+	json_auto_t *options = json_pack("{s:s, s:s, s:s}", "issuer", "https://as", "clientId",
+	                                 "other", "clientSecret", "rotated");
+	json_auto_t *grant = grant_new(&origin);
+
+	assert_false(grant_configure(grant, "https://as", options));
+	assert_string_equal(json_opt_str(grant, "client_secret"), "c d");
+}
+
 TEST(response_without_refresh_token_keeps_the_old_one)
 {
 	json_t *grant = grant_new(&origin);
@@ -89,6 +99,8 @@ TEST(grant_is_bound_to_user_url_and_issuer)
 	row.issuer = "other";
 	assert_null(grant_unseal(&keyring, key, &row));
 	row.issuer = "issuer";
+	assert_true(grant_key("alice", "other", key));
+	assert_null(grant_unseal(&keyring, key, &row));
 	assert_true(grant_key("bob", "notes", key));
 	assert_null(grant_unseal(&keyring, key, &row));
 	json_decref(unsealed);
@@ -252,4 +264,37 @@ TEST(grant_without_settings_fits_no_scope)
 
 	assert_true(grant_settings_are_allowed(NULL, "https://a", "https://a/mcp", NULL));
 	assert_false(grant_settings_are_allowed(NULL, "https://a", "https://a/mcp", options));
+}
+
+TEST(grant_must_fit_both_the_scope_and_the_issuer)
+{
+	static const struct {
+		const char *granted_scope;
+		const char *scope;
+		const char *issuer;
+		const char *url;
+		bool is_allowed;
+	} cases[] = {
+	    {"read write", "write admin read", "https://as", "https://mcp", true},
+	    {"read write", "read", "https://as", "https://mcp", false},
+	    {"read write", "write", "https://as", "https://mcp", false},
+	    {"read", "reader", "https://as", "https://mcp", false},
+	    {"", "read", "https://as", "https://mcp", false}, /* the provider chose the scopes */
+	    {"read", "read", "https://as/other", "https://mcp", false},
+	    /* Without a named issuer, only the upstream's own host is trusted. */
+	    {"read", "read", NULL, "https://mcp", false},
+	    {"read", "read", NULL, "https://as/mcp", true},
+	};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		json_auto_t *former = json_pack("{s:s, s:s}", "scope", cases[i].granted_scope,
+		                                "issuer", "https://as");
+		json_auto_t *options =
+		    json_pack("{s:s, s:s*}", "scope", cases[i].scope, "issuer", cases[i].issuer);
+		json_auto_t *settings = grant_settings_new(former);
+
+		if (grant_settings_are_allowed(settings, "https://as", cases[i].url, options) !=
+		    cases[i].is_allowed)
+			fail_msg("case %zu", i);
+	}
 }

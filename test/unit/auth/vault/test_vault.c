@@ -211,6 +211,18 @@ TEST(test_personal_secrets)
 	json_decref(record);
 }
 
+TEST(test_record_cannot_be_edited_to_name_another_command)
+{
+	const struct personal_secret_name other = {"alice", "web", "b@1", "b"};
+	const struct keyring keyring = parse(OLD_KEY);
+	json_auto_t *edited = store_as(&keyring, NAME("alice", "web", "a@1", "a"));
+	json_auto_t *model = store_as(&keyring, &other);
+
+	assert_int_equal(
+	    json_object_set(edited, "unversioned", json_object_get(model, "unversioned")), 0);
+	assert_int_equal(open_as(&keyring, edited, &other), ST_MALFORMED);
+}
+
 TEST(test_size_limits)
 {
 	static uint8_t large[KEYRING_SEALED_LEN(KEYRING_PLAIN_MAX) + 4];

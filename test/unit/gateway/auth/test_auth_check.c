@@ -639,6 +639,35 @@ TEST(damaged_account_keeps_its_name)
 	assert_int_equal(check(bearer(fixture.token)), AUTH_BAD_TOKEN);
 }
 
+TEST(block_outlasts_the_account_of_a_former_name)
+{
+	assert_int_equal(check(bearer(fixture.token)), AUTH_VALID_USER);
+	put_row(&blocked_users_table, "robert", text_view("{\"principal\":\"oauth:bob\"}"));
+	assert_int_equal(fixture.lapse, LAPSE_BLOCKED);
+	assert_int_equal(check(bearer(fixture.token)), AUTH_BLOCKED);
+}
+
+TEST(login_takes_groups_only_from_a_later_sign_in_of_its_own_account)
+{
+	static const struct {
+		const char *account;
+		bool is_taken;
+	} cases[] = {
+	    {"{\"principal\":\"oauth:bob\",\"signed_in_ms\":2,\"groups\":[]}", true},
+	    {"{\"principal\":\"oauth:bob\",\"signed_in_ms\":1,\"groups\":[]}", false},
+	    {"{\"principal\":\"oauth:namesake\",\"signed_in_ms\":2,\"groups\":[]}", false},
+	};
+	const struct login login = {.user = "bob", .principal = "oauth:bob", .created_ms = 1};
+
+	for (size_t i = 0; i < LENGTH(cases); i++) {
+		json_auto_t *identity = json_object();
+
+		put_row(&provider_users_table, "bob", text_view(cases[i].account));
+		assert_true(auth_update_groups(&fixture.gateway, &login, identity));
+		assert_int_equal(json_object_get(identity, "groups") != NULL, cases[i].is_taken);
+	}
+}
+
 TEST(open_request_ends_without_a_quorum)
 {
 	assert_int_equal(check(bearer(fixture.key)), AUTH_VALID_USER);
