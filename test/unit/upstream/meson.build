@@ -2,11 +2,15 @@ foreach name, directory : {'client_files': 'config', 'container': 'process', 'cr
   'package_command': 'package', 'process_pool': 'process', 'remote_session': 'instance', 'sandbox_advice': 'diagnostics',
   'list_expiry': 'instance', 'secret_mask': 'config', 'secret_text': 'config',
   'unversioned': 'config', 'upstream': '.', 'pins': '.', 'pin_review': '.', 'entries': '.',
-  'schedule': 'instance', 'publications': '.', 'credential_rotation': 'config'}
+  'schedule': 'instance', 'publications': '.'}
   exe = executable('test_' + name, directory / 'test_' + name + '.c',
     dependencies: [upstream_dep, cmocka_dep], include_directories: [src_inc, test_inc])
   test(name, exe, suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 endforeach
+test('credential_rotation', executable('test_credential_rotation', 'config/test_credential_rotation.c',
+  dependencies: [upstream_dep, cmocka_dep], include_directories: [src_inc, test_inc],
+  link_args: '-Wl,--wrap=provider_result_refuse'),
+  suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 test('deletion', executable('test_deletion', 'sandbox/test_deletion.c', dependencies: [sandbox_dep, cmocka_dep],
   include_directories: [src_inc, test_inc], link_args: '-Wl,--wrap=unlinkat'),
   suite: ['unit', 'upstream'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])

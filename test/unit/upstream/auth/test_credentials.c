@@ -2,9 +2,11 @@
  * Token renewal is covered by the lab test test_http_upstreams.py. */
 #include "upstream/auth/credentials.h"
 
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "testing.h"
@@ -80,6 +82,36 @@ TEST(token_file_is_reloaded_when_replaced)
 	assert_int_equal(unlink(s.path), 0);
 	s.now_ms += CREDENTIALS_POLL_MS;
 	assert_string_equal(build_headers(&s, ST_OK), "A: b\nAuthorization: Bearer two\n");
+	teardown(&s);
+}
+
+static void set_modification_time(const struct fixture *s, struct timespec time)
+{
+	assert_int_equal(utimensat(AT_FDCWD, s->path, (const struct timespec[]){time, time}, 0), 0);
+}
+
+TEST(either_the_inode_or_the_time_reveals_a_new_token)
+{
+	struct fixture s;
+	int fd;
+
+	setup(&s);
+	credentials_config(s.c)->token_file = strdup(s.path);
+	write_token(&s, "one");
+	set_modification_time(&s, (struct timespec){.tv_sec = 1});
+	(void)build_headers(&s, ST_OK);
+
+	write_token(&s, "two");
+	set_modification_time(&s, (struct timespec){.tv_sec = 1});
+	s.now_ms += CREDENTIALS_POLL_MS;
+	assert_string_equal(build_headers(&s, ST_OK), "Authorization: Bearer two\n");
+
+	fd = open(s.path, O_WRONLY | O_CLOEXEC);
+	assert_int_equal(write(fd, "new", 3), 3);
+	assert_int_equal(close(fd), 0);
+	set_modification_time(&s, (struct timespec){.tv_sec = 2});
+	s.now_ms += CREDENTIALS_POLL_MS;
+	assert_string_equal(build_headers(&s, ST_OK), "Authorization: Bearer new\n");
 	teardown(&s);
 }
 

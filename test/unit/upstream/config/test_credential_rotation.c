@@ -1,17 +1,26 @@
-/* Tests for what a changed file changes in an entry, and what it does not. */
+/* Tests for what a changed file or a reload does to the credentials of an entry. */
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "lib/base/json_text.h"
 #include "upstream/auth/credentials.h"
+#include "upstream/auth/write_paths.h"
 #include "upstream/config/config.h"
 #include "upstream/config/policy.h"
 #include "upstream/config/rotation.h"
+#include "upstream/config/sandbox.h"
 #include "upstream/core/state.h"
+#include "upstream/instance/credential.h"
+#include "upstream/instance/login.h"
+#include "upstream/instance/rotation.h"
+#include "upstream/instance/state.h"
+#include "upstream/process/confinement.h"
 #include "upstream/reload.h"
+#include "upstream/sandbox/sandbox.h"
 #include "upstream/upstream.h"
 
 #include "testing.h" /* must follow headers with a struct member named "fail" */
@@ -52,7 +61,8 @@ static void load(const char *entry, const char *contents)
 	(void)snprintf(text, sizeof text, "{`mcpServers`: {`a`: {%s}}}", entry);
 	write_file("servers.json", text);
 	write_file("key", contents);
-	assert_int_equal(upstream_set_open("servers.json", &(struct upstream_set_options){0},
+	assert_int_equal(upstream_set_open("servers.json",
+	                                   &(struct upstream_set_options){.has_sign_in = true},
 	                                   &(struct upstream_set_ops){.log = on_log}, &set, reason),
 	                 ST_OK);
 	config = CONTAINER_OF(set->upstreams.next, struct upstream, link)->config;
@@ -132,6 +142,17 @@ TEST(secret_of_a_login_client_changes)
 	unload();
 }
 
+TEST(login_client_does_not_get_the_secret_of_another)
+{
+	load("`url`: `https://a`, `oauth`: {`issuer`: `https://b`, `clientId`: `${file:key}`,"
+	     "`clientSecret`: `${file:key}`}",
+	     "old");
+	rotate("new");
+	assert_string_equal(json_get_str(config->login, "clientId"), "old");
+	assert_string_equal(json_get_str(config->login, "clientSecret"), "old");
+	unload();
+}
+
 TEST(variables_change_but_the_command_does_not)
 {
 	load("`command`: `${file:key}`, `args`: [`${file:key}`], `cwd`: `${file:key}`,"
@@ -160,6 +181,20 @@ TEST(variables_that_shape_the_sandbox_do_not_change)
 	assert_int_equal(config->rotation.changes, ROTATED_FILES);
 	rotate("user:password@old");
 	assert_true(has_variable("ALL_PROXY=http://user:password@old"));
+	unload();
+}
+
+TEST(proxy_keeps_its_scheme_host_and_port)
+{
+	static const char *const others[] = {"https://old:1", "http://new:1", "http://old:2",
+	                                     "http://old:10", "http://old:1@new:1"};
+
+	load("`command`: `x`, `env`: {`ALL_PROXY`: `${file:key}`}", "http://old:1");
+	for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
+		rotate(others[i]);
+		if (!has_variable("ALL_PROXY=http://old:1"))
+			fail_msg("%s is accepted", others[i]);
+	}
 	unload();
 }
 
@@ -278,4 +313,257 @@ TEST(only_recent_and_used_values_stay_redacted)
 	assert_true(is_redacted("constant"));
 	assert_int_equal(json_object_size(config->personal_secrets), ROTATIONS_REDACTED + 1);
 	unload();
+}
+
+/* Rotate until a value that nothing uses would be forgotten. */
+static void rotate_often(struct upstream *up)
+{
+	char value[32];
+
+	for (int i = 0; i <= ROTATIONS_REDACTED; i++) {
+		(void)snprintf(value, sizeof value, "value-%03d", i);
+		rotate(value);
+	}
+	config->rotation.changes = ROTATED_FILES; /* so that no instance is restarted */
+	upstream_follow_rotation(up);
+}
+
+TEST(value_stays_redacted_while_a_process_or_call_may_quote_it)
+{
+	struct instance inst = {
+	    .state = INSTANCE_READY, .disposal = INSTANCE_RESTART, .started_ms = now_ms};
+	struct upstream_call call = {.started_us = now_ms * 1000};
+	struct upstream *up;
+
+	load("`command`: `x`, `env`: {`A`: `${file:key}`}", "first-value");
+	up = CONTAINER_OF(set->upstreams.next, struct upstream, link);
+	queue_init(&inst.calls);
+	queue_push(&up->instances, &inst.link);
+	inst.process = (void *)&inst; /* only compared with NULL */
+	rotate_often(up);
+	assert_true(is_redacted("first-value"));
+
+	inst.process = NULL;
+	queue_push(&inst.calls, &call.link);
+	rotate_often(up);
+	assert_true(is_redacted("first-value"));
+
+	queue_remove(&inst.link);
+	rotate_often(up);
+	assert_false(is_redacted("first-value"));
+	unload();
+}
+
+/* --- Paths that a sandbox could write -------------------------------------------------------- */
+
+/* Write the launcher's record, with one path in the test's directory. */
+static void record_write_path(const char *name)
+{
+	char here[PATH_MAX];
+	char text[2 * PATH_MAX];
+
+	assert_non_null(getcwd(here, sizeof here));
+	(void)snprintf(text, sizeof text, "\n/unrelated\n\n%s/%s\n", here, name);
+	write_file(SANDBOX_WRITE_PATHS_FILE, text);
+}
+
+/* No entry has a "write" path any longer, so only the record protects these files. */
+TEST(file_in_a_former_write_path_does_not_rotate)
+{
+	static const char *const entries[] = {"`command`: `x`, `env`: {`A`: `${file:key}`}",
+	                                      "`command`: `x`, `envFile`: `key`"};
+
+	for (size_t i = 0; i < sizeof entries / sizeof entries[0]; i++) {
+		load(entries[i], "A=old");
+		set->options.sandbox.homes = directory;
+		record_write_path("key");
+		rotate("A=planted");
+		assert_int_equal(config->rotation.changes, 0);
+		assert_int_equal(warnings, 1);
+		assert_int_equal(unlink(SANDBOX_WRITE_PATHS_FILE), 0);
+		rotate("A=new");
+		assert_int_not_equal(config->rotation.changes, 0);
+		unload();
+	}
+}
+
+TEST(token_file_in_a_former_write_path_is_not_reloaded)
+{
+	load("`url`: `http://a`, `tokenFile`: `key`", "old");
+	set->options.sandbox.homes = directory;
+	assert_null(credentials_check_token_file(config->credentials, 1));
+	record_write_path("key");
+	write_file("key", "planted");
+	credentials_invalidate(config->credentials, 1);
+	assert_non_null(credentials_check_token_file(config->credentials, 1));
+	assert_int_equal(unlink(SANDBOX_WRITE_PATHS_FILE), 0);
+	unload();
+}
+
+static bool is_trusted(const char *path)
+{
+	return write_paths_check(SANDBOX_WRITE_PATHS_FILE, NULL, path) == NULL;
+}
+
+TEST(every_step_of_a_path_must_avoid_the_write_paths)
+{
+	load("`url`: `http://a`", "old");
+	assert_int_equal(mkdir("work", S_IRWXU), 0);
+	assert_int_equal(symlink("../key", "work/out"), 0);
+	assert_int_equal(symlink("work/out", "worker"), 0);
+	record_write_path("work");
+	assert_true(is_trusted("key"));
+	assert_false(is_trusted("work/out"));
+	assert_false(is_trusted("worker"));
+	record_write_path("ke");
+	assert_true(is_trusted("worker"));
+	write_file(SANDBOX_WRITE_PATHS_FILE, "\n/\n");
+	assert_false(is_trusted("key"));
+	assert_non_null(write_paths_check("work", NULL, "key")); /* an unreadable record */
+	assert_int_equal(unlink(SANDBOX_WRITE_PATHS_FILE), 0);
+	assert_int_equal(unlink("worker"), 0);
+	assert_int_equal(unlink("work/out"), 0);
+	assert_int_equal(rmdir("work"), 0);
+	unload();
+}
+
+/* --- Reloads --------------------------------------------------------------------------------- */
+
+/* Replace the entry, or remove it if entry is NULL. */
+static void reload(const char *entry)
+{
+	char text[1024] = "{`mcpServers`: {}}";
+	json_auto_t *document = NULL;
+
+	if (entry != NULL)
+		(void)snprintf(text, sizeof text, "{`mcpServers`: {`a`: {%s}}}", entry);
+	write_file("servers.json", text);
+	document = json_load_file("servers.json", 0, NULL);
+	set->ops.now_us = now_us;
+	assert_int_equal(upstream_set_apply(set, document, true), ST_OK);
+}
+
+/* A process of an earlier entry may still be running. */
+TEST(secrets_stay_redacted_after_their_entry_is_gone)
+{
+	static const char *const successors[] = {"`command`: `y`, `state`: `user`", NULL,
+	                                         "`command`: `z`, `state`: `user`, `env`: "
+	                                         "{`TOKEN`: `new-common`, `KEY`: `${user:name}`},"
+	                                         "`discovery`: {`KEY`: `new-personal`}"};
+
+	load("`command`: `x`, `state`: `user`, `env`: {`TOKEN`: `old-common`, `KEY`: "
+	     "`${user:name}`},"
+	     "`discovery`: {`KEY`: `old-personal`}",
+	     "");
+	for (size_t i = 0; i < sizeof successors / sizeof successors[0]; i++) {
+		reload(successors[i]);
+		assert_true(is_redacted("old-common"));
+		assert_true(is_redacted("old-personal"));
+	}
+	assert_true(is_redacted("new-common"));
+	assert_true(is_redacted("new-personal"));
+	unload();
+}
+
+TEST(secret_file_stays_hidden_from_sandboxes_after_its_entry_is_gone)
+{
+	json_auto_t *path = NULL;
+
+	load("`command`: `x`, `envFile`: `key`", "A=1");
+	path = upstream_absolute_path(config->file, "key");
+	reload(NULL);
+	assert_non_null(
+	    json_object_get(confinement_secret_files(set->confinement), json_string_value(path)));
+	unload();
+}
+
+static void write_no_link(const char *upstream, const char *user, const char *challenge,
+                          struct buf *link)
+{
+	(void)upstream;
+	(void)user;
+	(void)challenge;
+	(void)link;
+}
+
+TEST(logins_stay_in_use_after_oauth_is_removed)
+{
+	load("`url`: `https://a`, `state`: `user`, `oauth`: {}", "");
+	set->write_link = write_no_link;
+	login_tick(CONTAINER_OF(set->upstreams.next, struct upstream, link));
+	reload("`url`: `https://a`, `state`: `user`");
+	assert_null(config->login);
+	assert_true(config->needs_login);
+	unload();
+}
+
+static struct user_credential_request *pending_request;
+static const char *delivered_credential;
+static unsigned refusals;
+
+void __wrap_provider_result_refuse(struct call *call, const char *cause, const char *advice);
+
+void __wrap_provider_result_refuse(struct call *call, const char *cause, const char *advice)
+{
+	(void)call;
+	(void)cause;
+	(void)advice;
+	refusals++;
+}
+
+static void on_request(struct user_credential_request *request)
+{
+	pending_request = request;
+}
+
+static void on_credential(struct upstream *up, struct call *call, const char *credential)
+{
+	(void)up;
+	(void)call;
+	delivered_credential = credential;
+}
+
+TEST(credential_that_arrives_after_a_reload_goes_only_where_it_was_meant_to)
+{
+#define PROCESS(command, argument)                      \
+	"`command`: `" command "`, `args`: [`" argument \
+	"`], `state`: `user`, `env`: {`A`: `${user:secret}`}"
+#define SERVER(url) "`url`: `" url "`, `state`: `user`, `headers`: {`A`: `${user:secret}`}"
+#define LOGIN       "`url`: `https://a/1`, `state`: `user`, `oauth`: {`scope`: `s`}"
+	static const struct user_credential_source source = {.get = on_request};
+	static const struct {
+		const char *before;
+		const char *after;
+		bool is_delivered;
+	} cases[] = {
+	    {PROCESS("x", "1"), PROCESS("x", "1") ", `timeout`: 9", true},
+	    {PROCESS("x", "1"), PROCESS("y", "1"), false},
+	    {PROCESS("x", "1"), PROCESS("x", "2"), false},
+	    {PROCESS("x", "1"), NULL, false},
+	    {SERVER("https://a/1"), SERVER("https://a/1") ", `timeout`: 9", true},
+	    {SERVER("https://a/1"), SERVER("https://b/1"), false},
+	    {SERVER("https://a/1"), SERVER("https://a/2"), false},
+	    {SERVER("https://a/1"), LOGIN, false},
+	    {LOGIN, LOGIN ", `timeout`: 9", true},
+	    {LOGIN, SERVER("https://a/1"), false},
+	};
+	struct call call = {.context.caller.identity.user = "alice"};
+
+	for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+		load(cases[i].before, "");
+		set->ops.user_credentials[USER_CREDENTIAL_SECRET] = &source;
+		set->ops.user_credentials[USER_CREDENTIAL_TOKEN] = &source;
+		pending_request = NULL;
+		delivered_credential = NULL;
+		refusals = 0;
+		credential_await(CONTAINER_OF(set->upstreams.next, struct upstream, link), &call,
+		                 on_credential);
+		assert_non_null(pending_request);
+		reload(cases[i].after);
+		pending_request->done(pending_request, ST_OK, "hush");
+		if ((delivered_credential != NULL) != cases[i].is_delivered)
+			fail_msg("case %zu", i);
+		assert_int_equal(refusals, !cases[i].is_delivered);
+		unload();
+	}
 }

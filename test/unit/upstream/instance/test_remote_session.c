@@ -1,6 +1,7 @@
 /* Tests for the record with which an instance's HTTP session is continued on another node. */
 #include <string.h>
 
+#include "auth/vault/keyring.h"
 #include "mcp/client/client.h"
 #include "upstream/config/config.h"
 #include "upstream/instance/state.h"
@@ -148,6 +149,63 @@ TEST(unusable_session_is_reported_as_lost)
 		assert_true(f.inst.state_lost);
 		teardown(&f);
 	}
+}
+
+TEST(session_belongs_to_its_url_entry_and_user_values)
+{
+	enum { URL, ENTRY, USER_VALUES, PARTS };
+	json_auto_t *values = json_pack("{s:s}", "Authorization", "other");
+	struct fixture f;
+
+	for (int part = 0; part < PARTS; part++) {
+		setup(&f, "{}");
+		f.config.user_templates = values;
+		assert_true(remote_session_is_current(&f.inst));
+		if (part == URL) /* a variable can change it without the entry */
+			strcpy(f.url, "http://b/mcp");
+		if (part == ENTRY)
+			assert_int_equal(json_object_set(f.config.entry, "headers", values), 0);
+		if (part == USER_VALUES)
+			f.inst.user_values = values;
+		assert_false(remote_session_is_current(&f.inst));
+		teardown(&f);
+	}
+}
+
+static const struct keyring *get_keyring(void)
+{
+	static const struct keyring keyring = {.keys = {{{1}, "test-key"}}, .n_keys = 1};
+
+	return &keyring;
+}
+
+/* Record a cookie, and return how many the next owner gets once a member of the session has been
+ * replaced. */
+static size_t inherit_cookies(const char *member)
+{
+	struct fixture f;
+	size_t n_cookies;
+
+	setup(&f, "{}");
+	f.set.ops.keyring = get_keyring;
+	assert_int_equal(json_object_set_new(f.inst.remote.cookies, "name", json_string("value")),
+	                 0);
+	assert_int_equal(remote_session_start(&f.inst), BLOCK);
+	remote_session_free(&f.inst.remote);
+	assert_int_equal(
+	    json_object_set_new(json_object_get(f.stored, "session"), member, json_string("other")),
+	    0);
+	remote_session_load(&f.inst);
+	n_cookies = json_object_size(f.inst.remote.cookies);
+	teardown(&f);
+	return n_cookies;
+}
+
+TEST(cookies_are_bound_to_the_identity_and_id_of_their_session)
+{
+	assert_int_equal(inherit_cookies("version"), 1);
+	assert_int_equal(inherit_cookies("identity"), 0);
+	assert_int_equal(inherit_cookies("id"), 0);
 }
 
 TEST(unreported_loss_is_passed_on)
