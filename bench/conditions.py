@@ -92,6 +92,15 @@ def require_alone(phase, processors, cpus):
         )
 
 
+def require_no_violations(violations):
+    """The README shows only some kinds of them, so its figures would hide the others."""
+    if violations:
+        refuse(
+            f"calls that violated a guarantee: {len(violations)}",
+            "Find the cause before you measure again",
+        )
+
+
 def require_few_stalls(stalled, trials):
     """The control is the probe of test/lab/stalls.py."""
     if stalled > STALLED_SHARE_MAX * trials:

@@ -11,7 +11,7 @@ import uuid
 import balancers
 import deployment_cluster
 import deployment_company_report as report
-from conditions import machine
+from conditions import machine, require_alone
 from deployment_clients import ARGUMENTS, TOOLS, Load, Session, for_each
 from deployment_cluster import COMPANY, TEAM, Size, progress
 from deployment_report import records
@@ -245,7 +245,10 @@ async def measure_company(lab, options):
     result = {"rate": RATE, "events": [], **ARGUMENTS}
     if options.costs:
         result["company"] = await measure_costs(lab, load.sessions)
+    meter = CpuMeter(lab)
     result["usual_ms"] = report.median_ms(records(await load.run(asyncio.sleep(USUAL_S))))
+    if options.publish:
+        require_alone("the calls without an event", meter.processors(), machine()["cpus"])
     progress(f"the usual median is {result['usual_ms']:.0f} ms")
     for name in options.events:
         result["events"].append(await measure_event(lab, load, name))

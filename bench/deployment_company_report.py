@@ -273,6 +273,7 @@ def require_clean_event(event, cpus):
 def publish(result, page, readme_path):
     require_size("team" in result, [event["name"] for event in result["events"]])
     conditions.require_idle(result["load_average"])
+    conditions.require_no_violations(result["violations"])
     for event in result["events"]:
         require_clean_event(event, result["machine"]["cpus"])
     replace_block(page, "company", markdown(result))

@@ -252,7 +252,7 @@ def team_result(repeats=deployment_report.CALLS_MIN, trials=deployment_report.TR
             "seconds": 20,
             "phases": {"Capacity": phase, "2 times the capacity": phase | {"completed_per_s": 155}},
         },
-        "violations": [("duplicate", "")],
+        "violations": [],
         "executions": 9,
         "failed_but_ran": 0,
         "users": 1,
@@ -321,7 +321,8 @@ def block(path, name):
 
 def test_report():
     """the added latency is relative to the control, and each outcome is counted"""
-    text = " ".join(deployment_report.markdown(team_result(repeats=1, trials=1)).split())
+    result = team_result(repeats=1, trials=1) | {"violations": [("duplicate", "")]}
+    text = " ".join(deployment_report.markdown(result).split())
     assert "| Read-only | 3 | 150.2 | 151.5 | **1.3** | 151.0 | 160.0 | **9.0** |" in text
     assert "after a pause, it was **64.8** ms" in text
     assert "| Capacity | 310 | 200 | 900 | 2 | 0 | 1 | 3 |" in text
@@ -340,7 +341,7 @@ def test_readme_of_the_team(pages):
     assert "| Is killed | 0.5 s | 2.0 calls | 9.0 s | 6 |" in text
     assert "\nMeasured with erlmcp 1.2.3 on 2030-01-02" in readme.read_text()
     assert "on 2 processors (x) at an initial load average of 0.2." in text
-    assert "ran twice: 1." in text
+    assert "ran twice: 0." in text
     assert "- At twice the capacity, 50% of it was completed instead of 75%" in text
     assert block(readme, "company") == "old"
     assert "### Added latency" in block(page, "deployment")
@@ -389,6 +390,10 @@ def fail_a_call(result):
     result["rounds"][0]["gateway"] += calls(1, outcome="error")
 
 
+def lose_a_call(result):
+    result["violations"] = [("lost", "a call succeeded without running")]
+
+
 def delay_cells(path):
     def change(result):
         for cell in result["cells"]:
@@ -410,6 +415,7 @@ REFUSALS = {
         "other work took 0.70 processors",
     ),
     "team, failed call": (TEAM, fail_a_call, "calls failed without a fault"),
+    "team, lost call": (TEAM, lose_a_call, "calls that violated a guarantee: 1"),
     "team, few calls": (TEAM, lambda result: result.update(team_result(repeats=1)), "2000 calls"),
     "team, few trials": (TEAM, lambda result: result.update(team_result(trials=2)), "3 trials"),
     "company, busy": (COMPANY, be_busy, "load average of 0.90"),
@@ -418,6 +424,7 @@ REFUSALS = {
         lambda result: result["events"][-1].update(processors=CROWDED),
         'other work took 0.70 processors during "Rolling restart"',
     ),
+    "company, lost call": (COMPANY, lose_a_call, "calls that violated a guarantee: 1"),
     "company, few events": (COMPANY, lambda result: result["events"].pop(), "all default events"),
     "company, no costs": (COMPANY, lambda result: result.pop("team"), "needs the costs"),
     "gateways, busy": (GATEWAYS, be_busy, "load average of 0.90"),
