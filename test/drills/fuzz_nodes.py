@@ -193,6 +193,11 @@ def main():
         sys.exit(
             f"FAILED: see {options.out}/seed-{seed}, and repeat it with --seed {seed} --round-seconds {options.round_seconds}"
         )
+    defects = [name for name in totals if name.startswith("fuzzer error")]
+    if totals["rounds"] > 1:  # one round can miss a milestone by chance
+        defects += [f"no {name}" for name in MILESTONES if not totals[name]]
+    if defects:
+        sys.exit(f"FAILED: the fuzzer needs repair: {'; '.join(defects)}")
     print("no findings")
 
 
