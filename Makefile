@@ -130,6 +130,7 @@ test-system: deps-system ## all system tests, or only AREA="gateway cluster ..."
 	@$(if $(call selected,deploy),tools/deps/ensure.sh tools/deps/packages-deploy.txt && tools/deps/glibc.sh)
 	@$(if $(call selected,operations),tools/deps/ensure.sh tools/deps/packages-docs.txt)
 	@$(if $(call selected,clients),tools/deps/node.sh test/clients && tools/deps/node.sh test/clients/newest)
+	@$(if $(LAB_THOROUGH),$(if $(call selected,clients),tools/deps/glewlwyd.sh))
 	@$(if $(call selected,popular),tools/deps/ensure.sh tools/deps/packages-popular.txt && tools/deps/node.sh test/popular)
 	@$(if $(call selected,gateway cluster operations deploy containers),$(previous_release))
 	@tools/test.sh system $(AREA)

@@ -18,7 +18,6 @@ from sign_in_cluster import SignInCluster, new_key_line, write_private
 
 CALLS = 100
 NOT_CONNECTED = "The call did not run. Open this link"
-THOROUGH = bool(os.environ.get("LAB_THOROUGH"))
 
 
 class Cluster(Audited, SignInCluster):
@@ -246,7 +245,9 @@ def test_key_rotation(site):
     site.browser = lab.sign_in("alice", key=site.key)
 
 
-@pytest.mark.parametrize("victim", ["waiting", "refreshing"] if THOROUGH else ["waiting"])
+@pytest.mark.parametrize(
+    "victim", ["waiting", pytest.param("refreshing", marks=pytest.mark.thorough)]
+)
 def test_kill_during_refresh(site, victim):
     """killing a waiting node costs no second refresh; the refreshing node's claim is taken over once"""
     lab, notes = site.lab, site.notes

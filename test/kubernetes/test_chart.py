@@ -51,7 +51,7 @@ def test_installation(site):
 
 
 @pytest.mark.short
-def test_policies(site):
+def test_network_policies(site):
     """network policies admit members, limit clients to HTTP and block others; RB-010's emergency policies open all"""
     site.prod.wait_ready()
     member = site.prod.pods()["erlmcp-0"]["status"]["podIP"]

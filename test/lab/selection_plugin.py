@@ -88,8 +88,8 @@ def pytest_report_collectionfinish(config):
 
 
 def pytest_sessionfinish(session):
-    if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and getattr(
-        session.config, "excluded", None
-    ):
+    """A tier may exclude a whole file. Any other selection without cases is a mistake."""
+    is_excluded = os.environ.get("LAB_CASES") and getattr(session.config, "excluded", None)
+    if session.exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED and is_excluded:
         session.exitstatus = pytest.ExitCode.OK
         print("\n1..0")

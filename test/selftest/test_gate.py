@@ -12,9 +12,12 @@ from lab import TOP, WAIT_TIMEOUT_S, wait_until
 
 # Each step appends its name to build/ran. Other files there make a step fail or wait.
 TABLE = """
+[DEFAULT]
+prepare = test ! -e build/fail-build
+
 [search/seeds]
 run = echo seeds >>build/ran
-      echo "$SEED" >>build/seeds
+      echo "$FIRST_SEEDS" >>build/seeds
       test ! -e build/fail-seeds
 watch = src/replication src/gateway/call
 
@@ -137,7 +140,9 @@ def test_interrupted_stage(repository, number):
     hold, pid = repository.write("build/hold", ""), repository.write("build/pid", "")
     with subprocess.Popen([repository.gate, "faults"]) as process:
         wait_until(pid.read_text, WAIT_TIMEOUT_S, "the second step is running")
+        second = repository.call(repository.gate, "search")
         process.send_signal(number)
+    assert "already running" in second.stderr
     assert process.returncode == 128 + number
     assert not pathlib.Path("/proc", pid.read_text().strip()).exists()
     assert [result.step for result in repository.results()] == ["faults/drill"]
@@ -151,12 +156,24 @@ def test_interrupted_stage(repository, number):
         ("doc/page.md", "line\n" * 1000, []),
         ("src/node/main.c", "line\n" * gate.LATE_LINES_MAX, []),
         ("src/node/main.c", "line\n" * (gate.LATE_LINES_MAX + 1), ALL),
+        ("tools/release/package.sh", "line\n" * (gate.LATE_LINES_MAX + 1), ALL),
+        (gate.TABLE, TABLE + "# comment\n" * 1000, []),
         ("deploy/picture.png", "\0", ALL),
         ("src/replication/cluster/quorum.c", "line\n", ["seeds"]),
         ("src/gateway/call/call.c", "line\n", ["seeds"]),
         (gate.TABLE, TABLE.replace("echo drill", "echo  drill"), ["drill"]),
     ],
-    ids=["page", "small", "large", "binary", "replication", "call", "command"],
+    ids=[
+        "page",
+        "small",
+        "large",
+        "packaging",
+        "comments",
+        "binary",
+        "replication",
+        "call",
+        "command",
+    ],
 )
 def test_late_change(tested, path, text, due):
     """a small fix repeats only the steps that watch its files"""
@@ -182,11 +199,25 @@ def test_unknown_commit(tested):
     assert tested.run() == ALL
 
 
+def test_failed_build(repository):
+    """no step runs against the programs of an earlier commit"""
+    repository.write("build/fail-build", "")
+    assert repository.run(status=1) == []
+
+
+@pytest.mark.parametrize("line", ["<<<<<<< HEAD", "1.0.0 faults/soak HEAD passed 1 2030-01-01"])
+def test_damaged_record(repository, line):
+    repository.write(gate.RECORD, f"# results\n{line}\n")
+    assert f"{gate.RECORD}:2 is not a result" in repository.call(repository.gate, "--check").stderr
+
+
 def test_uncommitted_changes(repository):
     """nothing is recorded for files that differ from the commit, before a step or after it"""
     repository.write("src/new.c", "")
     assert repository.run(status=1) == []
-    repository.commit(gate.TABLE, "[a/b]\nrun = echo b >>build/ran; echo line >src/new.c")
+    repository.commit(
+        gate.TABLE, "[a/b]\nprepare =\nrun = echo b >>build/ran; echo line >src/new.c"
+    )
     assert repository.run(status=1) == ["b"]
     assert repository.results() == []
 
@@ -201,14 +232,23 @@ def test_seeds(tested):
     tested.run()
     tested.commit("src/replication/b.c", "line\n")
     tested.run()
-    first, failed, repeated, last = (tested.build / "seeds").read_text().split()
-    assert repeated == failed
-    assert len({first, failed, last}) == 3
+    lines = (tested.build / "seeds").read_text().splitlines()
+    first, failed, repeated, last = (set(line.split()) for line in lines)
+    assert failed < repeated
+    assert len(first | repeated | last) == 4
+    assert len(last) == 1
 
 
 def test_environment(repository, monkeypatch):
     """the caller cannot narrow a step to fewer cases, and skips fail it"""
-    for name in "LAB_CASES", "PYTEST_ADDOPTS", "CASES", "MAKEFLAGS":
+    for name in (
+        "LAB_CASES",
+        "PYTEST_ADDOPTS",
+        "CASES",
+        "MAKEFLAGS",
+        "PYTHONOPTIMIZE",
+        "KUBE_CONTEXT",
+    ):
         monkeypatch.setenv(name, "narrowed")
     repository.run("faults/soak")
     environment = (repository.build / "environment").read_text()
@@ -244,6 +284,10 @@ def test_real_table():
     """the real steps name files that exist, and the seeds watch the code that they protect"""
     table = gate.parse_table(pathlib.Path(TOP, gate.TABLE).read_text())
     words = {word for step in table.values() for text in step.values() for word in text.split()}
-    paths = [word for word in words if word.startswith(("doc/", "src/", "test/", "tools/"))]
+    paths = [
+        word.partition("::")[0]
+        for word in words
+        if word.startswith(("doc/", "src/", "test/", "tools/"))
+    ]
     assert [path for path in paths if not pathlib.Path(TOP, path).exists()] == []
     assert {"src/replication", "src/gateway/call"} <= set(table["search/seeds"]["watch"].split())

@@ -10,6 +10,7 @@ import collections
 import configparser
 import contextlib
 import datetime
+import fcntl
 import os
 import pathlib
 import re
@@ -21,10 +22,11 @@ import time
 TOP = pathlib.Path(__file__).resolve().parents[2]
 TABLE = "tools/release/gate.ini"
 RECORD = "tools/release/gate-results.txt"
-# What users get. A pass outlasts this many added and removed lines there.
-SHIPPED = (
-    "src subprojects deploy scripts meson.build meson_options.txt Dockerfile compose.yaml".split()
-)
+# What users get, and what packages it, as Git pathspecs. A pass outlasts this many changed lines there.
+SHIPPED = """
+    src subprojects deploy scripts meson.build meson_options.txt Makefile Dockerfile compose.yaml
+    tools/install.sh tools/deps tools/release :!tools/release/gate*
+""".split()
 LATE_LINES_MAX = 100
 STAGE_MINUTES_MAX = 40
 STEP_HANGS_AFTER_S = 2 * 3600
@@ -32,8 +34,13 @@ STOP_GRACE_S = 60
 POLL_S = 0.05
 SEEDS_PER_COMMIT = 10_000
 TAIL_LINES = 30
-# Variables with which the caller would change what a step runs. Make passes its own on in MAKEFLAGS.
-SELECTORS = re.compile(r"(MAKE|LAB_|PYTEST_|ERLMCP_).*|MFLAGS|AREA|CASES|OPTIONS")
+# The only variables of the caller that reach a step. Others could change what it builds or checks.
+INHERITED = re.compile(
+    r"HOME|USER|LOGNAME|SUDO_UID|TERM|TMPDIR|XDG_\w+|BUILD|JOBS|WERROR|\w*CCACHE\w*"
+    r"|DOCKER_HOST|\w+_PROXY|SSL_CERT_\w+|\w+_CA_(BUNDLE|CERTS)|(NPM_CONFIG|CONDA|MAMBA)_\w+",
+    re.IGNORECASE,
+)
+RESULT_LINE = re.compile(r"\S+ +\S+ +[0-9a-f]{12,} +(passed|FAILED) +\d+ +\d{4}-\d\d-\d\d")
 
 Result = collections.namedtuple("Result", "version step commit outcome seconds date")
 
@@ -57,8 +64,14 @@ def current_version():
 
 def results_of(step):
     """Return the results of a step for the current version, oldest first."""
-    lines = (TOP / RECORD).read_text().splitlines()
-    results = [Result(*line.split()) for line in lines if line and not line.startswith("#")]
+    results = []
+    for number, line in enumerate((TOP / RECORD).read_text().splitlines(), 1):
+        if RESULT_LINE.fullmatch(line):
+            results.append(Result(*line.split()))
+        elif not line.startswith("#"):
+            sys.exit(
+                f"gate: {RECORD}:{number} is not a result. Delete the line, or restore the file"
+            )
     version = current_version()
     return [result for result in results if (result.version, result.step) == (version, step)]
 
@@ -103,26 +116,29 @@ def clean_commit():
     return git("rev-parse", "--short=12", "HEAD").strip()
 
 
-def first_seed(step, commit):
-    """Derive seeds from the commit. Those that failed are repeated, so that a commit cannot hide them."""
+def first_seeds(step, commit):
+    """Derive a range of seeds from this commit, and from each on which the step has just failed.
+
+    Without the latter, any new commit would hide a failing seed.
+    """
+    commits = [commit]
     for result in reversed(results_of(step)):
         if result.outcome == "passed":
             break
-        commit = result.commit
-    return (int(commit[:5], 16) + 1) * SEEDS_PER_COMMIT
+        commits.append(result.commit)
+    return sorted({(int(one[:5], 16) + 1) * SEEDS_PER_COMMIT for one in commits})
 
 
 def step_environment(step, commit):
-    environment = {
-        name: value for name, value in os.environ.items() if not SELECTORS.fullmatch(name)
-    }
+    environment = {name: value for name, value in os.environ.items() if INHERITED.fullmatch(name)}
     build = environment.setdefault("BUILD", "build")
     environment.setdefault("JOBS", "2")
     return environment | {
         "PATH": f"/usr/bin:{os.environ['PATH']}",  # Debian's Python, not that of a version manager
+        "LANG": "C.UTF-8",
         "LAB_BUILD": f"{build}/release",
         "LAB_NO_SKIPS": "1",
-        "SEED": str(first_seed(step, commit)),
+        "FIRST_SEEDS": " ".join(map(str, first_seeds(step, commit))),
     }
 
 
@@ -179,8 +195,9 @@ def run_step(step, settings):
     print(f"gate: {step}: running, with its output in {log_path}", flush=True)
     began = time.monotonic()
     with open(TOP / log_path, "w", encoding="utf-8") as log:
-        print(f"SEED={environment['SEED']}\n{settings['run']}\n", file=log, flush=True)
-        passed = succeeds(settings["run"], environment, log)
+        command = f"{settings['prepare']}\n{settings['run']}"
+        print(f"FIRST_SEEDS='{environment['FIRST_SEEDS']}'\n{command}\n", file=log, flush=True)
+        passed = succeeds(command, environment, log)
     seconds = round(time.monotonic() - began)
     if clean_commit() != commit:
         sys.exit(f"gate: cannot record {step}, because the commit changed while it ran")
@@ -191,6 +208,17 @@ def run_step(step, settings):
     if not passed:
         print(*(TOP / log_path).read_text(errors="replace").splitlines()[-TAIL_LINES:], sep="\n")
     print(f"gate: {step}: {outcome} after {seconds / 60:.1f} minutes", flush=True)
+
+
+def run_due_steps(steps):
+    with open(TOP / RECORD, encoding="utf-8") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            sys.exit("gate: the release tests are already running in this checkout")
+        for step, settings in steps.items():
+            if why_due(step, settings):
+                run_step(step, settings)
 
 
 def summarize(steps):
@@ -228,9 +256,7 @@ def main():
             parser.error(f"{name} is not a stage or step of {TABLE}")
         steps |= matches
     if not options.check:
-        for step, settings in steps.items():
-            if why_due(step, settings):
-                run_step(step, settings)
+        run_due_steps(steps)
     return 1 if summarize(steps) else 0
 
 
