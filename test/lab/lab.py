@@ -22,6 +22,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import shlex
 import shutil
 import signal
@@ -45,6 +46,7 @@ POLL_MAX_S = 0.2
 STARTUP_POLL_S = 0.15  # a startup takes seconds, and polling would cost more than the nodes
 POLL_BACKOFF = 0.05  # the polling interval, as a share of the time waited so far
 WAIT_TIMEOUT_S = 90  # default timeout, generous enough for a heavily loaded machine
+POLL_REST_FACTOR = 4  # the pause after a poll, as a multiple of the CPU time of its processes
 LONG_S = 20  # longer waits are logged
 NOT_SERVED = re.compile(r"\{error,\s*\{(fenced|no_leader|refused|unknown),")
 # The statuses of sysexits.h, with which a node exits deliberately, and a kill by another program.
@@ -107,18 +109,23 @@ def boottime():
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
+def children_cpu_s():
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
 def wait_until(condition, timeout, what="the condition", poll_s=POLL_S):
     """Poll a condition and return its first true value. On timeout, fail with `what`.
 
-    An unresponsive node counts as the condition being false. Most conditions start a process, so
-    the interval grows: a long wait would otherwise take a processor from the nodes. `poll_s` is the
-    shortest pause between two polls.
+    An unresponsive node counts as the condition being false. Most conditions start a process, and
+    would take a processor from the nodes, so the interval grows with their cost and with the time
+    waited. `poll_s` is the shortest pause between two polls.
     """
     since = time.monotonic()
     end = since + timeout
     while True:
         last = ""
-        polled = time.monotonic()
+        polled, cpu_before_s = time.monotonic(), children_cpu_s()
         exited, queried = (
             unexpected_exits(),
             set(),
@@ -140,7 +147,8 @@ def wait_until(condition, timeout, what="the condition", poll_s=POLL_S):
         if time.monotonic() > end:
             raise AssertionError(f"timed out after {timeout} s waiting until: {what}{last}")
         interval = min((polled - since) * POLL_BACKOFF, POLL_MAX_S)
-        time.sleep(max(poll_s, polled + interval - time.monotonic()))
+        rest_s = min((children_cpu_s() - cpu_before_s) * POLL_REST_FACTOR, POLL_MAX_S)
+        time.sleep(max(poll_s, rest_s, polled + interval - time.monotonic()))
 
 
 def build_directory(build=None):
