@@ -260,7 +260,7 @@ def test_release_needs_every_step(repository):
     repository.run("faults")
     repository.commit()
     refused = repository.release()
-    assert "search/seeds         due: it has not run for 1.0.0" in refused.stderr
+    assert "search/seeds due: it has not run for 1.0.0" in " ".join(refused.stderr.split())
     assert repository.git("tag") == ""
     repository.run()
     repository.commit()

@@ -204,7 +204,7 @@ def run_step(step, settings):
     outcome = "passed" if passed else "FAILED"
     result = Result(current_version(), step, commit, outcome, seconds, datetime.date.today())
     with open(TOP / RECORD, "a", encoding="utf-8") as record:
-        print("{} {:<20} {} {} {:>5} {}".format(*result), file=record)
+        print("{} {:<22} {} {} {:>5} {}".format(*result), file=record)
     if not passed:
         print(*(TOP / log_path).read_text(errors="replace").splitlines()[-TAIL_LINES:], sep="\n")
     print(f"gate: {step}: {outcome} after {seconds / 60:.1f} minutes", flush=True)
@@ -227,13 +227,13 @@ def summarize(steps):
     due = 0
     for step, settings in steps.items():
         if reason := why_due(step, settings):
-            print(f"{step:<20} due: {reason}")
+            print(f"{step:<22} due: {reason}")
             due += 1
             continue
         result = results_of(step)[-1]
         minutes = int(result.seconds) / 60
         stage_minutes[step.partition("/")[0]] += minutes
-        print(f"{step:<20} passed on {result.commit} in {minutes:.1f} minutes")
+        print(f"{step:<22} passed on {result.commit} in {minutes:.1f} minutes")
     for stage, minutes in stage_minutes.items():
         advice = (
             f"; split or shorten it to {STAGE_MINUTES_MAX}" if minutes > STAGE_MINUTES_MAX else ""
