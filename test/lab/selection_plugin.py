@@ -4,7 +4,7 @@ Every case is in CI unless it has one of these markers:
 
     @pytest.mark.needs("virtual machine")      one of FACILITIES
     @pytest.mark.timing                        it needs an idle machine, or waits for over a minute
-    @pytest.mark.old_formats                   it runs the release OLD_FORMATS of host.py
+    @pytest.mark.old_formats                   it runs a release before the previous one
     @pytest.mark.thorough                      it runs only with LAB_THOROUGH=1
 
 LAB_CASES=ci selects the cases without them. LAB_CASES=timing and LAB_CASES=thorough select those that

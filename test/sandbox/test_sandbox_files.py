@@ -12,7 +12,7 @@ import real_servers
 import team
 from diagnostics import alarms
 from gateway import BridgedGateway, Gateway, rewrite
-from host import OLD_FORMATS, previous_release
+from host import previous_release
 from http_upstream import HttpUpstream
 from lab import TOP, wait_until
 from mcp import PORT, Client
@@ -194,12 +194,12 @@ def test_rolling_restart():
 
 @pytest.mark.old_formats
 def test_note_in_an_upgrade():
-    """a session that may have a list from a release before 0.8.0 gets the note only as text"""
+    """a session that may have a list from release 0.7.0 gets the note only as text"""
     with Gateway(3) as lab:
         top, _ = prepare_hostile_server(lab)
         rewrite(lab, memory=memory_recipe(top / "work"))
         new, _, old = lab.nodes
-        old.release = previous_release(version=OLD_FORMATS)
+        old.release = previous_release(version="0.7.0")
         lab.serve()
         wait_releases_known(new)
         alice = team.User(new, "alice").initialize()
