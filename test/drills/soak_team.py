@@ -46,8 +46,9 @@ SIZES = [100] * 30 + [4000] * 12 + [20000] * 6 + [100000, 500000, MB]
 TOOLS = ["own_read", "own_write", "shared_read", "shared_write", "single_read", "single_write"]
 CALLS_PER_SESSION = 40
 FAULT_INTERVAL_S = 40
-# Results are kept for five minutes. Their number must have leveled off within the second third.
-MINUTES_MIN = 9
+# Abandoned sessions expire after ten minutes at the earliest, and memory and disk use grow for about
+# twelve. They must have leveled off within the second third.
+MINUTES_MIN = 21
 # Allowed growth: a factor and an amount. Disk use moves in steps of 8 MiB log segments.
 MARGINS = {"memory MiB": (1.15, 16), "disk MiB": (1.15, 32)}
 DESCRIPTORS_MARGIN = 24
