@@ -32,6 +32,7 @@ JOBS = os.environ.get("JOBS", "2")
 EMULATOR = ["qemu-aarch64", "-L", CROSS / "root"]
 # Unit tests that user-mode emulation cannot run, and what it lacks. They run on the emulated kernel.
 NEED_KERNEL = {
+    "test/unit/lib/http/io/test_client": "IP_MINTTL",
     "test/unit/lib/http/io/test_fetch": "user namespaces",
     "test/unit/lib/os/test_subprocess": "memory limits",
     "test/unit/node/test_host_stats": "a complete /proc/self/stat",
