@@ -258,6 +258,38 @@ def test_force_shutdown_on_starved_hosts():
         c.wait_put(survivor, 1)
 
 
+@pytest.mark.timing
+@pytest.mark.parametrize("algorithm", ["reno", "bbr"])
+def test_partition_is_not_reported_as_pause(algorithm):
+    """BBR keeps sending for seconds before it retransmits, which must not count as acknowledgment"""
+    with open("/proc/sys/net/ipv4/tcp_allowed_congestion_control", encoding="utf-8") as allowed:
+        if algorithm not in allowed.read().split():
+            pytest.skip(f"net.ipv4.tcp_allowed_congestion_control lacks {algorithm}")
+    with Cluster() as c:
+        for node in c.nodes:
+            setting = "/proc/sys/net/ipv4/tcp_congestion_control"
+            c.fabric.on(node.host, "sh", "-c", f"echo {algorithm} >{setting}")
+            node.restart()
+        for victim in c.nodes * 4:
+            c.wait_fully_connected()
+            for value in range(10):
+                c.wait_put(victim, value)
+            c.isolate(victim)
+            c.pass_time(2)
+            assert not victim.status()["quorum_stalled"]
+            c.heal()
+
+        c.wait_fully_connected()
+        survivor, *paused = c.nodes
+        for node in paused:
+            node.pause()
+        wait_until(
+            lambda: survivor.status()["quorum_stalled"], WAIT_TIMEOUT_S, "a pause is recognized"
+        )
+        for node in paused:
+            node.cont()
+
+
 def test_countdown_aborted():
     """a heal during the countdown aborts the shutdown"""
     with Cluster(FORCE_SHUTDOWN="true", SHUTDOWN_DELAY="30") as c:

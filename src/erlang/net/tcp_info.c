@@ -26,6 +26,18 @@ static unsigned detect_mtu_blackhole(const struct tcp_info *info, size_t in_flig
 	           : 0;
 }
 
+static bool is_acknowledging(const struct tcp_info *info)
+{
+	const uint32_t overdue_ms = 2 * info->tcpi_rto / 1000;
+
+	/* Probes replace retransmissions if this host cannot send at all, as without a route. */
+	if (info->tcpi_bytes_acked == 0 || info->tcpi_retransmits > 0 || info->tcpi_probes > 0)
+		return false;
+	/* Each new segment postpones the first retransmission until the congestion window is full,
+	 * which can take seconds under BBR. */
+	return info->tcpi_unacked == 0 || info->tcpi_last_ack_recv <= overdue_ms;
+}
+
 void net_socket_path_stats(int fd, struct link_tcp_stats *ret)
 {
 	struct tcp_info info;
@@ -38,9 +50,7 @@ void net_socket_path_stats(int fd, struct link_tcp_stats *ret)
 		ret->unacked_bytes = (size_t)queued_bytes;
 	if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
 		return;
-	/* Probes replace retransmissions if this host cannot send at all, as without a route. */
-	ret->acknowledging =
-	    info.tcpi_bytes_acked > 0 && info.tcpi_retransmits == 0 && info.tcpi_probes == 0;
+	ret->acknowledging = is_acknowledging(&info);
 	ret->has_seen_gap = info.tcpi_rcv_ooopack > 0;
 	ret->blackhole_size =
 	    detect_mtu_blackhole(&info, ret->unacked_bytes - info.tcpi_notsent_bytes);
