@@ -13,6 +13,7 @@ Container health check. Prints the node's status on one line, and exits 0 if the
 or 1 otherwise. A node serves while it is part of a quorum.
 
 environment:
+  ERLMCP_DIR          directory of the local node, if `erlmcp init` wrote it
   ERLMCP_CONTAINER    container to query if there is no local node (erlmcp)
   ERLMCP_QUORUM_SIZE  cluster size; can only make the check stricter
   ERLMCP_ROOT         installation root (derived from the path of this script)

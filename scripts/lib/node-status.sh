@@ -45,6 +45,7 @@ node_query() { # installation root
 	node_where=local
 	node_location="on this host"
 	node_error="no node responded on this host or in a container named $node_container"
+	node_error="$node_error; for a node from \`erlmcp init\`, set ERLMCP_DIR to its directory"
 	node_json=
 	node_timed_out=false
 	if [ -n "${ERLMCP_POD:-}" ]; then

@@ -21,6 +21,7 @@ environment:
   FORCE_SHUTDOWN      true: stop a minority node; false: dry run (false)
   SHUTDOWN_DELAY      seconds to wait before stopping it (10)
   ERLMCP_QUORUM_SIZE  total nodes in the cluster; can only make the check stricter (3)
+  ERLMCP_DIR          directory of the local node, if `erlmcp init` wrote it
   ERLMCP_CONTAINER    container to query if there is no local node (erlmcp)
   ERLMCP_POD          pod to query with kubectl instead; it is never stopped
   ERLMCP_NAMESPACE    namespace of that pod (erlmcp-prod)
@@ -110,7 +111,7 @@ else
 	echo "MINORITY PARTITION DETECTED: Will shutdown"
 fi
 if [ "$force" != true ]; then
-	echo "Dry run: FORCE_SHUTDOWN is not true, the node keeps running (and rejects requests)"
+	echo "Dry run: FORCE_SHUTDOWN is not true, so this script does not stop the node"
 	exit 1
 fi
 if [ "$node_where" = pod ]; then

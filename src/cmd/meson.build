@@ -4,7 +4,7 @@ epmd_deps = [base_dep, net_dep, dist_dep, epmd_dep]
 epmd_exe = executable('epmd', epmd_src, dependencies: epmd_deps, install: true)
 
 erl_src = files('erl/builtins.c', 'erl/main.c', 'erl/tls_options.c')
-erl_deps = [base_dep, eval_dep, erlang_net_dep, config_dep]
+erl_deps = [base_dep, eval_dep, erlang_net_dep, config_dep, cli_dep]
 erl_exe = executable('erl', erl_src, dependencies: erl_deps, install: true)
 
 erlmcp_src = files('erlmcp/local_cluster.c', 'erlmcp/local_config.c', 'erlmcp/log_filter.c',

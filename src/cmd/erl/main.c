@@ -14,6 +14,8 @@
 #include "erlang/eval/eval.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json.h"
+#include "node/cli/cli.h"
+#include "node/cli/settings_file.h"
 
 enum {
 	JOBS_MAX = 32,         /* maximum number of -eval and -s options */
@@ -51,7 +53,8 @@ static int usage(const char *message)
 	    "           [-proto_dist inet_tls -ssl_dist_optfile FILE]\n"
 	    "           -eval EXPRESSIONS... [-s init stop]\n"
 	    "       erl -version\n"
-	    "This is erlmcp's subset of erl, for hosts without Erlang: expressions only.\n",
+	    "This is erlmcp's subset of erl, for hosts without Erlang: expressions only.\n"
+	    "It takes certificates from erlmcp.env; ERLMCP_DIR names a node's directory.\n",
 	    message);
 	return ERL_USAGE;
 }
@@ -333,12 +336,37 @@ static int run_erl(const struct erl_options *e)
 	return code;
 }
 
+/* Load erlmcp.env, which names the certificates, as the other commands do. Most users cannot read
+ * the installed one. Returns false after printing an error. */
+static bool load_settings_file(void)
+{
+	const char *dir = getenv("ERLMCP_DIR");
+	char root[CONFIG_PATH_MAX];
+	const char *cause;
+
+	if (dir == NULL || dir[0] == '\0') {
+		cli_find_root(root, sizeof root);
+		if (root[0] != '\0')
+			(void)!settings_file_load_installed(root, &cause);
+		return true;
+	}
+	if (settings_file_load_directory(dir, &cause) == ST_OK)
+		return true;
+	(void)fprintf(stderr,
+	              "erl: cannot read %s/" SETTINGS_FILE
+	              ": %s; set ERLMCP_DIR to a node's directory, and run as its owner\n",
+	              dir, cause);
+	return false;
+}
+
 int main(int argc, char **argv)
 {
 	static const char version[] = "erlmcp " ERLMCP_VERSION " (a subset of erl, no emulator)";
 	struct erl_options e = {.name = NULL};
 
 	json_abort_when_out_of_memory();
+	if (!load_settings_file())
+		return ERL_FAILED;
 	tls_options_from_environment(&e.tls);
 	for (int i = 1; i < argc;) {
 		const int n =

@@ -34,28 +34,26 @@ static bool is_release(const char *root)
 	return access(path, R_OK | X_OK) == 0;
 }
 
-/* Set c->root to the release directory: ERLMCP_ROOT if set, otherwise the release that contains the
- * executable. */
-static void find_root(struct cli *c)
+void cli_find_root(char *ret, size_t cap)
 {
 	const char *env_root = getenv("ERLMCP_ROOT");
 	ssize_t n;
 
 	if (env_root != NULL && env_root[0] != '\0') {
-		(void)snprintf(c->root, sizeof c->root, "%s", env_root);
+		(void)snprintf(ret, cap, "%s", env_root);
 		return;
 	}
-	n = readlink("/proc/self/exe", c->root, sizeof c->root - 1);
-	c->root[n < 0 ? 0 : n] = '\0';
+	n = readlink("/proc/self/exe", ret, cap - 1);
+	ret[n < 0 ? 0 : n] = '\0';
 	for (int up = 0; up < 2; up++) {
-		char *slash = strrchr(c->root, '/');
+		char *slash = strrchr(ret, '/');
 
 		if (slash == NULL)
 			break;
 		*slash = '\0';
 	}
-	if (!is_release(c->root))
-		c->root[0] = '\0';
+	if (!is_release(ret))
+		ret[0] = '\0';
 }
 
 static const char *getenv_nonempty(const char *name)
@@ -144,7 +142,7 @@ static int load_config(struct cli *c, enum cli_load_mode mode)
 	};
 	enum status st;
 
-	find_root(c);
+	cli_find_root(c->root, sizeof c->root);
 	in.root = c->root[0] == '\0' ? NULL : c->root;
 	if (mode == CLI_LOAD_CONNECT || mode == CLI_LOAD_OFFLINE)
 		host.resolve = resolve_stub;
@@ -519,7 +517,7 @@ static int load_installed_settings(struct cli *c, const struct cli_command *cmd)
 	const char *cause;
 	enum status st;
 
-	find_root(c);
+	cli_find_root(c->root, sizeof c->root);
 	if (c->root[0] == '\0')
 		return CLI_OK;
 	st = settings_file_load_installed(c->root, &cause);

@@ -58,6 +58,10 @@ enum cli_load_mode {
  * errors to stderr. The caller must call config_close() in either case. */
 int cli_load_config(struct cli *c, enum cli_load_mode mode);
 
+/* Store the release directory in ret: ERLMCP_ROOT if it is set, otherwise the release that contains
+ * the executable, or "" if there is none. */
+void cli_find_root(char *ret, size_t cap);
+
 /* Print the configuration diagnostics of min_severity or higher to stderr. */
 void cli_print_diagnostics(const struct cli *c, enum config_severity min_severity);
 
