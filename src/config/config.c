@@ -184,8 +184,8 @@ static void resolve_members(struct config *c)
 	config_report(
 	    c, DIAGNOSTIC_NOTE,
 	    "neither seed_nodes nor quorum_size is set: %s runs as a single-node cluster, without "
-	    "fault tolerance. To grow it, restart it with all names in ERLMCP_SEED_NODES, then "
-	    "start the new nodes with those seeds and ERLMCP_JOIN=voter",
+	    "fault tolerance. To grow it, start the new nodes with all names in ERLMCP_SEED_NODES "
+	    "and ERLMCP_JOIN=voter, then restart this node with those seeds",
 	    v->node_name);
 }
 

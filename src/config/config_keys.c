@@ -32,7 +32,7 @@ static const struct config_key core_keys[] = {
 	  .help = "Comma-separated names of the expected members; listing this node is optional. The cluster is bootstrapped once all of them are present. After that, a node without data is admitted only if it lists a reachable member of the cluster. Default: none." },
 	{ .name = "quorum_size", .type = CONFIG_INT, .offset = FIELD(quorum_size), .min = 1,
 	  .max = MEMBERS_MAX, .default_value = "3", .env = "ERLMCP_QUORUM_SIZE", .unit = "nodes",
-	  .help = "Total number of nodes in the cluster. A node serves only while it can reach more than half of this number and more than half of the actual members, so this setting can only make the quorum stricter. If neither seed_nodes nor quorum_size is set, the node runs as a single-node cluster. The default does not apply to the only voter of an existing cluster whose seed_nodes name other nodes, so that it serves until they join." },
+	  .help = "Total number of nodes in the cluster. A node serves only while it can reach more than half of this number and more than half of the actual members, so this setting can only make the quorum stricter. If neither seed_nodes nor quorum_size is set, the node runs as a single-node cluster. With the default, the only voter of an existing cluster admits its seed_nodes, and serves once one of them has joined." },
 	{ .name = "shutdown_delay", .type = CONFIG_DURATION, .offset = FIELD(shutdown_delay_ms),
 	  .min = 0, .max = DAY_MS, .default_value = "10", .env = "SHUTDOWN_DELAY",
 	  .help = "How long a node stays fenced in a minority partition before it shuts down, if force_shutdown is enabled." },

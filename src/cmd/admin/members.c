@@ -19,45 +19,66 @@ enum {
 	ARGS_MAX = 18,              /* a command and the maximum number of nodes */
 };
 
-/* Copy the local node's description of the membership change in progress into ret, or "" if there
- * is none. Returns ret, or NULL if the node does not respond. */
-static const char *fetch_current_change(struct cli *c, char *ret, size_t cap)
+/* Return a new reference to the local node's status, or NULL if it does not respond. */
+static json_t *fetch_status(struct cli *c)
 {
 	const struct control_request request = {c->config.values.data_dir, "cluster-status", NULL,
 	                                        0, 5000};
 	AUTO_CONTROL_RESULT response = {0};
-	const char *change;
-	json_auto_t *status = NULL;
 
 	if (control_call(&request, &response) != ST_OK)
 		return NULL;
-	status = json_parse(buf_view(&response.out));
-	change = json_opt_str(status, "change");
-	(void)snprintf(ret, cap, "%s", change == NULL ? "" : change);
-	return ret;
+	return json_parse(buf_view(&response.out));
+}
+
+/* Return whether the status shows the result of `join NODE [standby]` or `replace OLD NODE`. Such a
+ * change also ends if it is canceled, or if its new node disappears. Other commands count as done.
+ */
+static bool has_taken_effect(const json_t *status, const char *const *args, size_t n)
+{
+	const json_t *members = json_object_get(status, "members");
+	const json_t *first = n > 1 ? json_find(members, "name", args[1]) : NULL;
+
+	if (strcmp(args[0], "join") == 0)
+		return json_get_bool(first, n > 2 ? "member" : "voter");
+	if (strcmp(args[0], "replace") == 0)
+		return !json_get_bool(first, "member");
+	return true;
+}
+
+static int report_end(const json_t *status, const char *const *args, size_t n)
+{
+	if (!has_taken_effect(status, args, n)) {
+		(void)fprintf(
+		    stderr, "erlmcp-admin: the membership change has ended before it was complete: "
+		            "check that the new node is running, and repeat the command\n");
+		return CLI_FAILED;
+	}
+	(void)printf("done\n");
+	return CLI_OK;
 }
 
 /* Wait for the membership change to complete, printing a line for each step. */
-static int wait_for_change(struct cli *c)
+static int wait_for_change(struct cli *c, const char *const *args, size_t n)
 {
 	char last[1024] = "";
-	char current[1024];
 	int idle = 0;
 
 	for (int polls = 0; polls < CHANGE_TIMEOUT_S * 1000 / POLL_MS; polls++) {
-		if (fetch_current_change(c, current, sizeof current) == NULL) {
+		json_auto_t *status = fetch_status(c);
+		const char *current = json_get_str(status, "change");
+
+		if (status == NULL) {
 			(void)printf("the local node has stopped and is no longer responding\n");
 			return CLI_OK;
 		}
 		if (current[0] != '\0' && strcmp(current, last) != 0) {
 			(void)printf("%s\n", current);
 			(void)fflush(stdout);
-			memcpy(last, current, sizeof last);
+			(void)snprintf(last, sizeof last, "%s", current);
 		}
-		if (current[0] == '\0' && (last[0] != '\0' || idle++ == GRACE_POLLS)) {
-			(void)printf("done\n");
-			return CLI_OK;
-		}
+		if (current[0] == '\0' && (last[0] != '\0' || idle++ == GRACE_POLLS))
+			return report_end(status, args, n);
 		sleep_ms(POLL_MS);
 	}
 	(void)fprintf(stderr,
@@ -151,7 +172,7 @@ int members_command(struct cli *c, int argc, char **argv)
 		code = submit_command(c, args, n);
 	if (code == CLI_OK && !completes_immediately(args[0]) &&
 	    !cli_has_flag(argc, argv, "--no-wait"))
-		code = wait_for_change(c);
+		code = wait_for_change(c, args, n);
 	config_close(&c->config);
 	return code;
 }

@@ -11,6 +11,7 @@
 #include "node/status/node_limits.h"
 #include "node/status/status_json.h"
 #include "node/watch/link_watch.h"
+#include "replication/cluster/remedies.h"
 #include "replication/replica/core_consistency.h"
 #include "replication/store/store.h"
 
@@ -22,9 +23,9 @@ struct status_sample {
 	struct metrics_limit limits[METRICS_LIMITS_MAX];
 };
 
-/* Write a warning to ret and return true if ERLMCP_QUORUM_SIZE does not fit the cluster. It is
- * compared with the expected members before bootstrap and with the voters afterwards. A smaller
- * value has no effect; a larger one makes this node stricter than necessary. */
+/* Write a warning to ret and return true if ERLMCP_QUORUM_SIZE or the seeds do not fit the cluster.
+ * The size is compared with the expected members before bootstrap and with the voters afterwards. A
+ * smaller value has no effect; a larger one makes this node stricter than necessary. */
 static bool format_quorum_warning(const struct node *n, const struct status_sample *s, char *ret,
                                   size_t cap)
 {
@@ -33,6 +34,14 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 
 	if (voters == 0)
 		return config_quorum_warning(n->config, ret, cap);
+	if (s->raft.n_members > 1 && n->config->n_expected == 1) {
+		(void)snprintf(
+		    ret, cap,
+		    "this node has no seeds, although its cluster has %zu members: if it "
+		    "lost its disk, it would create a second cluster. " REMEDY_NO_SEEDS,
+		    s->raft.n_members);
+		return true;
+	}
 	if (s->cluster.recovering && voters < size) {
 		(void)snprintf(ret, cap,
 		               "recovered with %u of %u voters: the quorum is a majority of the "
@@ -43,10 +52,13 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 	}
 	if (size / 2 <= voters / 2)
 		return false;
-	if (voters == 1 && n->config->quorum_size_is_default && n->config->n_expected > 1) {
+	/* It may be an old copy, so it must not be told to lower its quorum size. */
+	if (voters == 1 && n->config->n_expected > 1) {
 		(void)snprintf(ret, cap,
-		               "the cluster has one voter and no fault tolerance: start the other "
-		               "nodes of ERLMCP_SEED_NODES as new nodes, with ERLMCP_JOIN=voter");
+		               "the cluster has one voter, and serves only once it has two%s",
+		               n->config->quorum_size_is_default
+		                   ? ""
+		                   : ". It admits no node while ERLMCP_QUORUM_SIZE is set");
 		return true;
 	}
 	(void)snprintf(ret, cap,

@@ -261,7 +261,13 @@ static json_t *disagreements_json(const struct cluster_status *c, const struct r
 		if (!m->self && m->reachable && !m->sees_local_node)
 			append_message(
 			    list, "%s sends heartbeats, but receives none from this node", m->name);
-		if (m->reachable && raft->started && !m->member && raft->n_voters > 0)
+		if (m->reachable && !m->member && c->needs_seeds)
+			append_message(
+			    list,
+			    "%s is reachable but not a member: this node admits it once it "
+			    "is restarted with ERLMCP_SEED_NODES",
+			    m->name);
+		else if (m->reachable && raft->started && !m->member && raft->n_voters > 0)
 			append_message(
 			    list,
 			    "%s is reachable but not a member: `erlmcp-admin cluster join %s`",

@@ -7,7 +7,6 @@
 #include "replication/cluster/change_quorum.h"
 #include "replication/cluster/heartbeats.h"
 #include "replication/cluster/internal.h"
-#include "replication/cluster/lease.h"
 #include "replication/cluster/lifecycle.h"
 #include "replication/cluster/nonmembers.h"
 #include "replication/cluster/view.h"
@@ -325,6 +324,15 @@ static void replace_incarnation(struct cluster *c, struct member *m, const struc
 		emit_config_change(c, m, CLUSTER_PROMOTE, new->id);
 }
 
+/* Return true if the node with the name of m was about to become a voter when it lost its disk. */
+static bool was_joining(const struct raft_view *raft, const struct member *m)
+{
+	const struct raft_member *subject = raft_view_find_id(raft, raft->plan.subject);
+
+	return raft->plan.kind == PLAN_JOIN && subject != NULL && !subject->voter &&
+	       strcmp(subject->name, m->name) == 0;
+}
+
 /* Perform one step toward making the Raft configuration match the current incarnation of m. */
 static void reconcile_member(struct cluster *c, struct member *m)
 {
@@ -346,12 +354,16 @@ static void reconcile_member(struct cluster *c, struct member *m)
 			nonmembers_send_removed(c, m);
 		return;
 	}
-	if (c->next_change_us > c->now_us)
+	if (c->next_change_us > c->now_us || growth_needs_seeds(c))
 		return;
 	if (by_id == NULL && m->max_state_version != 0 &&
 	    m->max_state_version < raft->state_version)
 		return; /* already reported by ALARM_VERSION */
-	if (by_id == NULL)
+	/* Readmitted in the role that it had reached, it would stay a standby. So it starts over.
+	 */
+	if (by_id == NULL && was_joining(raft, m))
+		emit_config_change(c, m, CLUSTER_REMOVE, raft->plan.subject);
+	else if (by_id == NULL)
 		emit_config_change(c, m, CLUSTER_ADMIT, m->header.raft_id);
 	else if (lost != NULL)
 		replace_incarnation(c, m, by_id, lost);
@@ -388,7 +400,7 @@ void admission_advance(struct cluster *c)
 	if (raft->role != ROLE_LEADER)
 		clear_removal_alarms(c);
 	if (raft->role != ROLE_LEADER || !raft->term_committed || !c->bootstrap_committed ||
-	    lease_end_us(c, raft) <= c->now_us)
+	    !growth_may_change_members(c, raft, c->now_us))
 		return;
 	for (size_t i = 0; i < c->n_members; i++) {
 		struct member *m = &c->members[i];

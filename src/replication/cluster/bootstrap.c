@@ -111,6 +111,7 @@ void bootstrap_handle_hello(struct cluster *c, struct member *m, const struct wi
 	const char *name = find_mismatched_name(c, hello, &ours);
 
 	m->hello = name == NULL ? HELLO_SAME : HELLO_DIFFERS;
+	m->lacks_seeds = hello->n == 1;
 	m->promise_ms = hello->promise_max_ms;
 	m->max_state_version = hello->max_state_version;
 	m->recovering = hello->recovering;

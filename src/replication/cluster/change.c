@@ -7,7 +7,6 @@
 #include "replication/cluster/change_quorum.h"
 #include "replication/cluster/detectors.h"
 #include "replication/cluster/internal.h"
-#include "replication/cluster/lease.h"
 #include "replication/cluster/plan.h"
 #include "replication/cluster/standby.h"
 #include "replication/cluster/view.h"
@@ -160,7 +159,7 @@ void change_advance(struct cluster *c)
 	standby_track_voters(c);
 	if (raft->role != ROLE_LEADER || raft->transferring || !raft->term_committed ||
 	    !raft->config_committed || c->next_change_us > c->now_us ||
-	    lease_end_us(c, raft) <= c->now_us)
+	    !growth_may_change_members(c, raft, c->now_us))
 		return;
 	if (raft->plan.id != 0)
 		execute_plan_step(c);

@@ -11,8 +11,8 @@
 #include "replication/cluster/change_quorum.h"
 #include "replication/cluster/detectors.h"
 #include "replication/cluster/internal.h"
-#include "replication/cluster/lease.h"
 #include "replication/cluster/plan.h"
+#include "replication/cluster/remedies.h"
 #include "replication/cluster/stalled_disk.h"
 #include "replication/cluster/view.h"
 
@@ -138,13 +138,20 @@ static bool check_reachable(struct validation *v)
 	return true;
 }
 
+static bool check_has_seeds(struct validation *v)
+{
+	return !growth_needs_seeds(v->c) ||
+	       reject(v, ST_REFUSED, "%.100s has no seeds, so it admits nobody. " REMEDY_NO_SEEDS,
+	              v->c->config.self);
+}
+
 /* Check that a non-member can be admitted: it must be reachable, empty and compatible with this
  * cluster's timeouts and state version. */
 static bool check_admissible(struct validation *v)
 {
 	const struct member *m = v->node;
 
-	if (!check_reachable(v))
+	if (!check_has_seeds(v) || !check_reachable(v))
 		return false;
 	if (m->header.identity != IDENTITY_EMPTY)
 		return reject(v, ST_REFUSED,
@@ -199,7 +206,9 @@ static bool validate_promote(struct validation *v)
 		return false;
 	if (v->subject->voter)
 		return reject(v, ST_EXISTS, "%.100s is already a voter", v->subject->name);
-	if (!check_reachable(v) || !check_quorum_after(v, "after the promotion", 0, v->subject->id))
+	if (!check_has_seeds(v) || !check_reachable(v))
+		return false;
+	if (!check_quorum_after(v, "after the promotion", 0, v->subject->id))
 		return false;
 	append_tolerance_warning(v, (unsigned)v->raft->n_voters + 1);
 	return true;
@@ -229,26 +238,6 @@ static bool validate_standby(struct validation *v)
 	return true;
 }
 
-/* A sole voter cannot tell a removed member that still runs from a sign that it is an old copy, and
- * would fence itself. Nor does its exemption pass to a successor. See growth.h. */
-static bool check_removal_during_growth(struct validation *v, const struct raft_member *removed)
-{
-	const struct member *node = view_find_incarnation(v->c, removed);
-
-	if (v->c->growth != GROWTH_EXEMPT)
-		return true;
-	if (removed->voter)
-		return reject(v, ST_REFUSED,
-		              "%.100s is the only voter: grow the cluster to three voters first",
-		              removed->name);
-	if (node != NULL && node->alive)
-		return reject(v, ST_REFUSED,
-		              "%.100s would fence the only voter after its removal: stop it first, "
-		              "and delete its data before it starts again",
-		              removed->name);
-	return true;
-}
-
 static bool validate_replace(struct validation *v)
 {
 	uint64_t id;
@@ -263,11 +252,9 @@ static bool validate_replace(struct validation *v)
 		return reject(v, ST_INVALID,
 		              "%.100s is already a voter: remove %.100s with `cluster leave`",
 		              v->subject->name, v->other->name);
-	if (v->subject != NULL && !check_reachable(v))
+	if (v->subject != NULL && (!check_has_seeds(v) || !check_reachable(v)))
 		return false;
 	if (v->subject == NULL && !check_admissible(v))
-		return false;
-	if (!check_removal_during_growth(v, v->other))
 		return false;
 	id = v->node->header.raft_id;
 	if (!v->other->voter)
@@ -306,8 +293,6 @@ static bool validate_leave(struct validation *v)
 	if (!check_subject_is_member(v))
 		return false;
 	if (!v->subject->voter) {
-		if (!check_removal_during_growth(v, v->subject))
-			return false;
 		append_message(v, "standbys do not vote, so the quorum is unchanged");
 		return true;
 	}
@@ -335,20 +320,20 @@ static bool (*const validators[PLAN_KIND_COUNT])(struct validation *v) = {
 static bool check_leadership(struct validation *v, int64_t now_us)
 {
 	const struct raft_view *raft = v->raft;
+	const bool is_confirmed = growth_may_change_members(v->c, raft, now_us);
 
 	if (v->c->identity.state == IDENTITY_EMPTY || !raft->started)
 		return reject(v, ST_NO_LEADER, "this node does not belong to a cluster yet");
 	if (raft->role != ROLE_LEADER)
 		return reject(v, ST_NOT_LEADER, "this node is not the leader");
-	if (lease_end_us(v->c, raft) <= now_us &&
-	    view_reachable_voters(v->c, raft) < view_current_quorum(v->c, raft))
+	if (!is_confirmed && view_reachable_voters(v->c, raft) < view_current_quorum(v->c, raft))
 		return reject(v, ST_FENCED,
 		              "leader %.100s is not confirmed by a majority: %u of %zu voters "
 		              "reachable, quorum is %u",
 		              v->c->config.self, view_reachable_voters(v->c, raft), raft->n_voters,
 		              view_current_quorum(v->c, raft));
 	/* A quorum is reachable, so either this leader or a new one will be confirmed shortly. */
-	if (lease_end_us(v->c, raft) <= now_us || !raft->term_committed || raft->transferring)
+	if (!is_confirmed || !raft->term_committed || raft->transferring)
 		return reject(v, ST_AGAIN, "leadership is changing: try again");
 	return true;
 }

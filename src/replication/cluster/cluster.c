@@ -300,8 +300,6 @@ static void handle_message(struct cluster *c, struct member *m, const struct clu
 	st = wire_get_header(&in, &header);
 	if (st == ST_OK && handle_header(c, m, &header))
 		st = dispatch_message(c, m, &in);
-	else if (st == ST_OK)
-		growth_on_foreign_message(c, m, &in);
 	if (st == ST_UNSUPPORTED)
 		alarm_raise(c, m, ALARM_MALFORMED,
 		            "ignoring %.100s: it uses cluster protocol version %u, but this node "
@@ -507,6 +505,13 @@ bool cluster_may_serve(const struct cluster *c, const struct raft_view *raft, in
 {
 	return (c->state == CLUSTER_SERVING || c->state == CLUSTER_DEGRADED) &&
 	       lease_confirmed_until_us(c, raft) > now_us;
+}
+
+bool cluster_may_change_members(const struct cluster *c, const struct raft_view *raft,
+                                int64_t now_us)
+{
+	return c->state != CLUSTER_STOPPED && !conflict_is_fenced(c) &&
+	       growth_may_change_members(c, raft, now_us);
 }
 
 bool cluster_must_abstain(const struct cluster *c, int64_t now_us)

@@ -239,6 +239,7 @@ struct cluster_status {
 	enum node_refusal refusal; /* handshake rejection that alone prevents a quorum */
 	/* after recovery: quorum_size is ignored until there are that many voters */
 	bool recovering;
+	bool needs_seeds;     /* it is the only voter, and admits nobody because it has no seeds */
 	bool quorum_mismatch; /* quorum_size differs from the expected member count (RB-008) */
 	/* remaining leader lease or follower confirmation; <= 0 if none */
 	int64_t lease_left_us;
@@ -304,6 +305,11 @@ void cluster_release_lease(struct cluster *c);
 /* Return true if this node may accept client requests: it is serving or degraded, and its lease has
  * not expired at now_us. */
 bool cluster_may_serve(const struct cluster *c, const struct raft_view *raft, int64_t now_us);
+
+/* Return true if this node leads, and may change the membership at now_us. A sole voter may do so
+ * even while it rejects client requests (growth.h). */
+bool cluster_may_change_members(const struct cluster *c, const struct raft_view *raft,
+                                int64_t now_us);
 
 /* Return how long this node has been without a quorum-confirmed leader, in microseconds. Returns 0
  * while it has one, in which case it knows what is committed. */

@@ -28,16 +28,18 @@ static bool is_serving(enum cluster_state state)
 	return state == CLUSTER_SERVING || state == CLUSTER_DEGRADED;
 }
 
-/* Return true if this node or a reachable peer is serving, which proves that a quorum exists. */
-static bool any_member_serving(const struct cluster *c)
+/* Return true if this node serves, or a reachable peer serves or leads, which proves that a quorum
+ * of disks exists. A sole voter leads without serving while it admits new nodes. */
+static bool has_quorum_of_disks(const struct cluster *c)
 {
 	if (is_serving(c->state))
 		return true;
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		if (!is_self(c, m) && view_mutually_reachable(c, m) &&
-		    is_serving(m->reported.state))
+		if (is_self(c, m) || !view_mutually_reachable(c, m))
+			continue;
+		if (is_serving(m->reported.state) || m->reported.role == ROLE_LEADER)
 			return true;
 	}
 	return false;
@@ -104,7 +106,7 @@ static unsigned fatal_losses(const struct cluster *c)
 	bool empty = c->identity.state == IDENTITY_EMPTY;
 	unsigned lost;
 
-	if (any_member_serving(c))
+	if (has_quorum_of_disks(c))
 		return 0;
 	lost = empty ? empty_members(c) : lost_voters(c);
 	return voter_count(c) - count_bits(lost) > voter_count(c) / 2 ? 0 : lost;

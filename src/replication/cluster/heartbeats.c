@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stddef.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"
@@ -30,10 +31,21 @@ void cluster_message_send(struct cluster *c, const struct member *m)
 	outbox_send(&c->out, m->name, c->scratch.base, c->scratch.len);
 }
 
+/* A sole voter's own lease lasts until the configuration changes. A follower that is cut off would
+ * not learn of that, so its copy must expire before any later voter can start an election. */
+static int64_t shared_lease_left_us(const struct cluster *c)
+{
+	const int64_t left_us = lease_end_us(c, c->raft) - c->now_us;
+
+	if (c->sole_voter)
+		return MIN(left_us, c->config.detection_us - c->config.lease_guard_us);
+	return left_us;
+}
+
 static void fill_consensus(const struct cluster *c, struct wire_heartbeat *heartbeat)
 {
 	const struct raft_view *raft = c->raft;
-	int64_t lease_left = lease_end_us(c, raft) - c->now_us;
+	const int64_t lease_left = shared_lease_left_us(c);
 
 	heartbeat->started = true;
 	heartbeat->role = raft->role;

@@ -139,6 +139,7 @@ struct member {
 	int64_t next_resend_us;
 	int64_t next_hello_us;      /* when the next hello to it is due */
 	enum hello_match hello;     /* whether it expects the same members as this node */
+	bool lacks_seeds;           /* its hello lists only itself */
 	enum seed_match seed_match; /* result of the seed list check, if either side is empty */
 	/* since when link state and Raft state have disagreed, or -1 */
 	int64_t disagree_since_us;
@@ -189,6 +190,7 @@ struct cluster {
 	uint64_t run;       /* random ID of this process; 0 until the first event */
 	bool restarted;     /* the identity predates this process, so earlier promises were lost */
 	bool sole_voter;    /* this node is the only voter in the latest configuration */
+	bool had_other_voters; /* it was not, at some point since this process started */
 	enum growth_state growth;
 	int64_t raft_started_us;  /* when the log had been loaded */
 	bool bootstrap_committed; /* the first commit after bootstrap is known to have happened */

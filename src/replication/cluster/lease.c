@@ -1,6 +1,7 @@
 #include "replication/cluster/lease.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
 #include "replication/cluster/internal.h"
 #include "replication/cluster/quorum.h"
@@ -29,7 +30,10 @@ static void record_promise(struct cluster *c, struct member *m,
 static void record_leader_lease(struct cluster *c, const struct member *m,
                                 const struct wire_heartbeat *heartbeat)
 {
-	int64_t end = heartbeat->echo_us + subtract_drift(heartbeat->lease_left_us);
+	/* No promise lasts longer, but a sole voter of 0.8.0 sends an endless lease. */
+	const int64_t left_us =
+	    MIN(heartbeat->lease_left_us, (int64_t)c->identity.promise_max_ms * 1000);
+	int64_t end = heartbeat->echo_us + subtract_drift(left_us);
 	bool same =
 	    c->confirmation_term == heartbeat->term && c->confirmation_leader == m->header.raft_id;
 

@@ -226,6 +226,7 @@ static struct cluster_action *emit_countdown(struct cluster *c, enum cluster_act
 static void update_countdown(struct cluster *c)
 {
 	bool minority = c->state == CLUSTER_FENCED && !conflict_is_fenced(c) &&
+	                !growth_is_under_way(c) &&
 	                view_reachable_voters(c, c->raft) < view_current_quorum(c, c->raft);
 
 	if (minority != (c->countdown_since_us >= 0)) {
@@ -252,7 +253,8 @@ static void save_confirmation(struct cluster *c)
 
 	if (end <= c->now_us)
 		return;
-	c->confirmed_end_us = end;
+	/* A sole voter's endless lease ends when a second voter is added. */
+	c->confirmed_end_us = MIN(end, c->now_us + c->config.promise_max_us);
 	c->confirmed_term = c->raft->term;
 	c->confirmed_leader = c->raft->role == ROLE_LEADER ? c->raft->self_id : c->raft->leader_id;
 }

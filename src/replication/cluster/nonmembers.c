@@ -180,7 +180,7 @@ void nonmembers_send_removed(struct cluster *c, struct member *m)
 	                                     .commit = c->raft->commit};
 
 	assert(c->raft->config_committed);
-	if (m->next_resend_us > c->now_us || growth_may_be_old_copy(c))
+	if (m->next_resend_us > c->now_us || m->unlisted)
 		return;
 	cluster_message_begin(c, WIRE_REMOVED);
 	wire_put_removed(&c->scratch, &removed);

@@ -68,6 +68,17 @@ static bool require_quorum(struct plan_context *p, uint64_t removed_id, uint64_t
 	return false;
 }
 
+/* Return true if this leader may add a member or a voter; otherwise set a STEP_WAIT. The plan may
+ * have begun before the leader was restarted without its seeds. */
+static bool require_seeds(struct plan_context *p)
+{
+	if (!growth_needs_seeds(p->c))
+		return true;
+	set_step(p, STEP_WAIT, 0, "waiting until %.100s is restarted with ERLMCP_SEED_NODES",
+	         p->c->config.self);
+	return false;
+}
+
 /* Return true if the subject already receives the log. Otherwise set the next step toward that. */
 static bool ensure_learner(struct plan_context *p)
 {
@@ -75,6 +86,13 @@ static bool ensure_learner(struct plan_context *p)
 
 	if (p->subject != NULL && !p->subject->spare)
 		return true;
+	if (m == NULL && p->subject == NULL) {
+		set_step(p, STEP_END, 0,
+		         "the new node has gone or lost its disk, and was not added");
+		return false;
+	}
+	if (!require_seeds(p))
+		return false;
 	if (m != NULL && m->seed_match == SEEDS_MISMATCH)
 		set_step(p, STEP_WAIT, 0, "waiting for %.100s, whose seed nodes include no member",
 		         p->subject_name);
@@ -109,6 +127,8 @@ static bool ensure_voter(struct plan_context *p)
 		return false;
 	if (p->subject->voter)
 		return true;
+	if (!require_seeds(p))
+		return false;
 	if (!change_member_is_reachable(p->c, p->raft, p->subject->id))
 		set_step(p, STEP_WAIT, 0, "waiting for %.100s, which is unreachable",
 		         p->subject_name);

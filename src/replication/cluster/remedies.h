@@ -33,4 +33,7 @@
 	"will rejoin and resync. If no other member has the data, first save it with "            \
 	"`erlmcp-admin backup fetch FILE " node "`."
 
+/* For a node without seeds whose cluster has other members, or is meant to get them. */
+#define REMEDY_NO_SEEDS "List all nodes in its ERLMCP_SEED_NODES, and restart it"
+
 #endif

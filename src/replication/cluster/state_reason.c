@@ -66,6 +66,10 @@ static enum cause fenced_cause(const struct cluster *c, const struct raft_view *
 {
 	const bool minority = view_reachable_voters(c, raft) < view_current_quorum(c, raft);
 
+	if (c->growth == GROWTH_OUTDATED)
+		return CAUSE_OLD_COPY;
+	if (growth_awaits_second_voter(c))
+		return CAUSE_ONLY_VOTER;
 	if (c->confirmed_end_us == 0)
 		return CAUSE_NEVER_CONFIRMED;
 	if (c->confirmed_end_us <= now_us)
@@ -294,6 +298,9 @@ static void format_forming(struct reason_writer *w)
 		append(w,
 		       "this node has moved its data aside; waiting for its cluster to admit it");
 		append_member_problems(w);
+	} else if (w->cause == CAUSE_NOT_ADMITTED && find_admitting_peer(c)->lacks_seeds) {
+		append(w, "%.100s has no seeds, and admits nobody while it is the only voter",
+		       find_admitting_peer(c)->name);
 	} else if (w->cause == CAUSE_NOT_ADMITTED) {
 		append(w,
 		       "%.100s belongs to a cluster; waiting for admission (if this node is new, "
@@ -366,6 +373,12 @@ static void format_fenced(struct reason_writer *w)
 		append(w,
 		       "the leader lacks the entry that this node committed at index %" PRIu64 "; ",
 		       c->members[c->self].conflict.index);
+	else if (w->cause == CAUSE_OLD_COPY)
+		append(w, "this node's data is an old copy, from when it was the only voter; ");
+	else if (w->cause == CAUSE_ONLY_VOTER)
+		append(w,
+		       "this node is the only voter: either no other has joined yet, or its data "
+		       "is an old copy and it is cut off; ");
 	else if (w->cause == CAUSE_NEVER_CONFIRMED)
 		append(w, "no majority confirmed a leader since startup %s ago; ",
 		       cluster_format_duration(w->now_us - c->started_us, span));

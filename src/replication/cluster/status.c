@@ -166,7 +166,10 @@ void cluster_status(const struct cluster *c, const struct raft_view *raft, int64
 	ret->side = partition_side(c, ret);
 	ret->configured = (unsigned)(raft->n_members == 0 ? c->config.n_expected : raft->n_voters);
 	ret->quorum_size = c->config.quorum_size;
-	ret->quorum_mismatch = c->config.quorum_size != ret->configured;
+	ret->needs_seeds = growth_needs_seeds(c);
+	/* A growing cluster lacks voters. Its quorum size is right, and must not be lowered. */
+	ret->quorum_mismatch =
+	    c->config.quorum_size != ret->configured && !growth_awaits_second_voter(c);
 	ret->refusal = refused_quorum_loss_reason(c, raft, now_us);
 	ret->recovering = c->identity.recovering;
 	describe_change(c, raft, ret->change);

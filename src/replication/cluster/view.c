@@ -496,12 +496,11 @@ unsigned view_reachable_voters(const struct cluster *c, const struct raft_view *
 unsigned view_quorum_for(const struct cluster *c, size_t n_voters)
 {
 	const bool undersized = n_voters > 0 && n_voters < c->config.quorum_size;
+	const unsigned size =
+	    c->identity.recovering && undersized ? (unsigned)n_voters : c->config.quorum_size;
+	const unsigned needed = quorum_needed(size, n_voters);
 
-	if (n_voters == 1 && c->growth == GROWTH_EXEMPT)
-		return 1;
-	return quorum_needed(c->identity.recovering && undersized ? (unsigned)n_voters
-	                                                          : c->config.quorum_size,
-	                     n_voters);
+	return needed == 1 && growth_is_distrusted(c) ? 2 : needed;
 }
 
 unsigned view_current_quorum(const struct cluster *c, const struct raft_view *raft)
@@ -547,7 +546,7 @@ uint64_t cluster_peer_id(const struct cluster *c, const char *peer)
 	    c->identity.state == IDENTITY_EMPTY || m->header.cluster_id != c->identity.cluster_id)
 		return 0;
 	/* An old copy of a sole voter must neither vote nor append to its diverged log. */
-	if (m->unlisted || (growth_may_be_old_copy(c) && c->growth == GROWTH_OUTDATED))
+	if (m->unlisted || growth_is_distrusted(c))
 		return 0;
 	return m->header.raft_id;
 }

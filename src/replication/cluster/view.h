@@ -102,7 +102,8 @@ bool view_is_voter(const struct cluster *c, const struct raft_view *raft, const 
 unsigned view_reachable_voters(const struct cluster *c, const struct raft_view *raft);
 /* Return the quorum for a configuration of n_voters voters, as computed by quorum_needed(). After
  * quorum-loss recovery or a restore from backup, a simple majority suffices until the cluster has
- * grown back to ERLMCP_QUORUM_SIZE voters. growth.h describes the only other exemption. */
+ * grown back to ERLMCP_QUORUM_SIZE voters. A sole voter that may be an old copy is no quorum
+ * (growth.h). */
 unsigned view_quorum_for(const struct cluster *c, size_t n_voters);
 
 /* Return the number of voters required for a quorum in the latest Raft configuration or, before

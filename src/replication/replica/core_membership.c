@@ -197,6 +197,17 @@ static void dispatch_op(struct core *c, struct membership_op *op)
 	}
 }
 
+/* Membership commands do not need an up-to-date store, and a sole voter may need one before it can
+ * serve. */
+static bool rejects_commands(const struct core *c, enum status *ret_reason)
+{
+	if (!core_rejects_requests(c, ret_reason) || *ret_reason == ST_DISK_STALLED)
+		return false;
+	if (c->closing || c->consistency.stats.corrupt)
+		return true;
+	return !cluster_may_change_members(c->cluster, &c->view, c->ops.now_us(c->ops.arg));
+}
+
 void core_change_membership(struct core *c, const struct membership_command *command,
                             core_membership_cb cb, void *arg)
 {
@@ -206,8 +217,7 @@ void core_change_membership(struct core *c, const struct membership_command *com
 	enum status reason;
 
 	core_refresh_view(c);
-	/* membership commands do not need an up-to-date store */
-	if (core_rejects_requests(c, &reason) && reason != ST_DISK_STALLED) {
+	if (rejects_commands(c, &reason)) {
 		status = malloc(sizeof *status);
 		if (status != NULL)
 			core_status(c, status, &raft);

@@ -68,10 +68,15 @@ void doctor_check_config(struct doctor *d)
 			    "`erlmcp config` shows each value and where it comes from", "%s",
 			    x->text);
 	}
-	if (c->values.standalone)
+	if (c->values.n_expected == 1 && json_array_size(json_object_get(d->status, "votes")) > 1)
+		doctor_report(d, DOCTOR_FAILURE,
+		              "list all members in ERLMCP_SEED_NODES, and restart this node",
+		              "this member has no seeds: if it lost its disk, it would create a "
+		              "second cluster");
+	else if (c->values.standalone)
 		doctor_report(d, DOCTOR_WARNING,
-		              "restart this node with all names in ERLMCP_SEED_NODES, then start "
-		              "two new nodes with those seeds and ERLMCP_JOIN=voter",
+		              "start two new nodes with all names in ERLMCP_SEED_NODES and "
+		              "ERLMCP_JOIN=voter, then restart this node with those seeds",
 		              "single-node cluster without fault tolerance");
 	if (config_quorum_warning(&c->values, warning, sizeof warning))
 		doctor_report(

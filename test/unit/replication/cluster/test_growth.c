@@ -31,13 +31,25 @@ static struct sim *prepare_growth(void)
 	return s;
 }
 
+/* Start a with its seeds, and let it listen to them in vain. */
 static struct sim *start_sole_voter(void)
 {
 	struct sim *s = prepare_growth();
 
 	sim_start(s, "a");
-	sim_await(s, "a", CLUSTER_SERVING, SETTLE_MS);
+	sim_await(s, "a", CLUSTER_FENCED, SETTLE_MS);
 	return s;
+}
+
+static unsigned member_count(struct sim *s)
+{
+	struct cluster_status status;
+	unsigned n = 0;
+
+	sim_status(s, 'a', &status);
+	for (size_t i = 0; i < status.n_members; i++)
+		n += status.members[i].member;
+	return n;
 }
 
 static unsigned voter_count(struct sim *s)
@@ -57,21 +69,29 @@ static void assert_never_serves(struct sim *s, char node)
 	}
 }
 
-static void assert_starts_fenced(struct sim *s)
+static void assert_admits_nobody(struct sim *s, const char *started)
 {
-	sim_start(s, "a");
-	assert_never_serves(s, 'a');
-	assert_int_equal(sim_state(s, 'a'), CLUSTER_FENCED);
+	sim_start(s, started);
+	sim_run_ms(s, 2 * SETTLE_MS);
+	assert_int_equal(member_count(s), 1);
 }
 
-TEST(sole_voter_serves_throughout_growth)
+TEST(sole_voter_with_seeds_serves_only_with_second_voter)
 {
 	struct sim *s = start_sole_voter();
+	struct cluster_status status;
 
+	assert_never_serves(s, 'a');
+	sim_status(s, 'a', &status);
+	assert_non_null(
+	    strstr(status.reason, "no other has joined yet, or its data is an old copy"));
+	assert_non_null(strstr(status.remedy, "safe only if no other node has ever joined"));
+	assert_false(status.quorum_mismatch);
 	sim_start(s, "bc");
 	for (int ms = 0; ms < GROWTH_MS; ms++) {
 		sim_run_ms(s, 1);
-		assert_true(sim_may_serve(s, 'a'));
+		if (sim_may_serve(s, 'a'))
+			assert_true(voter_count(s) > 1);
 	}
 	assert_int_equal(voter_count(s), 3);
 	sim_partition(s, "a|bc");
@@ -80,25 +100,100 @@ TEST(sole_voter_serves_throughout_growth)
 	sim_free(s);
 }
 
-TEST(explicit_quorum_size_fences_sole_voter)
+TEST(node_without_seeds_admits_nobody_whatever_its_quorum_size)
+{
+	for (int is_default = 0; is_default <= 1; is_default++) {
+		struct sim *s = prepare_growth();
+		const char *text;
+
+		sim_set_seed_nodes(s, 'a', "a");
+		sim_node(s, 'a')->config.quorum_size = 1;
+		sim_node(s, 'a')->config.quorum_size_is_default = is_default;
+		assert_admits_nobody(s, "abc");
+		assert_true(sim_may_serve(s, 'a'));
+		assert_int_equal(sim_request_change(s, PLAN_STANDBY, 'b', 0, &text), ST_REFUSED);
+		assert_non_null(strstr(text, "ERLMCP_SEED_NODES"));
+		sim_free(s);
+	}
+}
+
+TEST(node_without_seeds_promotes_no_standby)
+{
+	struct sim *s = start_sole_voter();
+	const char *text;
+
+	sim_node(s, 'b')->config.join = JOIN_STANDBY;
+	sim_start(s, "b");
+	sim_run_ms(s, SETTLE_MS);
+	assert_int_equal(member_count(s), 2);
+	sim_kill(s, 'a');
+	sim_set_seed_nodes(s, 'a', "a");
+	sim_node(s, 'a')->config.quorum_size = 1;
+	sim_start(s, "a");
+	sim_await(s, "a", CLUSTER_SERVING, SETTLE_MS);
+	assert_int_equal(sim_request_change(s, PLAN_PROMOTE, 'b', 0, &text), ST_REFUSED);
+	assert_int_equal(sim_request_change(s, PLAN_REPLACE, 'b', 'a', &text), ST_REFUSED);
+	sim_free(s);
+}
+
+TEST(sole_voter_listens_to_silent_seed_before_it_admits)
+{
+	struct sim *s = prepare_growth();
+	const int64_t listening_ms = sim_node(s, 'a')->config.promise_max_us / 1000;
+
+	sim_start(s, "ab");
+	sim_run_ms(s, listening_ms - 50);
+	assert_int_equal(member_count(s), 1);
+	sim_await(s, "ab", CLUSTER_SERVING, SETTLE_MS);
+	sim_free(s);
+}
+
+TEST(slow_join_is_no_minority)
+{
+	struct node_fixture f;
+	struct cluster_status status;
+
+	fixture_open(&f, 2, 3, true);
+	f.view.members[1].voter = false;
+	f.view.n_voters = 1;
+	f.view.plan = (struct raft_plan){PLAN_JOIN, 99, f.view.members[1].id, 0};
+	for (int step = 0; step < 1000 && cluster_state(f.c) != CLUSTER_FENCED; step++) {
+		struct wire_heartbeat heartbeat;
+
+		f.now_us += IDLE_TICK_US;
+		heartbeat = fixture_make_heartbeat(&f, 'b');
+		fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
+	}
+	cluster_status(f.c, &f.view, f.now_us, &status);
+	assert_int_equal(status.state, CLUSTER_FENCED);
+	assert_int_equal(status.countdown_left_us, -1);
+	fixture_link_event(&f, CLUSTER_LINK_DOWN, 'b', 1);
+	f.now_us += f.c->config.detection_us;
+	fixture_tick(&f);
+	cluster_status(f.c, &f.view, f.now_us, &status);
+	assert_true(status.countdown_left_us > 0);
+	fixture_close(&f);
+}
+
+TEST(explicit_quorum_size_prevents_admission_without_lease)
 {
 	struct sim *s = prepare_growth();
 
 	sim_node(s, 'a')->config.quorum_size_is_default = false;
-	assert_starts_fenced(s);
+	assert_admits_nobody(s, "abc");
 	sim_free(s);
 }
 
-TEST(sole_voter_that_is_its_only_seed_stays_fenced)
+TEST(sole_voter_that_is_told_to_join_admits_nobody)
 {
 	struct sim *s = prepare_growth();
 
-	sim_set_seed_nodes(s, 'a', "a");
-	assert_starts_fenced(s);
+	sim_node(s, 'a')->config.join = JOIN_VOTER;
+	assert_admits_nobody(s, "abc");
 	sim_free(s);
 }
 
-TEST(sole_voter_waits_while_seed_is_in_another_cluster)
+TEST(sole_voter_admits_nobody_while_seed_is_in_another_cluster)
 {
 	struct sim *s = prepare_growth();
 
@@ -106,22 +201,28 @@ TEST(sole_voter_waits_while_seed_is_in_another_cluster)
 	sim_node(s, 'b')->config.join = JOIN_NONE;
 	sim_start(s, "b");
 	sim_await(s, "b", CLUSTER_FENCED, SETTLE_MS);
-	assert_starts_fenced(s);
+	assert_admits_nobody(s, "ac");
 	sim_kill(s, 'b');
-	assert_never_serves(s, 'a');
+	assert_admits_nobody(s, "");
 	sim_wipe(s, 'b');
 	sim_set_seed_nodes(s, 'b', "abc");
 	sim_start(s, "b");
-	sim_await(s, "a", CLUSTER_SERVING, SETTLE_MS);
+	sim_await(s, "ac", CLUSTER_SERVING, SETTLE_MS);
 	sim_free(s);
 }
 
-TEST(sole_voter_that_is_told_to_join_stays_fenced)
+TEST(standby_of_sole_voter_is_fenced_when_cut_off)
 {
 	struct sim *s = prepare_growth();
 
-	sim_node(s, 'a')->config.join = JOIN_VOTER;
-	assert_starts_fenced(s);
+	sim_node(s, 'a')->config.quorum_size = 1;
+	sim_node(s, 'a')->config.quorum_size_is_default = false;
+	sim_node(s, 'b')->config.quorum_size = 1;
+	sim_node(s, 'b')->config.join = JOIN_STANDBY;
+	sim_start(s, "ab");
+	sim_await(s, "ab", CLUSTER_SERVING, SETTLE_MS);
+	sim_partition(s, "a|b");
+	sim_await(s, "b", CLUSTER_FENCED, SIM_DETECTION_US / 1000);
 	sim_free(s);
 }
 
@@ -140,7 +241,7 @@ TEST(two_voters_need_each_other_and_cannot_shrink)
 	sim_free(s);
 }
 
-TEST(sole_voter_refuses_changes_that_would_fence_it)
+TEST(removed_standby_does_not_put_sole_voter_in_doubt)
 {
 	struct sim *s = start_sole_voter();
 	const char *text;
@@ -149,21 +250,21 @@ TEST(sole_voter_refuses_changes_that_would_fence_it)
 	sim_start(s, "b");
 	sim_run_ms(s, SETTLE_MS);
 	assert_int_equal(sim_request_change(s, PLAN_REPLACE, 'b', 'a', &text), ST_REFUSED);
-	assert_non_null(strstr(text, "grow the cluster"));
-	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'b', 0, &text), ST_REFUSED);
-	assert_non_null(strstr(text, "stop it first"));
-	sim_kill(s, 'b');
-	sim_run_ms(s, SETTLE_MS);
 	assert_int_equal(sim_request_change(s, PLAN_LEAVE, 'b', 0, &text), ST_OK);
-	sim_run_ms(s, SETTLE_MS);
-	assert_true(sim_may_serve(s, 'a'));
+	sim_await(s, "b", CLUSTER_STOPPED, SETTLE_MS);
+	sim_start(s, "c");
+	sim_await(s, "ac", CLUSTER_SERVING, SETTLE_MS);
 	sim_free(s);
 }
 
-/* The Raft model cannot represent diverged logs, so the tests of an old disk use a single node. */
+/* The Raft model cannot represent diverged logs, so the tests of an old disk use a single node.
+ * It has been recovered, so it serves as soon as it is trusted. */
 static void open_sole_voter(struct node_fixture *f)
 {
 	fixture_open(f, 3, 3, true);
+	f->c->identity.recovering = true;
+	f->c->had_other_voters = false;
+	f->c->growth = GROWTH_IN_DOUBT;
 	f->c->config.quorum_size_is_default = true;
 	f->view.n_members = 1;
 	f->view.n_voters = 1;
@@ -173,8 +274,12 @@ static void open_sole_voter(struct node_fixture *f)
 
 static bool is_quorum_after_waiting(struct node_fixture *f)
 {
-	f->now_us += f->c->config.promise_max_us;
-	fixture_tick(f);
+	const int64_t end_us = f->now_us + f->c->config.promise_max_us;
+
+	while (f->now_us < end_us) {
+		f->now_us += IDLE_TICK_US;
+		fixture_tick(f);
+	}
 	return !cluster_in_minority(f->c, &f->view);
 }
 
@@ -192,7 +297,7 @@ TEST(copy_of_disk_from_before_growth_does_not_serve)
 	fixture_close(&f);
 }
 
-TEST(report_of_another_leader_ends_exemption)
+TEST(report_of_another_leader_ends_service)
 {
 	struct wire_heartbeat heartbeat;
 	struct node_fixture f;
@@ -209,7 +314,7 @@ TEST(report_of_another_leader_ends_exemption)
 	fixture_close(&f);
 }
 
-TEST(unlisted_peer_suspends_exemption_and_is_ignored)
+TEST(unlisted_peer_suspends_service_and_is_ignored)
 {
 	struct wire_heartbeat heartbeat;
 	struct node_fixture f;
@@ -242,23 +347,49 @@ TEST(serving_leader_fences_old_copy_durably)
 	fixture_close(&f);
 }
 
-TEST(foreign_seed_ends_exemption_only_if_it_serves)
+TEST(pause_does_not_count_as_listening)
+{
+	struct node_fixture f;
+
+	open_sole_voter(&f);
+	f.now_us += 2 * f.c->config.promise_max_us;
+	fixture_tick(&f);
+	assert_true(cluster_in_minority(f.c, &f.view));
+	assert_true(is_quorum_after_waiting(&f));
+	fixture_close(&f);
+}
+
+TEST(survivor_of_former_cluster_does_not_stop_recovered_node)
 {
 	struct wire_heartbeat heartbeat;
 	struct node_fixture f;
 
 	open_sole_voter(&f);
 	f.c->identity.cluster_id++;
-	assert_true(is_quorum_after_waiting(&f));
 	heartbeat = fixture_make_heartbeat(&f, 'b');
-	heartbeat.state = CLUSTER_FENCED;
 	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
 	assert_true(is_quorum_after_waiting(&f));
-	heartbeat.state = CLUSTER_SERVING;
-	fixture_recv_heartbeat(&f, 'b', 1, &heartbeat);
-	fixture_link_event(&f, CLUSTER_LINK_DOWN, 'b', 1);
-	assert_false(is_quorum_after_waiting(&f));
 	fixture_close(&f);
+}
+
+TEST(growth_completes_if_joining_node_loses_its_disk)
+{
+	for (int ms = FIRST_FAULT_MS; ms < GROWTH_MS; ms += FAULT_STEP_MS / 2) {
+		struct sim *s = start_sole_voter();
+
+		sim_start(s, "b");
+		sim_run_ms(s, ms);
+		sim_kill(s, 'b');
+		sim_run_ms(s, FAULT_STEP_MS);
+		if (voter_count(s) == 1) {
+			sim_wipe(s, 'b');
+			sim_start(s, "bc");
+			sim_await(s, "abc", CLUSTER_SERVING, 2 * SETTLE_MS);
+			sim_run_ms(s, SETTLE_MS);
+			assert_int_equal(voter_count(s), 3);
+		}
+		sim_free(s);
+	}
 }
 
 TEST(growth_completes_after_partition_at_any_moment)

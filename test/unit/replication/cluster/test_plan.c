@@ -113,8 +113,8 @@ TEST(joining_node_catches_up_before_promotion)
 {
 	setup_leader(2);
 	set_plan(PLAN_JOIN, 4, 0);
-	expect_step(STEP_WAIT, 0);
-	assert_string_equal(step.text, "waiting for (gone), which is unreachable");
+	expect_step(STEP_END, 0);
+	assert_string_equal(step.text, "the new node has gone or lost its disk, and was not added");
 	/* Drop c from the configuration to reuse it as the joining node. */
 	r.view.n_members = 2;
 	r.view.n_voters = 2;
