@@ -37,26 +37,26 @@ def single_node():
 
 def test_lineage(node):
     """a copy can be applied repeatedly until anything else changes its part, even by the same author"""
-    grant(node, {}, "guest")
+    grant(node, {}, "guest")  # revision 2, because the node's files become revision 1
     mine, other = show(node, "--rules"), show(node, "--rules")
     grant(node, other, "eve", "--dry-run")
     grant(node, mine, "bob")
     change_servers(node, "unrelated")
     grant(node, mine, "carl")
     assert show(node, "--rules", "--no-base") == allow("carl")
-    for options in [], ["--dry-run"], ["--force"], ["--if-revision", "4"]:
+    for options in [], ["--dry-run"], ["--force"], ["--if-revision", "5"]:
         output = grant(node, other, "eve", *options, code=CONFLICT)
-        assert "revision 4 has changed the rules" in output
+        assert "revision 5 has changed the rules" in output
         assert '- rules: {"users": ["guest"]' in output
         assert '+ rules: {"users": ["carl"]' in output
     assert "unchanged" in grant(node, other, "carl")
 
     node.admin("rollback")
     assert '- rules: {"users": ["carl"]' in grant(node, mine, "carl", code=CONFLICT)
-    node.admin("rollback", "1")
+    node.admin("rollback", "2")
     assert "then undone" in grant(node, other, "eve", code=CONFLICT)
 
-    earlier = show(node, "2", "--rules")
+    earlier = show(node, "3", "--rules")
     grant(node, earlier, "bob")
     grant(node, {}, "dan")
     grant(node, earlier, "bob", code=CONFLICT)
@@ -73,7 +73,7 @@ def test_pruned_history(node):
     fresh = show(node, "--rules")
     for i in range(HISTORY_MAX):
         change_servers(node, str(i))
-    assert min(history(node)) == 3
+    assert min(history(node)) == 4
     assert '- rules: {"users": ["bob"]' in grant(node, outdated, "eve", code=CONFLICT)
     grant(node, fresh, "carl", "--dry-run")
     grant(node, applied, "carl")
@@ -124,7 +124,8 @@ def test_message(node):
     grant(node, {}, "carl", "--message", "SEC-123 \u202e")
     node.admin("rollback", "--message=too early")
     entries = json.loads(node.admin("history", "--json").output)
-    assert [entry.get("message") for entry in entries] == ["too early", "SEC-123 \u202e", None]
+    messages = [entry.get("message") for entry in entries]
+    assert messages == ["too early", "SEC-123 \u202e", None, None]
     assert "SEC-123 \\u202e" in node.admin("history").output
     wait_until(lambda: "rules: SEC-123" in json.dumps(node.lab.records()), WAIT_TIMEOUT_S)
     for message in "x" * 201, "two\nlines":

@@ -285,8 +285,13 @@ def test_grace_period():
 def test_rules_file_without_effect():
     """a rules file that is missing or was never applied raises the alarm while the revision has no rules"""
     with Site(1) as lab:
-        (node,) = lab.serve("a").nodes
+        (node,) = lab.nodes
+        path(node, "rules").unlink()
+        lab.start(wait=False)
+        lab.wait_serving()
         node.admin("apply", "--no-rules")
+        allow(node, "bob")
+        wait_files(node, "has an edit")
         wait_alarm(node, "the revision has no rules")
         node.admin("apply", "--rules", str(path(node, "rules")))
         lab.wait_agreed()

@@ -341,7 +341,7 @@ def test_confirmation():
         with on_terminal(node, "apply", *rules, "--force", code=CONFLICT):
             node.admin("apply", *lab.rules("ann"))
         with on_terminal(node, "rollback", "--yes", until="applied"):
-            assert history(node) == [3, 2, 1]
+            assert history(node) == [4, 3, 2, 1]
 
 
 def test_mixed_cluster():
@@ -380,7 +380,7 @@ def test_standard_input():
 
         rules = lab.save("// a comment\n" * 10000 + json.dumps(allow("bob")))
         assert "+++ standard input" in pipe(rules, "diff --rules -", 1)
-        assert "applied: revision 1" in pipe(rules, "apply --rules -")
+        assert "applied: revision 2" in pipe(rules, "apply --rules -")
         assert pipe(rules, "diff --rules=-") == ""
         assert "unchanged" in pipe(lab.servers()[1], f"apply --servers - --rules {rules}")
         assert "only one file" in pipe(rules, "apply --servers - --rules -", 64)
@@ -394,7 +394,7 @@ def test_standard_input():
         probe = lab.save({"mcpServers": {"a": {"command": "x", "pins": {"file": "/missing"}}}})
         assert "/missing" in pipe(probe, "apply --servers -", REJECTED)
         assert "/missing" not in pipe(probe, "apply --rules -", REJECTED)
-        assert history(node) == [1]
+        assert history(node) == [2, 1]
 
 
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")

@@ -79,6 +79,12 @@ bool access_apply(struct gateway *gw, json_t *document, const char *source, bool
 	return a->loaded;
 }
 
+void access_withdraw(struct gateway *gw)
+{
+	replace_rules(gw->access, gw->access->deny_all);
+	gw->access->rules_changed = false; /* no rules were loaded that could be logged */
+}
+
 /* This is separate from loading, because the node cannot be notified while the gateway opens. */
 static void report_changes(struct gateway *gw)
 {

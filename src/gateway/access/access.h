@@ -40,6 +40,10 @@ bool access_has_unreported_change(const struct gateway *gw);
  * null removes the rules. */
 bool access_apply(struct gateway *gw, json_t *document, const char *source, bool committed);
 
+/* Deny everything until the next access_apply(), as if the rules could not be loaded, but without
+ * an alarm. */
+void access_withdraw(struct gateway *gw);
+
 /* Store the source and the start of the digest of the rules in ret. */
 void access_describe_rules(const struct gateway *gw, char *ret, size_t cap);
 /* Return the borrowed access_rules_digest() of the rules in force, or zeros if there are none. */

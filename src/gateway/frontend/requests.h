@@ -88,6 +88,7 @@ enum frontend_request_type {
 	TO_FRONTEND_LIST_CALLS,      /* calls_on_list_request() */
 	TO_FRONTEND_LIST_NAMES,      /* catalog_names_on_request() */
 	TO_FRONTEND_REVIEWED,        /* revision_changes_on_reviewed() */
+	TO_FRONTEND_ADMITTED,        /* revision_files_on_admitted() */
 	FRONTEND_REQUEST_TYPES
 };
 

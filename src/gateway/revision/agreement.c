@@ -61,6 +61,51 @@ static const struct files_report *find_report(const struct agreement *a, const c
 	return found == NULL ? NULL : &found->report;
 }
 
+static bool is_newcomer(const struct files_report *report)
+{
+	return report != NULL && report->states[REVISION_RULES] == FILE_OF_NEWCOMER;
+}
+
+static bool has_same_files(const struct files_report *report, const struct files_report *own)
+{
+	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
+		if (own->digests[p] == 0 || report->digests[p] != own->digests[p])
+			return false;
+	}
+	return true;
+}
+
+bool agreement_has_match(const struct agreement *a, const struct member_names *members,
+                         const struct files_report *own, int64_t now_us)
+{
+	for (size_t i = 0; i < members->n; i++) {
+		const struct files_report *report = find_report(a, members->names[i], now_us);
+
+		if (report != NULL && !is_newcomer(report) && has_same_files(report, own))
+			return true;
+	}
+	return false;
+}
+
+bool agreement_is_first(const struct agreement *a, const struct member_names *members,
+                        int64_t now_us)
+{
+	for (size_t i = 0; i < members->self; i++) {
+		if (!is_newcomer(find_report(a, members->names[i], now_us)))
+			return false;
+	}
+	return true;
+}
+
+void agreement_describe_newcomers(const struct agreement *a, const struct member_names *members,
+                                  int64_t now_us, struct buf *ret)
+{
+	for (size_t i = 0; i < members->n; i++) {
+		if (is_newcomer(find_report(a, members->names[i], now_us)))
+			buf_printf(ret, "; %s is new and serves nothing yet", members->names[i]);
+	}
+}
+
 static const char *find_obstacle(const struct files_report *report, const struct files_report *own,
                                  enum revision_part part)
 {
@@ -86,6 +131,8 @@ bool agreement_can_adopt(const struct agreement *a, const struct member_names *m
 		const struct files_report *report =
 		    i == members->self ? own : find_report(a, node, now_us);
 
+		if (is_newcomer(report))
+			continue;
 		if (report == NULL)
 			buf_printf(ret, "; %s has not reported its files", node);
 		for (enum revision_part p = 0; report != NULL && p < REVISION_PARTS; p++) {

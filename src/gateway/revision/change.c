@@ -228,7 +228,8 @@ static void on_poll(struct gateway *gw, uint64_t from, json_int_t id, const json
 		                        .check_all = json_get_bool(message, "check_all")};
 		queue_push(&gw->revision_changes->checks, &check->link);
 		if (json_get_bool(message, "rules_omitted") &&
-		    json_is_null(parts[REVISION_RULES]) && access_has_rules(gw))
+		    json_is_null(parts[REVISION_RULES]) && access_has_rules(gw) &&
+		    !revision_withholds_files(gw))
 			fail_check(check, REVISION_RULES,
 			           "it would lose its own: add --rules FILE or --no-rules");
 		else
@@ -487,6 +488,12 @@ static bool plan_part(struct change *change, enum revision_part part, json_t *wa
 static bool plan(struct change *change)
 {
 	change->base = revision_current(change->gw).number;
+	/* It cannot tell what the change takes away, because it does not know what is in force. */
+	if (revision_withholds_files(change->gw) && !change->request.force)
+		return fail(
+		    change, CHANGE_REJECTED,
+		    "it has just joined, and does not know the servers and rules in force: run "
+		    "the command on an older member, or give both files and --force");
 	if (!check_condition(change) || !check_bases(change))
 		return false;
 	if (change->request.rollback && !change->is_planned && !load_rollback_target(change))
@@ -653,10 +660,10 @@ static bool check_review(struct change *change, struct review *review)
 	return true;
 }
 
-static void commit(struct change *change, struct review *review)
+static void commit_proposal(struct change *change, uint64_t base)
 {
 	const struct revision_proposal proposal = {
-	    .base = change->base,
+	    .base = base,
 	    .parts = {change->proposed[REVISION_SERVERS], change->proposed[REVISION_RULES]},
 	    .copies = {change->request.bases[REVISION_SERVERS].copy,
 	               change->request.bases[REVISION_RULES].copy},
@@ -666,6 +673,68 @@ static void commit(struct change *change, struct review *review)
 	    .forced = change->request.force && !change->request.from_file,
 	    .rollback_to = change->request.rollback ? change->request.target : 0};
 
+	revision_commit(change->gw, &proposal, on_committed, change);
+}
+
+/* Return whether the change is a single node's first one, and replaces files that can be adopted.
+ * In a cluster, the members' files may differ, and this node's must not be put in force on all. */
+static bool replaces_adoptable_files(const struct change *change)
+{
+	json_t *const *files = change->replaced;
+	json_t *servers = files[REVISION_SERVERS];
+	json_t *rules = files[REVISION_RULES];
+	json_auto_t *masked = NULL;
+	bool keeps_servers;
+
+	if (change->base != 0 || !revision_files_is_only_member(change->gw))
+		return false;
+	if (servers == NULL || rules == NULL || (json_is_null(servers) && json_is_null(rules)))
+		return false;
+	keeps_servers = parts_equal(REVISION_SERVERS, servers, change->proposed[REVISION_SERVERS]);
+	if (keeps_servers) /* the change itself stores any literal secrets */
+		return !parts_equal(REVISION_RULES, rules, change->proposed[REVISION_RULES]);
+	if (revision_seals_servers(change->gw))
+		return true;
+	/* The operator may be removing a secret, which can also be in a URL or an argument. */
+	masked = secret_mask_document(servers);
+	return json_equal(masked, servers) && upstream_document_find_literal(servers) == NULL;
+}
+
+static void on_files_adopted(void *arg, enum status st, uint64_t number)
+{
+	struct change *change = arg;
+
+	if (st == ST_OK)
+		gateway_record_change(
+		    change->gw,
+		    &(struct admin_change){.time_ms = frontend_wall_ms(change->gw->frontend),
+		                           .action = "apply",
+		                           .via = "file",
+		                           .operator_name = node_name(change->gw),
+		                           .detail = "revision 1, servers, rules"});
+	if (st == ST_OK)
+		commit_proposal(change, number);
+	else if (st == ST_INVALID) /* the files are too large, but what replaces them may not be */
+		commit_proposal(change, 0);
+	else if (st == ST_UNKNOWN) /* the change itself has certainly not been committed */
+		fail_unavailable(change, ST_FENCED);
+	else
+		on_committed(change, st, number);
+}
+
+/* Store the files as revision 1, so that the change can be rolled back. */
+static void adopt_replaced_files(struct change *change)
+{
+	const struct revision_proposal proposal = {
+	    .parts = {change->replaced[REVISION_SERVERS], change->replaced[REVISION_RULES]},
+	    .author = node_name(change->gw),
+	    .via = "file"};
+
+	revision_commit(change->gw, &proposal, on_files_adopted, change);
+}
+
+static void commit(struct change *change, struct review *review)
+{
 	/* Another attempt has another base, and replaces the description. */
 	if (change->commits == 0)
 		change->description_start = change->report.len;
@@ -681,7 +750,10 @@ static void commit(struct change *change, struct review *review)
 		return;
 	}
 	change->phase = PHASE_STORE;
-	revision_commit(change->gw, &proposal, on_committed, change);
+	if (replaces_adoptable_files(change))
+		adopt_replaced_files(change);
+	else
+		commit_proposal(change, change->base);
 }
 
 /* Before the first revision, an omitted part follows this node's file, which may be edited. */

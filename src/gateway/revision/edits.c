@@ -118,6 +118,26 @@ static void record_contents(struct file_edits *edits, enum revision_part part, u
 	*record = (struct file_record){number, digest};
 }
 
+/* After a restore, contents that were once in force may be newer than the revision. */
+static void enter_cluster(struct file_edits *edits, uint64_t cluster_id)
+{
+	if (edits->records.cluster_id == cluster_id)
+		return;
+	edits->records = (struct records){.cluster_id = cluster_id};
+	edits->unsaved = true;
+}
+
+bool file_edits_has_served(const struct file_edits *edits, uint64_t cluster_id)
+{
+	return edits->records.cluster_id == cluster_id;
+}
+
+void file_edits_mark_served(struct file_edits *edits, uint64_t cluster_id)
+{
+	enter_cluster(edits, cluster_id);
+	save_records(edits);
+}
+
 /* --- Comparing ------------------------------------------------------------------------------- */
 
 uint64_t file_edits_digest(const struct gateway *gw, json_t *document)
@@ -280,10 +300,12 @@ void file_edits_check(struct file_edits *edits, uint64_t cluster_id,
 {
 	AUTO_BUF alarm = buf_with_limit(SIZE_MAX);
 
-	/* After a restore, contents that were once in force may be newer than the revision. */
-	if (edits->records.cluster_id != cluster_id)
-		edits->records = (struct records){.cluster_id = cluster_id};
+	enter_cluster(edits, cluster_id);
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
+		/* Nobody has edited it here, and applying it could give withdrawn access back. */
+		if (files[p].brought)
+			record_contents(edits, p, revision_current(edits->gw).number,
+			                files[p].digest);
 		if (files[p].followed && edits->records.parts[p].revision == 0)
 			record_contents(edits, p, 0, files[p].digest);
 		if (files[p].path == NULL || revision_current(edits->gw).number == 0)

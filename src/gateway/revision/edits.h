@@ -23,12 +23,18 @@ struct file_contents {
 	const char *error; /* the reason for that, or "" */
 	bool missing;
 	bool followed; /* the node served these contents while the cluster had no revision */
+	bool brought;  /* the node has never served, and joined with these contents */
 };
 
 /* Load the records from gw->config.data_dir, which must be set. */
 struct file_edits *file_edits_new(struct gateway *gw);
 /* Free the result of file_edits_new() after the HTTP thread has ended. Accepts NULL. */
 void file_edits_free(struct file_edits *edits);
+
+/* Return whether the records show that this node has served in the cluster. */
+bool file_edits_has_served(const struct file_edits *edits, uint64_t cluster_id);
+/* Record that this node serves in the cluster. file_edits_check() does so too. */
+void file_edits_mark_served(struct file_edits *edits, uint64_t cluster_id);
 
 /* Return the keyed digest of a document, or 0 if it is NULL or memory is exhausted. Formatting and
  * the order of keys do not count, except for the order of the upstreams. Needs the digest key. */

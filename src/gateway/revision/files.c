@@ -9,6 +9,7 @@
 #include "gateway/catalog/upstream_config.h"
 #include "gateway/core/sealing.h"
 #include "gateway/core/state.h"
+#include "gateway/frontend/requests.h"
 #include "gateway/revision/agreement.h"
 #include "gateway/revision/change.h"
 #include "gateway/revision/edits.h"
@@ -55,7 +56,8 @@ struct revision_files {
 	struct member_names members; /* all zero until the node has replied */
 	struct agreement agreement;
 	bool compared; /* some member has a file, so there is something to compare */
-	bool reported; /* this process has reported its files for adoption */
+	bool reported; /* this process has reported its files, also to the latest peer */
+	bool is_newcomer;
 
 	bool adopting;     /* waiting for the result of the adoption */
 	unsigned failures; /* of the adoption, since the last edit */
@@ -96,7 +98,11 @@ static void serve_file(struct gateway *gw, enum revision_part part)
 {
 	struct watched_file *file = &gw->revision_files->parts[part];
 
-	if (part == REVISION_RULES) {
+	if (part == REVISION_RULES && revision_withholds_files(gw))
+		return;
+	if (part == REVISION_RULES && file->path == NULL) {
+		(void)access_apply(gw, json_null(), "", true);
+	} else if (part == REVISION_RULES) {
 		file->served = access_apply(
 		    gw, file->document, file->document == NULL ? file->error : file->path, false);
 	} else if (file->document != NULL) {
@@ -164,7 +170,8 @@ static const uint8_t *served_digest(const struct gateway *gw, enum revision_part
 
 static void compare_served(struct revision_files *files, enum revision_part part)
 {
-	const bool active = files->compared && revision_current(files->gw).number == 0;
+	const bool active =
+	    files->compared && !files->is_newcomer && revision_current(files->gw).number == 0;
 	const uint8_t *digest = served_digest(files->gw, part);
 	struct frontend *f = files->gw->frontend;
 	const char *alarm = NULL;
@@ -176,6 +183,15 @@ static void compare_served(struct revision_files *files, enum revision_part part
 		        "the same file on all nodes, or run `erlmcp-admin apply`";
 	frontend_set_alarm(f, part == REVISION_RULES ? ALARM_RULES_DIFFER : ALARM_UPSTREAMS_DIFFER,
 	                   alarm);
+}
+
+bool revision_files_is_only_member(const struct gateway *gw)
+{
+	uint64_t peers[MEMBERS_MAX];
+
+	/* The list of members is empty for a moment after the start. */
+	return gw->revision_files->members.n <= 1 &&
+	       frontend_peer_list(gw->frontend, peers, MEMBERS_MAX) == 0;
 }
 
 bool revision_files_rules_differ(const struct gateway *gw)
@@ -214,14 +230,19 @@ static struct agreement_peer *note_sender(struct gateway *gw, uint64_t from)
 static void receive_report(struct gateway *gw, uint64_t from, struct cursor c)
 {
 	struct files_report report = {0};
+	struct agreement_peer *peer;
 
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		if (cursor_u64(&c, &report.digests[p]) != ST_OK ||
-		    cursor_u8(&c, &report.states[p]) != ST_OK || report.states[p] > FILE_LACKS_KEY)
+		    cursor_u8(&c, &report.states[p]) != ST_OK ||
+		    report.states[p] > FILE_OF_NEWCOMER)
 			return;
 	}
 	(void)snprintf(report.node, sizeof report.node, "%.*s", (int)c.left, (const char *)c.at);
-	note_sender(gw, from)->report = report;
+	peer = note_sender(gw, from);
+	if (peer->report.node[0] == '\0') /* it may be waiting for this node's report */
+		gw->revision_files->reported = false;
+	peer->report = report;
 }
 
 static void receive_digest(struct gateway *gw, uint64_t from, enum revision_part part,
@@ -274,37 +295,106 @@ static bool start_adoption(struct revision_files *files, struct revision_change 
 	return true;
 }
 
-static void adopt_files(struct revision_files *files, struct buf *status)
+static enum file_state judge_file(const struct revision_files *files, enum revision_part part)
 {
-	struct revision_change change = {.force = true}; /* every member already serves it */
 	const struct gateway *gw = files->gw;
+	json_t *document = served_document(gw, part);
+
+	if (files->is_newcomer)
+		return FILE_OF_NEWCOMER;
+	if (document == NULL || files->parts[part].digest == 0)
+		return FILE_INVALID;
+	if (part == REVISION_RULES)
+		return FILE_USABLE;
+	if (!sealing_is_available(gw))
+		return FILE_LACKS_KEY;
+	if (!revision_seals_servers(gw) && upstream_document_find_literal(document) != NULL)
+		return FILE_HAS_LITERALS;
+	return FILE_USABLE;
+}
+
+/* Describe this node's files, and send that to the other members once per round. */
+static struct files_report report_files(struct revision_files *files)
+{
 	struct files_report own = {0};
 
-	buf_printf(status, ", which are not adopted as a revision yet");
-	if (!revision_is_supported(gw)) {
-		buf_printf(status, "; the members have not agreed on a state version");
-		return;
-	}
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
-		change.parts[p] = served_document(gw, p);
 		own.digests[p] = files->parts[p].digest;
-		if (change.parts[p] == NULL || own.digests[p] == 0)
-			own.states[p] = FILE_INVALID;
-		else if (p == REVISION_SERVERS && !sealing_is_available(gw))
-			own.states[p] = FILE_LACKS_KEY;
-		else if (p == REVISION_SERVERS && !revision_seals_servers(gw) &&
-		         upstream_document_find_literal(change.parts[p]) != NULL)
-			own.states[p] = FILE_HAS_LITERALS;
+		own.states[p] = (uint8_t)judge_file(files, p);
 	}
 	if (!files->reported || files->polls % POLLS_PER_ROUND == 0)
 		send_report(files, &own);
 	files->reported = true;
+	return own;
+}
+
+static void adopt_files(struct revision_files *files, struct buf *status)
+{
+	struct revision_change change = {.force = true}; /* no member serves anything else */
+	struct files_report own;
+
+	buf_printf(status, ", which are not adopted as a revision yet");
+	if (!revision_is_supported(files->gw)) {
+		buf_printf(status, "; the members have not agreed on a state version");
+		return;
+	}
+	own = report_files(files);
 	if (!agreement_can_adopt(&files->agreement, &files->members, &own, files->polled_us,
-	                         status))
+	                         status)) {
+		agreement_describe_newcomers(&files->agreement, &files->members, files->polled_us,
+		                             status);
 		buf_printf(status, ". Correct that, or run `erlmcp-admin apply`");
-	else if (files->members.self == 0 && !start_adoption(files, &change) &&
-	         files->last_error[0] != '\0')
+		return;
+	}
+	if (!agreement_is_first(&files->agreement, &files->members, files->polled_us))
+		return;
+	for (enum revision_part p = 0; p < REVISION_PARTS; p++)
+		change.parts[p] = served_document(files->gw, p);
+	if (!start_adoption(files, &change) && files->last_error[0] != '\0')
 		buf_printf(status, "; %s", files->last_error);
+}
+
+/* --- Newcomers ------------------------------------------------------------------------------- */
+
+void revision_files_on_admitted(struct frontend_request *request)
+{
+	struct gateway *gw = gateway_of(request->frontend);
+	struct revision_files *files = gw->revision_files;
+	uint64_t cluster_id;
+
+	memcpy(&cluster_id, request->payload, sizeof cluster_id);
+	frontend_reply(request, ST_OK, NULL);
+	if (files->edits == NULL || file_edits_has_served(files->edits, cluster_id))
+		return;
+	/* It has nothing to withhold, and members without files would never report theirs. */
+	if (files->parts[REVISION_SERVERS].path == NULL &&
+	    files->parts[REVISION_RULES].path == NULL) {
+		file_edits_mark_served(files->edits, cluster_id);
+		return;
+	}
+	files->is_newcomer = true;
+	revision_withhold_files(gw, true);
+	if (revision_withholds_files(gw))
+		access_withdraw(gw);
+}
+
+/* Serve the node's files if they equal those of another member, or else say what it waits for. */
+static void compare_with_members(struct revision_files *files, struct buf *status)
+{
+	const struct files_report own = report_files(files);
+
+	if (agreement_has_match(&files->agreement, &files->members, &own, files->polled_us)) {
+		files->is_newcomer = false;
+		files->reported = false;
+		revision_withhold_files(files->gw, false);
+		serve_file(files->gw, REVISION_RULES);
+		file_edits_mark_served(files->edits, files->members.cluster_id);
+		return;
+	}
+	buf_printf(status, "this node is new, and serves nothing until it has the same files as "
+	                   "the other members, or they have adopted theirs as a revision");
+	if (agreement_can_adopt(&files->agreement, &files->members, &own, files->polled_us, status))
+		buf_printf(status, "; all members are new");
 }
 
 /* --- Lifecycle ------------------------------------------------------------------------------- */
@@ -336,23 +426,32 @@ static bool gather_inputs(struct revision_files *files)
 	return true;
 }
 
+static void update_digests(struct revision_files *files)
+{
+	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
+		if (files->parts[p].digest == 0)
+			files->parts[p].digest =
+			    file_edits_digest(files->gw, files->parts[p].document);
+	}
+}
+
 static void check_edits(struct revision_files *files, struct buf *status)
 {
 	struct file_contents contents[REVISION_PARTS];
 
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
-		struct watched_file *file = &files->parts[p];
+		const struct watched_file *file = &files->parts[p];
 
-		if (file->digest == 0)
-			file->digest = file_edits_digest(files->gw, file->document);
 		contents[p] = (struct file_contents){.path = file->path,
 		                                     .digest = file->digest,
 		                                     .document = file->document,
 		                                     .error = file->error,
 		                                     .missing = file->missing,
-		                                     .followed = file->followed};
+		                                     .followed = file->followed,
+		                                     .brought = files->is_newcomer};
 	}
 	file_edits_check(files->edits, files->members.cluster_id, contents, status);
+	files->is_newcomer = false;
 }
 
 static void update_status(struct revision_files *files, const char *text)
@@ -367,7 +466,9 @@ static void update_status(struct revision_files *files, const char *text)
 void revision_files_tick(struct gateway *gw)
 {
 	struct revision_files *files = gw->revision_files;
-	const bool follows = revision_current(gw).number == 0 && revision_is_confirmed(gw);
+	const bool withholds = revision_withholds_files(gw);
+	const bool follows =
+	    revision_current(gw).number == 0 && revision_is_confirmed(gw) && !withholds;
 	AUTO_BUF status = buf_with_limit(SIZE_MAX);
 	bool is_current;
 
@@ -383,8 +484,12 @@ void revision_files_tick(struct gateway *gw)
 		compare_served(files, p);
 	}
 	is_current = gather_inputs(files);
-	/* A node that has lost its quorum still reports edits, by the last revision it knows. */
 	if (files->has_inputs)
+		update_digests(files);
+	if (withholds && is_current)
+		compare_with_members(files, &status);
+	/* A node that has lost its quorum still reports edits, by the last revision it knows. */
+	if (files->has_inputs && !withholds)
 		check_edits(files, &status);
 	if (follows && files->compared)
 		buf_printf(&status, "this node follows its files");

@@ -26,6 +26,8 @@ json_t *revision_read_current(const struct gateway *gw, enum revision_part part)
 
 	if (number > 0)
 		return revision_read(gw, number, part, &document) == ST_OK ? document : NULL;
+	if (revision_withholds_files(gw))
+		return NULL;
 	if (part == REVISION_RULES)
 		return json_deep_copy(access_document(gw));
 	return gw->config.upstreams == NULL
@@ -56,6 +58,8 @@ static json_t *read_labeled(const struct gateway *gw, uint64_t number, enum revi
 	if (st != ST_OK)
 		(void)snprintf(label, LABEL_SIZE, "cannot read the %s of revision %" PRIu64 ": %s",
 		               part_names[part], number, revision_read_error(st));
+	else if (revision_withholds_files(gw))
+		(void)snprintf(label, LABEL_SIZE, FILES_WITHHELD_MESSAGE ": ask another member");
 	else if (document == NULL)
 		(void)snprintf(label, LABEL_SIZE, "the node has no valid %s: run `erlmcp validate`",
 		               part_names[part]);

@@ -52,6 +52,7 @@ struct revision_store {
 	int64_t retry_us;
 	bool confirmed;
 	bool confirming;
+	bool withholds_files;
 	bool resealing;
 	bool may_have_garbage;
 	struct replica_request deletion;
@@ -320,13 +321,30 @@ static bool is_head_lost(const struct revision_store *store)
 	return store->mirror.lost || (store->head_revision != 0 && store->head == NULL);
 }
 
-static void set_confirmed(struct revision_store *store, bool confirmed)
+bool revision_withholds_files(const struct gateway *gw)
+{
+	return gw->revisions->withholds_files && revision_current(gw).number == 0;
+}
+
+static void update_hold(const struct revision_store *store)
 {
 	const struct gateway *gw = store->gateway;
 
-	store->confirmed = confirmed;
 	if (gw->config.upstreams != NULL && revision_is_enabled(gw))
-		upstream_set_hold(gw->config.upstreams, !confirmed);
+		upstream_set_hold(gw->config.upstreams,
+		                  !store->confirmed || revision_withholds_files(gw));
+}
+
+void revision_withhold_files(struct gateway *gw, bool withhold)
+{
+	gw->revisions->withholds_files = withhold;
+	update_hold(gw->revisions);
+}
+
+static void set_confirmed(struct revision_store *store, bool confirmed)
+{
+	store->confirmed = confirmed;
+	update_hold(store);
 }
 
 bool revision_on_confirmed_read(struct gateway *gw)
@@ -356,6 +374,8 @@ bool revision_seals_servers(const struct gateway *gw)
 
 const char *revision_load_error(const struct gateway *gw)
 {
+	if (revision_withholds_files(gw))
+		return FILES_WITHHELD_MESSAGE;
 	for (enum revision_part part = 0; part < REVISION_PARTS; part++) {
 		if (gw->revisions->errors[part][0] != '\0')
 			return gw->revisions->errors[part];
@@ -418,6 +438,7 @@ static void follow_head(struct revision_store *store, bool retry)
 		if (id != 0 && (changed || (retry && store->errors[part][0] != '\0')))
 			load_part(store, part);
 	}
+	update_hold(store);
 }
 
 static void on_table_changed(struct table_mirror *mirror)

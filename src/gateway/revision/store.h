@@ -28,6 +28,10 @@ enum {
 	REVISION_MESSAGE_MAX = 200,  /* bytes of the reason for a change */
 };
 
+/* Why a node for which revision_withholds_files() is true rejects MCP requests. */
+#define FILES_WITHHELD_MESSAGE \
+	"this node has just joined, and does not have the other members' servers and rules yet"
+
 /* Identifies a revision. All zeros if the cluster has none. */
 struct revision {
 	uint64_t number;
@@ -66,6 +70,12 @@ bool revision_is_confirmed(const struct gateway *gw);
 /* Report that a confirmed read has succeeded. Returns false if this node does not know the current
  * revision nevertheless, for lack of memory. The request must then be rejected. */
 CHECKED bool revision_on_confirmed_read(struct gateway *gw);
+
+/* Keep the node's own files from being served, or end that. The first revision also ends it.
+ * Meanwhile, the node starts no upstreams, and revision_load_error() is not NULL. */
+void revision_withhold_files(struct gateway *gw, bool withhold);
+/* Return whether there is no revision, and the node's own files must not be served either. */
+bool revision_withholds_files(const struct gateway *gw);
 
 /* Return when this node last put a revision in force, in monotonic microseconds, or 0. */
 int64_t revision_loaded_us(const struct gateway *gw);
@@ -139,7 +149,8 @@ bool revision_seals_servers(const struct gateway *gw);
 bool revision_needs_resealing(const struct gateway *gw);
 
 /* Return why this node cannot load a part of the current revision and therefore refuses all of that
- * part, or NULL. The text is valid until the current callback returns. */
+ * part, why it withholds its files, or NULL. The text is valid until the current callback returns.
+ */
 const char *revision_load_error(const struct gateway *gw);
 
 /* Set gw->revisions and start mirroring the table. */

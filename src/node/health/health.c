@@ -123,6 +123,11 @@ static bool lacks_upstreams(const struct health_inputs *v)
 	return v->upstreams_unloaded;
 }
 
+static bool awaits_files(const struct health_inputs *v)
+{
+	return v->awaits_files;
+}
+
 static bool is_loading_catalog(const struct health_inputs *v)
 {
 	return v->catalog_loading;
@@ -253,6 +258,11 @@ static const struct {
     {lacks_upstreams, false, "upstreams_invalid",
      "this node votes, but serves no MCP requests because its upstream file is invalid",
      "Fix the errors that `erlmcp validate` reports; the node loads the file without a restart."},
+    {awaits_files, false, "awaiting_files",
+     "this node votes, but serves no MCP requests until it has the other members' servers and "
+     "rules",
+     "If this persists, the Files line of `erlmcp-admin status` says why. Copy both files from an "
+     "older member, or run `erlmcp-admin apply` there."},
     {is_http_stalled, false, "http_stalled",
      "this node is not answering MCP requests or health checks",
      "Restart the node if its supervisor does not."},

@@ -28,6 +28,7 @@ struct health_inputs {
 	bool http_stalled;             /* the HTTP thread has stopped processing events */
 	bool catalog_loading;          /* clients would get "unknown tool" errors */
 	bool upstreams_unloaded;       /* the upstream file has been unusable since startup */
+	bool awaits_files;             /* see struct prerequisites */
 	const char *upstream_obstacle; /* result of rollout_watch_obstacle() */
 	bool upstream_missing;         /* that obstacle has raised an alarm */
 	bool held_back;                /* that obstacle is a prerequisite that has failed */

@@ -35,6 +35,7 @@ struct health_inputs node_health_inputs(const struct node *n, const struct clust
 	    .http_stalled = n->http_watch.stalled,
 	    .catalog_loading = n->frontend != NULL && n->http_stats.services_ready == 0,
 	    .upstreams_unloaded = n->upstream_config.unloaded,
+	    .awaits_files = n->rollout.prerequisites.awaits_files,
 	    .upstream_obstacle = rollout_watch_obstacle(n),
 	    .upstream_missing = n->rollout.alarm,
 	    .held_back = n->rollout.held,

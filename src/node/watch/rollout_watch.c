@@ -14,6 +14,7 @@ enum {
 	RESPONSE_WAIT_US = 30000000, /* after this, a member that does not respond is ignored */
 	SLOW_START_US = 60000000,    /* after this, an upstream that is starting raises the alarm */
 	PROBE_INTERVAL_US = 10000000,
+	FILES_WAIT_US = 10000000, /* after this, a node that awaits its files raises the alarm */
 };
 
 static const char *const descriptions[PREREQUISITES] = {
@@ -156,11 +157,42 @@ static void check_upstreams(struct node *n, int64_t now_us)
 	node_set_alarm(n, ALARM_UPSTREAM_MISSING, watch->alarm ? watch->message : NULL);
 }
 
+/* A recovered node is IDENTITY_ADMITTED too, but has created its cluster. */
+static void announce_admission(struct node *n)
+{
+	const struct identity *id = core_identity(n->core);
+
+	if (n->rollout.announced_admission || id->state != IDENTITY_ADMITTED || id->parent_id != 0)
+		return;
+	n->rollout.announced_admission = n->frontend != NULL;
+	frontend_send_notification(n->frontend, TO_FRONTEND_ADMITTED, &id->cluster_id,
+	                           sizeof id->cluster_id);
+}
+
+/* check_prerequisites() clears the alarm, because it cannot run before the wait is over. */
+static void report_awaited_files(struct node *n, int64_t now_us)
+{
+	struct rollout_watch *watch = &n->rollout;
+
+	if (!watch->prerequisites.awaits_files)
+		return;
+	if (watch->files_due_us == 0)
+		watch->files_due_us = now_us + FILES_WAIT_US;
+	if (now_us < watch->files_due_us)
+		return;
+	watch->files_due_us = INT64_MAX;
+	node_set_alarm(n, ALARM_HELD_BACK,
+	               "this new node serves nothing until it has the other members' servers and "
+	               "rules: see the Files line of `erlmcp-admin status`");
+}
+
 void rollout_watch_tick(struct node *n, int64_t now_us)
 {
 	struct rollout_watch *watch = &n->rollout;
 	const int64_t intervals = 1 + (int64_t)n->n_upstreams / UPSTREAMS_PER_INTERVAL;
 
+	announce_admission(n);
+	report_awaited_files(n, now_us);
 	if (!can_check(n))
 		return;
 	probe_for_held_peers(n, now_us);

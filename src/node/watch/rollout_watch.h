@@ -13,7 +13,9 @@ struct node;
 
 /* The progress of a node's check. Zero it before use, and release `unverified` at the end. */
 struct rollout_watch {
+	bool announced_admission;           /* TO_FRONTEND_ADMITTED has been sent */
 	struct prerequisites prerequisites; /* the HTTP thread's latest report; set by the node */
+	int64_t files_due_us;     /* when a wait for the members' files raises the alarm, or 0 */
 	bool cleared;             /* they no longer hold the node back, whatever happens to them */
 	bool held;                /* ALARM_HELD_BACK is raised */
 	int64_t probed_us;        /* time of the latest look for a peer that awaits the provider */

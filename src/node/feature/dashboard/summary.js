@@ -20,6 +20,7 @@ const HEADLINES = {
 	disk_hangs: "Not serving: the disk is stalled",
 	data_directory_gone: "Not serving: the data directory is missing",
 	upstreams_invalid: "Not serving MCP: the upstream file is invalid",
+	awaiting_files: "Not serving MCP: waiting for the cluster's servers and rules",
 	checking_upstreams: "Starting the upstreams",
 	held_back: "Held back: it cannot serve what other members serve",
 	upstream_missing: "Held back: an upstream works only on other members",

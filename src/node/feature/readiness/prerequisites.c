@@ -95,7 +95,9 @@ static void tick_service(void *arg)
 		return;
 	if (readiness->began_us == 0)
 		readiness->began_us = frontend_now_us(gw->frontend);
-	check_all(gw, readiness->began_us, &all);
+	all.awaits_files = revision_withholds_files(gw);
+	if (!all.awaits_files)
+		check_all(gw, readiness->began_us, &all);
 	key_rotation_update(&readiness->rotation, gw);
 	(void)snprintf(all.key_rotation, sizeof all.key_rotation, "%s", readiness->rotation.text);
 	if (memcmp(&all, reported, sizeof all) == 0)

@@ -5,6 +5,7 @@
 #ifndef NODE_FEATURE_READINESS_PREREQUISITES_H
 #define NODE_FEATURE_READINESS_PREREQUISITES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Members exchange these as bit numbers, so only append. */
@@ -27,6 +28,7 @@ enum prerequisite {
 struct prerequisites {
 	uint32_t met;
 	uint32_t unmet;
+	bool awaits_files;                 /* nothing is checked while revision_withholds_files() */
 	char problems[PREREQUISITES][240]; /* of the unmet ones; "" while one is being checked */
 	char key_rotation[240];            /* which keys the node still needs; see key_rotation.h */
 };
