@@ -315,21 +315,22 @@ print_next_steps() {
 	echo
 	is_loopback "$first" || echo "Copy each host's directory to that host, and never ca/." \
 		"Run its commands there, as the user who owns the copy."
+	echo "Start:"
+	for node in ${new_nodes:-$nodes}; do print_command erlmcp "${node#*@}" start; done
 	if [ -n "$old_nodes" ] && [ -n "$new_nodes" ]; then
+		if [ "$old_nodes" = "${nodes%% *}" ]; then
+			echo "Check that $first lists the new nodes. After its restart, it serves only once one has joined:"
+			print_command erlmcp-admin "$first" status
+		fi
 		echo "Restart each existing node with its updated erlmcp.env, one at a time:"
 		for node in $old_nodes; do print_command erlmcp "${node#*@}" restart; done
 	fi
-	echo "Start:"
-	for node in ${new_nodes:-$nodes}; do print_command erlmcp "${node#*@}" start; done
 	if has_several_nodes; then
 		echo "Start the load balancer on $first; to replace a running one, add -sf PID:"
 		# An ordinary user's PATH on Debian lacks /usr/sbin.
 		haproxy=haproxy
 		command -v haproxy >/dev/null || haproxy=/usr/sbin/haproxy
 		echo "  $haproxy -D -f $(quote "$dir/haproxy/haproxy.cfg")"
-	fi
-	if [ "$old_nodes" = "${nodes%% *}" ] && has_several_nodes; then
-		echo "Once there are three voters, add ERLMCP_QUORUM_SIZE=3 to erlmcp.env on $first."
 	fi
 	# init leaves this to the operator, because logins and registered redirect URIs depend on the URL.
 	if has_several_nodes && grep -qxF "ERLMCP_ACCOUNT_URL=https://$first:8080" "$(find_model)/erlmcp.env"; then

@@ -1,6 +1,6 @@
 """One node grows to three (doc/operations/membership.md), with a fault at each step.
 
-Most faults need a cluster of their own and must outlast its timeouts, so CI runs only the first case.
+Most faults need a cluster of their own and must outlast its timeouts, so CI runs only the first cases.
 """
 
 import json
@@ -21,14 +21,20 @@ STALE_WRITES = 200  # more entries than the growth adds to the log
 
 
 class Growing(Members):
-    """A node without seeds, and two new ones that have not been started. None has a quorum size."""
+    """A node without seeds, and new ones that have not been started. None has a quorum size."""
 
-    def __init__(self, **settings):
-        super().__init__(1, newcomers=2, ERLMCP_QUORUM_SIZE="", **settings)
-        self.old = self.nodes[0]
+    def __init__(self, newcomers=2, first=1, **settings):
+        super().__init__(1, newcomers=newcomers, ERLMCP_QUORUM_SIZE="", **settings)
+        self.old = self.node(first)
+        self.initial_members, self.newcomers = [self.old], self.others(self.old)
+        self.seeds = ",".join(node.name for node in self.nodes)
         self.old.settings = {"ERLMCP_SEED_NODES": ""}
         for node in self.newcomers:
             node.settings = {"ERLMCP_JOIN": "voter"}
+
+    def make_session(self):
+        if self.old is self.nodes[0]:  # the others are not running yet
+            super().make_session()
 
     def restart_with_seeds(self, **settings):
         self.old.stop()
@@ -49,7 +55,10 @@ class Growing(Members):
     def grow_to(self, voters):
         self.wait_put(self.old, 1)
         self.restart_with_seeds()
-        self.add_voters(*self.nodes[1:voters])
+        if voters > 1:
+            self.add_voters(*self.nodes[1:voters])
+        else:
+            self.wait_states([self.old], ("fenced",))
 
     def lose_disk(self, node):
         node.kill9()
@@ -65,7 +74,7 @@ class Growing(Members):
 
     def assert_grown(self, value=1):
         self.add_voters(*(node for node in self.nodes if not node.running()))
-        assert [self.read(node) for node in self.nodes] == [value] * 3
+        assert [self.read(node) for node in self.nodes] == [value] * len(self.nodes)
 
     def save(self, name, document):
         path = pathlib.Path(self.directory, name)
@@ -105,13 +114,18 @@ def test_one_becomes_three():
             wait_until(lambda: "remember" in wait_tools(ann, node), WAIT_TIMEOUT_S, "ann's tools")
             assert "remember" not in wait_tools(bob, node)
 
-        c.isolate(c.old)
         for node in c.newcomers:
             node.start()
-        c.restart_with_seeds()
-        c.wait_ready(c.old)
+            c.wait_sees(c.old, node)
+        c.expect_rejection(c.old, "has no seeds", "join", c.nodes[1].name)
         check_users(c.old)
-        assert "ERLMCP_JOIN=voter" in c.old.admin("status", code=None).output
+
+        c.isolate(c.old)
+        c.restart_with_seeds()
+        c.wait_states([c.old], ("fenced",))
+        advice = " ".join(c.old.admin("status", code=None).output.split())
+        assert "or its data is an old copy" in advice
+        assert "safe only if no other node has ever joined" in advice
         c.wait_states(c.newcomers, ("forming",))
         assert "create a second one" in c.nodes[1].wait_status()["health"]["remedy"]
         names = ",".join(node.name for node in c.newcomers)
@@ -133,12 +147,154 @@ def test_one_becomes_three():
         check_users(c.old)
 
 
+def rules_for(*users):
+    return {"rules": [{"users": list(users), "upstreams": ["*"]}]}
+
+
+def give_files(cluster, node, rules, **server):
+    servers = {"mcpServers": {"words": python("good", **server)}}
+    node.settings.update(
+        ERLMCP_MCP_SERVERS_FILE=cluster.save(f"servers{node.host}.json", servers),
+        ERLMCP_MCP_RULES_FILE=cluster.save(f"rules{node.host}.json", rules),
+    )
+
+
+def withdraw_from_bob(cluster, **server):
+    """Start the first node with rules that deny Bob, and the others with older ones. Return both users."""
+    give_files(cluster, cluster.old, rules_for("ann"), **server)
+    cluster.old.restart()
+    cluster.wait_ready(cluster.old)
+    users = [team.User(cluster.old, name).initialize() for name in ("ann", "bob")]
+    for node in cluster.newcomers:
+        give_files(cluster, node, rules_for("ann", "bob"), **server)
+        node.start()
+    cluster.restart_with_seeds(**{**cluster.old.settings, "ERLMCP_SEED_NODES": cluster.seeds})
+    return users
+
+
+def is_listed_for(user, node):
+    user.node = node
+    try:
+        return "remember" in user.post("tools/list").read().decode()
+    except OSError:  # the node is still starting
+        return False
+
+
+@pytest.mark.parametrize("first", [1, 3])
+def test_new_nodes_never_serve_their_older_files(first):
+    """the first node's files become revision 1, also if its name is not the first"""
+    with Growing(first=first, **team.SETTINGS) as c, c.on_bridge():
+        ann, bob = withdraw_from_bob(c)
+
+        def all_serve_ann():
+            assert not any(is_listed_for(bob, node) for node in c.nodes)
+            return all(is_listed_for(ann, node) for node in c.nodes)
+
+        wait_until(all_serve_ann, WAIT_TIMEOUT_S, "all nodes serve Ann")
+        for node in c.newcomers:
+            wait_until(
+                lambda n=node: "older than the revision" in n.wait_status().get("files", ""),
+                WAIT_TIMEOUT_S,
+                f"{node} does not take its rules for an edit",
+            )
+            assert node.status()["revision"] == 1
+            assert not node.log.grep("erlmcp-admin apply")
+
+
+def test_new_node_waits_if_files_cannot_be_adopted():
+    """with a literal secret and no key, it votes, but stays unready until its files are the same"""
+    with Growing(newcomers=1, **team.SETTINGS) as c, c.on_bridge():
+        ann, bob = withdraw_from_bob(c, env={"TOKEN": "literal-secret"})
+        (new,) = c.newcomers
+
+        def assert_waits():
+            wait_until(
+                lambda: "has literal values" in new.wait_status().get("files", ""),
+                WAIT_TIMEOUT_S,
+                "the new node says why it waits",
+            )
+            assert new.status()["health"]["reason"] == "awaiting_files"
+            assert not is_listed_for(bob, new)
+            assert not new.children()
+
+        assert_waits()
+        wait_until(lambda: is_listed_for(ann, c.old), WAIT_TIMEOUT_S, "the first node serves")
+        servers = new.settings["ERLMCP_MCP_SERVERS_FILE"]
+        assert "--rules" in new.admin("apply", "--force", "--servers", servers, code=1).output
+        new.restart()
+        assert_waits()
+        c.wait_alarm(new, "this new node serves nothing")
+        assert f"{new.name} is new" in c.old.status()["files"]
+
+        c.save(f"rules{new.host}.json", rules_for("ann"))
+        wait_until(lambda: is_listed_for(ann, new), WAIT_TIMEOUT_S, "the new node serves")
+        assert not is_listed_for(bob, new)
+        c.wait_alarm(new, "this new node serves nothing", raised=False)
+
+        # It has served now, so it follows its files like any member, also after a restart.
+        new.stop()
+        c.save(f"rules{new.host}.json", rules_for("ann", "bob"))
+        new.start()
+        wait_until(lambda: is_listed_for(bob, new), WAIT_TIMEOUT_S, "it follows its edit")
+
+
+def test_first_apply_keeps_the_files_as_revision_1():
+    """`rollback` undoes it, and no alarm advises that after a restore"""
+    with Growing(newcomers=0, **team.SETTINGS) as c, c.on_bridge():
+        give_files(c, c.old, rules_for("ann", "bob"))
+        c.old.restart()
+        c.wait_ready(c.old)
+        bob = team.User(c.old, "bob")
+        c.old.admin("apply", "--force", "--rules", c.save("new.json", rules_for("ann")))
+        assert not is_listed_for(bob, c.old)
+        backup = pathlib.Path(c.directory, "backup")
+        c.old.admin("backup", f"{c.old.data}/backup")
+        shutil.move(f"{c.old.data}/backup", backup)
+        c.old.admin("rollback")
+        wait_until(lambda: is_listed_for(bob, c.old), WAIT_TIMEOUT_S, "Bob has his access back")
+
+        c.old.stop()
+        c.old.wipe()
+        c.old.admin("restore", str(backup))
+        c.old.start()
+        wait_until(
+            lambda: "older than the revision" in c.old.wait_status().get("files", ""),
+            WAIT_TIMEOUT_S,
+            "the node does not take its rules for an edit",
+        )
+
+
+@pytest.mark.parametrize(
+    "secret", [{"env": {"TOKEN": "literal-secret"}}, {"args": ["--token=literal-secret"]}]
+)
+def test_first_apply_does_not_store_replaced_secrets(secret):
+    with Growing(newcomers=0) as c:
+        give_files(c, c.old, rules_for("ann"), **secret)
+        c.old.restart()
+        c.wait_ready(c.old)
+        c.old.admin("apply", "--force", "--servers", c.save("new.json", {"mcpServers": {}}))
+        assert len(json.loads(c.old.admin("history", "--json").text)) == 1
+
+
+def test_member_without_seeds_is_reported(cluster):
+    """0.8.0 let a cluster grow although its first node had no seeds"""
+    cluster.grow_to(2)
+    cluster.restart_with_seeds(ERLMCP_SEED_NODES="")
+    cluster.wait_serving(cluster.old)
+    assert "would create a second cluster" in cluster.old.status()["quorum"]["warning"]
+    assert "has no seeds" in cluster.old.admin("doctor", code=2).output
+
+
 @pytest.mark.timing
-def test_no_outage_after_restart(cluster):
-    """the first node is never fenced, and no node reports lost disks"""
-    cluster.grow_to(1)
+def test_no_minority_if_new_nodes_start_first(cluster):
+    """the first node never reports a minority, and no node reports lost disks"""
+    cluster.wait_put(cluster.old, 1)
+    for node in cluster.newcomers:
+        node.start()
+        cluster.wait_sees(cluster.old, node)
+    cluster.restart_with_seeds()
     cluster.assert_grown()
-    assert not cluster.old.log.grep("fenced|MINORITY")
+    assert not cluster.old.log.grep("MINORITY")
     for node in cluster.nodes:
         assert not node.log.grep("disks lost")
 
@@ -146,12 +302,12 @@ def test_no_outage_after_restart(cluster):
 @pytest.mark.timing
 @pytest.mark.parametrize("voters", [1, 2, 3])
 def test_partition(cluster, voters):
-    """only a side with a majority of the current voters serves, and growth resumes afterward"""
+    """only a side with two voters serves, and growth resumes afterward"""
     cluster.grow_to(voters)
     cluster.isolate(cluster.old)
     for node in cluster.nodes[voters:]:
         node.start()
-    serving = {1: [cluster.old], 2: [], 3: cluster.newcomers}[voters]
+    serving = {1: [], 2: [], 3: cluster.newcomers}[voters]
     cluster.assert_not_serving(*cluster.others(*serving))
     for node in serving:
         cluster.wait_put(node, 2)
@@ -186,9 +342,21 @@ def test_spare_disk_lost(cluster, voters, victim):
     cluster.assert_grown()
 
 
-def restore_copy_from_before_growth(cluster):
+def recover(cluster):
+    cluster.wait_put(cluster.old, 1)
+    cluster.old.stop()
+    cluster.old.admin("cluster", "recover", "--yes")
+    cluster.old.settings = {}
+    cluster.old.start()
+    cluster.wait_serving(cluster.old)
+
+
+def restore_copy_from_before_growth(cluster, recovered=False):
     copy = cluster.old.data + ".copy"
-    cluster.grow_to(1)
+    if recovered:
+        recover(cluster)
+    else:
+        cluster.grow_to(1)
     cluster.old.pause()
     shutil.copytree(
         cluster.old.data,
@@ -216,9 +384,10 @@ def wait_rejoined(cluster):
 
 
 @pytest.mark.timing
-def test_old_copy_with_witnesses(cluster):
-    """a disk on which the first node is still the only voter is discarded before it serves"""
-    restore_copy_from_before_growth(cluster)
+@pytest.mark.parametrize("recovered", [False, True])
+def test_old_copy_with_witnesses(cluster, recovered):
+    """a disk on which the first node is still the only voter neither serves nor fences the others"""
+    restore_copy_from_before_growth(cluster, recovered)
     mark = cluster.old.log.mark()
     cluster.old.start()
     wait_rejoined(cluster)
@@ -228,8 +397,8 @@ def test_old_copy_with_witnesses(cluster):
 @pytest.mark.timing
 @pytest.mark.parametrize("majority", ["running", "restarted"])
 def test_old_copy_without_witnesses(cluster, majority):
-    """such a disk serves while it is cut off, but its longer log never reaches the majority"""
-    restore_copy_from_before_growth(cluster)
+    """that of a recovered node serves while it is cut off, but its longer log never reaches the majority"""
+    restore_copy_from_before_growth(cluster, recovered=True)
     stopped = cluster.newcomers if majority == "restarted" else []
     for node in stopped:
         node.kill9()
@@ -254,14 +423,55 @@ def test_old_copy_without_witnesses(cluster, majority):
 
 
 @pytest.mark.timing
-def test_old_copy_with_quorum_size(cluster):
-    """an explicit quorum size fences such a disk even while it is cut off"""
+def test_old_copy_of_single_node_is_fenced(cluster):
+    """that of a single node does not serve even while it is cut off"""
     restore_copy_from_before_growth(cluster)
     cluster.isolate(cluster.old)
-    cluster.restart_with_seeds(ERLMCP_QUORUM_SIZE="3")
+    cluster.old.start()
     cluster.assert_not_serving(cluster.old)
     cluster.heal()
     wait_rejoined(cluster)
+
+
+def wait_logged_at(node, pattern, mark):
+    """Return the timestamp of the first such line, in a form that sorts by time."""
+    lines = wait_until(lambda: node.log.grep(pattern, mark), WAIT_TIMEOUT_S, f"{node}: {pattern}")
+    return lines[0].split()[0]
+
+
+def check_fenced_first(cluster, member):
+    """Cut off the member and the leader, each by itself. Both must be fenced before the election."""
+    cluster.wait_fully_connected()
+    minority = {member, cluster.leader()}
+    marks = {node: node.log.mark() for node in cluster.nodes}
+    cluster.fabric.cut(
+        [pair for node in minority for pair in cluster.between(node, cluster.others(node))]
+    )
+    majority = cluster.others(*minority)
+    winner = wait_until(
+        lambda: (leader := cluster.leader(among=majority)) in majority and leader,
+        WAIT_TIMEOUT_S,
+        "the majority has a new leader",
+    )
+    elected_at = wait_logged_at(winner, f"Leader of term .*: {winner.name}", marks[winner])
+    for node in minority:
+        assert wait_logged_at(node, "-> fenced", marks[node]) < elected_at
+    cluster.heal()
+
+
+@pytest.mark.timing
+@pytest.mark.parametrize("recovered", [False, True])
+def test_every_member_is_fenced_first(recovered):
+    """the first node that joined comes first, because an election would renew its lease"""
+    with Growing(newcomers=4) as c:
+        if recovered:
+            recover(c)
+            c.add_voters(c.nodes[1])
+        else:
+            c.grow_to(2)
+        c.add_voters(*c.nodes[2:])
+        for member in [*c.newcomers, c.old]:
+            check_fenced_first(c, member)
 
 
 @pytest.mark.timing

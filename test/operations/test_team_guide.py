@@ -61,9 +61,9 @@ eventually() { for i in $(seq 600); do eval "$1" >/dev/null && return; sleep 0.1
 """
 )
 # A client on one loopback address reaches a node on another, as `erlmcp-admin doctor` must.
-PING = """(cd team/127.0.0.1; set -a; . ./erlmcp.env
-erl -noshell -name probe@127.0.0.1 -setcookie "$ERLANG_COOKIE" \\
-  -eval "io:format(\\"~p~n\\", [net_adm:ping('erlmcp2@127.0.0.2')]), halt()." ) | expect pong
+PING = """cookie=$(sed -n s/^ERLANG_COOKIE=//p team/127.0.0.1/erlmcp.env)
+on 1 erl -noshell -name probe@127.0.0.1 -setcookie "$cookie" \\
+  -eval "io:format(\\"~p~n\\", [net_adm:ping('erlmcp2@127.0.0.2')]), halt()." | expect pong
 """
 # Alice saves a token on the account page.
 PASTE = """browse() { curl --cacert ca.pem --silent --fail -b ../jar -c ../jar -H 'Origin: https://127.0.0.1:8080' "$@"; }
@@ -181,12 +181,7 @@ def guide_script(transcript):
         before={
             "cat > mcp.json": f"cp {TOP / 'test/support/servers/hostile_server.py'} .\n",
             "erlmcp init team 127.0.0.2": SINGLE,
-            "echo ERLMCP_QUORUM_SIZE": GROWN
-            + AUDITED
-            + PASTE
-            + PING
-            + SNOOP
-            + "(. ../daily.sh) > ../daily.txt\n",
+            "kill -9": GROWN + AUDITED + PASTE + PING + SNOOP + "(. ../daily.sh) > ../daily.txt\n",
             "erlmcp --dir team/127.0.0.1 start": CRASHED,
         },
     )
