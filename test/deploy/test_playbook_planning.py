@@ -193,6 +193,25 @@ def test_an_unreachable_host_does_not_count_as_intact():
         members.check_data({"a": intact, "b": intact, "c": empty}, 5)
 
 
+def test_a_single_node_needs_seeds_before_hosts_are_added():
+    names = {host: f"erlmcp@{host}" for host in "abc"}
+    empty = {"has_data": False, "status": {}, "lacks_seeds": True}
+    status = {"serving": True, "leader": True, "voters": 1}
+    single = {"has_data": True, "status": status, "lacks_seeds": True}
+    hosts = {"a": single, "b": empty, "c": empty}
+    with pytest.raises(PlanError, match="ERLMCP_SEED_NODES=erlmcp@a,erlmcp@b,erlmcp@c"):
+        members.check_seeds(hosts, names)
+
+    hosts["a"].update(lacks_seeds=False, status={**status, "serving": False})
+    hosts["a"]["growth_blockers"] = ["ERLMCP_QUORUM_SIZE"]
+    with pytest.raises(PlanError, match="ERLMCP_QUORUM_SIZE"):
+        members.check_seeds(hosts, names)
+
+    hosts["a"]["growth_blockers"] = []
+    members.check_seeds(hosts, names)
+    members.check_data(hosts, len(names))
+
+
 @pytest.mark.parametrize("name", ["erlmcp_node_name", "inventory_hostname", "group_names"])
 def test_a_host_cannot_set_a_variable_that_selects_files(name):
     reported = {"discovered_interpreter_python": "/usr/bin/python3"}

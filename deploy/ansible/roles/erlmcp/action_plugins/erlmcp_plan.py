@@ -179,6 +179,7 @@ class ActionModule(ActionBase):
             )
             return False
         if any(found["has_data"] for found in nodes.values()):
+            members.check_seeds(nodes, self.names)
             members.check_data(nodes, len(self.names))
             return False
         self.require_all_hosts("A new cluster")

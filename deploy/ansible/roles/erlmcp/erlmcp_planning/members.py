@@ -84,13 +84,36 @@ def find_unlisted(nodes, names):
     return sorted({name for status in statuses for name in status["members"]} - set(names.values()))
 
 
+def check_seeds(nodes, names):
+    """Refuse new hosts that an only voter would never admit. The playbook cannot restart that node."""
+    empty = [host for host, found in nodes.items() if not found["has_data"]]
+    for host, found in nodes.items():
+        if not empty or found["status"].get("voters") != 1:
+            continue
+        require(
+            not found["lacks_seeds"],
+            f"{host} runs without seeds, so it would never admit {', '.join(empty)}. Set "
+            f"ERLMCP_SEED_NODES={','.join(names.values())} in its /etc/erlmcp/erlmcp.env, restart it, "
+            "and run the playbook again. It serves nothing until the playbook has started a second "
+            "node. To avoid that wait, grow the cluster by hand first (doc/operations/membership.md).",
+        )
+        require(
+            found["status"]["serving"] or not found["growth_blockers"],
+            f"{host} is the only voter, and admits nobody while it has "
+            f"{' and '.join(found['growth_blockers'])} set. If no other node has ever joined it, "
+            "remove that from its /etc/erlmcp/erlmcp.env, and restart it.",
+        )
+
+
 def check_data(nodes, n_listed):
     empty = [host for host, found in nodes.items() if not found["has_data"]]
     intact = len(nodes) - len(empty)
-    # A restored or growing cluster has fewer voters than the inventory has hosts.
+    # A restored or growing cluster has fewer voters than the inventory has hosts. An only voter with
+    # seeds leads, but does not serve.
+    statuses = [found["status"] for found in nodes.values()]
     growing = any(
-        found["status"].get("serving") and 2 * intact > found["status"]["voters"]
-        for found in nodes.values()
+        (status.get("serving") or status.get("leader")) and 2 * intact > status["voters"]
+        for status in statuses
     )
     remedy = f", so the cluster has lost its quorum. Follow {RB_007}."
     if len(nodes) < n_listed:

@@ -45,8 +45,17 @@ def query_status(module):
         "leader": status["leader"] == status["node"],
         "key_rotation": status.get("key_rotation"),
         "voters": status["quorum"]["configured"],
+        "quorum_size": status["quorum"]["size"],
         "members": [member["name"] for member in status["members"] if member["member"]],
     }
+
+
+def lacks_seeds(settings, status):
+    """The file may have gained seeds since the start. The node's quorum size is then still 1."""
+    seeds = set(settings.get("ERLMCP_SEED_NODES", "").replace(",", " ").split())
+    if not seeds - {settings.get("ERLMCP_NODE_NAME")}:
+        return True
+    return status.get("quorum_size") == 1 and "ERLMCP_QUORUM_SIZE" not in settings
 
 
 def inspect_node(module):
@@ -68,6 +77,12 @@ def inspect_node(module):
         "seeded": has_data
         and all(Path("/etc/erlmcp", name).exists() for name in ("servers.json", "rules.json")),
         "status": status,
+        "lacks_seeds": lacks_seeds(settings, status),
+        "growth_blockers": [
+            name
+            for name in ("ERLMCP_QUORUM_SIZE", "ERLMCP_JOIN")
+            if settings.get(name, "") not in ("", "no")
+        ],
         "node_name": settings.get("ERLMCP_NODE_NAME"),
         "manual_settings": [] if text.startswith(HEADERS) else sorted(settings),
         "proxies": settings.get("ERLMCP_HTTP_TRUSTED_PROXIES", "").replace(",", " ").split(),
