@@ -1,10 +1,10 @@
 # The simulator runs whole clusters in virtual time, without sockets.
 sim_src = files('checkers/call.c', 'checkers/check.c', 'checkers/client.c', 'checkers/expiry.c',
-  'checkers/history.c', 'checkers/lease.c', 'checkers/liveness.c', 'checkers/log.c',
+  'checkers/growth.c', 'checkers/history.c', 'checkers/lease.c', 'checkers/liveness.c', 'checkers/log.c',
   'checkers/member.c', 'checkers/objects.c', 'checkers/release.c', 'checkers/reply.c',
   'checkers/session.c', 'checkers/shutdown.c', 'checkers/snapshotter.c', 'checkers/stream.c',
   'checkers/vote.c', 'environment/endpoint.c', 'environment/fault.c', 'environment/framing.c',
-  'environment/http.c', 'environment/loop.c', 'environment/member.c', 'environment/network.c', 'environment/process.c', 'environment/process_init.c',
+  'environment/growth.c', 'environment/http.c', 'environment/loop.c', 'environment/member.c', 'environment/network.c', 'environment/process.c', 'environment/process_init.c',
   'environment/system.c', 'plan.c', 'run.c', 'workloads/client.c', 'workloads/connection_flood.c',
   'workloads/applier.c',
   'workloads/foreign_node.c', 'workloads/grant_user.c', 'workloads/key_holder.c',

@@ -38,6 +38,7 @@ static unsigned enable_percent(enum fault_kind kind)
 	case FAULT_DRAIN:             /* scheduled by add_drains() */
 	case FAULT_LOG_LOST:          /* scheduled by add_log_loss() */
 	case FAULT_ROLLBACK:          /* scheduled by add_rollback_in_outage() */
+	case FAULT_SEEDS:             /* scheduled by add_growth() */
 	case FAULT_UPSTREAM_CRASH:    /* these four are scheduled by add_upstreams() */
 	case FAULT_UPSTREAM_CUT:
 	case FAULT_UPSTREAM_CHANGE:
@@ -560,6 +561,75 @@ static void add_authorization(uint64_t seed, struct plan *plan)
 	plan->logins = prng_next(&p) % 4 == 0;
 }
 
+static void append_fault(struct plan *plan, struct plan_fault fault)
+{
+	if (plan->n < SIM_PLAN_MAX)
+		plan->faults[plan->n++] = fault;
+}
+
+/* Copy the first node's disk at about the time of its growth, and restore it later. Meanwhile, it
+ * is often cut off, alone or with an empty node that was kept away until then. */
+static void add_old_copy(struct prng *p, int64_t seeds_us, struct plan *plan)
+{
+	const int64_t copy_us = seeds_us + prng_range(p, -500 * MS, 800 * MS);
+	const int64_t restore_us = seeds_us + prng_range(p, 3 * SECOND, 6 * SECOND);
+	const unsigned extra = plan->standbys > 0 ? 1U << plan->nodes : 0;
+	struct plan_fault split = {.kind = FAULT_SPLIT, .a = 1 | extra, .at_us = restore_us};
+
+	append_fault(plan, (struct plan_fault){.kind = FAULT_COPY, .a = 1, .at_us = copy_us});
+	append_fault(plan, (struct plan_fault){.kind = FAULT_RESTORE,
+	                                       .a = 1,
+	                                       .at_us = restore_us,
+	                                       .duration_us = prng_range(p, MS, SECOND)});
+	if (prng_next(p) % 3 == 0)
+		return;
+	split.duration_us = prng_range(p, 100 * MS, 6 * SECOND);
+	append_fault(plan, split);
+	if (extra != 0)
+		append_fault(plan, (struct plan_fault){
+		                       .kind = FAULT_SPLIT, .a = extra, .duration_us = restore_us});
+}
+
+static bool has_fault(const struct plan *plan, enum fault_kind kind)
+{
+	for (size_t i = 0; i < plan->n; i++) {
+		if (plan->faults[i].kind == kind)
+			return true;
+	}
+	return false;
+}
+
+/* Let five clusters of three or five nodes out of eight grow from one voter, with further faults
+ * during the joins. */
+static void add_growth(uint64_t seed, struct plan *plan)
+{
+	static const enum fault_kind kinds[] = {FAULT_SPLIT, FAULT_SPLIT_ONE_WAY, FAULT_CRASH,
+	                                        FAULT_POWER, FAULT_PAUSE,         FAULT_WIPE};
+	struct prng p = world_derive_prng(seed, 173);
+	int64_t seeds_us;
+
+	if (seed <= MUTANT_SEEDS || (plan->nodes != 3 && plan->nodes != 5) ||
+	    plan->length_us < 8 * SECOND || prng_next(&p) % 8 >= 5)
+		return;
+	/* These schedules depend on a complete cluster at the start. */
+	if (plan_is_rolling_restart(plan) || has_fault(plan, FAULT_ROLLBACK))
+		return;
+	plan->growth = prng_next(&p) & 1 ? PLAN_GROWTH_SINGLE : PLAN_GROWTH_RECOVERED;
+	plan->old_release_node = 0; /* it would not be admitted */
+	seeds_us = prng_range(&p, SECOND, plan->length_us / 3);
+	append_fault(plan, (struct plan_fault){.kind = FAULT_SEEDS, .a = 1, .at_us = seeds_us});
+	if (prng_next(&p) & 1) {
+		add_old_copy(&p, seeds_us, plan);
+		return;
+	}
+	for (int64_t n = prng_range(&p, 1, 4); n > 0; n--) {
+		struct plan_fault f = random_fault(&p, kinds[prng_next(&p) % 6], plan);
+
+		f.at_us = seeds_us + prng_range(&p, 0, 2 * SECOND);
+		append_fault(plan, f);
+	}
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -614,6 +684,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_resources(seed, ret);
 	add_distance(seed, ret);
 	add_authorization(seed, ret);
+	add_growth(seed, ret);
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 
@@ -622,6 +693,8 @@ void plan_print(const struct plan *p, FILE *out)
 	fprintf(out, "seed %" PRIu64 "\nnodes %u\n", p->seed, p->nodes);
 	if (p->standbys > 0)
 		fprintf(out, "standbys %u\n", p->standbys);
+	if (p->growth != PLAN_GROWTH_NONE)
+		fprintf(out, "growth %u\n", p->growth);
 	if (p->framed)
 		fprintf(out, "framed 1\n");
 	if (p->rtt_ms > 0)
@@ -727,6 +800,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		if (sscanf(text, "seed %" SCNu64, &p.seed) == 1 ||
 		    sscanf(text, "nodes %u", &p.nodes) == 1 ||
 		    sscanf(text, "standbys %u", &p.standbys) == 1 ||
+		    sscanf(text, "growth %u", &p.growth) == 1 ||
 		    sscanf(text, "rtt %u", &p.rtt_ms) == 1 ||
 		    sscanf(text, "remote %u", &p.remote) == 1 ||
 		    sscanf(text, "witnesses %u", &p.witnesses) == 1 ||
@@ -752,7 +826,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 	}
 	if (p.nodes < 1 || p.nodes > SIM_VOTERS_MAX || p.standbys > SIM_STANDBYS_MAX ||
 	    p.rtt_ms > SIM_RTT_MAX_MS || p.remote > p.nodes || p.budget >= PLAN_BUDGETS ||
-	    p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0) ||
+	    p.growth >= PLAN_GROWTHS || p.length_us <= 0 || (p.mcp >= 2) != (p.n_upstreams > 0) ||
 	    (p.denials && p.n_upstreams == 0))
 		return ST_MALFORMED;
 	*ret = p;

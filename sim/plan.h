@@ -103,6 +103,7 @@
 	  "node a crashes and loses `amount` / 2 entries: the end of its log (odd) or of its "     \
 	  "closed segments (even)")                                                                \
 	X(ROLLBACK, "rollback", "like restore, but even if the other nodes do not serve")          \
+	X(SEEDS, "seeds", "node a, which has run alone, restarts with all nodes as its seeds")     \
 	X(UPSTREAM_CRASH, "server-crash",                                                          \
 	  "half of upstream a's processes die, or its HTTP server restarts without its sessions")  \
 	X(UPSTREAM_CUT, "server-cut", "connections to HTTP upstream a are reset; new ones fail")   \
@@ -153,10 +154,19 @@ enum plan_budget {
 	PLAN_BUDGETS
 };
 
+/* How the cluster gets its members (environment/growth.h). The numbers appear in schedules. */
+enum plan_growth {
+	PLAN_GROWTH_NONE,      /* they bootstrap it together */
+	PLAN_GROWTH_SINGLE,    /* the others join a single node */
+	PLAN_GROWTH_RECOVERED, /* they join the node that a recovery or restore has left */
+	PLAN_GROWTHS
+};
+
 /* The cluster size, workloads and fault schedule of one simulation run. */
 struct plan {
 	uint64_t seed;
-	unsigned nodes;    /* nodes that bootstrap the cluster */
+	unsigned nodes;    /* nodes that bootstrap the cluster, or that it grows to */
+	unsigned growth;   /* enum plan_growth */
 	unsigned standbys; /* additional nodes that may join later */
 	bool framed;       /* simulate connections as byte streams instead of whole messages */
 	unsigned old_release_node; /* node limited to the oldest state version until it is upgraded,

@@ -33,6 +33,7 @@ static void add_stats(struct sim_stats *s, const struct sim_stats *r)
 	s->membership_commands += r->membership_commands;
 	s->membership_steps += r->membership_steps;
 	s->standby_promotions += r->standby_promotions;
+	s->old_copies += r->old_copies;
 	s->removals += r->removals;
 	s->rejected_entries += r->rejected_entries;
 	s->rejected_snapshots += r->rejected_snapshots;
@@ -57,6 +58,7 @@ void sim_summary_add(struct sim_summary *s, const struct plan *plan,
 	if (result->failed && s->failed < SIM_FAILED_SEEDS_MAX)
 		s->failed_seeds[s->failed] = plan->seed;
 	s->n++;
+	s->grown += plan->growth != PLAN_GROWTH_NONE;
 	s->failed += result->failed;
 	s->cpu_us += result->cpu_us;
 	size->n++;
@@ -145,6 +147,9 @@ static void print_totals(const struct sim_summary *s, uint64_t first, FILE *out)
 	        "| state versions rejected by an older release: in the log, in a snapshot, at "
 	        "startup | %" PRIu64 ", %" PRIu64 ", %" PRIu64 " |\n",
 	        t->rejected_entries, t->rejected_snapshots, t->rejected_starts);
+	fprintf(out,
+	        "| runs that grew from one voter, with an old copy | %" PRIu64 ", %" PRIu64 " |\n",
+	        s->grown, t->old_copies);
 	fprintf(out, "| leaders replaced while partitioned | %" PRIu64 " |\n", t->takeovers);
 	if (t->takeovers > 0)
 		fprintf(out, "| fence margin: minimum, median | %.1f ms, %.0f ms |\n",

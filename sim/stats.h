@@ -20,6 +20,7 @@ struct sim_size_summary {
 struct sim_summary {
 	uint64_t n;
 	uint64_t failed;
+	uint64_t grown; /* runs whose cluster started with one voter and had to grow */
 	int64_t cpu_us;
 	struct sim_stats stats;
 	struct sim_size_summary sizes[SIM_NODES_MAX + 1]; /* indexed by initial cluster size */

@@ -10,6 +10,7 @@
 #include "sim/checkers/liveness.h"
 #include "sim/environment/budget.h"
 #include "sim/environment/delivery.h"
+#include "sim/environment/growth.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"
@@ -322,6 +323,7 @@ static void end_fault_phase(struct world *w)
 static void run_tick(struct world *w)
 {
 	network_tick(w);
+	sim_growth_tick(w);
 	operator_tick(w);
 	sim_budget_tick(w);
 	check_tick(w);

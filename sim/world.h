@@ -176,6 +176,7 @@ struct node {
 	struct disk disk;                      /* persists across process restarts */
 	struct disk backups[SIM_DISK_BACKUPS]; /* earlier copies of the disk */
 	bool has_backup[SIM_DISK_BACKUPS];
+	bool has_lost_entries;  /* a fault took some from its disk, which was not emptied since */
 	bool untrusted_clock;   /* the clock violated the drift bound during this process */
 	struct flood *flood;    /* active connection flood, or NULL */
 	bool is_foreign;        /* replaced by another cluster's node (workloads/foreign_node.h) */
@@ -282,8 +283,9 @@ struct sim_stats {
 	uint64_t membership_commands;         /* operator commands started or completed */
 	uint64_t rejected_entries;            /* log entries too new for a node's release */
 	uint64_t rejected_snapshots;          /* leader snapshots too new for a node's release */
-	uint64_t rejected_starts;     /* starts with on-disk state too new for the release */
-	uint64_t removals;            /* nodes that stopped after removal from the cluster */
+	uint64_t rejected_starts; /* starts with on-disk state too new for the release */
+	uint64_t old_copies;      /* runs in which a node started from when it was the only voter */
+	uint64_t removals;        /* nodes that stopped after removal from the cluster */
 	uint64_t faults[FAULT_KINDS]; /* faults injected, by kind */
 };
 
@@ -314,7 +316,12 @@ struct world {
 	struct table_users *table_users;     /* owned */
 	struct login_clients *login_clients; /* owned */
 	struct sim_subscribers *subscribers; /* owned */
-	bool healed;                         /* the fault phase has ended */
+	struct {
+		bool seeds_are_due; /* FAULT_SEEDS has begun */
+		bool has_seeds;     /* the first node has been given them */
+		bool is_complete;   /* the cluster has had three voters */
+	} growth;
+	bool healed; /* the fault phase has ended */
 	int64_t healed_us;
 	int64_t settled_us;    /* when stable service resumed after healing, or 0 */
 	bool untrusted_clocks; /* some node's clock violated the drift bound */

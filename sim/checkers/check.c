@@ -7,6 +7,7 @@
 #include "replication/replica/forward.h"
 #include "sim/checkers/objects.h"
 #include "sim/checkers/retention.h"
+#include "sim/environment/growth.h"
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"
 #include "sim/workloads/foreign_node.h"
@@ -121,6 +122,7 @@ void check_on_start(struct node *node)
 	watch->serve_term = 0;
 	watch->seen_index = 0;
 	watch->newer_us = 0;
+	watch->copied_members = 0;
 	watch->config_us = node->world->now_us;
 	shutdown_check_on_start(node);
 	snapshot_check_on_start(node);
@@ -190,7 +192,13 @@ void check_after_iteration(struct node *node)
 	foreign_node_check(node);
 	if (!core_raft_view(node->core)->started)
 		return;
+	if (sim_growth_is_old_copy(node)) {
+		growth_check_old_copy(node);
+		shutdown_check_node(node);
+		return;
+	}
 	check_config(node);
+	growth_check_node(node);
 	release_check_node(node);
 	log_check_node(node);
 	conflict_check_node(node);

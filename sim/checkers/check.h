@@ -41,6 +41,8 @@
 	X(IDENTITY, "identity", "nodes have different cluster IDs, or a boot counter decreases")   \
 	X(FOREIGN_NODE, "foreign-node",                                                            \
 	  "a node of another cluster joins, or is admitted under a member's name")                 \
+	X(GROWTH, "growth",                                                                        \
+	  "a node without seeds admits a member, or an old copy of a sole voter serves or admits") \
 	X(LEASE, "lease",                                                                          \
 	  "a node wins an election while an earlier leader's lease (on that leader's "             \
 	  "clock), or a confirmation based on it, is still valid")                                 \

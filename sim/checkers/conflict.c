@@ -1,9 +1,13 @@
 /* Checks that log conflicts are reported if, and only if, the schedule loses committed entries. */
+#include <string.h>
+
 #include "sim/checkers/internal.h"
 
 void conflict_check_alarm(struct node *node, const struct core_event *ev)
 {
 	if (ev->type != CORE_EV_ALARM || ev->alarm != ALARM_LOG_CONFLICT)
+		return;
+	if (node->world->checks->had_old_copy && strcmp(ev->peer, node->world->nodes[0].name) == 0)
 		return;
 	if (node->world->plan.witnesses == 0)
 		world_fail(node->world, CHECK_CONFLICT, "%s: %s", node->name, ev->text);

@@ -95,20 +95,21 @@ struct node_watch {
 	struct promise promise;        /* the latest promise it sent */
 	int conflict_alarms;           /* active log conflict alarms of its process */
 	uint64_t fenced_chain;         /* hash of its log when a conflict fenced it, or 0 */
-	bool served;                   /* it has served since its process started */
-	bool shutdown_reported;        /* shutdown was reported for the current countdown */
-	bool stopped;                  /* it shut itself down, with no valid cause found yet */
-	int64_t countdown_from_us;     /* earliest possible countdown start, on its clock */
-	int64_t countdown_to_us;       /* latest possible countdown start, on its clock */
-	uint64_t seen_index;           /* applied index at which its store was last checked */
-	size_t registers;              /* number of register sessions at seen_index */
-	uint32_t version;              /* last reported state version */
-	int64_t newer_us;      /* when it first saw a leader with a newer state version, or 0 */
-	uint64_t digest_index; /* index of the last digest comparison */
-	unsigned unchanged;    /* loop iterations in which digest_index did not advance */
-	int64_t last_fault_us; /* last time a fault affected it */
-	int64_t ok_us;         /* last time it served a client successfully */
-	int64_t unserved_us;   /* first request since then, or 0 if there has been none */
+	size_t copied_members;  /* size of its configuration at the start, if it is an old copy */
+	bool served;            /* it has served since its process started */
+	bool shutdown_reported; /* shutdown was reported for the current countdown */
+	bool stopped;           /* it shut itself down, with no valid cause found yet */
+	int64_t countdown_from_us; /* earliest possible countdown start, on its clock */
+	int64_t countdown_to_us;   /* latest possible countdown start, on its clock */
+	uint64_t seen_index;       /* applied index at which its store was last checked */
+	size_t registers;          /* number of register sessions at seen_index */
+	uint32_t version;          /* last reported state version */
+	int64_t newer_us;          /* when it first saw a leader with a newer state version, or 0 */
+	uint64_t digest_index;     /* index of the last digest comparison */
+	unsigned unchanged;        /* loop iterations in which digest_index did not advance */
+	int64_t last_fault_us;     /* last time a fault affected it */
+	int64_t ok_us;             /* last time it served a client successfully */
+	int64_t unserved_us;       /* first request since then, or 0 if there has been none */
 	uint64_t boot;
 	uint64_t raft_id;
 	uint64_t ops_ok;           /* successful operations since the cluster recovered */
@@ -134,6 +135,7 @@ struct checks {
 	struct node_watch watches[SIM_NODES_MAX];
 	uint64_t max_observed_index; /* highest log index that a client has observed */
 	uint64_t cluster_id;         /* the ID that all nodes must share */
+	bool had_old_copy;           /* the first node has started from one */
 	int64_t data_loss_us;        /* last time any disk lost data */
 	int64_t transfer_us;         /* longest expected snapshot transfer since healing */
 	int64_t serving_us;          /* last time any node was seen not serving */
@@ -278,7 +280,15 @@ void liveness_check_tick(struct world *w);
  * transfer. Call before recording winner as the latest leader. */
 void liveness_check_election(struct node *winner);
 
-/* Track a node's log conflict alarms, which only a schedule with witnesses may cause. */
+/* Verify after a loop iteration that a node without seeds has admitted nobody. */
+void growth_check_node(struct node *node);
+
+/* Verify after a loop iteration that an old copy (environment/growth.h) neither serves nor admits.
+ */
+void growth_check_old_copy(struct node *node);
+
+/* Track a node's log conflict alarms, which only an old copy or a schedule with witnesses may
+ * cause. */
 void conflict_check_alarm(struct node *node, const struct core_event *ev);
 
 /* Verify that a node that a log conflict has fenced stays fenced and keeps its log. */

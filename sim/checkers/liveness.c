@@ -6,6 +6,7 @@
 
 #include "sim/checkers/internal.h"
 #include "sim/checkers/retention.h"
+#include "sim/environment/growth.h"
 #include "sim/environment/member.h"
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"
@@ -145,7 +146,13 @@ static void fail_not_serving(const struct node *node)
 
 int64_t liveness_heal_limit_us(const struct world *w)
 {
-	return SIM_HEAL_US + w->checks->transfer_us;
+	enum { ROUND_TRIPS_PER_JOIN = 10 };
+	const int64_t join_us =
+	    w->checks->transfer_us + (int64_t)w->plan.rtt_ms * 1000 * ROUND_TRIPS_PER_JOIN;
+
+	if (w->plan.growth == PLAN_GROWTH_NONE)
+		return SIM_HEAL_US + w->checks->transfer_us;
+	return SIM_HEAL_US + w->n * join_us; /* the nodes join one at a time */
 }
 
 static void check_all_serve(struct world *w)
@@ -164,7 +171,7 @@ static void check_all_serve(struct world *w)
 			fail_not_serving(node);
 		return;
 	}
-	if (operator_busy(w)) {
+	if (operator_busy(w) || sim_growth_is_pending(w)) {
 		w->checks->serving_us = w->now_us;
 		if (w->now_us - w->healed_us > liveness_heal_limit_us(w))
 			world_fail(w, CHECK_HEALS,

@@ -109,6 +109,8 @@ static const struct raft_view *effective_view(const struct node *node, int64_t s
 		return NULL;
 	if (view == NULL || member_config_hash(view) == member_config_hash(own))
 		return own;
+	if (view->n_voters == 0) /* a new node that has yet to receive a configuration */
+		return NULL;
 	return config_unchanged(node->world, since_us) ? view : NULL;
 }
 

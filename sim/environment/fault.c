@@ -2,6 +2,7 @@
 #include <assert.h>
 
 #include "sim/checkers/check.h"
+#include "sim/environment/growth.h"
 #include "sim/environment/http.h"
 #include "sim/environment/member.h"
 #include "sim/environment/network.h"
@@ -100,7 +101,7 @@ static bool may_damage(struct world *w, const struct node *node)
 	struct member_set e;
 
 	if (w->plan.nodes < 3 || check_last_data_loss_us(w) > w->now_us - DAMAGE_COOLDOWN_US ||
-	    operator_busy(w))
+	    operator_busy(w) || sim_growth_is_fragile(w))
 		return false;
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *other = &w->nodes[i];
@@ -133,6 +134,13 @@ static void damage_disk(struct world *w, struct node *node, const struct plan_fa
 	const bool needs_backup =
 	    f->kind == FAULT_RESTORE || f->kind == FAULT_ROLLBACK || f->kind == FAULT_CHUNKS_OLD;
 
+	if (f->kind == FAULT_WIPE && sim_growth_is_dispensable(node)) {
+		process_kill(node, true, false);
+		disk_wipe(&node->disk);
+		check_on_disk_wiped(node, false);
+		process_start_in(node, f->duration_us);
+		return;
+	}
 	if ((needs_backup && !node->has_backup[0]) ||
 	    (f->kind != FAULT_ROLLBACK && !may_damage(w, node))) {
 		world_trace(w, node, "fault", "skipped: more than one disk would be damaged");
@@ -143,6 +151,7 @@ static void damage_disk(struct world *w, struct node *node, const struct plan_fa
 		return;
 	}
 	process_kill(node, true, false);
+	node->has_lost_entries = f->kind != FAULT_WIPE;
 	if (f->kind == FAULT_CHUNKS_LOST || f->kind == FAULT_CHUNKS_OLD) {
 		sim_chunks_lose(&node->disk.chunks,
 		                f->kind == FAULT_CHUNKS_LOST ? NULL : &node->backups[0].chunks);
@@ -301,6 +310,9 @@ static void begin_process_fault(struct node *node, const struct plan_fault *f)
 		break;
 	case FAULT_FOREIGN_NODE:
 		foreign_node_start(node, f->b == 0 ? NULL : &node->world->nodes[f->b - 1]);
+		break;
+	case FAULT_SEEDS:
+		node->world->growth.seeds_are_due = true;
 		break;
 	case FAULT_CRASH:
 		node->crash_in = (unsigned)f->amount;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "replication/cluster/quorum.h"
+#include "sim/environment/growth.h"
 #include "sim/environment/process.h"
 
 struct node *member_leader(struct world *w)
@@ -12,6 +13,8 @@ struct node *member_leader(struct world *w)
 	for (unsigned i = 0; i < w->n; i++) {
 		struct node *node = &w->nodes[i];
 
+		if (sim_growth_is_old_copy(node))
+			continue;
 		if (node->state == PROCESS_UP && !node->paused && !process_is_stalled(node) &&
 		    core_raft_view(node->core)->role == ROLE_LEADER &&
 		    (best == NULL ||
@@ -59,7 +62,7 @@ const struct raft_view *member_latest_view(const struct world *w)
 		const struct node *node = &w->nodes[i];
 		const struct raft_view *view;
 
-		if (node->state != PROCESS_UP)
+		if (node->state != PROCESS_UP || sim_growth_is_old_copy(node))
 			continue;
 		view = core_raft_view(node->core);
 		if (view->started && (best == NULL || view->commit > best->commit))
@@ -98,13 +101,13 @@ void member_set_current(const struct world *w, struct member_set *ret)
 		return;
 	ret->members = 0;
 	ret->hash = member_config_hash(view);
-	ret->quorum = quorum_needed(w->nodes[0].config.cluster.quorum_size, view->n_voters);
+	ret->quorum = quorum_needed(sim_growth_quorum_size(w, view->n_voters), view->n_voters);
 	for (unsigned i = 0; i < w->n; i++) {
 		const struct node *node = &w->nodes[i];
 		const struct raft_member *entry = find_member_by_id(view, node);
 
 		ret->members |= (unsigned)has_member_name(view, node) << i;
-		if (entry == NULL)
+		if (entry == NULL || sim_growth_is_old_copy(node))
 			continue;
 		ret->voters |= (unsigned)entry->voter << i;
 		if (node->state == PROCESS_UP && core_raft_view(node->core)->started &&

@@ -81,6 +81,7 @@ static void wipe_data_dir(struct node *node)
 	disk_wipe(&node->disk);
 	check_on_disk_wiped(node, !node->removed);
 	node->removed = false;
+	node->has_lost_entries = false;
 }
 
 /* A corrupt disk makes every start fail until an operator intervenes. Simulate that intervention by
@@ -135,7 +136,7 @@ static unsigned seed_peer_mask(const struct node *node)
 	bool all = node->config.cluster.n_expected == w->n;
 	unsigned mask = (1U << (all ? w->n : w->plan.nodes)) - 1;
 
-	if (node->is_foreign)
+	if (node->is_foreign || node->config.cluster.n_expected == 1)
 		return 0;
 	return mask & ~(1U << node->index);
 }

@@ -1,6 +1,7 @@
 /* Initial state of a simulated machine: its settings, its clock and an empty disk. */
 #include <string.h>
 
+#include "sim/environment/growth.h"
 #include "sim/environment/process.h"
 
 /* Configure a node that is not an initial member. One in three joins automatically, as a voter or a
@@ -54,6 +55,7 @@ static void configure_node(struct world *w, struct node *node, struct prng *p)
 		(void)snprintf(c->expected[i], NODE_NAME_MAX, "erlmcp@n%u", i + 1);
 	if (node->index >= w->plan.nodes) /* an extra node appears only in its own seed list */
 		configure_extra_node(node);
+	sim_growth_configure(node);
 }
 
 void process_init(struct world *w, unsigned index)

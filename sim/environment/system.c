@@ -5,6 +5,7 @@
 
 #include "replication/consensus/snapshotter.h"
 #include "sim/checkers/check.h"
+#include "sim/environment/growth.h"
 #include "sim/environment/network.h"
 #include "sim/environment/process.h"
 
@@ -181,12 +182,14 @@ static void disk_due(void *arg, int64_t at_us)
 
 static void disk_appended(void *arg, raft_index index, const struct log_prefix *mark)
 {
-	check_on_append(arg, index, mark);
+	if (!sim_growth_is_old_copy(arg))
+		check_on_append(arg, index, mark);
 }
 
 static void disk_voted(void *arg, raft_term term, raft_id vote)
 {
-	check_on_vote(arg, term, vote);
+	if (!sim_growth_is_old_copy(arg))
+		check_on_vote(arg, term, vote);
 }
 
 static void disk_committed(void *arg, raft_index index, struct log_prefix *ret)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "sim/checkers/check.h"
+#include "sim/environment/growth.h"
 #include "sim/environment/member.h"
 #include "sim/environment/process.h"
 
@@ -184,9 +185,18 @@ static struct node *choose_serving_node(struct world *w)
 	return NULL;
 }
 
+/* Return the leader of a growing cluster if it has seeds and is the only voter, or NULL. */
+static struct node *find_growing_sole_voter(struct world *w)
+{
+	struct node *leader = w->growth.has_seeds ? member_leader(w) : NULL;
+
+	return leader != NULL && core_raft_view(leader->core)->n_voters == 1 ? leader : NULL;
+}
+
 static void submit_job(struct world *w, struct operator_job *job)
 {
-	struct node *node = choose_serving_node(w);
+	struct node *sole_voter = find_growing_sole_voter(w);
+	struct node *node = sole_voter != NULL ? sole_voter : choose_serving_node(w);
 	struct submit_context *ctx;
 
 	if (adds_member(job) && w->nodes[job->subject].removed &&
@@ -228,16 +238,28 @@ static void cancel_stuck_change(struct world *w)
 }
 
 /* Return true if the job should be dropped because the grace period after healing all faults has
- * passed. Cancellations are exempt. */
-static bool is_past_heal_grace(const struct world *w, const struct operator_job *job)
+ * passed. Cancellations are exempt, and so is a cluster that still needs its second voter. */
+static bool is_past_heal_grace(struct world *w, const struct operator_job *job)
 {
+	if (find_growing_sole_voter(w) != NULL && job->command.kind == PLAN_JOIN)
+		return false;
 	return w->healed && job->command.type != MEMBERSHIP_CMD_CANCEL &&
 	       w->now_us - w->healed_us >= HEAL_GRACE_US;
+}
+
+/* Canceled joins and removals can leave a sole voter with no node that asks to become a voter. */
+static void add_second_voter(struct world *w)
+{
+	if (!w->healed || find_growing_sole_voter(w) == NULL)
+		return;
+	if (!operator_busy(w) && !sim_growth_is_pending(w))
+		(void)add_job(w, MEMBERSHIP_CMD_PLAN, PLAN_JOIN, 1);
 }
 
 void operator_tick(struct world *w)
 {
 	cancel_stuck_change(w);
+	add_second_voter(w);
 	for (unsigned i = 0; i < JOBS_MAX; i++) {
 		struct operator_job *job = &w->operator_state->jobs[i];
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "sim/environment/growth.h"
 #include "sim/environment/process.h"
 #include "sim/environment/system.h"
 
@@ -200,7 +201,7 @@ static void check_watched_row(struct world *w, const struct node *node, struct w
 	char name[24];
 
 	if (row->revision == 0 || store_index(store) < row->revision ||
-	    store_unsupported_version(store) != 0)
+	    store_unsupported_version(store) != 0 || sim_growth_is_old_copy(node))
 		return;
 	if (row->latest_ms == 0)
 		row->latest_ms = now_ms + row->lifetime_ms;
