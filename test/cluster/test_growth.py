@@ -238,6 +238,29 @@ def test_new_node_waits_if_files_cannot_be_adopted():
         wait_until(lambda: is_listed_for(bob, new), WAIT_TIMEOUT_S, "it follows its edit")
 
 
+def test_new_node_keeps_no_entry_of_its_older_file():
+    """an entry that is invalid in the members' file does not leave the new node's own in force"""
+    with Growing(newcomers=1, **team.SETTINGS) as c, c.on_bridge():
+        (new,) = c.newcomers
+        servers = {"mcpServers": {"notes": python("good"), "words": python("good", state="?")}}
+        for node in c.nodes:
+            give_files(c, node, rules_for("ann"))
+        c.save(f"servers{c.old.host}.json", servers)
+        c.old.restart()
+        c.wait_ready(c.old)
+        ann = team.User(c.old, "ann").initialize()
+        new.start()
+        c.restart_with_seeds(**{**c.old.settings, "ERLMCP_SEED_NODES": c.seeds})
+        wait_until(
+            lambda: new.wait_status()["health"]["reason"] == "awaiting_files",
+            WAIT_TIMEOUT_S,
+            "the new node waits",
+        )
+        c.save(f"servers{new.host}.json", servers)
+        wait_until(lambda: is_listed_for(ann, new), WAIT_TIMEOUT_S, "the new node serves")
+        assert "words_" not in wait_tools(ann, new)
+
+
 def test_first_apply_keeps_the_files_as_revision_1():
     """`rollback` undoes it, and no alarm advises that after a restore"""
     with Growing(newcomers=0, **team.SETTINGS) as c, c.on_bridge():

@@ -378,6 +378,18 @@ void revision_files_on_admitted(struct frontend_request *request)
 		access_withdraw(gw);
 }
 
+/* An invalid entry normally leaves its predecessor in force, which here is from an outdated file.
+ */
+static void drop_earlier_servers(struct revision_files *files)
+{
+	const struct watched_file *file = &files->parts[REVISION_SERVERS];
+
+	if (file->path == NULL || !revision_withholds_files(files->gw))
+		return;
+	(void)upstream_set_apply(files->gw->config.upstreams, file->document, true);
+	serve_file(files->gw, REVISION_SERVERS);
+}
+
 /* Serve the node's files if they equal those of another member, or else say what it waits for. */
 static void compare_with_members(struct revision_files *files, struct buf *status)
 {
@@ -386,6 +398,7 @@ static void compare_with_members(struct revision_files *files, struct buf *statu
 	if (agreement_has_match(&files->agreement, &files->members, &own, files->polled_us)) {
 		files->is_newcomer = false;
 		files->reported = false;
+		drop_earlier_servers(files);
 		revision_withhold_files(files->gw, false);
 		serve_file(files->gw, REVISION_RULES);
 		file_edits_mark_served(files->edits, files->members.cluster_id);
