@@ -276,7 +276,7 @@ def test_partition_is_not_reported_as_pause(algorithm):
                 c.wait_put(victim, value)
             c.isolate(victim)
             c.pass_time(2)
-            assert not victim.status()["quorum_stalled"]
+            assert not victim.status().get("quorum_stalled")
             c.heal()
 
         c.wait_fully_connected()
@@ -284,7 +284,7 @@ def test_partition_is_not_reported_as_pause(algorithm):
         for node in paused:
             node.pause()
         wait_until(
-            lambda: survivor.status()["quorum_stalled"], WAIT_TIMEOUT_S, "a pause is recognized"
+            lambda: survivor.status().get("quorum_stalled"), WAIT_TIMEOUT_S, "a pause is recognized"
         )
         for node in paused:
             node.cont()

@@ -366,10 +366,11 @@ def test_spare_disk_lost(cluster, voters, victim):
 
 
 def recover(cluster):
-    cluster.wait_put(cluster.old, 1)
+    cluster.grow_to(2)
+    cluster.nodes[1].kill9()
+    cluster.nodes[1].wipe()
     cluster.old.stop()
     cluster.old.admin("cluster", "recover", "--yes")
-    cluster.old.settings = {}
     cluster.old.start()
     cluster.wait_serving(cluster.old)
 
