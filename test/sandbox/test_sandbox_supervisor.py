@@ -129,6 +129,27 @@ child.stdout.readline(); os.killpg(os.getpgid(child.pid), signal.SIGTERM); child
         assert run(alice, group) == "ok -15"
 
 
+def test_reserved_socket_names():
+    """no sandbox can take the abstract name through which HAProxy passes clients' credentials"""
+
+    def bind(*names):
+        return [f"with socket.socket(socket.AF_UNIX) as s: s.bind({name!r})" for name in names]
+
+    route = "\0erlmcp-route"
+    reserved = bind(route, route.ljust(108, "\0"), route + "-2")  # HAProxy pads the name
+    others = bind("\0erlmcp", "\0my-erlmcp-route", "erlmcp-file", "")
+    with cluster(1, "default", "offline", "control") as lab:
+        user = team.User(lab.nodes[0], "alice").initialize()
+        check(user, "control", allowed=reserved)
+        for upstream in "default", "offline":
+            check(user, upstream, allowed=others, denied=reserved)
+        wait_until(
+            lambda: lab.log.grep("denied binding the abstract socket @erlmcp-route; "),
+            30,
+            "the denial is logged",
+        )
+
+
 def check_ipv6(lab, user):
     for host, device, address, neighbor in (0, "br0", OUTSIDE6, "fd77::1"), (
         1,

@@ -8,6 +8,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <sys/time.h>
 #include <unistd.h>
@@ -129,12 +130,29 @@ long sockets_create(const struct caller *caller, const struct destinations *dest
 
 /* --- bind() and listen() --------------------------------------------------------------------- */
 
+/* An abstract name has no owner or mode, so whoever binds it first receives its connections. The
+ * supplied HAProxy configurations send every request, with its credentials, to @erlmcp-route. */
+static bool is_reserved_name(const struct endpoint *at)
+{
+	static const char prefix[] = "\0erlmcp-";
+
+	return memcmp(at->local.sun_path, prefix, sizeof prefix - 1) == 0;
+}
+
 /* Landlock decides where the supervisor can create the file, as it would for the caller. */
 static long bind_unix(const struct caller *caller, int fd, const struct endpoint *at)
 {
-	const int dir = caller_open(caller, AT_FDCWD, "", 0);
-	long result = dir < 0 ? dir : result_of(fchdir(dir));
+	long result;
+	int dir;
 
+	if (is_reserved_name(at)) {
+		report_denial("binding the abstract socket @%.107s; names that start with "
+		              "\"erlmcp-\" are reserved, so choose another",
+		              at->local.sun_path + 1);
+		return -EACCES;
+	}
+	dir = caller_open(caller, AT_FDCWD, "", 0);
+	result = dir < 0 ? dir : result_of(fchdir(dir));
 	if (dir >= 0)
 		(void)close(dir);
 	(void)umask((mode_t)process_status(caller->thread, "Umask"));

@@ -9,7 +9,7 @@
 /* Handle socket(). Only TCP, UDP, connection-oriented Unix sockets and the netlink routing protocol
  * are available. */
 long sockets_create(const struct caller *caller, const struct destinations *destinations);
-/* Handle bind(). */
+/* Handle bind(). Abstract Unix names that start with "erlmcp-" fail with EACCES. */
 long sockets_bind(const struct caller *caller, const struct destinations *destinations);
 /* Handle listen(). */
 long sockets_listen(const struct caller *caller, const struct destinations *destinations);
