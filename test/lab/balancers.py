@@ -72,6 +72,8 @@ def render_chart():
         "$check.failures": "3",
         "int .Values.haproxy.maxConnections": "4000",
         "add (mul 2 .Values.haproxy.maxConnections) 100": "8100",
+        "div .Values.haproxy.maxConnections 10": "400",
+        "sub .Values.haproxy.maxConnections (div .Values.haproxy.maxConnections 5)": "3200",
     }
     text = pathlib.Path(TOP, "deploy/helm/erlmcp/files/haproxy.cfg").read_text()
     text = re.sub(r"(?s) *\{\{- if \$tls \}\}.*?\{\{- end \}\}\n", "", text)
@@ -157,6 +159,18 @@ def begin_stop():
     )
 
 
+def reload():
+    """Reload the HAProxy of balanced(flags=["-W"]), and wait until only the new process listens."""
+
+    def listeners():
+        return set(re.findall(r"pid=(\d+)", fabric.run("ss", "-Hltnp", f"sport = {BALANCER_PORT}")))
+
+    (worker,) = listeners()
+    master = re.search(r"PPid:\s+(\d+)", pathlib.Path("/proc", worker, "status").read_text())[1]
+    os.kill(int(master), signal.SIGUSR2)
+    wait_until(lambda: worker not in listeners(), 30, "the old process closes its listeners")
+
+
 def configure(lab, name, port, folder=FOLDER, log_format="%ts %ST %rc", edit=lambda text: text):
     """Write a configuration with the lab's addresses and return its path.
 
@@ -190,14 +204,14 @@ def configure(lab, name, port, folder=FOLDER, log_format="%ts %ST %rc", edit=lam
 
 
 @contextlib.contextmanager
-def balanced(lab, name="haproxy", folder=FOLDER, **options):
-    """Run the load balancer and yield its MCP URL. The options are those of configure()."""
+def balanced(lab, name="haproxy", folder=FOLDER, flags=(), **options):
+    """Run the load balancer with these flags, and yield its MCP URL. The options are configure()'s."""
     program = "nginx" if name == "nginx" else "haproxy"
     if not shutil.which(program):
         raise SkipTest(f"{program} is not installed: make deps-system")
     origin = f"{'https' if name in WITH_HTTPS else 'http'}://127.0.0.1:{BALANCER_PORT}"
     with open(log(lab).path, "wb") as output, subprocess.Popen(
-        START[program](configure(lab, name, BALANCER_PORT, folder, **options)),
+        START[program](configure(lab, name, BALANCER_PORT, folder, **options)) + list(flags),
         stdin=subprocess.DEVNULL,
         stdout=output,
         stderr=output,

@@ -5,6 +5,7 @@ import http.client
 import http.server
 import pathlib
 import re
+import select
 import socket
 import ssl
 import threading
@@ -14,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import balancers
+import fabric
 from lab import WAIT_TIMEOUT_S, Lab, wait_until
 from mcp import PORT
 
@@ -23,6 +25,7 @@ MARK = "Erlmcp-Attempt"
 KEY = {"Idempotency-Key": "mine"}
 PROXIED = {"X-Forwarded-For": "192.0.2.1"}
 REASON = "the node's reason"
+HTTP2_PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0"  # with SETTINGS
 CRASH, FENCED, HOLD = "crash", "fenced", "hold, then crash"  # any other step is a status
 
 
@@ -98,14 +101,13 @@ class Scene:
     def expect(self, *steps):
         self.steps, self.marks, self.copies = steps, [], set()
 
-    def connect(self):
-        address = ("127.0.0.1", balancers.BALANCER_PORT)
+    def connect(self, source="127.0.0.1"):
+        address = ("::1" if ":" in source else "127.0.0.1", balancers.BALANCER_PORT)
+        options = {"timeout": WAIT_TIMEOUT_S, "source_address": (source, 0)}
         if self.name not in balancers.WITH_HTTPS:
-            return contextlib.closing(http.client.HTTPConnection(*address, timeout=WAIT_TIMEOUT_S))
+            return contextlib.closing(http.client.HTTPConnection(*address, **options))
         context = ssl.create_default_context(cafile=balancers.authority(self).ca_file)
-        return contextlib.closing(
-            http.client.HTTPSConnection(*address, timeout=WAIT_TIMEOUT_S, context=context)
-        )
+        return contextlib.closing(http.client.HTTPSConnection(*address, context=context, **options))
 
     def post(self, *steps, headers=None, body=b"{}"):
         """Return the status and text that the client receives."""
@@ -125,10 +127,10 @@ def lab():
 
 
 @contextlib.contextmanager
-def behind(lab, name, edit=balancers.patient, health="ready"):
+def behind(lab, name, edit=balancers.patient, health="ready", flags=()):
     scene = Scene(name, lab.directory, health)
     try:
-        with balancers.balanced(scene, name, edit=edit):
+        with balancers.balanced(scene, name, edit=edit, flags=flags):
             yield scene
     finally:
         for node in scene.nodes:
@@ -317,6 +319,116 @@ def test_stopping(lab, name):
         assert scene.marks == ["again"] * 3
 
 
+@pytest.mark.parametrize("name", ["haproxy", "chart", "playbook"])
+def test_reload(lab, name):
+    """SIGUSR2 to the master process keeps a call in flight, and the new process has both stages"""
+    with behind(lab, name, flags=["-W"]) as scene, scene.connect() as early:
+        scene.expect(HOLD, 200)
+        early.request("POST", "/mcp", b"{}")
+        wait_until(lambda: scene.marks, WAIT_TIMEOUT_S, "a node has the request")
+        balancers.reload()
+        assert scene.marks == ["first"]
+        scene.released.set()
+        assert early.getresponse().status == 200
+
+        assert scene.post(200) == (200, REASON)
+        assert scene.marks == ["first"]
+
+
+def with_few_connections(text):
+    """Scale the limit on clients down to 20, and its thresholds in proportion."""
+    frontend = re.search(r"(?s)\nfrontend mcp\n.*?\nbackend ", text)[0]
+    maxconn = int(re.search(r"maxconn (\d+)", frontend)[1])
+    scaled = re.sub(
+        r"(maxconn|conn_cur gt|fe_conn gt) (\d+)",
+        lambda match: f"{match[1]} {int(match[2]) * 20 // maxconn}",
+        frontend,
+    )
+    return balancers.patient(text.replace(frontend, scaled))
+
+
+def check_share(connect, share, flooder, same_share, colleague):
+    """`flooder` keeps `share` connections open. Then `same_share` gets none, but `colleague` does."""
+
+    def is_admitted(source):
+        connection = stack.enter_context(connect(source))
+        try:
+            connection.request("GET", "/readyz")
+            connection.getresponse().read()
+        except (ConnectionError, ssl.SSLError):
+            return False
+        return True
+
+    with contextlib.ExitStack() as stack:
+        for _ in range(share):
+            wait_until(lambda: is_admitted(flooder), WAIT_TIMEOUT_S, "the address gets its share")
+        assert not is_admitted(same_share)
+        assert is_admitted(colleague)
+        assert is_admitted(colleague)
+
+
+@pytest.mark.parametrize("name", HAPROXY)
+def test_one_address_cannot_fill_haproxy(lab, name):
+    """one address gets four fifths of the connections, and cannot multiply them with HTTP/2"""
+    with behind(lab, name, edit=with_few_connections) as scene:
+        check_share(scene.connect, 16, "127.0.0.50", "127.0.0.50", "127.0.0.60")
+
+        with scene.connect() as connection:
+            connection.connect()
+            connection.sock.sendall(HTTP2_PREFACE)
+            assert connection.sock.recv(9) in (b"", b"HTTP/1.1 ")
+        if name in balancers.WITH_HTTPS:
+            url = f"https://127.0.0.1:{balancers.BALANCER_PORT}/readyz"
+            output = fabric.run("curl", "-sk", "--http2", "-w", " HTTP/%{http_version}", url)
+            assert output.startswith("ready HTTP/1")
+
+
+def test_addresses_on_a_dual_stack_listener(lab):
+    """an IPv6 /64 has one share, but the IPv4 clients of an IPv6 listener each have their own"""
+    ipv6_sources = "fd00:1::1", "fd00:1::2", "fd00:2::1"
+    lab.fabric.on(0, "sysctl", "-w", "net.ipv6.conf.lo.disable_ipv6=0")
+    for address in ipv6_sources:
+        lab.fabric.on(0, "ip", "address", "add", address, "dev", "lo", "nodad")
+
+    def dual_stack(text):
+        return with_few_connections(text).replace("bind 127.0.0.1:", "bind :::")
+
+    with behind(lab, "chart", edit=dual_stack) as scene:
+        check_share(scene.connect, 16, *ipv6_sources)
+        check_share(scene.connect, 16, "127.0.0.50", "127.0.0.50", "127.0.0.60")
+
+
+@pytest.mark.parametrize(
+    "name, port",
+    [("haproxy", balancers.BALANCER_PORT + balancers.METRICS_OFFSET), ("chart", 8081)],
+    ids=["metrics", "probes"],
+)
+def test_one_address_cannot_fill_other_ports(lab, name, port):
+    """idle connections to the ports for Prometheus and for probes leave room for other addresses"""
+
+    def connect(source):
+        return stack.enter_context(
+            socket.create_connection(("127.0.0.1", port), WAIT_TIMEOUT_S, (source, 0))
+        )
+
+    def without_timeout(text):
+        return balancers.patient(text).replace("timeout client 60s", "timeout client 1h")
+
+    with behind(lab, name, edit=without_timeout), contextlib.ExitStack() as stack:
+        flood = []
+        for _ in range(20):
+            with contextlib.suppress(ConnectionResetError):
+                flood.append(connect("127.0.0.50"))
+        wait_until(
+            lambda: len(flood) - len(select.select(flood, [], [], 0)[0]) <= 8,
+            WAIT_TIMEOUT_S,
+            "HAProxy closes all but eight",
+        )
+        other = connect("127.0.0.60")
+        other.sendall(b"GET /readyz HTTP/1.1\r\nHost: proxy\r\n\r\n")
+        assert other.recv(9) == b"HTTP/1.1 "
+
+
 def directives(text, ignored):
     lines = (line.strip() for line in text.splitlines())
     return [
@@ -337,6 +449,7 @@ def test_haproxy_configurations_agree():
     )
     local = (
         r'bind [:"]|server \S+ \S+:8080|default-server (check|resolvers)|maxconn|nbthread|'
-        r"timeout (connect|check|http-keep-alive)|option (http-server-close|idle-close-on-response)"
+        r"timeout (connect|check|http-keep-alive)|option (http-server-close|idle-close-on-response)|"
+        r"tcp-request connection reject .* fe_conn "
     )
     assert directives(chart, local) == directives(plain, local)

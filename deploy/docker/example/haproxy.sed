@@ -7,6 +7,8 @@ s/inter [0-9]+m?s fastinter [0-9]+ms/inter 500ms fastinter 100ms/
 # Otherwise, HAProxy sizes its tables for the engine's limit on descriptors, which can be a billion.
 /^global/a\	maxconn 400
 s/maxconn 10000/maxconn 190/
+s/conn_cur gt 1000/conn_cur gt 19/
+s/fe_conn gt 8000/fe_conn gt 152/
 $a\
 \
 resolvers engine\
