@@ -274,6 +274,11 @@ void config_help_markdown(struct buf *b);
  * nodes. */
 bool config_quorum_warning(const struct node_config *values, char *ret, size_t cap);
 
+/* Add a printf-formatted diagnostic to c. Diagnostics beyond CONFIG_DIAGNOSTICS_MAX are counted but
+ * not stored. */
+void config_report(struct config *c, enum config_severity severity, const char *fmt, ...)
+    PRINTF(3, 4);
+
 /* Return the display name of a configuration source, such as "command line", as a static string. */
 const char *config_source_name(enum config_source source);
 

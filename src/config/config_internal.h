@@ -5,11 +5,6 @@
 #include "config/config.h"
 #include "config/options.h"
 
-/* Add a printf-formatted diagnostic to c. Diagnostics beyond CONFIG_DIAGNOSTICS_MAX are counted but
- * not stored. */
-void config_report(struct config *c, enum config_severity severity, const char *fmt, ...)
-    PRINTF(3, 4);
-
 /* Format printf-style text into ret, a buffer of cap bytes, and silently truncate it if it does not
  * fit. Used for configuration diagnostics and their source locations. */
 void config_snprintf(char *ret, size_t cap, const char *fmt, ...) PRINTF(3, 4);

@@ -70,7 +70,7 @@ def host_fixture():
 def test_syntax_and_precedence(host):
     """the file is parsed without a shell, and yields to the environment and to options"""
     host.file.write_text(
-        "#ERLMCP_HTTP_PORT=1\nexport ERLMCP_HTTP_PORT=2\nERLMCP_HTTP_PORT\n=\n\n"
+        "#ERLMCP_HTTP_PORT=1\nexport HTTP_PORT=2\nHTTP_PORT\n=\n\n"
         "ERLMCP_LOG_FILES=2\n\t ERLMCP_LOG_FILES='3' \r\nERLMCP_AUDIT_LOG=stdout\n"
         'ERLMCP_MCP_SERVERS_FILE="$HOME #a=b"'
     )
@@ -85,15 +85,39 @@ def test_syntax_and_precedence(host):
     assert host.config("--dir node --log-files 6", ERLMCP_DIR="other")["log_files"] == 6
 
 
-@pytest.mark.parametrize("line", ["export ERLMCP_MCP_TOKEN=hidden", "ERLMCP_MCP_TOKEN = hidden"])
-def test_malformed_line(host, line):
-    """start and validate point to a line that has no effect, without showing it"""
-    host.file.write_text(f"# A comment\n\r\nno_proxy=a\n{line}\n?\n{host.file.read_text()}")
-    host.file.with_name("log").touch()  # ends the start early
-    for command in "validate", "start":
-        stderr = host.run(f"erlmcp --dir node {command}", None, no_proxy="a").stderr
-        assert re.findall(r"ignoring line (\d+) of erlmcp.env", stderr) == ["4", "5"]
-        assert "hidden" not in stderr
+MALFORMED = [
+    "export ERLMCP_MCP_TOKEN=hidden",
+    "export ERLANG_COOKIE=hidden",
+    "ERLMCP_MCP_TOKEN = hidden",
+    "ERLMCP_MCP_TOKEN= hidden",
+    "erlmcp_mcp_token=hidden",
+    "mcp_token=hidden",
+    "FORCE_SHUTDOWN: hidden",
+    'ERLMCP_MCP_TOKEN="hidden',
+    "ERLMCP_MCP_TOKEN='hidden' # A comment",
+]
+
+
+def test_malformed_setting(host):
+    """a malformed line that names a setting keeps every node from starting, and is not shown"""
+    host.file.write_text("\n".join([*MALFORMED, host.file.read_text()]))
+    numbers = [str(i + 1) for i in range(len(MALFORMED))]
+    from_systemd = {"erlmcp_mcp_token": "hidden"}
+    for command in "validate", "start", "foreground", "restart", "serve -- cat", "stdio":
+        done = host.run(f"erlmcp --dir node {command}", 78, **from_systemd)
+        output = done.stdout + done.stderr
+        assert re.findall(r"error: line (\d+) of erlmcp.env", output) == numbers
+        assert "hidden" not in output
+    host.run("erlmcp --dir node pid", 2)
+
+
+def test_other_malformed_line(host):
+    """any other line that has no effect is only a warning"""
+    lines = "\ufeff# ERLMCP_JOIN\n\r\nno_proxy=a\nexport LOG_LEVEL=hidden\n?\nNOTE='ERLMCP_JOIN\n"
+    host.file.write_text(lines + host.file.read_text(), encoding="utf-8")
+    stderr = host.run("erlmcp --dir node validate", no_proxy="a").stderr
+    assert re.findall(r"ignoring line (\d+) of erlmcp.env", stderr) == ["4", "5"]
+    assert "hidden" not in stderr
 
 
 def test_which_file_is_read(host):

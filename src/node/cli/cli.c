@@ -137,7 +137,7 @@ static int load_config(struct cli *c, enum cli_load_mode mode)
 	    .environment = environ,
 	    .options = c->options,
 	    .n_options = c->n_options,
-	    .create_cookie = mode == CLI_LOAD_RUN,
+	    .create_cookie = mode == CLI_LOAD_RUN && settings_file_is_valid(),
 	    .host = &host,
 	};
 	enum status st;
@@ -150,6 +150,9 @@ static int load_config(struct cli *c, enum cli_load_mode mode)
 		host.resolve = resolve_with_timeout;
 	st = config_load(&in, &c->config);
 	attribute_to_settings_file(&c->config);
+	settings_file_report_errors(&c->config);
+	if (st == ST_OK && !settings_file_is_valid())
+		st = ST_INVALID;
 	if (st == ST_OK || (st == ST_INVALID && mode != CLI_LOAD_RUN && !c->config.bad_options))
 		return CLI_OK;
 	cli_print_diagnostics(c, DIAGNOSTIC_ERROR);

@@ -6,17 +6,26 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "config/config.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json.h"
+#include "lib/base/text.h"
 #include "lib/os/regular_file.h"
 #include "node/cli/options.h"
 
-#define UPPERCASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define UPPERCASE       "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define NAME_CHARACTERS UPPERCASE "abcdefghijklmnopqrstuvwxyz0123456789_"
+#define BYTE_ORDER_MARK "\xEF\xBB\xBF"
+#define SYNTAX_FIX                                                                             \
+	"write NAME=value on one line, with an uppercase name, no `export`, no spaces around " \
+	"`=`, "                                                                                \
+	"and nothing after a closing quote"
 
 static json_t *supplied; /* the set of names for settings_file_supplies() */
-static json_t *ignored;  /* the numbers of the malformed lines */
+static json_t *ignored;  /* the numbers of the malformed lines that name no setting */
+static json_t *invalid;  /* the numbers of those that do */
 
 bool settings_file_supplies(const char *name)
 {
@@ -27,10 +36,23 @@ void settings_file_warn(void)
 {
 	for (size_t i = 0; i < json_array_size(ignored); i++)
 		(void)fprintf(stderr,
-		              "erlmcp: warning: ignoring line %u of " SETTINGS_FILE
-		              ": write NAME=value, "
-		              "with an uppercase name, no `export` and no spaces around `=`\n",
+		              "erlmcp: warning: ignoring line %u of " SETTINGS_FILE ": " SYNTAX_FIX
+		              "\n",
 		              (unsigned)json_integer_value(json_array_get(ignored, i)));
+}
+
+bool settings_file_is_valid(void)
+{
+	return json_array_size(invalid) == 0;
+}
+
+void settings_file_report_errors(struct config *config)
+{
+	for (size_t i = 0; i < json_array_size(invalid); i++)
+		config_report(config, DIAGNOSTIC_ERROR,
+		              "line %u of " SETTINGS_FILE
+		              " names a setting, but cannot be parsed; " SYNTAX_FIX,
+		              (unsigned)json_integer_value(json_array_get(invalid, i)));
 }
 
 static bool is_relative_path(const char *name, const char *value)
@@ -62,23 +84,60 @@ static void set_default(const char *name, const char *value, const char *base)
 	free(resolved);
 }
 
+static bool equals_ignoring_case(const char *word, size_t len, const char *name)
+{
+	return name != NULL && strlen(name) == len && strncasecmp(word, name, len) == 0;
+}
+
+static bool is_setting(const char *word, size_t len)
+{
+	if (strncasecmp(word, "ERLMCP_", strlen("ERLMCP_")) == 0)
+		return true;
+	for (size_t i = 0; i < config_n_keys; i++) {
+		if (equals_ignoring_case(word, len, config_keys[i].env))
+			return true;
+		/* In uppercase, a name such as LOG_LEVEL is probably meant for a server. */
+		if (strlen(config_keys[i].name) == len &&
+		    strncmp(word, config_keys[i].name, len) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Return true if any word before the first "=" is a setting. */
+static bool names_setting(const char *line)
+{
+	while (*line != '\0' && *line != '=') {
+		const size_t len = strspn(line, NAME_CHARACTERS);
+
+		if (is_setting(line, len))
+			return true;
+		line += len == 0 ? 1 : len;
+	}
+	return false;
+}
+
 /* systemd accepts more names in the same file, such as https_proxy. */
 static bool is_set_anyway(char *assignment)
 {
 	return getenv(strsep(&assignment, "=")) != NULL;
 }
 
-/* Returns false if the line was probably meant to have an effect, but has none. */
-static bool parse_line(char *line, json_t *variables)
+/* Add the line's variable to variables. Returns NULL, or the list that a malformed line belongs in.
+ * A setting is invalid even if systemd has understood its line, because the commands would not. */
+static json_t *parse_line(char *line, json_t *variables)
 {
 	char *name = line + strspn(line, " \t");
 	char *value = name + strspn(name, UPPERCASE "0123456789_");
 	size_t len;
 
 	if (name[0] == '\0' || strchr("#;\r", name[0]) != NULL)
-		return true;
-	if (strspn(name, UPPERCASE) == 0 || *value != '=')
-		return is_set_anyway(name);
+		return NULL;
+	if (strspn(name, UPPERCASE) == 0 || *value != '=') {
+		if (names_setting(name))
+			return invalid;
+		return is_set_anyway(name) ? NULL : ignored;
+	}
 	*value++ = '\0';
 	len = strlen(value);
 	while (len > 0 && strchr(" \t\r", value[len - 1]) != NULL)
@@ -86,9 +145,27 @@ static bool parse_line(char *line, json_t *variables)
 	if (len >= 2 && strchr("\"'", value[0]) != NULL && value[len - 1] == value[0]) {
 		value++;
 		len -= 2;
+	} else if (len > 0 && strchr("\"' \t", value[0]) != NULL && names_setting(name)) {
+		return invalid;
 	}
 	(void)json_object_set_new(variables, name, json_stringn_nocheck(value, len));
-	return true;
+	return NULL;
+}
+
+static void parse_lines(char *lines, json_t *variables)
+{
+	if (ignored == NULL) {
+		ignored = json_array();
+		invalid = json_array();
+	}
+	if (text_starts_with(lines, BYTE_ORDER_MARK))
+		lines += strlen(BYTE_ORDER_MARK);
+	for (unsigned number = 1; lines != NULL; number++) {
+		json_t *malformed = parse_line(strsep(&lines, "\n"), variables);
+
+		if (malformed != NULL)
+			(void)json_array_append_new(malformed, json_integer(number));
+	}
 }
 
 static enum status load_file(const char *path, const char *base, const char **ret_cause)
@@ -99,7 +176,6 @@ static enum status load_file(const char *path, const char *base, const char **re
 	const char *name;
 	json_t *value;
 	char *lines;
-	unsigned number = 1;
 
 	if (st != ST_OK || text.len == 0)
 		return st;
@@ -107,13 +183,8 @@ static enum status load_file(const char *path, const char *base, const char **re
 		*ret_cause = "not a text file";
 		return ST_IO;
 	}
-	if (ignored == NULL)
-		ignored = json_array();
 	lines = xstrndup((const char *)text.base, text.len);
-	for (char *rest = lines; rest != NULL; number++) {
-		if (!parse_line(strsep(&rest, "\n"), variables))
-			(void)json_array_append_new(ignored, json_integer(number));
-	}
+	parse_lines(lines, variables);
 	free(lines);
 	/* The file cannot redirect to another one: the sandbox would hide the wrong file. */
 	(void)json_object_del(variables, "ERLMCP_DIR");

@@ -1,8 +1,9 @@
 /* Reads erlmcp.env, which gives a node and all commands the same environment variables.
  *
- * Each line is NAME=value, with optional quotes around the value. Other lines are ignored. There
- * are no escapes, continuation lines or expansions. As in systemd, the last line for a name
- * applies. A variable that already has a value in the environment keeps it.
+ * Each line is NAME=value, with optional quotes around the value. Other lines are ignored, or are
+ * errors if they name a setting. There are no escapes, continuation lines or expansions. As in
+ * systemd, the last line for a name applies. A variable that already has a value in the environment
+ * keeps it.
  *
  * Loading changes the environment, so do it before any thread uses that. It returns the
  * status of regular_file_read_trusted(), and on failure a static description in *ret_cause. */
@@ -15,6 +16,8 @@
 
 #define SETTINGS_FILE "erlmcp.env"
 
+struct config;
+
 /* Add the variables in ROOT/etc/erlmcp.env to the environment. */
 CHECKED enum status settings_file_load_installed(const char *root, const char **ret_cause);
 
@@ -23,9 +26,15 @@ CHECKED enum status settings_file_load_installed(const char *root, const char **
  * and log directories by default. */
 CHECKED enum status settings_file_load_directory(const char *dir, const char **ret_cause);
 
-/* Print the numbers of the loaded file's malformed lines on stderr. The lines themselves may hold
- * secrets. */
+/* Print the numbers of the loaded file's malformed lines that name no setting on stderr. The lines
+ * themselves may hold secrets. */
 void settings_file_warn(void);
+
+/* Return false if the loaded file has a malformed line that names a setting. */
+bool settings_file_is_valid(void);
+
+/* Add an error with the number of each such line to the diagnostics of config. */
+void settings_file_report_errors(struct config *config);
 
 /* Return true if the file that was loaded has the variable's current value, even if systemd or the
  * caller had already set it. */
