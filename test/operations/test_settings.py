@@ -235,6 +235,30 @@ def test_restart_after_an_edit(host):
         assert "this restart changes log_files\n" in host.run("erlmcp --dir node restart").stderr
 
 
+def test_restart_validates_first(host):
+    """restart leaves the node running if it would not start again, and only then"""
+    bad = host.top / "node/bad"
+    bad.write_text("{")
+    with host.started():
+        pid = host.run("erlmcp --dir node pid").stdout
+        for settings in (
+            {"ERLMCP_HTTP_TLS_CERT_FILE": "bad", "ERLMCP_HTTP_TLS_KEY_FILE": "bad"},
+            {"ERLMCP_MCP_TOOLS_FILE": "bad"},
+            {"ERLMCP_AUDIT_LOG": "absent/audit.log"},
+            {"ERLMCP_LOG_DIR": "absent/log"},
+        ):
+            host.write(**settings)
+            assert "would not start again" in host.run("erlmcp --dir node restart", 78).stderr
+            assert host.run("erlmcp --dir node pid").stdout == pid
+        host.write(
+            ERLMCP_MCP_SERVERS_FILE="bad",
+            ERLMCP_MCP_RULES_FILE="bad",
+            ERLMCP_SECRETS_KEY_FILE="absent",
+        )
+        wait_until(lambda: host.run("erlmcp --dir node status", None).returncode == 0, 60)
+        assert f"error: {bad}" in host.run("erlmcp --dir node restart").stderr
+
+
 def test_restart_of_the_previous_release(host):
     """restart also protects the settings of a node that runs the previous release"""
     paths = {"ERLMCP_DATA_DIR": "node/data", "ERLMCP_LOG_DIR": "node/log"}

@@ -509,6 +509,20 @@ static int refuse_to_drop_settings(struct cli *c)
 	return code;
 }
 
+static int stop_if_restartable(struct cli *c, bool now)
+{
+	if (!validate_node_can_start(c) || !prepare_log_dir(c->config.values.log_dir)) {
+		(void)fprintf(stderr,
+		              "erlmcp: cannot restart: node %s would not start again, so it is "
+		              "still running\n",
+		              c->config.values.node_name);
+		return CLI_CONFIG;
+	}
+	/* Name the variables that this shell lacks while the node can export its servers. */
+	validate_print_revision_problems(c);
+	return stop_and_wait(c, now);
+}
+
 int run_restart(struct cli *c, int argc, char **argv)
 {
 	json_auto_t *servers = NULL;
@@ -525,12 +539,8 @@ int run_restart(struct cli *c, int argc, char **argv)
 		code = refuse_to_drop_settings(c);
 	if (code == CLI_OK)
 		code = cli_load_config(c, CLI_LOAD_RUN);
-	if (code == CLI_OK && lockfile_holder(c->config.values.data_dir, &pid) == ST_OK) {
-		/* Name the variables that this shell lacks while the node can export its servers.
-		 */
-		validate_print_revision_problems(c);
-		code = stop_and_wait(c, n_flags > 0);
-	}
+	if (code == CLI_OK && lockfile_holder(c->config.values.data_dir, &pid) == ST_OK)
+		code = stop_if_restartable(c, n_flags > 0);
 	if (code == CLI_OK)
 		code = start_daemon(c, servers);
 	config_close(&c->config);

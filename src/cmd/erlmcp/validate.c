@@ -92,27 +92,58 @@ static void write_revision_problems(void *arg, int fd)
 	(void)dprintf(fd, "%s", buf_text(&text));
 }
 
-static void print_check(struct cli *c, void (*check)(void *arg, int fd))
+static void write_fatal_problems(void *arg, int fd)
+{
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+	json_auto_t *fatal = json_array();
+	json_auto_t *problems = NULL;
+	struct config *config = arg;
+	json_t *problem;
+	size_t i;
+
+	/* A member starts whatever its servers are, and their paths may hang. */
+	config->values.mcp_servers_file[0] = '\0';
+	problems = config_check(config, false);
+	json_array_foreach (problems, i, problem) {
+		if (json_get_bool(problem, "fatal"))
+			(void)json_array_append(fatal, problem);
+	}
+	format_problems(fatal, &text);
+	(void)dprintf(fd, "%s", buf_text(&text));
+}
+
+/* Returns true if the check has finished and found a problem. */
+static bool print_check(struct cli *c, void (*check)(void *arg, int fd))
 {
 	struct fork_task task;
+	bool finished;
+	bool found;
 
 	(void)fflush(stdout);
-	if (!fork_task_run(&task, check, &c->config, CHECK_TIMEOUT_MS))
+	finished = fork_task_run(&task, check, &c->config, CHECK_TIMEOUT_MS);
+	found = finished && task.out.len > 0;
+	if (!finished)
 		(void)fprintf(stderr, "erlmcp: warning: the check of the configuration did not "
 		                      "finish; run `erlmcp validate`\n");
-	else if (task.out.len > 0)
+	if (found)
 		(void)fwrite(task.out.base, 1, task.out.len, stderr);
 	fork_task_close(&task);
+	return found;
 }
 
 void validate_print_problems(struct cli *c)
 {
-	print_check(c, write_problems);
+	(void)print_check(c, write_problems);
 }
 
 void validate_print_revision_problems(struct cli *c)
 {
-	print_check(c, write_revision_problems);
+	(void)print_check(c, write_revision_problems);
+}
+
+bool validate_node_can_start(struct cli *c)
+{
+	return !print_check(c, write_fatal_problems);
 }
 
 void validate_warn_if_root(void)

@@ -2,6 +2,8 @@
 #ifndef CMD_ERLMCP_VALIDATE_H
 #define CMD_ERLMCP_VALIDATE_H
 
+#include <stdbool.h>
+
 struct cli;
 
 /* Run `erlmcp validate [--json]`: check the configuration without a node and print its problems.
@@ -11,6 +13,10 @@ int run_validate(struct cli *c, int argc, char **argv);
 /* Print to stderr the problems that `erlmcp validate` finds in the loaded c->config, except for
  * those that cli_print_diagnostics() prints. Gives up after a few seconds if a file hangs. */
 void validate_print_problems(struct cli *c);
+
+/* Return false, after printing them to stderr, if the loaded c->config has problems with which a
+ * member does not start. If a file hangs, it warns and returns true after a few seconds. */
+bool validate_node_can_start(struct cli *c);
 
 /* Print to stderr the advice against running servers as root, if the caller is root. */
 void validate_warn_if_root(void);
