@@ -308,6 +308,22 @@ def test_serve_command():
             assert serve.wait(timeout=30) == 0
 
 
+@pytest.mark.parametrize("nodes", ["1", "3"])
+def test_serve_with_an_invalid_file(tmp_path, nodes):
+    """`erlmcp serve` prints no URL if the nodes reject the servers file"""
+    (tmp_path / "servers.json").write_text("{")
+    done = subprocess.run(
+        [ERLMCP, "serve", "--nodes", nodes, "--config", tmp_path / "servers.json"],
+        text=True,
+        capture_output=True,
+        timeout=60,
+        check=False,
+    )
+    assert done.returncode == 78
+    assert "servers.json, line 1" in done.stderr
+    assert done.stdout == ""
+
+
 def test_restart_beside_serve():
     """`erlmcp restart` neither starts a second node beside `erlmcp serve` nor replaces one of its nodes"""
     with Serve() as serve, tempfile.TemporaryDirectory() as home:

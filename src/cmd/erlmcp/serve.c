@@ -91,13 +91,14 @@ static bool is_responding(const struct node_config *v)
 	return reply.exit_code == 0;
 }
 
-/* Wait until a termination signal arrives or the node exits. Returns the exit code. */
-static int serve_single_node(struct local_cluster *cluster, const struct node_config *v)
+/* Wait until a termination signal arrives or the cluster exits, and return false with the exit code
+ * in *ret_code. Unless awaited is NULL, return true as soon as the node with those settings
+ * responds. Leaves the signals blocked. */
+static bool watch_cluster(struct local_cluster *cluster, const struct node_config *awaited,
+                          int *ret_code)
 {
 	const struct timespec poll_interval = {0, POLL_MS * 1000000L};
-	bool banner_printed = false;
 	sigset_t signals;
-	int code = CLI_OK;
 	int signum = 0;
 
 	(void)sigemptyset(&signals);
@@ -107,19 +108,36 @@ static int serve_single_node(struct local_cluster *cluster, const struct node_co
 	(void)sigaddset(&signals, SIGCHLD);
 	(void)sigprocmask(SIG_BLOCK, &signals, NULL);
 	while (signum <= 0 || signum == SIGCHLD) {
-		if (local_cluster_poll_exit(cluster, &code)) {
-			(void)fprintf(stderr, "erlmcp: the node exited (exit code %d)\n", code);
-			return code;
+		if (local_cluster_poll_exit(cluster, ret_code)) {
+			(void)fprintf(stderr, "erlmcp: the node%s exited (exit code %d)\n",
+			              cluster->n_nodes == 1 ? "" : "s", *ret_code);
+			return false;
 		}
-		if (!banner_printed && is_responding(v)) {
-			print_banner(cluster, v);
-			banner_printed = true;
-		}
-		signum = banner_printed ? sigwaitinfo(&signals, NULL)
-		                        : sigtimedwait(&signals, NULL, &poll_interval);
+		if (awaited != NULL && is_responding(awaited))
+			return true;
+		signum = sigtimedwait(&signals, NULL, awaited == NULL ? NULL : &poll_interval);
 	}
 	local_cluster_stop(cluster);
-	return CLI_OK;
+	*ret_code = CLI_OK;
+	return false;
+}
+
+/* Print the URL only once a node has accepted the files. Returns the exit code. */
+static int serve_cluster(struct local_cluster *cluster, unsigned port, const struct node_config *v)
+{
+	sigset_t previous;
+	int code = CLI_OK;
+
+	(void)sigprocmask(SIG_BLOCK, NULL, &previous);
+	if (!watch_cluster(cluster, v, &code))
+		return code;
+	if (cluster->n_nodes > 1) {
+		(void)sigprocmask(SIG_SETMASK, &previous, NULL);
+		return serve_nodes(cluster, port, v, print_banner);
+	}
+	print_banner(cluster, v);
+	(void)watch_cluster(cluster, NULL, &code);
+	return code;
 }
 
 /* Return false if another `erlmcp serve` has claimed the port and may not be listening yet. The
@@ -217,10 +235,8 @@ static int run_local_cluster(struct cli *c, struct local_cluster_config *config)
 	config_close(&c->config);
 	if (code == CLI_OK)
 		code = local_cluster_start(c, config, &cluster);
-	if (code == CLI_OK && config->n_nodes == 1)
-		code = serve_single_node(&cluster, &c->config.values);
-	else if (code == CLI_OK)
-		code = serve_nodes(&cluster, config->http_port, &c->config.values, print_banner);
+	if (code == CLI_OK)
+		code = serve_cluster(&cluster, config->http_port, &c->config.values);
 	config_close(&c->config);
 	return code;
 }
