@@ -120,6 +120,19 @@ def test_other_malformed_line(host):
     assert "hidden" not in stderr
 
 
+def test_hints_keep_the_directory(host):
+    """the commands that a message or the node suggests work when they are pasted"""
+    assert "`erlmcp --dir node start`" in host.run("erlmcp-admin --dir node status", 2).stderr
+    (host.top / "it's").symlink_to("node")
+    assert r"`erlmcp --dir 'it'\''s' start`" in host.run("erlmcp --dir it's pid", 2).stderr
+    with host.started():
+        host.run("erlmcp-admin --dir node drain")
+        status = host.run("erlmcp-admin --dir node status", None).stdout
+        host.run(re.search(r"`(.* drain --cancel)`", status)[1])
+        assert "--dir" not in host.run("erlmcp-admin --dir node metrics --reference").stdout
+    assert "--dir" not in host.run("erlmcp-admin --dir node doctor --json", None).stdout
+
+
 def test_which_file_is_read(host):
     """the installation's file is the default, and only starting a node requires reading it"""
     root = {"ERLMCP_ROOT": str(host.top)}

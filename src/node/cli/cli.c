@@ -14,6 +14,7 @@
 #include "lib/os/lockfile.h"
 #include "node/cli/fork_task.h"
 #include "node/cli/help.h"
+#include "node/cli/hints.h"
 #include "node/cli/options.h"
 #include "node/cli/serve_instance.h"
 #include "node/cli/settings_file.h"
@@ -542,6 +543,18 @@ static int load_settings_file(struct cli *c, const struct cli_command *cmd, cons
 	return dir == NULL ? load_installed_settings(c, cmd) : load_named_settings(c, dir);
 }
 
+/* Return true if the standard output is a report with advice. That of other commands may be data,
+ * such as a servers file or an upstream's log, which must stay exactly as it is. */
+static bool prints_advice(const struct cli *c, int argc, char **argv)
+{
+	static const char commands[] = "@(status|cluster|explain|doctor|validate|upstreams|servers|"
+	                               "can-i|may-stop|drain|restore|apply|rollback|pin|key|user)";
+
+	if (cli_has_flag(argc, argv, "--json") || cli_has_flag(argc, argv, "--diff"))
+		return false;
+	return fnmatch(commands, c->command, FNM_EXTMATCH) == 0;
+}
+
 /* cmd is any command whose first word is c->command. */
 static int run_command(struct cli *c, const struct cli_command *cmd, int argc, char **argv)
 {
@@ -570,6 +583,9 @@ static int run_command(struct cli *c, const struct cli_command *cmd, int argc, c
 		code = check_usage(c, cmd, n);
 	if (code == CLI_OK)
 		code = load_settings_file(c, cmd, dir);
+	/* The nodes of `serve` and `stdio` are not in that directory. */
+	if (code == CLI_OK && dir != NULL && cmd->group != CLI_GROUP_TRY)
+		hints_add_directory(dir, prints_advice(c, kept, args));
 	if (code == CLI_OK && (starts_node(cmd) || strcmp(cmd->name, "validate") == 0))
 		settings_file_warn();
 	if (code == CLI_OK)

@@ -435,7 +435,9 @@ enum status cli_status_render(const struct buf *json, bool color, bool detailed,
 
 bool cli_use_color(FILE *stream)
 {
-	return isatty(fileno(stream)) && getenv("NO_COLOR") == NULL;
+	/* See hints_add_directory() for why this does not use fileno(). */
+	return isatty(stream == stderr ? STDERR_FILENO : STDOUT_FILENO) &&
+	       getenv("NO_COLOR") == NULL;
 }
 
 bool cli_status_has_quorum(const json_t *status)
