@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "config/config_internal.h"
+#include "replication/cluster/remedies.h"
 #include "replication/store/store.h"
 
 static bool name_matches(const char *known, const char *name, size_t len)
@@ -202,12 +203,18 @@ bool config_quorum_warning(const struct node_config *v, char *ret, size_t cap)
 		consequence = "this node can never reach a quorum of that size and will not serve";
 	else if (configured_majority > majority)
 		consequence = "this node may fence itself even when it is in a majority";
-	config_snprintf(ret, cap,
-	                "ERLMCP_QUORUM_SIZE is %u, but %zu member%s expected: %s. "
-	                "Set ERLMCP_QUORUM_SIZE to %zu on every node (RB-008, False Positive), or "
-	                "correct ERLMCP_SEED_NODES",
-	                v->quorum_size, v->n_expected, v->n_expected == 1 ? " is" : "s are",
-	                consequence, v->n_expected);
+	if (v->n_expected == 1)
+		config_snprintf(
+		    ret, cap,
+		    "ERLMCP_QUORUM_SIZE is %u, but 1 member is expected: %s. " REMEDY_ONE_MEMBER,
+		    v->quorum_size, consequence);
+	else
+		config_snprintf(
+		    ret, cap,
+		    "ERLMCP_QUORUM_SIZE is %u, but %zu members are expected: %s. "
+		    "Correct ERLMCP_SEED_NODES, or for a new cluster set ERLMCP_QUORUM_SIZE to %zu "
+		    "on every node (RB-008, False Positive)",
+		    v->quorum_size, v->n_expected, consequence, v->n_expected);
 	return true;
 }
 
@@ -318,7 +325,6 @@ static enum status read_sources(const struct config_input *in, struct config *c)
 
 enum status config_load(const struct config_input *in, struct config *ret)
 {
-	char warning[512];
 	enum status st;
 
 	assert(in->host != NULL);
@@ -344,8 +350,6 @@ enum status config_load(const struct config_input *in, struct config *ret)
 	if (ret->values.http_port == 0 && ret->values.mcp_servers_file[0] != '\0')
 		config_report(ret, DIAGNOSTIC_WARNING,
 		              "mcp_servers_file has no effect, because http_port is 0");
-	if (config_quorum_warning(&ret->values, warning, sizeof warning))
-		config_report(ret, DIAGNOSTIC_WARNING, "%s", warning);
 	if (ret->values.cookie[0] == '\0' && ret->n_errors == 0)
 		config_load_cookie(in, ret);
 	config_check_cookie(ret);

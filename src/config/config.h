@@ -271,7 +271,8 @@ void config_help_markdown(struct buf *b);
 /* Check whether quorum_size (the configured cluster size) differs from the number of expected
  * members (the seed nodes and this node). If so, write a warning to ret, a buffer of cap bytes, and
  * return true (runbook RB-008, "False Positive"). Returns false for standalone and joining
- * nodes. */
+ * nodes. Use it only for a node that has no cluster yet: a member's seeds need not match the
+ * voters. */
 bool config_quorum_warning(const struct node_config *values, char *ret, size_t cap);
 
 /* Add a printf-formatted diagnostic to c. Diagnostics beyond CONFIG_DIAGNOSTICS_MAX are counted but

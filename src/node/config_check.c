@@ -144,6 +144,18 @@ static void check_cookie_strength(json_t *list, const struct node_config *values
 	config_problems_add(&p, PROBLEM_WARNING, 0, weak.problem);
 }
 
+static void check_quorum_size(json_t *list, const struct node_config *values)
+{
+	const struct config_problems p = {.list = list,
+	                                  .setting = "quorum_size",
+	                                  .suggestion = "see doc/operations/membership.md"};
+	char message[CONFIG_MESSAGE_MAX];
+
+	if (config_quorum_warning(values, message, sizeof message) &&
+	    !identity_may_be_member(values->data_dir))
+		config_problems_add(&p, PROBLEM_WARNING, 0, message);
+}
+
 /* Leases rely on a limit that is fixed at bootstrap, so a member that exceeds it does not start. */
 static void check_election_limit(json_t *list, const struct config *c)
 {
@@ -355,6 +367,7 @@ json_t *config_check(const struct config *config, bool online)
 
 	check_remote_access(list, &config->values);
 	check_cookie_strength(list, &config->values);
+	check_quorum_size(list, &config->values);
 	check_election_limit(list, config);
 	if (ok)
 		return list;

@@ -316,6 +316,7 @@ static void log_expected_members(struct node *n)
 void node_log_start(struct node *n)
 {
 	const struct identity *id = core_identity(n->core);
+	char warning[LOG_LINE_MAX];
 
 	log_line(n->log, LOG_INFO, "erlmcp %s: node '%s' is up, distribution port %u, data in %s",
 	         ERLMCP_VERSION, n->config->node_name, net_port(n->net), n->config->data_dir);
@@ -325,6 +326,9 @@ void node_log_start(struct node *n)
 		         "ERLMCP_SEED_NODES nor ERLMCP_QUORUM_SIZE is set");
 	else
 		log_expected_members(n);
+	if (id->state == IDENTITY_EMPTY &&
+	    config_quorum_warning(n->config, warning, sizeof warning))
+		log_line(n->log, LOG_WARNING, "configuration: %s", warning);
 	if (id->state != IDENTITY_EMPTY)
 		log_line(n->log, LOG_INFO,
 		         "Member of cluster %016llx, boot count %llu for this data directory",

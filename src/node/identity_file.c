@@ -29,6 +29,15 @@ enum status identity_load(const char *dir, struct identity *ret, struct parse_er
 	return identity_decode(bytes, (size_t)n, ret, fault);
 }
 
+bool identity_may_be_member(const char *dir)
+{
+	struct parse_error fault;
+	struct identity identity;
+	const enum status st = identity_load(dir, &identity, &fault);
+
+	return st == ST_OK ? identity.state != IDENTITY_EMPTY : st != ST_NOT_FOUND;
+}
+
 const char *identity_read_remedy(int error)
 {
 	return error == EACCES || error == EPERM

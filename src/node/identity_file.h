@@ -10,6 +10,9 @@
  * with details in *fault. */
 CHECKED enum status identity_load(const char *dir, struct identity *ret, struct parse_error *fault);
 
+/* Return false if dir/identity is missing, or says that the node has no cluster yet. Blocks. */
+bool identity_may_be_member(const char *dir);
+
 /* Return advice, as a static sentence, for the errno with which identity_load() returned ST_IO. */
 const char *identity_read_remedy(int error);
 

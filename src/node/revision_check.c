@@ -101,15 +101,6 @@ static void report_too_old(json_t *list, const char *message)
 	config_problems_add(&problems, PROBLEM_ERROR, 0, message);
 }
 
-static bool may_be_member(const char *data_dir)
-{
-	struct parse_error fault;
-	struct identity identity;
-	const enum status st = identity_load(data_dir, &identity, &fault);
-
-	return st == ST_OK ? identity.state != IDENTITY_EMPTY : st != ST_NOT_FOUND;
-}
-
 static uint64_t check_revision(json_t *list, const struct node_config *config,
                                json_t *const files[REVISION_PARTS])
 {
@@ -167,5 +158,7 @@ uint64_t revision_check_node(json_t *list, const struct node_config *config, boo
 	if (config->http_port == 0)
 		return 0;
 	check_rules(list, config, rules_file, files, true);
-	return online && may_be_member(config->data_dir) ? check_revision(list, config, files) : 0;
+	return online && identity_may_be_member(config->data_dir)
+	           ? check_revision(list, config, files)
+	           : 0;
 }

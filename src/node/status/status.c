@@ -61,10 +61,17 @@ static bool format_quorum_warning(const struct node *n, const struct status_samp
 		                   : ". It admits no node while ERLMCP_QUORUM_SIZE is set");
 		return true;
 	}
+	if (voters == 1) {
+		(void)snprintf(ret, cap,
+		               "ERLMCP_QUORUM_SIZE is %u, but the cluster has 1 voter: this node "
+		               "will not serve. " REMEDY_ONE_MEMBER,
+		               size);
+		return true;
+	}
 	(void)snprintf(ret, cap,
-	               "ERLMCP_QUORUM_SIZE is %u, but the cluster has %u voter%s: %s. Set it to %u "
+	               "ERLMCP_QUORUM_SIZE is %u, but the cluster has %u voters: %s. Set it to %u "
 	               "on every node (RB-008, False Positive)",
-	               size, voters, voters == 1 ? "" : "s",
+	               size, voters,
 	               size / 2 + 1 > voters
 	                   ? "this node can never reach that quorum and will not serve"
 	                   : "this node fences itself although it is in a majority",

@@ -106,7 +106,7 @@
 	  "ERLMCP_QUORUM_SIZE requires more members than a majority, and too few are "             \
 	  "reachable.",                                                                            \
 	  "RB-008, False Positive: Minority Detection",                                            \
-	  "Set ERLMCP_QUORUM_SIZE to the number of members on every node.")                        \
+	  "Set ERLMCP_QUORUM_SIZE to the number of voters on every node.")                         \
 	X(LEADER_LOST, "leader_lost",                                                              \
 	  "The last confirmed leader is unreachable or has released its lease.",                   \
 	  "RB-010, Scenario 1: Minor Partition",                                                   \

@@ -36,4 +36,10 @@
 /* For a node without seeds whose cluster has other members, or is meant to get them. */
 #define REMEDY_NO_SEEDS "List all nodes in its ERLMCP_SEED_NODES, and restart it"
 
+/* A quorum size of 1 would let an old or empty copy of a grown cluster's first node serve alone. */
+#define REMEDY_ONE_MEMBER                                                                        \
+	"List all members in ERLMCP_SEED_NODES. Remove both settings only if no other node has " \
+	"ever "                                                                                  \
+	"joined (RB-008, False Positive)"
+
 #endif

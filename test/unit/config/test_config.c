@@ -263,15 +263,20 @@ TEST(quorum_size_mismatch_warns)
 	                    mutable_copy("ERLMCP_QUORUM_SIZE=6")},
 	};
 	struct config_fixture few = {.environment = {mutable_copy("ERLMCP_QUORUM_SIZE=3")}};
+	char warning[512];
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_diagnostic(&s, "warning: ERLMCP_QUORUM_SIZE is 6, but 3 members are expected: this "
-	                      "node can never reach a quorum of that size and will not serve");
+	assert_true(config_quorum_warning(&s.c.values, warning, sizeof warning));
+	assert_non_null(strstr(warning,
+	                       "ERLMCP_QUORUM_SIZE is 6, but 3 members are expected: this "
+	                       "node can never reach a quorum of that size and will not serve"));
 	teardown(&s);
 	assert_int_equal(load(&few), ST_OK);
 	assert_false(few.c.values.standalone);
 	assert_false(few.c.values.quorum_size_is_default);
-	assert_diagnostic(&few, "warning: ERLMCP_QUORUM_SIZE is 3, but 1 member is expected");
+	assert_true(config_quorum_warning(&few.c.values, warning, sizeof warning));
+	assert_non_null(strstr(warning, "ERLMCP_QUORUM_SIZE is 3, but 1 member is expected"));
+	assert_null(strstr(warning, "to 1"));
 	teardown(&few);
 }
 

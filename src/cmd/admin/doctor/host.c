@@ -16,6 +16,7 @@
 #include "node/cli/format.h"
 #include "node/cli/remote.h"
 #include "node/config_check.h"
+#include "node/identity_file.h"
 #include "node/sandbox_options.h"
 #include "replication/cluster/alarm_kinds.h"
 #include "upstream/sandbox/probe.h"
@@ -54,10 +55,24 @@ static bool report_file_errors(struct doctor *d)
 	return valid;
 }
 
+/* Only a running node knows its voters. The seeds count only until it has a cluster. */
+static void report_quorum_size(struct doctor *d)
+{
+	const struct node_config *values = &d->cli->config.values;
+	json_auto_t *status = d->node_up ? remote_local_status(d->cli) : NULL;
+	const char *warning = json_get_str(json_object_get(status, "quorum"), "warning");
+	char text[512];
+
+	if (!d->node_up && config_quorum_warning(values, text, sizeof text) &&
+	    !identity_may_be_member(values->data_dir))
+		warning = text;
+	if (warning[0] != '\0')
+		doctor_report(d, DOCTOR_WARNING, "see doc/operations/membership.md", "%s", warning);
+}
+
 void doctor_check_config(struct doctor *d)
 {
 	const struct config *c = &d->cli->config;
-	char warning[512];
 
 	for (size_t i = 0; i < c->n_diagnostics; i++) {
 		const struct config_diagnostic *x = &c->diagnostics[i];
@@ -78,11 +93,8 @@ void doctor_check_config(struct doctor *d)
 		              "start two new nodes with all names in ERLMCP_SEED_NODES and "
 		              "ERLMCP_JOIN=voter, then restart this node with those seeds",
 		              "single-node cluster without fault tolerance");
-	if (config_quorum_warning(&c->values, warning, sizeof warning))
-		doctor_report(
-		    d, DOCTOR_WARNING,
-		    "set it to the number of members on every node (RB-008, False Positive)", "%s",
-		    warning);
+	else
+		report_quorum_size(d);
 	if (report_file_errors(d) && c->n_errors == 0)
 		doctor_report(d, DOCTOR_OK, NULL,
 		              "%s, %zu expected member%s, ERLMCP_QUORUM_SIZE %u",
