@@ -175,25 +175,10 @@ static bool is_working(struct upstream *up)
 
 static void check_sandbox_paths(struct upstream_trial *trial, const struct upstream *up)
 {
-	AUTO_BUF paths = buf_with_limit(SIZE_MAX);
-	AUTO_BUF warning = buf_with_limit(SIZE_MAX);
-	char *text;
+	json_t *warning = grants_describe_missing(up->config);
 
-	grants_list_missing(up->config, &paths);
-	if (paths.len == 0)
-		return;
-	buf_u8(&paths, 0);
-	if (buf_extend(&paths, UPSTREAM_REASON_MAX) == NULL) /* redaction can lengthen the text */
-		return;
-	text = (char *)paths.base;
-	/* A truncated secret would not be recognized, so truncation comes last. */
-	upstream_redact(up->config, text, paths.len);
-	text[UPSTREAM_REASON_MAX - 1] = '\0';
-	buf_printf(&warning, "a path in \"sandbox\" does not exist: ");
-	printable_text(&warning, text);
-	if (buf_text(&warning) != NULL)
-		(void)json_object_set_new(trial->missing_paths, up->config->name,
-		                          json_text(buf_text(&warning)));
+	if (warning != NULL)
+		(void)json_object_set_new(trial->missing_paths, up->config->name, warning);
 }
 
 /* Rebuilding the catalogs of 200 servers would stall every member for a second. */

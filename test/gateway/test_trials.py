@@ -198,7 +198,7 @@ def test_discovery_values():
 
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")
 def test_missing_sandbox_path():
-    """a path that a member lacks is reported with that member, and with the failure of its server"""
+    """a path that a member lacks is reported by apply, with its server's failure, and by doctor"""
     with Gateway(3) as lab:
         lab.settings.update(
             ERLMCP_UPSTREAM_SANDBOX="auto",
@@ -217,6 +217,15 @@ def test_missing_sandbox_path():
         assert "does not exist: /absent/a, /absent/b" in apply(
             lab, {"a": failing}, "--dry-run", status=1
         )
+        apply(lab, {"a": entry})
+
+        def findings(node):
+            return node.admin("doctor", "--json", code=None).stdout
+
+        wait_until(
+            lambda: "does not exist: /absent/share" in findings(lab.nodes[2]), WAIT_TIMEOUT_S
+        )
+        assert "a path in" not in findings(lab.nodes[0])
 
 
 @pytest.mark.skipif(KERNEL_ABI < 2, reason="needs Landlock ABI 2")

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "lib/base/json_text.h"
+#include "lib/base/printable.h"
 #include "lib/os/path_io.h"
 #include "upstream/config/config.h"
 #include "upstream/config/file.h"
@@ -136,7 +138,7 @@ void grants_check_arguments(const struct upstream_config *config)
 	}
 }
 
-void grants_list_missing(const struct upstream_config *config, struct buf *ret)
+static void list_missing(const struct upstream_config *config, struct buf *ret)
 {
 	static const char *const keys[] = {"read", "write"};
 	const char *separator = "";
@@ -154,6 +156,27 @@ void grants_list_missing(const struct upstream_config *config, struct buf *ret)
 			separator = ", ";
 		}
 	}
+}
+
+json_t *grants_describe_missing(const struct upstream_config *config)
+{
+	AUTO_BUF paths = buf_with_limit(SIZE_MAX);
+	AUTO_BUF warning = buf_with_limit(SIZE_MAX);
+	char *text;
+
+	list_missing(config, &paths);
+	if (paths.len == 0)
+		return NULL;
+	buf_u8(&paths, 0);
+	if (buf_extend(&paths, UPSTREAM_REASON_MAX) == NULL) /* redaction can lengthen the text */
+		return NULL;
+	text = (char *)paths.base;
+	/* A truncated secret would not be recognized, so truncation comes last. */
+	upstream_redact(config, text, paths.len);
+	text[UPSTREAM_REASON_MAX - 1] = '\0';
+	buf_printf(&warning, "a path in \"sandbox\" does not exist: ");
+	printable_text(&warning, text);
+	return buf_text(&warning) == NULL ? NULL : json_text(buf_text(&warning));
 }
 
 /* If the port is 0, which means unknown, a rule for any port of the host is enough. */

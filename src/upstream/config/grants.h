@@ -9,7 +9,6 @@
 
 #include "lib/base/json.h"
 
-struct buf;
 struct upstream_config;
 
 /* Log a warning for each argument that names an existing path that the sandbox would deny, for such
@@ -27,9 +26,9 @@ void grants_check_services(const struct upstream_config *config);
 void grants_check_replaceable(const struct upstream_config *config,
                               const struct upstream_config *writer);
 
-/* Append the paths in "read" and "write" that do not exist to ret, separated by commas. They are
- * not redacted. Accesses the file system through lib/os/path_io.h. */
-void grants_list_missing(const struct upstream_config *config, struct buf *ret);
+/* Return a new string that names the paths in "read" and "write" that do not exist, with secrets
+ * redacted, or NULL if all exist. Accesses the file system through lib/os/path_io.h. */
+json_t *grants_describe_missing(const struct upstream_config *config);
 
 /* Return a granted directory, such as /dev/shm, in which programs put files that they take to be
  * private, or NULL. The string is static. Performs no I/O. */

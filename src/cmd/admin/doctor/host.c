@@ -606,6 +606,25 @@ static void report_client_limits(struct doctor *d, const json_t *config)
 		              json_get_str(warning, "problem"));
 }
 
+static void report_missing_paths(struct doctor *d)
+{
+	const struct control_request request = {d->cli->config.values.data_dir, "missing-paths",
+	                                        NULL, 0, PROBE_TIMEOUT_MS};
+	AUTO_CONTROL_RESULT result = {0};
+	json_auto_t *warnings = NULL;
+	const char *upstream;
+	json_t *warning;
+
+	if (!d->node_up || control_call(&request, &result) != ST_OK || result.exit_code != CLI_OK)
+		return;
+	warnings = json_parse(buf_view(&result.out));
+	json_object_foreach (warnings, upstream, warning)
+		doctor_report(d, DOCTOR_WARNING,
+		              "create or mount it on this host; files that a server writes need "
+		              "storage that all hosts share",
+		              "upstream %s: %s", upstream, json_string_value(warning));
+}
+
 void doctor_check_upstreams(struct doctor *d)
 {
 	json_auto_t *status = d->node_up ? remote_local_status(d->cli) : NULL;
@@ -613,6 +632,7 @@ void doctor_check_upstreams(struct doctor *d)
 	size_t i;
 
 	report_client_limits(d, json_object_get(status, "upstream_config"));
+	report_missing_paths(d);
 	json_array_foreach (json_object_get(status, "upstreams"), i, upstream) {
 		if (json_get_str(upstream, "oauth_error")[0] != '\0')
 			doctor_report(d, DOCTOR_WARNING, json_get_str(upstream, "oauth_error"),

@@ -78,7 +78,8 @@ void doctor_check_limits(struct doctor *d);
 /* Test the sandbox of upstream processes by attacking it from the inside. Adds the results to
  * d->findings. */
 void doctor_check_sandbox(struct doctor *d);
-/* Report each upstream for which the running node cannot connect accounts or obtain tokens. */
+/* Report each upstream for which the running node cannot connect accounts, obtain tokens or find a
+ * granted path. */
 void doctor_check_upstreams(struct doctor *d);
 
 /* Warn if the running node knows of API keys that are in use and expire soon. */
