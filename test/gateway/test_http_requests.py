@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import json
+import re
 import socket
 import struct
 import threading
@@ -12,6 +13,7 @@ import sse
 import team
 from gateway import Gateway
 from http_upstream import Handler, HttpUpstream
+from lab import wait_until
 from mcp_client import SESSIONLESS
 
 SCHEMA = {"type": "object", "properties": {"repo": {"type": "string", "x-mcp-header": "repo"}}}
@@ -186,3 +188,25 @@ def test_login_only_for_calls(server):
         assert '"oauth": {}' in team.User(lab.serve("up").nodes[0], "alice").call(
             "up_read", private=True
         )
+
+
+def test_rejected_call_counts_once():
+    """a call that each node tries in turn, because of HTTP 401, is one failure in the totals"""
+    with HttpUpstream() as server, HttpUpstream() as other, Gateway(
+        3,
+        up={"url": server.url},
+        **{f"other{i}": {"url": other.url} for i in range(10)},  # enough for a table of totals
+    ) as lab:
+        node = lab.serve("up").nodes[0]
+        server.secret = "changed"
+        assert "HTTP 401" in team.User(node, "alice").initialize().call("up_read")
+
+        def attempts():
+            upstreams = [up for one in lab.nodes for up in one.status()["upstreams"]]
+            return sum(up["recent_failures"] for up in upstreams)
+
+        def shows_one_failure():
+            return re.search(r"^up .* 1 +1$", node.admin("upstreams", code=None).stdout, re.M)
+
+        wait_until(lambda: attempts() > 1, 60, "several nodes have tried the call")
+        wait_until(shows_one_failure, 60, "the totals have one call and one failure")

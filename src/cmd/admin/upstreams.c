@@ -290,8 +290,11 @@ static struct upstream_summary summarize(json_t *by_node, const char *name)
 		if (json_get_int(u, "tools") > sum.tools)
 			sum.tools = json_get_int(u, "tools");
 		sum.clients += json_get_int(u, "clients");
-		sum.recent_calls += json_get_int(u, "recent_calls");
-		sum.recent_failures += json_get_int(u, "recent_failures");
+		/* A call that several nodes have tried counts only on the last one. */
+		sum.recent_calls +=
+		    json_get_int(u, "recent_calls") - json_get_int(u, "recent_rerouted");
+		sum.recent_failures +=
+		    json_get_int(u, "recent_failures") - json_get_int(u, "recent_rerouted");
 		sum.unsandboxed |= json_is_false(json_object_get(u, "sandboxed"));
 		sum.has_warning |= has_warning(u);
 		if (json_get_str(u, "version")[0] != '\0')

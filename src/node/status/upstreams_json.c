@@ -43,7 +43,7 @@ static json_t *upstream_json(const struct upstream_stats *u)
 {
 	return json_pack(
 	    "{s:o, s:o, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, "
-	    "s:I, s:I, s:I, s:b, s:o, s:o, s:I, s:I, s:o, s:o, s:o, s:o, s:o}",
+	    "s:I, s:I, s:I, s:b, s:o, s:o, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o}",
 	    "name", json_text(u->name), "version", text_or_null(u->version), "state",
 	    upstream_state_name(u->state), "state_ms", (json_int_t)u->state_age_ms, "tools",
 	    (json_int_t)u->tools, "resources", (json_int_t)u->resources, "prompts",
@@ -58,9 +58,9 @@ static json_t *upstream_json(const struct upstream_stats *u)
 	    text_or_null(u->health.last_error), "last_call_error_ms",
 	    u->health.last_error[0] == '\0' ? json_null() : json_integer(u->last_call_error_age_ms),
 	    "recent_calls", (json_int_t)u->recent_calls, "recent_failures",
-	    (json_int_t)u->recent_failures, "last_denial", text_or_null(u->last_denial),
-	    "list_error", text_or_null(u->list_error), "sandboxed",
-	    u->stdio ? json_boolean(u->sandboxed) : json_null(), "shared_scratch",
+	    (json_int_t)u->recent_failures, "recent_rerouted", (json_int_t)u->recent_rerouted,
+	    "last_denial", text_or_null(u->last_denial), "list_error", text_or_null(u->list_error),
+	    "sandboxed", u->stdio ? json_boolean(u->sandboxed) : json_null(), "shared_scratch",
 	    text_or_null(u->shared_scratch), "oauth_error", text_or_null(u->oauth_error));
 }
 

@@ -91,6 +91,7 @@ struct upstream_stats {
 	int64_t last_call_error_age_ms; /* valid if health.last_error is not empty */
 	uint64_t recent_calls; /* in the last 5 minutes, with a result or one of recent_failures */
 	uint64_t recent_failures;  /* errors, timeouts and lost calls that the upstream caused */
+	uint64_t recent_rerouted;  /* those of them that another node then tried again */
 	int64_t mostly_failing_ms; /* for how long most recent calls have been failing, or 0 */
 	bool failing; /* most recent calls or a vital list fail, or see UPSTREAM_FAILING_CALLS */
 	char list_error[256];    /* why the latest attempt to fetch a list failed, or empty */

@@ -28,6 +28,7 @@ struct health_tracker {
 	struct upstream_health calls;
 	struct failure_sources streak_sources; /* of calls.streak */
 	struct call_window recent;
+	struct call_window rerouted;           /* those of its failures that were tried again */
 	struct failure_sources recent_sources; /* of its failures since it last recovered */
 	int64_t mostly_failing_since_ms; /* see call_window_mostly_fails(); 0 if it is false */
 	enum upstream_state state;       /* at the last report */
@@ -117,6 +118,11 @@ void upstream_count_failure(struct upstream *up, const struct call *call, const 
 	extend_streak(up, call, reason);
 }
 
+void upstream_count_reroute(struct upstream *up)
+{
+	call_window_add(&up->health->rerouted, upstream_set_now_ms(up->set), 0, true);
+}
+
 void upstream_count_latency(struct upstream *up, int64_t duration_us)
 {
 	histogram_add(&up->health->latency, duration_us);
@@ -197,6 +203,7 @@ void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
                            struct upstream_stats *stats)
 {
 	const struct call_counts recent = call_window_totals(&tracker->recent, now_ms);
+	const uint64_t rerouted = call_window_totals(&tracker->rerouted, now_ms).calls;
 	const bool mostly_fails = call_window_mostly_fails(&tracker->recent, now_ms) &&
 	                          failure_sources_are_several(&tracker->recent_sources, now_ms);
 
@@ -215,6 +222,7 @@ void health_tracker_report(struct health_tracker *tracker, int64_t now_ms,
 	stats->health = tracker->calls;
 	stats->recent_calls = recent.calls;
 	stats->recent_failures = recent.failures;
+	stats->recent_rerouted = rerouted < recent.failures ? rerouted : recent.failures;
 	stats->last_call_error_age_ms = now_ms - tracker->calls.last_ms;
 	stats->mostly_failing_ms = mostly_fails ? now_ms - tracker->mostly_failing_since_ms : 0;
 	stats->failing = mostly_fails || stats->list_failing_ms > 0 ||

@@ -23,6 +23,9 @@ void upstream_count_error(struct upstream *up, const struct call *call, const js
  * rate only if upstream_at_fault is true. */
 void upstream_count_failure(struct upstream *up, const struct call *call, const char *reason,
                             bool upstream_at_fault);
+/* Record that a call that has just been counted in the recent error rate was passed to another
+ * node, which counts it again. */
+void upstream_count_reroute(struct upstream *up);
 /* Record how long a call took, whatever its outcome. */
 void upstream_count_latency(struct upstream *up, int64_t duration_us);
 /* Count an instance that exited or became unusable. */

@@ -191,24 +191,27 @@ static bool is_upstream_at_fault(const struct upstream_call *pending)
 
 static void abort_call(struct upstream_call *pending, const char *reason, enum reroute_cause cause)
 {
+	struct upstream *up = pending->instance->upstream;
 	struct call *call = pending->call;
 	const bool not_executed = pending->not_executed;
 	const enum principal_limit limit = pending->limit;
+	bool in_error_rate = false;
 	char text[UPSTREAM_REASON_MAX + 256];
 
 	call->outcome_unknown = !call->entry->read_only && !not_executed;
 	(void)snprintf(
-	    text, sizeof text, "%.64s: %s%s", pending->instance->upstream->config->name, reason,
+	    text, sizeof text, "%.64s: %s%s", up->config->name, reason,
 	    !call->outcome_unknown
 	        ? ""
 	        : ". Outcome unknown: the call may have taken effect. Check before retrying");
 	call->limited = not_executed && limit != PRINCIPAL_LIMIT_NONE;
-	if (call->unanswered)
-		upstream_log(pending->instance->upstream->config, UPSTREAM_LOG_INFO, "%s", reason);
-	else if (!call->limited && cause != REROUTE_MOVED &&
-	         (call->timed_out || !lacks_input(pending)))
-		upstream_count_failure(pending->instance->upstream, call, reason,
-		                       is_upstream_at_fault(pending));
+	if (call->unanswered) {
+		upstream_log(up->config, UPSTREAM_LOG_INFO, "%s", reason);
+	} else if (!call->limited && cause != REROUTE_MOVED &&
+	           (call->timed_out || !lacks_input(pending))) {
+		in_error_rate = is_upstream_at_fault(pending);
+		upstream_count_failure(up, call, reason, in_error_rate);
+	}
 	upstream_call_free(pending);
 	if (call->limited) {
 		call_relay_error(call,
@@ -216,8 +219,11 @@ static void abort_call(struct upstream_call *pending, const char *reason, enum r
 		                                 text, call->context.request_id));
 		return;
 	}
-	if ((not_executed || cause == REROUTE_MOVED) && call_reroute(call, cause))
+	if ((not_executed || cause == REROUTE_MOVED) && call_reroute(call, cause)) {
+		if (in_error_rate)
+			upstream_count_reroute(up);
 		return;
+	}
 	if (not_executed)
 		provider_result_refuse(call, text, NULL);
 	else

@@ -32,10 +32,11 @@ function dataState(m) {
 	return !data.error && (justReached || view.status.wall_ms - view.loads[0].at < STALE_MS) ? "loading" : "stale";
 }
 
-/* Add up the recent calls of upstreams. */
+/* Add up the recent calls of upstreams. A call that several nodes have tried counts only on the last one. */
 function countCalls(upstreams) {
-	const calls = sum(upstreams.map((u) => u.recent_calls || 0));
-	const failures = sum(upstreams.map((u) => u.recent_failures || 0));
+	const rerouted = sum(upstreams.map((u) => u.recent_rerouted || 0));
+	const calls = sum(upstreams.map((u) => u.recent_calls || 0)) - rerouted;
+	const failures = sum(upstreams.map((u) => u.recent_failures || 0)) - rerouted;
 	return { calls, failures, high: calls >= HIGH_ERROR_RATE.calls && failures > calls * HIGH_ERROR_RATE.ratio };
 }
 
@@ -140,6 +141,7 @@ function upstreamCell({ member, data, upstream: u }) {
 		content: [element("span", { class: "state" }, element("span", { "aria-hidden": "true" }, `${mark} `), upstreamState(u)),
 			detail(u.state === "failed" && `for ${span(u.state_ms)}`),
 			detail(counts.failures > 0 && `${counts.failures.toLocaleString("en")} of ${counts.calls.toLocaleString("en")} failed`),
+			detail(u.recent_rerouted > 0 && `${u.recent_rerouted.toLocaleString("en")} passed to another node`),
 			detail(u.restarts > 0 && plural(u.restarts, "restart"))],
 		tone: isDown(u) ? "bad" : counts.high || u.state === "starting" ? "warn" : u.state === "up" ? "good" : "",
 	};
