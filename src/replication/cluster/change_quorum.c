@@ -24,7 +24,7 @@ const char *change_member_name(const struct cluster *c, const struct raft_view *
 	if (entry != NULL)
 		return entry->name;
 	m = change_find_member(c, raft_id);
-	return m == NULL ? "(gone)" : m->name;
+	return m == NULL ? "a member" : m->name;
 }
 
 bool change_member_is_reachable(const struct cluster *c, const struct raft_view *raft,

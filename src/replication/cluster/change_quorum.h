@@ -36,8 +36,8 @@ bool change_quorum_is_met(const struct change_quorum *s);
 /* Return the member table entry whose current Raft ID is raft_id, or NULL if there is none. */
 const struct member *change_find_member(const struct cluster *c, uint64_t raft_id);
 
-/* Return the node name for raft_id from the Raft configuration or the member table, or "(gone)" if
- * it is in neither. The caller does not own the string. */
+/* Return the node name for raft_id from the Raft configuration or the member table, or "a member"
+ * if it is in neither. The caller does not own the string. */
 const char *change_member_name(const struct cluster *c, const struct raft_view *raft,
                                uint64_t raft_id);
 

@@ -103,6 +103,9 @@ TEST(concurrent_change_is_rejected)
 	                    "erlmcp@c); wait for it to finish or run `cluster cancel`");
 	assert_int_equal(validate_command(MEMBERSHIP_CMD_CANCEL, PLAN_NONE, "", ""), ST_OK);
 	assert_true(result.plan.id == 99);
+	r.view.plan.subject = 77; /* already removed */
+	assert_int_equal(validate_plan(PLAN_LEAVE, "erlmcp@b"), ST_BUSY);
+	assert_non_null(strstr(result.text, "a member leaves (the member was removed)"));
 	r.view.plan.id = 0;
 	assert_int_equal(validate_command(MEMBERSHIP_CMD_CANCEL, PLAN_NONE, "", ""), ST_NOT_FOUND);
 	fixture_close(&r);
