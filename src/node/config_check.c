@@ -79,7 +79,7 @@ static void add_diagnostic(json_t *list, const regex_t *position, const struct c
 		(void)snprintf(key, sizeof key, "%.*s", m[5].rm_eo - m[5].rm_so, text + m[5].rm_so);
 		line = find_sys_config_line(file, key);
 	}
-	config_problems_add(&p, d->severity == DIAGNOSTIC_ERROR ? PROBLEM_FATAL : PROBLEM_WARNING,
+	config_problems_add(&p, d->severity == DIAGNOSTIC_ERROR ? PROBLEM_ERROR : PROBLEM_WARNING,
 	                    line, text);
 }
 
@@ -98,7 +98,7 @@ static bool check_settings(json_t *list, const struct config *c)
 	}
 	regfree(&position);
 	if (c->n_dropped > 0)
-		config_problems_add(&p, c->n_errors > 0 ? PROBLEM_FATAL : PROBLEM_WARNING, 0,
+		config_problems_add(&p, c->n_errors > 0 ? PROBLEM_ERROR : PROBLEM_WARNING, 0,
 		                    "the settings have more problems than can be listed; fix these "
 		                    "and check again");
 	return true;
@@ -175,7 +175,7 @@ static void check_election_limit(json_t *list, const struct config *c)
 	    message, sizeof message,
 	    "election_max_ms is %u, but this cluster was bootstrapped with a limit of %u",
 	    c->values.election_max_ms, id.promise_max_ms / 2);
-	config_problems_add(&p, PROBLEM_FATAL, 0, message);
+	config_problems_add(&p, PROBLEM_ERROR, 0, message);
 }
 
 /* --- Upstreams ------------------------------------------------------------------------------- */
@@ -335,7 +335,7 @@ static void check_tls(json_t *list, const char *setting, enum tls_role role,
 	    (files->ca != NULL && files->ca[0] == '\0'))
 		return;
 	if (tls_context_open(role, files, &context, message) != ST_OK)
-		config_problems_add(&p, PROBLEM_FATAL, 0, message);
+		config_problems_add(&p, PROBLEM_ERROR, 0, message);
 	tls_context_free(context);
 }
 

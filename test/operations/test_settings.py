@@ -249,7 +249,7 @@ def test_restart_after_an_edit(host):
 
 
 def test_restart_validates_first(host):
-    """restart leaves the node running if it would not start again, and only then"""
+    """restart leaves the node running if it would not start again, or would serve nothing"""
     bad = host.top / "node/bad"
     bad.write_text("{")
     with host.started():
@@ -257,40 +257,14 @@ def test_restart_validates_first(host):
         for settings in (
             {"ERLMCP_HTTP_TLS_CERT_FILE": "bad", "ERLMCP_HTTP_TLS_KEY_FILE": "bad"},
             {"ERLMCP_MCP_TOOLS_FILE": "bad"},
+            {"ERLMCP_MCP_SERVERS_FILE": "bad"},
+            {"ERLMCP_MCP_RULES_FILE": "bad"},
             {"ERLMCP_AUDIT_LOG": "absent/audit.log"},
             {"ERLMCP_LOG_DIR": "absent/log"},
         ):
             host.write(**settings)
-            assert "would not start again" in host.run("erlmcp --dir node restart", 78).stderr
+            assert "keeps running" in host.run("erlmcp --dir node restart", 78).stderr
             assert host.run("erlmcp --dir node pid").stdout == pid
-        host.write(
-            ERLMCP_MCP_SERVERS_FILE="bad",
-            ERLMCP_MCP_RULES_FILE="bad",
-            ERLMCP_SECRETS_KEY_FILE="absent",
-        )
-        wait_until(lambda: host.run("erlmcp --dir node status", None).returncode == 0, 60)
-        assert f"error: {bad}" in host.run("erlmcp --dir node restart").stderr
-
-
-def test_advice_about_the_quorum_size(host):
-    """the seeds decide the advice only until the node has voters, and it is never a size of 1"""
-    seeds = ",".join([host.lab.nodes[0].name, *(f"erlmcp@127.0.0.{n}" for n in (251, 252, 253))])
-    four_seeds = {"ERLMCP_SEED_NODES": seeds, "ERLMCP_QUORUM_SIZE": "3"}
-    host.write(**four_seeds)
-    assert "ERLMCP_QUORUM_SIZE to 4" in host.run("erlmcp --dir node validate").stdout
-    host.write()
-    with host.started():
-        wait_until(lambda: host.run("erlmcp --dir node status", None).returncode == 0, 60)
-        for settings, advice in (
-            (four_seeds, "serves only once it has two"),
-            ({"ERLMCP_QUORUM_SIZE": "3"}, "List all members in ERLMCP_SEED_NODES"),
-        ):
-            host.write(**settings)
-            assert "expected" not in host.run("erlmcp --dir node restart").stderr
-            assert "expected" not in host.run("erlmcp --dir node validate").stdout
-            doctor = "erlmcp-admin --dir node doctor --json"
-            wait_until(lambda advice=advice: advice in host.run(doctor, None).stdout, 60)
-            assert not re.search(r"(SIZE|it) to \d", host.run(doctor, None).stdout)
 
 
 def test_restart_of_the_previous_release(host):

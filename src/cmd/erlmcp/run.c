@@ -511,11 +511,12 @@ static int refuse_to_drop_settings(struct cli *c)
 
 static int stop_if_restartable(struct cli *c, bool now)
 {
-	if (!validate_node_can_start(c) || !prepare_log_dir(c->config.values.log_dir)) {
-		(void)fprintf(stderr,
-		              "erlmcp: cannot restart: node %s would not start again, so it is "
-		              "still running\n",
-		              c->config.values.node_name);
+	if (!validate_allows_restart(c) || !prepare_log_dir(c->config.values.log_dir)) {
+		(void)fprintf(
+		    stderr,
+		    "erlmcp: cannot restart: the configuration is invalid, so node %s keeps "
+		    "running. Correct the errors, or use `erlmcp stop` and `erlmcp start`\n",
+		    c->config.values.node_name);
 		return CLI_CONFIG;
 	}
 	/* Name the variables that this shell lacks while the node can export its servers. */

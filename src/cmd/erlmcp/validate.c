@@ -92,23 +92,30 @@ static void write_revision_problems(void *arg, int fd)
 	(void)dprintf(fd, "%s", buf_text(&text));
 }
 
-static void write_fatal_problems(void *arg, int fd)
+/* A variable or file that one server lacks costs only that server, and may come back. */
+static bool prevents_restart(const json_t *problem)
 {
+	const bool is_about_servers =
+	    strcmp(json_get_str(problem, "setting"), "mcp_servers_file") == 0;
+
+	if (is_about_servers && json_get_bool(problem, "unresolved"))
+		return false;
+	return config_problem_is_error(problem);
+}
+
+static void write_restart_errors(void *config, int fd)
+{
+	json_auto_t *problems = config_check(config, false);
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
-	json_auto_t *fatal = json_array();
-	json_auto_t *problems = NULL;
-	struct config *config = arg;
+	json_auto_t *errors = json_array();
 	json_t *problem;
 	size_t i;
 
-	/* A member starts whatever its servers are, and their paths may hang. */
-	config->values.mcp_servers_file[0] = '\0';
-	problems = config_check(config, false);
 	json_array_foreach (problems, i, problem) {
-		if (json_get_bool(problem, "fatal"))
-			(void)json_array_append(fatal, problem);
+		if (prevents_restart(problem))
+			(void)json_array_append(errors, problem);
 	}
-	format_problems(fatal, &text);
+	format_problems(errors, &text);
 	(void)dprintf(fd, "%s", buf_text(&text));
 }
 
@@ -141,9 +148,9 @@ void validate_print_revision_problems(struct cli *c)
 	(void)print_check(c, write_revision_problems);
 }
 
-bool validate_node_can_start(struct cli *c)
+bool validate_allows_restart(struct cli *c)
 {
-	return !print_check(c, write_fatal_problems);
+	return !print_check(c, write_restart_errors);
 }
 
 void validate_warn_if_root(void)

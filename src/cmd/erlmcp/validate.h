@@ -14,9 +14,10 @@ int run_validate(struct cli *c, int argc, char **argv);
  * those that cli_print_diagnostics() prints. Gives up after a few seconds if a file hangs. */
 void validate_print_problems(struct cli *c);
 
-/* Return false, after printing them to stderr, if the loaded c->config has problems with which a
- * member does not start. If a file hangs, it warns and returns true after a few seconds. */
-bool validate_node_can_start(struct cli *c);
+/* Return false, after printing them to stderr, if the loaded c->config has errors that could
+ * leave a restarted node down or serving nothing. If a file hangs, it warns and returns true after
+ * a few seconds. */
+bool validate_allows_restart(struct cli *c);
 
 /* Print to stderr the advice against running servers as root, if the caller is root. */
 void validate_warn_if_root(void);

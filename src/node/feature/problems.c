@@ -75,22 +75,12 @@ void config_problems_add(const struct config_problems *p, enum config_problem_ki
 	suggestion = split_suggestion(text);
 	(void)json_array_append_new(
 	    p->list,
-	    json_pack("{s:s, s:s?, s:o, s:o, s:o, s:o, s:b, s:b}", "severity",
+	    json_pack("{s:s, s:s?, s:o, s:o, s:o, s:o, s:b}", "severity",
 	              kind == PROBLEM_WARNING ? "warning" : "error", "setting", p->setting, "file",
 	              text_or_null(p->file), "line", line == 0 ? json_null() : json_integer(line),
 	              "message", json_text(text), "suggestion",
 	              text_or_null(suggestion == NULL ? p->suggestion : suggestion), "unresolved",
-	              kind == PROBLEM_UNRESOLVED, "fatal", kind == PROBLEM_FATAL));
-}
-
-void config_problems_mark_fatal(json_t *list, size_t from)
-{
-	for (size_t i = from; i < json_array_size(list); i++) {
-		json_t *problem = json_array_get(list, i);
-
-		if (strcmp(json_get_str(problem, "severity"), "error") == 0)
-			(void)json_object_set_new(problem, "fatal", json_true());
-	}
+	              kind == PROBLEM_UNRESOLVED));
 }
 
 /* --- Finding the member at fault ------------------------------------------------------------- */

@@ -24,7 +24,6 @@ struct config_problems {
 enum config_problem_kind {
 	PROBLEM_WARNING,
 	PROBLEM_ERROR,
-	PROBLEM_FATAL,      /* an error with which the node does not start */
 	PROBLEM_UNRESOLVED, /* an error, unless the node has other variables or files than we do */
 };
 
@@ -36,9 +35,6 @@ void config_problems_add(const struct config_problems *p, enum config_problem_ki
 /* Add an error about the JSON file p->file as a whole, at the top-level key that it names, if any.
  */
 void config_problems_add_for_file(const struct config_problems *p, const char *message);
-
-/* Mark the errors in list from position from on as ones with which the node does not start. */
-void config_problems_mark_fatal(json_t *list, size_t from);
 
 /* Remove prefix, which a loader has put before the cause, from the start of message. */
 void config_problems_strip_prefix(char *message, const char *prefix);

@@ -78,7 +78,7 @@ static void validate_audit(json_t *list, const struct node_config *config, const
 	const char *dir;
 
 	if (!address_ranges_parse(audit->trusted_proxies, &ranges))
-		config_problems_add(&proxies, PROBLEM_FATAL, 0,
+		config_problems_add(&proxies, PROBLEM_ERROR, 0,
 		                    "http_trusted_proxies has an invalid address, or too many");
 	if (audit->path[0] == '\0' || strcmp(audit->path, "stdout") == 0 ||
 	    strcmp(audit->path, "-") == 0 || access(audit->path, W_OK) == 0)
@@ -90,7 +90,6 @@ static void validate_audit(json_t *list, const struct node_config *config, const
 		return;
 	(void)snprintf(message, sizeof message, "audit_log cannot be written: %s", strerror(errno));
 	config_problems_add(&file, PROBLEM_UNRESOLVED, 0, message);
-	config_problems_mark_fatal(list, json_array_size(list) - 1);
 }
 
 static bool is_regular_file(const char *path)

@@ -180,14 +180,13 @@ static void validate_clients_file(json_t *list, const struct node_config *config
 	const char *path = ((const struct authorization_server_settings *)settings)->clients_file;
 	const struct config_problems problems = {list, "account_clients_file", path,
 	                                         "list objects with client_id and redirect_uris"};
-	const bool is_used = config_get_text(config, "account_url")[0] != '\0' &&
-	                     config_get_text(config, "oauth_issuer")[0] == '\0';
 	const char *cause = NULL;
 
+	(void)config;
 	if (path[0] != '\0')
 		json_decref(client_directory_load(path, &cause));
 	if (cause != NULL)
-		config_problems_add(&problems, is_used ? PROBLEM_FATAL : PROBLEM_ERROR, 0, cause);
+		config_problems_add(&problems, PROBLEM_ERROR, 0, cause);
 }
 
 /* With oauth_issuer, clients keep logging in there, so that oauth_required_scopes holds for all. */

@@ -78,7 +78,7 @@ static void validate_oauth(json_t *list, const struct node_config *config, const
 	(void)config;
 	if (!oauth_ca_file_is_usable(oauth->ca_file))
 		config_problems_add(
-		    &p, oauth->issuer[0] == '\0' ? PROBLEM_ERROR : PROBLEM_FATAL, 0,
+		    &p, PROBLEM_ERROR, 0,
 		    "oauth_ca_file is not a regular file with readable PEM certificates");
 }
 

@@ -57,7 +57,7 @@ static void validate_secrets(json_t *list, const struct node_config *config, con
 	if (key_file_read(path, &text, &keyring, &cause) != ST_OK)
 		config_problems_add(&p, PROBLEM_ERROR, 0, cause);
 	else if (is_inside(path, config->data_dir))
-		config_problems_add(&p, PROBLEM_FATAL, 0, INSIDE_DATA_DIR);
+		config_problems_add(&p, PROBLEM_ERROR, 0, INSIDE_DATA_DIR);
 	else if (stat(path, &status) == 0 && (status.st_mode & S_IRWXO) != 0)
 		config_problems_add(
 		    &(struct config_problems){list, p.setting, path, "run `chmod o= FILE`"},

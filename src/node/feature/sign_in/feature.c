@@ -109,13 +109,13 @@ static void validate_sign_in(json_t *list, const struct node_config *config, con
 	json_auto_t *options = NULL;
 
 	if (problem != NULL)
-		config_problems_add(&problems, PROBLEM_FATAL, 0, problem);
+		config_problems_add(&problems, PROBLEM_ERROR, 0, problem);
 	problems.setting = "oauth_user_claim";
 	if (mismatch != NULL)
 		add_warning(&problems, mismatch);
 	problems.setting = "oidc_options";
 	if (oidc_options_parse(settings, &parser, &options) == ST_INVALID)
-		config_problems_add(&problems, PROBLEM_FATAL, 0, parser.error);
+		config_problems_add(&problems, PROBLEM_ERROR, 0, parser.error);
 }
 
 static enum status open_service(void *arg, struct frontend *f, struct uv_loop_s *loop)
