@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "config/config.h"
 #include "lib/base/alloc.h"
@@ -22,6 +23,12 @@
 	"write NAME=value on one line, with an uppercase name, no `export`, no spaces around " \
 	"`=`, "                                                                                \
 	"and nothing after a closing quote"
+
+/* Where a file's relative paths start. */
+struct path_base {
+	char dir[PATH_MAX];
+	bool only_existing; /* other paths start at the working directory, as they did in 0.8.0 */
+};
 
 static json_t *supplied; /* the set of names for settings_file_supplies() */
 static json_t *ignored;  /* the numbers of the malformed lines that name no setting */
@@ -67,16 +74,36 @@ static bool is_relative_path(const char *name, const char *value)
 	               FNM_EXTMATCH) == 0;
 }
 
-/* base is the directory of relative paths, or NULL to leave them as they are. */
-static void set_default(const char *name, const char *value, const char *base)
+/* Return whether the first component of a relative path exists in dir. "." and ".." always do, so
+ * they do not count. */
+static bool starts_in(const char *dir, const char *relative)
+{
+	char path[PATH_MAX];
+
+	(void)snprintf(path, sizeof path, "%s/%.*s", dir, (int)strcspn(relative, "/"), relative);
+	return relative[0] != '.' && access(path, F_OK) == 0;
+}
+
+/* Return a variable's value with an absolute path, if it needs one. The caller frees it. */
+static char *resolve_value(const char *name, const char *value, const struct path_base *base)
+{
+	if (!is_relative_path(name, value))
+		return xstrdup(value);
+	if (base->only_existing && !starts_in(base->dir, value))
+		return xstrdup(value);
+	return xasprintf("%s/%s", base->dir, value);
+}
+
+static void set_default(const char *name, const char *value, const struct path_base *base)
 {
 	const char *current = getenv(name);
-	const bool needs_base = base != NULL && is_relative_path(name, value);
-	char *resolved = needs_base ? xasprintf("%s/%s", base, value) : xstrdup(value);
+	char *resolved = resolve_value(name, value, base);
+	const bool is_unset = current == NULL || current[0] == '\0';
 
 	if (supplied == NULL)
 		supplied = json_object();
-	if (current == NULL || current[0] == '\0' || strcmp(current, resolved) == 0) {
+	/* systemd or a parent process may have read the same file. */
+	if (is_unset || strcmp(current, value) == 0 || strcmp(current, resolved) == 0) {
 		if (setenv(name, resolved, 1) != 0)
 			abort_for_lack_of_memory();
 		(void)json_object_set_new(supplied, name, json_true());
@@ -168,15 +195,18 @@ static void parse_lines(char *lines, json_t *variables)
 	}
 }
 
-static enum status load_file(const char *path, const char *base, const char **ret_cause)
+static enum status load_file(const struct path_base *base, const char **ret_cause)
 {
+	char path[PATH_MAX + sizeof SETTINGS_FILE];
 	AUTO_BUF text = buf_with_limit(CONFIG_FILE_MAX);
-	const enum status st = regular_file_read_trusted(path, &text, ret_cause);
+	enum status st;
 	json_auto_t *variables = json_object();
 	const char *name;
 	json_t *value;
 	char *lines;
 
+	(void)snprintf(path, sizeof path, "%s/" SETTINGS_FILE, base->dir);
+	st = regular_file_read_trusted(path, &text, ret_cause);
 	if (st != ST_OK || text.len == 0)
 		return st;
 	if (memchr(text.base, '\0', text.len) != NULL) {
@@ -195,27 +225,28 @@ static enum status load_file(const char *path, const char *base, const char **re
 
 enum status settings_file_load_installed(const char *root, const char **ret_cause)
 {
-	char path[PATH_MAX];
+	struct path_base base = {.only_existing = true};
+	char link[PATH_MAX];
 
-	(void)snprintf(path, sizeof path, "%s/etc/" SETTINGS_FILE, root);
-	return load_file(path, NULL, ret_cause);
+	(void)snprintf(link, sizeof link, "%s/etc", root);
+	if (realpath(link, base.dir) == NULL)
+		memcpy(base.dir, link, sizeof link); /* reading the file reports the cause */
+	return load_file(&base, ret_cause);
 }
 
 enum status settings_file_load_directory(const char *dir, const char **ret_cause)
 {
-	char path[PATH_MAX + sizeof SETTINGS_FILE];
-	char base[PATH_MAX];
+	struct path_base base = {.only_existing = false};
 	enum status st;
 
-	if (realpath(dir, base) == NULL || setenv("ERLMCP_DIR", base, 1) != 0) {
+	if (realpath(dir, base.dir) == NULL || setenv("ERLMCP_DIR", base.dir, 1) != 0) {
 		*ret_cause = strerror(errno);
 		return ST_IO;
 	}
-	(void)snprintf(path, sizeof path, "%s/" SETTINGS_FILE, base);
-	st = load_file(path, base, ret_cause);
+	st = load_file(&base, ret_cause);
 	if (st != ST_OK)
 		return st;
-	set_default("ERLMCP_DATA_DIR", "data", base);
-	set_default("ERLMCP_LOG_DIR", "log", base);
+	set_default("ERLMCP_DATA_DIR", "data", &base);
+	set_default("ERLMCP_LOG_DIR", "log", &base);
 	return ST_OK;
 }

@@ -18,7 +18,9 @@
 
 struct config;
 
-/* Add the variables in ROOT/etc/erlmcp.env to the environment. */
+/* Add the variables in ROOT/etc/erlmcp.env to the environment. A relative path starts at that
+ * file's directory if its first component exists there, so that a node's directory can be
+ * installed. */
 CHECKED enum status settings_file_load_installed(const char *root, const char **ret_cause);
 
 /* Add the variables in DIR/erlmcp.env to the environment, and set ERLMCP_DIR to dir's absolute
