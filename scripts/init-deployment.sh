@@ -1,12 +1,15 @@
 #!/bin/sh
-# Writes or extends a deployment. `erlmcp init` runs this, with the servers file on standard input:
+# Writes or maintains a deployment. `erlmcp init` runs this, with the servers file on standard input:
 #
-#     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY HOST...
+#     init-deployment.sh PROGRAM_DIRECTORY DIRECTORY [--name NAME] [--remove HOST]... [HOST...]
 #
-#   HOST/         a node's settings, certificate, secrets key, servers and rules
+#   HOST/         a node's settings, certificates, secrets key, servers and rules
 #   haproxy/      the load balancer's configuration and certificate
 #   ca/           the CA, and the certificates that it has issued
 #   erlmcp-hosts  the names of the nodes; it also makes the sandbox hide the whole directory
+#   steps.txt     what each run has told the operator to do
+#   .systemd      exists if each host runs the node and HAProxy as services
+#   .changed      the changed files that the operator has not been told about yet
 #
 # Directories appear by renaming, and erlmcp-hosts is updated last, so that an interrupted run can be
 # repeated.
@@ -16,9 +19,14 @@ unset ERLMCP_DIR # that of another node
 unset CDPATH
 scripts=$(dirname "$(realpath "$0")")
 bin=$1
-dir=$(realpath -m -- "$2")
-shift 2
+shift
 servers=$(cat)
+
+RENEWAL_DAYS=90
+ALARM_DAYS=21 # the default of tls_expiry_warning
+
+# shellcheck source=scripts/lib/init-steps.sh
+. "$scripts/lib/init-steps.sh"
 
 warn() { printf 'erlmcp: init: %s\n' "$*" >&2; }
 
@@ -32,7 +40,11 @@ fail() {
 
 is_address() { case $1 in *[!0-9.]*) return 1 ;; esac }
 is_loopback() { [ "$1" = localhost ] || { is_address "$1" && [ "${1%%.*}" = 127 ]; }; }
-quote() { case $1 in *[!A-Za-z0-9_./-]*) printf "'%s'" "$1" ;; *) printf %s "$1" ;; esac }
+lowercase() { printf %s "$1" | tr '[:upper:]' '[:lower:]'; }
+count() { echo "$1" | wc -w; }
+lists_host() { case "$1 " in *"@$2 "*) ;; *) return 1 ;; esac }
+uses_systemd() { [ -e .systemd ]; }
+mark_changed() { printf '%s\n' "$@" >>.changed; }
 
 # Print a host's IPv4 address, or nothing. Debian maps a host's own name to a loopback address, which
 # would be wrong on any other host.
@@ -44,6 +56,39 @@ address_of() {
 	else
 		getent ahostsv4 "$1" | awk '$1 !~ /^127\./ { print $1; exit }'
 	fi
+}
+
+# read_setting HOST VARIABLE
+read_setting() { sed -n "s/^[[:space:]]*$2=//p" "$dir/$1/erlmcp.env" | tail -n 1 | tr -d "\"'[:space:]"; }
+
+# --- Planning -------------------------------------------------------------------------------------
+
+# Set dir, public_name, and the lists added_hosts and removed_hosts.
+parse_arguments() {
+	dir='' public_name='' added_hosts='' removed_hosts=''
+	while [ $# -gt 0 ]; do
+		case $1 in
+		--name)
+			shift
+			public_name=$(lowercase "$1")
+			check_host "$public_name"
+			;;
+		--remove)
+			shift
+			check_host "$1"
+			removed_hosts="$removed_hosts $(lowercase "$1")"
+			;;
+		*)
+			if [ -z "$dir" ]; then
+				dir=$(realpath -m -- "$1")
+			else
+				check_host "$(lowercase "$1")"
+				added_hosts="$added_hosts $(lowercase "$1")"
+			fi
+			;;
+		esac
+		shift
+	done
 }
 
 # A directory's owner could plant links in it, which init would follow with the caller's privileges.
@@ -64,7 +109,9 @@ check_directory() {
 
 check_host() {
 	case $1 in
-	ca | haproxy | erlmcp-hosts) fail 64 "the name \"$1\" is reserved; use the host's full name or its address" ;;
+	ca | haproxy | erlmcp-hosts | steps.txt | first | unknown | again) # files, and servers in haproxy.cfg
+		fail 64 "the name \"$1\" is reserved; use the host's full name or its address"
+		;;
 	'' | [.-]* | *[!A-Za-z0-9.-]*) fail 64 "\"$1\" is not a host name or an IPv4 address" ;;
 	0.0.0.0) fail 64 "clients cannot connect to 0.0.0.0; use the host's name or its address" ;;
 	esac
@@ -75,50 +122,58 @@ check_host() {
 }
 
 # An interrupted run leaves directories that erlmcp-hosts does not list. Those of a first run could
-# form a second cluster, and may have other secrets.
+# form a second cluster, and may have other secrets. That of a removed node has unusable data.
 check_node_directory() {
 	settings=$dir/$1/erlmcp.env
-	case "$old_nodes " in
-	*"@$1 "*)
+	if lists_host "$old_nodes" "$1"; then
 		[ -e "$settings" ] || fail 1 "$1 is already in the deployment, but $settings is missing;" \
 			"copy the directory back from that host, or name only new hosts"
-		;;
-	*)
-		if [ -e "$settings" ] && ! grep -qx ERLMCP_JOIN=voter "$settings"; then
-			fail 1 "$dir/$1 was not written to join this cluster; move it away, and try again"
-		fi
-		;;
-	esac
+	elif [ -e "$settings" ] && { [ -e "$dir/$1/data" ] || ! grep -qx ERLMCP_JOIN=voter "$settings"; }; then
+		fail 1 "$dir/$1 was not written to join this cluster; move it away, and try again"
+	fi
 }
 
-# Set old_nodes, new_nodes and nodes to lists of node names, and first to the first node's host.
-plan_nodes() {
-	old_nodes=
+# Set kept_nodes and removed_nodes, which together are old_nodes.
+plan_removals() {
+	kept_nodes='' removed_nodes=''
+	for host in $removed_hosts; do
+		lists_host "$old_nodes" "$host" || fail 64 "cannot remove $host, which is not in the deployment"
+		case "$added_hosts " in *" $host "*) fail 64 "cannot both add and remove $host" ;; esac
+	done
+	for node in $old_nodes; do
+		case "$removed_hosts " in
+		*" ${node#*@} "*) removed_nodes="$removed_nodes $node" ;;
+		*) kept_nodes="${kept_nodes:+$kept_nodes }$node" ;;
+		esac
+	done
+	[ -z "$removed_nodes" ] || [ "$(count "$kept_nodes")" -ge 2 ] ||
+		fail 1 "cannot remove$removed_hosts: two existing hosts must remain. Add hosts first, or," \
+			"if the cluster has lost its quorum, follow doc/operations/recovery.md"
+}
+
+# Set new_nodes, and nodes to the resulting members.
+plan_additions() {
 	new_nodes=
-	[ ! -e "$dir/erlmcp-hosts" ] || old_nodes=$(xargs <"$dir/erlmcp-hosts")
-	nodes=$old_nodes
-	for host; do
-		host=$(printf %s "$host" | tr '[:upper:]' '[:lower:]')
-		check_host "$host"
+	nodes=$kept_nodes
+	number=$(echo "$old_nodes" | grep -Eo 'erlmcp[0-9]+@' | tr -cd '0-9\n' | sort -n | tail -n 1)
+	for host in $added_hosts; do
 		[ -z "$old_nodes" ] || check_node_directory "$host"
-		case "$nodes " in *"@$host "*) continue ;; esac
+		if lists_host "$nodes" "$host"; then continue; fi
+		number=$((number + 1))
 		name=erlmcp
 		# Nodes on one machine may share a port mapper, in which each needs its own name.
-		if is_loopback "$host"; then name=erlmcp$(($(echo "$nodes" | wc -w) + 1)); fi
+		if is_loopback "$host"; then name=erlmcp$number; fi
 		new_nodes="$new_nodes $name@$host"
 		nodes="${nodes:+$nodes }$name@$host"
 	done
-	first=${nodes%% *}
-	first=${first#*@}
 	case $nodes in
 	*erlmcp@*erlmcp[0-9]*@* | erlmcp[0-9]*erlmcp@*)
 		fail 64 "other hosts cannot reach a node on a loopback address; use only loopback addresses, or none"
 		;;
 	esac
+	first=${nodes%% *}
+	first=${first#*@}
 }
-
-has_several_nodes() { [ "$nodes" != "${nodes%% *}" ]; }
-public_url() { if has_several_nodes; then echo "https://$first:8443"; else echo "https://$first:8080"; fi; }
 
 # Print the directory of an existing node, from which a new one takes its secrets and settings.
 find_model() {
@@ -130,15 +185,105 @@ find_model() {
 	done
 }
 
-# issue_certificate NAME[,OTHER_NAME] CERTIFICATE KEY: start a new directory, .new, with these files.
-issue_certificate() {
-	rm -rf .new
-	mkdir .new
-	"$scripts/make-certificates.sh" ca "$1" >/dev/null
-	cp ca/ca.pem .new/
-	cp "ca/${1%,*}.pem" ".new/$2"
-	mv "ca/${1%,*}.key" ".new/$3"
+# Set url, and public_name to its host. After the first run, they come from the nodes' settings.
+plan_url() {
+	if [ -z "$old_nodes" ]; then
+		[ -n "$nodes" ] || fail 64 "a new deployment needs at least one host"
+		[ -n "$servers" ] || fail 64 "a new deployment needs a servers file; name it with --config FILE"
+		public_name=${public_name:-$first}
+		url=https://$public_name
+		if is_loopback "$first"; then url=$url:8443; fi
+		return
+	fi
+	[ -n "$(find_model)" ] || fail 1 "$dir has no node's directory to take the secrets from; copy one back"
+	url=$(read_setting "$(find_model)" ERLMCP_ACCOUNT_URL)
+	host=${url#*://}
+	host=${host%%[:/]*}
+	[ "${public_name:-$host}" = "$host" ] ||
+		fail 64 "cannot change the name to $public_name, because clients and logins depend on $url"
+	public_name=${host:-$first}
+	[ -z "$servers" ] || warn "ignoring --config, because the deployment has its servers; change them with \`erlmcp-admin apply\`"
 }
+
+# --- Certificates ---------------------------------------------------------------------------------
+
+lasts() { openssl x509 -in "$1" -noout -checkend $(($2 * 86400)) >/dev/null 2>&1; }
+is_ours() { openssl verify -trusted ca/ca.pem -no_check_time "$1" >/dev/null 2>&1; }
+
+# has_key CERTIFICATE KEY
+has_key() {
+	expected=$(openssl x509 -in "$1" -noout -pubkey 2>/dev/null) &&
+		[ "$expected" = "$(openssl pkey -in "$2" -passin pass: -pubout 2>/dev/null)" ]
+}
+
+# Print a certificate's names, each after a comma, except those that every certificate gets.
+list_names() {
+	openssl x509 -in "$1" -noout -ext subjectAltName 2>/dev/null | grep -Eo '(DNS|IP Address):[^, ]+' |
+		cut -d : -f 2- | grep -Evx 'localhost|0:0:0:0:0:0:0:1' | sed 's/^/,/' | tr -d '\n'
+}
+
+# issue_certificate NAME[,OTHER_NAME...] CERTIFICATE KEY
+issue_certificate() {
+	if [ -n "$old_nodes" ] && [ ! -e ca/ca.key ]; then
+		fail 1 "cannot issue certificates without $dir/ca/ca.key; copy ca/ back"
+	fi
+	"$scripts/make-certificates.sh" ca "$1" >/dev/null
+	cp "ca/${1%%,*}.pem" "$2.new"
+	mv "ca/${1%%,*}.key" "$3"
+	mv "$2.new" "$2"
+}
+
+# renew_certificate NAME[,OTHER_NAME] CERTIFICATE KEY
+renew_certificate() {
+	if [ -s "$2" ] && ! is_ours "$2"; then
+		lasts "$2" $ALARM_DAYS || warn "$dir/$2 expires soon or cannot be read, and is not from" \
+			"this deployment's CA; renew it yourself"
+		return
+	fi
+	if lasts "$2" $RENEWAL_DAYS && has_key "$2" "$3"; then return; fi
+	mark_changed "$3" "$2"
+	issue_certificate "$1$(list_names "$2")" "$2" "$3"
+	echo "Renewed $dir/$2"
+}
+
+renew_certificates() {
+	[ -e ca/ca.pem ] || fail 1 "cannot check the certificates without $dir/ca/ca.pem; copy it from a node"
+	lasts ca/ca.pem 365 || warn "the CA expires within a year; replace it (doc/guides/tls.md)"
+	for node in $kept_nodes; do
+		host=${node#*@}
+		if grep -qs '_CERT_FILE=.*node\.pem' "$host/erlmcp.env"; then
+			renew_certificate "$host" "$host/node.pem" "$host/node.key"
+		fi
+	done
+	[ ! -d haproxy ] || renew_certificate "haproxy,$public_name" haproxy/mcp.pem haproxy/mcp.pem.key
+}
+
+# An operator's own certificate must not reach the load balancers unless clients can use it.
+check_public_certificate() {
+	has_key haproxy/mcp.pem haproxy/mcp.pem.key ||
+		fail 1 "$dir/haproxy/mcp.pem.key is not the unencrypted key of the first certificate in mcp.pem"
+	option=-checkhost
+	if is_address "$public_name"; then option=-checkip; fi
+	openssl x509 -in haproxy/mcp.pem -noout $option "$public_name" | grep -q 'does match' ||
+		fail 1 "$dir/haproxy/mcp.pem is not a certificate for $public_name"
+}
+
+# Give a node the copy of the load balancer's certificate for which it raises its alarm.
+copy_public_certificate() {
+	chain=$(sed -n '/^-----BEGIN CERTIFICATE/,/^-----END CERTIFICATE/p' haproxy/mcp.pem)
+	if [ "$chain" != "$(cat "$1/public.pem" 2>/dev/null)" ]; then
+		if [ -e "$1/public.pem" ]; then
+			is_ours haproxy/mcp.pem || check_public_certificate
+			mark_changed haproxy/mcp.pem.key haproxy/mcp.pem
+		fi
+		mark_changed "$1/public.pem"
+		printf '%s\n' "$chain" >"$1/public.pem.new"
+		mv "$1/public.pem.new" "$1/public.pem"
+	fi
+	grep -q ERLMCP_PUBLIC_CERT_FILE "$1/erlmcp.env" || append_setting "$1" ERLMCP_PUBLIC_CERT_FILE=public.pem
+}
+
+# --- Nodes ----------------------------------------------------------------------------------------
 
 write_first_files() {
 	cookie=$(openssl rand -hex 32)
@@ -151,15 +296,16 @@ write_first_files() {
 		]}
 	END
 	cat >.new/erlmcp.env <<-END
-		# \`erlmcp config --help\` lists all settings. Relative paths start at this directory.
+		# \`erlmcp config --help\` lists all settings. Their relative paths start at this directory.
+		# In servers.json, write \${workspaceFolder} for it.
 
 		# Connections from clients
 		ERLMCP_HTTP_TLS_CERT_FILE=node.pem
 		ERLMCP_HTTP_TLS_KEY_FILE=node.key
 		ERLMCP_HTTP_TRUSTED_PROXIES=$(address_of "$first")
-		ERLMCP_MCP_ALLOWED_HOSTS=$first
+		ERLMCP_MCP_ALLOWED_HOSTS=$public_name
 		ERLMCP_MCP_API_KEYS=true
-		ERLMCP_ACCOUNT_URL=$(public_url)
+		ERLMCP_ACCOUNT_URL=$url
 
 		# Servers, rules and records
 		ERLMCP_MCP_SERVERS_FILE=servers.json
@@ -184,33 +330,18 @@ warn_about_absolute_paths() {
 		"check them, because each node needs its own data, logs and certificate"
 }
 
-ask_model() { env -u ERLMCP_DATA_DIR "$bin/erlmcp-admin" --dir "$model" "$@" 2>/dev/null; }
-
-# print_configuration servers|rules
-#
-# After an `apply`, a new node would mistake the outdated file for an edit. So prefer the revision in
-# force, if the model runs on this host. A new node cannot start with masked secrets.
-print_configuration() {
-	if [ -n "$old_nodes" ] && [ "$(ask_model history --json)" != '[]' ]; then
-		shown=$(ask_model show --no-base "--$1") || shown=
-		case $shown in
-		'' | *'<masked>'*) warn "if you have changed the $1 with \`apply\`, copy that file to $host/$1.json" ;;
-		*) printf '%s\n' "$shown" && return ;;
-		esac
-	fi
-	cat "$model/$1.json"
-}
-
 write_node() {
 	host=${1#*@}
 	model=$(find_model)
-	issue_certificate "$host" node.pem node.key
-	mkdir .new/log
+	rm -rf .new
+	mkdir -p .new/log
+	issue_certificate "$host" .new/node.pem .new/node.key
+	cp ca/ca.pem .new/
 	if [ -z "$model" ]; then
 		write_first_files
 	else
-		cp "$model/secrets.key" .new/
-		for part in servers rules; do print_configuration $part >.new/$part.json; done
+		# The servers and rules may be outdated, but a new node serves only those in force.
+		cp "$model/secrets.key" "$model/servers.json" "$model/rules.json" .new/
 		grep -Ev '^[[:space:]]*ERLMCP_(NODE_NAME|JOIN|QUORUM_SIZE|HTTP_INTERFACE|DIST_INTERFACE)=' \
 			"$model/erlmcp.env" >.new/erlmcp.env
 	fi
@@ -230,56 +361,86 @@ write_node() {
 
 # edit FILE AWK_ARGUMENT...: filter a file, and keep its owner and mode.
 edit() {
+	edited=$1
 	file=$(realpath "$1")
 	shift
 	cp -p "$file" "$file.new"
 	awk "$@" "$file" >"$file.new"
+	cmp -s "$file" "$file.new" || mark_changed "$edited"
 	mv "$file.new" "$file"
 }
 
-# extend_list FILE VARIABLE ITEM: add to a comma-separated setting, unless it is unset or has the item.
-extend_list() {
+# append_setting HOST LINE
+append_setting() { edit "$1/erlmcp.env" -v line="$2" '{ print } END { print line }'; }
+
+# update_list HOST VARIABLE ADDED REMOVED: change a comma-separated setting, if it is set. The last
+# two arguments are lists with spaces.
+update_list() {
 	# shellcheck disable=SC2016
-	edit "$1" -v name="$2" -v item="$3" '
-		index($1, name "=") == 1 {
+	edit "$1/erlmcp.env" -v name="$2" -v added="$3" -v removed=" $4 " '
+		$0 ~ "^[ \t]*" name "=" {
 			list = substr($0, index($0, "=") + 1)
-			gsub(/["\047 \t]/, "", list)
-			if (list != "" && !index("," list ",", "," item ","))
-				$0 = name "=" list "," item
+			gsub(/["\047,]/, " ", list)
+			n = split(list " " added, items, " ")
+			list = ""
+			for (i = 1; i <= n; i++) {
+				if (!index(list ",", "," items[i] ",") && !index(removed, " " items[i] " "))
+					list = list "," items[i]
+			}
+			$0 = name "=" substr(list, 2)
 		}
 		{ print }'
 }
 
-add_seeds() {
-	if [ ! -e "$1/erlmcp.env" ]; then
-		warn "$dir/$1 is missing; add$new_nodes to ERLMCP_SEED_NODES on that host"
-		return
-	fi
-	if ! grep -q '^[[:space:]]*ERLMCP_SEED_NODES=.*@' "$1/erlmcp.env"; then
-		edit "$1/erlmcp.env" -v seeds="$(echo "$nodes" | tr ' ' ,)" \
-			'{ print } END { print "ERLMCP_SEED_NODES=" seeds }'
-	fi
-	for added in $new_nodes; do
-		extend_list "$1/erlmcp.env" ERLMCP_SEED_NODES "$added"
-		extend_list "$1/erlmcp.env" ERLMCP_MCP_ALLOWED_HOSTS "${added#*@}"
-	done
+hosts_of() { for one in $1; do printf '%s ' "${one#*@}"; done; }
+addresses_of() { for one in $1; do address_of "${one#*@}"; done | xargs; }
+
+# A dead host's name may no longer resolve, so ask the load balancer's configuration.
+former_addresses() {
+	for one in $removed_nodes; do
+		# shellcheck disable=SC2016
+		awk -v host="${one#*@}" '$1 == "server" && $2 == host { sub(/:.*/, "", $3); print $3; exit }' haproxy/haproxy.cfg
+	done | grep -vxF "$(addresses_of "$nodes" | tr ' ' '\n')" | xargs
 }
+
+update_members() {
+	# A single node has no seeds: with any, it would not serve until another has joined.
+	if [ "$(count "$nodes")" -gt 1 ]; then
+		grep -q '^[[:space:]]*ERLMCP_SEED_NODES=' "$1/erlmcp.env" || append_setting "$1" ERLMCP_SEED_NODES=
+		update_list "$1" ERLMCP_SEED_NODES "$nodes" "$removed_nodes"
+	fi
+	if [ -n "$(read_setting "$1" ERLMCP_MCP_ALLOWED_HOSTS)" ]; then
+		update_list "$1" ERLMCP_MCP_ALLOWED_HOSTS "$(hosts_of "$new_nodes")" \
+			"$(echo "$removed_hosts" | tr ' ' '\n' | grep -vxF "$public_name" | xargs)"
+	fi
+	if uses_systemd && [ -e haproxy/haproxy.cfg ]; then
+		update_list "$1" ERLMCP_HTTP_TRUSTED_PROXIES "$(addresses_of "$nodes")" "$(former_addresses)"
+	fi
+}
+
+# --- The load balancer ----------------------------------------------------------------------------
 
 # The changes for nodes that use HTTPS are those of the playbook, whose filter_plugins/erlmcp.py gives
 # the reasons.
 write_balancer() {
 	template=$scripts/lib/haproxy-tls.cfg
 	[ -e "$template" ] || template=$scripts/../deploy/balancers/haproxy-tls.cfg
-	interface=
-	if is_loopback "$first"; then interface=$(address_of "$first"); fi
-	issue_certificate "haproxy,$first" mcp.pem mcp.pem.key
+	if uses_systemd; then
+		placement='s|bind :8443|bind :443|; s|^global$|&\n\tuser haproxy\n\tgroup haproxy|'
+	else
+		placement="s|bind :|bind $(address_of "$first"):|"
+	fi
+	rm -rf .new
+	mkdir .new
+	issue_certificate "haproxy,$public_name" .new/mcp.pem .new/mcp.pem.key
+	cp ca/ca.pem .new/
 	sed -e '1i# See doc/guides/load-balancers.md. Relative paths start at this directory.' -e '/^#/d' \
-		-e 's|^global$|&\n\tdefault-path config\n\thard-stop-after 10m|' \
+		-e "$placement" -e 's|^global|&\n\tdefault-path config\n\thard-stop-after 10m|' \
 		-e 's|^\tgrace .*|&\n\ttune.maxaccept 1\n\ttune.runqueue-depth 2\n\ttune.pool-low-fd-ratio 90\n\ttune.pool-high-fd-ratio 95|' \
 		-e 's|^defaults$|&\n\toption idle-close-on-response\n\tdefault-server ssl verify required ca-file ca.pem|' \
 		-e 's| inter 300ms | inter 1s check-alpn erlmcp-check,http/1.1 |' \
 		-e 's|^backend nodes$|&\n\ttimeout connect 10s|' \
-		-e "s|bind :|bind $interface:|; s|/etc/haproxy/||" \
+		-e 's|/etc/haproxy/||' \
 		-e 's|^\tserver node1 .*|\t# erlmcp init adds servers above this line.|; /^\tserver node[0-9]/d' \
 		"$template" >.new/haproxy.cfg
 	mv -T .new haproxy
@@ -288,12 +449,11 @@ write_balancer() {
 
 add_balancer_server() {
 	address=$(address_of "$1")
-	port=$(sed -n 's/^ERLMCP_HTTP_PORT=[^0-9]*\([0-9]*\).*/\1/p' "$1/erlmcp.env" | head -n 1)
+	port=$(read_setting "$1" ERLMCP_HTTP_PORT)
 	line="server $1 ${address:-$1}:${port:-8080} tcp-ut 5s verifyhost $1"
-	also=
-	[ "$1" != "$first" ] || also=", and in ERLMCP_HTTP_TRUSTED_PROXIES in each erlmcp.env"
 	[ -n "$address" ] || warn "cannot find the address of $1; before you use haproxy/haproxy.cfg, put it" \
-		"in the server lines, because HAProxy detects dead connections only to addresses$also"
+		"in the server lines, because HAProxy detects dead connections only to addresses, and in" \
+		"ERLMCP_HTTP_TRUSTED_PROXIES in each erlmcp.env"
 	grep -q '# erlmcp init adds' haproxy/haproxy.cfg ||
 		warn "haproxy/haproxy.cfg no longer marks its lists of servers; add this to each backend: $line"
 	# shellcheck disable=SC2016
@@ -304,88 +464,65 @@ add_balancer_server() {
 		{ print }'
 }
 
-# print_command PROGRAM HOST ARGUMENTS
-print_command() {
-	program=$1
-	[ "$(realpath -q "$(command -v "$1")")" = "$bin/$1" ] || program=$(quote "$bin/$1")
-	printf '  %s --dir %s %s\n' "$program" "$(quote "$dir/$2")" "$3"
+update_balancer() {
+	if [ ! -e haproxy/haproxy.cfg ]; then
+		warn "$dir/haproxy is missing; update the list of hosts in your load balancer"
+		return
+	fi
+	for node in $new_nodes; do add_balancer_server "${node#*@}"; done
+	# shellcheck disable=SC2016
+	edit haproxy/haproxy.cfg -v removed="$removed_hosts " '!($1 == "server" && index(removed, " " $2 " "))'
 }
 
-print_next_steps() {
-	echo
-	is_loopback "$first" || echo "Copy each host's directory to that host, and never ca/." \
-		"Run its commands there, as the user who owns the copy."
-	echo "Start:"
-	for node in ${new_nodes:-$nodes}; do print_command erlmcp "${node#*@}" start; done
-	if [ -n "$old_nodes" ] && [ -n "$new_nodes" ]; then
-		if [ "$old_nodes" = "${nodes%% *}" ]; then
-			echo "Check that $first lists the new nodes. After its restart, it serves only once one has joined:"
-			print_command erlmcp-admin "$first" status
-		fi
-		echo "Restart each existing node with its updated erlmcp.env, one at a time:"
-		for node in $old_nodes; do print_command erlmcp "${node#*@}" restart; done
-	fi
-	if has_several_nodes; then
-		echo "Start the load balancer on $first; to replace a running one, add -sf PID:"
-		# An ordinary user's PATH on Debian lacks /usr/sbin.
-		haproxy=haproxy
-		command -v haproxy >/dev/null || haproxy=/usr/sbin/haproxy
-		echo "  $haproxy -D -f $(quote "$dir/haproxy/haproxy.cfg")"
-	fi
-	# init leaves this to the operator, because logins and registered redirect URIs depend on the URL.
-	if has_several_nodes && grep -qxF "ERLMCP_ACCOUNT_URL=https://$first:8080" "$(find_model)/erlmcp.env"; then
-		echo "To sign in through the load balancer, set this in each erlmcp.env, and restart each node:"
-		echo "  ERLMCP_ACCOUNT_URL=$(public_url)"
-		echo "Keys stay valid. Clients that signed in must do so again, and redirect URIs change."
-	fi
-	echo "Create a personal key:"
-	print_command erlmcp-admin "$first" "key create --user $(quote "${SUDO_USER:-${USER:-admin}}") --groups sre"
-	echo "Connect a client with that KEY and the CA's certificate:"
-	[ -z "$old_nodes" ] || echo "  claude mcp remove --scope user erlmcp"
-	echo "  claude mcp add --scope user --transport http erlmcp $(public_url)/mcp \\"
-	echo '    --header "Authorization: Bearer KEY"'
-	echo "  NODE_EXTRA_CA_CERTS=$(quote "$dir/ca/ca.pem") claude"
-}
+# --- Main -----------------------------------------------------------------------------------------
 
 command -v openssl >/dev/null || fail 1 "cannot create certificates without the openssl program; install it"
+parse_arguments "$@"
 check_directory
-plan_nodes "$@"
-if [ -z "$old_nodes" ]; then
-	[ -n "$servers" ] || fail 64 "a new deployment needs a servers file; name it with --config FILE"
-else
-	[ -n "$(find_model)" ] || fail 1 "$dir has no node's directory to take the secrets from; copy one back"
-	[ -e "$dir/ca/ca.key" ] || fail 1 "cannot issue certificates without $dir/ca/ca.key; copy ca/ back"
-	[ -e "$dir/ca/ca.pem" ] || fail 1 "cannot issue certificates without $dir/ca/ca.pem; copy it from a node"
-	[ -z "$servers" ] || warn "ignoring --config, because the deployment has its servers; change them with \`erlmcp-admin apply\`"
-fi
+old_nodes=
+[ ! -e "$dir/erlmcp-hosts" ] || old_nodes=$(xargs <"$dir/erlmcp-hosts")
+plan_removals
+plan_additions
+plan_url
+
 mkdir -p "$dir"
 cd "$dir"
 # The owner of a parent directory could have replaced this one since the first check.
 check_owner .
-exec 9>>erlmcp-hosts
+exec 9<.
+: >>erlmcp-hosts
 if ! flock -n 9 || [ "$(xargs <erlmcp-hosts)" != "$old_nodes" ]; then
 	fail 1 "another \`erlmcp init\` is changing $dir; try again"
 fi
+[ -e .gitignore ] || printf '%s\n' '# This directory holds secrets.' '*' >.gitignore
+[ -n "$old_nodes" ] || is_loopback "$first" || : >.systemd
 
+[ -z "$old_nodes" ] || renew_certificates
 for node in $new_nodes; do
 	[ -e "${node#*@}/erlmcp.env" ] || write_node "$node"
 done
-if [ -n "$new_nodes" ]; then
-	# A single node has no seeds: with any, it would wait for a quorum of three.
-	if has_several_nodes; then
-		for node in $nodes; do add_seeds "${node#*@}"; done
+[ -n "$old_nodes" ] || [ -e haproxy ] || write_balancer
+for host in $(hosts_of "$nodes"); do
+	if [ ! -e "$host/erlmcp.env" ]; then
+		warn "$dir/$host is missing, so its seeds and certificates are not updated; copy it back from that host"
+		continue
 	fi
-	[ -n "$old_nodes" ] || [ -e haproxy ] || write_balancer
-	if [ -e haproxy/haproxy.cfg ]; then
-		for node in $new_nodes; do add_balancer_server "${node#*@}"; done
-	else
-		warn "$dir/haproxy is missing; add the new hosts to your load balancer"
-	fi
-	echo "${new_nodes# }" | tr ' ' '\n' >&9
-fi
+	[ ! -e haproxy/mcp.pem ] || copy_public_certificate "$host"
+	[ -z "$new_nodes$removed_nodes" ] || update_members "$host"
+done
+[ -z "$new_nodes$removed_nodes" ] || update_balancer
 
 status=0
 "$bin/erlmcp" --dir "$dir/$(find_model)" validate >&2 || status=$?
 [ "$status" = 0 ] || warn "fix these errors in each node's directory before you continue"
-print_next_steps
+if [ -z "$new_nodes$removed_nodes" ] && [ ! -e .changed ]; then
+	echo "Nothing needs to change. If a host has missed an earlier change, see $dir/steps.txt."
+	exit "$status"
+fi
+steps=$(print_steps)
+printf '\n=== %s\n%s\n' "$(date -u '+%F %R UTC')" "$steps" >>steps.txt
+echo "$nodes" | tr ' ' '\n' >erlmcp-hosts.new
+mv erlmcp-hosts.new erlmcp-hosts
+rm -f .changed
+printf '\n%s\n' "$steps"
 exit "$status"

@@ -26,10 +26,10 @@ for program in erlmcp erlmcp-admin; do
 done
 install -D -m 644 -t "$root/share/doc/erlmcp" "$build/libraft-license.txt" "$build/llhttp-license.txt"
 install -m 755 scripts/check-partition.sh scripts/make-certificates.sh scripts/scheduled-backup.sh \
-	scripts/init-deployment.sh scripts/test-network-partition.sh "$root/scripts/"
+	scripts/init-deployment.sh scripts/install-files.sh scripts/test-network-partition.sh "$root/scripts/"
 install -m 755 scripts/runbooks/*.sh "$root/scripts/runbooks/"
 install -m 755 scripts/lib/*.sh "$root/scripts/lib/"
-install -m 644 deploy/balancers/haproxy-tls.cfg "$root/scripts/lib/"
+install -m 644 deploy/balancers/haproxy-tls.cfg deploy/systemd/erlmcp-mcp-servers.conf "$root/scripts/lib/"
 
 # Never overwrite or drop settings.
 for file in vm.args sys.config; do

@@ -4,10 +4,13 @@ import json
 import os
 import pathlib
 import shutil
+import re
 import subprocess
 
 import pytest
 
+from certificates import Authority
+from host import previous_tree
 from lab import build_directory
 
 
@@ -28,6 +31,11 @@ def contents(directory):
     return {path: path.read_text() for path in directory.rglob("*") if path.is_file()}
 
 
+def commands(done):
+    """Return the commands that init has printed."""
+    return re.findall(r"^  (\S.*(?:\n    .*)*)", done.stdout, re.MULTILINE)
+
+
 def test_adding_hosts(tmp_path):
     """a second run adds hosts that only join, and keeps secrets and edits"""
     (tmp_path / "mcp.json").write_text('{"mcpServers": {"a": {"command": "cat"}}}')
@@ -35,11 +43,12 @@ def test_adding_hosts(tmp_path):
     team = tmp_path / "my team"
     settings, balancer = team / "192.0.2.1/erlmcp.env", team / "haproxy/haproxy.cfg"
     settings.write_text(settings.read_text() + "ERLMCP_LOG_LEVEL=debug")
-    balancer.write_text(balancer.read_text().replace(":8443", ":443"))
+    balancer.write_text(balancer.read_text().replace(":443", ":4443"))
     (team / "192.0.2.1/rules.json").write_text('{"rules": []}')
     before = contents(team)
     init(tmp_path, "my team", "--config", "mcp.json", "192.0.2.1", "192.0.2.3")
     after = contents(team)
+    del before[team / "steps.txt"]
     for path, text in before.items():
         kept = after[path].replace(",erlmcp@192.0.2.3", "").replace(",192.0.2.3", "")
         assert [line for line in kept.splitlines() if "192.0.2.3" not in line] == text.splitlines()
@@ -55,29 +64,168 @@ def test_adding_hosts(tmp_path):
     assert contents(team) == after
 
 
-def one_node(directory):
+def deploy(directory, *arguments):
     (directory / "mcp.json").write_text('{"mcpServers": {"a": {"command": "cat"}}}')
-    init(directory, "team", "--config", "mcp.json", "192.0.2.1")
+    return init(directory, "team", "--config", "mcp.json", *arguments)
+
+
+def one_node(directory):
+    deploy(directory, "192.0.2.1")
     return directory / "team"
 
 
+def three_nodes(directory):
+    deploy(directory, "--name", "mcp.example.com", "192.0.2.1", "192.0.2.2", "192.0.2.3")
+    return directory / "team"
+
+
+def lasts(certificate, days):
+    command = ["openssl", "x509", "-noout", "-in", certificate, "-checkend", str(days * 86400)]
+    return subprocess.run(command, capture_output=True, check=False).returncode == 0
+
+
+def shorten(team, certificate, key, *names, days):
+    """Replace a certificate with one of the deployment's CA that has `days` left."""
+    for source, target in zip(Authority(team / "ca").issue(*names, days=days), (certificate, key)):
+        shutil.copy(source, team / target)
+
+
+def test_url(tmp_path):
+    """the first run prints the only URL, and says if that depends on a host"""
+    assert "depends on 192.0.2.1" in deploy(tmp_path, "192.0.2.1").stdout
+    shutil.rmtree(tmp_path / "team")
+    printed = deploy(tmp_path, "--name", "MCP.example.com", "192.0.2.1").stdout
+    assert " https://mcp.example.com/mcp " in printed
+    assert "depends on" not in printed
+    assert "https://" not in init(tmp_path, "team", "192.0.2.2", "192.0.2.3").stdout
+    settings = (tmp_path / "team/192.0.2.3/erlmcp.env").read_text()
+    assert "ERLMCP_ACCOUNT_URL=https://mcp.example.com\n" in settings
+    assert "TRUSTED_PROXIES=192.0.2.1,192.0.2.2,192.0.2.3\n" in settings
+    assert "cannot change" in init(tmp_path, "team", "--name", "other", status=64).stderr
+
+
 def test_advice_on_growth(tmp_path):
-    """growth names the settings that the operator must review"""
+    """growth names what the operator must review, and single files for the existing host"""
     settings = one_node(tmp_path) / "192.0.2.1/erlmcp.env"
     settings.write_text(settings.read_text() + f"ERLMCP_DATA_DIR='{tmp_path}/data'\n")
     done = init(tmp_path, "team", "192.0.2.2")
     assert "absolute paths in ERLMCP_DATA_DIR;" in done.stderr
-    assert "ERLMCP_ACCOUNT_URL=https://192.0.2.1:8443" in done.stdout
+    assert "shared storage" in done.stdout
+    assert " - 192.0.2.1/erlmcp.env haproxy/haproxy.cfg | ssh 192.0.2.1 " in done.stdout
 
 
-def test_commands_after_growth(tmp_path, monkeypatch):
-    """the printed commands work without sbin in the PATH, and for a client that has the old URL"""
+def test_trial_commands(tmp_path, monkeypatch):
+    """a trial needs neither root nor sbin in the PATH, and reloads HAProxy through its master"""
     monkeypatch.setenv("PATH", "/usr/bin:/bin")
-    one_node(tmp_path)
-    printed = init(tmp_path, "team", "192.0.2.2").stdout
     haproxy = "haproxy" if shutil.which("haproxy") else "/usr/sbin/haproxy"
-    assert f"  {haproxy} -D" in printed
-    assert "claude mcp remove --scope user erlmcp\n  claude mcp add" in printed
+    printed = deploy(tmp_path, "127.0.0.1", "127.0.0.2", "127.0.0.3").stdout
+    assert f"  {haproxy} -W -D" in printed
+    assert "sudo" not in printed
+    done = init(tmp_path, "team", "--remove", "127.0.0.1", "127.0.0.4")
+    assert "  kill -USR2 " in done.stdout
+    assert not [command for command in commands(done) if "restart" in command]
+    assert "NODE_NAME=erlmcp4@" in (tmp_path / "team/127.0.0.4/erlmcp.env").read_text()
+    assert "HOSTS=127.0.0.1," in (tmp_path / "team/127.0.0.4/erlmcp.env").read_text()
+
+
+def test_replacing_a_host(tmp_path):
+    """a removed host is forgotten, and each restart waits until the cluster can spare the node"""
+    team = three_nodes(tmp_path)
+    steps = commands(init(tmp_path, "team", "--remove", "192.0.2.1", "192.0.2.4"))
+    restarts = [step for step in steps if "restart" in step]
+    assert len(restarts) == 2
+    assert all(re.match(r"ssh \S+ sudo erlmcp-admin may-stop .* &&\n", step) for step in restarts)
+    assert not [step for step in steps if "ssh 192.0.2.1" in step]
+    for name in (
+        "erlmcp-hosts",
+        "haproxy/haproxy.cfg",
+        "192.0.2.2/erlmcp.env",
+        "192.0.2.4/erlmcp.env",
+    ):
+        assert "192.0.2.1" not in (team / name).read_text()
+
+    steps = commands(init(tmp_path, "team", "--remove", "192.0.2.2"))
+    assert not [step for step in steps if "restart" in step]
+    assert "must remain" in init(tmp_path, "team", "--remove", "192.0.2.3", status=1).stderr
+    assert "not in the" in init(tmp_path, "team", "--remove", "192.0.2.1", status=64).stderr
+
+
+def test_renewal(tmp_path):
+    """certificates that are due or missing are reissued with their names, and no others"""
+    team = three_nodes(tmp_path)
+    shorten(team, "haproxy/mcp.pem", "haproxy/mcp.pem.key", "haproxy", "mcp.example.com", days=89)
+    shorten(team, "192.0.2.1/node.pem", "192.0.2.1/node.key", "192.0.2.1", "alias", days=89)
+    shorten(team, "192.0.2.2/node.pem", "192.0.2.2/node.key", "192.0.2.2", days=91)
+    (team / "192.0.2.3/node.pem").unlink()
+    key = (team / "ca/ca.key").rename(tmp_path / "ca.key")
+    assert "copy ca/ back" in init(tmp_path, "team", status=1).stderr
+    key.rename(team / "ca/ca.key")
+
+    done = init(tmp_path, "team")
+    for name in (
+        "haproxy/mcp.pem",
+        "192.0.2.1/node.pem",
+        "192.0.2.2/public.pem",
+        "192.0.2.3/node.pem",
+    ):
+        assert lasts(team / name, 360)
+        assert name in done.stdout
+    assert not lasts(team / "192.0.2.2/node.pem", 92)
+    text = subprocess.check_output(["openssl", "x509", "-text", "-in", team / "192.0.2.1/node.pem"])
+    assert b"DNS:alias" in text
+    assert "restart" not in done.stdout
+    assert commands(done)[0] in (team / "steps.txt").read_text()
+    assert not commands(init(tmp_path, "team"))
+
+
+def test_own_certificate(tmp_path):
+    """an operator's certificate is checked and distributed, but never replaced"""
+    team = three_nodes(tmp_path)
+    chain, key = team / "haproxy/mcp.pem", team / "haproxy/mcp.pem.key"
+    authority = Authority(tmp_path / "public")
+    wrong, right = authority.issue("other.example.com"), authority.issue("mcp.example.com", days=10)
+    shutil.copy(wrong[0], chain)
+    assert "is not the unencrypted key" in init(tmp_path, "team", status=1).stderr
+    shutil.copy(wrong[1], key)
+    assert "not a certificate for mcp.example.com" in init(tmp_path, "team", status=1).stderr
+    shutil.copy(right[1], key)
+    certificate = pathlib.Path(right[0]).read_text()
+    chain.write_text(certificate + key.read_text())
+
+    done = init(tmp_path, "team")
+    assert "renew it yourself" in done.stderr
+    assert chain.read_text().startswith(certificate)
+    assert (team / "192.0.2.3/public.pem").read_text() == certificate
+    assert "192.0.2.3/public.pem haproxy/mcp.pem haproxy/mcp.pem.key | ssh" in commands(done)[2]
+
+
+def test_git_stages_nothing(tmp_path):
+    """a deployment in a work tree stays out of Git"""
+    one_node(tmp_path)
+    staged = subprocess.check_output(
+        "git init -q && git add -A && git ls-files", shell=True, cwd=tmp_path, text=True
+    )
+    assert staged == "mcp.json\n"
+
+
+def test_directory_of_previous_release(tmp_path):
+    """its URL, secrets and CA stay, and its nodes learn to watch the balancer's certificate"""
+    tree = previous_tree(installable=True)
+    subprocess.run(
+        [tree / "scripts/init-deployment.sh", tree / "build/src/cmd", "team", "192.0.2.1"],
+        input=b'{"mcpServers": {"a": {"command": "cat"}}}',
+        cwd=tmp_path,
+        check=True,
+    )
+    before = contents(tmp_path / "team")
+    done = init(tmp_path, "team")
+    settings = tmp_path / "team/192.0.2.1/erlmcp.env"
+    before[settings] += "ERLMCP_PUBLIC_CERT_FILE=public.pem\n"
+    assert before.items() <= contents(tmp_path / "team").items()
+    assert not commands(done)
+    done = init(tmp_path, "team", "192.0.2.2", "192.0.2.3")
+    assert "systemctl" not in done.stdout
+    assert "ERLMCP_ACCOUNT_URL=https://192.0.2.1:8080\n" in settings.read_text()
 
 
 def test_lost_and_leftover_directories(tmp_path):
@@ -153,6 +301,7 @@ def test_refusals(tmp_path):
     for address in "0.0.0.0", "192.0.2", "192.0.2.256":
         init(tmp_path, "team", "--config", "mcp.json", address, status=64)
     init(tmp_path, "team", "gw1", status=64)
+    init(tmp_path, "team", "--config", "mcp.json", "--name", "https://mcp", "gw1", status=64)
     init(tmp_path, "team", "--config", "missing.json", "gw1", status=78)
     init(tmp_path, ".", "--config", "mcp.json", "gw1", status=1)
     assert os.listdir(tmp_path) == ["mcp.json"]

@@ -178,23 +178,19 @@ def test_init_ignores_another_node(host):
     host.run("erlmcp init team --config mcp.json 127.0.0.1", ERLMCP_DIR="node")
 
 
-def test_init_after_apply(host):
-    """an added host gets the rules in force, and no masked secrets"""
-    address = host.lab.fabric.address(host.lab.nodes[0].host)
-    servers = {"mcpServers": {"a": {"command": "cat", "env": {"TOKEN": "a-token-for-this-test"}}}}
-    rules = {"rules": [{"groups": ["few"], "upstreams": ["*"]}]}
-    (host.top / "mcp.json").write_text(json.dumps(servers))
-    (host.top / "rules.json").write_text(json.dumps(rules))
-    host.run(f"erlmcp init team --config mcp.json {address}")
-    host.file.parent.rename(host.top / "unused")
-    host.file.parent.symlink_to(f"team/{address}")
-    with host.started(**host.settings):
-        apply = "erlmcp-admin --dir node apply --force --rules rules.json"
-        wait_until(lambda: host.run(apply, None).returncode == 0, 60, "the rules are applied")
-        done = host.run("erlmcp init team 127.0.0.2", ERLMCP_DATA_DIR="other")
-    assert "copy that file to 127.0.0.2/servers.json" in done.stderr
-    assert json.loads((host.top / "team/127.0.0.2/rules.json").read_text()) == rules
-    assert json.loads((host.top / "team/127.0.0.2/servers.json").read_text()) == servers
+def test_node_directory_in_the_installation(host):
+    """the paths that init writes work in the installation's etc, also if systemd has read them first"""
+    (host.top / "mcp.json").write_text(json.dumps({"mcpServers": {"a": {"command": "cat"}}}))
+    host.run("erlmcp init team --config mcp.json 127.0.0.1")
+    etc = (host.top / "team/127.0.0.1").rename(host.top / "etc")
+    with (etc / "erlmcp.env").open("a") as settings:
+        settings.write("ERLMCP_DATA_DIR=state\n")
+    variables = {"ERLMCP_ROOT": str(host.top), "ERLMCP_MCP_RULES_FILE": "rules.json"}
+    host.run("erlmcp validate", **variables)
+    values = host.config(**variables)
+    assert values["mcp_rules_file"] == f"{etc}/rules.json"
+    assert values["audit_log"] == f"{etc}/log/audit.jsonl"
+    assert values["data_dir"] == f"{host.top}/state"  # not in etc, so it stays where it was
 
 
 def test_restart_without_a_node(host):

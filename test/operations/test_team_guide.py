@@ -1,4 +1,5 @@
-"""Runs the guide "Deploy for a team" offline, in its own network and process namespaces.
+"""Runs the trial in the guide "Deploy for a team" offline, in its own network and process namespaces.
+deploy/test_team_hosts.py runs the rest of that guide.
 
 The commands are taken from the guide, with two substitutions: the installation is the build under
 test, and the example server comes from the test's node_modules. Their output must be what the guide
@@ -22,6 +23,7 @@ from lab import build_directory
 from mcp import CLIENTS, NODE
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
+GUIDE = "guides/deploy-for-a-team.md"
 CLAUDE = min(
     TOP.glob("test/clients/node_modules/@anthropic-ai/claude-code-linux-*/claude"), default=None
 )
@@ -30,7 +32,6 @@ VARIABLE = [
     (r"(?<=Added key )\S+|(?<=process )\d+", "NAME"),
     (r"; by \S+;", "; by OPERATOR;"),
     (r'"/\S+/notes/server.py"', "PATH"),
-    (r"(?<=^Wrote )\S+(?=/team/)", "HOME"),
     (r"^erlmcp: warning: do not run a node as root.*\n", ""),
     (r"\S+(?= Connected$)", "CHECK-MARK"),
     (r"\berlmcp\d(?=@\S+ pid=)", "OWNER"),
@@ -66,12 +67,12 @@ on 1 erl -noshell -name probe@127.0.0.1 -setcookie "$cookie" \\
   -eval "io:format(\\"~p~n\\", [net_adm:ping('erlmcp2@127.0.0.2')]), halt()." | expect pong
 """
 # Alice saves a token on the account page.
-PASTE = """browse() { curl --cacert ca.pem --silent --fail -b ../jar -c ../jar -H 'Origin: https://127.0.0.1:8080' "$@"; }
+PASTE = """browse() { curl --cacert ca.pem --silent --fail -b ../jar -c ../jar -H 'Origin: https://127.0.0.1:8443' "$@"; }
 submit() {
-  url=https://127.0.0.1:8080$1; shift
+  url=https://127.0.0.1:8443$1; shift
   browse "$url" -d "csrf=$(browse "$url" | grep -o 'name="csrf" value="[^"]*' | head -1 | cut -d'"' -f4)" "$@"
 }
-call 2 "$alice" tickets_get-env '{}' | expect 'paste your token at https://127.0.0.1:8080/account'
+call 2 "$alice" tickets_get-env '{}' | expect 'paste your token at https://127.0.0.1:8443/account'
 submit /sign-in -d "key=$alice"
 submit /account -d action=save_secret -d target=tickets -d secret=my-token
 call 3 "$alice" tickets_get-env '{}' | jq -r .TICKETS_TOKEN | expect my-token
@@ -79,7 +80,7 @@ call 3 "$alice" tickets_get-env '{}' | jq -r .TICKETS_TOKEN | expect my-token
 # Prints the files below the guide's directory that a server in that directory can read.
 HOSTILE = json.dumps({"command": "python3", "args": ["hostile_server.py"], "state": "user"})
 SNOOP = """for i in $(seq 120); do on 1 erlmcp-admin upstreams | grep '^hostile.*: [1-9]' && break; sleep 1; done
-files=$(find "$top" -type f ! -name haproxy.pid | sort | xargs)
+files=$(find "$top" -type f | sort | xargs)
 call 1 "$alice" hostile_run '{"code": "result = subprocess.getoutput(\\"grep -ls . '"$files"' | xargs\\")"}' |
   sed "s|$top|.|g" | tee /dev/stderr | grep -Fx 'ok ./ca.pem ./hostile_server.py ./mcp.json'
 """
@@ -126,10 +127,12 @@ TICKETS = json.dumps(
         "env": {"TICKETS_TOKEN": "${user:secret}"},
     }
 )
+READY = "eventually 'curl -fs --cacert team/ca/ca.pem https://127.0.0.1:8443/readyz'\n"
 # The keys, the edits and the session must survive the growth. The outdated CREDENTIALS_DIRECTORY is
 # that of a deployment that has been moved.
-SINGLE = r"""cp team/ca/ca.pem .
-eventually 'curl -fs --cacert ca.pem https://127.0.0.1:8080/readyz'
+SINGLE = (
+    READY
+    + r"""cp team/ca/ca.pem .
 alice=$(on 1 erlmcp-admin key create --user alice --groups sre)
 bob=$(on 1 erlmcp-admin key create --user bob --groups dev)
 jq '.rules[1] += {upstreams: ["demo"], tools: ["echo"]}' team/127.0.0.1/rules.json > team/new
@@ -138,9 +141,10 @@ sed -i 's|^CREDENTIALS_DIRECTORY=.*|CREDENTIALS_DIRECTORY=/moved|' team/127.0.0.
 post() { curl --cacert ca.pem -si "https://127.0.0.1:$1/mcp" -H 'Accept: application/json, text/event-stream' --json "${@:2}"; }
 hello='{"jsonrpc": "2.0", "id": 1, "method": "initialize", "params": {"protocolVersion": "2025-11-25",
   "capabilities": {}, "clientInfo": {"name": "test", "version": "1"}}}'
-post 8080 "$hello" | expect 'HTTP/1.1 401'
-session=$(post 8080 "$hello" --oauth2-bearer "$alice" | grep -i ^mcp-session-id | tr -d '\r')
+post 8443 "$hello" | expect 'HTTP/1.1 401'
+session=$(post 8443 "$hello" --oauth2-bearer "$alice" | grep -i ^mcp-session-id | tr -d '\r')
 """
+)
 GROWN = """for n in 1 2 3; do
   eventually "on $n erlmcp-admin status | grep '3 reachable, 2 needed; 3 voters'"
   for name in demo tickets; do eventually "on $n erlmcp-admin upstreams | grep '^$name.*: [1-9]'"; done
@@ -157,7 +161,6 @@ call 3 "$bob" demo_echo '{}' | expect revoked
 CRASHED = """post 8443 '{"jsonrpc": "2.0", "id": 2, "method": "tools/call", "params": {"name": "demo_echo",
   "arguments": {"message": "still here"}}}' --oauth2-bearer "$alice" -H "$session" | expect 'Echo: still here'
 if [ -n "$claude" ]; then
-  sed -i s/:8080/:8443/ ../home/.claude.json
   NODE_EXTRA_CA_CERTS=ca.pem claude mcp list | grep ':8443.* Connected'
 fi
 """
@@ -175,11 +178,14 @@ def replace_once(text, old, new):
 
 def guide_script(transcript):
     """Return the commands of both pages. Those of "Daily tasks" print to ../daily.txt."""
-    script = transcript.script(
-        "guides/deploy-for-a-team.md",
+    script = f"cp {TOP / 'test/support/servers/hostile_server.py'} .\n"
+    script += guides.blocks(GUIDE, "sh", "The first day")[0]
+    script += transcript.script(
+        GUIDE,
+        "Trying it on one machine",
         skip=[] if CLAUDE else ["claude "],
         before={
-            "cat > mcp.json": f"cp {TOP / 'test/support/servers/hostile_server.py'} .\n",
+            **({"claude mcp add": READY} if CLAUDE else {}),
             "erlmcp init team 127.0.0.2": SINGLE,
             "kill -9": GROWN + AUDITED + PASTE + PING + SNOOP + "(. ../daily.sh) > ../daily.txt\n",
             "erlmcp --dir team/127.0.0.1 start": CRASHED,

@@ -70,25 +70,38 @@ static int exec_script(char **args)
 	return CLI_FAILED;
 }
 
+static bool is_script_option(const char *arg)
+{
+	return strcmp(arg, "--name") == 0 || strcmp(arg, "--remove") == 0;
+}
+
 int run_init(struct cli *c, int argc, char **argv)
 {
 	char **args = xcalloc((size_t)argc + 3, sizeof *args);
 	bool has_other_option = c->n_options > 0;
 	const char *servers = NULL;
-	int n_operands = 0;
+	bool has_directory = false;
+	int n_args = 2;
 	int code = CLI_USAGE;
 
 	for (int i = 0; i < argc; i++) {
-		if (strcmp(argv[i], "--config") == 0 && i + 1 < argc)
+		const bool has_value = i + 1 < argc;
+
+		if (strcmp(argv[i], "--config") == 0 && has_value) {
 			servers = argv[++i];
-		else if (argv[i][0] == '-')
+		} else if (is_script_option(argv[i]) && has_value) {
+			args[n_args++] = argv[i++];
+			args[n_args++] = argv[i];
+		} else if (argv[i][0] == '-') {
 			has_other_option = true;
-		else
-			args[2 + n_operands++] = argv[i];
+		} else {
+			has_directory = true;
+			args[n_args++] = argv[i];
+		}
 	}
-	if (has_other_option || n_operands < 2)
-		(void)fprintf(stderr, "erlmcp: init: expected DIRECTORY [--config FILE] HOST...; "
-		                      "put other settings in erlmcp.env afterward\n");
+	if (has_other_option || !has_directory)
+		(void)fprintf(stderr, "erlmcp: init: expected " INIT_ARGS
+		                      "; put other settings in erlmcp.env afterward\n");
 	else
 		code = redirect_servers(servers);
 	if (code == CLI_OK)

@@ -4,8 +4,10 @@
 
 struct cli;
 
-/* Run `erlmcp init DIRECTORY [--config FILE] HOST...`: read the servers file, and replace this
- * process with scripts/init-deployment.sh. Returns an exit code only after printing an error. */
+#define INIT_ARGS "DIRECTORY [--config FILE] [--name NAME] [--remove HOST] [HOST...]"
+
+/* Run `erlmcp init`: read the servers file, and replace this process with
+ * scripts/init-deployment.sh. Returns an exit code only after printing an error. */
 int run_init(struct cli *c, int argc, char **argv);
 
 #endif

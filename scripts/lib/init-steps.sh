@@ -1,0 +1,177 @@
+# Prints what the operator must do after a run of init-deployment.sh, whose variables it reads. Each
+# command is indented, and can be pasted.
+#
+# With systemd, each host runs a node and HAProxy as services. Otherwise the operator runs the nodes
+# with --dir, and one HAProxy: in a trial on loopback addresses, or in a deployment from 0.8.0.
+# shellcheck shell=sh disable=SC2154
+
+INSTALL_FILES=/opt/erlmcp/scripts/install-files.sh
+MAY_STOP='may-stop --wait 300'
+
+quote() { case $1 in *[!A-Za-z0-9_./-]*) printf "'%s'" "$1" ;; *) printf %s "$1" ;; esac }
+has_changed() { grep -qsxF "$1" .changed; }
+is_first_growth() { [ "$(count "$old_nodes")" = 1 ] && [ -n "$new_nodes" ]; }
+
+# list_changed DIRECTORY...: print their changed files on one line.
+list_changed() {
+	for changed in "$@"; do
+		[ ! -e .changed ] || awk -F / -v wanted="$changed" '$1 == wanted' .changed
+	done | sort -u | xargs
+}
+
+# local_command PROGRAM HOST ARGUMENTS
+local_command() {
+	program=$1
+	[ "$(realpath -q "$(command -v "$1")")" = "$bin/$1" ] || program=$(quote "$bin/$1")
+	echo "$program --dir $(quote "$dir/$2") $3"
+}
+
+# admin_command HOST ARGUMENTS
+admin_command() {
+	if uses_systemd; then echo "ssh $1 sudo erlmcp-admin $2"; else local_command erlmcp-admin "$@"; fi
+}
+
+restart_command() {
+	if uses_systemd; then echo "ssh $1 sudo systemctl restart erlmcp"; else local_command erlmcp "$1" restart; fi
+}
+
+# print_copy HOST FILES
+print_copy() { echo "  tar -C $(quote "$dir") -cf - $2 | ssh $1 sudo $INSTALL_FILES"; }
+
+print_new_hosts() {
+	if uses_systemd; then
+		balancer=
+		[ ! -d haproxy ] || balancer=' haproxy'
+		echo "Install and start the services. Each new host needs the packages erlmcp and haproxy:"
+		for host in $(hosts_of "$new_nodes"); do
+			print_copy "$host" "$host$balancer"
+			echo "  ssh $host sudo systemctl enable --now erlmcp erlmcp-backup.timer$balancer"
+		done
+		return
+	fi
+	is_loopback "$first" || echo "Copy each new host's directory to that host, and never ca/." \
+		"Run its commands there, as the user who owns the copy."
+	echo "Start:"
+	for host in $(hosts_of "$new_nodes"); do echo "  $(local_command erlmcp "$host" start)"; done
+}
+
+# Only master-worker mode (-W) keeps the connections and the internal socket during a reload.
+print_own_balancer() {
+	# An ordinary user's PATH on Debian lacks /usr/sbin.
+	haproxy=haproxy
+	command -v haproxy >/dev/null || haproxy=/usr/sbin/haproxy
+	pid_file=$(quote "$dir/haproxy/haproxy.pid")
+	start="$haproxy -W -D -f $(quote "$dir/haproxy/haproxy.cfg") -p $pid_file"
+	if [ -z "$old_nodes" ]; then
+		echo "  $start"
+		return
+	fi
+	echo "Reload the load balancer, which keeps its calls:"
+	echo "  kill -USR2 \"\$(cat $pid_file)\""
+	[ -e haproxy/haproxy.pid ] || echo "If it has no such file, stop it, and start it with: $start"
+}
+
+print_changed_files() {
+	# shellcheck disable=SC2046
+	[ -n "$(list_changed $(hosts_of "$kept_nodes") haproxy)" ] || return 0
+	if uses_systemd; then
+		echo "Update the existing hosts. HAProxy and the nodes load new certificates without failing a call:"
+		for host in $(hosts_of "$kept_nodes"); do
+			files=$(list_changed "$host" haproxy)
+			[ -z "$files" ] || print_copy "$host" "$files"
+		done
+		return
+	fi
+	if ! is_loopback "$first"; then
+		echo "Copy these files over their counterparts, but keep any edits that you have made there:"
+		for host in $(hosts_of "$kept_nodes") haproxy; do
+			files=$(list_changed "$host")
+			[ -z "$files" ] || echo "- to $host: $files"
+		done
+	fi
+	[ -z "$(list_changed haproxy)" ] || print_own_balancer
+}
+
+print_removals() {
+	echo "Remove the members, whether or not they still run:"
+	for node in $removed_nodes; do
+		echo "  $(admin_command "$first" "$MAY_STOP $node") &&"
+		echo "    $(admin_command "$first" "cluster leave $node") &&"
+		echo "    rm -r $(quote "$dir/${node#*@}")"
+	done
+	is_loopback "$first" || echo "Keep each removed host switched off, and erase its disk, which has the cluster's secrets."
+}
+
+# A node reads its settings only when it starts. New seeds can wait, but a cluster whose nodes trust
+# different proxies raises an alarm, and an unwatched certificate expires without one.
+print_restarts() {
+	has_changed "$first/erlmcp.env" || return 0
+	if is_first_growth; then
+		echo "Restart $first, which interrupts service for a few seconds:"
+		echo "  $(restart_command "$first")"
+	elif [ "$(count "$nodes")" -lt 3 ]; then
+		echo "Do not restart a node for its new erlmcp.env yet: with fewer than three, that stops the cluster."
+	elif uses_systemd || [ -z "$new_nodes$removed_nodes" ]; then
+		echo "Restart the existing nodes in this order. may-stop waits until the cluster can spare each:"
+		for host in $(hosts_of "$kept_nodes"); do
+			echo "  $(admin_command "$host" "$MAY_STOP") &&"
+			echo "    $(restart_command "$host")"
+		done
+	else
+		echo "The other nodes need no restart. They read their updated erlmcp.env at their next one."
+	fi
+}
+
+print_connection() {
+	echo "Create a personal key:"
+	echo "  $(admin_command "$first" "key create --user $(quote "${SUDO_USER:-${USER:-admin}}") --groups sre")"
+	echo "Connect a client with that KEY and the CA's certificate:"
+	echo "  claude mcp add --scope user --transport http erlmcp $url/mcp \\"
+	echo '    --header "Authorization: Bearer KEY"'
+	echo "  NODE_EXTRA_CA_CERTS=$(quote "$dir/ca/ca.pem") claude"
+	if lists_host "$nodes" "$public_name" && ! is_loopback "$first"; then
+		echo "This URL depends on $first. For one that outlasts any host, start over with --name."
+	fi
+}
+
+print_notes_for_new_hosts() {
+	servers_file=$(find_model)/servers.json
+	if [ "$(count "$nodes")" = 2 ]; then
+		echo "Two nodes stop serving if either fails. Add a third."
+	fi
+	if [ "$(count "$nodes")" -gt 1 ] && ! is_loopback "$first"; then
+		echo "Any host can run a server, so files that servers read or write need shared storage."
+		echo "On each host, \`erlmcp-admin doctor\` names a granted path that is missing."
+	fi
+	if uses_systemd && grep -Eq '"write"|/home/|/root/' "$servers_file"; then
+		echo "The service cannot see home directories, and a server can write only to paths that a"
+		echo "drop-in lists in ReadWritePaths= (doc/reference/node-options.md). Check the paths in servers.json."
+	fi
+	# 0.8.0 used the first node's own port. Logins and redirect URIs depend on it, so it stays.
+	if is_first_growth && [ "$url" = "https://$first:8080" ]; then
+		echo "Clients of $url have no failover. With a key, they can use https://$first:8443/mcp."
+	fi
+}
+
+print_steps() {
+	if [ -n "$removed_nodes" ] && ! is_loopback "$first"; then
+		echo "First make sure that $public_name no longer leads to$removed_hosts, but to a host with HAProxy."
+	fi
+	[ -z "$new_nodes" ] || print_new_hosts
+	if is_first_growth; then
+		echo "Check that $first lists the new nodes. After its restart, it serves only once one has joined:"
+		echo "  $(admin_command "$first" status)"
+	fi
+	if [ -n "$old_nodes" ]; then
+		print_changed_files
+		[ -z "$removed_nodes" ] || print_removals
+		print_restarts
+	elif ! uses_systemd; then
+		print_own_balancer
+	fi
+	if [ -n "$new_nodes" ] && uses_systemd && ! lists_host "$nodes" "$public_name"; then
+		echo "In DNS, point $public_name at: $(hosts_of "$nodes" | xargs)"
+	fi
+	[ -n "$old_nodes" ] || print_connection
+	[ -z "$new_nodes" ] || print_notes_for_new_hosts
+}
