@@ -58,6 +58,19 @@ def lacks_seeds(settings, status):
     return status.get("quorum_size") == 1 and "ERLMCP_QUORUM_SIZE" not in settings
 
 
+def read_named_file(settings, name):
+    """`erlmcp init` writes paths that are relative to the settings file."""
+    return read_text(SETTINGS.parent / settings[name]) if settings.get(name) else ""
+
+
+def find_manual_settings(text, settings):
+    """`erlmcp init` hides its own directory from the servers, which matters only on the same host."""
+    if text.startswith(HEADERS):
+        return []
+    is_hiding = Path(settings.get("CREDENTIALS_DIRECTORY", "")).exists()
+    return sorted(name for name in settings if name != "CREDENTIALS_DIRECTORY" or is_hiding)
+
+
 def inspect_node(module):
     text = read_text(SETTINGS)
     settings = parse_settings(text)
@@ -66,8 +79,8 @@ def inspect_node(module):
     status = query_status(module) if installed else {}
     secrets = {
         "cookie": "\n".join(settings.get(name, "") for name in COOKIES),
-        "ca.pem": read_text(settings.get("ERLMCP_DIST_TLS_CA_FILE")),
-        "secrets.key": read_text(settings.get("ERLMCP_SECRETS_KEY_FILE")),
+        "ca.pem": read_named_file(settings, "ERLMCP_DIST_TLS_CA_FILE"),
+        "secrets.key": read_named_file(settings, "ERLMCP_SECRETS_KEY_FILE"),
     }
     return {
         "has_data": has_data,
@@ -84,7 +97,8 @@ def inspect_node(module):
             if settings.get(name, "") not in ("", "no")
         ],
         "node_name": settings.get("ERLMCP_NODE_NAME"),
-        "manual_settings": [] if text.startswith(HEADERS) else sorted(settings),
+        "manual_settings": find_manual_settings(text, settings),
+        "has_key_from_init": settings.get("ERLMCP_DIST_TLS_KEY_FILE") == "node.key",
         "proxies": settings.get("ERLMCP_HTTP_TRUSTED_PROXIES", "").replace(",", " ").split(),
         "http_port": settings.get("ERLMCP_HTTP_PORT", "8080"),
         "path": settings.get("PATH", ""),

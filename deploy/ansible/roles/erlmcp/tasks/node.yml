@@ -48,6 +48,11 @@
   vars:
     erlmcp_forming: "{{ erlmcp_plan.bootstrap }}"
 
+# No setting names it any more, so the sandbox would not hide it.
+- name: Delete the key that erlmcp init has issued
+  ansible.builtin.file: {path: /etc/erlmcp/node.key, state: absent}
+  when: erlmcp_found.has_key_from_init
+
 # Separate from the wait, because Ansible runs a task on only five hosts at a time.
 - name: Start the node
   erlmcp_node:
