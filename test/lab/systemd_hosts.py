@@ -23,6 +23,7 @@ import debian_roots
 
 HOSTS_MAX = 9
 BOOT_MAX_S = 120
+SHUTDOWN_MAX_S = 400
 
 # Arguments: the directory. Holds the operator's namespaces until its standard input closes.
 OPERATOR = r"""
@@ -241,6 +242,18 @@ class SystemdHosts(contextlib.AbstractContextManager):
         for number in numbers:
             self.run("ssh", "-F", "ssh_config", "-O", "exit", name(number), check=False)
             self.machines.pop(number).communicate()
+
+    def reboot(self, number):
+        """Shut a host down in an orderly way, and start it again."""
+        self.ssh(number, "systemctl reboot", check=False)
+        pid = self.machines[number].pid
+        children = pathlib.Path(f"/proc/{pid}/task/{pid}/children")
+        deadline = time.monotonic() + SHUTDOWN_MAX_S
+        while len(children.read_text().split()) > 1:  # the one that remains is POWER's cat
+            assert time.monotonic() < deadline, f"{name(number)} did not shut down"
+            time.sleep(0.5)
+        self.power_off(number)
+        self.power_on(number)
 
     def destroy(self, *numbers):
         """Delete hosts and their disks, whether or not they are running."""

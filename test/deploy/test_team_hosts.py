@@ -1,0 +1,284 @@
+"""Follows the guide "Deploy for a team" on hosts with systemd, until the playbook adopts the cluster.
+
+It runs the guide's `erlmcp init` commands, compares their output with the page, and runs the steps that
+they print. Meanwhile, official clients keep calling one URL.
+"""
+
+import collections
+import contextlib
+import json
+import pathlib
+import re
+import shlex
+import shutil
+
+import pytest
+
+import guides
+import outputs
+from busy_deployment import SERVER, STATES, BusyDeployment
+from certificates import Authority
+from debian_package import STEP_MAX_S, package
+from lab import build_directory, wait_until
+from official_clients import OfficialClients
+from playbook import URL, skip_reason
+from systemd_hosts import SystemdHosts
+
+pytestmark = pytest.mark.needs("third-party program")
+
+GUIDE = "guides/deploy-for-a-team.md"
+INSTALL_FILES = "sudo /opt/erlmcp/scripts/install-files.sh"
+RULES = {
+    "rules": [
+        {"groups": ["sre"], "upstreams": ["*"], "operator": True},
+        {"groups": ["dev"], "upstreams": list(STATES)},
+    ]
+}
+# Its one tool returns the caller's personal token.
+TOKEN_SERVER = """import json, os, sys
+RESULTS = {"initialize": {"protocolVersion": "2025-11-25", "capabilities": {"tools": {}},
+                          "serverInfo": {"name": "tickets", "version": "1.0"}},
+           "tools/list": {"tools": [{"name": "token", "inputSchema": {"type": "object"}}]},
+           "tools/call": {"content": [{"type": "text", "text": os.environ.get("TOKEN")}]}}
+for request in map(json.loads, sys.stdin):
+    if "id" in request:
+        print(json.dumps({"jsonrpc": "2.0", "id": request["id"], "result": RESULTS.get(request["method"], {})}), flush=True)
+"""
+SERVERS = {
+    **{state: {**SERVER, "state": state} for state in STATES},
+    "tickets": {
+        "command": "python3",
+        "args": ["/srv/tickets/server.py"],
+        "env": {"TOKEN": "${user:secret}"},
+        "state": "user",
+    },
+}
+
+
+class Team(BusyDeployment):
+    def __init__(self, hosts, deb):
+        super().__init__(hosts, deb)
+        self.deb, self.team = deb, self.directory / "team"
+        self.effects, self.excused, self.clients = collections.Counter(), set(), None
+        self.known_hosts = (self.directory / "hosts").read_text()
+        ssh_config = self.directory / "ssh_config"
+        ssh_config.write_text(ssh_config.read_text() + "Host node?\nHostname %h.example.com\n")
+
+    def shell(self, script, check=True):
+        """Run commands on the operator's machine, and return their output."""
+        programs = pathlib.Path(build_directory(), "src/cmd").absolute()
+        result = self.hosts.run(
+            *("env", "USER=alice", f"PATH={programs}:/usr/bin:/usr/sbin"),
+            *("bash", "-e", "-o", "pipefail", "-c", "exec 2>&1\n" + script),
+            check=check,
+        )
+        print(f"$ {script}\n{result.stdout}")
+        return result.stdout
+
+    def install_packages(self, *numbers):
+        self.prepare(*numbers)
+        for number in numbers:
+            self.shell(f"ssh node{number} 'cat >/tmp/erlmcp.deb' <{self.deb}")
+            self.hosts.ssh(
+                number,
+                f"mkdir /srv/tickets; printf %s {shlex.quote(TOKEN_SERVER)} >/srv/tickets/server.py\n"
+                "apt-get update\n"
+                "apt-get install --yes --no-install-recommends haproxy /tmp/erlmcp.deb </dev/null",
+            )
+
+    def point_name_at(self, number):
+        lines = [line for line in self.known_hosts.splitlines() if "mcp.example.com" not in line]
+        (self.directory / "hosts").write_text(
+            "\n".join([*lines, f"192.0.2.{number} mcp.example.com\n"])
+        )
+
+    def init(self, heading):
+        """Run the command in a section of the guide. Return the steps that it prints for the hosts."""
+        [(command, shown)] = guides.exchanges(guides.blocks(GUIDE, "console", heading)[0])
+        printed = self.shell(command)
+        as_in_guide = re.sub(r"erlmcp: warning: .*\n", "", printed).replace(
+            str(self.directory), "/srv"
+        )
+        assert outputs.difference(shown, as_in_guide) is None
+        return re.findall(r"^  ((?:tar|ssh) .*(?:\n    .*)*)", printed, re.MULTILINE)
+
+    def follow(self, steps):
+        # Without the test, `bash -e` would ignore a failure before &&.
+        return [self.shell(f"{step}\ntest $? = 0") for step in steps]
+
+    def status(self, number):
+        return json.loads(self.hosts.ssh(number, "erlmcp-admin status --json", check=False) or "{}")
+
+    def wait_healthy(self):
+        def is_healthy(number):
+            status = self.status(number)
+            has_all = status.get("quorum", {}).get("configured") == len(self.hosts.machines)
+            return has_all and status["serving"] and not status["alarms"]
+
+        for number in self.hosts.machines:
+            wait_until(lambda n=number: is_healthy(n), STEP_MAX_S, f"node{number} has no alarm")
+
+    @contextlib.contextmanager
+    def outage(self):
+        """Allow calls to fail from now until each client has been served after the block."""
+        start = len(self.clients.events)
+        yield
+        end = len(self.clients.events)
+        workers = {event["worker"] for event in self.clients.events if "worker" in event}
+        wait_until(
+            lambda: workers
+            == {call["worker"] for call in self.clients.calls(end) if "error" not in call},
+            STEP_MAX_S,
+            "all clients are served again",
+        )
+        self.excused |= {call["tag"] for call in self.clients.calls(start)}
+
+    def curl(self, path, *options):
+        return self.shell(
+            shlex.join(["curl", "-sS", "-m", "60", "--cacert", "ca.pem", URL + path, *options])
+        )
+
+    def save_token(self):
+        browser = "-b", "jar", "-c", "jar", "-H", f"Origin: {URL}"
+        for path, form in (
+            ("/sign-in", f"key={self.alice}"),
+            ("/account", "action=save_secret&target=tickets&secret=my-token"),
+        ):
+            csrf = re.search(r'name="csrf" value="([^"]*)', self.curl(path, *browser))[1]
+            self.curl(path, *browser, "--fail", "-d", f"csrf={csrf}&{form}")
+
+    def check_nothing_lost(self):
+        wait_until(
+            lambda: "my-token" in self.call(self.alice, tool="tickets_token"),
+            STEP_MAX_S,
+            "Alice's key and token work",
+        )
+        assert "Unknown tool" in self.call(self.bob, tool="tickets_token")
+
+    def first_day(self):
+        self.install_packages(1)
+        self.write("mcp.json", {"mcpServers": SERVERS})
+        self.point_name_at(1)
+        *steps, create_key = self.init("The first day")
+        self.follow(steps)
+        self.alice = re.search(r"erlmcp_\S+", self.shell(create_key))[0]
+        self.bob = self.create_key("bob", "dev")
+        shutil.copy(self.team / "ca/ca.pem", self.directory)
+        # The deployment's copies stay outdated.
+        self.hosts.ssh(1, f"echo '{json.dumps(RULES)}' >/etc/erlmcp/rules.json")
+        assert "changed on this host" in self.shell(steps[0], check=False)
+        wait_until(lambda: "ready: ok" in self.curl("/readyz"), STEP_MAX_S, "the URL works")
+        self.save_token()
+
+    def grow(self):
+        self.install_packages(2, 3)
+        *steps, restart = self.init("Growing to three hosts")
+        self.follow(steps)
+        with self.outage():
+            self.follow([restart])
+        self.wait_healthy()
+
+    def reboot(self):
+        self.hosts.reboot(2)
+        self.wait_healthy()
+        self.hosts.ssh(2, "systemctl is-active --quiet haproxy\nsystemctl is-active erlmcp-backup.timer")
+
+    def renew(self):
+        authority = Authority(self.team / "ca")
+        shutil.copy(self.team / "haproxy/mcp.pem.key", self.team / "haproxy/mcp.key")
+        for path in self.team / "haproxy/mcp.pem", *self.team.glob("node?/node.pem"):
+            path.write_text(authority.redate(str(path), days=365, left=10))
+        (self.team / "haproxy/mcp.key").unlink()
+        for number in self.hosts.machines:
+            host = f"node{number}"
+            shutil.copy(self.team / "haproxy/mcp.pem", self.team / host / "public.pem")
+            files = f"haproxy/mcp.pem {host}/node.pem {host}/public.pem"
+            self.shell(f"tar -C team -cf - {files} | ssh {host} {INSTALL_FILES}")
+        wait_until(
+            lambda: "public_cert_file" in json.dumps(self.status(1)["alarms"]),
+            STEP_MAX_S,
+            "the balancer's certificate raises an alarm",
+        )
+        pids = self.pids()
+        self.follow(self.init("Renewing the certificates"))
+        self.wait_healthy()
+        assert self.pids() == pids
+        for number in self.hosts.machines:
+            self.shell(
+                f"openssl s_client -connect node{number}:443 </dev/null 2>/dev/null |"
+                f" openssl x509 -noout -checkend {300 * 86400}"
+            )
+
+    def replace_first_host(self):
+        self.hosts.boot(4)
+        self.install_packages(4)
+        with self.outage():
+            self.hosts.power_off(1)
+            self.point_name_at(2)
+        self.effects.update(self.hosts.run("cat", "disks/1/upper/srv/lab/effects.txt").stdout.split())
+        self.follow(self.init("Replacing a dead host"))
+        self.wait_healthy()
+        self.on_all("! grep node1 /etc/haproxy/haproxy.cfg /etc/erlmcp/erlmcp.env")
+
+    def restore(self):
+        self.hosts.ssh(3, "systemctl start erlmcp-backup")
+        self.shell("ssh node3 \"sudo sh -c 'cat \\$(ls /var/backups/erlmcp/* | tail -n 1)'\" >backup")
+        self.hosts.wipe(2, 3, 4)
+        self.install_packages(2, 3, 4)
+        install, update_rules = guides.blocks(GUIDE, "sh", "Restoring a backup")
+        self.shell(install)
+        self.shell(
+            "ssh node2 sudo install -o erlmcp -m 600 /dev/stdin /var/tmp/erlmcp.backup <backup\n"
+            "ssh node2 sudo -u erlmcp erlmcp-admin restore /var/tmp/erlmcp.backup\n"
+            "for host in node2 node3 node4; do ssh $host sudo systemctl start erlmcp haproxy; done"
+        )
+        wait_until(lambda: self.status(2).get("serving"), STEP_MAX_S, "the restored node serves")
+        self.shell(update_rules)
+        self.wait_healthy()
+
+    def hand_over(self):
+        self.members.clear()
+        self.members.update({f"node{number}": None for number in self.hosts.machines})
+        self.variables["erlmcp_extra_files"] = []
+        self.shell(guides.blocks("operations/hosts.md", "sh", "Adopting an existing cluster")[0])
+        servers = self.directory / "servers.json"
+        servers.write_text(servers.read_text().replace("<masked>", "/srv/lab"))
+        cluster_id = self.check_one_cluster()
+        self.play()
+        assert self.check_one_cluster() == cluster_id
+        self.on_all("test ! -e /etc/erlmcp/node.key")
+        self.wait_healthy()
+
+    @contextlib.contextmanager
+    def calling(self):
+        """Require that no call fails outside of an outage(), and that none runs twice."""
+        self.effects, self.excused = collections.Counter(), set()
+        trust = self.hosts.command("NODE_EXTRA_CA_CERTS=ca.pem")
+        with OfficialClients(f"{URL}/mcp", STATES, [self.alice, self.bob], trust) as self.clients:
+            self.clients.wait_served()
+            yield
+            self.clients.wait_served()
+        self.collect_effects(*self.hosts.machines)
+        failed = [call for call in self.clients.calls() if "error" in call]
+        print(f"# {len(self.clients.calls())} calls, {len(failed)} failed: {failed}")
+        self.clients.check(self.effects)
+        assert [call for call in failed if call["tag"] not in self.excused] == []
+
+
+def test_first_years(tmp_path):
+    """one URL, key, token and rule outlast growth, a reboot, renewal, a dead first host, a restore and adoption"""
+    if reason := skip_reason():
+        pytest.skip(reason)
+    with SystemdHosts(1) as hosts:
+        team = Team(hosts, package(tmp_path))
+        team.first_day()
+        with team.calling():
+            hosts.boot(2, 3)
+            for step in team.grow, team.reboot, team.renew, team.replace_first_host:
+                step()
+                team.check_nothing_lost()
+        team.restore()
+        team.check_nothing_lost()
+        with team.calling():
+            team.hand_over()
+        team.check_nothing_lost()
