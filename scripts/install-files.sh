@@ -102,7 +102,7 @@ host=$({
 	find . -maxdepth 2 -name erlmcp.env -exec cat {} +
 } | sed -n 's/^ERLMCP_NODE_NAME=.*@\([A-Za-z0-9.-]*\).*/\1/p' | head -n 1)
 [ -n "$host" ] || fail "this host has no node yet; install its whole directory"
-for file in $(find . -type f -printf '%P\n'); do check_file "$file"; done
+for file in $(find . -type f -printf '%P\n' | sort); do check_file "$file"; done
 # HAProxy comes first, because the node's public.pem must not be newer than what clients see.
 [ ! -d haproxy ] || install_balancer
 [ ! -d "$host" ] || install_node

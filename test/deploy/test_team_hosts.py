@@ -181,7 +181,9 @@ class Team(BusyDeployment):
     def reboot(self):
         self.hosts.reboot(2)
         self.wait_healthy()
-        self.hosts.ssh(2, "systemctl is-active --quiet haproxy\nsystemctl is-active erlmcp-backup.timer")
+        self.hosts.ssh(
+            2, "systemctl is-active --quiet haproxy\nsystemctl is-active erlmcp-backup.timer"
+        )
 
     def renew(self):
         authority = Authority(self.team / "ca")
@@ -215,14 +217,18 @@ class Team(BusyDeployment):
         with self.outage():
             self.hosts.power_off(1)
             self.point_name_at(2)
-        self.effects.update(self.hosts.run("cat", "disks/1/upper/srv/lab/effects.txt").stdout.split())
+        self.effects.update(
+            self.hosts.run("cat", "disks/1/upper/srv/lab/effects.txt").stdout.split()
+        )
         self.follow(self.init("Replacing a dead host"))
         self.wait_healthy()
         self.on_all("! grep node1 /etc/haproxy/haproxy.cfg /etc/erlmcp/erlmcp.env")
 
     def restore(self):
         self.hosts.ssh(3, "systemctl start erlmcp-backup")
-        self.shell("ssh node3 \"sudo sh -c 'cat \\$(ls /var/backups/erlmcp/* | tail -n 1)'\" >backup")
+        self.shell(
+            "ssh node3 \"sudo sh -c 'cat \\$(ls /var/backups/erlmcp/* | tail -n 1)'\" >backup"
+        )
         self.hosts.wipe(2, 3, 4)
         self.install_packages(2, 3, 4)
         install, update_rules = guides.blocks(GUIDE, "sh", "Restoring a backup")
