@@ -166,13 +166,12 @@ plan_additions() {
 		new_nodes="$new_nodes $name@$host"
 		nodes="${nodes:+$nodes }$name@$host"
 	done
-	case $nodes in
-	*erlmcp@*erlmcp[0-9]*@* | erlmcp[0-9]*erlmcp@*)
-		fail 64 "other hosts cannot reach a node on a loopback address; use only loopback addresses, or none"
-		;;
-	esac
 	first=${nodes%% *}
 	first=${first#*@}
+	for host in $added_hosts; do
+		[ "$(is_loopback "$host" && echo y)" = "$(is_loopback "$first" && echo y)" ] ||
+			fail 64 "other hosts cannot reach a node on a loopback address; use only loopback addresses, or none"
+	done
 }
 
 # Print the directory of an existing node, from which a new one takes its secrets and settings.
@@ -395,12 +394,13 @@ update_list() {
 hosts_of() { for one in $1; do printf '%s ' "${one#*@}"; done; }
 addresses_of() { for one in $1; do address_of "${one#*@}"; done | xargs; }
 
+# shellcheck disable=SC2016
+balancer_address() { awk -v host="$1" '$1 == "server" && $2 == host { sub(/:.*/, "", $3); print $3; exit }' haproxy/haproxy.cfg; }
+
 # A dead host's name may no longer resolve, so ask the load balancer's configuration.
 former_addresses() {
-	for one in $removed_nodes; do
-		# shellcheck disable=SC2016
-		awk -v host="${one#*@}" '$1 == "server" && $2 == host { sub(/:.*/, "", $3); print $3; exit }' haproxy/haproxy.cfg
-	done | grep -vxF "$(addresses_of "$nodes" | tr ' ' '\n')" | xargs
+	for one in $removed_hosts; do balancer_address "$one"; done |
+		grep -vxF "$(addresses_of "$nodes" | tr ' ' '\n')" | xargs
 }
 
 update_members() {
@@ -414,7 +414,7 @@ update_members() {
 			"$(echo "$removed_hosts" | tr ' ' '\n' | grep -vxF "$public_name" | xargs)"
 	fi
 	if uses_systemd && [ -e haproxy/haproxy.cfg ]; then
-		update_list "$1" ERLMCP_HTTP_TRUSTED_PROXIES "$(addresses_of "$nodes")" "$(former_addresses)"
+		update_list "$1" ERLMCP_HTTP_TRUSTED_PROXIES "$(addresses_of "$new_nodes")" "$(former_addresses)"
 	fi
 }
 
@@ -464,6 +464,17 @@ add_balancer_server() {
 		{ print }'
 }
 
+# The operator may have chosen another address on purpose, such as that of a private network.
+warn_about_new_addresses() {
+	for host in $(hosts_of "$kept_nodes"); do
+		address=$(address_of "$host")
+		listed=$(balancer_address "$host")
+		[ -z "$address" ] || [ "${listed:-$address}" = "$address" ] ||
+			warn "$host has the address $address, but haproxy/haproxy.cfg has $listed. If it has moved," \
+				"correct that file and ERLMCP_HTTP_TRUSTED_PROXIES in each erlmcp.env, and install them"
+	done
+}
+
 update_balancer() {
 	if [ ! -e haproxy/haproxy.cfg ]; then
 		warn "$dir/haproxy is missing; update the list of hosts in your load balancer"
@@ -475,6 +486,15 @@ update_balancer() {
 }
 
 # --- Main -----------------------------------------------------------------------------------------
+
+# Without its data, a member looks like a node of a new cluster, and would get advice for that.
+validate() {
+	if [ -n "$old_nodes" ] && [ "$(count "$nodes")" -gt 1 ]; then
+		ERLMCP_JOIN=voter "$bin/erlmcp" --dir "$dir/$1" validate
+	else
+		"$bin/erlmcp" --dir "$dir/$1" validate
+	fi
+}
 
 command -v openssl >/dev/null || fail 1 "cannot create certificates without the openssl program; install it"
 parse_arguments "$@"
@@ -511,9 +531,14 @@ for host in $(hosts_of "$nodes"); do
 	[ -z "$new_nodes$removed_nodes" ] || update_members "$host"
 done
 [ -z "$new_nodes$removed_nodes" ] || update_balancer
+[ ! -e haproxy/haproxy.cfg ] || warn_about_new_addresses
 
 status=0
-"$bin/erlmcp" --dir "$dir/$(find_model)" validate >&2 || status=$?
+validate "$(find_model)" >&2 || status=$?
+for host in $(hosts_of "$new_nodes"); do
+	# It lacks any further files that the settings name.
+	[ "$status" != 0 ] || validate "$host" >/dev/null 2>&1 || validate "$host" >&2 || status=$?
+done
 [ "$status" = 0 ] || warn "fix these errors in each node's directory before you continue"
 if [ -z "$new_nodes$removed_nodes" ] && [ ! -e .changed ]; then
 	echo "Nothing needs to change. If a host has missed an earlier change, see $dir/steps.txt."

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs files that `erlmcp init` has written, on the host that they are for. Run it as root:
 #
-#     tar -C DEPLOYMENT -cf - FILE_OR_DIRECTORY... | install-files.sh [--force]
+#     tar -C DEPLOYMENT -chf - FILE_OR_DIRECTORY... | install-files.sh [--force]
 #
 # The files in HOST/ go to /etc/erlmcp, and those in haproxy/ to /etc/haproxy, after which HAProxy is
 # reloaded. The node is not started or restarted. Without --force, nothing is installed if that would
@@ -46,8 +46,8 @@ check_file() {
 	*) fail "$1 does not belong on this host, whose files are in $host/" ;;
 	esac
 	if $force || [ ! -e "$target" ] || cmp -s "$1" "$target" || is_unedited "$target"; then return; fi
-	fail "nothing was installed, because $target has been changed on this host." \
-		"Make that change in the deployment's $1 too, and repeat the command with --force"
+	echo "install-files: $target has been changed on this host, and differs from the deployment's $1" >&2
+	has_edits=true
 }
 
 # install_file FILE GROUP MODE
@@ -85,7 +85,7 @@ install_node() {
 case $* in
 '') force=false ;;
 --force) force=true ;;
-*) fail "usage: tar -C DEPLOYMENT -cf - FILE... | $0 [--force]" ;;
+*) fail "usage: tar -C DEPLOYMENT -chf - FILE... | $0 [--force]" ;;
 esac
 [ "$(id -u)" = 0 ] || fail "installing the files needs root"
 [ -d /etc/erlmcp ] || fail "the service is not installed; install erlmcp's package or archive"
@@ -96,13 +96,16 @@ trap 'rm -rf "$staging"' EXIT
 cd "$staging"
 tar -xf - --no-same-owner
 [ -z "$(find . -name '*[[:space:]]*')" ] || fail "the files' names must not contain spaces"
+[ -z "$(find . ! -type f ! -type d)" ] || fail "the archive has links or special files; give tar the option -h"
 # A host that is already configured accepts only its own directory.
 host=$({
 	cat /etc/erlmcp/erlmcp.env
 	find . -maxdepth 2 -name erlmcp.env -exec cat {} +
 } | sed -n 's/^ERLMCP_NODE_NAME=.*@\([A-Za-z0-9.-]*\).*/\1/p' | head -n 1)
 [ -n "$host" ] || fail "this host has no node yet; install its whole directory"
+has_edits=false
 for file in $(find . -type f -printf '%P\n' | sort); do check_file "$file"; done
+! $has_edits || fail "nothing was installed. Make all of these changes in the deployment too, and repeat the command with --force"
 # HAProxy comes first, because the node's public.pem must not be newer than what clients see.
 [ ! -d haproxy ] || install_balancer
 [ ! -d "$host" ] || install_node

@@ -36,7 +36,7 @@ restart_command() {
 }
 
 # print_copy HOST FILES
-print_copy() { echo "  tar -C $(quote "$dir") -cf - $2 | ssh $1 sudo $INSTALL_FILES"; }
+print_copy() { echo "  tar -C $(quote "$dir") -chf - $2 | ssh $1 sudo $INSTALL_FILES"; }
 
 print_new_hosts() {
 	if uses_systemd; then
@@ -90,6 +90,15 @@ print_changed_files() {
 		done
 	fi
 	[ -z "$(list_changed haproxy)" ] || print_own_balancer
+}
+
+print_redirection() {
+	if ! lists_host "$removed_nodes" "$public_name"; then
+		echo "First make sure that $public_name no longer leads to$removed_hosts, but to a host with HAProxy."
+		return
+	fi
+	echo "The URL is $url, so first give another host the name or address $public_name."
+	uses_systemd || echo "Start HAProxy there, and put that host in ERLMCP_HTTP_TRUSTED_PROXIES in each erlmcp.env."
 }
 
 print_removals() {
@@ -154,9 +163,7 @@ print_notes_for_new_hosts() {
 }
 
 print_steps() {
-	if [ -n "$removed_nodes" ] && ! is_loopback "$first"; then
-		echo "First make sure that $public_name no longer leads to$removed_hosts, but to a host with HAProxy."
-	fi
+	[ -z "$removed_nodes" ] || is_loopback "$first" || print_redirection
 	[ -z "$new_nodes" ] || print_new_hosts
 	if is_first_growth; then
 		echo "Check that $first lists the new nodes. After its restart, it serves only once one has joined:"

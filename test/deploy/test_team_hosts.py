@@ -166,7 +166,8 @@ class Team(BusyDeployment):
         shutil.copy(self.team / "ca/ca.pem", self.directory)
         # The deployment's copies stay outdated.
         self.hosts.ssh(1, f"echo '{json.dumps(RULES)}' >/etc/erlmcp/rules.json")
-        assert "changed on this host" in self.shell(steps[0], check=False)
+        self.hosts.ssh(1, "echo >>/etc/haproxy/ca.pem")
+        assert self.shell(steps[0], check=False).count("changed on this host") == 2
         wait_until(lambda: "ready: ok" in self.curl("/readyz"), STEP_MAX_S, "the URL works")
         self.save_token()
 
@@ -195,7 +196,7 @@ class Team(BusyDeployment):
             host = f"node{number}"
             shutil.copy(self.team / "haproxy/mcp.pem", self.team / host / "public.pem")
             files = f"haproxy/mcp.pem {host}/node.pem {host}/public.pem"
-            self.shell(f"tar -C team -cf - {files} | ssh {host} {INSTALL_FILES}")
+            self.shell(f"tar -C team -chf - {files} | ssh {host} {INSTALL_FILES}")
         wait_until(
             lambda: "public_cert_file" in json.dumps(self.status(1)["alarms"]),
             STEP_MAX_S,

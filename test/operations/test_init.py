@@ -150,6 +150,22 @@ def test_replacing_a_host(tmp_path):
     assert "not in the" in init(tmp_path, "team", "--remove", "192.0.2.1", status=64).stderr
 
 
+def test_warnings_about_hosts(tmp_path):
+    """a moved host and an incomplete directory are reported, without advice about the quorum size"""
+    deploy(tmp_path, "localhost", "127.0.0.2", "127.0.0.3")
+    team = tmp_path / "team"
+    balancer, settings = team / "haproxy/haproxy.cfg", team / "localhost/erlmcp.env"
+    balancer.write_text(
+        balancer.read_text().replace("localhost 127.0.0.1:", "localhost 127.0.0.9:")
+    )
+    settings.write_text(settings.read_text() + "ERLMCP_ACCOUNT_CLIENTS_FILE=clients.json\n")
+    (team / "localhost/clients.json").write_text("[]")
+    stderr = init(tmp_path, "team", "127.0.0.4", status=78).stderr
+    assert "haproxy.cfg has 127.0.0.9" in stderr
+    assert "127.0.0.4/clients.json" in stderr
+    assert "ERLMCP_QUORUM_SIZE" not in stderr
+
+
 def test_renewal(tmp_path):
     """certificates that are due or missing are reissued with their names, and no others"""
     team = three_nodes(tmp_path)
