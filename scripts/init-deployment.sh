@@ -487,9 +487,9 @@ update_balancer() {
 
 # --- Main -----------------------------------------------------------------------------------------
 
-# Without its data, a member looks like a node of a new cluster, and would get advice for that.
+# Only a running member knows the voters. ERLMCP_JOIN turns off the advice that counts seeds instead.
 validate() {
-	if [ -n "$old_nodes" ] && [ "$(count "$nodes")" -gt 1 ]; then
+	if [ "$(count "$nodes")" -gt 1 ]; then
 		ERLMCP_JOIN=voter "$bin/erlmcp" --dir "$dir/$1" validate
 	else
 		"$bin/erlmcp" --dir "$dir/$1" validate

@@ -97,7 +97,7 @@ print_redirection() {
 		echo "First make sure that $public_name no longer leads to$removed_hosts, but to a host with HAProxy."
 		return
 	fi
-	echo "The URL is $url, so first give another host the name or address $public_name."
+	echo "The URL is $url, so first give another host the name or address $public_name, or no client can connect."
 	uses_systemd || echo "Start HAProxy there, and put that host in ERLMCP_HTTP_TRUSTED_PROXIES in each erlmcp.env."
 }
 
@@ -108,7 +108,10 @@ print_removals() {
 		echo "    $(admin_command "$first" "cluster leave $node") &&"
 		echo "    rm -r $(quote "$dir/${node#*@}")"
 	done
-	is_loopback "$first" || echo "Keep each removed host switched off, and erase its disk, which has the cluster's secrets."
+	if uses_systemd; then
+		echo "On a removed host that still runs, run: sudo systemctl disable --now erlmcp erlmcp-backup.timer haproxy"
+	fi
+	is_loopback "$first" || echo "Erase its disk, which has the cluster's secrets, before you use it again."
 }
 
 # A node reads its settings only when it starts. New seeds can wait, but a cluster whose nodes trust
@@ -116,8 +119,10 @@ print_removals() {
 print_restarts() {
 	has_changed "$first/erlmcp.env" || return 0
 	if is_first_growth; then
-		echo "Restart $first, which interrupts service for a few seconds:"
-		echo "  $(restart_command "$first")"
+		# may-stop says no while a node is unknown, and yes once it is known but has no vote.
+		new_node=$(echo "$new_nodes" | cut -d ' ' -f 2)
+		echo "Restart $first once it sees a new node. That interrupts service for a few seconds:"
+		echo "  $(admin_command "$first" "may-stop --wait 60 $new_node") && $(restart_command "$first")"
 	elif [ "$(count "$nodes")" -lt 3 ]; then
 		echo "Do not restart a node for its new erlmcp.env yet: with fewer than three, that stops the cluster."
 	elif uses_systemd || [ -z "$new_nodes$removed_nodes" ]; then
@@ -132,7 +137,7 @@ print_restarts() {
 }
 
 print_connection() {
-	echo "Create a personal key:"
+	echo "After a few seconds, when the cluster serves, create a personal key:"
 	echo "  $(admin_command "$first" "key create --user $(quote "${SUDO_USER:-${USER:-admin}}") --groups sre")"
 	echo "Connect a client with that KEY and the CA's certificate:"
 	echo "  claude mcp add --scope user --transport http erlmcp $url/mcp \\"
@@ -176,7 +181,7 @@ print_steps() {
 	elif ! uses_systemd; then
 		print_own_balancer
 	fi
-	if [ -n "$new_nodes" ] && uses_systemd && ! lists_host "$nodes" "$public_name"; then
+	if [ -n "$new_nodes" ] && uses_systemd && ! lists_host "$nodes" "$public_name" && ! is_address "$public_name"; then
 		echo "In DNS, point $public_name at: $(hosts_of "$nodes" | xargs)"
 	fi
 	[ -n "$old_nodes" ] || print_connection

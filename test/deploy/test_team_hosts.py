@@ -161,6 +161,7 @@ class Team(BusyDeployment):
         self.point_name_at(1)
         *steps, create_key = self.init("The first day")
         self.follow(steps)
+        wait_until(lambda: self.status(1).get("serving"), STEP_MAX_S, "the node serves")
         self.alice = re.search(r"erlmcp_\S+", self.shell(create_key))[0]
         self.bob = self.create_key("bob", "dev")
         shutil.copy(self.team / "ca/ca.pem", self.directory)
@@ -174,6 +175,7 @@ class Team(BusyDeployment):
     def grow(self):
         self.install_packages(2, 3)
         *steps, restart = self.init("Growing to three hosts")
+        assert "is not a known member" in self.shell(restart.replace("--wait 60", ""), check=False)
         self.follow(steps)
         with self.outage():
             self.follow([restart])
