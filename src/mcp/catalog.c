@@ -22,17 +22,15 @@ struct catalog {
 	struct entry_list entries[CATALOG_KINDS];
 };
 
-/* JSON keys for each kind: the array in a list result, and the identifier of an entry. */
-static const struct {
-	const char *list;
-	const char *name;
-} kinds[CATALOG_METHOD + 1] = {
-    [CATALOG_TOOL] = {"tools", "name"},
-    [CATALOG_RESOURCE] = {"resources", "uri"},
-    [CATALOG_TEMPLATE] = {"resourceTemplates", "uriTemplate"},
-    [CATALOG_PROMPT] = {"prompts", "name"},
-    [CATALOG_SKILL] = {"skills", "uri"},
-    [CATALOG_METHOD] = {"methods", "name"},
+const struct catalog_kind_names catalog_kinds[CATALOG_METHOD + 1] = {
+    [CATALOG_TOOL] = {"tools", "name", "tools/list", "tools", "toolsHome"},
+    [CATALOG_RESOURCE] = {"resources", "uri", "resources/list", "resources", NULL},
+    [CATALOG_TEMPLATE] = {"resourceTemplates", "uriTemplate", "resources/templates/list",
+                          "resources", NULL},
+    [CATALOG_PROMPT] = {"prompts", "name", "prompts/list", "prompts", "promptsHome"},
+    /* Skills have no notification of their own, but their files are resources. */
+    [CATALOG_SKILL] = {"skills", "uri", "skills/list", "resources", NULL},
+    [CATALOG_METHOD] = {.list = "methods", .name = "name"},
 };
 
 struct catalog *catalog_new(void)
@@ -216,7 +214,7 @@ static struct catalog_entry *entry_new(const struct catalog_entry_spec *spec)
 
 	*entry = (struct catalog_entry){
 	    .kind = spec->kind,
-	    .name = json_opt_str(spec->definition, kinds[spec->kind].name),
+	    .name = json_opt_str(spec->definition, catalog_kinds[spec->kind].name),
 	    .definition = json_incref(spec->definition),
 	    .completions = json_incref(spec->completions),
 	    .required_capabilities = json_incref(spec->required_capabilities),
@@ -236,13 +234,13 @@ static struct catalog_entry *entry_new(const struct catalog_entry_spec *spec)
 const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, const char *name,
                                                        bool read_only, struct provider *provider)
 {
-	json_auto_t *definition = json_pack("{s:s}", kinds[kind].name, name);
-	const struct catalog_entry_spec spec = {.kind = kind,
-	                                        .definition = definition,
-	                                        .provider_validates = true,
-	                                        .provider = provider,
-	                                        .target =
-	                                            json_object_get(definition, kinds[kind].name)};
+	json_auto_t *definition = json_pack("{s:s}", catalog_kinds[kind].name, name);
+	const struct catalog_entry_spec spec = {
+	    .kind = kind,
+	    .definition = definition,
+	    .provider_validates = true,
+	    .provider = provider,
+	    .target = json_object_get(definition, catalog_kinds[kind].name)};
 	struct catalog_entry *entry = definition == NULL ? NULL : entry_new(&spec);
 
 	if (entry != NULL)
@@ -293,7 +291,7 @@ static enum status serialize(json_t *definition, const char *name_key, struct ca
 
 static enum status serialize_entry(struct catalog_entry *entry)
 {
-	const char *name_key = kinds[entry->kind].name;
+	const char *name_key = catalog_kinds[entry->kind].name;
 	json_auto_t *adapted = entry->kind == CATALOG_TOOL
 	                           ? definition_for_session_clients(entry->definition)
 	                           : json_incref(entry->definition);
@@ -335,13 +333,13 @@ static enum status insert_entry(struct entry_list *list, struct catalog_entry *e
 enum status catalog_add(struct catalog *c, const struct catalog_entry_spec *spec,
                         char reason[SCHEMA_REASON_MAX])
 {
-	const char *name = definition_name(spec->definition, kinds[spec->kind].name);
+	const char *name = definition_name(spec->definition, catalog_kinds[spec->kind].name);
 	struct catalog_entry *entry;
 	enum status st;
 
 	if (name == NULL || strlen(name) > CATALOG_NAME_MAX)
-		return report_invalid(reason,
-		                      "missing or invalid string field: ", kinds[spec->kind].name);
+		return report_invalid(
+		    reason, "missing or invalid string field: ", catalog_kinds[spec->kind].name);
 	entry = entry_new(spec);
 	st = insert_entry(&c->entries[spec->kind], entry, reason);
 	if (st != ST_OK)
@@ -372,7 +370,7 @@ size_t catalog_count(const struct catalog *c, enum catalog_kind kind)
 
 const char *catalog_kind_name(enum catalog_kind kind)
 {
-	return kinds[kind].list;
+	return catalog_kinds[kind].list;
 }
 
 enum catalog_kind catalog_notified_kind(enum catalog_kind kind)
@@ -382,7 +380,7 @@ enum catalog_kind catalog_notified_kind(enum catalog_kind kind)
 
 const char *catalog_name_key(enum catalog_kind kind)
 {
-	return kinds[kind].name;
+	return catalog_kinds[kind].name;
 }
 
 json_t *catalog_names(const struct catalog *c)
@@ -396,7 +394,7 @@ json_t *catalog_names(const struct catalog *c)
 			(void)json_object_set_new(names, c->entries[kind].items[i]->name,
 			                          json_true());
 		if (json_object_size(names) < c->entries[kind].n ||
-		    json_object_set_new(all, kinds[kind].list, names) != 0) {
+		    json_object_set_new(all, catalog_kinds[kind].list, names) != 0) {
 			json_decref(all);
 			return NULL;
 		}

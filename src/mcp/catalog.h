@@ -27,6 +27,18 @@ enum catalog_kind {
 	CATALOG_METHOD = CATALOG_KINDS
 };
 
+/* The names that belong to one kind. A new kind of list needs a value above and a row in
+ * catalog_kinds[]. It is then fetched, replicated and overridden like the others. */
+struct catalog_kind_names {
+	const char *list;   /* key of the array in a list result, and its stored name */
+	const char *name;   /* key that identifies an entry */
+	const char *method; /* that returns the list */
+	const char *group;  /* the capability, which also names the list_changed notification */
+	const char *home; /* stored name of list.home (upstream_lists.h); NULL unless pins apply */
+};
+
+extern const struct catalog_kind_names catalog_kinds[CATALOG_METHOD + 1];
+
 /* Limits on the size of one catalog. */
 enum {
 	CATALOG_ENTRIES_MAX = 16384, /* per kind */

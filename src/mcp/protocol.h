@@ -21,13 +21,21 @@ enum mcp_version {
 	MCP_VERSIONS
 };
 
-/* The versions that a call uses if its server has both sessions and 2026-07-28. */
+/* The generations of MCP. A dual server has both, and may list different things in each. */
 enum mcp_generation {
-	/* 2026-07-28 if the server keeps no session, because only that can then request input */
-	MCP_GENERATION_ANY,
-	MCP_GENERATION_SESSION,
-	MCP_GENERATION_SESSIONLESS,
+	MCP_GENERATION_SESSION,     /* the versions that begin with initialize */
+	MCP_GENERATION_SESSIONLESS, /* 2026-07-28 */
+	MCP_GENERATIONS,
+	/* Only for calls: 2026-07-28 if the server keeps no session, because only that can then
+	 * request input. */
+	MCP_GENERATION_ANY = MCP_GENERATIONS
 };
+
+/* Return the generation that version v belongs to. */
+static inline enum mcp_generation mcp_generation_of(enum mcp_version v)
+{
+	return v > MCP_2025_11_25 ? MCP_GENERATION_SESSIONLESS : MCP_GENERATION_SESSION;
+}
 
 /* Return the protocolVersion string of v, such as "2025-11-25". The string is static. */
 const char *mcp_version_name(enum mcp_version v);

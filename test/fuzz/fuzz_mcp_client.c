@@ -51,6 +51,7 @@ static void drain_events(struct fuzz_state *fs)
 static uint64_t call_with_task(struct fuzz_state *fs, size_t variant)
 {
 	const struct mcp_client_call call = {.method = "tools/call",
+	                                     .generation = MCP_GENERATION_ANY,
 	                                     .params = json_object(),
 	                                     .deadline_ms = fs->now_ms + TIMEOUT_MS,
 	                                     .task_options = json_object(),

@@ -324,8 +324,10 @@ uint64_t mcp_client_call(struct mcp_client *c, const struct mcp_client_call *cal
 uint64_t mcp_client_request(struct mcp_client *c, const char *method, json_t *params,
                             int64_t deadline_ms)
 {
-	const struct mcp_client_call call = {
-	    .method = method, .params = params, .deadline_ms = deadline_ms};
+	const struct mcp_client_call call = {.method = method,
+	                                     .params = params,
+	                                     .deadline_ms = deadline_ms,
+	                                     .generation = MCP_GENERATION_ANY};
 
 	return mcp_client_call(c, &call);
 }
@@ -401,15 +403,16 @@ static void resend_subscriptions(struct mcp_client *c, int64_t now_ms)
 
 void mcp_client_refresh_lists(struct mcp_client *c)
 {
-	for (size_t i = 0; i < MCP_LISTS; i++)
-		c->lists[i].stale = c->sessionless_lists[i].stale = true;
+	for (size_t i = 0; i < CATALOG_KINDS; i++)
+		c->lists[MCP_GENERATION_SESSION][i].stale =
+		    c->lists[MCP_GENERATION_SESSIONLESS][i].stale = true;
 }
 
 bool mcp_client_refresh_is_due(const struct mcp_client *c, int64_t now_ms)
 {
-	for (size_t i = 0; i < MCP_LISTS; i++) {
-		if (mcp_list_is_due(&c->lists[i], now_ms) ||
-		    mcp_list_is_due(&c->sessionless_lists[i], now_ms))
+	for (size_t i = 0; i < CATALOG_KINDS; i++) {
+		if (mcp_list_is_due(&c->lists[MCP_GENERATION_SESSION][i], now_ms) ||
+		    mcp_list_is_due(&c->lists[MCP_GENERATION_SESSIONLESS][i], now_ms))
 			return true;
 	}
 	return false;
@@ -417,9 +420,9 @@ bool mcp_client_refresh_is_due(const struct mcp_client *c, int64_t now_ms)
 
 bool mcp_client_has_current_lists(const struct mcp_client *c)
 {
-	for (size_t i = 0; i < MCP_LISTS; i++) {
-		if (!mcp_list_is_current(&c->lists[i]) ||
-		    !mcp_list_is_current(&c->sessionless_lists[i]))
+	for (size_t i = 0; i < CATALOG_KINDS; i++) {
+		if (!mcp_list_is_current(&c->lists[MCP_GENERATION_SESSION][i]) ||
+		    !mcp_list_is_current(&c->lists[MCP_GENERATION_SESSIONLESS][i]))
 			return false;
 	}
 	return true;
@@ -437,14 +440,13 @@ void mcp_client_roots_changed(struct mcp_client *c)
 /* --- Responses ------------------------------------------------------------------------------- */
 
 /* `handshake` is the result of initialize or server/discover. */
-static void start_lists(struct mcp_client *c, const json_t *handshake, bool sessionless)
+static void start_lists(struct mcp_client *c, const json_t *handshake,
+                        enum mcp_generation generation)
 {
-	struct mcp_list *lists = sessionless ? c->sessionless_lists : c->lists;
-	json_t *undeclared = mcp_lists_init(lists, json_object_get(handshake, "capabilities"));
+	json_t *undeclared = mcp_lists_init(c->lists[generation], generation,
+	                                    json_object_get(handshake, "capabilities"));
 
-	for (size_t i = 0; i < MCP_LISTS; i++)
-		lists[i].sessionless = sessionless;
-	client_emit_event(c, CLIENT_EV_LISTS, undeclared)->sessionless = sessionless;
+	client_emit_event(c, CLIENT_EV_LISTS, undeclared)->generation = generation;
 }
 
 void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *result)
@@ -465,9 +467,9 @@ void client_finish_handshake(struct mcp_client *c, int64_t now_ms, json_t *resul
 	}
 	(void)client_emit_event(c, CLIENT_EV_READY, json_incref(result));
 	if (!c->config.skips_initialize)
-		start_lists(c, result, false);
+		start_lists(c, result, MCP_GENERATION_SESSION);
 	if (json_is_object(c->discovery))
-		start_lists(c, c->discovery, true);
+		start_lists(c, c->discovery, MCP_GENERATION_SESSIONLESS);
 	client_fetch_lists(c, now_ms);
 }
 
@@ -843,7 +845,7 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 	const char *uri = json_opt_str(m->params, "uri");
 	/* A dual server need not announce a change in both generations. */
 	const bool sessionless_list =
-	    mcp_lists_on_notification(c->sessionless_lists, m->method, now_ms);
+	    mcp_lists_on_notification(c->lists[MCP_GENERATION_SESSIONLESS], m->method, now_ms);
 
 	if (strcmp(m->method, "notifications/progress") == 0)
 		handle_progress(c, now_ms, m);
@@ -852,7 +854,8 @@ static void handle_notification(struct mcp_client *c, int64_t now_ms, const stru
 	else if (strcmp(m->method, "notifications/resources/updated") == 0 && uri != NULL)
 		(void)client_emit_event(c, CLIENT_EV_RESOURCE_UPDATED, json_string(uri));
 	else if (!client_task_handle_notification(c, m) &&
-	         !mcp_lists_on_notification(c->lists, m->method, now_ms) && !sessionless_list)
+	         !mcp_lists_on_notification(c->lists[MCP_GENERATION_SESSION], m->method, now_ms) &&
+	         !sessionless_list)
 		(void)client_emit_event(
 		    c, CLIENT_EV_NOTIFICATION,
 		    json_pack("{s:s, s:O*}", "method", m->method, "params", m->params));
@@ -1094,8 +1097,8 @@ void mcp_client_free(struct mcp_client *c)
 	json_decref(c->last_notification_params);
 	json_decref(c->subscriptions);
 	json_decref(c->discovery);
-	mcp_lists_close(c->lists);
-	mcp_lists_close(c->sessionless_lists);
+	mcp_lists_close(c->lists[MCP_GENERATION_SESSION]);
+	mcp_lists_close(c->lists[MCP_GENERATION_SESSIONLESS]);
 	while ((front = queue_front(&c->outgoing)) != NULL) {
 		queue_remove(front);
 		queued_message_free(CONTAINER_OF(front, struct queued_message, link));
@@ -1109,11 +1112,10 @@ void mcp_client_free(struct mcp_client *c)
 static void request_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *list,
                          json_t *cursor)
 {
-	const struct mcp_client_call call = {
-	    .method = list->method,
-	    .params = json_pack("{s:O*}", "cursor", cursor),
-	    .deadline_ms = now_ms + c->config.timeout_ms,
-	    .generation = list->sessionless ? MCP_GENERATION_SESSIONLESS : MCP_GENERATION_SESSION};
+	const struct mcp_client_call call = {.method = list->names->method,
+	                                     .params = json_pack("{s:O*}", "cursor", cursor),
+	                                     .deadline_ms = now_ms + c->config.timeout_ms,
+	                                     .generation = list->generation};
 	const uint64_t handle = client_start_call(c, REQUEST_LIST, &call);
 
 	client_find_request(c, handle)->list = list;
@@ -1121,19 +1123,19 @@ static void request_page(struct mcp_client *c, int64_t now_ms, struct mcp_list *
 
 static void client_fetch_lists(struct mcp_client *c, int64_t now_ms)
 {
-	for (size_t i = 0; i < MCP_LISTS && c->state == CLIENT_READY; i++) {
-		if (mcp_list_begin(&c->lists[i], now_ms))
-			request_page(c, now_ms, &c->lists[i], NULL);
-		if (mcp_list_begin(&c->sessionless_lists[i], now_ms))
-			request_page(c, now_ms, &c->sessionless_lists[i], NULL);
+	for (size_t i = 0; i < CATALOG_KINDS && c->state == CLIENT_READY; i++) {
+		for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+			if (mcp_list_begin(&c->lists[gen][i], now_ms))
+				request_page(c, now_ms, &c->lists[gen][i], NULL);
+		}
 	}
 }
 
 bool mcp_client_expedite_lists(struct mcp_client *c, int64_t now_ms)
 {
-	const bool sessionless = mcp_lists_expedite(c->sessionless_lists, now_ms);
+	const bool sessionless = mcp_lists_expedite(c->lists[MCP_GENERATION_SESSIONLESS], now_ms);
 
-	if (!mcp_lists_expedite(c->lists, now_ms) && !sessionless)
+	if (!mcp_lists_expedite(c->lists[MCP_GENERATION_SESSION], now_ms) && !sessionless)
 		return false;
 	client_fetch_lists(c, now_ms);
 	return true;
@@ -1155,14 +1157,16 @@ static void client_handle_list_page(struct mcp_client *c, int64_t now_ms, struct
 		return;
 	}
 	e = client_emit_event(c, CLIENT_EV_LISTS, mcp_list_finish(list, failed, now_ms));
-	e->sessionless = list->sessionless;
+	e->generation = list->generation;
 	if (failed && message != NULL) {
 		char excerpt[220];
 
 		redact_excerpt(c->config.redact, c->config.redact_arg, message, strlen(message),
 		               excerpt, sizeof excerpt);
-		(void)snprintf(e->reason, sizeof e->reason, "%s failed: %s", list->method, excerpt);
+		(void)snprintf(e->reason, sizeof e->reason, "%s failed: %s", list->names->method,
+		               excerpt);
 	} else if (list->problem != NULL) {
-		(void)snprintf(e->reason, sizeof e->reason, "%s %s", list->method, list->problem);
+		(void)snprintf(e->reason, sizeof e->reason, "%s %s", list->names->method,
+		               list->problem);
 	}
 }

@@ -74,9 +74,9 @@ struct mcp_client_event {
 	const struct mcp_outgoing *message; /* its request_id is the JSON-RPC ID */
 	char reason[MCP_CLIENT_REASON_MAX];
 	bool not_executed; /* the server is known not to have started the request */
-	/* The lists are those for 2026-07-28 clients of a dual server, or the input request was
-	 * part of a result, so the server is not waiting for it. */
-	bool sessionless;
+	/* Of the lists, which is MCP_GENERATION_SESSION unless the server is dual; or of the input
+	 * request, for which a server of 2026-07-28 does not wait. */
+	enum mcp_generation generation;
 };
 
 /* How a client learns whether a server that has accepted initialize is dual. It sends

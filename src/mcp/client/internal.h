@@ -117,8 +117,8 @@ struct mcp_client {
 	bool in_multiline;            /* an earlier line began a JSON object that has not ended */
 	struct rpc_outline multiline; /* that object */
 
-	struct mcp_list lists[MCP_LISTS];
-	struct mcp_list sessionless_lists[MCP_LISTS]; /* of a dual server; otherwise zero */
+	/* Those of 2026-07-28 are zero unless the server is dual. */
+	struct mcp_list lists[MCP_GENERATIONS][CATALOG_KINDS];
 
 	uint64_t listen_handle;  /* the active subscriptions/listen request, or 0 */
 	int64_t listen_due_ms;   /* earliest time to send subscriptions/listen */

@@ -3,33 +3,25 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "mcp/catalog.h"
 #include "mcp/footprint.h"
 #include "mcp/jsonrpc.h"
 #include "mcp/skill.h"
 
-json_t *mcp_lists_init(struct mcp_list lists[MCP_LISTS], const json_t *capabilities)
+json_t *mcp_lists_init(struct mcp_list lists[CATALOG_KINDS], enum mcp_generation generation,
+                       const json_t *capabilities)
 {
-	static const struct mcp_list all[MCP_LISTS] = {
-	    {.method = "tools/list", .key = "tools", .group = "tools"},
-	    {.method = "resources/list", .key = "resources", .group = "resources"},
-	    {.method = "resources/templates/list",
-	     .key = "resourceTemplates",
-	     .group = "resources"},
-	    {.method = "prompts/list", .key = "prompts", .group = "prompts"},
-	    /* Skills have no notification of their own, but their files are resources. */
-	    {.method = "skills/list", .key = "skills", .group = "resources"},
-	};
 	json_t *undeclared = json_object();
 
-	for (size_t i = 0; i < MCP_LISTS; i++) {
-		lists[i] = all[i];
-		lists[i].declared = strcmp(all[i].key, "skills") == 0
-		                        ? skill_extension_is_declared(capabilities)
-		                        : json_object_get(capabilities, all[i].group) != NULL;
-		lists[i].stale = true;
-		if (!lists[i].declared)
-			(void)json_object_set_new(undeclared, all[i].key, json_array());
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		const struct catalog_kind_names *names = &catalog_kinds[kind];
+
+		lists[kind] =
+		    (struct mcp_list){.names = names, .generation = generation, .stale = true};
+		lists[kind].declared = kind == CATALOG_SKILL
+		                           ? skill_extension_is_declared(capabilities)
+		                           : json_object_get(capabilities, names->group) != NULL;
+		if (!lists[kind].declared)
+			(void)json_object_set_new(undeclared, names->list, json_array());
 	}
 	return undeclared;
 }
@@ -41,23 +33,24 @@ static void release_fetch(struct mcp_list *list)
 	list->items = list->cursors = NULL;
 }
 
-void mcp_lists_close(struct mcp_list lists[MCP_LISTS])
+void mcp_lists_close(struct mcp_list lists[CATALOG_KINDS])
 {
-	for (size_t i = 0; i < MCP_LISTS; i++)
+	for (size_t i = 0; i < CATALOG_KINDS; i++)
 		release_fetch(&lists[i]);
 }
 
-bool mcp_lists_on_notification(struct mcp_list lists[MCP_LISTS], const char *method, int64_t now_ms)
+bool mcp_lists_on_notification(struct mcp_list lists[CATALOG_KINDS], const char *method,
+                               int64_t now_ms)
 {
 	bool matched = false;
 
-	for (struct mcp_list *list = lists; list < lists + MCP_LISTS; list++) {
+	for (struct mcp_list *list = lists; list < lists + CATALOG_KINDS; list++) {
 		char expected[64];
 
 		if (!list->declared)
 			continue;
 		(void)snprintf(expected, sizeof expected, "notifications/%s/list_changed",
-		               list->group);
+		               list->names->group);
 		if (strcmp(method, expected) != 0)
 			continue;
 		matched = list->stale = true;
@@ -70,11 +63,11 @@ bool mcp_lists_on_notification(struct mcp_list lists[MCP_LISTS], const char *met
 	return matched;
 }
 
-bool mcp_lists_expedite(struct mcp_list lists[MCP_LISTS], int64_t now_ms)
+bool mcp_lists_expedite(struct mcp_list lists[CATALOG_KINDS], int64_t now_ms)
 {
 	bool changing = false;
 
-	for (struct mcp_list *list = lists; list < lists + MCP_LISTS; list++) {
+	for (struct mcp_list *list = lists; list < lists + CATALOG_KINDS; list++) {
 		if (now_ms >= list->change_expires_ms)
 			continue;
 		list->due_ms = now_ms;
@@ -141,7 +134,7 @@ json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result)
 
 	if (list->shed)
 		return NULL;
-	json_array_foreach (json_object_get(result, list->key), i, item) {
+	json_array_foreach (json_object_get(result, list->names->list), i, item) {
 		if (!charge(list, item))
 			return NULL;
 		(void)json_array_append_new(list->items, footprint_compact(item));
@@ -152,15 +145,14 @@ json_t *mcp_list_add_page(struct mcp_list *list, const json_t *result)
 		list->problem = "may be incomplete: the server repeated a cursor";
 		return NULL;
 	}
-	if (json_object_setn_new_nocheck(list->cursors, (const char *)key.at, key.len,
-	                                 json_true()) != 0)
-		return NULL;
+	(void)json_object_setn_new_nocheck(list->cursors, (const char *)key.at, key.len,
+	                                   json_true());
 	return cursor;
 }
 
 json_t *mcp_list_finish(struct mcp_list *list, bool failed, int64_t now_ms)
 {
-	json_t *value = json_pack("{s:O?}", list->key, failed ? NULL : list->items);
+	json_t *value = json_pack("{s:O?}", list->names->list, failed ? NULL : list->items);
 
 	release_fetch(list);
 	list->failures = failed ? list->failures + 1 : 0;

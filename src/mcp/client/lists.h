@@ -7,10 +7,11 @@
 #include <stdint.h>
 
 #include "lib/base/json.h"
+#include "mcp/catalog.h"
+#include "mcp/protocol.h"
 
 /* Limits on list retrieval. A list that reaches a size limit is truncated. */
 enum {
-	MCP_LISTS = 5,                  /* tools, resources, resource templates, prompts, skills */
 	MCP_LIST_PAGES_MAX = 2000,      /* pages per list */
 	MCP_LIST_BYTES_MAX = 10 << 20,  /* serialized items and cursors per list */
 	MCP_LIST_VALUES_MAX = 400000,   /* JSON values per list; bounds its decoded size */
@@ -22,10 +23,8 @@ enum {
 
 /* The retrieval state of one list. */
 struct mcp_list {
-	const char *method;
-	const char *key;           /* of the array in a result */
-	const char *group;         /* name of the capability and of the list_changed notification */
-	bool sessionless;          /* one of the second set of lists of a dual server */
+	const struct catalog_kind_names *names;
+	enum mcp_generation generation;
 	bool declared;             /* the server has the capability */
 	bool stale;                /* must be fetched (again) */
 	int64_t due_ms;            /* earliest start of the next fetch */
@@ -42,19 +41,20 @@ struct mcp_list {
 
 /* Initialize the lists from the server's capabilities. Declared lists are due immediately. Returns
  * a new object with an empty array for each other list. */
-json_t *mcp_lists_init(struct mcp_list lists[MCP_LISTS], const json_t *capabilities);
+json_t *mcp_lists_init(struct mcp_list lists[CATALOG_KINDS], enum mcp_generation generation,
+                       const json_t *capabilities);
 
 /* Release the fetches in progress. Accepts zeroed lists. */
-void mcp_lists_close(struct mcp_list lists[MCP_LISTS]);
+void mcp_lists_close(struct mcp_list lists[CATALOG_KINDS]);
 
 /* Mark as stale the lists that the notification with this method refers to. Returns false if it is
  * not a list_changed notification. */
-bool mcp_lists_on_notification(struct mcp_list lists[MCP_LISTS], const char *method,
+bool mcp_lists_on_notification(struct mcp_list lists[CATALOG_KINDS], const char *method,
                                int64_t now_ms);
 
 /* Return whether a change that the server announced is still being fetched. Such lists become due
  * immediately. */
-bool mcp_lists_expedite(struct mcp_list lists[MCP_LISTS], int64_t now_ms);
+bool mcp_lists_expedite(struct mcp_list lists[CATALOG_KINDS], int64_t now_ms);
 
 /* Return whether mcp_list_begin() would start a fetch. */
 bool mcp_list_is_due(const struct mcp_list *list, int64_t now_ms);

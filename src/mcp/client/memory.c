@@ -25,9 +25,9 @@ size_t mcp_client_kept_bytes(const struct mcp_client *c)
 {
 	size_t bytes = footprint_of(c->initialize_result) + footprint_of(c->discovery);
 
-	for (size_t i = 0; i < MCP_LISTS; i++)
-		bytes += mcp_list_kept_bytes(&c->lists[i]) +
-		         mcp_list_kept_bytes(&c->sessionless_lists[i]);
+	for (size_t i = 0; i < CATALOG_KINDS; i++)
+		bytes += mcp_list_kept_bytes(&c->lists[MCP_GENERATION_SESSION][i]) +
+		         mcp_list_kept_bytes(&c->lists[MCP_GENERATION_SESSIONLESS][i]);
 	for (size_t i = 0; i < c->input_slots; i++) {
 		const struct client_input_request *input = &c->input_requests[i];
 
@@ -42,8 +42,9 @@ size_t mcp_client_shed_lists(struct mcp_client *c)
 {
 	size_t bytes = 0;
 
-	for (size_t i = 0; i < MCP_LISTS; i++)
-		bytes += mcp_list_shed(&c->lists[i]) + mcp_list_shed(&c->sessionless_lists[i]);
+	for (size_t i = 0; i < CATALOG_KINDS; i++)
+		bytes += mcp_list_shed(&c->lists[MCP_GENERATION_SESSION][i]) +
+		         mcp_list_shed(&c->lists[MCP_GENERATION_SESSIONLESS][i]);
 	return bytes;
 }
 

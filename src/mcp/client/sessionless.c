@@ -193,7 +193,7 @@ static bool add_input_request(struct mcp_client *c, struct request *r, const cha
 	event = client_emit_event(c, CLIENT_EV_INPUT_REQUEST, json_incref(input));
 	event->request = q->handle;
 	event->origin = r->handle;
-	event->sessionless = true;
+	event->generation = MCP_GENERATION_SESSIONLESS;
 	return true;
 }
 

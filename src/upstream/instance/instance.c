@@ -936,7 +936,7 @@ static void queue_input_request(struct instance *inst, const struct mcp_client_e
 	    inst->input_requests,
 	    json_pack("{s:I, s:I, s:I, s:O, s:b}", "number", (json_int_t)event->request, "origin",
 	              (json_int_t)event->origin, "client", (json_int_t)client, "asked",
-	              event->value, "blocks", !event->sessionless));
+	              event->value, "blocks", event->generation == MCP_GENERATION_SESSION));
 }
 
 /* Notifications reach a session's stream through the Raft log, so their size and rate are limited.
@@ -1047,12 +1047,12 @@ static void handle_lists(struct instance *inst, const struct mcp_client_event *e
 	if (lists == NULL)
 		return;
 	if (inst->role != INSTANCE_ASSIGNED && lists == event->value &&
-	    !upstream_record_omission(inst->upstream, lists, event->sessionless, event->reason) &&
+	    !upstream_record_omission(inst->upstream, lists, event->generation, event->reason) &&
 	    event->reason[0] != '\0')
 		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
 	if (!instance_is_private(inst))
-		upstream_record_lists(inst->upstream, lists, event->sessionless, event->reason);
-	instance_handle_lists(inst, event->value, lists, event->sessionless);
+		upstream_record_lists(inst->upstream, lists, event->generation, event->reason);
+	instance_handle_lists(inst, event->value, lists, event->generation);
 	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
 }
 

@@ -316,6 +316,7 @@ static void call_tool_as_task(struct fixture *s)
 {
 	json_t *options = json_object();
 	const struct mcp_client_call call = {.method = "tools/call",
+	                                     .generation = MCP_GENERATION_ANY,
 	                                     .params = json_pack("{s:s}", "name", "t"),
 	                                     .deadline_ms = s->now_ms + TIMEOUT_MS,
 	                                     .task_options = options};
@@ -675,6 +676,7 @@ TEST(canceled_call_releases_its_arguments_while_it_awaits_its_task)
 {
 	json_auto_t *data = json_object();
 	struct mcp_client_call call = {.method = "tools/call",
+	                               .generation = MCP_GENERATION_ANY,
 	                               .params = json_pack("{s:O}", "arguments", data),
 	                               .task_options = data,
 	                               .accepts_task = true,
