@@ -19,8 +19,8 @@ enum { RESOURCE_KINDS = 1U << CATALOG_RESOURCE | 1U << CATALOG_TEMPLATE | 1U << 
 
 static bool is_overridden(const struct catalog_source *s, enum catalog_kind kind, const char *name)
 {
-	return json_object_get(json_object_get(s->overridden, catalog_kind_name(kind)), name) !=
-	       NULL;
+	return s->overridden != NULL && kind < CATALOG_KINDS &&
+	       json_object_get(s->overridden->kinds[kind].items, name) != NULL;
 }
 
 static bool hides_name(const struct catalog_source *s, enum catalog_kind kind, const char *name)

@@ -19,6 +19,7 @@
 
 #include "mcp/apps.h"
 #include "mcp/catalog.h"
+#include "mcp/upstream_lists.h"
 #include "mcp/uri_template.h"
 
 /* Limits on requests that use a view. */
@@ -41,13 +42,12 @@ struct catalog_source {
 	const char *uri_prefix; /* of qualified URIs; needs no escaping; NULL if there are none */
 	struct page_qualifier pages;
 	const struct catalog *catalog;
-	/* Entries that differ for this client, as {"tools": {NAME: ...}, ...}, or NULL. Those names
-	 * are looked up in overrides instead of catalog. */
-	const json_t *overridden;
+	/* The client's overrides, or NULL. Their names are looked up in overrides, not catalog. */
+	const struct list_set *overridden;
 	const struct catalog *overrides;
-	unsigned unknown_kinds;    /* bit (1 << kind) is set until that list has arrived */
-	bool sessionless;          /* catalog has a dual upstream's lists for 2026-07-28 */
-	bool starting;             /* the unknown lists are expected soon */
+	unsigned unknown_kinds;         /* bit (1 << kind) is set until that list has arrived */
+	enum mcp_generation generation; /* of the lists in catalog */
+	bool starting;                  /* the unknown lists are expected soon */
 	bool added_later;          /* lists do not wait for it; clients get list_changed instead */
 	bool serves_unlisted;      /* it may serve resources that are not in its lists */
 	bool has_skills;           /* an upstream that declares the skills extension */

@@ -1,7 +1,8 @@
 # JSON-RPC, MCP messages, JSON Schema and the catalog.
 mcp_src = files('ambiguity.c', 'apps.c', 'capabilities.c', 'case_fold.c',
   'catalog.c', 'catalog_view.c', 'definition.c', 'effect.c',
-  'footprint.c', 'headers.c', 'jsonrpc.c', 'list_hash.c', 'note.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
+  'footprint.c', 'headers.c', 'jsonrpc.c', 'list_hash.c', 'upstream_lists.c',
+  'note.c', 'outline.c', 'params.c', 'payload.c', 'protocol.c',
   'path_traversal.c', 'resume_token.c', 'schema.c', 'schema_analysis.c', 'schema_lint.c',
   'schema_portable.c', 'schema_rules.c', 'server_url.c', 'skill.c', 'skim.c',
   'selection.c', 'sse.c', 'sse_parser.c', 'uri_template.c')

@@ -91,7 +91,8 @@ static bool any_upstream(const struct upstream_set *set, const char *endpoint,
 
 static bool awaits_cluster(const struct upstream *up)
 {
-	return !up->added_later && !upstream_lists_are_synced(up) && upstream_lists(up) == NULL;
+	return !up->added_later && !upstream_lists_are_synced(up) &&
+	       upstream_lists_count(upstream_lists(up)) == 0;
 }
 
 static bool awaits_handshake(const struct upstream *up)
@@ -123,10 +124,12 @@ bool upstream_set_catalog_ready(const struct upstream_set *set)
 void upstream_import_lists(struct provider *provider, json_t *lists)
 {
 	struct upstream *up = (struct upstream *)provider;
+	struct upstream_lists decoded = upstream_lists_decode(lists);
 
-	login_import(up, lists);
-	if (upstream_sync_lists(up, lists))
+	login_import(up, decoded.login);
+	if (upstream_sync_lists(up, json_is_object(lists) ? &decoded : NULL))
 		upstream_recompute_overrides(up);
+	upstream_lists_close(&decoded);
 	/* These lists make the node ready. Until the next tick, it would call their tools without
 	 * the user's token. */
 	if (lists != NULL)

@@ -2,10 +2,7 @@
  *
  * An upstream's catalog holds what an instance without a client has listed, and is replicated to
  * all nodes. Where the lists of a client's own instance differ from it, the differences are that
- * client's overrides: {"tools": {NAME: DEFINITION or null, ...}, "resources": ...}. The gateway
- * stores them in the client's session. Those of a dual upstream's 2026-07-28 lists are under
- * "modern". If the upstream needs a login, its catalog has no read-only hints, and the overrides
- * also have "readOnly": {NAME: BOOLEAN, ...} for all of the client's tools.
+ * client's overrides, which the gateway stores in its session. mcp/upstream_lists.h has the types.
  *
  * An endpoint is the NAME of /mcp/NAME, an upstream or a tool set, or NULL for /mcp. Except for
  * upstream_set_view(), set must not be NULL, and a provider must be an upstream. */

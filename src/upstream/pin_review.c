@@ -50,11 +50,11 @@ static void visit_item(const struct visitor *visitor, enum pin_kind kind, const 
 }
 
 /* The catalog's lists are arrays, and a client's overrides are objects. */
-static void visit_lists(const struct visitor *visitor, const json_t *lists)
+static void visit_lists(const struct visitor *visitor, const struct list_set *lists)
 {
 	for (enum pin_kind kind = 0; kind < PIN_INSTRUCTIONS; kind++) {
-		json_t *list = json_object_get(lists, pin_kind_key(kind));
-		const char *home = upstream_list_home(lists, list_kind(kind));
+		json_t *list = lists->kinds[list_kind(kind)].items;
+		const char *home = json_string_value(lists->kinds[list_kind(kind)].home);
 		const char *name;
 		json_t *item;
 		size_t i;
@@ -70,15 +70,14 @@ static void visit_definitions(struct upstream *up, definition_cb visit, void *ar
 {
 	const struct visitor visitor = {up, visit, arg};
 
-	visit_lists(&visitor, upstream_lists(up));
-	visit_lists(&visitor, upstream_sessionless_lists(up));
-	visit_item(&visitor, PIN_INSTRUCTIONS, upstream_sent_instructions(up, false),
-	           upstream_instructions_home(up, false));
-	visit_item(&visitor, PIN_INSTRUCTIONS, upstream_sent_instructions(up, true),
-	           upstream_instructions_home(up, true));
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+		visit_lists(&visitor, &upstream_lists(up)->generations[gen]);
+		visit_item(&visitor, PIN_INSTRUCTIONS, upstream_sent_instructions(up, gen),
+		           upstream_instructions_home(up, gen));
+	}
 	QUEUE_EACH (const struct instance, inst, &up->instances, link) {
-		visit_lists(&visitor, inst->lists.overrides);
-		visit_lists(&visitor, json_object_get(inst->lists.overrides, "modern"));
+		for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
+			visit_lists(&visitor, &inst->lists.overrides.generations[gen]);
 	}
 }
 
@@ -113,10 +112,11 @@ static enum pin_kind kind_of(const json_t *mismatch)
 json_t *pin_review_definitions(struct provider *provider)
 {
 	struct upstream *up = (struct upstream *)provider;
-	const json_t *tools = json_object_get(upstream_lists(up), "tools");
-	const bool is_listed = json_is_array(tools) &&
-	                       json_object_get(upstream_lists(up), "prompts") != NULL &&
-	                       !upstream_is_own_connect_tool(up, json_array_get(tools, 0));
+	const json_t *tools = upstream_list(up, MCP_GENERATION_SESSION, CATALOG_TOOL)->items;
+	const bool is_listed =
+	    json_is_array(tools) &&
+	    upstream_list(up, MCP_GENERATION_SESSION, CATALOG_PROMPT)->state != LIST_ABSENT &&
+	    !upstream_is_own_connect_tool(up, json_array_get(tools, 0));
 	json_t *all = current_definitions(up);
 	const char *digest;
 	json_t *mismatch;

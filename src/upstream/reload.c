@@ -334,15 +334,13 @@ static void reuse_trial(struct upstream *up)
 	for (struct queue *pos = trials->prev; pos != trials; pos = pos->prev) {
 		const struct upstream *tested = find_by_name(
 		    &CONTAINER_OF(pos, struct upstream_set, link)->upstreams, up->config->name);
-		json_auto_t *lists = NULL;
 
 		if (tested == NULL || !tested->has_listed ||
 		    !upstream_config_runs_alike(tested->config, up->config))
 			continue;
 		up->stateless_http = tested->stateless_http;
 		up->has_started = true;
-		lists = json_deep_copy(upstream_lists(tested));
-		(void)upstream_update_lists(up, lists, false);
+		(void)upstream_update_lists(up, upstream_lists(tested));
 		if (pins_of(up->config->entry) !=
 		    NULL) /* forget the previous version's mismatches */
 			upstream_rebuild_catalog(up);

@@ -27,7 +27,8 @@
 static enum upstream_state derive_state(const struct upstream *up,
                                         const struct upstream_stats *stats, bool any_ready)
 {
-	const bool listed = json_object_get(upstream_lists(up), "tools") != NULL;
+	const bool listed =
+	    upstream_list(up, MCP_GENERATION_SESSION, CATALOG_TOOL)->state != LIST_ABSENT;
 
 	if (stats->processes > 0 && (any_ready || up->backoff.failures == 0))
 		return listed ? UPSTREAM_UP : UPSTREAM_STARTING;

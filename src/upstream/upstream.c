@@ -232,7 +232,8 @@ enum upstream_sessions upstream_set_requires_sessions(const struct upstream_set 
 {
 	const struct upstream *up =
 	    (const struct upstream *)upstream_set_find(set, name, strlen(name));
-	const bool unreached = up != NULL && up->config->url != NULL && upstream_lists(up) == NULL;
+	const bool unreached =
+	    up != NULL && up->config->url != NULL && upstream_lists_count(upstream_lists(up)) == 0;
 
 	if (up == NULL || !upstream_requires_session(up))
 		return UPSTREAM_SESSIONS_OPTIONAL;

@@ -22,8 +22,8 @@ struct override_write {
 	struct gateway *gateway;
 	struct placement_key key;
 	bool is_lister;
-	json_t *overrides; /* owned */
-	unsigned changed;  /* bit (1 << kind) for each list that differs from the stored one */
+	struct overrides overrides;
+	unsigned changed; /* bit (1 << kind) for each list that differs from the stored one */
 };
 
 static void finish(struct override_write *w, enum status st)
@@ -32,7 +32,7 @@ static void finish(struct override_write *w, enum status st)
 	if (st != ST_CLOSED && !w->gateway->closing)
 		upstream_overrides_stored(w->key.provider, &w->key.affinity, w->is_lister,
 		                          st != ST_OK);
-	json_decref(w->overrides);
+	overrides_close(&w->overrides);
 	free(w);
 }
 
@@ -59,63 +59,44 @@ static void on_written(struct state_write *write, enum status st, const struct s
 	finish(w, st == ST_OK && reply->result == RESULT_CONFLICT ? ST_AGAIN : st);
 }
 
-static bool member_differs(const json_t *a, const json_t *b, const char *key)
+static bool values_differ(const json_t *a, const json_t *b)
 {
-	return json_object_get(a, key) != json_object_get(b, key) &&
-	       json_equal(json_object_get(a, key), json_object_get(b, key)) != 1;
+	return a != b && json_equal(a, b) != 1;
 }
 
-static unsigned compare_generation(const json_t *before, const json_t *after)
+/* Replace each list that is LIST_UNCHANGED with the stored one. Returns a bit for each list that
+ * then differs for the client. */
+static unsigned reconcile_lists(struct list_set *lists, const struct list_set *stored)
 {
-	unsigned changed = member_differs(before, after, OVERRIDES_HINTS) ? 1U << CATALOG_TOOL : 0;
+	unsigned changed = 0;
 
+	if (lists->kinds[CATALOG_TOOL].state == LIST_UNCHANGED)
+		list_value_replace(&lists->hints, stored->hints);
+	if (values_differ(lists->hints, stored->hints))
+		changed |= 1U << CATALOG_TOOL;
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
-		if (member_differs(before, after, catalog_kind_name(kind)) ||
-		    member_differs(before, after, upstream_list_home_key(kind)))
+		const struct list *before = &stored->kinds[kind];
+		struct list *list = &lists->kinds[kind];
+
+		if (list->state == LIST_UNCHANGED)
+			list_replace(list, *before);
+		if (values_differ(list->items, before->items) ||
+		    values_differ(list->home, before->home))
 			changed |= 1U << catalog_notified_kind(kind);
 	}
 	return changed;
 }
 
-static unsigned find_changes(const json_t *overrides, struct bytes_view stored_text)
+static unsigned reconcile_overrides(struct overrides *overrides, struct bytes_view stored_text)
 {
-	json_auto_t *stored = overrides_load(stored_text);
+	struct overrides stored;
+	unsigned changed = 0;
 
-	return compare_generation(stored, overrides) |
-	       compare_generation(json_object_get(stored, "modern"),
-	                          json_object_get(overrides, "modern"));
-}
-
-static void restore_member(json_t *overrides, const json_t *stored, const char *key)
-{
-	json_t *value = json_object_get(stored, key);
-
-	(void)json_object_del(overrides, key);
-	if (value != NULL)
-		(void)json_object_set(overrides, key, value);
-}
-
-static void restore_generation(json_t *overrides, const json_t *stored)
-{
-	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
-		if (!json_is_null(json_object_get(overrides, catalog_kind_name(kind))))
-			continue;
-		restore_member(overrides, stored, catalog_kind_name(kind));
-		restore_member(overrides, stored, upstream_list_home_key(kind));
-		if (kind == CATALOG_TOOL)
-			restore_member(overrides, stored, OVERRIDES_HINTS);
-	}
-}
-
-/* Replace each list that the instance does not know, which is null, with the stored one. */
-static void restore_unknown_lists(json_t *overrides, struct bytes_view stored_text)
-{
-	json_auto_t *stored = overrides_load(stored_text);
-
-	restore_generation(overrides, stored);
-	restore_generation(json_object_get(overrides, "modern"), json_object_get(stored, "modern"));
-	if (json_object_size(json_object_get(overrides, "modern")) == 0)
-		(void)json_object_del(overrides, "modern");
+	(void)overrides_decode(stored_text, &stored);
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
+		changed |= reconcile_lists(&overrides->generations[gen], &stored.generations[gen]);
+	overrides_close(&stored);
+	return changed;
 }
 
 static void write_overrides(struct override_write *w, const struct ipc_key *stored)
@@ -130,11 +111,11 @@ static void write_overrides(struct override_write *w, const struct ipc_key *stor
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	w->write.done = on_written;
-	if (json_object_size(w->overrides) == 0) {
+	if (overrides_are_empty(&w->overrides)) {
 		state_unset(state, &w->write, &key);
 		return;
 	}
-	rpc_put_value(&text, w->overrides);
+	overrides_encode(&text, &w->overrides);
 	if (buf_status(&text) == ST_OK)
 		state_put(state, &w->write, &key, buf_view(&text));
 	else
@@ -172,10 +153,9 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 		return;
 	}
 	stored = upstream_key_find(session, MCP_KEY_LISTS, upstream_name(w->key.provider));
-	restore_unknown_lists(w->overrides, stored.value);
 	/* A former owner must not overwrite the lists of its successor. */
 	if (w->is_lister || placement_is_current(w->gateway, &w->key, session))
-		w->changed = find_changes(w->overrides, stored.value);
+		w->changed = reconcile_overrides(&w->overrides, stored.value);
 	if (w->changed != 0)
 		write_overrides(w, &stored);
 	else
@@ -183,7 +163,7 @@ static void on_read(struct replica_request *read, const struct ipc_reply *reply)
 }
 
 bool overrides_store(struct gateway *gw, struct provider *p, const struct affinity_key *key,
-                     bool is_lister, const json_t *overrides)
+                     bool is_lister, const struct overrides *overrides)
 {
 	struct override_write *w;
 
@@ -193,7 +173,8 @@ bool overrides_store(struct gateway *gw, struct provider *p, const struct affini
 	w->gateway = gw;
 	w->is_lister = is_lister;
 	w->key = placement_key_of_instance(p, key);
-	w->overrides = json_deep_copy(overrides);
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
+		w->overrides.generations[gen] = list_set_copy(&overrides->generations[gen]);
 	w->write.id = w->key.session.id;
 	w->read.on_reply = on_read;
 	frontend_read_session(gw->frontend, &w->read, &w->write.id, MCP_KEY_PREFIX, 0);

@@ -4,16 +4,15 @@
 
 #include <stdbool.h>
 
-#include "lib/base/json.h"
-
 struct affinity_key;
 struct gateway;
+struct overrides;
 struct provider;
 
 /* Store the overrides of a client's instance of p, which must be placed on this node or be a
- * lister, and notify that client of the lists that changed. overrides is copied, and may be NULL if
- * there are none. Calls upstream_overrides_stored() later, unless this returns false. */
+ * lister, and notify that client of the lists that changed. overrides is copied.
+ * Calls upstream_overrides_stored() later, unless this returns false. */
 bool overrides_store(struct gateway *gw, struct provider *p, const struct affinity_key *key,
-                     bool is_lister, const json_t *overrides);
+                     bool is_lister, const struct overrides *overrides);
 
 #endif

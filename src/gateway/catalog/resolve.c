@@ -99,7 +99,7 @@ static bool user_has_upstream_session(const struct gateway *gw, const struct cat
 
 static bool has_own_tools(const struct catalog_source *source)
 {
-	return json_object_get(source->overridden, OVERRIDES_HINTS) != NULL;
+	return source->overridden != NULL && source->overridden->hints != NULL;
 }
 
 bool catalog_has_own_tools(const struct gateway *gw, const struct catalog_client *client)

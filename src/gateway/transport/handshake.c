@@ -48,12 +48,12 @@ static json_t *with_tasks(json_t *result, enum mcp_version v)
 static json_t *describe_upstream(const struct provider *upstream, enum mcp_version v)
 {
 	const json_t *handshake =
-	    upstream == NULL ? NULL : upstream_handshake_for(upstream, v > MCP_2025_11_25);
+	    upstream == NULL ? NULL : upstream_handshake_for(upstream, mcp_generation_of(v));
 	const json_t *capabilities = json_object_get(handshake, "capabilities");
 	json_t *instructions =
-	    upstream == NULL ? NULL : upstream_instructions(upstream, v > MCP_2025_11_25);
+	    upstream == NULL ? NULL : upstream_instructions(upstream, mcp_generation_of(v));
 	json_auto_t *info =
-	    upstream == NULL ? NULL : upstream_server_info(upstream, v > MCP_2025_11_25);
+	    upstream == NULL ? NULL : upstream_server_info(upstream, mcp_generation_of(v));
 	json_t *result = mcp_handshake_result(v, NULL, false);
 
 	if (json_is_object(capabilities))

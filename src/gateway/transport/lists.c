@@ -21,7 +21,7 @@ static bool lacks_capability(const struct catalog_view *view, enum catalog_kind 
 	const json_t *capabilities =
 	    view->n == 1 && view->sources[0].provider != NULL && view->sources[0].overrides == NULL
 	        ? json_object_get(upstream_handshake_for(view->sources[0].provider,
-	                                                 view->sources[0].sessionless),
+	                                                 view->sources[0].generation),
 	                          "capabilities")
 	        : NULL;
 

@@ -20,7 +20,7 @@
 #include "upstream/core/state.h"
 
 enum {
-	ALL_LISTS = (1U << UPSTREAM_LIST_KINDS) - 1,
+	ALL_LISTS = (1U << CATALOG_KINDS) - 1,
 	INSTRUCTIONS_MAX = 16 << 10, /* bytes; sent to every client */
 	STARTUP_WAIT_MS = 10000,     /* default of "startupWait" */
 	COMPANION_WAIT_MS = 10000,   /* longest wait for the lists of a possible companion */
@@ -29,16 +29,14 @@ enum {
 };
 
 struct upstream_catalog {
-	json_t *lists;                        /* see upstream_lists(); owned */
-	json_t *stamps;                       /* see stamps.h; owned */
-	struct catalog *entries;              /* filtered and repaired, without prefix; owned */
-	struct catalog *sessionless_entries;  /* the same for upstream_sessionless_lists(); owned */
-	json_t *notes[2][CATALOG_KINDS];      /* about each of the two; see list_notes.h; owned */
-	json_t *omissions[2][CATALOG_KINDS];  /* why a list is incomplete, or NULL; owned */
-	bool has_changed;                     /* since upstream_report_catalog() returned true */
-	struct buf uri_prefix;                /* of its qualified URIs; NUL-terminated */
-	struct buf page_prefix;               /* the same for the pages of its apps */
-	const struct catalog_entry *unlisted; /* from upstream_unlisted_entry(); owned */
+	struct upstream_lists lists;
+	struct catalog *entries[MCP_GENERATIONS]; /* filtered and repaired, without prefix; owned */
+	json_t *notes[MCP_GENERATIONS][CATALOG_KINDS];     /* see list_notes.h; owned */
+	json_t *omissions[MCP_GENERATIONS][CATALOG_KINDS]; /* why a list is incomplete; owned */
+	bool has_changed;                        /* since upstream_report_catalog() returned true */
+	struct buf uri_prefix;                   /* of its qualified URIs; NUL-terminated */
+	struct buf page_prefix;                  /* the same for the pages of its apps */
+	const struct catalog_entry *unlisted;    /* from upstream_unlisted_entry(); owned */
 	struct cached_overrides *override_cache; /* owned */
 	bool synced;                             /* see upstream_lists_are_synced() */
 	int64_t synced_ms;                       /* when synced was set */
@@ -72,9 +70,9 @@ struct upstream_catalog *upstream_catalog_new(const char *name)
 {
 	struct upstream_catalog *catalog = xcalloc(1, sizeof *catalog);
 
-	catalog->stamps = json_object();
-	catalog->entries = catalog_new();
-	catalog->sessionless_entries = catalog_new();
+	catalog->lists.stamps[MCP_GENERATION_SESSION] = json_object();
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
+		catalog->entries[gen] = catalog_new();
 	if (init_qualifier(&catalog->uri_prefix, CATALOG_URI_SCHEME, name, "/") &&
 	    init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END))
 		return catalog;
@@ -86,19 +84,17 @@ void upstream_catalog_free(struct upstream_catalog *catalog)
 {
 	if (catalog == NULL)
 		return;
-	json_decref(catalog->lists);
+	upstream_lists_close(&catalog->lists);
 	json_decref(catalog->hashed_entry);
-	json_decref(catalog->stamps);
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		json_decref(catalog->notes[false][kind]);
-		json_decref(catalog->notes[true][kind]);
-		json_decref(catalog->omissions[false][kind]);
-		json_decref(catalog->omissions[true][kind]);
-	}
 	override_cache_clear(&catalog->override_cache);
 	catalog_entry_unref(catalog->unlisted);
-	catalog_free(catalog->entries);
-	catalog_free(catalog->sessionless_entries);
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+		for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+			json_decref(catalog->notes[gen][kind]);
+			json_decref(catalog->omissions[gen][kind]);
+		}
+		catalog_free(catalog->entries[gen]);
+	}
 	buf_close(&catalog->uri_prefix);
 	buf_close(&catalog->page_prefix);
 	free(catalog);
@@ -115,9 +111,9 @@ static void notify_change(struct upstream *up, enum catalog_kind kind)
 		                     catalog_kind_name(catalog_notified_kind(kind)));
 }
 
-static json_t *list_of(const json_t *lists, enum catalog_kind kind)
+static struct list_set *known_set(const struct upstream *up, enum mcp_generation generation)
 {
-	return json_object_get(lists, catalog_kind_name(kind));
+	return &up->catalog->lists.generations[generation];
 }
 
 /* Return a new array of the definitions that clients see, in the order in which they do. */
@@ -133,13 +129,11 @@ static json_t *listed_definitions(const struct catalog *entries, enum catalog_ki
 /* Clients are notified if the entries differ, which a list in another order does not cause. Returns
  * whether they were. */
 static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t *list,
-                            bool sessionless)
+                            enum mcp_generation generation)
 {
-	struct catalog *entries =
-	    sessionless ? up->catalog->sessionless_entries : up->catalog->entries;
-	json_t **notes = &up->catalog->notes[sessionless][kind];
-	const json_t *lists = sessionless ? upstream_sessionless_lists(up) : up->catalog->lists;
-	const char *home = upstream_list_home(lists, kind);
+	struct catalog *entries = up->catalog->entries[generation];
+	json_t **notes = &up->catalog->notes[generation][kind];
+	const char *home = json_string_value(upstream_list(up, generation, kind)->home);
 	json_auto_t *before = listed_definitions(entries, kind);
 	json_auto_t *after = NULL;
 	json_t *item;
@@ -154,7 +148,7 @@ static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 		                   *notes);
 	if (kind == CATALOG_TOOL)
 		upstream_log_trusted_hints(up, entries);
-	if (kind == CATALOG_TOOL && !sessionless)
+	if (kind == CATALOG_TOOL && generation == MCP_GENERATION_SESSION)
 		upstream_warn_unmatched_filters(up->config, list);
 	after = listed_definitions(entries, kind);
 	if (json_equal(before, after) == 1)
@@ -165,17 +159,17 @@ static bool replace_entries(struct upstream *up, enum catalog_kind kind, json_t 
 
 /* --- Updates --------------------------------------------------------------------------------- */
 
-static const json_t *capabilities_of(const json_t *lists)
+static const json_t *capabilities_of(const struct list_set *lists)
 {
-	return json_object_get(json_object_get(lists, "handshake"), "capabilities");
+	return json_object_get(lists->handshake, "capabilities");
 }
 
-static unsigned unknown_kinds(const json_t *lists)
+static unsigned unknown_kinds(const struct list_set *lists)
 {
 	unsigned kinds = 0;
 
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
-		kinds |= list_of(lists, kind) == NULL ? 1U << kind : 0;
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
+		kinds |= lists->kinds[kind].state == LIST_ABSENT ? 1U << kind : 0;
 	/* An upstream without the extension has no skills to list. */
 	if (capabilities_of(lists) != NULL && !skill_extension_is_declared(capabilities_of(lists)))
 		kinds &= ~(1U << CATALOG_SKILL);
@@ -184,24 +178,23 @@ static unsigned unknown_kinds(const json_t *lists)
 
 static void summarize_lists(struct upstream_catalog *catalog)
 {
-	const json_t *capabilities = capabilities_of(catalog->lists);
+	const struct list_set *lists = &catalog->lists.generations[MCP_GENERATION_SESSION];
+	const json_t *capabilities = capabilities_of(lists);
 
-	catalog->known_kinds = ALL_LISTS & ~unknown_kinds(catalog->lists);
+	catalog->known_kinds = ALL_LISTS & ~unknown_kinds(lists);
 	catalog->has_resources = json_object_get(capabilities, "resources") != NULL;
 	catalog->has_skills = skill_extension_is_declared(capabilities);
 }
 
-static const char *handshake_version(const json_t *lists)
+static const char *handshake_version(const json_t *handshake)
 {
-	const json_t *info = json_object_get(json_object_get(lists, "handshake"), "serverInfo");
-
-	return json_opt_str(info, "version");
+	return json_opt_str(json_object_get(handshake, "serverInfo"), "version");
 }
 
 /* Unpinned commands such as `npx -y` can run a different version on each node. */
 static void warn_version_mismatch(const struct upstream *up, const char *current)
 {
-	const char *previous = handshake_version(up->catalog->lists);
+	const char *previous = handshake_version(upstream_handshake(&up->provider));
 
 	if (previous != NULL && current != NULL && strcmp(previous, current) != 0)
 		upstream_log(up->config, UPSTREAM_LOG_NOTICE,
@@ -217,83 +210,108 @@ static void schedule_report(struct upstream *up)
 	up->catalog->report_pending = true;
 }
 
-/* Take over the homes of the lists in update, before those are compared with the pins. A list whose
- * home changes is removed, so that the update replaces it even if it is the same. */
-static void merge_homes(json_t *lists, const json_t *update)
+/* This and the following functions return whether anything has changed. */
+static bool merge_value(json_t **known, json_t *value)
 {
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		const char *key = upstream_list_home_key(kind);
-		const json_t *list = list_of(update, kind);
-
-		if (key == NULL || !json_is_array(list))
-			continue;
-		if (strcmp(json_get_str(lists, key), json_get_str(update, key)) == 0)
-			continue;
-		(void)json_object_set_new(lists, key, json_string(json_get_str(update, key)));
-		(void)json_object_del(lists, catalog_kind_name(kind));
-	}
+	if (value == NULL ||
+	    (*known != NULL && (json_is_null(value) || json_equal(*known, value) == 1)))
+		return false;
+	list_value_replace(known, value);
+	return true;
 }
 
-/* Merge the members of update into the lists of one generation. A null list keeps its previous
- * contents. Returns true if anything changed, and sets *ret_entries_changed if a list did. */
-static bool merge_generation(struct upstream *up, json_t *update, bool sessionless,
-                             bool *ret_entries_changed)
+static bool merge_fact(enum fact *known, enum fact fact)
 {
-	json_t *lists = sessionless ? upstream_sessionless_lists(up) : up->catalog->lists;
+	if (fact == FACT_UNKNOWN || fact == *known)
+		return false;
+	*known = fact;
+	return true;
+}
+
+static bool merge_unknown_members(struct list_set *known, json_t *members)
+{
 	bool changed = false;
 	const char *key;
 	json_t *value;
 
-	merge_homes(lists, update);
-	json_object_foreach (update, key, value) {
-		const json_t *previous = json_object_get(lists, key);
+	json_object_foreach (members, key, value) {
+		json_t *merged = json_incref(json_object_get(known->unknown, key));
 
-		if (strcmp(key, "modern") == 0 ||
-		    (previous != NULL && (json_is_null(value) || json_equal(previous, value) == 1)))
-			continue;
-		changed = true;
-		(void)json_object_set(lists, key, value);
-		for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-			if (strcmp(key, catalog_kind_name(kind)) != 0)
-				continue;
-			(void)replace_entries(up, kind, value, sessionless);
-			if (!sessionless)
-				schedule_report(up);
-			*ret_entries_changed = true;
-		}
+		if (known->unknown == NULL)
+			known->unknown = json_object();
+		changed |= merge_value(&merged, value);
+		(void)json_object_set_new(known->unknown, key, merged);
 	}
 	return changed;
 }
 
-/* Merge the member "modern" of an update, which is false if the upstream is not dual. */
-static bool merge_sessionless(struct upstream *up, json_t *update, bool *ret_entries_changed)
+/* The same items with another home count as a change, since they compare differently with pins. */
+static bool merge_items(struct list *known, const struct list *update)
 {
-	const bool was_dual = upstream_sessionless_lists(up) != NULL;
+	const bool loses_home =
+	    json_string_length(update->home) == 0 && json_string_length(known->home) > 0;
+	const bool gains_home =
+	    json_string_length(update->home) > 0 && json_equal(known->home, update->home) != 1;
 
-	if (json_is_object(update)) {
-		if (!was_dual)
-			(void)json_object_set_new(up->catalog->lists, "modern", json_object());
-		return merge_generation(up, update, true, ret_entries_changed) || !was_dual;
-	}
-	if (!was_dual || !json_is_false(update))
+	if (update->state == LIST_ABSENT ||
+	    (update->state == LIST_UNCHANGED && known->state != LIST_ABSENT))
 		return false;
-	(void)json_object_set(up->catalog->lists, "modern", update);
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
-		(void)replace_entries(up, kind, NULL, true);
+	if (!loses_home && !gains_home && json_equal(known->items, update->items) == 1)
+		return false;
+	known->state = update->state;
+	list_value_replace(&known->items, update->items);
+	if (loses_home) {
+		json_decref(known->home);
+		known->home = json_string("");
+	}
 	return true;
 }
 
-/* Merge an update in the form of upstream_lists(). Returns like merge_generation(). */
-static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_changed)
+static bool merge_generation(struct upstream *up, const struct upstream_lists *lists,
+                             enum mcp_generation generation, bool *ret_entries_changed)
 {
-	bool changed;
+	const struct list_set *update = &lists->generations[generation];
+	struct list_set *known = known_set(up, generation);
+	bool changed = merge_value(&known->handshake, update->handshake);
 
-	warn_version_mismatch(up, handshake_version(update));
-	if (up->catalog->lists == NULL)
-		up->catalog->lists = json_object();
-	changed = merge_generation(up, update, false, ret_entries_changed);
-	changed = merge_sessionless(up, json_object_get(update, "modern"), ret_entries_changed) ||
-	          changed;
+	changed |= merge_unknown_members(known, update->unknown);
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		const bool has_new_items = merge_items(&known->kinds[kind], &update->kinds[kind]);
+
+		changed |= merge_value(&known->kinds[kind].home, update->kinds[kind].home);
+		if (!has_new_items)
+			continue;
+		(void)replace_entries(up, kind, known->kinds[kind].items, generation);
+		if (generation == MCP_GENERATION_SESSION)
+			schedule_report(up);
+		changed = *ret_entries_changed = true;
+	}
+	return changed;
+}
+
+/* Sets *ret_entries_changed if a list has changed. */
+static bool merge_lists(struct upstream *up, const struct upstream_lists *update,
+                        bool *ret_entries_changed)
+{
+	struct upstream_lists *known = &up->catalog->lists;
+	bool changed = merge_value(&known->login, update->login);
+
+	warn_version_mismatch(
+	    up, handshake_version(update->generations[MCP_GENERATION_SESSION].handshake));
+	changed |= merge_fact(&known->stateless_http, update->stateless_http);
+	changed |= merge_fact(&known->has_companion, update->has_companion);
+	changed |= merge_generation(up, update, MCP_GENERATION_SESSION, ret_entries_changed);
+	if (update->is_dual == FACT_YES) {
+		changed |= merge_fact(&known->is_dual, FACT_YES);
+		changed |=
+		    merge_generation(up, update, MCP_GENERATION_SESSIONLESS, ret_entries_changed);
+	} else if (update->is_dual == FACT_NO && upstream_is_dual(up)) {
+		known->is_dual = FACT_NO;
+		list_set_close(known_set(up, MCP_GENERATION_SESSIONLESS));
+		for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
+			(void)replace_entries(up, kind, NULL, MCP_GENERATION_SESSIONLESS);
+		changed = true;
+	}
 	if (changed) {
 		up->catalog->has_changed = true;
 		up->pins_reviewed = false;
@@ -302,36 +320,24 @@ static bool merge_lists(struct upstream *up, json_t *update, bool *ret_entries_c
 	return changed;
 }
 
-/* A list that both generations share is sent once, because a publication is limited in size. */
 static void publish_lists(struct upstream *up)
 {
-	json_auto_t *lists = json_copy(up->catalog->lists);
-	json_t *sessionless = json_copy(upstream_sessionless_lists(up));
+	json_auto_t *publication = upstream_lists_encode(&up->catalog->lists);
 
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		if (json_equal(list_of(lists, kind), list_of(sessionless, kind)) == 1)
-			(void)json_object_set_new(sessionless, catalog_kind_name(kind),
-			                          json_true());
-	}
-	if (sessionless != NULL)
-		(void)json_object_set_new(lists, "modern", sessionless);
-	(void)json_object_set_new(lists, LIST_STAMPS_KEY, json_deep_copy(up->catalog->stamps));
-	if (lists != NULL && up->set->served == NULL)
-		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, lists);
+	if (up->set->served == NULL)
+		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, publication);
 }
 
-bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless)
+bool upstream_update_lists(struct upstream *up, const struct upstream_lists *update)
 {
 	const struct upstream_set_ops *ops = &up->set->ops;
-	json_auto_t *whole =
-	    sessionless ? json_pack("{s:O}", "modern", update) : json_incref(update);
 	bool entries_changed = false;
 
 	if (up->removed)
 		return false;
-	list_stamps_advance(up->catalog->stamps, up->catalog->lists, whole,
+	list_stamps_advance(&up->catalog->lists, update,
 	                    ops->wall_ms == NULL ? 0 : ops->wall_ms(ops->arg));
-	if (merge_lists(up, whole, &entries_changed))
+	if (merge_lists(up, update, &entries_changed))
 		publish_lists(up);
 	return entries_changed;
 }
@@ -356,48 +362,49 @@ static json_t *summarize_handshake(const struct upstream *up, const json_t *resu
 void upstream_record_discovery(struct upstream *up, const json_t *discovery, const char *home,
                                bool has_client)
 {
-	json_auto_t *update = NULL;
+	struct upstream_lists update = {.is_dual = fact_of(json_is_object(discovery))};
+	const bool is_no_longer_dual = discovery != NULL && !has_client && upstream_is_dual(up);
 
-	if (json_is_object(discovery))
-		update = json_pack("{s:{s:o*}}", "modern", "handshake",
-		                   has_client ? NULL : summarize_handshake(up, discovery, home));
-	else if (discovery != NULL && !has_client && upstream_sessionless_lists(up) != NULL)
-		update = json_pack("{s:b}", "modern", false);
-	else
+	if (update.is_dual == FACT_NO && !is_no_longer_dual)
 		return;
-	(void)upstream_update_lists(up, update, false);
+	if (update.is_dual == FACT_YES && !has_client)
+		update.generations[MCP_GENERATION_SESSIONLESS].handshake =
+		    summarize_handshake(up, discovery, home);
+	(void)upstream_update_lists(up, &update);
+	upstream_lists_close(&update);
 }
 
 void upstream_record_handshake(struct upstream *up, const json_t *result, const char *home,
                                bool has_client)
 {
-	json_auto_t *update = json_pack("{s:b, s:o}", "sessionless", up->stateless_http,
-	                                "handshake", summarize_handshake(up, result, home));
+	json_auto_t *handshake = summarize_handshake(up, result, home);
+	struct upstream_lists update = {.stateless_http = fact_of(up->stateless_http)};
 
 	/* A client's own instance may describe itself in terms of that client. If it is another
 	 * version, the catalog is out of date. */
 	if (has_client) {
-		const char *version = handshake_version(update);
-		const char *known = handshake_version(up->catalog->lists);
+		const char *version = handshake_version(handshake);
+		const char *known = handshake_version(upstream_handshake(&up->provider));
 
 		if (version != NULL && known != NULL && strcmp(version, known) != 0 &&
 		    upstream_set_now_ms(up->set) - up->refreshed_ms >= UPSTREAM_REFRESH_MS)
 			up->lists_fetched = false;
 		warn_version_mismatch(up, version);
-		(void)json_object_del(update, "handshake");
+	} else {
+		update.generations[MCP_GENERATION_SESSION].handshake = handshake;
 	}
-	(void)upstream_update_lists(up, update, false);
+	(void)upstream_update_lists(up, &update);
 }
 
-bool upstream_record_omission(struct upstream *up, const json_t *lists, bool sessionless,
-                              const char *reason)
+bool upstream_record_omission(struct upstream *up, const struct list_set *lists,
+                              enum mcp_generation generation, const char *reason)
 {
 	bool has_list = false;
 
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		json_t **omission = &up->catalog->omissions[sessionless][kind];
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		json_t **omission = &up->catalog->omissions[generation][kind];
 
-		if (list_of(lists, kind) == NULL || json_is_null(list_of(lists, kind)))
+		if (lists->kinds[kind].state != LIST_PRESENT)
 			continue;
 		has_list = true;
 		up->catalog->has_changed |= *omission != NULL || reason[0] != '\0';
@@ -407,96 +414,89 @@ bool upstream_record_omission(struct upstream *up, const json_t *lists, bool ses
 	return has_list;
 }
 
-static size_t count_members(const json_t *lists)
+static const json_t *first_tool(const struct upstream *up)
 {
-	return json_object_size(lists) + json_object_size(json_object_get(lists, "modern"));
-}
-
-static bool has_placeholder(const struct upstream *up)
-{
-	return upstream_is_connect_tool(
-	    json_array_get(list_of(up->catalog->lists, CATALOG_TOOL), 0));
+	return json_array_get(upstream_list(up, MCP_GENERATION_SESSION, CATALOG_TOOL)->items, 0);
 }
 
 /* Return whether lists has the "connect" tool of a node that had yet to receive the real ones. */
-static bool is_outdated_placeholder(const struct upstream *up, const json_t *lists)
+static bool is_outdated_placeholder(const struct upstream *up, const struct list_set *lists)
 {
-	const json_t *known = json_array_get(list_of(up->catalog->lists, CATALOG_TOOL), 0);
+	const json_t *known = first_tool(up);
 	json_auto_t *placeholder = json_pack("[o]", upstream_connect_tool_new(up));
 
 	if (!up->config->allows_login || known == NULL || upstream_is_connect_tool(known))
 		return false;
-	return json_equal(list_of(lists, CATALOG_TOOL), placeholder) == 1;
+	return json_equal(lists->kinds[CATALOG_TOOL].items, placeholder) == 1;
 }
 
-bool upstream_sync_lists(struct upstream *up, json_t *lists)
+bool upstream_sync_lists(struct upstream *up, struct upstream_lists *lists)
 {
-	const json_t *known = up->removed || has_placeholder(up) ? NULL : up->catalog->lists;
-	json_auto_t *update = NULL;
+	struct upstream_lists *known = &up->catalog->lists;
 	bool entries_changed = false;
 	bool is_stale;
 
 	if (!up->catalog->synced)
 		up->catalog->synced_ms = upstream_set_now_ms(up->set);
 	up->catalog->synced = true;
-	if (!json_is_object(lists))
+	if (lists == NULL)
 		return false;
-	if (!up->removed && is_outdated_placeholder(up, lists)) {
+	if (!up->removed &&
+	    is_outdated_placeholder(up, &lists->generations[MCP_GENERATION_SESSION])) {
 		publish_lists(up);
 		return false;
 	}
-	update = list_stamps_filter(up->catalog->stamps, known, lists, &is_stale);
+	is_stale = list_stamps_filter(known, lists,
+	                              up->removed || upstream_is_connect_tool(first_tool(up)));
 	if (up->removed) { /* it may be added again, and these lists are not delivered twice */
-		json_decref(up->catalog->lists);
-		up->catalog->lists = json_incref(update);
+		upstream_lists_replace(known, lists);
 		summarize_lists(up->catalog);
 		return false;
 	}
 	if (!up->lists_fetched)
-		up->stateless_http = json_get_bool(lists, "sessionless");
-	(void)merge_lists(up, update, &entries_changed);
+		up->stateless_http = lists->stateless_http == FACT_YES;
+	(void)merge_lists(up, lists, &entries_changed);
 	/* Only the latest publication is kept, and its sender lacks some of the current lists. */
 	if (is_stale ||
-	    (up->lists_fetched && count_members(update) < count_members(up->catalog->lists)))
+	    (up->lists_fetched && upstream_lists_count(lists) < upstream_lists_count(known)))
 		publish_lists(up);
 	return entries_changed;
 }
 
 void upstream_inherit_lists(struct upstream *up, const struct upstream *from)
 {
-	if (from->catalog->lists == NULL)
+	if (upstream_lists_count(&from->catalog->lists) == 0)
 		return;
-	json_decref(up->catalog->lists);
-	up->catalog->lists = json_deep_copy(from->catalog->lists);
+	upstream_lists_replace(&up->catalog->lists, &from->catalog->lists);
 	summarize_lists(up->catalog);
 }
 
 /* Even with the same entries, the settings may change their prefix or a client's overrides. */
-static void rebuild_entries(struct upstream *up, enum catalog_kind kind, bool sessionless)
+static void rebuild_entries(struct upstream *up, enum catalog_kind kind,
+                            enum mcp_generation generation)
 {
-	const json_t *lists = sessionless ? upstream_sessionless_lists(up) : up->catalog->lists;
-	json_t *list = up->removed ? NULL : list_of(lists, kind);
+	json_t *list = up->removed ? NULL : upstream_list(up, generation, kind)->items;
 
-	if (!replace_entries(up, kind, list, sessionless) && json_array_size(list) > 0)
+	if (!replace_entries(up, kind, list, generation) && json_array_size(list) > 0)
 		notify_change(up, kind);
 }
 
 bool upstream_share_catalog(struct upstream *up, const struct upstream *from)
 {
-	struct catalog *entries = catalog_copy(from->catalog->entries);
-	struct catalog *sessionless_entries = catalog_copy(from->catalog->sessionless_entries);
+	struct catalog *entries = catalog_copy(from->catalog->entries[MCP_GENERATION_SESSION]);
+	struct catalog *sessionless_entries =
+	    catalog_copy(from->catalog->entries[MCP_GENERATION_SESSIONLESS]);
 
 	if (entries == NULL || sessionless_entries == NULL) {
 		catalog_free(entries);
 		catalog_free(sessionless_entries);
 		return false;
 	}
-	catalog_free(up->catalog->entries);
-	catalog_free(up->catalog->sessionless_entries);
-	json_decref(up->catalog->lists);
-	up->catalog->entries = entries;
-	up->catalog->sessionless_entries = sessionless_entries;
-	up->catalog->lists = json_copy(from->catalog->lists);
+	catalog_free(up->catalog->entries[MCP_GENERATION_SESSION]);
+	catalog_free(up->catalog->entries[MCP_GENERATION_SESSIONLESS]);
+	up->catalog->entries[MCP_GENERATION_SESSION] = entries;
+	up->catalog->entries[MCP_GENERATION_SESSIONLESS] = sessionless_entries;
+	upstream_lists_replace(&up->catalog->lists, &from->catalog->lists);
 	summarize_lists(up->catalog);
 	return true;
 }
@@ -506,13 +506,14 @@ void upstream_rebuild_catalog(struct upstream *up)
 	up->lists_fetched = false;
 	up->pins_reviewed = false;
 	(void)json_object_clear(up->mismatches);
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
 		INPUT_SCOPE(upstream_source(up));
 
-		rebuild_entries(up, kind, false);
-		rebuild_entries(up, kind, true);
+		for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
+			rebuild_entries(up, kind, gen);
 	}
-	if (!up->removed && (unknown_kinds(up->catalog->lists) | 1U << CATALOG_SKILL) != ALL_LISTS)
+	if (!up->removed && (unknown_kinds(known_set(up, MCP_GENERATION_SESSION)) |
+	                     1U << CATALOG_SKILL) != ALL_LISTS)
 		schedule_report(up);
 }
 
@@ -554,9 +555,9 @@ static bool allows_uri(const struct provider *provider, const char *uri)
 	return upstream_allows(((const struct upstream *)provider)->config, CATALOG_RESOURCE, uri);
 }
 
-static bool lists_tool(const json_t *lists, const char *name)
+static bool lists_tool(const struct upstream *up, enum mcp_generation generation, const char *name)
 {
-	const json_t *tools = list_of(lists, CATALOG_TOOL);
+	const json_t *tools = upstream_list(up, generation, CATALOG_TOOL)->items;
 
 	for (size_t i = 0; i < json_array_size(tools); i++) {
 		const char *listed = json_opt_str(json_array_get(tools, i), "name");
@@ -572,8 +573,8 @@ static bool hides_tool(const struct provider *provider, const char *name)
 	const struct upstream *up = (const struct upstream *)provider;
 
 	return !upstream_allows(up->config, CATALOG_TOOL, name) &&
-	       (lists_tool(up->catalog->lists, name) ||
-	        lists_tool(upstream_sessionless_lists(up), name));
+	       (lists_tool(up, MCP_GENERATION_SESSION, name) ||
+	        lists_tool(up, MCP_GENERATION_SESSIONLESS, name));
 }
 
 /* A node's only upstream receives every URI that is not qualified. */
@@ -597,7 +598,7 @@ static struct catalog_source source_of(struct upstream *up, bool merged)
 	                               .uri_prefix = merged ? upstream_uri_prefix(up) : NULL,
 	                               .pages = merged ? upstream_page_qualifier(up)
 	                                               : (struct page_qualifier){.prefix = NULL},
-	                               .catalog = up->catalog->entries,
+	                               .catalog = up->catalog->entries[MCP_GENERATION_SESSION],
 	                               .unknown_kinds = unknown,
 	                               .starting = unknown != 0 && upstream_is_starting(up),
 	                               .added_later = merged && up->added_later,
@@ -644,12 +645,14 @@ struct catalog_view upstream_set_view(const struct upstream_set *set, const stru
  * unless `awaited`, has yet to arrive in it. Its clients then get the lists that work. */
 static bool lacks_sessionless_list(const struct upstream *up, bool awaited)
 {
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		const json_t *sessionless = list_of(upstream_sessionless_lists(up), kind);
-		const bool is_missing = sessionless == NULL && !awaited;
-		const bool has_failed = sessionless != NULL && !json_is_array(sessionless);
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		const enum list_state state =
+		    upstream_list(up, MCP_GENERATION_SESSIONLESS, kind)->state;
+		const bool is_lacking =
+		    state == LIST_UNCHANGED || (state == LIST_ABSENT && !awaited);
 
-		if (json_is_array(list_of(up->catalog->lists, kind)) && (is_missing || has_failed))
+		if (is_lacking &&
+		    upstream_list(up, MCP_GENERATION_SESSION, kind)->state == LIST_PRESENT)
 			return true;
 	}
 	return false;
@@ -678,20 +681,21 @@ void upstream_view_select_sessionless(struct catalog_view *view, bool for_client
 	for (struct catalog_source *source = view->sources; source < view->sources + view->n;
 	     source++) {
 		struct upstream *up = (struct upstream *)source->provider;
-		const json_t *lists;
+		const struct list_set *lists;
 		bool awaited;
 
 		if (up == NULL)
 			continue;
 		if (for_client && up->sessionless_wanted_ms == 0)
 			up->sessionless_wanted_ms = upstream_set_now_ms(up->set);
-		lists = upstream_sessionless_lists(up);
-		awaited = !source->added_later &&
-		          (awaits_companion(up) || (lists != NULL && upstream_is_starting(up)));
-		if ((lists == NULL && !awaited) || lacks_sessionless_list(up, awaited))
+		lists = known_set(up, MCP_GENERATION_SESSIONLESS);
+		awaited =
+		    !source->added_later &&
+		    (awaits_companion(up) || (upstream_is_dual(up) && upstream_is_starting(up)));
+		if ((!upstream_is_dual(up) && !awaited) || lacks_sessionless_list(up, awaited))
 			continue;
-		source->sessionless = true;
-		source->catalog = up->catalog->sessionless_entries;
+		source->generation = MCP_GENERATION_SESSIONLESS;
+		source->catalog = up->catalog->entries[MCP_GENERATION_SESSIONLESS];
 		source->unknown_kinds = unknown_kinds(lists);
 		source->starting =
 		    source->unknown_kinds != 0 && (awaited || upstream_is_starting(up));
@@ -712,11 +716,12 @@ static bool depends_on_generation(const struct upstream *up, const struct catalo
 	const struct catalog_entry *older = NULL;
 	const struct catalog_entry *newer = NULL;
 
-	if (upstream_sessionless_lists(up) == NULL)
+	if (!upstream_is_dual(up))
 		return false;
 	if (entry->kind != CATALOG_METHOD) {
-		older = catalog_find(up->catalog->entries, entry->kind, entry->name);
-		newer = catalog_find(up->catalog->sessionless_entries, entry->kind, entry->name);
+		older = catalog_find(upstream_entries(up), entry->kind, entry->name);
+		newer = catalog_find(up->catalog->entries[MCP_GENERATION_SESSIONLESS], entry->kind,
+		                     entry->name);
 	}
 	if (older == NULL && newer == NULL)
 		return lacks_sessionless_list(up, false);
@@ -737,11 +742,9 @@ enum mcp_generation upstream_call_generation(const struct upstream *up,
 void upstream_apply_overrides(struct catalog_source *source, struct bytes_view text)
 {
 	struct upstream *up = (struct upstream *)source->provider;
-	const json_t *lists =
-	    source->sessionless ? upstream_sessionless_lists(up) : upstream_lists(up);
 
-	override_cache_apply(&up->catalog->override_cache, source, list_of(lists, CATALOG_TOOL),
-	                     text);
+	override_cache_apply(&up->catalog->override_cache, source,
+	                     upstream_list(up, source->generation, CATALOG_TOOL)->items, text);
 }
 
 void upstream_trim_overrides(struct upstream *up, int64_t now_ms)
@@ -771,19 +774,23 @@ uint64_t upstream_hash_entry(struct provider *provider)
 
 const struct catalog *upstream_entries(const struct upstream *up)
 {
-	return up->catalog->entries;
+	return up->catalog->entries[MCP_GENERATION_SESSION];
 }
 
-json_t *upstream_lists(const struct upstream *up)
+const struct upstream_lists *upstream_lists(const struct upstream *up)
 {
-	return up->catalog->lists;
+	return &up->catalog->lists;
 }
 
-json_t *upstream_sessionless_lists(const struct upstream *up)
+const struct list *upstream_list(const struct upstream *up, enum mcp_generation generation,
+                                 enum catalog_kind kind)
 {
-	json_t *lists = json_object_get(up->catalog->lists, "modern");
+	return &known_set(up, generation)->kinds[kind];
+}
 
-	return json_is_object(lists) ? lists : NULL;
+bool upstream_is_dual(const struct upstream *up)
+{
+	return up->catalog->lists.is_dual == FACT_YES;
 }
 
 bool upstream_lists_are_synced(const struct upstream *up)
@@ -798,15 +805,16 @@ const char *upstream_uri_prefix(const struct upstream *up)
 
 const json_t *upstream_handshake(const struct provider *provider)
 {
-	return json_object_get(((const struct upstream *)provider)->catalog->lists, "handshake");
+	return known_set((const struct upstream *)provider, MCP_GENERATION_SESSION)->handshake;
 }
 
-const json_t *upstream_handshake_for(const struct provider *provider, bool sessionless)
+const json_t *upstream_handshake_for(const struct provider *provider,
+                                     enum mcp_generation generation)
 {
-	const json_t *discovery = json_object_get(
-	    upstream_sessionless_lists((const struct upstream *)provider), "handshake");
+	const json_t *handshake =
+	    known_set((const struct upstream *)provider, generation)->handshake;
 
-	return sessionless && discovery != NULL ? discovery : upstream_handshake(provider);
+	return handshake != NULL ? handshake : upstream_handshake(provider);
 }
 
 const struct catalog_entry *upstream_unlisted_entry(struct provider *provider,
@@ -836,10 +844,11 @@ const struct catalog_entry *upstream_reclassify_tool(const struct catalog_entry 
 
 static void log_entry_counts(const struct upstream *up)
 {
-	const size_t tools = catalog_count(up->catalog->entries, CATALOG_TOOL);
-	const size_t resources = catalog_count(up->catalog->entries, CATALOG_RESOURCE) +
-	                         catalog_count(up->catalog->entries, CATALOG_TEMPLATE);
-	const size_t prompts = catalog_count(up->catalog->entries, CATALOG_PROMPT);
+	const struct catalog *entries = upstream_entries(up);
+	const size_t tools = catalog_count(entries, CATALOG_TOOL);
+	const size_t resources =
+	    catalog_count(entries, CATALOG_RESOURCE) + catalog_count(entries, CATALOG_TEMPLATE);
+	const size_t prompts = catalog_count(entries, CATALOG_PROMPT);
 
 	upstream_log(up->config, UPSTREAM_LOG_NOTICE, "%zu tool%s, %zu resource%s, %zu prompt%s",
 	             tools, tools == 1 ? "" : "s", resources, resources == 1 ? "" : "s", prompts,
@@ -869,7 +878,7 @@ bool upstream_report_catalog(struct upstream *up, int64_t now_ms)
 
 	if (!has_news && up->has_started)
 		return false;
-	unknown = unknown_kinds(up->catalog->lists);
+	unknown = unknown_kinds(known_set(up, MCP_GENERATION_SESSION));
 	if ((unknown & 1U << CATALOG_TOOL) != 0)
 		log_slow_start(up, now_ms);
 	if (!has_news || (unknown & 1U << CATALOG_TOOL) != 0 ||
@@ -888,9 +897,9 @@ static void describe_generation_differences(const struct upstream *up, json_t *l
 	const struct catalog_entry *tool;
 
 	if (!up->stateless_http ||
-	    !json_is_array(list_of(upstream_sessionless_lists(up), CATALOG_TOOL)))
+	    upstream_list(up, MCP_GENERATION_SESSIONLESS, CATALOG_TOOL)->state != LIST_PRESENT)
 		return;
-	for (size_t i = 0; (tool = catalog_at(up->catalog->entries, CATALOG_TOOL, i)) != NULL;
+	for (size_t i = 0; (tool = catalog_at(upstream_entries(up), CATALOG_TOOL, i)) != NULL;
 	     i++) {
 		if (depends_on_generation(up, tool))
 			list_notes_add(notes, tool->name, false,
@@ -906,15 +915,14 @@ json_t *upstream_describe_lists(const struct upstream *up)
 	json_t *lines = json_object();
 	INPUT_SCOPE(upstream_source(up));
 
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		for (size_t sessionless = 0; sessionless < 2; sessionless++) {
-			const char *omission =
-			    json_string_value(up->catalog->omissions[sessionless][kind]);
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+			const char *omission = json_string_value(up->catalog->omissions[gen][kind]);
 
 			if (omission != NULL)
 				(void)json_object_set_new(lines, omission, json_true());
-			list_notes_format(up->catalog->notes[sessionless][kind],
-			                  catalog_kind_name(kind), lines);
+			list_notes_format(up->catalog->notes[gen][kind], catalog_kind_name(kind),
+			                  lines);
 		}
 	}
 	describe_generation_differences(up, lines);

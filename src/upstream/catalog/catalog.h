@@ -10,7 +10,7 @@
 #include "lib/base/json.h"
 #include "mcp/catalog.h"
 #include "mcp/catalog_view.h"
-#include "mcp/protocol.h"
+#include "mcp/upstream_lists.h"
 
 struct catalog;
 struct provider;
@@ -27,16 +27,14 @@ void upstream_catalog_free(struct upstream_catalog *catalog);
 
 /* --- Updates ---------------------------------------------------------------------------------- */
 
-/* Merge the members of the borrowed object update into the upstream's lists, and publish any change
- * to the other nodes. A null list keeps its previous contents. sessionless selects the lists of
- * upstream_sessionless_lists(). Returns true if a list has changed.
- */
-bool upstream_update_lists(struct upstream *up, json_t *update, bool sessionless);
-/* Merge the borrowed lists that another node has published, which are NULL if none has. If they
- * would replace known tools with "connect" (instance/login.h), publish the known lists instead.
- * Known lists that are newer (stamps.h) are kept, and published again. Returns true if a list has
- * changed. */
-bool upstream_sync_lists(struct upstream *up, json_t *lists);
+/* Merge an update into the upstream's lists, and publish any change to the other nodes. Returns
+ * true if a list has changed. */
+bool upstream_update_lists(struct upstream *up, const struct upstream_lists *update);
+/* Merge the lists that another node has published, which are NULL if none has. If they would
+ * replace known tools with "connect" (instance/login.h), publish the known lists instead. Those
+ * that are older than the known ones (stamps.h) are removed from *lists, and the known ones are
+ * published again. Returns true if a list has changed. */
+bool upstream_sync_lists(struct upstream *up, struct upstream_lists *lists);
 /* Record the result of an instance's handshake in the replicated lists. has_client is true if it is
  * a client's own instance. home is the instance's home directory if the result mentions it, or
  * NULL. */
@@ -48,8 +46,8 @@ void upstream_record_discovery(struct upstream *up, const json_t *discovery, con
                                bool has_client);
 /* Record why the borrowed lists that an instance has fetched are incomplete, or "" if they are
  * complete, for upstream_describe_lists(). Returns false if none of them could be fetched. */
-bool upstream_record_omission(struct upstream *up, const json_t *lists, bool sessionless,
-                              const char *reason);
+bool upstream_record_omission(struct upstream *up, const struct list_set *lists,
+                              enum mcp_generation generation, const char *reason);
 /* Replace the lists with a copy of another upstream's, if it has any. Rebuild the catalog next. */
 void upstream_inherit_lists(struct upstream *up, const struct upstream *from);
 /* Rebuild the catalog from the known lists after a configuration change, and refetch them. */
@@ -65,14 +63,13 @@ bool upstream_report_catalog(struct upstream *up, int64_t now_ms);
 
 /* --- Queries ---------------------------------------------------------------------------------- */
 
-/* Return the unfiltered lists by their result key, each absent until it has arrived, with
- * "handshake" and "sessionless" (the stored name of upstream.stateless_http). The object is
- * borrowed, and NULL until any is known. */
-json_t *upstream_lists(const struct upstream *up);
-/* Return what a dual upstream (mcp/client/client.h) lists in 2026-07-28, in the same form, or NULL
- * for any other upstream. The object is borrowed. It is the member "modern" of upstream_lists(),
- * a stored name that earlier releases also read. */
-json_t *upstream_sessionless_lists(const struct upstream *up);
+/* Return the upstream's unfiltered lists. They are borrowed, and never NULL. */
+const struct upstream_lists *upstream_lists(const struct upstream *up);
+/* Return one of them. */
+const struct list *upstream_list(const struct upstream *up, enum mcp_generation generation,
+                                 enum catalog_kind kind);
+/* Return whether the upstream is known to have both generations (mcp/client/client.h). */
+bool upstream_is_dual(const struct upstream *up);
 /* Return whether the upstream's settings allow a companion (upstream/instance/companion.h). */
 bool upstream_allows_companion(const struct upstream *up);
 /* Return whether the calls of clients without a session may use 2026-07-28. */
@@ -100,7 +97,8 @@ struct page_qualifier upstream_page_qualifier(const struct upstream *up);
 const json_t *upstream_handshake(const struct provider *provider);
 
 /* Like upstream_handshake(), as a client of the given generation would receive it. */
-const json_t *upstream_handshake_for(const struct provider *provider, bool sessionless);
+const json_t *upstream_handshake_for(const struct provider *provider,
+                                     enum mcp_generation generation);
 
 /* Return whether the endpoint is /mcp (NULL), the upstream's own, or a tool set that names it. */
 bool upstream_serves_endpoint(const struct upstream *up, const char *endpoint);

@@ -8,8 +8,8 @@
 struct upstream_set;
 
 /* Return a new array with {"problem": TEXT, "fix": TEXT} for each limit that /mcp or a tool set
- * exceeds for a user who may use everything, or NULL if out of memory. The texts are printable and
- * contain no secrets. own_instructions precede those of the upstreams on /mcp, and may be NULL. */
+ * exceeds for a user who may use everything. The texts are printable and contain no secrets.
+ * own_instructions precede those of the upstreams on /mcp, and may be NULL. */
 json_t *client_limits_check(const struct upstream_set *set, const char *own_instructions);
 
 #endif

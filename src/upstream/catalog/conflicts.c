@@ -128,9 +128,9 @@ static void report_conflicts(struct upstream_set *set)
 	struct conflict_count *counts = xcalloc(view.n + 1, sizeof *counts);
 
 	set->conflicts->example[0] = '\0';
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
 		find_conflicts(&view, kind, counts, false);
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
 		find_conflicts(&view, kind, counts, true);
 	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link)
 		upstream->conflicts = 0;
@@ -190,7 +190,7 @@ void upstream_set_describe_conflicts(const struct upstream_set *set, struct buf 
 {
 	struct catalog_view view = upstream_set_view(set, set->catalog, NULL);
 
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
 		struct catalog_item *items;
 		size_t n;
 

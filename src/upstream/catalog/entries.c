@@ -55,18 +55,6 @@ bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, jso
 	       mismatches_check(up, PIN_TOOL, item, home);
 }
 
-const char *upstream_list_home_key(enum catalog_kind kind)
-{
-	if (kind == CATALOG_TOOL)
-		return "toolsHome";
-	return kind == CATALOG_PROMPT ? "promptsHome" : NULL;
-}
-
-const char *upstream_list_home(const json_t *lists, enum catalog_kind kind)
-{
-	return json_opt_str(lists, upstream_list_home_key(kind));
-}
-
 static bool is_declared_read_only(const struct upstream *up, const char *name)
 {
 	return patterns_match(json_object_get(up->config->entry, "readOnly"), name);
@@ -260,10 +248,8 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		(void)snprintf(reason, sizeof reason, "%s", skill_check_entry(item));
 	} else {
 		spec.definition = json_deep_copy(item);
-		defect = spec.definition == NULL
-		             ? NULL
-		             : adapt_definition(up, kind, spec.definition, origin.is_own, differs);
-		st = spec.definition == NULL ? ST_NOMEM : catalog_add(catalog, &spec, reason);
+		defect = adapt_definition(up, kind, spec.definition, origin.is_own, differs);
+		st = catalog_add(catalog, &spec, reason);
 		json_decref(spec.definition);
 	}
 	if (st != ST_OK)

@@ -10,9 +10,6 @@
 struct catalog;
 struct upstream;
 
-/* Upstreams list the kinds of entries before this one. */
-#define UPSTREAM_LIST_KINDS CATALOG_KINDS
-
 /* The tool that returns the link for a login (upstream/instance/login.h). */
 #define UPSTREAM_CONNECT_TOOL "connect"
 
@@ -23,7 +20,7 @@ bool upstream_is_connect_tool(const json_t *definition);
 
 /* Whose list an item comes from. */
 struct list_origin {
-	const char *home; /* from upstream_list_home(); may be NULL */
+	const char *home; /* see struct list; may be NULL */
 	bool is_own;      /* it is the client's own list */
 };
 
@@ -34,7 +31,7 @@ struct list_origin {
 void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catalog_kind kind,
                         json_t *item, struct list_origin origin, json_t *notes);
 
-/* Return a new definition of the gateway's connect tool, or NULL if out of memory. */
+/* Return a new definition of the gateway's connect tool. */
 json_t *upstream_connect_tool_new(const struct upstream *up);
 /* Return whether the upstream needs a login and a definition, which may be NULL, is exactly that. A
  * server could imitate what upstream_is_connect_tool() checks. */
@@ -43,14 +40,6 @@ bool upstream_is_own_connect_tool(const struct upstream *up, const json_t *defin
 /* Like mismatches_check(), for a borrowed item of any list. */
 bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, json_t *item,
                                 const char *home);
-
-/* If a list of tools or prompts mentions the home directory of the instance that sent it, that
- * path is stored beside the list, in the catalog and in a client's overrides, so that every node
- * can compare the list with the pins. Return the static key of that member, or NULL for a kind
- * that cannot be pinned. */
-const char *upstream_list_home_key(enum catalog_kind kind);
-/* Return that path, borrowed from the object that has the list, or NULL. */
-const char *upstream_list_home(const json_t *lists, enum catalog_kind kind);
 
 /* Log the tools in catalog that are read-only on the server's word alone, once for each name. */
 void upstream_log_trusted_hints(struct upstream *up, const struct catalog *catalog);

@@ -7,18 +7,18 @@
 #include "upstream/config/pins.h"
 #include "upstream/core/state.h"
 
-json_t *upstream_sent_instructions(const struct upstream *up, bool sessionless)
+json_t *upstream_sent_instructions(const struct upstream *up, enum mcp_generation generation)
 {
 	const json_t *setting = json_object_get(up->config->entry, "instructions");
 
 	if (setting != NULL && !json_is_true(setting))
 		return NULL;
-	return json_object_get(upstream_handshake_for(&up->provider, sessionless), "instructions");
+	return json_object_get(upstream_handshake_for(&up->provider, generation), "instructions");
 }
 
-const char *upstream_instructions_home(const struct upstream *up, bool sessionless)
+const char *upstream_instructions_home(const struct upstream *up, enum mcp_generation generation)
 {
-	return json_opt_str(upstream_handshake_for(&up->provider, sessionless), "home");
+	return json_opt_str(upstream_handshake_for(&up->provider, generation), "home");
 }
 
 static bool are_withheld(const json_t *entry, const json_t *text, const char *home)
@@ -31,22 +31,22 @@ static bool are_withheld(const json_t *entry, const json_t *text, const char *ho
 	return !json_has_str(pins_find(pins_of(entry), PIN_INSTRUCTIONS, NULL), digest.text);
 }
 
-json_t *upstream_instructions(const struct provider *provider, bool sessionless)
+json_t *upstream_instructions(const struct provider *provider, enum mcp_generation generation)
 {
 	const struct upstream *up = (const struct upstream *)provider;
-	json_t *text = upstream_sent_instructions(up, sessionless);
+	json_t *text = upstream_sent_instructions(up, generation);
 
 	if (text == NULL)
 		text = json_object_get(up->config->entry, "instructions");
-	else if (are_withheld(up->config->entry, text, upstream_instructions_home(up, sessionless)))
+	else if (are_withheld(up->config->entry, text, upstream_instructions_home(up, generation)))
 		return NULL;
 	return json_string_length(text) > 0 ? text : NULL;
 }
 
-json_t *upstream_server_info(const struct provider *provider, bool sessionless)
+json_t *upstream_server_info(const struct provider *provider, enum mcp_generation generation)
 {
 	const struct upstream *up = (const struct upstream *)provider;
-	json_t *info = json_object_get(upstream_handshake_for(provider, sessionless), "serverInfo");
+	json_t *info = json_object_get(upstream_handshake_for(provider, generation), "serverInfo");
 
 	if (!pins_are_enforced(up->config->entry))
 		return json_incref(info);
@@ -66,7 +66,8 @@ void upstream_set_append_instructions(const struct upstream_set *set, const char
 	QUEUE_EACH (struct upstream, upstream, &set->upstreams, link)
 		n += upstream_serves_endpoint(upstream, endpoint);
 	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
-		const char *text = json_string_value(upstream_instructions(&up->provider, false));
+		const char *text =
+		    json_string_value(upstream_instructions(&up->provider, MCP_GENERATION_SESSION));
 		const char *prefix = upstream_endpoint_prefix(up, endpoint);
 
 		if ((text == NULL && replacement == NULL) ||

@@ -128,7 +128,7 @@ static bool may_need_qualifiers(const struct upstream *up, const struct call *ca
 /* Open the view of the call's client on /mcp. Returns false if up is not in it. In either case, the
  * caller frees rewriter->view.sources. */
 static bool open_view(struct link_rewriter *rewriter, const struct upstream *up,
-                      const json_t *overrides, const struct call *call)
+                      const struct overrides *overrides, const struct call *call)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
@@ -139,14 +139,14 @@ static bool open_view(struct link_rewriter *rewriter, const struct upstream *up,
 		if (rewriter->view.sources[i].provider == &up->provider)
 			rewriter->source = &rewriter->view.sources[i];
 	}
-	if (rewriter->source != NULL && json_object_size(overrides) > 0) {
-		rpc_put_value(&text, overrides);
+	if (rewriter->source != NULL && !overrides_are_empty(overrides)) {
+		overrides_encode(&text, overrides);
 		upstream_apply_overrides(rewriter->source, buf_view(&text));
 	}
 	return rewriter->source != NULL;
 }
 
-static json_t *qualify_content(const struct upstream *up, const json_t *overrides,
+static json_t *qualify_content(const struct upstream *up, const struct overrides *overrides,
                                const struct call *call, json_t *result)
 {
 	static const char *const keys[CATALOG_METHOD + 1] = {[CATALOG_TOOL] = "content",
@@ -170,7 +170,7 @@ static json_t *qualify_content(const struct upstream *up, const json_t *override
 	return result;
 }
 
-json_t *upstream_qualify_links(const struct upstream *up, const json_t *overrides,
+json_t *upstream_qualify_links(const struct upstream *up, const struct overrides *overrides,
                                const struct call *call, json_t *result)
 {
 	const struct page_qualifier pages = upstream_page_qualifier(up);

@@ -7,11 +7,12 @@
 #include "lib/base/json.h"
 
 struct call;
+struct overrides;
 struct upstream;
 
 /* Return a new reference to the opaque result of a call, in which every resource URI leads back to
- * the upstream. overrides are those of the caller, or NULL. Returns NULL if out of memory. */
-json_t *upstream_qualify_links(const struct upstream *up, const json_t *overrides,
+ * the upstream. overrides are those of the caller. Returns NULL if it cannot be patched. */
+json_t *upstream_qualify_links(const struct upstream *up, const struct overrides *overrides,
                                const struct call *call, json_t *result);
 
 /* Return the suffix of uri, which may be NULL, that the upstream knows the resource by. */

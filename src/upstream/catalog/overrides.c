@@ -108,26 +108,15 @@ json_t *overrides_hints(const struct upstream *up, json_t *tools)
 	return hints;
 }
 
-json_t *overrides_load(struct bytes_view text)
-{
-	static const struct payload_shape members[] = {
-	    {.key = "modern", .mode = PAYLOAD_EXACT, .levels = 2},
-	    {.mode = PAYLOAD_EXACT, .levels = 1},
-	};
-	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT, .members = members};
-
-	return text.len == 0 ? NULL : payload_parse(text, &shape, payload_tree_limit(), NULL);
-}
-
 /* --- Entry node ------------------------------------------------------------------------------- */
 
 /* Parsed overrides. Clients with the same capabilities usually have the same ones. */
 struct cached_overrides {
 	struct cached_overrides *next; /* less recently used */
-	json_t *parsed;                /* owned */
-	struct catalog *entries;       /* owned */
-	bool sessionless;              /* of the source that they were parsed for */
-	size_t bytes;                  /* footprint of all of this */
+	struct list_set parsed;
+	struct catalog *entries;        /* owned */
+	enum mcp_generation generation; /* of the source that they were parsed for */
+	size_t bytes;                   /* footprint of all of this */
 	int64_t used_ms;
 	size_t len;
 	uint8_t text[];
@@ -139,7 +128,7 @@ void override_cache_clear(struct cached_overrides **cache)
 		struct cached_overrides *cached = *cache;
 
 		*cache = cached->next;
-		json_decref(cached->parsed);
+		list_set_close(&cached->parsed);
 		catalog_free(cached->entries);
 		free(cached);
 	}
@@ -157,25 +146,27 @@ void override_cache_trim(struct cached_overrides **cache, size_t bytes_max, int6
 
 /* Make the shared tools that are read-only for the client its own. If the shared list has lost one
  * of its tools since, remove the hints, so that the client's list counts as not loaded. */
-static void expand_hints(const struct upstream *up, json_t *overrides, json_t *shared_tools)
+static void expand_hints(const struct upstream *up, struct list_set *overrides,
+                         json_t *shared_tools)
 {
 	json_auto_t *shared = index_list(up, CATALOG_TOOL, shared_tools);
-	json_t *own = json_object();
+	struct list *tools = &overrides->kinds[CATALOG_TOOL];
+	json_auto_t *own = json_object();
 	bool is_complete = true;
 	const char *name;
 	json_t *hint;
 
-	(void)json_object_update(own, json_object_get(overrides, "tools"));
-	json_object_foreach (json_object_get(overrides, OVERRIDES_HINTS), name, hint) {
+	(void)json_object_update(own, tools->items);
+	json_object_foreach (overrides->hints, name, hint) {
 		if (json_object_get(own, name) != NULL)
 			continue;
 		is_complete = is_complete && json_object_get(shared, name) != NULL;
 		if (json_is_true(hint))
 			(void)json_object_set(own, name, json_object_get(shared, name));
 	}
-	(void)json_object_set_new(overrides, "tools", own);
+	list_replace(tools, (struct list){LIST_PRESENT, own, tools->home});
 	if (!is_complete)
-		(void)json_object_del(overrides, OVERRIDES_HINTS);
+		json_decrefp(&overrides->hints);
 }
 
 /* An entry has its definition decoded, and serialized for up to two generations. Only the client's
@@ -193,39 +184,41 @@ static void add_cached_entry(struct upstream *up, struct cached_overrides *cache
 	if (!payload_is_opaque(item) || cached->bytes <= CACHE_BYTES_MAX)
 		upstream_add_entry(
 		    up, cached->entries, kind, definition,
-		    (struct list_origin){.home = upstream_list_home(cached->parsed, kind),
+		    (struct list_origin){.home = json_string_value(cached->parsed.kinds[kind].home),
 		                         .is_own = true},
 		    NULL);
 }
 
 static struct cached_overrides *parse_overrides(struct upstream *up, json_t *shared_tools,
-                                                struct bytes_view text, bool sessionless)
+                                                struct bytes_view text,
+                                                enum mcp_generation generation)
 {
 	struct cached_overrides *cached = calloc(1, sizeof *cached + text.len);
-	json_t *all;
+	struct overrides all;
+	bool is_valid;
 
 	if (cached == NULL)
 		return NULL;
 	cached->len = text.len;
 	memcpy(cached->text, text.at, text.len);
-	cached->sessionless = sessionless;
-	all = overrides_load(text);
-	cached->parsed = json_incref(sessionless ? json_object_get(all, "modern") : all);
-	json_decref(all);
-	if (cached->parsed == NULL) {
+	cached->generation = generation;
+	is_valid = overrides_decode(text, &all);
+	cached->parsed = list_set_copy(&all.generations[generation]);
+	overrides_close(&all);
+	if (!is_valid ||
+	    (generation == MCP_GENERATION_SESSIONLESS && list_set_count(&cached->parsed) == 0)) {
 		override_cache_clear(&cached);
 		return NULL;
 	}
 	cached->entries = catalog_new();
-	cached->bytes = CACHE_ENTRY_OVERHEAD + text.len + footprint_of(cached->parsed);
+	cached->bytes = CACHE_ENTRY_OVERHEAD + text.len + list_set_footprint(&cached->parsed);
 	if (up->config->needs_login)
-		expand_hints(up, cached->parsed, shared_tools);
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+		expand_hints(up, &cached->parsed, shared_tools);
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
 		const char *name;
 		json_t *item;
 
-		json_object_foreach (json_object_get(cached->parsed, catalog_kind_name(kind)), name,
-		                     item)
+		json_object_foreach (cached->parsed.kinds[kind].items, name, item)
 			add_cached_entry(up, cached, kind, item);
 	}
 	upstream_log_trusted_hints(up, cached->entries);
@@ -243,7 +236,7 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 	if (text.len == 0)
 		return;
 	while ((cached = *link) != NULL &&
-	       (cached->sessionless != source->sessionless || cached->len != text.len ||
+	       (cached->generation != source->generation || cached->len != text.len ||
 	        memcmp(cached->text, text.at, text.len) != 0)) {
 		bytes += cached->bytes;
 		if (bytes > CACHE_BYTES_MAX)
@@ -254,12 +247,12 @@ void override_cache_apply(struct cached_overrides **cache, struct catalog_source
 	if (cached != NULL)
 		*link = cached->next;
 	else
-		cached = parse_overrides(up, shared_tools, text, source->sessionless);
+		cached = parse_overrides(up, shared_tools, text, source->generation);
 	if (cached == NULL)
 		return;
 	cached->used_ms = upstream_set_now_ms(up->set);
 	cached->next = *cache;
 	*cache = cached;
-	source->overridden = cached->parsed;
+	source->overridden = &cached->parsed;
 	source->overrides = cached->entries;
 }

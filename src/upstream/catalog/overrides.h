@@ -12,9 +12,6 @@ struct cached_overrides;
 struct catalog_source;
 struct upstream;
 
-/* The member of a client's overrides that holds the result of overrides_hints(). */
-#define OVERRIDES_HINTS "readOnly"
-
 /* Return a new object with the readOnlyHint of each tool in a client's borrowed list, by name. */
 json_t *overrides_hints(const struct upstream *up, json_t *tools);
 
@@ -23,10 +20,6 @@ json_t *overrides_hints(const struct upstream *up, json_t *tools);
  * Both lists are borrowed. */
 json_t *overrides_diff(const struct upstream *up, enum catalog_kind kind, json_t *shared_list,
                        json_t *list);
-
-/* Parse stored overrides, leaving their items opaque as in overrides_diff(). Returns a new
- * reference, or NULL if text is empty or invalid. */
-json_t *overrides_load(struct bytes_view text);
 
 /* Apply serialized overrides to an upstream's source. *cache starts as NULL, and keeps the recently
  * used ones in parsed form. Clear it when shared_tools, the borrowed list of the source, changes.

@@ -1,95 +1,100 @@
 #include "upstream/catalog/stamps.h"
 
-#include <string.h>
 #include <sys/param.h>
 
 #include "lib/base/json_text.h"
-#include "mcp/catalog.h"
-#include "upstream/catalog/entries.h"
 
 #define STAMP_MAX ((json_int_t)1 << 52)
 
-static bool is_stamped(const char *key, const json_t *value)
+static json_t *open_stamps(struct upstream_lists *known, enum mcp_generation generation)
 {
-	return json_is_array(value) || strcmp(key, "handshake") == 0;
+	if (known->stamps[generation] == NULL)
+		known->stamps[generation] = json_object();
+	return known->stamps[generation];
 }
 
-static json_t *sessionless_stamps(json_t *stamps)
+static void advance_stamp(json_t *stamps, const char *key, const json_t *known, const json_t *value,
+                          int64_t wall_ms)
 {
-	if (json_object_get(stamps, "modern") == NULL)
-		(void)json_object_set_new(stamps, "modern", json_object());
-	return json_object_get(stamps, "modern");
+	const json_int_t next = json_get_int(stamps, key) + 1;
+
+	if (value != NULL && json_equal(known, value) != 1)
+		(void)json_object_set_new(stamps, key, json_integer(MAX(next, wall_ms)));
 }
 
-static void advance_generation(json_t *stamps, const json_t *known, json_t *update, int64_t wall_ms)
+void list_stamps_advance(struct upstream_lists *known, const struct upstream_lists *update,
+                         int64_t wall_ms)
 {
-	const char *key;
-	json_t *value;
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+		const struct list_set *own = &known->generations[gen];
+		const struct list_set *set = &update->generations[gen];
+		json_t *stamps = open_stamps(known, gen);
 
-	json_object_foreach (update, key, value) {
-		const json_int_t next = json_get_int(stamps, key) + 1;
-
-		if (is_stamped(key, value) && json_equal(json_object_get(known, key), value) != 1)
-			(void)json_object_set_new(stamps, key, json_integer(MAX(next, wall_ms)));
+		for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
+			advance_stamp(stamps, catalog_kind_name(kind), own->kinds[kind].items,
+			              set->kinds[kind].items, wall_ms);
+		advance_stamp(stamps, "handshake", own->handshake, set->handshake, wall_ms);
 	}
 }
 
-void list_stamps_advance(json_t *stamps, const json_t *known, json_t *update, int64_t wall_ms)
+/* Take over the stamp of a publication's member, unless that is older than a known one. */
+static bool accept_stamp(json_t *stamps, const json_t *theirs, const char *key, bool is_known)
 {
-	advance_generation(stamps, known, update, wall_ms);
-	advance_generation(sessionless_stamps(stamps), json_object_get(known, "modern"),
-	                   json_object_get(update, "modern"), wall_ms);
+	const json_int_t stamp = json_get_int(theirs, key);
+
+	if (theirs != NULL && is_known && stamp < json_get_int(stamps, key))
+		return false;
+	(void)json_object_set_new(stamps, key, json_integer(MIN(stamp, STAMP_MAX)));
+	return true;
 }
 
-/* Returns true if it has removed a member of update that is older than the known one. */
-static bool filter_generation(json_t *stamps, const json_t *known, json_t *update,
-                              const json_t *update_stamps)
+static bool filter_generation(json_t *stamps, const struct list_set *own, struct list_set *set,
+                              const json_t *theirs)
 {
 	bool is_stale = false;
 	const char *key;
 	json_t *value;
 	void *next;
 
-	json_object_foreach_safe(update, next, key, value)
-	{
-		const json_int_t stamp = json_get_int(update_stamps, key);
-		const json_t *own = json_object_get(known, key);
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		struct list *list = &set->kinds[kind];
+		const bool is_older = list->state == LIST_PRESENT &&
+		                      !accept_stamp(stamps, theirs, catalog_kind_name(kind),
+		                                    own->kinds[kind].state != LIST_ABSENT);
 
-		if (!is_stamped(key, value))
-			continue;
-		if (update_stamps == NULL || own == NULL || stamp >= json_get_int(stamps, key)) {
-			(void)json_object_set_new(stamps, key, json_integer(MIN(stamp, STAMP_MAX)));
-		} else {
-			is_stale = true;
-			(void)json_object_del(update, key);
-		}
+		if (is_older || list->state == LIST_ABSENT) /* its home goes with it */
+			list_replace(list, (struct list){.state = LIST_ABSENT});
+		is_stale |= is_older;
 	}
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		if (json_object_get(update, catalog_kind_name(kind)) == NULL)
-			(void)json_object_del(update, upstream_list_home_key(kind));
+	if (set->handshake != NULL &&
+	    !accept_stamp(stamps, theirs, "handshake", own->handshake != NULL)) {
+		json_decrefp(&set->handshake);
+		is_stale = true;
+	}
+	/* An unknown array is a kind of list that a later release has added. */
+	json_object_foreach_safe(set->unknown, next, key, value)
+	{
+		if (json_is_array(value) &&
+		    !accept_stamp(stamps, theirs, key,
+		                  json_object_get(own->unknown, key) != NULL)) {
+			(void)json_object_del(set->unknown, key);
+			is_stale = true;
+		}
 	}
 	return is_stale;
 }
 
-json_t *list_stamps_filter(json_t *stamps, const json_t *known, json_t *publication,
-                           bool *ret_is_stale)
+bool list_stamps_filter(struct upstream_lists *known, struct upstream_lists *publication,
+                        bool accepts_all)
 {
-	const json_t *theirs = json_object_get(publication, LIST_STAMPS_KEY);
-	json_auto_t *sessionless = json_copy(json_object_get(publication, "modern"));
-	json_t *update = json_copy(publication);
+	bool is_stale = false;
 
-	/* True stands for the sender's list of the other generation, which may be removed next. */
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		const char *key = catalog_kind_name(kind);
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+		static const struct list_set nothing;
 
-		if (json_is_true(json_object_get(sessionless, key)))
-			(void)json_object_set(sessionless, key, json_object_get(publication, key));
+		is_stale |= filter_generation(
+		    open_stamps(known, gen), accepts_all ? &nothing : &known->generations[gen],
+		    &publication->generations[gen], publication->stamps[gen]);
 	}
-	(void)json_object_set(update, "modern", sessionless);
-	(void)json_object_del(update, LIST_STAMPS_KEY);
-	*ret_is_stale = filter_generation(stamps, known, update, theirs);
-	*ret_is_stale |=
-	    filter_generation(sessionless_stamps(stamps), json_object_get(known, "modern"),
-	                      sessionless, json_object_get(theirs, "modern"));
-	return update;
+	return is_stale;
 }

@@ -13,6 +13,7 @@ struct affinity_key;
 struct budget;
 struct buf;
 struct keyring;
+struct overrides;
 struct provider;
 
 /* Severity of a log message about an upstream. */
@@ -63,10 +64,10 @@ struct upstream_set_ops {
 	 * borrowed. */
 	void (*publish_lists)(void *arg, struct provider *p, json_t *lists);
 	/* Make the overrides of a client's instance known to all nodes (upstream/catalog.h).
-	 * overrides is borrowed and may be NULL. A lister (upstream/instance/login.h) has no
-	 * placement. If this returns true, it must call upstream_overrides_stored() later. */
+	 * overrides is borrowed. A lister (upstream/instance/login.h) has no placement. If this
+	 * returns true, it must call upstream_overrides_stored() later. */
 	bool (*store_overrides)(void *arg, struct provider *p, const struct affinity_key *owner,
-	                        bool is_lister, const json_t *overrides);
+	                        bool is_lister, const struct overrides *overrides);
 	/* Return the capabilities that the client of a session's instance declared, borrowed, or
 	 * NULL if they are unknown. */
 	json_t *(*client_capabilities)(void *arg, struct provider *p,

@@ -33,7 +33,8 @@ struct health_tracker {
 	int64_t mostly_failing_since_ms; /* see call_window_mostly_fails(); 0 if it is false */
 	enum upstream_state state;       /* at the last report */
 	int64_t state_since_ms;
-	struct list_failure lists[CATALOG_KINDS][2]; /* by kind, then by `sessionless` */
+	struct list_failure lists[CATALOG_KINDS]
+	                         [MCP_GENERATIONS]; /* by kind, then by `sessionless` */
 };
 
 struct health_tracker *health_tracker_new(void)
@@ -139,37 +140,38 @@ void upstream_record_version(struct upstream *up, const char *version)
 	               version == NULL ? "" : version);
 }
 
-void upstream_record_lists(struct upstream *up, const json_t *lists, bool sessionless,
-                           const char *reason)
+void upstream_record_lists(struct upstream *up, const struct list_set *lists,
+                           enum mcp_generation generation, const char *reason)
 {
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 
 	printable_text(&text, reason);
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS && buf_text(&text) != NULL; kind++) {
-		struct list_failure *failure = &up->health->lists[kind][sessionless];
-		const json_t *list = json_object_get(lists, catalog_kind_name(kind));
+		struct list_failure *failure = &up->health->lists[kind][generation];
+		const enum list_state state = lists->kinds[kind].state;
 
 		if (failure->error[0] == '\0')
 			failure->since_ms = upstream_set_now_ms(up->set);
-		if (list != NULL)
+		if (state != LIST_ABSENT)
 			(void)snprintf(failure->error, sizeof failure->error, "%s",
-			               json_is_null(list) ? buf_text(&text) : "");
+			               state == LIST_UNCHANGED ? buf_text(&text) : "");
 	}
 }
 
 void upstream_forget_sessionless_list_failures(struct upstream *up)
 {
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
-		up->health->lists[kind][true].error[0] = '\0';
+		up->health->lists[kind][MCP_GENERATION_SESSIONLESS].error[0] = '\0';
 }
 
 /* Return the first list that has failed, or NULL. Tools come first. */
 static const struct list_failure *find_failed_list(const struct health_tracker *tracker)
 {
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
-		for (size_t sessionless = 0; sessionless < 2; sessionless++) {
-			if (tracker->lists[kind][sessionless].error[0] != '\0')
-				return &tracker->lists[kind][sessionless];
+		for (enum mcp_generation generation = 0; generation < MCP_GENERATIONS;
+		     generation++) {
+			if (tracker->lists[kind][generation].error[0] != '\0')
+				return &tracker->lists[kind][generation];
 		}
 	}
 	return NULL;

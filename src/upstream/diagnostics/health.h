@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include "lib/base/json.h"
+#include "mcp/upstream_lists.h"
 
 struct call;
 struct health_tracker;
@@ -30,10 +31,10 @@ void upstream_count_reroute(struct upstream *up);
 void upstream_count_latency(struct upstream *up, int64_t duration_us);
 /* Count an instance that exited or became unusable. */
 void upstream_count_restart(struct upstream *up);
-/* Record the outcome of fetching lists for the catalog. `lists`, `sessionless` and the redacted
+/* Record the outcome of fetching lists for the catalog. `lists`, `generation` and the redacted
  * `reason` are from CLIENT_EV_LISTS. */
-void upstream_record_lists(struct upstream *up, const json_t *lists, bool sessionless,
-                           const char *reason);
+void upstream_record_lists(struct upstream *up, const struct list_set *lists,
+                           enum mcp_generation generation, const char *reason);
 /* Forget failures of the 2026-07-28 lists after a handshake, since the upstream may no longer have
  * any. */
 void upstream_forget_sessionless_list_failures(struct upstream *up);

@@ -63,7 +63,7 @@ static void instance_free(struct instance *inst)
 	json_decref(inst->subscribers);
 	json_decref(inst->elicitations);
 	json_decref(inst->updated_uris);
-	json_decref(inst->lists.overrides);
+	overrides_close(&inst->lists.overrides);
 	json_decref(inst->user_values);
 	json_decref(inst->home_id);
 	json_decref(inst->home);

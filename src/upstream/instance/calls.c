@@ -259,24 +259,27 @@ void upstream_call_relocate(struct upstream_call *pending, const char *reason)
 	abort_call(pending, reason, REROUTE_MOVED);
 }
 
-static bool uses_sessionless_lists(const struct upstream_call *pending)
+/* Return the generation of the instance's lists that describe the call. */
+static enum mcp_generation list_generation(const struct upstream_call *pending)
 {
 	const struct instance *inst = pending->instance;
+	const struct call *call = pending->call;
 
-	return json_is_object(mcp_client_discovery(inst->client)) &&
-	       (inst->sessionless_only ||
-	        upstream_call_generation(inst->upstream, pending->call->entry,
-	                                 pending->call->session != 0) ==
-	            MCP_GENERATION_SESSIONLESS);
+	if (!json_is_object(mcp_client_discovery(inst->client)))
+		return MCP_GENERATION_SESSION;
+	if (inst->sessionless_only ||
+	    upstream_call_generation(inst->upstream, call->entry, call->session != 0) ==
+	        MCP_GENERATION_SESSIONLESS)
+		return MCP_GENERATION_SESSIONLESS;
+	return MCP_GENERATION_SESSION;
 }
 
 /* Return a new reference. A forwarded call's entry has the catalog's definition, or none. */
 static json_t *tool_definition(const struct upstream_call *pending)
 {
-	const json_t *all = pending->instance->lists.overrides;
-	const json_t *lists =
-	    uses_sessionless_lists(pending) ? json_object_get(all, "modern") : all;
-	json_t *own = json_object_get(json_object_get(lists, "tools"), pending->call->entry->name);
+	const struct list_set *lists =
+	    &pending->instance->lists.overrides.generations[list_generation(pending)];
+	json_t *own = json_object_get(lists->kinds[CATALOG_TOOL].items, pending->call->entry->name);
 
 	return payload_is_object(own) ? payload_expand(own, PAYLOAD_DEPTH_MAX)
 	                              : json_incref(pending->call->entry->definition);
@@ -381,7 +384,7 @@ void upstream_call_handle_result(struct upstream_call *pending, json_t *result)
 	struct instance *inst = pending->instance;
 	json_auto_t *readable = with_text_content(pending, result);
 	json_auto_t *qualified =
-	    upstream_qualify_links(inst->upstream, inst->lists.overrides, pending->call, readable);
+	    upstream_qualify_links(inst->upstream, &inst->lists.overrides, pending->call, readable);
 
 	inst->has_state = transport_has_state(inst->transport);
 	inst->backoff.failures = 0;
@@ -547,13 +550,13 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 static bool is_misclassified(const struct upstream_call *pending)
 {
 	return instance_contradicts_hint(pending->instance, pending->call->entry,
-	                                 uses_sessionless_lists(pending));
+	                                 list_generation(pending));
 }
 
 static const char *find_pin_refusal(const struct upstream_call *pending)
 {
 	return pinning_find_refusal(pending->instance, pending->call->entry,
-	                            uses_sessionless_lists(pending));
+	                            list_generation(pending));
 }
 
 /* The definition decides on retries, headers and tasks, and only the instance may know it. */
@@ -562,7 +565,7 @@ static bool waits_for_definition(const struct upstream_call *pending)
 	const struct instance *inst = pending->instance;
 	const struct catalog_entry *entry = pending->call->entry;
 
-	if (pinning_lacks_list(inst, entry, uses_sessionless_lists(pending)) &&
+	if (pinning_lacks_list(inst, entry, list_generation(pending)) &&
 	    instance_may_await_lists(inst))
 		return true;
 	return entry->kind == CATALOG_TOOL &&
@@ -680,7 +683,7 @@ static bool reject_misclassified(struct upstream_call *pending)
 
 		pending->held_since_ms = now_ms;
 		instance_mark_mutating(inst, pending->call->entry->name, definition,
-		                       uses_sessionless_lists(pending));
+		                       list_generation(pending));
 	}
 	if (instance_lists_are_changing(inst) && now_ms - pending->held_since_ms < HOLD_MS)
 		return false;

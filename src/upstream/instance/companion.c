@@ -12,16 +12,16 @@
 
 static bool is_recorded(const struct upstream *up)
 {
-	return json_get_bool(upstream_lists(up), "companion");
+	return upstream_lists(up)->has_companion == FACT_YES;
 }
 
 static void record(struct upstream *up, enum companion_state state)
 {
-	json_auto_t *update = json_pack("{s:b}", "companion", state == COMPANION_FOUND);
+	const struct upstream_lists update = {.has_companion = fact_of(state == COMPANION_FOUND)};
 
 	up->companion = state;
 	if (is_recorded(up) != (state == COMPANION_FOUND))
-		(void)upstream_update_lists(up, update, false);
+		(void)upstream_update_lists(up, &update);
 }
 
 /* Every SDK that has 2026-07-28 also has the version before it, and rejects unknown methods. */

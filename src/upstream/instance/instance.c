@@ -1040,20 +1040,25 @@ static void handle_call_event(struct upstream_call *pending, const struct mcp_cl
 
 static void handle_lists(struct instance *inst, const struct mcp_client_event *event)
 {
-	json_auto_t *lists = inst->role == INSTANCE_ASSIGNED
-	                         ? json_incref(event->value)
-	                         : login_filter_lists(inst, event->value, event->reason);
+	struct upstream *up = inst->upstream;
+	struct list_set lists = list_set_decode(event->value);
+	struct list_set shared = list_set_copy(&lists);
+	const enum list_sharing sharing = inst->role == INSTANCE_ASSIGNED
+	                                      ? SHARE_PART
+	                                      : login_filter_lists(inst, &shared, event->reason);
 
-	if (lists == NULL)
-		return;
-	if (inst->role != INSTANCE_ASSIGNED && lists == event->value &&
-	    !upstream_record_omission(inst->upstream, lists, event->generation, event->reason) &&
+	if (sharing == SHARE_ALL &&
+	    !upstream_record_omission(up, &lists, event->generation, event->reason) &&
 	    event->reason[0] != '\0')
-		upstream_log(inst->upstream->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
-	if (!instance_is_private(inst))
-		upstream_record_lists(inst->upstream, lists, event->generation, event->reason);
-	instance_handle_lists(inst, event->value, lists, event->generation);
-	instance_flush_held_results(inst, upstream_set_now_ms(inst->upstream->set));
+		upstream_log(up->config, UPSTREAM_LOG_WARNING, "%s", event->reason);
+	if (sharing != IGNORE_LISTS) {
+		if (!instance_is_private(inst))
+			upstream_record_lists(up, &shared, event->generation, event->reason);
+		instance_handle_lists(inst, &lists, &shared, event->generation);
+		instance_flush_held_results(inst, upstream_set_now_ms(up->set));
+	}
+	list_set_close(&shared);
+	list_set_close(&lists);
 }
 
 /* Handle a request whose response will never arrive. A read-only call is retried on the same

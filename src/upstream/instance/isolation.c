@@ -18,8 +18,7 @@ static bool has_session_state(const struct upstream *up)
 bool upstream_requires_session(const struct upstream *up)
 {
 	return has_session_state(up) &&
-	       (up->config->url == NULL ||
-	        (!up->stateless_http && upstream_sessionless_lists(up) == NULL));
+	       (up->config->url == NULL || (!up->stateless_http && !upstream_is_dual(up)));
 }
 
 bool instance_must_skip_initialize(const struct instance *inst)
@@ -28,7 +27,7 @@ bool instance_must_skip_initialize(const struct instance *inst)
 
 	return has_session_state(up) && inst->role == INSTANCE_ASSIGNED &&
 	       inst->owner.is_principal && up->config->url != NULL && !up->stateless_http &&
-	       upstream_sessionless_lists(up) != NULL;
+	       upstream_is_dual(up);
 }
 
 /* An instance without a client finds out for the others, which ask only if it can succeed. */
@@ -39,7 +38,7 @@ enum mcp_probe instance_choose_probe(const struct instance *inst)
 
 	if (has_session_state(up) && (inst->role == INSTANCE_ASSIGNED || http == NULL))
 		return MCP_PROBE_NEVER;
-	if (inst->role == INSTANCE_ASSIGNED && upstream_sessionless_lists(up) == NULL &&
+	if (inst->role == INSTANCE_ASSIGNED && !upstream_is_dual(up) &&
 	    upstream_handshake(&up->provider) != NULL)
 		return MCP_PROBE_NEVER;
 	if (http == NULL)

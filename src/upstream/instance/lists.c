@@ -25,36 +25,19 @@ enum {
 	STORE_RETRY_BUSY_MS = 50, /* with calls in flight; less than a tick */
 };
 
-static const json_t *catalog_lists(const struct upstream *up, bool sessionless)
-{
-	return sessionless ? upstream_sessionless_lists(up) : upstream_lists(up);
-}
-
-static json_t *open_member(json_t *object, const char *key)
-{
-	if (json_object_get(object, key) == NULL)
-		(void)json_object_set_new(object, key, json_object());
-	return json_object_get(object, key);
-}
-
-static json_t *open_overrides(struct instance_lists *state, bool sessionless)
-{
-	if (state->overrides == NULL)
-		state->overrides = json_object();
-	return sessionless ? open_member(state->overrides, "modern") : state->overrides;
-}
-
 static void measure_lists(struct instance_lists *state)
 {
-	state->bytes = footprint_of(state->overrides) + footprint_of(state->hints[0]) +
-	               footprint_of(state->hints[1]) + footprint_of(state->digests[0]) +
-	               footprint_of(state->digests[1]);
+	state->bytes = 0;
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
+		state->bytes += list_set_footprint(&state->overrides.generations[gen]) +
+		                footprint_of(state->hints[gen]) + footprint_of(state->digests[gen]);
 }
 
 void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
-                            bool sessionless)
+                            enum mcp_generation generation)
 {
-	json_t *tools = open_member(open_overrides(&inst->lists, sessionless), "tools");
+	struct list *list = &inst->lists.overrides.generations[generation].kinds[CATALOG_TOOL];
+	json_auto_t *tools = list->items == NULL ? json_object() : json_copy(list->items);
 	json_auto_t *tool =
 	    json_pack("{s:s, s:{s:s}}", "name", name, "inputSchema", "type", "object");
 
@@ -62,62 +45,51 @@ void instance_mark_mutating(struct instance *inst, const char *name, const json_
 	(void)json_object_del(json_object_get(tool, "annotations"), "readOnlyHint");
 	if (!json_is_null(json_object_get(tools, name)))
 		(void)json_object_set_new(tools, name, footprint_compact(tool));
+	list_replace(list, (struct list){LIST_PRESENT, tools, list->home});
 	measure_lists(&inst->lists);
 	inst->lists.unsaved = true;
-	inst->lists.received |= 1U << CATALOG_TOOL; /* an overdue list counts as failed */
-	inst->lists.sessionless_received |= 1U << CATALOG_TOOL;
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
+		inst->lists.received[gen] |= 1U
+		                             << CATALOG_TOOL; /* an overdue list counts as failed */
 }
 
-static void update_overrides(struct instance *inst, enum catalog_kind kind, json_t *list,
-                             bool sessionless)
+static void update_overrides(struct instance *inst, enum catalog_kind kind, json_t *items,
+                             enum mcp_generation generation)
 {
 	struct instance_lists *state = &inst->lists;
-	const char *key = catalog_kind_name(kind);
-	json_auto_t *diff =
-	    overrides_diff(inst->upstream, kind,
-	                   json_object_get(catalog_lists(inst->upstream, sessionless), key), list);
-	const json_t *previous;
-	json_t *overrides = open_overrides(state, sessionless);
+	struct list_set *overrides = &state->overrides.generations[generation];
+	struct list *list = &overrides->kinds[kind];
+	json_auto_t *diff = overrides_diff(
+	    inst->upstream, kind, upstream_list(inst->upstream, generation, kind)->items, items);
 
 	if (kind == CATALOG_TOOL && inst->upstream->config->needs_login) {
-		const json_t *hints = json_object_get(overrides, OVERRIDES_HINTS);
-
 		/* A lister may have stored other hints. A mere refresh does not check that, because
 		 * the read would keep an idle session alive. */
-		if (!state->is_refresh || json_equal(hints, state->hints[sessionless]) != 1)
+		if (!state->is_refresh ||
+		    json_equal(overrides->hints, state->hints[generation]) != 1)
 			state->unsaved = true;
-		(void)json_object_set(overrides, OVERRIDES_HINTS, state->hints[sessionless]);
+		list_value_replace(&overrides->hints, state->hints[generation]);
 	}
-	previous = json_object_get(overrides, key);
-	if (json_object_size(previous) + json_object_size(diff) > 0 &&
-	    json_equal(previous, diff) != 1)
+	if (json_object_size(list->items) + json_object_size(diff) > 0 &&
+	    json_equal(list->items, diff) != 1)
 		state->unsaved = true;
 	if (json_object_size(diff) > 0)
-		(void)json_object_set(overrides, key, diff);
+		list_replace(list, (struct list){.state = LIST_PRESENT, .items = diff});
 	else
-		(void)json_object_del(overrides, key);
-	pinning_note_home(inst, overrides, kind);
-	if (sessionless && json_object_size(overrides) == 0)
-		(void)json_object_del(state->overrides, "modern");
-}
-
-/* A lister does not know the stored overrides. Null in place of a list keeps the stored one. */
-static void mark_failed_refresh(struct instance *inst, enum catalog_kind kind, bool sessionless)
-{
-	if (instance_is_lister(inst) && inst->lists.is_refresh)
-		(void)json_object_set_new(open_overrides(&inst->lists, sessionless),
-		                          catalog_kind_name(kind), json_null());
+		list_replace(list, (struct list){.state = LIST_ABSENT});
+	pinning_note_home(inst, list, kind);
 }
 
 /* Return a bit for each list that has arrived in all the generations that the instance fetches. */
 static unsigned received_lists(const struct instance *inst)
 {
-	const struct instance_lists *state = &inst->lists;
+	const unsigned *received = inst->lists.received;
 
 	if (inst->client == NULL || !json_is_object(mcp_client_discovery(inst->client)))
-		return state->received;
-	return inst->sessionless_only ? state->sessionless_received
-	                              : state->received & state->sessionless_received;
+		return received[MCP_GENERATION_SESSION];
+	if (inst->sessionless_only)
+		return received[MCP_GENERATION_SESSIONLESS];
+	return received[MCP_GENERATION_SESSION] & received[MCP_GENERATION_SESSIONLESS];
 }
 
 /* Until the tools have arrived, storing would briefly remove the overrides of an earlier process.
@@ -140,30 +112,31 @@ static bool is_attempt_due(const struct instance *inst, int64_t now_ms)
 	return inst->lists.failed_ms == 0 || now_ms - inst->lists.failed_ms >= delay_ms;
 }
 
-/* Return a copy of the overrides with null for each list that has yet to arrive. That keeps what an
- * earlier process has stored, which the client would otherwise lose and regain. */
-static json_t *overrides_to_store(const struct instance *inst)
+/* Return the overrides, borrowed, with LIST_UNCHANGED for each list that has yet to arrive. That
+ * keeps what an earlier process has stored, which the client would otherwise lose and regain. */
+static struct overrides overrides_to_store(const struct instance *inst)
 {
-	struct instance_lists copy = {.overrides = json_deep_copy(inst->lists.overrides)};
-	const bool is_dual =
-	    inst->client != NULL && json_is_object(mcp_client_discovery(inst->client));
+	struct overrides overrides = inst->lists.overrides;
+	const bool is_fetched[MCP_GENERATIONS] = {
+	    [MCP_GENERATION_SESSION] = !inst->sessionless_only,
+	    [MCP_GENERATION_SESSIONLESS] =
+	        inst->client != NULL && json_is_object(mcp_client_discovery(inst->client))};
 
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		const char *key = catalog_kind_name(kind);
-
-		if (!inst->sessionless_only && (inst->lists.received & 1U << kind) == 0)
-			(void)json_object_set_new(open_overrides(&copy, false), key, json_null());
-		if (is_dual && (inst->lists.sessionless_received & 1U << kind) == 0)
-			(void)json_object_set_new(open_overrides(&copy, true), key, json_null());
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+		for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+			if (is_fetched[gen] && (inst->lists.received[gen] & 1U << kind) == 0)
+				overrides.generations[gen].kinds[kind] =
+				    (struct list){.state = LIST_UNCHANGED};
+		}
 	}
-	return copy.overrides;
+	return overrides;
 }
 
 void instance_store_overrides(struct instance *inst, int64_t now_ms)
 {
 	const struct upstream_set_ops *ops = &inst->upstream->set->ops;
 	struct instance_lists *state = &inst->lists;
-	json_auto_t *overrides = NULL;
+	struct overrides overrides;
 
 	if (!has_unsaved_overrides(inst) || state->storing || !is_attempt_due(inst, now_ms))
 		return;
@@ -171,7 +144,7 @@ void instance_store_overrides(struct instance *inst, int64_t now_ms)
 	state->unsaved = false;
 	state->incomplete = !instance_has_all_lists(inst);
 	state->storing = ops->store_overrides(ops->arg, &inst->upstream->provider, &inst->owner,
-	                                      instance_is_lister(inst), overrides);
+	                                      instance_is_lister(inst), &overrides);
 }
 
 void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms)
@@ -185,10 +158,9 @@ void instance_overrides_stored(struct instance *inst, bool retry, int64_t now_ms
 /* A stateless upstream has the same lists for all clients, so a difference means that the catalog
  * is out of date. */
 static void check_catalog(struct upstream *up, enum catalog_kind kind, json_t *list,
-                          bool sessionless)
+                          enum mcp_generation generation)
 {
-	if (json_equal(json_object_get(catalog_lists(up, sessionless), catalog_kind_name(kind)),
-	               list) != 1)
+	if (json_equal(upstream_list(up, generation, kind)->items, list) != 1)
 		up->refreshed_ms = upstream_set_now_ms(up->set) - UPSTREAM_REFRESH_MS;
 }
 
@@ -204,17 +176,15 @@ static bool may_be_common_change(const struct instance *inst)
 
 bool instance_has_all_lists(const struct instance *inst)
 {
-	return received_lists(inst) == (1U << UPSTREAM_LIST_KINDS) - 1;
+	return received_lists(inst) == (1U << CATALOG_KINDS) - 1;
 }
 
 void instance_expect_tools(struct instance *inst)
 {
-	json_decref(inst->lists.hints[0]);
-	json_decref(inst->lists.hints[1]);
-	inst->lists.hints[0] = inst->lists.hints[1] = NULL;
-	json_decref(inst->lists.digests[0]);
-	json_decref(inst->lists.digests[1]);
-	inst->lists.digests[0] = inst->lists.digests[1] = NULL;
+	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++) {
+		json_decrefp(&inst->lists.hints[gen]);
+		json_decrefp(&inst->lists.digests[gen]);
+	}
 	if (!instance_is_lister(inst))
 		inst->lists.is_refresh = false;
 	if (inst->client != NULL && instance_is_ready(inst)) {
@@ -228,10 +198,9 @@ void instance_release_lists(struct instance *inst)
 	struct instance_lists *state = &inst->lists;
 
 	instance_expect_tools(inst);
-	state->received = state->sessionless_received = 0;
-	state->unsaved = state->unsaved || json_object_size(state->overrides) > 0;
-	json_decref(state->overrides);
-	state->overrides = NULL;
+	state->received[MCP_GENERATION_SESSION] = state->received[MCP_GENERATION_SESSIONLESS] = 0;
+	state->unsaved = state->unsaved || !overrides_are_empty(&state->overrides);
+	overrides_close(&state->overrides);
 	state->bytes = 0;
 }
 
@@ -246,7 +215,8 @@ bool instance_awaits_tools(const struct instance *inst)
 	const bool is_dual = json_is_object(mcp_client_discovery(inst->client));
 	json_t *const *hints = inst->lists.hints;
 	const bool lacks_hints =
-	    hints[is_dual] == NULL || (hints[0] == NULL && !inst->sessionless_only);
+	    hints[is_dual ? MCP_GENERATION_SESSIONLESS : MCP_GENERATION_SESSION] == NULL ||
+	    (hints[MCP_GENERATION_SESSION] == NULL && !inst->sessionless_only);
 
 	if (!instance_is_ready(inst))
 		return true;
@@ -260,10 +230,10 @@ bool instance_checks_hints(const struct instance *inst)
 }
 
 bool instance_contradicts_hint(const struct instance *inst, const struct catalog_entry *entry,
-                               bool sessionless)
+                               enum mcp_generation generation)
 {
 	const struct upstream_config *config = inst->upstream->config;
-	const json_t *hint = json_object_get(inst->lists.hints[sessionless], entry->name);
+	const json_t *hint = json_object_get(inst->lists.hints[generation], entry->name);
 
 	if (!instance_checks_hints(inst) || entry->kind != CATALOG_TOOL || !entry->read_only)
 		return false;
@@ -273,31 +243,36 @@ bool instance_contradicts_hint(const struct instance *inst, const struct catalog
 	return config->user_templates != NULL ? !json_is_true(hint) : json_is_false(hint);
 }
 
-static void note_lists_fetched(struct instance *inst, const json_t *tools, bool sessionless)
+static void note_lists_fetched(struct instance *inst, const struct list *tools,
+                               enum mcp_generation generation)
 {
 	struct upstream *up = inst->upstream;
 
 	/* A trial ends here, and its report needs more than a dual upstream's second list. */
-	if (json_is_array(tools) && !(sessionless && up->set->served != NULL))
+	if (tools->state == LIST_PRESENT &&
+	    !(generation == MCP_GENERATION_SESSIONLESS && up->set->served != NULL))
 		up->has_listed = true;
 	if (instance_has_all_lists(inst) && inst->role != INSTANCE_COMPANION)
 		up->lists_fetched = true;
 }
 
-static void update_catalog(struct instance *inst, json_t *shared, bool sessionless)
+static void update_catalog(struct instance *inst, struct list_set *shared,
+                           enum mcp_generation generation)
 {
-	json_auto_t *update = json_copy(shared);
+	struct upstream_lists update = {
+	    .is_dual = generation == MCP_GENERATION_SESSIONLESS ? FACT_YES : FACT_UNKNOWN};
 
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
-		pinning_note_home(inst, update, kind);
-	if (upstream_update_lists(inst->upstream, update, sessionless))
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
+		pinning_note_home(inst, &shared->kinds[kind], kind);
+	update.generations[generation] = *shared;
+	if (upstream_update_lists(inst->upstream, &update))
 		upstream_recompute_overrides(inst->upstream);
 }
 
-void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool sessionless)
+void instance_handle_lists(struct instance *inst, const struct list_set *lists,
+                           struct list_set *shared, enum mcp_generation generation)
 {
-	unsigned *received =
-	    sessionless ? &inst->lists.sessionless_received : &inst->lists.received;
+	unsigned *received = &inst->lists.received[generation];
 	struct upstream *up = inst->upstream;
 	/* With per-user credentials, even a stateless upstream has different lists for each user.
 	 */
@@ -306,34 +281,39 @@ void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared,
 	/* Entry nodes must know every definition on which pinning_find_refusal() decides. */
 	const bool is_pinned = pins_of(up->config->entry) != NULL;
 	const bool needs_overrides =
-	    !stateless || is_pinned || json_object_size(inst->lists.overrides) > 0;
+	    !stateless || is_pinned || !overrides_are_empty(&inst->lists.overrides);
 	const int64_t now_ms = upstream_set_now_ms(up->set);
-	json_t *tools = json_object_get(lists, "tools");
+	const struct list *tools = &lists->kinds[CATALOG_TOOL];
 
-	pinning_record_lists(inst, lists, sessionless);
+	pinning_record_lists(inst, lists, generation);
 	if (!instance_is_private(inst))
-		update_catalog(inst, shared, sessionless);
-	if (json_is_array(tools) || (tools != NULL && inst->lists.hints[sessionless] == NULL)) {
-		json_decref(inst->lists.hints[sessionless]);
-		inst->lists.hints[sessionless] =
-		    overrides_hints(up, instance_checks_hints(inst) ? tools : NULL);
+		update_catalog(inst, shared, generation);
+	if (tools->state == LIST_PRESENT ||
+	    (tools->state == LIST_UNCHANGED && inst->lists.hints[generation] == NULL)) {
+		json_decref(inst->lists.hints[generation]);
+		inst->lists.hints[generation] =
+		    overrides_hints(up, instance_checks_hints(inst) ? tools->items : NULL);
 	}
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		json_t *list = json_object_get(lists, catalog_kind_name(kind));
-		const bool is_refetched = json_is_array(list) && (*received & 1U << kind) != 0;
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		const struct list *list = &lists->kinds[kind];
+		const bool is_refetched =
+		    list->state == LIST_PRESENT && (*received & 1U << kind) != 0;
 
 		if ((inst->role == INSTANCE_ASSIGNED || instance_is_lister(inst)) &&
-		    json_is_array(list) && needs_overrides)
-			update_overrides(inst, kind, list, sessionless);
-		if (list != NULL && !json_is_array(list))
-			mark_failed_refresh(inst, kind, sessionless);
+		    list->state == LIST_PRESENT && needs_overrides)
+			update_overrides(inst, kind, list->items, generation);
+		/* A lister does not know the stored overrides, which a failed refresh must keep. */
+		if (list->state == LIST_UNCHANGED && instance_is_lister(inst) &&
+		    inst->lists.is_refresh)
+			list_replace(&inst->lists.overrides.generations[generation].kinds[kind],
+			             *list);
 		if (inst->role == INSTANCE_ASSIGNED && is_refetched &&
 		    (stateless || may_be_common_change(inst)))
-			check_catalog(up, kind, list, sessionless);
-		*received |= list == NULL ? 0 : 1U << kind;
+			check_catalog(up, kind, list->items, generation);
+		*received |= list->state == LIST_ABSENT ? 0 : 1U << kind;
 	}
 	if (!instance_is_private(inst))
-		note_lists_fetched(inst, tools, sessionless);
+		note_lists_fetched(inst, tools, generation);
 	inst->lists.unsaved |= inst->lists.incomplete;
 	measure_lists(&inst->lists);
 	instance_store_overrides(inst, now_ms);

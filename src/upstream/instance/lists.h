@@ -7,15 +7,17 @@
 #include <stdint.h>
 
 #include "lib/base/json.h"
+#include "mcp/upstream_lists.h"
 
 struct catalog_entry;
 struct instance;
 struct upstream;
 
-/* Handle the borrowed value and the flag of CLIENT_EV_LISTS. The lists of a client's instance or a
- * lister become the client's overrides. Unless the instance is private, `shared`, which is the
- * borrowed part that everyone may see, updates the catalog. */
-void instance_handle_lists(struct instance *inst, json_t *lists, json_t *shared, bool sessionless);
+/* Handle the lists of CLIENT_EV_LISTS. Those of a client's instance or a lister become the client's
+ * overrides. Unless the instance is private, `shared`, the part that everyone may see, receives its
+ * homes and updates the catalog. */
+void instance_handle_lists(struct instance *inst, const struct list_set *lists,
+                           struct list_set *shared, enum mcp_generation generation);
 /* Return whether a running instance has yet to list its tools with its current credentials. This
  * becomes false after ten seconds, or if the list fails. */
 bool instance_awaits_tools(const struct instance *inst);
@@ -25,7 +27,7 @@ bool instance_awaits_tools(const struct instance *inst);
 bool instance_checks_hints(const struct instance *inst);
 /* Return whether a call of entry was accepted as repeatable, but fails that comparison. */
 bool instance_contradicts_hint(const struct instance *inst, const struct catalog_entry *entry,
-                               bool sessionless);
+                               enum mcp_generation generation);
 /* Forget which tools are read-only with the instance's credentials, and list them if it is ready.
  */
 void instance_expect_tools(struct instance *inst);
@@ -35,7 +37,7 @@ void instance_release_lists(struct instance *inst);
 /* Override a tool with its borrowed definition, which may be NULL, less any readOnlyHint. That
  * lasts until the instance next lists its tools. */
 void instance_mark_mutating(struct instance *inst, const char *name, const json_t *definition,
-                            bool sessionless);
+                            enum mcp_generation generation);
 /* Start storing the instance's overrides, if they have changed and an attempt is due. */
 void instance_store_overrides(struct instance *inst, int64_t now_ms);
 /* Record the outcome of that attempt. If retry is true, they are stored again later. */

@@ -35,31 +35,31 @@ bool login_may_be_wrong_key(const struct upstream *up)
 	        json_object_size(json_object_get(config->entry, "headers")) > 0);
 }
 
-static void publish(struct upstream *up, json_t *update)
+static const struct list *known_tools(const struct upstream *up)
 {
-	if (update != NULL)
-		(void)upstream_update_lists(up, update, false);
-	json_decref(update);
+	return upstream_list(up, MCP_GENERATION_SESSION, CATALOG_TOOL);
 }
 
 /* --- The catalog ------------------------------------------------------------------------------ */
 
 bool login_lists_only_connect(const struct upstream *up)
 {
-	const json_t *tools = json_object_get(upstream_lists(up), "tools");
-
-	return upstream_is_connect_tool(json_array_get(tools, 0));
+	return upstream_is_connect_tool(json_array_get(known_tools(up)->items, 0));
 }
 
-static json_t *placeholder_lists(const struct upstream *up)
+static void publish_placeholder(struct upstream *up)
 {
-	json_t *lists = json_pack("{s:{s:{s:{}, s:{}, s:{}}}}", "handshake", "capabilities",
-	                          "tools", "resources", "prompts");
+	struct upstream_lists update = {.login = NULL};
+	struct list_set *lists = &update.generations[MCP_GENERATION_SESSION];
 
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++)
-		(void)json_object_set_new(lists, catalog_kind_name(kind), json_array());
-	(void)json_array_append_new(json_object_get(lists, "tools"), upstream_connect_tool_new(up));
-	return lists;
+	lists->handshake =
+	    json_pack("{s:{s:{}, s:{}, s:{}}}", "capabilities", "tools", "resources", "prompts");
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
+		lists->kinds[kind] = (struct list){.state = LIST_PRESENT, .items = json_array()};
+	(void)json_array_append_new(lists->kinds[CATALOG_TOOL].items,
+	                            upstream_connect_tool_new(up));
+	(void)upstream_update_lists(up, &update);
+	upstream_lists_close(&update);
 }
 
 void login_tick(struct upstream *up)
@@ -71,17 +71,15 @@ void login_tick(struct upstream *up)
 		(void)json_object_set_new(up->set->logins, up->config->name, json_string(""));
 	if (!up->config->needs_login || !upstream_lists_are_synced(up))
 		return;
-	if (!json_is_array(json_object_get(upstream_lists(up), "tools")))
-		publish(up, placeholder_lists(up));
-	if (json_is_string(known_challenge(up)) &&
-	    !json_is_string(json_object_get(upstream_lists(up), "login")))
-		publish(up, json_pack("{s:O}", "login", known_challenge(up)));
+	if (known_tools(up)->state != LIST_PRESENT)
+		publish_placeholder(up);
+	if (json_is_string(known_challenge(up)) && !json_is_string(upstream_lists(up)->login))
+		(void)upstream_update_lists(up,
+		                            &(struct upstream_lists){.login = known_challenge(up)});
 }
 
-void login_import(struct upstream *up, const json_t *lists)
+void login_import(struct upstream *up, json_t *challenge)
 {
-	json_t *challenge = json_object_get(lists, "login");
-
 	if (up->has_listed && login_may_be_wrong_key(up)) /* this node's key works */
 		return;
 	if (may_ask_for_login(up) && json_is_string(challenge) && known_challenge(up) == NULL)
@@ -184,38 +182,44 @@ static bool serves_configured_login(const struct upstream *up)
 	return up->config->needs_login && up->config->login != NULL && up->set->served == NULL;
 }
 
-json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *reason)
+enum list_sharing login_filter_lists(struct instance *inst, struct list_set *lists,
+                                     const char *reason)
 {
 	struct upstream *up = inst->upstream;
-	json_t *tools = json_object_get(lists, "tools");
-	json_t *shared;
+	struct list *tools = &lists->kinds[CATALOG_TOOL];
+	const bool has_tools = tools->state == LIST_PRESENT;
 
-	if (json_is_null(tools) && login_explains_failure(inst, reason))
-		return NULL;
+	if (tools->state == LIST_UNCHANGED && login_explains_failure(inst, reason))
+		return IGNORE_LISTS;
 	if (inst->disposal == INSTANCE_DISCARD && up->config->allows_login)
-		return NULL;
-	if (!instance_is_lister(inst) && json_is_array(tools) && up->config->needs_login &&
+		return IGNORE_LISTS;
+	if (!instance_is_lister(inst) && has_tools && up->config->needs_login &&
 	    up->config->login == NULL) {
 		(void)json_object_set_new(up->set->logins, up->config->name, json_false());
-		publish(up, json_pack("{s:b}", "login", false));
+		(void)upstream_update_lists(up, &(struct upstream_lists){.login = json_false()});
 	}
-	/* Users who have tools still need "connect". */
-	if (json_is_array(tools) && json_array_size(tools) == 0 &&
+	/* Users who have tools still need "connect". Any other lists of this event are empty too.
+	 */
+	if (has_tools && json_array_size(tools->items) == 0 &&
 	    (instance_is_lister(inst) || serves_configured_login(up))) {
-		shared = json_copy(lists); /* any other lists of this event are empty as well */
-		(void)json_object_del(shared, "tools");
-		return shared;
+		list_replace(tools, (struct list){.state = LIST_ABSENT});
+		return SHARE_PART;
 	}
 	if (!instance_is_lister(inst) && (inst->challenge == NULL || !up->config->needs_login))
-		return json_incref(lists);
-	shared = json_copy(lists);
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
-		if (kind != CATALOG_TOOL && json_object_get(lists, catalog_kind_name(kind)) != NULL)
-			(void)json_object_set_new(shared, catalog_kind_name(kind), json_array());
+		return SHARE_ALL;
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
+		json_auto_t *empty = json_array();
+
+		if (kind != CATALOG_TOOL && lists->kinds[kind].state != LIST_ABSENT)
+			list_replace(&lists->kinds[kind],
+			             (struct list){.state = LIST_PRESENT, .items = empty});
 	}
-	if (instance_is_lister(inst) && up->config->hides_descriptions && json_is_array(tools))
-		(void)json_object_set_new(shared, "tools", outline_tools(tools));
-	return shared;
+	if (instance_is_lister(inst) && up->config->hides_descriptions && has_tools) {
+		json_auto_t *outlines = outline_tools(tools->items);
+
+		list_value_replace(&tools->items, outlines);
+	}
+	return SHARE_PART;
 }
 
 /* --- Calls ------------------------------------------------------------------------------------ */

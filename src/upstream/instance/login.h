@@ -20,6 +20,7 @@
 
 struct call;
 struct instance;
+struct list_set;
 struct upstream;
 
 /* Publish the challenge and, if no tools are known, the "connect" tool. Call it on every tick. */
@@ -27,17 +28,21 @@ void login_tick(struct upstream *up);
 /* Return whether an HTTP upstream's request for a login could also mean that it rejects an API key
  * in its entry. Many servers respond to both in the same way. */
 bool login_may_be_wrong_key(const struct upstream *up);
-/* Adopt the challenge in lists from another node, unless this node knows better. Accepts NULL. */
-void login_import(struct upstream *up, const json_t *lists);
+/* Adopt the challenge that another node has published, unless this node knows better. Accepts NULL.
+ */
+void login_import(struct upstream *up, json_t *challenge);
 
 /* Record the WWW-Authenticate header of a response with status 401 or 403. */
 void login_on_challenge(struct instance *inst, unsigned http_status, const char *challenge);
 /* Return whether a failed start or list of tools says nothing about the upstream's health, because
  * the instance is a lister or lacks a login. The caller must then stop it. */
 bool login_explains_failure(struct instance *inst, const char *reason);
-/* Return a new reference to the part of the lists of an instance without a client that all users
- * may see, or NULL if the lists must be ignored. */
-json_t *login_filter_lists(struct instance *inst, json_t *lists, const char *reason);
+
+enum list_sharing { IGNORE_LISTS, SHARE_PART, SHARE_ALL };
+
+/* Reduce the lists of an instance without a client to the part that all users may see. */
+enum list_sharing login_filter_lists(struct instance *inst, struct list_set *lists,
+                                     const char *reason);
 
 /* Return whether the upstream's only tool is "connect". */
 bool login_lists_only_connect(const struct upstream *up);

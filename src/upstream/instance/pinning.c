@@ -39,16 +39,12 @@ const char *pinning_mentioned_home(struct instance *inst, const json_t *value)
 	return json_string_value(inst->home);
 }
 
-void pinning_note_home(struct instance *inst, json_t *lists, enum catalog_kind kind)
+void pinning_note_home(struct instance *inst, struct list *list, enum catalog_kind kind)
 {
-	const char *key = upstream_list_home_key(kind);
+	const bool has_home =
+	    catalog_kinds[kind].home != NULL && pinning_mentioned_home(inst, list->items) != NULL;
 
-	if (key == NULL)
-		return;
-	if (pinning_mentioned_home(inst, json_object_get(lists, catalog_kind_name(kind))) != NULL)
-		(void)json_object_set(lists, key, inst->home);
-	else
-		(void)json_object_del(lists, key);
+	list_value_replace(&list->home, has_home ? inst->home : NULL);
 }
 
 /* Pins can change while an instance runs, so both digests that they may have are kept. */
@@ -90,10 +86,11 @@ static json_t *digest_list(struct instance *inst, enum catalog_kind kind, const 
 	return digests;
 }
 
-void pinning_record_lists(struct instance *inst, const json_t *lists, bool sessionless)
+void pinning_record_lists(struct instance *inst, const struct list_set *lists,
+                          enum mcp_generation generation)
 {
 	static const enum catalog_kind kinds[] = {CATALOG_TOOL, CATALOG_PROMPT};
-	json_t **digests = &inst->lists.digests[sessionless];
+	json_t **digests = &inst->lists.digests[generation];
 
 	if (pins_of(inst->upstream->config->entry) == NULL)
 		return;
@@ -101,11 +98,13 @@ void pinning_record_lists(struct instance *inst, const json_t *lists, bool sessi
 		*digests = json_object();
 	for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
 		const char *key = catalog_kind_name(kinds[i]);
-		const json_t *list = json_object_get(lists, key);
+		const struct list *list = &lists->kinds[kinds[i]];
 
 		/* As in the catalog, a list that fails keeps its previous contents. */
-		if (json_is_array(list) || (list != NULL && json_object_get(*digests, key) == NULL))
-			(void)json_object_set_new(*digests, key, digest_list(inst, kinds[i], list));
+		if (list->state == LIST_PRESENT ||
+		    (list->state == LIST_UNCHANGED && json_object_get(*digests, key) == NULL))
+			(void)json_object_set_new(*digests, key,
+			                          digest_list(inst, kinds[i], list->items));
 	}
 }
 
@@ -120,20 +119,20 @@ static bool depends_on_pins(const struct instance *inst, const struct catalog_en
 }
 
 static const json_t *listed_digests(const struct instance *inst, enum catalog_kind kind,
-                                    bool sessionless)
+                                    enum mcp_generation generation)
 {
-	return json_object_get(inst->lists.digests[sessionless], catalog_kind_name(kind));
+	return json_object_get(inst->lists.digests[generation], catalog_kind_name(kind));
 }
 
 bool pinning_lacks_list(const struct instance *inst, const struct catalog_entry *entry,
-                        bool sessionless)
+                        enum mcp_generation generation)
 {
 	return depends_on_pins(inst, entry) &&
-	       listed_digests(inst, entry->kind, sessionless) == NULL;
+	       listed_digests(inst, entry->kind, generation) == NULL;
 }
 
 const char *pinning_find_refusal(const struct instance *inst, const struct catalog_entry *entry,
-                                 bool sessionless)
+                                 enum mcp_generation generation)
 {
 	const json_t *settings = inst->upstream->config->entry;
 	const json_t *listed;
@@ -141,7 +140,7 @@ const char *pinning_find_refusal(const struct instance *inst, const struct catal
 
 	if (!depends_on_pins(inst, entry))
 		return NULL;
-	listed = json_object_get(listed_digests(inst, entry->kind, sessionless), entry->name);
+	listed = json_object_get(listed_digests(inst, entry->kind, generation), entry->name);
 	pinned = pins_find(pins_of(settings), entry->kind == CATALOG_TOOL ? PIN_TOOL : PIN_PROMPT,
 	                   entry->name);
 	if (json_array_size(listed) == 0 && pins_are_enforced(settings))

@@ -7,31 +7,31 @@
 #include <stdbool.h>
 
 #include "lib/base/json.h"
-#include "mcp/catalog.h"
+#include "mcp/upstream_lists.h"
 
 struct catalog_entry;
 struct instance;
 
 /* If the upstream has pins, keep the digests of the tools and prompts in the borrowed lists that
- * the instance has sent, and record any mismatches. sessionless selects the generation. */
-void pinning_record_lists(struct instance *inst, const json_t *lists, bool sessionless);
+ * the instance has sent, and record any mismatches.  */
+void pinning_record_lists(struct instance *inst, const struct list_set *lists,
+                          enum mcp_generation generation);
 
 /* Return whether a call of entry depends on a list that the instance has yet to send. */
 bool pinning_lacks_list(const struct instance *inst, const struct catalog_entry *entry,
-                        bool sessionless);
+                        enum mcp_generation generation);
 
 /* Return why the instance must not receive a call of entry, as a static message for the client, or
  * NULL if it may. */
 const char *pinning_find_refusal(const struct instance *inst, const struct catalog_entry *entry,
-                                 bool sessionless);
+                                 enum mcp_generation generation);
 
 /* Remember the home directory of the process that the instance has just started. */
 void pinning_on_spawn(struct instance *inst);
 /* Return the instance's home directory, borrowed, if value mentions it, and otherwise NULL. value
  * may be NULL. */
 const char *pinning_mentioned_home(struct instance *inst, const json_t *value);
-/* Set or remove the upstream_list_home() for the list of a kind in the object lists, which the
- * instance has sent. */
-void pinning_note_home(struct instance *inst, json_t *lists, enum catalog_kind kind);
+/* Set or remove the home of a list that the instance has sent. */
+void pinning_note_home(struct instance *inst, struct list *list, enum catalog_kind kind);
 
 #endif

@@ -9,6 +9,7 @@
 #include "lib/base/budget.h"
 #include "lib/base/json.h"
 #include "lib/base/queue.h"
+#include "mcp/upstream_lists.h"
 #include "upstream/auth/secrets.h"
 #include "upstream/core/backoff.h"
 #include "upstream/core/state.h"
@@ -64,15 +65,14 @@ enum instance_disposal {
 
 /* The lists of one instance. */
 struct instance_lists {
-	unsigned received; /* bit (1 << kind) for each list that this process has sent or failed */
-	unsigned sessionless_received; /* the same for the 2026-07-28 lists of a dual upstream */
-	/* By `sessionless`: overrides_hints() with the current credentials, or NULL while due;
-	 * owned. */
-	json_t *hints[2];
-	json_t *digests[2];   /* likewise, from pinning_record_lists() */
+	/* Bit (1 << kind) for each list that this process has sent or failed to send. */
+	unsigned received[MCP_GENERATIONS];
+	/* overrides_hints() with the current credentials, or NULL while due; owned. */
+	json_t *hints[MCP_GENERATIONS];
+	json_t *digests[MCP_GENERATIONS]; /* likewise, from pinning_record_lists() */
+	struct overrides overrides;
 	int64_t expected_ms;  /* when the handshake or a new token made the tools due */
 	int64_t refreshed_ms; /* when they were last requested because they had expired */
-	json_t *overrides;    /* see upstream/catalog.h; owned; NULL if there are none */
 	size_t bytes;         /* footprint of the hints and the overrides */
 	bool is_refresh;      /* they replace expired lists of the same credentials */
 	bool postponed;       /* since the last call, a chore has had to wait for its turn */

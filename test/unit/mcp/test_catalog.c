@@ -145,6 +145,9 @@ TEST(names_belong_to_the_longest_prefix_then_the_first_source)
 	struct catalog *prod = catalog_of(CATALOG_PROMPT, "write");
 	struct catalog *empty = catalog_of(CATALOG_PROMPT, "");
 	json_t *removed = json_pack("{s:{s:n}}", "prompts", "x");
+	const struct list_set overridden = {
+	    .kinds[CATALOG_PROMPT] = {.state = LIST_PRESENT,
+	                              .items = json_object_get(removed, "prompts")}};
 	struct catalog_source sources[] = {{.name = "db", .prefix = "db_", .catalog = db},
 	                                   {.name = "copy", .prefix = "db_", .catalog = db},
 	                                   {.name = "prod", .prefix = "db_prod_", .catalog = prod}};
@@ -155,7 +158,7 @@ TEST(names_belong_to_the_longest_prefix_then_the_first_source)
 	                    "db_prod_own db_prod_write db_x");
 	assert_string_equal(owner_of(&view, CATALOG_PROMPT, "db_prod_write"), "prod");
 	assert_string_equal(owner_of(&view, CATALOG_PROMPT, "db_prod_own"), "db");
-	sources[0].overridden = removed;
+	sources[0].overridden = &overridden;
 	sources[0].overrides = empty;
 	assert_string_equal(owner_of(&view, CATALOG_PROMPT, "db_x"), "copy");
 	/* An upstream that is down keeps its names, and one that is starting is waited for. */

@@ -15,6 +15,7 @@
 #include "upstream/instance/state.h"
 #include "upstream/instance/state_loss.h"
 
+#include "list_helpers.h"
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -69,7 +70,7 @@ static void check_omitted(enum catalog_kind kind, const char *name)
 
 TEST(items_with_invalid_names_are_omitted)
 {
-	for (enum catalog_kind kind = 0; kind < UPSTREAM_LIST_KINDS; kind++) {
+	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++) {
 		for (size_t i = 0; i < COUNT(invalid_names); i++)
 			check_omitted(kind, invalid_names[i]);
 	}
@@ -126,7 +127,7 @@ static size_t count_mismatches(const char *name)
 	json_auto_t *lists = list_with(name);
 	json_auto_t *mismatches = NULL;
 
-	pinning_record_lists(&inst, lists, false);
+	record_digests(&inst, lists);
 	json_decref(inst.lists.digests[0]);
 	mismatches = up.mismatches;
 	return json_object_size(mismatches);

@@ -13,6 +13,7 @@
 #include "upstream/core/state.h"
 #include "upstream/reload.h"
 
+#include "list_helpers.h"
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
 #define TOOL(name, title) \
@@ -101,7 +102,7 @@ static bool is_alarmed_by(const char *text)
 	json_auto_t *lists = json_loads(text, 0, NULL);
 
 	assert_non_null(lists);
-	(void)upstream_sync_lists((struct upstream *)fixture.provider, lists);
+	(void)sync_publication((struct upstream *)fixture.provider, lists);
 	return is_alarmed_after(0);
 }
 

@@ -10,6 +10,7 @@
 #include "upstream/instance/pinning.h"
 #include "upstream/instance/state.h"
 
+#include "list_helpers.h"
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
 #define PINNED  "{\"name\":\"a\",\"annotations\":{\"readOnlyHint\":true}}"
@@ -71,9 +72,10 @@ static bool instance_refuses(const char *text)
 	struct instance inst = {.upstream = &up};
 	const char *refusal;
 
-	pinning_record_lists(&inst, lists, false);
-	refusal = pinning_find_refusal(
-	    &inst, &(struct catalog_entry){.kind = CATALOG_TOOL, .name = "a"}, false);
+	record_digests(&inst, lists);
+	refusal =
+	    pinning_find_refusal(&inst, &(struct catalog_entry){.kind = CATALOG_TOOL, .name = "a"},
+	                         MCP_GENERATION_SESSION);
 	json_decref(inst.lists.digests[0]);
 	json_decref(up.mismatches);
 	return refusal != NULL;
@@ -123,11 +125,13 @@ TEST(home_is_noted_only_for_a_list_that_mentions_it)
 	json_auto_t *lists =
 	    json_pack("{s:[{s:s}], s:[]}", "tools", "title", "/homes/0123abcd/images", "prompts");
 	struct instance inst = {.home_id = id, .home = home};
+	struct list_set sent = list_set_decode(lists);
 
-	pinning_note_home(&inst, lists, CATALOG_TOOL);
-	pinning_note_home(&inst, lists, CATALOG_PROMPT);
-	assert_string_equal(upstream_list_home(lists, CATALOG_TOOL), "/homes/0123abcd");
-	assert_null(json_object_get(lists, upstream_list_home_key(CATALOG_PROMPT)));
+	pinning_note_home(&inst, &sent.kinds[CATALOG_TOOL], CATALOG_TOOL);
+	pinning_note_home(&inst, &sent.kinds[CATALOG_PROMPT], CATALOG_PROMPT);
+	assert_string_equal(json_string_value(sent.kinds[CATALOG_TOOL].home), "/homes/0123abcd");
+	assert_null(sent.kinds[CATALOG_PROMPT].home);
+	list_set_close(&sent);
 }
 
 TEST(digests_are_stable)
@@ -179,9 +183,9 @@ TEST(failed_list_does_not_hide_a_changed_tool)
 	struct upstream up = {.set = &set, .config = &config};
 	struct instance inst = {.upstream = &up};
 
-	pinning_record_lists(&inst, changed, false);
-	pinning_record_lists(&inst, failed, false);
-	assert_non_null(pinning_find_refusal(&inst, &tool, false));
+	record_digests(&inst, changed);
+	record_digests(&inst, failed);
+	assert_non_null(pinning_find_refusal(&inst, &tool, MCP_GENERATION_SESSION));
 	json_decref(inst.lists.digests[0]);
 	json_decref(up.mismatches);
 }
@@ -220,10 +224,10 @@ TEST(read_only_call_waits_until_the_instance_has_listed_its_tools)
 	struct upstream up = {.set = &set, .config = &config};
 	struct instance inst = {.upstream = &up};
 
-	assert_true(pinning_lacks_list(&inst, &tool, false));
-	pinning_record_lists(&inst, lists, false);
-	assert_false(pinning_lacks_list(&inst, &tool, false));
-	assert_true(pinning_lacks_list(&inst, &tool, true));
+	assert_true(pinning_lacks_list(&inst, &tool, MCP_GENERATION_SESSION));
+	record_digests(&inst, lists);
+	assert_false(pinning_lacks_list(&inst, &tool, MCP_GENERATION_SESSION));
+	assert_true(pinning_lacks_list(&inst, &tool, MCP_GENERATION_SESSIONLESS));
 	json_decref(inst.lists.digests[0]);
 	json_decref(up.mismatches);
 }
@@ -241,10 +245,10 @@ TEST(call_that_no_pin_affects_waits_for_no_list)
 	struct upstream up = {.set = &set, .config = &config};
 	const struct instance inst = {.upstream = &up};
 
-	assert_false(pinning_lacks_list(&inst, &read_only, false));
+	assert_false(pinning_lacks_list(&inst, &read_only, MCP_GENERATION_SESSION));
 	config.entry = pinned;
-	assert_false(pinning_lacks_list(&inst, &mutating, false));
+	assert_false(pinning_lacks_list(&inst, &mutating, MCP_GENERATION_SESSION));
 	config.entry = enforced;
-	assert_true(pinning_lacks_list(&inst, &mutating, false));
-	assert_false(pinning_lacks_list(&inst, &resource, false));
+	assert_true(pinning_lacks_list(&inst, &mutating, MCP_GENERATION_SESSION));
+	assert_false(pinning_lacks_list(&inst, &resource, MCP_GENERATION_SESSION));
 }

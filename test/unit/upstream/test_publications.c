@@ -5,10 +5,10 @@
 
 #include "lib/base/json_text.h"
 #include "upstream/catalog.h"
-#include "upstream/catalog/stamps.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
 
+#include "list_helpers.h"
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
 #define UNUSED __attribute__((unused))
@@ -90,25 +90,36 @@ static json_t *tools_of(const char *names)
 	return tools;
 }
 
-static void fetch(struct node *node, const char *names, bool sessionless)
+static void fetch(struct node *node, const char *names, enum mcp_generation generation)
 {
 	json_auto_t *update = json_pack("{s:o}", "tools", tools_of(names));
+	json_auto_t *whole = generation == MCP_GENERATION_SESSIONLESS
+	                         ? json_pack("{s:O}", "modern", update)
+	                         : json_incref(update);
 
-	(void)upstream_update_lists(node->up, update, sessionless);
+	update_lists(node->up, whole);
 }
 
-static bool has_tools(const json_t *lists, const char *names)
+static bool has_tools(const struct upstream *up, enum mcp_generation generation, const char *names)
 {
 	json_auto_t *tools = tools_of(names);
 
-	return json_equal(json_object_get(lists, "tools"), tools) == 1;
+	return json_equal(upstream_list(up, generation, CATALOG_TOOL)->items, tools) == 1;
+}
+
+static bool have_same_lists(void)
+{
+	json_auto_t *first = upstream_lists_encode(upstream_lists(a.up));
+	json_auto_t *second = upstream_lists_encode(upstream_lists(b.up));
+
+	return json_equal(first, second) == 1;
 }
 
 /* The sender has published last, so it never sees what the receiver has published so far. */
 static void deliver(struct node *sender, struct node *receiver)
 {
 	json_decrefp(&receiver->publication);
-	(void)upstream_sync_lists(receiver->up, sender->publication);
+	(void)sync_publication(receiver->up, sender->publication);
 	json_decrefp(&sender->publication);
 }
 
@@ -117,8 +128,8 @@ static int setup(UNUSED void **state)
 	open_node(&a);
 	open_node(&b);
 	a.wall_ms = 1000;
-	fetch(&a, "xy", false);
-	fetch(&a, "xy", true);
+	fetch(&a, "xy", MCP_GENERATION_SESSION);
+	fetch(&a, "xy", MCP_GENERATION_SESSIONLESS);
 	deliver(&a, &b);
 	a.notifications = b.notifications = 0;
 	return 0;
@@ -136,26 +147,26 @@ TEST_FIXTURE(setup, teardown);
 /* The clock of b is behind. */
 TEST(concurrent_changes_of_different_lists_are_both_kept)
 {
-	fetch(&b, "m", true);
-	fetch(&a, "s", false);
+	fetch(&b, "m", MCP_GENERATION_SESSIONLESS);
+	fetch(&a, "s", MCP_GENERATION_SESSION);
 	deliver(&a, &b);
-	assert_true(has_tools(upstream_sessionless_lists(b.up), "m"));
+	assert_true(has_tools(b.up, MCP_GENERATION_SESSIONLESS, "m"));
 	deliver(&b, &a);
-	assert_true(has_tools(upstream_lists(a.up), "s"));
-	assert_true(json_equal(upstream_lists(a.up), upstream_lists(b.up)));
+	assert_true(has_tools(a.up, MCP_GENERATION_SESSION, "s"));
+	assert_true(have_same_lists());
 	assert_null(a.publication);
 	assert_int_equal(b.notifications, 2);
 }
 
 TEST(list_that_is_sent_once_is_that_of_its_sender)
 {
-	fetch(&a, "m", true);
+	fetch(&a, "m", MCP_GENERATION_SESSIONLESS);
 	deliver(&a, &b);
-	fetch(&b, "s", false);
-	fetch(&a, "xy", true);
+	fetch(&b, "s", MCP_GENERATION_SESSION);
+	fetch(&a, "xy", MCP_GENERATION_SESSIONLESS);
 	deliver(&a, &b);
-	assert_true(has_tools(upstream_lists(b.up), "s"));
-	assert_true(has_tools(upstream_sessionless_lists(b.up), "xy"));
+	assert_true(has_tools(b.up, MCP_GENERATION_SESSION, "s"));
+	assert_true(has_tools(b.up, MCP_GENERATION_SESSIONLESS, "xy"));
 }
 
 TEST(restarted_node_changes_a_list_that_it_has_not_received)
@@ -163,22 +174,22 @@ TEST(restarted_node_changes_a_list_that_it_has_not_received)
 	close_node(&b);
 	open_node(&b);
 	b.wall_ms = 2000;
-	fetch(&b, "n", false);
+	fetch(&b, "n", MCP_GENERATION_SESSION);
 	deliver(&b, &a);
-	assert_true(has_tools(upstream_lists(a.up), "n"));
+	assert_true(has_tools(a.up, MCP_GENERATION_SESSION, "n"));
 }
 
 TEST(node_without_stamps_changes_a_list)
 {
 	json_auto_t *publication = NULL;
 
-	fetch(&a, "n", false);
+	fetch(&a, "n", MCP_GENERATION_SESSION);
 	publication = json_deep_copy(a.publication);
 	(void)json_object_set_new(publication, "tools", tools_of("o"));
-	assert_true(upstream_sync_lists(a.up, publication));
-	(void)json_object_del(publication, LIST_STAMPS_KEY);
+	assert_true(sync_publication(a.up, publication));
+	(void)json_object_del(publication, "changedMs");
 	(void)json_object_set_new(publication, "tools", tools_of("p"));
-	assert_true(upstream_sync_lists(a.up, publication));
+	assert_true(sync_publication(a.up, publication));
 }
 
 /* Such a node passes on the stamps of the latest publication. */
@@ -187,15 +198,15 @@ TEST(node_without_stamps_changes_a_list_that_two_nodes_fetched)
 	json_auto_t *latest = NULL;
 
 	b.wall_ms = 2000;
-	fetch(&b, "n", false);
-	fetch(&a, "n", false);
+	fetch(&b, "n", MCP_GENERATION_SESSION);
+	fetch(&a, "n", MCP_GENERATION_SESSION);
 	deliver(&a, &b);
 	assert_non_null(b.publication);
 	latest = json_deep_copy(b.publication);
 	deliver(&b, &a);
 	assert_null(a.publication);
 	(void)json_object_set_new(latest, "tools", tools_of("o"));
-	assert_true(upstream_sync_lists(b.up, latest));
+	assert_true(sync_publication(b.up, latest));
 }
 
 TEST(newer_placeholder_yields_to_real_tools)
@@ -203,17 +214,45 @@ TEST(newer_placeholder_yields_to_real_tools)
 	json_auto_t *placeholder = json_pack("{s:[o]}", "tools", upstream_connect_tool_new(b.up));
 
 	a.up->config->allows_login = true;
-	(void)upstream_update_lists(b.up, placeholder, false);
+	update_lists(b.up, placeholder);
 	deliver(&b, &a);
 	deliver(&a, &b);
-	assert_true(has_tools(upstream_lists(b.up), "xy"));
+	assert_true(has_tools(b.up, MCP_GENERATION_SESSION, "xy"));
 	assert_null(b.publication);
 }
 
 TEST(same_tools_in_any_order_are_no_change)
 {
-	fetch(&a, "xy", false);
-	fetch(&a, "yx", false);
+	fetch(&a, "xy", MCP_GENERATION_SESSION);
+	fetch(&a, "yx", MCP_GENERATION_SESSION);
 	deliver(&a, &b);
 	assert_int_equal(a.notifications + b.notifications, 0);
+}
+
+/* The golden file of test/gateway/test_stored_lists.py covers what real upstreams produce. */
+TEST(every_member_is_published_again)
+{
+	static const char text[] =
+	    "{\"tools\":[],\"toolsHome\":\"/h\",\"prompts\":null,\"promptsHome\":\"\","
+	    "\"handshake\":{},\"sessionless\":true,\"companion\":false,\"login\":\"Bearer\","
+	    "\"later\":1,\"widgets\":[1],\"modern\":{\"tools\":true,\"widgets\":[2]},"
+	    "\"changedMs\":{\"tools\":5000,\"handshake\":1,\"widgets\":7,"
+	    "\"modern\":{\"tools\":5001,\"widgets\":8}}}";
+	json_auto_t *publication = json_loads(text, 0, NULL);
+	json_auto_t *again = NULL;
+
+	assert_true(sync_publication(b.up, publication));
+	again = upstream_lists_encode(upstream_lists(b.up));
+	assert_true(json_equal(again, publication));
+}
+
+TEST(older_list_of_a_later_release_is_rejected)
+{
+	json_auto_t *newer = json_pack("{s:[i], s:{s:i}}", "widgets", 2, "changedMs", "widgets", 2);
+	json_auto_t *older = json_pack("{s:[i], s:{s:i}}", "widgets", 1, "changedMs", "widgets", 1);
+
+	(void)sync_publication(b.up, newer);
+	(void)sync_publication(b.up, older);
+	assert_true(json_equal(json_object_get(b.publication, "widgets"),
+	                       json_object_get(newer, "widgets")));
 }

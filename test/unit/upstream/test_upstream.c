@@ -19,6 +19,7 @@
 #include "upstream/reload.h"
 #include "upstream/transport/stdio.h"
 
+#include "list_helpers.h"
 #include "testing.h" /* must follow headers with a struct member named "fail" */
 
 enum { IDLE_TIMEOUT_MS = 1800000 };
@@ -397,7 +398,7 @@ static void on_lists(void *arg, struct provider *p, json_t *lists)
 }
 
 static bool on_store_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
-                               bool is_lister, const json_t *overrides)
+                               bool is_lister, const struct overrides *overrides)
 {
 	struct fixture *w = arg;
 
@@ -717,9 +718,9 @@ TEST(connect_tool_of_a_slower_node_does_not_replace_known_tools)
 	up = CONTAINER_OF(w.config.upstreams->upstreams.next, struct upstream, link);
 	up->config->allows_login = true;
 	placeholder = json_pack("{s:[o]}", "tools", upstream_connect_tool_new(up));
-	assert_true(upstream_sync_lists(up, lists));
+	assert_true(sync_publication(up, lists));
 	w.published_tools = 0;
-	assert_false(upstream_sync_lists(up, placeholder));
+	assert_false(sync_publication(up, placeholder));
 	assert_non_null(catalog_find(upstream_entries(up), CATALOG_TOOL, "b"));
 	assert_int_equal(w.published_tools, 2);
 	teardown(&w);

@@ -52,7 +52,7 @@ static void setup(struct fixture *f, enum instance_role role)
 
 	*f = (struct fixture){.up.config = &f->config};
 	f->inst = (struct instance){.upstream = &f->up, .role = role, .state = INSTANCE_READY};
-	f->inst.lists.received = (1U << UPSTREAM_LIST_KINDS) - 1;
+	f->inst.lists.received[MCP_GENERATION_SESSION] = (1U << CATALOG_KINDS) - 1;
 	queue_init(&f->inst.calls);
 	f->inst.client = mcp_client_new(&config, 0);
 	respond(f, 1, "{\"protocolVersion\":\"2025-11-25\",\"capabilities\":{\"tools\":{}}}");

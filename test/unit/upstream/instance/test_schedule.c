@@ -76,10 +76,13 @@ static bool has_lost_access(UNUSED void *arg, UNUSED const struct caller *owner,
 
 static bool on_overrides(UNUSED void *arg, UNUSED struct provider *provider,
                          UNUSED const struct affinity_key *owner, UNUSED bool is_lister,
-                         const json_t *overrides)
+                         const struct overrides *overrides)
 {
+	AUTO_BUF text = buf_with_limit(SIZE_MAX);
+
+	overrides_encode(&text, overrides);
 	json_decref(f.overrides);
-	f.overrides = json_deep_copy(overrides);
+	f.overrides = json_loadb((const char *)text.base, text.len, 0, NULL);
 	return false;
 }
 

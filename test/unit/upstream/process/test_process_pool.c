@@ -75,7 +75,7 @@ static void ignore_lists(void *arg, struct provider *p, json_t *lists)
 }
 
 static bool ignore_overrides(void *arg, struct provider *p, const struct affinity_key *owner,
-                             bool is_lister, const json_t *overrides)
+                             bool is_lister, const struct overrides *overrides)
 {
 	(void)is_lister;
 	(void)arg, (void)p, (void)owner, (void)overrides;
