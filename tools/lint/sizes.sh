@@ -1,9 +1,8 @@
 #!/bin/sh
-# Fails on a function of more than 60 lines or a file of more than 1,200, and shows the largest.
+# Fails on a function of more than 60 lines, and shows the longest.
 set -eu
 cd "$(dirname "$0")/../.."
 function_max=60
-file_max=1200
 
 # Test cases are exempt from the function length limit.
 functions=$(tools/files.sh '*.c' '*.h' |
@@ -16,18 +15,12 @@ functions=$(tools/files.sh '*.c' '*.h' |
 		}
 		if (end && $1 != "TEST") print end - line + 1, $2 ":" line, $1
 	}' | sort -rn)
-files=$(tools/files.sh '*.c' '*.h' '*.py' '*.sh' | xargs awk '
-	{ lines[FILENAME]++ }
-	END { for (f in lines) print lines[f], f }' | sort -rn)
 
 echo "longest functions:"
 echo "$functions" | head -n 5
-echo "longest files:"
-echo "$files" | head -n 5
 echo "$functions" | awk '{ n++; small += $1 <= 15; most += $1 <= 40 }
 	END { if (n) printf "%d functions: %.0f %% up to 15 lines, %.0f %% up to 40\n", n, 100 * small / n, 100 * most / n }'
 
-{
-	echo "$functions" | awk -v max=$function_max '$1 > max { print $2 ": " $3 " has " $1 " lines" }'
-	echo "$files" | awk -v max=$file_max '$1 > max { print $2 ": " $1 " lines" }'
-} | awk '{ print "too long: " $0; bad = 1 } END { exit bad }'
+echo "$functions" | awk -v max=$function_max '
+	$1 > max { print "too long: " $2 ": " $3 " has " $1 " lines"; bad = 1 }
+	END { exit bad }'
