@@ -244,4 +244,26 @@ json_t *mcp_client_discovery(const struct mcp_client *c);
  * complete, the protocol version has sessions and the roots capability was declared. */
 void mcp_client_roots_changed(struct mcp_client *c);
 
+/* Return the number in an ID or progress token that this client issued, or 0. Some servers echo 7
+ * as 7.0 or "7", which the official clients accept. */
+uint64_t mcp_client_read_own_id(const json_t *id);
+
+/* Return the heap bytes that the client keeps of its server's messages: the handshake, unfinished
+ * lists, and the state of calls and tasks. Events are not counted, so drain them first. */
+size_t mcp_client_kept_bytes(const struct mcp_client *c);
+
+/* Free the items of all unfinished lists, and return how many bytes they occupied. Each of those
+ * lists fails when its next page arrives, and is retried like any failed list. */
+size_t mcp_client_shed_lists(struct mcp_client *c);
+
+/* Who waits for the response to a request. */
+enum mcp_request_waiter {
+	MCP_WAITER_NONE,   /* it has timed out, failed or been answered */
+	MCP_WAITER_CLIENT, /* only the MCP client, as for a list or a canceled call's task */
+	MCP_WAITER_CALL,
+};
+
+/* Return who waits for the request that was sent with this JSON-RPC ID. */
+enum mcp_request_waiter mcp_client_request_waiter(struct mcp_client *c, uint64_t id);
+
 #endif

@@ -7,7 +7,6 @@
 #include "lib/base/json_text.h"
 #include "lib/base/principal.h"
 #include "mcp/client/client.h"
-#include "mcp/client/memory.h"
 #include "mcp/footprint.h"
 #include "upstream/config/config.h"
 #include "upstream/core/state.h"
