@@ -2333,11 +2333,9 @@ struct mcp_client *mcp_client_new(const struct mcp_client_config *config, int64_
 void mcp_client_resume(struct mcp_client *c, int64_t now_ms, json_t *initialize_result)
 {
 	c->initialize_result = json_incref(initialize_result);
-	if (initialize_result == NULL)
-		client_fail(c, "", status_text(ST_NOMEM));
-	else
-		(void)client_start_request(c, REQUEST_HANDSHAKE, "ping", json_object(),
-		                           now_ms + c->config.timeout_ms);
+
+	(void)client_start_request(c, REQUEST_HANDSHAKE, "ping", json_object(),
+	                           now_ms + c->config.timeout_ms);
 }
 
 uint64_t mcp_client_last_id(const struct mcp_client *c)

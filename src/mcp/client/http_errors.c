@@ -81,7 +81,7 @@ bool http_error_has_id(struct bytes_view body, const json_t *id)
 	json_auto_t *envelope = rpc_parse_envelope(body.at, body.len);
 	const json_t *found = json_object_get(envelope, "id");
 	const uint64_t number = mcp_client_read_own_id(found);
-	/* Without the memory to find out, assume that it does. */
+	/* If the body cannot be decoded, assume that it does. */
 	const bool matches = envelope == NULL || json_equal(found, id) == 1 ||
 	                     (number != 0 && number == mcp_client_read_own_id(id));
 

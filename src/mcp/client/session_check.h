@@ -32,8 +32,8 @@ enum session_check_step {
 /* Whether a complete response that is not an SSE stream calls for a check. */
 bool session_check_is_needed(unsigned code, struct bytes_view body);
 
-/* Return the JSON-RPC request of a step as a new object, or NULL for SESSION_CHECK_DELETE or if out
- * of memory. `number` makes its ID unique, `version` is the session's protocol version, and
+/* Return the JSON-RPC request of a step as a new object, or NULL for SESSION_CHECK_DELETE or if
+ * `version`, the session's protocol version, is not UTF-8. `number` makes its ID unique, and
  * lists_tools is true if tools/list has succeeded in the session. */
 json_t *session_check_request(enum session_check_step step, uint64_t number, const char *version,
                               bool lists_tools);

@@ -53,8 +53,7 @@ struct upstream_catalog {
 	uint64_t entry_hash;
 };
 
-/* Returns false if out of memory. */
-static bool init_qualifier(struct buf *prefix, const char *scheme, const char *name,
+static void init_qualifier(struct buf *prefix, const char *scheme, const char *name,
                            const char *end)
 {
 	buf_init(prefix, SIZE_MAX);
@@ -63,7 +62,8 @@ static bool init_qualifier(struct buf *prefix, const char *scheme, const char *n
 		buf_printf(prefix, isalnum(*at) || strchr("-._~", *at) != NULL ? "%c" : "%%%02X",
 		           *at);
 	buf_printf(prefix, "%s", end);
-	return buf_text(prefix) != NULL;
+	(void)buf_text(prefix);
+	json_require_memory(prefix);
 }
 
 struct upstream_catalog *upstream_catalog_new(const char *name)
@@ -73,11 +73,9 @@ struct upstream_catalog *upstream_catalog_new(const char *name)
 	catalog->lists.stamps[MCP_GENERATION_SESSION] = json_object();
 	for (enum mcp_generation gen = 0; gen < MCP_GENERATIONS; gen++)
 		catalog->entries[gen] = catalog_new();
-	if (init_qualifier(&catalog->uri_prefix, CATALOG_URI_SCHEME, name, "/") &&
-	    init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END))
-		return catalog;
-	upstream_catalog_free(catalog);
-	return NULL;
+	init_qualifier(&catalog->uri_prefix, CATALOG_URI_SCHEME, name, "/");
+	init_qualifier(&catalog->page_prefix, APPS_PAGE_SCHEME, name, APPS_QUALIFIER_END);
+	return catalog;
 }
 
 void upstream_catalog_free(struct upstream_catalog *catalog)

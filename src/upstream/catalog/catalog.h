@@ -20,7 +20,7 @@ struct upstream_set;
 
 enum { UPSTREAM_REFRESH_MS = 300000 /* interval for refetching an upstream's lists */ };
 
-/* Create the empty catalog of the named upstream. Returns NULL if out of memory. */
+/* Create the empty catalog of the named upstream. */
 struct upstream_catalog *upstream_catalog_new(const char *name);
 /* Free it. Accepts NULL. */
 void upstream_catalog_free(struct upstream_catalog *catalog);
@@ -128,7 +128,7 @@ void upstream_apply_overrides(struct catalog_source *source, struct bytes_view t
 void upstream_trim_overrides(struct upstream *up, int64_t now_ms);
 
 /* Return an entry for a request that the upstream is to decide on. The entry is borrowed until the
- * next call. Returns NULL if the upstream's filters deny the name, or if out of memory. */
+ * next call. Returns NULL if the upstream's filters deny the name, or if it is not UTF-8. */
 const struct catalog_entry *upstream_unlisted_entry(struct provider *provider,
                                                     enum catalog_kind kind, const char *name,
                                                     bool read_only);

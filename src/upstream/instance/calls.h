@@ -19,7 +19,7 @@ void instance_start_call(struct instance *inst, struct call *call);
  * delivered for it. */
 void instance_cancel_call(struct call *call);
 /* Queue the call's JSON-RPC request for the upstream, with a new ID and deadline. Returns false if
- * out of memory. */
+ * its headers cannot be written. */
 CHECKED bool upstream_call_send(struct upstream_call *pending);
 /* Send or end the oldest call that waits for a session (remote_session.h) or an abandoned call.
  * Returns false if it keeps waiting, or if there is none. inst->processing must be set. */

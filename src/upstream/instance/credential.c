@@ -115,10 +115,6 @@ void credential_await(struct upstream *up, struct call *call, credential_ready_c
 		return;
 	}
 	destination = user_values_destination(up->config);
-	if (destination == NULL) {
-		fail_call(up, call, status_text(ST_NOMEM));
-		return;
-	}
 	wait = xmalloc(sizeof *wait);
 	*wait = (struct credential_wait){.upstream = up,
 	                                 .kind = kind,

@@ -25,7 +25,7 @@ struct token_renewal {
 };
 
 /* Send token in all further requests. Both strings are copied, and user may be NULL. Returns false
- * if token is NULL or memory runs out. */
+ * if token is NULL or not UTF-8. */
 bool instance_set_token(struct instance *inst, const char *user, const char *token);
 
 /* Ask for a replacement of the current token, and call transport_http_resume() when that has
@@ -33,7 +33,7 @@ bool instance_set_token(struct instance *inst, const char *user, const char *tok
 void instance_renew_token(struct instance *inst);
 
 /* Ask for the token of renewal.user. on_done receives renewal.request, possibly before this
- * returns, and must release renewal.strings. Returns false, without calling it, if memory runs out.
+ * returns, and must release renewal.strings. Returns false, without calling it, if there is no URL.
  */
 bool instance_request_token(struct instance *inst,
                             void (*on_done)(struct user_credential_request *request, enum status st,
