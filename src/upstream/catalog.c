@@ -39,16 +39,27 @@ json_t *upstream_set_wanted_secrets(const struct upstream_set *set)
 	return wanted;
 }
 
-const char *upstream_set_display_text(const struct upstream_set *set, const char *name,
-                                      const char *key, const char *fallback)
+static const struct upstream_config *find_config(const struct upstream_set *set, const char *name)
 {
 	const struct provider *found =
 	    set == NULL || name == NULL ? NULL : upstream_set_find(set, name, strlen(name));
-	const json_t *text =
-	    found == NULL ? NULL
-	                  : json_object_get(((const struct upstream *)found)->config->entry, key);
 
-	return json_string_length(text) > 0 ? json_string_value(text) : fallback;
+	return found == NULL ? NULL : ((const struct upstream *)found)->config;
+}
+
+const char *upstream_set_title(const struct upstream_set *set, const char *name,
+                               const char *fallback)
+{
+	const struct upstream_config *config = find_config(set, name);
+
+	return config == NULL || config->title == NULL ? fallback : config->title;
+}
+
+const char *upstream_set_description(const struct upstream_set *set, const char *name)
+{
+	const struct upstream_config *config = find_config(set, name);
+
+	return config == NULL || config->description == NULL ? "" : config->description;
 }
 
 const char *upstream_name(const struct provider *provider)

@@ -38,10 +38,12 @@ struct provider *upstream_set_find(const struct upstream_set *set, const char *n
  *   "fields"       for the name of each secret, an object with an optional "label" and "helpUrl" */
 json_t *upstream_set_wanted_secrets(const struct upstream_set *set);
 
-/* Return the "title" or "description" (key) that the operator gave an upstream, borrowed until the
- * configuration is reloaded, or else fallback. set and name may be NULL. */
-const char *upstream_set_display_text(const struct upstream_set *set, const char *name,
-                                      const char *key, const char *fallback);
+/* Return the "title" that the operator gave an upstream, borrowed until the configuration is
+ * reloaded, or else fallback. set and name may be NULL. */
+const char *upstream_set_title(const struct upstream_set *set, const char *name,
+                               const char *fallback);
+/* Likewise return its "description", or else "". */
+const char *upstream_set_description(const struct upstream_set *set, const char *name);
 
 /* Return the upstream's name, which stays valid as long as its set. */
 const char *upstream_name(const struct provider *provider);

@@ -127,11 +127,10 @@ static void check_package_version(const struct upstream_set *set,
 	const bool is_shared = package_recipe_applies(config, set->options.local, &command);
 	bool may_have_token;
 
-	if (config->sandbox == NULL || set->options.local ||
-	    json_is_false(json_object_get(config->entry, "install")) ||
+	if (config->sandbox == NULL || set->options.local || config->skips_install ||
 	    !package_command_parse(config->argv, &command))
 		return;
-	if (config->cwd != NULL && json_object_get(config->entry, "cwd") == NULL)
+	if (config->cwd != NULL && !config->has_own_cwd)
 		upstream_log(
 		    config, UPSTREAM_LOG_WARNING,
 		    "a project's file implies \"cwd\", so each user installs a copy of the "

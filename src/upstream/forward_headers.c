@@ -10,7 +10,8 @@ enum status forward_headers_collect(const struct upstream_set *set, const struct
 {
 	*ret = NULL;
 	QUEUE_EACH (const struct upstream, up, &set->upstreams, link) {
-		if (!up->removed && forward_headers_add(up->config->entry, head, ret) != ST_OK) {
+		if (!up->removed &&
+		    forward_headers_add(up->config->forward_headers, head, ret) != ST_OK) {
 			json_decref(*ret);
 			*ret = NULL;
 			return ST_NOMEM;
@@ -22,6 +23,6 @@ enum status forward_headers_collect(const struct upstream_set *set, const struct
 enum status forward_headers_check_values(const struct provider *provider, const json_t *headers,
                                          char reason[UPSTREAM_REASON_MAX])
 {
-	return forward_headers_validate(((const struct upstream *)provider)->config->entry, headers,
-	                                reason);
+	return forward_headers_validate(
+	    ((const struct upstream *)provider)->config->forward_headers, headers, reason);
 }

@@ -87,8 +87,7 @@ static void add_definition(void *all, struct upstream *up, enum pin_kind kind, j
 	json_auto_t *normal = pin_form_normalize(definition, home);
 	const struct pin_digest digest = pin_digest_of(normal);
 	const struct pin_digest exact = pin_digest_of(definition);
-	const json_t *pinned =
-	    pins_find(pins_of(up->config->entry), kind, json_get_str(definition, "name"));
+	const json_t *pinned = pins_find(up->config->pins, kind, json_get_str(definition, "name"));
 
 	(void)json_object_set(json_object_get(all, pin_kind_key(kind)), digest.text, normal);
 	if (!json_has_str(pinned, exact.text) && !json_has_str(pinned, digest.text))
@@ -129,7 +128,7 @@ json_t *pin_review_definitions(struct provider *provider)
 			(void)json_object_set(all, "incomplete", json_true());
 	}
 	(void)json_object_set_new(all, "listed", json_boolean(is_listed));
-	(void)json_object_set(all, "pins", pins_of(up->config->entry));
+	(void)json_object_set(all, "pins", up->config->pins);
 	return all;
 }
 
@@ -138,11 +137,10 @@ json_t *pin_review_definitions(struct provider *provider)
 static void report_mismatch(const struct upstream *up, const json_t *mismatch,
                             pin_mismatch_cb report, void *arg)
 {
-	const json_t *entry = up->config->entry;
 	const char *name = json_get_str(mismatch, "name");
 	const char *digest = json_get_str(mismatch, "digest");
 	const bool is_new =
-	    json_array_size(pins_find(pins_of(entry), kind_of(mismatch), name)) == 0;
+	    json_array_size(pins_find(up->config->pins, kind_of(mismatch), name)) == 0;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
 	size_t name_len;
 
@@ -151,7 +149,7 @@ static void report_mismatch(const struct upstream *up, const json_t *mismatch,
 	buf_printf(&text, "%s%s", pin_kind_key(kind_of(mismatch)), name[0] == '\0' ? "" : ".");
 	printable_ascii(&text, name);
 	buf_printf(&text, ": %s, %s (%s)", is_new ? "not pinned" : "changed",
-	           pins_are_enforced(entry) ? "withheld" : "still served",
+	           up->config->enforces_pins ? "withheld" : "still served",
 	           digest[0] == '\0' ? "duplicate keys or too deeply nested" : digest);
 	if (buf_text(&text) == NULL)
 		return;
@@ -198,7 +196,7 @@ const char *pin_review_poll(struct upstream_set *set, pin_mismatch_cb report, vo
 		const char *digest;
 		json_t *mismatch;
 
-		if (up->removed || pins_of(up->config->entry) == NULL)
+		if (up->removed || up->config->pins == NULL)
 			continue;
 		if (!up->pins_reviewed)
 			visit_definitions(up, check_definition, NULL);

@@ -14,7 +14,6 @@
 #include "upstream/config/file.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/mask.h"
-#include "upstream/config/pins.h"
 #include "upstream/config/rotation.h"
 #include "upstream/core/state.h"
 #include "upstream/document.h"
@@ -341,8 +340,7 @@ static void reuse_trial(struct upstream *up)
 		up->stateless_http = tested->stateless_http;
 		up->has_started = true;
 		(void)upstream_update_lists(up, upstream_lists(tested));
-		if (pins_of(up->config->entry) !=
-		    NULL) /* forget the previous version's mismatches */
+		if (up->config->pins != NULL) /* forget the previous version's mismatches */
 			upstream_rebuild_catalog(up);
 		return;
 	}
@@ -354,8 +352,8 @@ static void update_in_place(struct upstream *old, struct upstream *up)
 	if (json_equal(old->config->entry, up->config->entry) == 1)
 		return;
 	report_change(old, "change_upstream");
-	SWAP(old->config->entry, up->config->entry);
-	if (pins_of(old->config->entry) != NULL)
+	upstream_config_swap_entries(old->config, up->config);
+	if (old->config->pins != NULL)
 		upstream_rebuild_catalog(old);
 	(void)json_object_set(old->config->wanted_secrets, "fields",
 	                      json_object_get(up->config->wanted_secrets, "fields"));

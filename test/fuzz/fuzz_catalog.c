@@ -70,6 +70,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	if (size % 2 == 1)
 		(void)json_object_set_new(entry, "pins",
 		                          json_pack("{s:b, s:{}}", "enforce", false, "tools"));
+	upstream_config_read_plain_settings(&config);
 	for (enum catalog_kind kind = 0; kind < CATALOG_KINDS; kind++)
 		check_list(&up, kind, (struct bytes_view){data, size});
 	json_decref(up.mismatches);

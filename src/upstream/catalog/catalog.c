@@ -22,7 +22,6 @@
 enum {
 	ALL_LISTS = (1U << CATALOG_KINDS) - 1,
 	INSTRUCTIONS_MAX = 16 << 10, /* bytes; sent to every client */
-	STARTUP_WAIT_MS = 10000,     /* default of "startupWait" */
 	COMPANION_WAIT_MS = 10000,   /* longest wait for the lists of a possible companion */
 	REPORT_DELAY_MS = 1000,      /* wait this long for the remaining lists before logging */
 	SLOW_START_MS = 10000,       /* a first start that takes longer is logged */
@@ -539,9 +538,7 @@ const char *upstream_endpoint_prefix(const struct upstream *up, const char *endp
  * earlier. */
 bool upstream_is_starting(const struct upstream *up)
 {
-	const json_t *seconds = json_object_get(up->config->entry, "startupWait");
-	const int64_t wait_ms =
-	    seconds == NULL ? STARTUP_WAIT_MS : (int64_t)(json_number_value(seconds) * 1000);
+	const int64_t wait_ms = (int64_t)(up->config->startup_wait_s * 1000);
 
 	return up->backoff.failures == 0 && wait_ms > 0 &&
 	       (!up->catalog->synced ||
@@ -664,10 +661,8 @@ bool upstream_allows_companion(const struct upstream *up)
 /* Return whether requests should wait for the lists of a companion that may yet start. */
 static bool awaits_companion(const struct upstream *up)
 {
-	const json_t *seconds = json_object_get(up->config->entry, "startupWait");
-
 	if (!upstream_allows_companion(up) || up->sessionless_wanted_ms == 0 ||
-	    up->companion == COMPANION_NONE || (seconds != NULL && json_number_value(seconds) == 0))
+	    up->companion == COMPANION_NONE || up->config->startup_wait_s == 0)
 		return false;
 	if (up->companion == COMPANION_UNDECIDED)
 		return upstream_is_starting(up);
@@ -909,7 +904,6 @@ static void describe_generation_differences(const struct upstream *up, json_t *l
 
 json_t *upstream_describe_lists(const struct upstream *up)
 {
-	const json_t *instructions = json_object_get(up->config->entry, "instructions");
 	json_t *lines = json_object();
 	INPUT_SCOPE(upstream_source(up));
 
@@ -927,10 +921,10 @@ json_t *upstream_describe_lists(const struct upstream *up)
 	if (up->config->hides_descriptions)
 		(void)json_object_set_new(
 		    lines, "descriptions: not shared between users, as configured", json_false());
-	if (json_string_length(instructions) > 0)
+	if (up->config->instructions != NULL)
 		(void)json_object_set_new(lines, "instructions: replaced as configured",
 		                          json_false());
-	else if (instructions != NULL && !json_is_true(instructions))
+	else if (up->config->overrides_instructions)
 		(void)json_object_set_new(lines, "instructions: omitted as configured",
 		                          json_false());
 	else if (json_get_bool(upstream_handshake(&up->provider), "instructionsTooLong"))

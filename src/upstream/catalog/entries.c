@@ -57,7 +57,7 @@ bool upstream_differs_from_pins(struct upstream *up, enum catalog_kind kind, jso
 
 static bool is_declared_read_only(const struct upstream *up, const char *name)
 {
-	return patterns_match(json_object_get(up->config->entry, "readOnly"), name);
+	return patterns_match(up->config->read_only, name);
 }
 
 void upstream_log_trusted_hints(struct upstream *up, const struct catalog *catalog)
@@ -67,7 +67,7 @@ void upstream_log_trusted_hints(struct upstream *up, const struct catalog *catal
 	const struct catalog_entry *tool;
 	size_t n = 0;
 
-	if (pins_of(up->config->entry) != NULL || up->set->served != NULL)
+	if (up->config->pins != NULL || up->set->served != NULL)
 		return;
 	if (up->logged_hints == NULL)
 		up->logged_hints = json_object();
@@ -96,8 +96,7 @@ static bool trusts_hint(const struct upstream *up, const json_t *tool, bool is_o
 {
 	if (up->config->needs_login && upstream_is_connect_tool(tool))
 		return true; /* the gateway answers its calls itself */
-	return !json_is_false(json_object_get(up->config->entry, "trustHints")) &&
-	       (is_own || !up->config->needs_login);
+	return !up->config->ignores_hints && (is_own || !up->config->needs_login);
 }
 
 static void mark_read_only(json_t *tool)
@@ -240,7 +239,7 @@ void upstream_add_entry(struct upstream *up, struct catalog *catalog, enum catal
 		return;
 	}
 	differs = upstream_differs_from_pins(up, kind, item, origin.home);
-	if (differs && pins_are_enforced(up->config->entry)) {
+	if (differs && up->config->enforces_pins) {
 		list_notes_add(notes, name, false, "withheld by the pins");
 		return;
 	}

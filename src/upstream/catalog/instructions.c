@@ -9,9 +9,7 @@
 
 json_t *upstream_sent_instructions(const struct upstream *up, enum mcp_generation generation)
 {
-	const json_t *setting = json_object_get(up->config->entry, "instructions");
-
-	if (setting != NULL && !json_is_true(setting))
+	if (up->config->overrides_instructions)
 		return NULL;
 	return json_object_get(upstream_handshake_for(&up->provider, generation), "instructions");
 }
@@ -21,14 +19,14 @@ const char *upstream_instructions_home(const struct upstream *up, enum mcp_gener
 	return json_opt_str(upstream_handshake_for(&up->provider, generation), "home");
 }
 
-static bool are_withheld(const json_t *entry, const json_t *text, const char *home)
+static bool are_withheld(const struct upstream_config *config, const json_t *text, const char *home)
 {
 	struct pin_digest digest;
 
-	if (!pins_are_enforced(entry))
+	if (!config->enforces_pins)
 		return false;
-	digest = pins_effective_digest(pins_of(entry), PIN_INSTRUCTIONS, text, home);
-	return !json_has_str(pins_find(pins_of(entry), PIN_INSTRUCTIONS, NULL), digest.text);
+	digest = pins_effective_digest(config->pins, PIN_INSTRUCTIONS, text, home);
+	return !json_has_str(pins_find(config->pins, PIN_INSTRUCTIONS, NULL), digest.text);
 }
 
 json_t *upstream_instructions(const struct provider *provider, enum mcp_generation generation)
@@ -37,8 +35,8 @@ json_t *upstream_instructions(const struct provider *provider, enum mcp_generati
 	json_t *text = upstream_sent_instructions(up, generation);
 
 	if (text == NULL)
-		text = json_object_get(up->config->entry, "instructions");
-	else if (are_withheld(up->config->entry, text, upstream_instructions_home(up, generation)))
+		text = up->config->instructions;
+	else if (are_withheld(up->config, text, upstream_instructions_home(up, generation)))
 		return NULL;
 	return json_string_length(text) > 0 ? text : NULL;
 }
@@ -48,7 +46,7 @@ json_t *upstream_server_info(const struct provider *provider, enum mcp_generatio
 	const struct upstream *up = (const struct upstream *)provider;
 	json_t *info = json_object_get(upstream_handshake_for(provider, generation), "serverInfo");
 
-	if (!pins_are_enforced(up->config->entry))
+	if (!up->config->enforces_pins)
 		return json_incref(info);
 	return json_pack("{s:O, s:O}", "name", json_object_get(info, "name"), "version",
 	                 json_object_get(info, "version"));

@@ -28,7 +28,7 @@ static json_t *new_record(enum pin_kind kind, const struct pin_digest *digest, j
 
 bool mismatches_check(struct upstream *up, enum pin_kind kind, json_t *definition, const char *home)
 {
-	const json_t *pins = pins_of(up->config->entry);
+	const json_t *pins = up->config->pins;
 	struct pin_digest digest;
 
 	if (pins == NULL)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "lib/base/json_text.h"
 #include "lib/base/quarantine.h"
 #include "lib/os/public_log.h"
 #include "upstream/auth/credentials.h"
@@ -13,6 +14,8 @@
 #include "upstream/config/file.h"
 #include "upstream/config/policy.h"
 #include "upstream/core/state.h"
+
+enum { STARTUP_WAIT_DEFAULT_S = 10 };
 
 void upstream_config_free(struct upstream_config *config)
 {
@@ -73,6 +76,45 @@ void upstream_config_update(struct upstream_config *config, struct upstream_conf
 		config->personal_secrets = update->personal_secrets;
 		update->personal_secrets = next.personal_secrets;
 	}
+}
+
+static json_t *get_nonempty_string(const json_t *entry, const char *key)
+{
+	json_t *value = json_object_get(entry, key);
+
+	return json_string_length(value) > 0 ? value : NULL;
+}
+
+void upstream_config_read_plain_settings(struct upstream_config *config)
+{
+	const json_t *entry = config->entry;
+	const json_t *instructions = json_object_get(entry, "instructions");
+	const json_t *wait = json_object_get(entry, "startupWait");
+
+	config->title = json_string_value(get_nonempty_string(entry, "title"));
+	config->description = json_string_value(get_nonempty_string(entry, "description"));
+	config->overrides_instructions = instructions != NULL && !json_is_true(instructions);
+	config->instructions = get_nonempty_string(entry, "instructions");
+	config->pins = json_object_get(entry, "pins");
+	config->enforces_pins = json_get_bool(config->pins, "enforce");
+	config->read_only = json_object_get(entry, "readOnly");
+	config->ignores_hints = json_is_false(json_object_get(entry, "trustHints"));
+	config->startup_wait_s = wait == NULL ? STARTUP_WAIT_DEFAULT_S : json_number_value(wait);
+	config->skips_install = json_is_false(json_object_get(entry, "install"));
+	config->has_own_cwd = json_object_get(entry, "cwd") != NULL;
+	config->written_env = json_object_get(entry, "env");
+	config->has_headers = json_object_size(json_object_get(entry, "headers")) > 0;
+	config->forward_headers = json_object_get(entry, "forwardHeaders");
+}
+
+void upstream_config_swap_entries(struct upstream_config *one, struct upstream_config *other)
+{
+	json_t *entry = one->entry;
+
+	one->entry = other->entry;
+	other->entry = entry;
+	upstream_config_read_plain_settings(one);
+	upstream_config_read_plain_settings(other);
 }
 
 static json_t *without_display_texts(json_t *entry)

@@ -56,7 +56,7 @@ struct upstream_config {
 	struct queue link; /* in upstream_file.configs, until an upstream takes it */
 	const struct upstream_file *file;
 	char *name;              /* key in the configuration file */
-	json_t *entry;           /* its value, normalized */
+	json_t *entry;           /* its value, normalized; only upstream/config looks up its keys */
 	json_t *input_defaults;  /* see variables_input_defaults() */
 	char *prefix;            /* prepended to tool and prompt names */
 	json_t *secrets;         /* see secrets_add() */
@@ -72,6 +72,23 @@ struct upstream_config {
 	/* The secrets of all users and of "discovery". Only for text that no client sees: a client
 	 * could test guesses by having them echoed. */
 	json_t *personal_secrets;
+
+	/* Set by upstream_config_read_plain_settings(). The pointers are borrowed from entry, which
+	 * a reload replaces, and are NULL if the key is absent. */
+	const char *title;           /* for the account page; never empty */
+	const char *description;     /* likewise */
+	bool overrides_instructions; /* clients do not get the server's own instructions */
+	json_t *instructions;        /* the nonempty string that they get instead */
+	json_t *pins;                /* the digests; see config/pins.h */
+	bool enforces_pins;          /* definitions that are not pinned are withheld */
+	const json_t *read_only;     /* patterns of the tools that are declared read-only */
+	bool ignores_hints;          /* "trustHints" is false */
+	double startup_wait_s;       /* how long requests wait for the first lists; may be 0 */
+	bool skips_install;          /* "install" is false: no package is installed for all users */
+	bool has_own_cwd;            /* "cwd" is in the entry, and not just implied by a project */
+	json_t *written_env;         /* "env" by name, before variables are substituted */
+	bool has_headers;            /* "headers" is not empty */
+	const json_t *forward_headers; /* the names in "forwardHeaders" */
 
 	struct entry_files files;
 	struct rotation rotation;
@@ -110,6 +127,10 @@ void upstream_config_free(struct upstream_config *config);
 /* Apply the settings of update to config, which keeps its name and its secrets. Afterward, update
  * can only be freed. */
 void upstream_config_update(struct upstream_config *config, struct upstream_config *update);
+/* Set the fields that need nothing but config->entry, which must be valid. */
+void upstream_config_read_plain_settings(struct upstream_config *config);
+/* Exchange the entries of two settings for which upstream_config_runs_alike() is true. */
+void upstream_config_swap_entries(struct upstream_config *one, struct upstream_config *other);
 /* Return whether two settings differ at most in what can change without a restart. */
 bool upstream_config_runs_alike(const struct upstream_config *one,
                                 const struct upstream_config *other);

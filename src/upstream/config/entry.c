@@ -415,7 +415,11 @@ static enum status read_entry(struct upstream_config *config, char *reason)
 		                             "server-card_ to keep the names of its tools");
 	normalize_entry(config);
 	st = upstream_check_keys(config, upstream_config_url(config->entry), reason);
-	return st == ST_OK ? read_settings(config, reason) : st;
+	if (st == ST_OK)
+		st = read_settings(config, reason);
+	if (st == ST_OK)
+		upstream_config_read_plain_settings(config);
+	return st;
 }
 
 /* Messages quote URLs and arguments, such as the URL of a package in a private repository. */

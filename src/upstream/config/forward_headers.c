@@ -13,8 +13,6 @@
 
 enum { NAMES_MAX = 16, NAME_SIZE = 128 };
 
-static const char config_key[] = "forwardHeaders";
-
 /* Store the lowercase form of a JSON string in ret. Returns false if it is not a header name. */
 static bool normalize_name(const json_t *name, char ret[NAME_SIZE])
 {
@@ -75,7 +73,7 @@ static const char *find_objection(const json_t *entry, const char *name)
 
 enum status forward_headers_check(const json_t *entry, char reason[UPSTREAM_REASON_MAX])
 {
-	const json_t *names = json_object_get(entry, config_key);
+	const json_t *names = json_object_get(entry, "forwardHeaders");
 	const json_t *name;
 	size_t i;
 
@@ -147,9 +145,8 @@ static enum status collect_header(const struct http_head *head, const char *name
 	return st;
 }
 
-enum status forward_headers_add(const json_t *entry, const struct http_head *head, json_t **headers)
+enum status forward_headers_add(const json_t *names, const struct http_head *head, json_t **headers)
 {
-	const json_t *names = json_object_get(entry, config_key);
 	enum status st = ST_OK;
 	char name[NAME_SIZE];
 
@@ -161,10 +158,9 @@ enum status forward_headers_add(const json_t *entry, const struct http_head *hea
 	return st;
 }
 
-enum status forward_headers_validate(const json_t *entry, const json_t *headers,
+enum status forward_headers_validate(const json_t *names, const json_t *headers,
                                      char reason[UPSTREAM_REASON_MAX])
 {
-	const json_t *names = json_object_get(entry, config_key);
 	char name[NAME_SIZE];
 
 	for (size_t i = 0; i < json_array_size(names); i++) {
@@ -186,12 +182,13 @@ static bool is_listed_before(const json_t *names, size_t index, const char *name
 	return false;
 }
 
-void forward_headers_write(struct buf *b, const json_t *entry, const json_t *headers)
+void forward_headers_write(struct buf *b, const json_t *names, const json_t *headers)
 {
-	const json_t *names = headers == NULL ? NULL : json_object_get(entry, config_key);
 	const json_t *name;
 	size_t i;
 
+	if (headers == NULL)
+		return;
 	json_array_foreach (names, i, name) {
 		char key[NAME_SIZE];
 		const char *value = normalize_name(name, key) ? json_opt_str(headers, key) : NULL;

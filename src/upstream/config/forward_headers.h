@@ -14,18 +14,18 @@ struct http_head;
  * forwarded, or belongs to a stdio upstream. */
 CHECKED enum status forward_headers_check(const json_t *entry, char reason[UPSTREAM_REASON_MAX]);
 
-/* Add the headers of a request that the entry lists to the object *headers, which is created when
- * needed. Returns ST_OK or ST_NOMEM. */
-CHECKED enum status forward_headers_add(const json_t *entry, const struct http_head *head,
+/* Add the headers of a request that are in names to the object *headers, which is created when
+ * needed. Here and below, names is upstream_config.forward_headers. Returns ST_OK or ST_NOMEM. */
+CHECKED enum status forward_headers_add(const json_t *names, const struct http_head *head,
                                         json_t **headers);
 
-/* Return ST_INVALID with a message in reason if the entry lists one of the collected headers whose
+/* Return ST_INVALID with a message in reason if names has one of the collected headers whose
  * value cannot be forwarded. headers may be NULL. */
-CHECKED enum status forward_headers_validate(const json_t *entry, const json_t *headers,
+CHECKED enum status forward_headers_validate(const json_t *names, const json_t *headers,
                                              char reason[UPSTREAM_REASON_MAX]);
 
-/* Append a "Name: value\n" line to b for each of the collected headers that an upstream's entry
- * allows. headers may be NULL. */
-void forward_headers_write(struct buf *b, const json_t *entry, const json_t *headers);
+/* Append a "Name: value\n" line to b for each of the collected headers that is in names.
+ * headers may be NULL. */
+void forward_headers_write(struct buf *b, const json_t *names, const json_t *headers);
 
 #endif

@@ -528,7 +528,7 @@ bool upstream_allows(const struct upstream_config *config, enum catalog_kind kin
 
 bool upstream_config_has_filter(const struct upstream_config *config, enum catalog_kind kind)
 {
-	if ((kind == CATALOG_TOOL || kind == CATALOG_PROMPT) && pins_are_enforced(config->entry))
+	if ((kind == CATALOG_TOOL || kind == CATALOG_PROMPT) && config->enforces_pins)
 		return true;
 	if (kind != CATALOG_TOOL)
 		return entry_filter(config, kind) != NULL;

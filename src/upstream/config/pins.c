@@ -48,11 +48,6 @@ json_t *pins_of(const json_t *entry)
 	return json_object_get(entry, "pins");
 }
 
-bool pins_are_enforced(const json_t *entry)
-{
-	return json_get_bool(pins_of(entry), "enforce");
-}
-
 json_t *pins_find(const json_t *pins, enum pin_kind kind, const char *name)
 {
 	json_t *member = json_object_get(pins, pin_kind_key(kind));

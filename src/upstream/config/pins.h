@@ -35,8 +35,6 @@ struct pin_digest pin_digest_of(const json_t *definition);
 
 /* Return the "pins" of an entry, borrowed, or NULL if it has none. */
 json_t *pins_of(const json_t *entry);
-/* Return whether an entry withholds the definitions that are not pinned. */
-bool pins_are_enforced(const json_t *entry);
 /* Return the borrowed array of digests for a name, or NULL. name is ignored for instructions. */
 json_t *pins_find(const json_t *pins, enum pin_kind kind, const char *name);
 

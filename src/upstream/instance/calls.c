@@ -535,13 +535,13 @@ static void write_call_headers(struct buf *b, const struct upstream *up, const s
 	json_auto_t *forwarded = NULL;
 
 	if (call->traceparent[0] == '\0' || up->config->url == NULL) {
-		forward_headers_write(b, up->config->entry, call->context.headers);
+		forward_headers_write(b, up->config->forward_headers, call->context.headers);
 		return;
 	}
 	forwarded = json_copy(call->context.headers);
 	(void)json_object_del(forwarded, "traceparent");
 	(void)json_object_del(forwarded, "tracestate");
-	forward_headers_write(b, up->config->entry, forwarded);
+	forward_headers_write(b, up->config->forward_headers, forwarded);
 	buf_printf(b, "traceparent: %s\n", call->traceparent);
 	if (call->context.tracestate != NULL)
 		buf_printf(b, "tracestate: %s\n", call->context.tracestate);

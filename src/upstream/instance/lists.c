@@ -10,7 +10,6 @@
 #include "upstream/catalog/entries.h"
 #include "upstream/catalog/overrides.h"
 #include "upstream/config/config.h"
-#include "upstream/config/pins.h"
 #include "upstream/core/state.h"
 #include "upstream/instance/pinning.h"
 #include "upstream/instance/schedule.h"
@@ -237,7 +236,7 @@ bool instance_contradicts_hint(const struct instance *inst, const struct catalog
 
 	if (!instance_checks_hints(inst) || entry->kind != CATALOG_TOOL || !entry->read_only)
 		return false;
-	if (patterns_match(json_object_get(config->entry, "readOnly"), entry->name))
+	if (patterns_match(config->read_only, entry->name))
 		return false;
 	/* If a mere refresh fails, the previous list stays in use. */
 	return config->user_templates != NULL ? !json_is_true(hint) : json_is_false(hint);
@@ -279,7 +278,7 @@ void instance_handle_lists(struct instance *inst, const struct list_set *lists,
 	const bool stateless = inst->transport != NULL && !transport_has_state(inst->transport) &&
 	                       up->config->user_templates == NULL;
 	/* Entry nodes must know every definition on which pinning_find_refusal() decides. */
-	const bool is_pinned = pins_of(up->config->entry) != NULL;
+	const bool is_pinned = up->config->pins != NULL;
 	const bool needs_overrides =
 	    !stateless || is_pinned || !overrides_are_empty(&inst->lists.overrides);
 	const int64_t now_ms = upstream_set_now_ms(up->set);
@@ -333,7 +332,7 @@ static bool may_have_overrides(const struct instance *inst)
 
 	if (inst->role != INSTANCE_ASSIGNED)
 		return false;
-	return config->user_templates != NULL || pins_of(config->entry) != NULL ||
+	return config->user_templates != NULL || config->pins != NULL ||
 	       transport_has_state(inst->transport);
 }
 

@@ -31,8 +31,7 @@ bool login_may_be_wrong_key(const struct upstream *up)
 	const struct upstream_config *config = up->config;
 
 	return config->allows_login && config->login == NULL &&
-	       (strchr(config->url, '?') != NULL ||
-	        json_object_size(json_object_get(config->entry, "headers")) > 0);
+	       (strchr(config->url, '?') != NULL || config->has_headers);
 }
 
 static const struct list *known_tools(const struct upstream *up)

@@ -92,7 +92,7 @@ void pinning_record_lists(struct instance *inst, const struct list_set *lists,
 	static const enum catalog_kind kinds[] = {CATALOG_TOOL, CATALOG_PROMPT};
 	json_t **digests = &inst->lists.digests[generation];
 
-	if (pins_of(inst->upstream->config->entry) == NULL)
+	if (inst->upstream->config->pins == NULL)
 		return;
 	if (*digests == NULL)
 		*digests = json_object();
@@ -111,11 +111,11 @@ void pinning_record_lists(struct instance *inst, const struct list_set *lists,
 /* Without "enforce", pins only decide whether a tool is read-only. */
 static bool depends_on_pins(const struct instance *inst, const struct catalog_entry *entry)
 {
-	const json_t *settings = inst->upstream->config->entry;
+	const struct upstream_config *config = inst->upstream->config;
 
-	if (pins_are_enforced(settings))
+	if (config->enforces_pins)
 		return entry->kind == CATALOG_TOOL || entry->kind == CATALOG_PROMPT;
-	return pins_of(settings) != NULL && entry->kind == CATALOG_TOOL && entry->read_only;
+	return config->pins != NULL && entry->kind == CATALOG_TOOL && entry->read_only;
 }
 
 static const json_t *listed_digests(const struct instance *inst, enum catalog_kind kind,
@@ -134,22 +134,22 @@ bool pinning_lacks_list(const struct instance *inst, const struct catalog_entry 
 const char *pinning_find_refusal(const struct instance *inst, const struct catalog_entry *entry,
                                  enum mcp_generation generation)
 {
-	const json_t *settings = inst->upstream->config->entry;
+	const struct upstream_config *config = inst->upstream->config;
 	const json_t *listed;
 	const json_t *pinned;
 
 	if (!depends_on_pins(inst, entry))
 		return NULL;
 	listed = json_object_get(listed_digests(inst, entry->kind, generation), entry->name);
-	pinned = pins_find(pins_of(settings), entry->kind == CATALOG_TOOL ? PIN_TOOL : PIN_PROMPT,
+	pinned = pins_find(config->pins, entry->kind == CATALOG_TOOL ? PIN_TOOL : PIN_PROMPT,
 	                   entry->name);
-	if (json_array_size(listed) == 0 && pins_are_enforced(settings))
+	if (json_array_size(listed) == 0 && config->enforces_pins)
 		return "the server has not listed this definition, so it cannot be compared with "
 		       "its pins";
 	for (size_t i = 0; i < json_array_size(listed); i++) {
 		if (is_pinned(pinned, json_array_get(listed, i)))
 			continue;
-		return pins_are_enforced(settings)
+		return config->enforces_pins
 		           ? "the definition differs from its pins, and is withheld until an "
 		             "operator has reviewed it"
 		           : "the tool differs from its pins, and no longer counts as read-only; "

@@ -22,7 +22,7 @@ static bool suits_all_users(const struct upstream_config *config)
 		if (package_variable_is_setting(name) || strcmp(name, "PATH") == 0)
 			return false;
 	}
-	json_object_foreach (json_object_get(config->entry, "env"), name, value) {
+	json_object_foreach (config->written_env, name, value) {
 		if (package_variable_is_location(name))
 			return false;
 	}
@@ -49,8 +49,7 @@ static bool write_digest(const struct buf *key, char *ret)
 bool package_recipe_applies(const struct upstream_config *config, bool is_local,
                             struct package_command *ret)
 {
-	return config->sandbox != NULL && !is_local &&
-	       !json_is_false(json_object_get(config->entry, "install")) &&
+	return config->sandbox != NULL && !is_local && !config->skips_install &&
 	       suits_all_users(config) && package_command_parse(config->argv, ret);
 }
 

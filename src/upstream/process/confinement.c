@@ -348,8 +348,7 @@ static bool is_inherited_location(const struct upstream *up, const char *variabl
 		const size_t len = strlen(names[i]);
 
 		if (strncmp(variable, names[i], len) == 0 && variable[len] == '=')
-			return json_object_get(json_object_get(up->config->entry, "env"),
-			                       names[i]) == NULL;
+			return json_object_get(up->config->written_env, names[i]) == NULL;
 	}
 	return false;
 }

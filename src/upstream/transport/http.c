@@ -150,9 +150,7 @@ static enum cookie_access cookie_access(const struct http_transport *http,
 		return COOKIES_READ;
 	if (action->is_handshake || !http->ops.is_shared(http->ops.arg))
 		return COOKIES_ADD;
-	return has_session && json_object_get(config->entry, "forwardHeaders") == NULL
-	           ? COOKIES_REPLACE
-	           : COOKIES_READ;
+	return has_session && config->forward_headers == NULL ? COOKIES_REPLACE : COOKIES_READ;
 }
 
 /* Write all headers of a request to out. http->headers already holds the credentials. The request's

@@ -127,6 +127,7 @@ static size_t count_mismatches(const char *name)
 	json_auto_t *lists = list_with(name);
 	json_auto_t *mismatches = NULL;
 
+	upstream_config_read_plain_settings(&config);
 	record_digests(&inst, lists);
 	json_decref(inst.lists.digests[0]);
 	mismatches = up.mismatches;

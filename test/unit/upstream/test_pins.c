@@ -52,6 +52,7 @@ static enum verdict classify(json_t *entry, const char *text)
 	struct catalog *catalog = catalog_new();
 	enum verdict verdict = WITHHELD;
 
+	upstream_config_read_plain_settings(&config);
 	upstream_add_entry(&up, catalog, CATALOG_TOOL, item, (struct list_origin){.is_own = true},
 	                   NULL);
 	tool = catalog_at(catalog, CATALOG_TOOL, 0);
@@ -72,6 +73,7 @@ static bool instance_refuses(const char *text)
 	struct instance inst = {.upstream = &up};
 	const char *refusal;
 
+	upstream_config_read_plain_settings(&config);
 	record_digests(&inst, lists);
 	refusal =
 	    pinning_find_refusal(&inst, &(struct catalog_entry){.kind = CATALOG_TOOL, .name = "a"},
@@ -183,6 +185,7 @@ TEST(failed_list_does_not_hide_a_changed_tool)
 	struct upstream up = {.set = &set, .config = &config};
 	struct instance inst = {.upstream = &up};
 
+	upstream_config_read_plain_settings(&config);
 	record_digests(&inst, changed);
 	record_digests(&inst, failed);
 	assert_non_null(pinning_find_refusal(&inst, &tool, MCP_GENERATION_SESSION));
@@ -224,6 +227,7 @@ TEST(read_only_call_waits_until_the_instance_has_listed_its_tools)
 	struct upstream up = {.set = &set, .config = &config};
 	struct instance inst = {.upstream = &up};
 
+	upstream_config_read_plain_settings(&config);
 	assert_true(pinning_lacks_list(&inst, &tool, MCP_GENERATION_SESSION));
 	record_digests(&inst, lists);
 	assert_false(pinning_lacks_list(&inst, &tool, MCP_GENERATION_SESSION));
@@ -247,8 +251,10 @@ TEST(call_that_no_pin_affects_waits_for_no_list)
 
 	assert_false(pinning_lacks_list(&inst, &read_only, MCP_GENERATION_SESSION));
 	config.entry = pinned;
+	upstream_config_read_plain_settings(&config);
 	assert_false(pinning_lacks_list(&inst, &mutating, MCP_GENERATION_SESSION));
 	config.entry = enforced;
+	upstream_config_read_plain_settings(&config);
 	assert_true(pinning_lacks_list(&inst, &mutating, MCP_GENERATION_SESSION));
 	assert_false(pinning_lacks_list(&inst, &resource, MCP_GENERATION_SESSION));
 }

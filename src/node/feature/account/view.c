@@ -107,17 +107,13 @@ static void put_linked(struct buf *html, const char *text, const char *user)
 
 static const char *title_of(const struct account_view *view, const char *upstream)
 {
-	return upstream_set_display_text(view->gateway->config.upstreams, upstream, "title",
-	                                 upstream);
+	return upstream_set_title(view->gateway->config.upstreams, upstream, upstream);
 }
 
 static void put_description(struct buf *html, const struct account_view *view, const char *upstream)
 {
 	html_printf(html, "<span class=\"about\">");
-	put_linked(
-	    html,
-	    upstream_set_display_text(view->gateway->config.upstreams, upstream, "description", ""),
-	    NULL);
+	put_linked(html, upstream_set_description(view->gateway->config.upstreams, upstream), NULL);
 	html_printf(html, "</span>");
 }
 

@@ -228,7 +228,7 @@ static int print_mismatches(const struct pin_options *options, const json_t *all
 	const char *digest;
 	json_t *definition;
 
-	if (pins_of(all) == NULL) {
+	if (json_object_get(all, "pins") == NULL) {
 		(void)fprintf(stderr,
 		              "erlmcp-admin: pin: \"%s\" has no pins in force: add \"pins\" to its "
 		              "entry, and run `erlmcp-admin apply`\n",
@@ -237,8 +237,8 @@ static int print_mismatches(const struct pin_options *options, const json_t *all
 	}
 	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++) {
 		json_object_foreach (json_object_get(all, pin_kind_key(kind)), digest, definition) {
-			const json_t *digests =
-			    pins_find(pins_of(all), kind, json_get_str(definition, "name"));
+			const json_t *digests = pins_find(json_object_get(all, "pins"), kind,
+			                                  json_get_str(definition, "name"));
 
 			if (json_object_get(json_object_get(all, "unpinned"), digest) != NULL &&
 			    !json_has_str(digests, digest))

@@ -570,8 +570,8 @@ static void send_success(const struct attempt *attempt)
 	    &html,
 	    "<p class=\"notice\" role=\"status\">%s is connected for %s. Return to your "
 	    "client and retry.</p><p><a class=\"button\" href=\"%s/account\">Your account</a></p>",
-	    upstream_set_display_text(gateway_of(f)->config.upstreams, attempt->upstream, "title",
-	                              attempt->upstream),
+	    upstream_set_title(gateway_of(f)->config.upstreams, attempt->upstream,
+	                       attempt->upstream),
 	    attempt->user, sign_in_base_url());
 	frontend_send_page(f, attempt->connection, 200, &html,
 	                   (const struct cookie[]){{.name = COOKIE_NAME}, {0}});
