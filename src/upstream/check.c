@@ -12,6 +12,7 @@
 #include "upstream/config/entry.h"
 #include "upstream/config/file.h"
 #include "upstream/config/grants.h"
+#include "upstream/config/http.h"
 #include "upstream/config/layout.h"
 #include "upstream/config/tool_sets.h"
 #include "upstream/config/user_values.h"
@@ -98,28 +99,6 @@ void upstream_check_usable(const struct upstream_set *set, const char *name,
 	}
 }
 
-/* These are valid, but easily written with another meaning in mind. */
-static void check_ambiguous_oauth(const struct upstream_config *config)
-{
-	const json_t *oauth = json_object_get(config->entry, "oauth");
-	const char *name;
-	json_t *value;
-
-	if (json_object_get(config->login, "tokenUrl") != NULL &&
-	    json_object_get(config->login, "authorizationUrl") == NULL)
-		upstream_log(
-		    config, UPSTREAM_LOG_WARNING,
-		    "\"oauth\" has \"tokenUrl\" and \"issuer\", so each user must log in; remove "
-		    "\"issuer\" for client credentials, or else add \"authorizationUrl\"");
-	json_object_foreach (json_object_get(oauth, "params"), name, value) {
-		if (json_is_false(value) && config->login == NULL)
-			upstream_log(config, UPSTREAM_LOG_WARNING,
-			             "false omits the parameter %.64s in \"oauth\"; write "
-			             "\"false\" to send it, or null",
-			             name);
-	}
-}
-
 static void check_package_version(const struct upstream_set *set,
                                   const struct upstream_config *config)
 {
@@ -165,7 +144,7 @@ enum status upstream_check_entry(struct upstream_set *set, const char *name, jso
 	grants_check_arguments(config);
 	grants_check_services(config);
 	check_package_version(set, config);
-	check_ambiguous_oauth(config);
+	upstream_warn_ambiguous_oauth(config);
 	user_values_check_files(config);
 	error = config->credentials == NULL ? NULL
 	                                    : credentials_check_token_file(config->credentials, 1);

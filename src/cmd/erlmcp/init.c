@@ -10,10 +10,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cmd/erlmcp/servers_import.h"
 #include "cmd/erlmcp/validate.h"
 #include "lib/base/alloc.h"
 #include "node/cli/cli.h"
+#include "upstream/config/import.h"
 
 /* Make the servers file at path the standard input, or an empty file if path is NULL. Returns the
  * exit code. */

@@ -334,3 +334,24 @@ enum status upstream_read_http_config(struct upstream_config *config, char *reas
 	config->allows_login = !has_authorization(config);
 	return st;
 }
+
+void upstream_warn_ambiguous_oauth(const struct upstream_config *config)
+{
+	const json_t *oauth = json_object_get(config->entry, "oauth");
+	const char *name;
+	json_t *value;
+
+	if (json_object_get(config->login, "tokenUrl") != NULL &&
+	    json_object_get(config->login, "authorizationUrl") == NULL)
+		upstream_log(
+		    config, UPSTREAM_LOG_WARNING,
+		    "\"oauth\" has \"tokenUrl\" and \"issuer\", so each user must log in; remove "
+		    "\"issuer\" for client credentials, or else add \"authorizationUrl\"");
+	json_object_foreach (json_object_get(oauth, "params"), name, value) {
+		if (json_is_false(value) && config->login == NULL)
+			upstream_log(config, UPSTREAM_LOG_WARNING,
+			             "false omits the parameter %.64s in \"oauth\"; write "
+			             "\"false\" to send it, or null",
+			             name);
+	}
+}

@@ -22,4 +22,8 @@ CHECKED enum status upstream_read_http_config(struct upstream_config *config, ch
  * does, because ignoring it would let calls run without a login. */
 bool upstream_config_requires_login(const json_t *entry);
 
+/* Log a warning for each "oauth" option that is valid, but easily written with another meaning in
+ * mind. */
+void upstream_warn_ambiguous_oauth(const struct upstream_config *config);
+
 #endif

@@ -120,6 +120,21 @@ void user_values_write_signed(const json_t *parts, struct bytes_view token, stru
 	}
 }
 
+bool user_values_need_signing(json_t *entry)
+{
+	const char *name;
+	json_t *value;
+
+	if (json_is_false(json_object_get(entry, "expand")))
+		return false;
+	json_object_foreach (json_object_get(entry, "headers"), name, value) {
+		if (json_is_string(value) &&
+		    strstr(json_string_value(value), USER_JWT_REFERENCE) != NULL)
+			return true;
+	}
+	return false;
+}
+
 bool user_values_hide_tokens(const struct upstream_config *config, json_t **secrets)
 {
 	const char *name;

@@ -22,6 +22,8 @@ struct upstream_config;
 
 /* Return whether parts, a member of upstream_config.user_templates, has ${user:jwt}. */
 bool user_values_is_signed(const json_t *parts);
+/* Return whether an entry, which need not be valid, has ${user:jwt} in a header. */
+bool user_values_need_signing(json_t *entry);
 
 /* If the upstream uses ${user:jwt}, add all identity tokens to *secrets (see secrets_add()).
  * Returns false if out of memory. */

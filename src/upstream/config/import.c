@@ -1,4 +1,4 @@
-#include "cmd/erlmcp/servers_import.h"
+#include "upstream/config/import.h"
 
 #include <fnmatch.h>
 #include <limits.h>
@@ -11,9 +11,9 @@
 #include "lib/base/printable.h"
 #include "lib/base/text.h"
 #include "upstream/config/layout.h"
+#include "upstream/config/literals.h"
 #include "upstream/config/pins.h"
 #include "upstream/config/variables.h"
-#include "upstream/document.h"
 
 /* Where the relative paths of the original file start. */
 struct origin {
@@ -183,6 +183,7 @@ json_t *servers_import(const char *path)
 	char reason[UPSTREAM_REASON_MAX];
 	json_auto_t *document = pins_load_servers_file(path, reason, sizeof reason);
 	struct origin origin = {0};
+	bool has_literals = false;
 	const char *name;
 	json_t *entry;
 
@@ -196,10 +197,12 @@ json_t *servers_import(const char *path)
 		perror("erlmcp: cannot resolve the directory of the servers file");
 		return NULL;
 	}
-	json_object_foreach (upstream_config_entries(document), name, entry)
+	json_object_foreach (upstream_config_entries(document), name, entry) {
 		anchor_entry(&origin, entry);
+		has_literals = has_literals || literals_occur(entry);
+	}
 	free(origin.workspace);
-	if (upstream_document_find_literal(document) != NULL)
+	if (has_literals)
 		(void)fprintf(
 		    stderr,
 		    "erlmcp: warning: the sandbox hides only the nodes' copies of %s; if it has "

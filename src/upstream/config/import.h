@@ -1,6 +1,6 @@
-/* Prepares a servers file for use from another directory. */
-#ifndef CMD_ERLMCP_SERVERS_IMPORT_H
-#define CMD_ERLMCP_SERVERS_IMPORT_H
+/* Prepares a servers file for use from another directory. Only for commands, since it prints. */
+#ifndef UPSTREAM_CONFIG_IMPORT_H
+#define UPSTREAM_CONFIG_IMPORT_H
 
 #include "lib/base/json.h"
 
