@@ -99,7 +99,8 @@ struct mcp_method {
 	enum rpc_kind kind;
 	enum method_versions versions;
 	unsigned flags; /* enum method_flags */
-	/* Serve a request that no provider serves, responding now or later. */
+	/* Serve a request, responding now or later. One that has resolved to a provider's entry
+	 * always goes to handle_call() in methods.c. */
 	void (*handle)(struct mcp_request *request);
 	int variant; /* distinguishes methods that share a handler */
 };
