@@ -33,7 +33,7 @@ const char *apps_page_prefix(const struct page_qualifier *qualifier, const char 
 	           : qualifier->prefix;
 }
 
-/* Return the object at key, adding it if necessary, or NULL if out of memory. */
+/* Return the object at key, adding it if necessary. */
 static json_t *child_object(json_t *parent, const char *key)
 {
 	if (json_object_get(parent, key) == NULL)
@@ -41,8 +41,7 @@ static json_t *child_object(json_t *parent, const char *key)
 	return json_object_get(parent, key);
 }
 
-/* Returns false if out of memory. */
-static bool patch_link(json_t *patch, const struct page_qualifier *qualifier, size_t index,
+static void patch_link(json_t *patch, const struct page_qualifier *qualifier, size_t index,
                        const json_t *link)
 {
 	const char *uri = payload_text(link);
@@ -50,14 +49,14 @@ static bool patch_link(json_t *patch, const struct page_qualifier *qualifier, si
 	json_t *holder;
 
 	if (uri == NULL || payload_stored_bytes(link).len == 0)
-		return true;
+		return;
 	prefix = apps_page_prefix(qualifier, uri);
 	if (prefix[0] == '\0')
-		return true;
+		return;
 	holder = child_object(patch, "_meta");
-	return json_object_set_new(
-	           links[index].in_ui ? child_object(holder, "ui") : holder, links[index].key,
-	           json_is_str(link, uri) ? json_sprintf("%s%s", prefix, uri) : json_null()) == 0;
+	(void)json_object_set_new(
+	    links[index].in_ui ? child_object(holder, "ui") : holder, links[index].key,
+	    json_is_str(link, uri) ? json_sprintf("%s%s", prefix, uri) : json_null());
 }
 
 /* Return a new reference to a page link in a _meta object, which may be opaque, or NULL if it is
@@ -74,13 +73,10 @@ json_t *apps_qualify_links(const struct page_qualifier *qualifier, const json_t 
 	json_auto_t *meta = payload_member(object, "_meta");
 	json_t *patch = json_object();
 
-	for (size_t i = 0; patch != NULL && i < APPS_LINK_COUNT; i++) {
+	for (size_t i = 0; i < APPS_LINK_COUNT; i++) {
 		json_auto_t *link = apps_link(meta, i);
 
-		if (!patch_link(patch, qualifier, i, link)) {
-			json_decref(patch);
-			patch = NULL;
-		}
+		patch_link(patch, qualifier, i, link);
 	}
 	return patch;
 }

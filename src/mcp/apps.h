@@ -33,7 +33,7 @@ const char *apps_page_prefix(const struct page_qualifier *qualifier, const char 
 /* Return a new merge patch (payload_patch()) that qualifies the page links of a tool or result,
  * which may be opaque. It covers _meta.ui.resourceUri and the earlier "ui/resourceUri" and
  * "openai/outputTemplate", and removes a link that is not valid text. The patch is empty if nothing
- * changes. Returns NULL if out of memory. */
+ * changes. */
 json_t *apps_qualify_links(const struct page_qualifier *qualifier, const json_t *object);
 
 /* Return whether a tool definition links to the page uri, or to any page if uri is NULL. */

@@ -16,7 +16,7 @@ enum capability_scope {
 	CAPABILITIES_ALL,     /* also URL elicitation, and sampling with tools or context */
 };
 
-/* Return a new "capabilities" object for the scope, or NULL if out of memory. */
+/* Return a new "capabilities" object for the scope. */
 json_t *capabilities_default(enum capability_scope scope);
 
 /* Return whether a client declares the MCP Apps extension. Accepts NULL. */
@@ -31,7 +31,7 @@ const char *capabilities_missing(const json_t *declared, const json_t *request);
 json_t *capabilities_add_elicitation_id(json_t *request);
 
 /* Return a new JSON-RPC error -32042 with one URL elicitation. Takes ownership of prompt, the
- * string that the user sees. Returns NULL if out of memory. */
+ * string that the user sees. */
 json_t *capabilities_require_link(const char *message, const char *id, json_t *prompt,
                                   const char *url);
 
@@ -48,7 +48,8 @@ json_t *capabilities_spell_out_links(json_t *error);
 bool capabilities_tool_is_app_only(const json_t *tool);
 
 /* Return a new reference to an opaque tool result for a client that displays no apps. If it has
- * structuredContent but no content, it gets the former as text. Returns NULL if out of memory. */
+ * structuredContent but no content, it gets the former as text. Returns NULL if that is not
+ * UTF-8. */
 json_t *capabilities_add_text_content(json_t *result);
 
 #endif

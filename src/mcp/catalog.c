@@ -295,8 +295,7 @@ static enum status serialize_entry(struct catalog_entry *entry)
 	json_auto_t *adapted = entry->kind == CATALOG_TOOL
 	                           ? definition_for_session_clients(entry->definition)
 	                           : json_incref(entry->definition);
-	enum status st =
-	    adapted == NULL ? ST_NOMEM : serialize(entry->definition, name_key, &entry->text);
+	enum status st = serialize(entry->definition, name_key, &entry->text);
 
 	if (st == ST_OK && adapted != entry->definition)
 		st = serialize(adapted, name_key, &entry->session_text);
@@ -393,11 +392,7 @@ json_t *catalog_names(const struct catalog *c)
 		for (size_t i = 0; i < c->entries[kind].n; i++)
 			(void)json_object_set_new(names, c->entries[kind].items[i]->name,
 			                          json_true());
-		if (json_object_size(names) < c->entries[kind].n ||
-		    json_object_set_new(all, catalog_kinds[kind].list, names) != 0) {
-			json_decref(all);
-			return NULL;
-		}
+		(void)json_object_set_new(all, catalog_kinds[kind].list, names);
 	}
 	return all;
 }

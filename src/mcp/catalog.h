@@ -109,8 +109,8 @@ CHECKED enum status catalog_add(struct catalog *c, const struct catalog_entry_sp
                                 char reason[SCHEMA_REASON_MAX]);
 
 /* Create an entry that belongs to no catalog, for a request whose target the provider has not
- * listed. Its provider validates the arguments. name is copied. Returns NULL if memory runs out or
- * name is not UTF-8; otherwise release the result with catalog_entry_unref(). */
+ * listed. Its provider validates the arguments. name is copied. Returns NULL if name is not UTF-8;
+ * otherwise release the result with catalog_entry_unref(). */
 const struct catalog_entry *catalog_entry_new_unlisted(enum catalog_kind kind, const char *name,
                                                        bool read_only, struct provider *provider);
 
@@ -156,7 +156,7 @@ enum catalog_kind catalog_notified_kind(enum catalog_kind kind);
  * string is static. */
 const char *catalog_name_key(enum catalog_kind kind);
 /* Return the names of the entries, grouped by kind: {"tools": {NAME: true, ...}, ...}. The caller
- * owns the result. Returns NULL if out of memory. */
+ * owns the result. */
 json_t *catalog_names(const struct catalog *c);
 
 #endif

@@ -778,7 +778,7 @@ static void qualify_tool_links(struct buf *b, size_t start, const struct catalog
 	json_auto_t *patch = apps_qualify_links(&item->source->pages, item->entry->definition);
 	AUTO_BUF patched = buf_with_limit(SIZE_MAX);
 
-	if (buf_status(b) == ST_OK && (patch == NULL || json_object_size(patch) > 0)) {
+	if (buf_status(b) == ST_OK && json_object_size(patch) > 0) {
 		payload_patch(&patched, (struct bytes_view){b->base + start, b->len - start},
 		              patch);
 		b->len = start;

@@ -32,7 +32,7 @@ const char *definition_repair_input_schema(json_t *tool);
  * have the type "object". Otherwise, it loses only the keywords that might not compile in Ajv, the
  * validator of the TypeScript SDK.
  *
- * Returns a new reference, which is to tool itself if nothing differs, or NULL if out of memory. */
+ * Returns a new reference, which is to tool itself if nothing differs. */
 json_t *definition_for_session_clients(json_t *tool);
 
 #endif

@@ -82,7 +82,7 @@ json_t *rpc_parse_from_server(const void *text, size_t len, char reason[RPC_REAS
  * that a node generated, and in the stdio bridge, which leaves the limit to the node. */
 json_t *rpc_parse_trusted(const void *text, size_t len, char reason[RPC_REASON_MAX]);
 /* Return a new stand-in for a rejected message, with only its kind and, if readable, its ID (see
- * mcp/outline.h). It must never be dispatched. Returns NULL if out of memory. */
+ * mcp/outline.h). It must never be dispatched. */
 json_t *rpc_parse_envelope(const void *text, size_t len);
 /* Parse any JSON value as PAYLOAD_EXACT, as deep as possible. Returns a new reference, or NULL if
  * text is invalid or needs more than payload_tree_limit(). */
@@ -105,8 +105,7 @@ void rpc_begin_result(struct buf *b, const json_t *id);
 /* Point *ret at the "result" value of a response serialized by this module, without parsing it.
  * Returns false for an error response. */
 bool rpc_extract_result(struct bytes_view response, struct bytes_view *ret);
-/* Return a new JSON-RPC error object, or NULL if out of memory. Steals the reference to data, which
- * may be NULL. */
+/* Return a new JSON-RPC error object. Steals the reference to data, which may be NULL. */
 json_t *rpc_error_new(int code, const char *message, json_t *data);
 /* Append a JSON-RPC error response with a borrowed error object to b. */
 void rpc_put_error_object(struct buf *b, const json_t *id, const json_t *error);

@@ -46,8 +46,8 @@ bool note_may_be_cut_off(const json_t *result);
 bool note_needs_error(const json_t *result, enum note_room room);
 
 /* Return a new copy of an opaque result that has the note as its last text block, or as its first
- * if note_may_be_cut_off(). Returns NULL if out of memory. If the result has structuredContent,
- * some models do not see this note. */
+ * if note_may_be_cut_off(). Returns NULL if the note or the result is not UTF-8, or if the content
+ * is too large to decode. If the result has structuredContent, some models do not see this note. */
 json_t *note_add_text(json_t *result, const char *note);
 
 /* Like note_add_text(), but so that every model sees the note. room is that of the tool as the

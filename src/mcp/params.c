@@ -44,10 +44,8 @@ static json_t *copy_unreserved(json_t *object, const char *const *reserved)
 		fold_key(key, folded);
 		while (*match != NULL && strcmp(*match, folded) != 0)
 			match++;
-		if (*match == NULL && json_object_set_nocheck(copy, key, value) != 0) {
-			json_decref(copy);
-			return NULL;
-		}
+		if (*match == NULL)
+			(void)json_object_set_nocheck(copy, key, value);
 	}
 	return copy;
 }
@@ -69,12 +67,9 @@ json_t *mcp_passthrough_params(json_t *params)
 {
 	json_t *ret = json_is_object(params) ? json_copy(params) : json_object();
 
-	if (json_object_set_new(ret, "_meta",
-	                        copy_unreserved(json_object_get(params, "_meta"), reserved_meta)) ==
-	    0)
-		return ret;
-	json_decref(ret);
-	return NULL;
+	(void)json_object_set_new(ret, "_meta",
+	                          copy_unreserved(json_object_get(params, "_meta"), reserved_meta));
+	return ret;
 }
 
 json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name)
@@ -95,10 +90,8 @@ json_t *mcp_upstream_params(const char *method, json_t *params, json_t *name)
 		ret = json_pack("{s:O}", "name", name);
 	else
 		ret = json_pack("{s:O}", "uri", json_object_get(params, "uri"));
-	if (json_object_update(ret, known) != 0 || json_object_update(ret, other) != 0) {
-		json_decref(ret);
-		ret = NULL;
-	}
+	(void)json_object_update(ret, known);
+	(void)json_object_update(ret, other);
 	return ret;
 }
 

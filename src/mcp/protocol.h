@@ -58,8 +58,7 @@ bool mcp_supports_resumption(enum mcp_version v);
 bool mcp_supports_priming(enum mcp_version v);
 
 /* Build the result of `initialize`, or of `server/discover` for a sessionless version. instructions
- * may be NULL; has_skills advertises the skills extension. Returns a new reference, or NULL if out
- * of memory. */
+ * may be NULL; has_skills advertises the skills extension. Returns a new reference. */
 json_t *mcp_handshake_result(enum mcp_version v, const char *instructions, bool has_skills);
 
 /* Add the result fields of MCP 2026-07-28 in place: resultType, which defaults to "complete", and

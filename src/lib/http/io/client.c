@@ -1006,7 +1006,7 @@ static bool set_header_options(struct http_transfer *t, const struct http_client
 	t->cookies = json_incref(q->cookies);
 	t->cookie_access = q->cookie_access;
 	t->loaded_cookies = cookie_jar_load(q->cookies, t->easy);
-	return ok && t->loaded_cookies != NULL;
+	return ok;
 }
 
 static void set_request_options(struct http_transfer *t, const struct http_client_request *q)

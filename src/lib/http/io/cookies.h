@@ -19,7 +19,7 @@ enum cookie_access {
 };
 
 /* Give the libcurl handle `easy` the cookies in jar. Returns a new copy of the jar for
- * cookie_jar_update(), or NULL if out of memory. */
+ * cookie_jar_update(). */
 json_t *cookie_jar_load(json_t *jar, void *easy);
 
 /* Apply to jar the changes that a response has made to the cookies of `easy`, which were `loaded`.
