@@ -117,9 +117,9 @@ int64_t login_access_expiry(const struct login *login, const struct login_genera
 CHECKED enum status login_identify(const struct login *login, const struct login_token *token,
                                    json_t **ret);
 
-/* Return a new object that describes a row, or NULL if it is not a login of user or memory runs
- * out. The object has the strings "id", "client" and "resource", the Boolean "pending", and the
- * Unix times "created_ms", "refreshed_ms" and "expires_ms". */
+/* Return a new object that describes a row, or NULL if it is not a login of user or a string in it
+ * is not UTF-8. The object has the strings "id", "client" and "resource", the Boolean "pending",
+ * and the Unix times "created_ms", "refreshed_ms" and "expires_ms". */
 json_t *login_describe(const struct table_row *row, const char *user);
 
 /* Among the rows of one user, call cb for each that exceeds LOGINS_PER_USER_MAX or

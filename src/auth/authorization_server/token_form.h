@@ -39,8 +39,8 @@ struct token_error token_error_of(const struct exchange *exchange);
 /* Return the HTTP status of a response. A revocation succeeds even for an invalid token. */
 unsigned token_response_status(struct token_error error, bool revoke);
 
-/* Return the JSON body of a response as a new reference, or NULL if memory runs out. exchange may
- * be NULL if there is an error. now_ms is Unix time. */
+/* Return the JSON body of a response as a new reference, or NULL if a text of error is not UTF-8.
+ * exchange may be NULL if there is an error. now_ms is Unix time. */
 json_t *token_response_body(struct token_error error, bool revoke, const struct exchange *exchange,
                             int64_t now_ms);
 

@@ -16,10 +16,7 @@ json_t *allow_list_split(const char *text)
 
 		while (text[len - 1] == ' ')
 			len--;
-		if (json_array_append_new(list, json_stringn_nocheck(text, len)) != 0) {
-			json_decref(list);
-			return NULL;
-		}
+		(void)json_array_append_new(list, json_stringn_nocheck(text, len));
 		text += len;
 	}
 	return list;

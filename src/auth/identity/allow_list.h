@@ -7,7 +7,7 @@
 
 #include "lib/base/json.h"
 
-/* Return a new array of the comma-separated items of text, or NULL if out of memory. */
+/* Return a new array of the comma-separated items of text. */
 json_t *allow_list_split(const char *text);
 
 /* Return whether list is an array of valid items. */

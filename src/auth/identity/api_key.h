@@ -32,12 +32,12 @@ void api_key_format(const uint64_t random[API_KEY_RANDOM_WORDS], char ret_key[AP
 bool api_key_parse(const char *text, size_t len, char ret_id[API_KEY_ID_SIZE]);
 
 /* Return the record of a key as a new reference. created_ms is Unix time. Returns NULL if the
- * identity is invalid or memory runs out. */
+ * identity is invalid or api_key_hash() fails. */
 json_t *api_key_record_new(const char *key, const struct user_identity *identity,
                            int64_t created_ms);
 
 /* Parse a stored record into the identity that it grants, as a new reference, and the key's hash.
- * Returns NULL if the record is malformed or memory runs out. */
+ * Returns NULL if the record is malformed. */
 json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HASH_SIZE]);
 
 /* Return the Unix time in milliseconds from which a key should have been replaced. period.end_ms is
@@ -45,7 +45,7 @@ json_t *api_key_record_parse(struct bytes_view record, char ret_hash[API_KEY_HAS
  * API_KEY_NOTICE_MS, which is meant to run out. */
 int64_t api_key_warning_ms(struct validity period);
 
-/* Store the hash of a key, or of a similar secret, in ret. Returns false if out of memory. */
+/* Store the hash of a key, or of a similar secret, in ret. Returns false if OpenSSL fails. */
 bool api_key_hash(const char *text, size_t len, char ret[API_KEY_HASH_SIZE]);
 
 /* Return whether text is the key with the given hash. Takes constant time for a given length. */

@@ -32,7 +32,8 @@ bool browser_session_parse(const char *cookie, char ret_user[USER_NAME_MAX],
 const json_t *browser_session_find(const json_t *record, const char *id, int64_t now_ms);
 
 /* Return a stored record, which may be empty, as a new array without the session `id`. Unless
- * caller is NULL, add a session with that ID, which starts at now_ms. NULL if out of memory. */
+ * caller is NULL, add a session with that ID, which starts at now_ms. Returns NULL if the record is
+ * malformed or api_key_hash() fails. */
 json_t *browser_session_update(struct bytes_view record, const char *id,
                                const struct caller *caller, int64_t now_ms);
 

@@ -31,8 +31,8 @@ struct user_identity {
  * name may contain slashes and dots, so it must be encoded before it is used in a path. */
 bool user_name_is_valid(const char *name);
 
-/* Return the JSON form of an identity as a new reference. Returns NULL if the user name is invalid,
- * a string is not UTF-8 or memory runs out. */
+/* Return the JSON form of an identity as a new reference. Returns NULL if the user name is invalid
+ * or a string is not UTF-8. */
 json_t *user_identity_encode(const struct user_identity *identity);
 
 /* Decode the result of user_identity_encode(). The result points into json, and is zero if json is

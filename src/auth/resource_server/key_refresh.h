@@ -69,7 +69,7 @@ const char *key_refresh_poll(struct key_refresh *r, int64_t now_us, int64_t *ret
 void key_refresh_on_response(struct key_refresh *r, const struct key_response *response);
 
 /* Return the keys and their origin as JSON text for key_refresh_restore(). The caller frees it.
- * Returns NULL if there are no keys or memory runs out. */
+ * Returns NULL if there are no keys or a setting is not UTF-8. */
 char *key_refresh_save(const struct key_refresh *r);
 /* Use saved keys until the first refresh succeeds. Returns false if text is malformed or was saved
  * with another issuer or jwks_uri setting. */

@@ -52,7 +52,7 @@ json_t *oauth_find_claim(json_t *object, const char *path);
 
 /* Convert a claim that is absent, a string or an array of strings to a new array. A string is split
  * at the separators, if there are any, and spaces around the items are removed. Returns NULL for
- * any other value, too many items, or if out of memory. */
+ * any other value, or too many items. */
 json_t *oauth_claim_strings(json_t *claim, const char *separators);
 
 #endif

@@ -26,7 +26,8 @@ bool oidc_claims_are_incomplete(const struct sign_in_settings *settings, json_t 
 bool oidc_claims_suffice(const struct sign_in_settings *settings, const json_t *allow,
                          json_t *claims);
 
-/* Add the claims from the userinfo endpoint that claims lacks. Returns false if out of memory. */
+/* Add the claims from the userinfo endpoint that claims lacks. Returns false unless both are
+ * objects. */
 bool oidc_claims_merge(json_t *claims, json_t *userinfo);
 
 /* Update *ret, which is zero or has what was known before, from verified claims. What they omit is

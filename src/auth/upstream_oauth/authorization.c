@@ -37,7 +37,7 @@ static json_t *encode(const uint8_t *bytes, size_t len)
 	return json_string(buf_text(&text));
 }
 
-/* The settings themselves may be too long for a cookie. Returns NULL if out of memory. */
+/* The settings themselves may be too long for a cookie. Returns NULL if one is not UTF-8. */
 static json_t *digest_settings(const json_t *options)
 {
 	json_auto_t *settings = grant_settings_new(options);

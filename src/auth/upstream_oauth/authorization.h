@@ -36,7 +36,8 @@ struct authorization_request {
 	int64_t now_ms;        /* Unix time */
 };
 
-/* Append the URL for the browser to url. Returns a new `pending`, or NULL if out of memory. */
+/* Append the URL for the browser to url. Returns a new `pending`, or NULL if a required value is
+ * missing or not UTF-8, or if url has failed. */
 json_t *authorization_begin(const struct authorization_request *request, struct buf *url);
 
 /* Check the query of an authorization response at the Unix time now_ms, and store its code in
@@ -52,7 +53,7 @@ bool authorization_is_current(const json_t *pending, const json_t *options);
 const char *authorization_issuer(const json_t *pending);
 
 /* Encode the request that redeems code. Returns the new grant that the response belongs to, or NULL
- * if out of memory. */
+ * if pending is malformed, a string is not UTF-8 or the request cannot be encoded. */
 json_t *authorization_redeem(const json_t *pending, const json_t *options, const char *code,
                              struct oauth_request *request);
 

@@ -52,7 +52,8 @@ void grant_row_encode(struct buf *out, const struct grant_row *row);
 /* Decode the value of a row. *ret points into it. Returns false if it is malformed. */
 bool grant_row_decode(struct bytes_view value, struct grant_row *ret);
 
-/* Return the secret part of a grant without tokens, as a new object, or NULL if out of memory. */
+/* Return the secret part of a grant without tokens, as a new object, or NULL if origin lacks the
+ * token endpoint or the client ID, or a string is not UTF-8. */
 json_t *grant_new(const struct grant_origin *origin);
 /* Return the access token of such an object, borrowed, or NULL. */
 const char *grant_access_token(const json_t *grant);

@@ -12,7 +12,8 @@
 /* The member of a grant that holds the result of grant_settings_new(). */
 #define GRANT_SETTINGS "settings"
 
-/* Return a new object with the settings in options that limit a grant, or NULL if out of memory. */
+/* Return a new object with the settings in options that limit a grant, or NULL if one is not
+ * UTF-8. */
 json_t *grant_settings_new(const json_t *options);
 
 /* Return whether the upstream at url, with these options, may still use a grant that issuer has

@@ -1,7 +1,7 @@
 /* How the gateway identifies itself to an upstream's authorization server. No I/O.
  *
  * A client is a JSON object with "client_id", "token_endpoint_auth_method" and, optionally,
- * "client_secret". The functions return new references, or NULL if out of memory. */
+ * "client_secret". The functions return new references, or NULL if a string is not UTF-8. */
 #ifndef AUTH_UPSTREAM_OAUTH_REGISTRATION_H
 #define AUTH_UPSTREAM_OAUTH_REGISTRATION_H
 

@@ -99,7 +99,7 @@ bool access_rules_allow_some(const struct access_rules *rules, const struct call
                              const char *upstream);
 
 /* Return a new array with a user's own groups, followed by the others that the file's top-level
- * "groups" puts the user in. Returns NULL if out of memory. */
+ * "groups" puts the user in. */
 json_t *access_rules_list_groups(const struct access_rules *rules,
                                  const struct user_identity *identity);
 

@@ -154,7 +154,7 @@ const json_t *auth_find_provider_user(const struct gateway *gw, const char *user
 struct login;
 
 /* If the user of a login has signed in since it was last rechecked, give identity, which nothing
- * else may share yet, the groups of that sign-in. Returns false if out of memory. */
+ * else may share yet, the groups of that sign-in. Returns false if the account has no "groups". */
 bool auth_update_groups(const struct gateway *gw, const struct login *login, json_t *identity);
 
 /* Return whether the owner of such a row has since signed in under another name. */

@@ -272,14 +272,13 @@ static bool is_name_of_key_holder(const struct authentication *a)
 	       auth_find_provider_user(a->gateway, caller->user) == NULL;
 }
 
-/* Return a new object whose keys are the blocked principals, or NULL if out of memory. */
+/* Return a new object whose keys are the blocked principals. */
 static json_t *find_blocked_accounts(const struct gateway *gw)
 {
 	struct table_mirror *blocks = &gw->auth->blocks;
 	json_t *accounts = json_object();
-	bool ok = true;
 
-	for (size_t i = 0; ok && i < blocks->n_rows; i++) {
+	for (size_t i = 0; i < blocks->n_rows; i++) {
 		const struct table_row *row = &blocks->rows[i];
 		char name[USER_NAME_MAX];
 		char buffer[USER_NAME_MAX];
@@ -291,11 +290,10 @@ static json_t *find_blocked_accounts(const struct gateway *gw)
 		if (record == NULL)
 			record = table_mirror_decoded(blocks, row);
 		owner = json_opt_str(record, "principal");
-		ok = owner == NULL || json_object_set_new(accounts, owner, json_true()) == 0;
+		if (owner != NULL)
+			(void)json_object_set_new_nocheck(accounts, owner, json_true());
 	}
-	if (!ok)
-		json_decref(accounts);
-	return ok ? accounts : NULL;
+	return accounts;
 }
 
 /* An account at the provider is blocked under any name that it has had. */
@@ -307,7 +305,7 @@ static bool is_blocked(const struct gateway *gw, const char *principal, const ch
 		return false;
 	if (s->blocked_accounts == NULL)
 		s->blocked_accounts = find_blocked_accounts(gw);
-	return s->blocked_accounts == NULL || find_rows(s->blocks_by_user, user) != NULL ||
+	return find_rows(s->blocks_by_user, user) != NULL ||
 	       json_object_get(s->blocked_accounts, principal) != NULL;
 }
 
@@ -491,8 +489,8 @@ bool auth_was_issued(const struct gateway *gw, struct http_text key, const char 
 }
 
 /* An index maps the folded name of each user who has rows in a table to an object, which maps their
- * keys to the name as it is spelled there. Returns false if out of memory. */
-static bool index_row(json_t *index, const char *user, const struct table_row *row, bool add)
+ * keys to the name as it is spelled there. */
+static void index_row(json_t *index, const char *user, const struct table_row *row, bool add)
 {
 	char folded[USER_NAME_MAX];
 	const char *name = user_name_fold(user, folded, sizeof folded);
@@ -502,36 +500,36 @@ static bool index_row(json_t *index, const char *user, const struct table_row *r
 		(void)json_object_deln(ids, (const char *)row->key.at, row->key.len);
 		if (json_object_size(ids) == 0)
 			(void)json_object_del(index, name);
-		return true;
+		return;
 	}
-	if (ids == NULL && json_object_set_new_nocheck(index, name, json_object()) != 0)
-		return false;
-	return json_object_setn_new_nocheck(json_object_get(index, name), (const char *)row->key.at,
-	                                    row->key.len, json_string_nocheck(user)) == 0;
+	if (ids == NULL)
+		(void)json_object_set_new_nocheck(index, name, json_object());
+	(void)json_object_setn_new_nocheck(json_object_get(index, name), (const char *)row->key.at,
+	                                   row->key.len, json_string_nocheck(user));
 }
 
 /* For tables whose key is the user's name. */
-static bool index_name(json_t *index, const struct table_row *old, const struct table_row *row)
+static void index_name(json_t *index, const struct table_row *old, const struct table_row *row)
 {
 	const struct table_row *either = row != NULL ? row : old;
 	char name[USER_NAME_MAX];
 
 	assert(either != NULL);
 	(void)snprintf(name, sizeof name, "%.*s", (int)either->key.len, either->key.at);
-	return index_row(index, name, either, row != NULL);
+	index_row(index, name, either, row != NULL);
 }
 
-static bool index_key(struct auth_state *s, const struct table_row *row, bool add)
+static void index_key(struct auth_state *s, const struct table_row *row, bool add)
 {
 	char hash[API_KEY_HASH_SIZE];
 	json_auto_t *identity = row == NULL ? NULL : api_key_record_parse(row->value, hash);
 
-	return identity == NULL ||
-	       index_row(s->keys_by_user, user_identity_decode(identity).user, row, add);
+	if (identity != NULL)
+		index_row(s->keys_by_user, user_identity_decode(identity).user, row, add);
 }
 
-/* Without memory, a key is not remembered, and then counts as wrong once it is revoked. A key is
- * remembered again when it is revoked, in case it has been forgotten. */
+/* A key that has been forgotten counts as wrong once it is revoked, so it is remembered again when
+ * it is revoked. */
 static void remember_key(struct auth_state *s, const struct table_row *row)
 {
 	if (json_object_size(s->issued) > api_keys_table.rows_max + REVOKED_KEYS_MAX)
@@ -546,7 +544,9 @@ static bool on_key_row(struct table_mirror *keys, const struct table_row *old,
 	struct auth_state *s = CONTAINER_OF(keys, struct auth_state, keys);
 
 	remember_key(s, row != NULL ? row : old);
-	return index_key(s, old, false) && index_key(s, row, true);
+	index_key(s, old, false);
+	index_key(s, row, true);
+	return true;
 }
 
 static void on_keys_changed(struct table_mirror *keys)
@@ -584,7 +584,8 @@ static bool on_block_row(struct table_mirror *blocks, const struct table_row *ol
 
 	if (row == NULL) /* a removal may have deleted the last use */
 		(void)json_object_clear(s->uses.noted);
-	return index_name(s->blocks_by_user, old, row);
+	index_name(s->blocks_by_user, old, row);
+	return true;
 }
 
 static void on_blocks_changed(struct table_mirror *blocks)
@@ -592,12 +593,12 @@ static void on_blocks_changed(struct table_mirror *blocks)
 	recheck_blocks(CONTAINER_OF(blocks, struct auth_state, blocks));
 }
 
-static bool index_login(struct auth_state *s, const struct table_row *row, bool add)
+static void index_login(struct auth_state *s, const struct table_row *row, bool add)
 {
 	struct login login;
 
-	return row == NULL || !login_decode(row->value, &login) ||
-	       index_row(s->logins_by_user, login.user, row, add);
+	if (row != NULL && login_decode(row->value, &login))
+		index_row(s->logins_by_user, login.user, row, add);
 }
 
 /* A refresh ends no request, so it does not cost a check of everyone's. */
@@ -607,7 +608,9 @@ static bool on_login_row(struct table_mirror *logins, const struct table_row *ol
 	struct auth_state *s = CONTAINER_OF(logins, struct auth_state, logins);
 
 	s->must_recheck |= row == NULL;
-	return index_login(s, old, false) && index_login(s, row, true);
+	index_login(s, old, false);
+	index_login(s, row, true);
+	return true;
 }
 
 static void on_logins_changed(struct table_mirror *logins)
@@ -650,7 +653,8 @@ static bool on_provider_user_row(struct table_mirror *users, const struct table_
 
 	if (!json_equal(json_object_get(before, "principal"), json_object_get(after, "principal")))
 		s->must_recheck = true;
-	return index_name(s->accounts_by_user, old, row);
+	index_name(s->accounts_by_user, old, row);
+	return true;
 }
 
 static void on_provider_users_changed(struct table_mirror *users)

@@ -66,8 +66,8 @@ struct call_params {
 	struct placement_owner owner; /* from placement_stored_owner(), or zero */
 };
 
-/* Start a call for s, which may end before this returns. Returns false, without using s, if out of
- * memory. */
+/* Start a call for s, which may end before this returns. Returns false, without using s, if
+ * policy_hook_prepare_request() fails. */
 CHECKED bool gateway_call_start(struct gateway *gw, struct subscriber *s,
                                 const struct call_params *params);
 

@@ -12,7 +12,8 @@ typedef void (*policy_decision_cb)(struct gateway_call *call, const char *denial
 
 /* On the entry node, check the arguments of a JSON-RPC request against entry, the client's own
  * definition, which the owner may lack. A problem is noted in the request's context, because only
- * the owner may deny a call. Does nothing without a policy. Returns false if out of memory. */
+ * the owner may deny a call. Does nothing without a policy. Returns false if the request has no
+ * context in which to note a problem. */
 CHECKED bool policy_hook_prepare_request(json_t *request, const struct catalog_entry *entry);
 
 /* Return whether the call needs a permit to start. It must have a catalog entry. */

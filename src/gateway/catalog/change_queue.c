@@ -8,7 +8,7 @@
 
 enum { SOURCE_KEY_MAX = 320 };
 
-/* Return the changes of the source that a change belongs to, or NULL if out of memory. */
+/* Return the changes of the source that a change belongs to. */
 static json_t *open_source(struct change_queue *queue, const json_t *change)
 {
 	const char *upstream = json_get_str(change, "upstream");

@@ -28,7 +28,7 @@ struct change_queue {
 };
 
 /* Queue a change, unless the same resource or list is already queued for its source. Takes
- * ownership of change, and drops it if out of memory. */
+ * ownership of change. */
 void change_queue_add(struct change_queue *queue, json_t *change);
 
 /* Remove the next changes and append {"changes": [...]} to the empty buffer event, with at least

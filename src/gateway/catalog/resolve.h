@@ -90,7 +90,7 @@ const struct catalog_entry *catalog_find_own_completion(const struct gateway *gw
 json_t *gateway_catalog_names(const struct gateway *gw);
 
 /* Treat the upstream's tool that catalog_resolve_for() has just found for root as mutating. If
- * memory runs out, *result becomes an error. */
+ * call_route_set() fails, *result becomes an error. */
 void catalog_make_mutating(struct resolution *result, json_t *root);
 
 #endif

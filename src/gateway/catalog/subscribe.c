@@ -20,7 +20,7 @@ enum {
 
 /* --- Routing --------------------------------------------------------------------------------- */
 
-/* Return the target of one URI as a new string, or NULL if out of memory. */
+/* Return the target of one URI as a new string. */
 static json_t *route_subscription(const struct gateway *gw, const struct catalog_client *client,
                                   const char *uri, json_t *denied)
 {
@@ -29,7 +29,6 @@ static json_t *route_subscription(const struct gateway *gw, const struct catalog
 	const struct provider *upstream = found.source == NULL ? NULL : found.source->provider;
 	const char *name = upstream == NULL ? NULL : upstream_name(upstream);
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
-	json_t *target;
 
 	if (found.source != NULL &&
 	    !access_allows(gw, client->caller,
@@ -41,11 +40,8 @@ static json_t *route_subscription(const struct gateway *gw, const struct catalog
 	}
 	subscriptions_put_target(&text, name, name == NULL ? uri : found.name);
 	json_require_memory(&text);
-	target = buf_status(&text) == ST_OK
-	             ? json_stringn_nocheck((const char *)text.base, text.len)
-	             : NULL;
 	free(view.sources);
-	return target;
+	return json_stringn_nocheck((const char *)text.base, text.len);
 }
 
 json_t *catalog_route_subscriptions(const struct gateway *gw, const struct catalog_client *client,

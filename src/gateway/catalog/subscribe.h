@@ -16,7 +16,7 @@ struct notice_group;
 /* Return a new object that maps each string in the array uris to its target, in the format of
  * subscriptions_put_target(). A denied URI gets the target of an unknown one, and its upstream's
  * name, or "" for the node's own providers, becomes a key of the object `denied` unless that is
- * NULL. If out of memory, entries are missing. */
+ * NULL. */
 json_t *catalog_route_subscriptions(const struct gateway *gw, const struct catalog_client *client,
                                     const json_t *uris, json_t *denied);
 

@@ -181,7 +181,8 @@ static json_t *list_credentials(struct gateway *gw, const char *user, const json
 	return credentials;
 }
 
-/* Return a new object with the recent rows of last_use_table by user, or NULL if out of memory. */
+/* Return a new object with the recent rows of last_use_table by user, or NULL if its mirror is
+ * lost. */
 static json_t *list_active_users(const struct gateway *gw)
 {
 	const int64_t since_ms = frontend_agreed_wall_ms(gw->frontend) - ACTIVE_DAYS * 86400000LL;

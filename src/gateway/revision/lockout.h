@@ -17,9 +17,9 @@ enum lockout {
 };
 
 /* Return a new value for lockout_check(), with copies of two configurations and of the active
- * users' credentials, or NULL if out of memory. A part of current is NULL if it is unreadable, and
- * a part of proposed if it is unchanged. oidc_allow is the value of the setting of that name, or
- * NULL. HTTP thread only. */
+ * users' credentials, or NULL if the mirror of their last uses is lost. A part of current is NULL
+ * if it is unreadable, and a part of proposed if it is unchanged. oidc_allow is the value of the
+ * setting of that name, or NULL. HTTP thread only. */
 json_t *lockout_collect(struct gateway *gw, json_t *const current[REVISION_PARTS],
                         json_t *const proposed[REVISION_PARTS], const char *oidc_allow);
 

@@ -120,10 +120,10 @@ uint64_t revision_part_id(const struct gateway *gw, uint64_t number, enum revisi
  * not known. */
 uint64_t revision_part_copy(const struct gateway *gw, uint64_t number, enum revision_part part);
 
-/* Return a new array of the recent revisions, newest first, or NULL if out of memory. Each is an
- * object with "number", "time_ms", "author", "via", and "servers" and "rules", which are the
- * numbers in struct revision's changed. "forced", "rollback_to" and "message" are as in struct
- * revision_proposal, and may be absent. */
+/* Return a new array of the recent revisions, newest first. Each is an object with "number",
+ * "time_ms", "author", "via", and "servers" and "rules", which are the numbers in struct revision's
+ * changed. "forced", "rollback_to" and "message" are as in struct revision_proposal, and may be
+ * absent. */
 json_t *revision_history(const struct gateway *gw);
 
 /* Make a confirmed read. With ST_OK, every revision committed before this call is in force here. */

@@ -211,15 +211,16 @@ static bool needs_body(const struct mcp_request *request, const struct rejection
 	return rejection->form == REJECTION_RPC_ERROR && request->denial != DENIAL_UNAUTHENTICATED;
 }
 
-/* Returns false if out of memory. */
+/* Returns false if a text of the rejection is not UTF-8. */
 static bool postpone(struct mcp_request *request, const struct rejection *rejection)
 {
 	json_auto_t *strings = json_pack("{s:s, s:s*, s:s*}", "cause", rejection->cause, "advice",
 	                                 rejection->advice, "challenge", rejection->challenge);
-	struct postponed_rejection *postponed = strings == NULL ? NULL : xmalloc(sizeof *postponed);
+	struct postponed_rejection *postponed;
 
-	if (postponed == NULL)
+	if (strings == NULL)
 		return false;
+	postponed = xmalloc(sizeof *postponed);
 	*postponed = (struct postponed_rejection){*rejection, json_incref(strings)};
 	postponed->rejection.cause = json_opt_str(strings, "cause");
 	postponed->rejection.advice = json_opt_str(strings, "advice");

@@ -38,8 +38,6 @@ bool restart_put_event(struct buf *b, json_t *request, uint64_t owner, uint32_t 
 	json_auto_t *message = json_copy(request);
 	bool ok;
 
-	if (message == NULL)
-		return false;
 	(void)json_object_del(message, GATEWAY_CONTEXT_KEY);
 	(void)json_object_del(message, MCP_IDEMPOTENCY_KEY);
 	buf_init(&restart.body, SIZE_MAX);
