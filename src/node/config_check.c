@@ -296,8 +296,8 @@ void config_check_servers(json_t *list, const struct node_config *c, json_t *doc
 	char unused[CONFIG_MESSAGE_MAX];
 	json_auto_t *top = json_array();
 
-	if (sandbox_options_init(c, &options.sandbox))
-		u.set = upstream_check_open(c->mcp_servers_file, document, &options, &ops, message);
+	sandbox_options_init(c, &options.sandbox);
+	u.set = upstream_check_open(c->mcp_servers_file, document, &options, &ops, message);
 	if (u.set != NULL)
 		check_upstream_entries(&u, false);
 	/* Further warnings concern the top level. */
@@ -363,8 +363,9 @@ json_t *config_check(const struct config *config, bool online)
 {
 	json_t *list = json_array();
 	json_auto_t *files = config_check_files(&config->values, online);
-	const bool ok = check_settings(list, config) && json_array_extend(list, files) == 0;
+	const bool ok = check_settings(list, config);
 
+	(void)json_array_extend(list, files);
 	check_remote_access(list, &config->values);
 	check_cookie_strength(list, &config->values);
 	check_quorum_size(list, &config->values);

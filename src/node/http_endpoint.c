@@ -45,16 +45,15 @@ static enum status open_upstreams(struct node *n, char error[UPSTREAM_REASON_MAX
 	               .starts = c->upstream_starts_max,
 	               .memory = (uint64_t)c->upstream_memory_max}};
 	enum status st = ST_NOMEM;
-	bool ready;
 
 	if (c->mcp_servers_file[0] == '\0' && c->local)
 		return ST_OK;
 	if (c->upstream_sandbox == UPSTREAM_SANDBOX_OFF)
 		log_line(n->log, LOG_WARNING,
 		         "upstream_sandbox is off: stdio upstreams have full access to this node");
-	ready = sandbox_options_init(c, &options.sandbox);
+	sandbox_options_init(c, &options.sandbox);
 	options.sandbox.cluster_fd = sandbox_cluster_open(n);
-	if (ready && options.sandbox.cluster_fd > 0)
+	if (options.sandbox.cluster_fd > 0)
 		st =
 		    upstream_set_open(c->mcp_servers_file, &options, &ops, &n->upstream_set, error);
 	/* The cluster needs a member's vote. No earlier copy of the file is used instead, because

@@ -11,8 +11,7 @@
 bool sandbox_is_default(const struct node_config *config);
 
 /* Fill in *ret, which borrows from config, and probe the kernel. The caller owns
- * ret->protected_paths. Returns false if out of memory. */
-CHECKED bool sandbox_options_init(const struct node_config *config,
-                                  struct upstream_sandbox_options *ret);
+ * ret->protected_paths. */
+void sandbox_options_init(const struct node_config *config, struct upstream_sandbox_options *ret);
 
 #endif

@@ -316,7 +316,7 @@ struct health health_evaluate(const struct health_inputs *v)
 	return h;
 }
 
-/* Return this node's connectivity to the other members, or NULL if allocation fails. */
+/* Return this node's connectivity to the other members. */
 static json_t *encode_peers(const struct cluster_status *cluster)
 {
 	json_t *peers = json_array();
@@ -332,10 +332,7 @@ static json_t *encode_peers(const struct cluster_status *cluster)
 		                 "reachable", member->reachable, "hears_this_node",
 		                 member->reachable && member->sees_local_node, "last_contact_ms",
 		                 age_us < 0 ? json_null() : json_integer(age_us / 1000));
-		if (json_array_append_new(peers, peer) != 0) {
-			json_decref(peers);
-			return NULL;
-		}
+		(void)json_array_append_new(peers, peer);
 	}
 	return peers;
 }
@@ -358,9 +355,7 @@ void health_json(const struct health_inputs *v, const struct health *h, struct b
 	                      (int)c->reachable, "needed", (int)c->needed, "leader", v->leader,
 	                      "alarms", (int)v->n_alarms, "uptime_ms", (json_int_t)v->uptime_ms);
 
-	if (shows_peers(v, h) && json_object_set_new(j, "peers", encode_peers(c)) != 0) {
-		json_decref(j);
-		j = NULL;
-	}
+	if (shows_peers(v, h))
+		(void)json_object_set_new(j, "peers", encode_peers(c));
 	json_write_line(b, j);
 }

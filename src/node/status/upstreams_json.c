@@ -71,15 +71,10 @@ json_t *upstreams_json(const struct upstream_stats *stats, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		json_t *upstream = upstream_json(&stats[i]);
 
-		if (json_array_append_new(list, upstream) != 0 ||
-		    json_object_set_new(upstream, "working",
-		                        json_boolean(stats[i].check == UPSTREAM_CHECK_PASSED)) !=
-		        0 ||
-		    json_object_set_new(upstream, "package", package_json(&stats[i].package)) !=
-		        0) {
-			json_decref(list);
-			return NULL;
-		}
+		(void)json_object_set_new(upstream, "working",
+		                          json_boolean(stats[i].check == UPSTREAM_CHECK_PASSED));
+		(void)json_object_set_new(upstream, "package", package_json(&stats[i].package));
+		(void)json_array_append_new(list, upstream);
 	}
 	return list;
 }

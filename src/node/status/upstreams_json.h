@@ -5,8 +5,8 @@
 #include "lib/base/json.h"
 #include "telemetry/metrics/upstream_stats.h"
 
-/* Return a JSON array with the statistics of n upstreams, or NULL if out of memory. The caller owns
- * the reference. The fields are documented in doc/reference/status-json.md. */
+/* Return a JSON array with the statistics of n upstreams. The caller owns the reference. The fields
+ * are documented in doc/reference/status-json.md. */
 json_t *upstreams_json(const struct upstream_stats *stats, size_t n);
 
 #endif

@@ -27,8 +27,8 @@ typedef void (*logins_done_cb)(void *arg, enum status st, const char *code);
 void logins_issue_code(struct gateway *gw, const struct login_grant *grant, logins_done_cb done,
                        void *arg);
 
-/* Return a new array with the login_describe() of each redeemed login of user, or NULL if memory
- * runs out. It is as recent as the request's confirmed read. */
+/* Return a new array with the login_describe() of each redeemed login of user, or NULL if the
+ * mirror of the logins is lost. It is as recent as the request's confirmed read. */
 json_t *logins_list(struct gateway *gw, const char *user);
 
 /* Store the ID of the newest redeemed login that has a provider token and belongs to the same

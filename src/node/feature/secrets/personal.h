@@ -8,8 +8,8 @@
 #include "upstream/core/user_credential.h"
 
 /* Return a new array with an object for each upstream that asks for a secret or for which the user
- * has stored one, or NULL if out of memory. It is current after a confirmed read. The caller hides
- * upstreams that the user may not use.
+ * has stored one, or NULL if the mirror of the secrets is lost or a row cannot be described. It is
+ * current after a confirmed read. The caller hides upstreams that the user may not use.
  *
  *   "upstream"    its name
  *   "fields"      see upstream_set_wanted_secrets(); absent if it no longer asks for a secret
