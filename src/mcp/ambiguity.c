@@ -235,8 +235,9 @@ static bool collect_schemas(struct checker *c, json_t *schema, unsigned depth, j
 		return true;
 	ok =
 	    charge(c, depth < SCHEMA_DEPTH_MAX ? json_string_length(json_object_get(schema, "$ref"))
-	                                       : NAME_WORK_MAX) &&
-	    (json_array_append(ret, schema) == 0 || reject(c, "out of memory"));
+	                                       : NAME_WORK_MAX);
+	if (ok)
+		(void)json_array_append(ret, schema);
 	json_array_foreach (schema, i, child)
 		ok = ok && collect_schemas(c, child, depth + 1, ret);
 	for (i = 0; ok && i < COUNT(in_place); i++)

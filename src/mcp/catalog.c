@@ -268,20 +268,17 @@ const struct catalog_entry *catalog_tool_reclassify(const struct catalog_entry *
 static enum status serialize(json_t *definition, const char *name_key, struct catalog_text *ret)
 {
 	json_auto_t *head = json_object();
-	enum status st = ST_OK;
 	const char *key;
 	json_t *value;
 
 	json_object_foreach (definition, key, value) {
 		if (strcmp(key, name_key) == 0)
 			break;
-		if (json_object_set_nocheck(head, key, value) != 0)
-			st = ST_NOMEM;
+		(void)json_object_set_nocheck(head, key, value);
 	}
-	if (json_object_set_new(head, name_key, json_string("")) != 0)
-		st = ST_NOMEM;
+	(void)json_object_set_new(head, name_key, json_string(""));
 	rpc_put_value(&ret->json, head);
-	if (st != ST_OK || buf_status(&ret->json) != ST_OK)
+	if (buf_status(&ret->json) != ST_OK)
 		return ST_NOMEM;
 	ret->name_offset = ret->json.len - strlen("\"}");
 	buf_reset(&ret->json);

@@ -15,10 +15,10 @@ typedef void (*pin_mismatch_cb)(void *arg, const char *text);
 const char *pin_review_poll(struct upstream_set *set, pin_mismatch_cb report, void *arg);
 
 /* Return a new object with the definitions of an upstream that this node knows, including those of
- * clients' own instances, or NULL if out of memory. "tools", "prompts" and "instructions" are each
- * {DIGEST: DEFINITION}, in the normal form. The keys of "unpinned" are the digests of those that
- * match no pin. "incomplete" is true if a mismatch is too large or ambiguous to be included.
- * "listed" is false until the lists have arrived, and "pins" has the pins in force, if any. */
+ * clients' own instances. "tools", "prompts" and "instructions" are each {DIGEST: DEFINITION}, in
+ * the normal form. The keys of "unpinned" are the digests of those that match no pin. "incomplete"
+ * is true if a mismatch is too large or ambiguous to be included. "listed" is false until the lists
+ * have arrived, and "pins" has the pins in force, if any. */
 json_t *pin_review_definitions(struct provider *provider);
 
 #endif

@@ -198,7 +198,7 @@ enum status oauth_options_parse(struct oauth_options_parser *parser, json_t *val
 {
 	json_t *options = json_pack("{s:{}, s:{}}", "params", "tokenParams");
 	json_t *token_parameters = json_object_get(options, "tokenParams");
-	enum status st = options == NULL ? ST_NOMEM : ST_OK;
+	enum status st = ST_OK;
 	const char *key;
 	json_t *member;
 
@@ -217,9 +217,8 @@ enum status oauth_options_parse(struct oauth_options_parser *parser, json_t *val
 	 * name the resource (RFC 8707, 2.2). */
 	json_object_foreach (json_object_get(options, "params"), key, member) {
 		if ((parser->use == OAUTH_CLIENT_CREDENTIALS || strcmp(key, "resource") == 0) &&
-		    json_object_get(token_parameters, key) == NULL &&
-		    json_object_set(token_parameters, key, member) != 0)
-			st = ST_NOMEM;
+		    json_object_get(token_parameters, key) == NULL)
+			(void)json_object_set(token_parameters, key, member);
 	}
 	if (st == ST_OK)
 		*ret = options;

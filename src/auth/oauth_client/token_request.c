@@ -140,12 +140,6 @@ static void list_methods(struct oauth_request *request, const struct oauth_crede
 	request->is_untried[OAUTH_SECRET_BASIC_UNENCODED] = allows_basic && encodings_differ;
 }
 
-/* A setting need not be UTF-8. text may be NULL. */
-static bool copy_text(json_t *object, const char *name, const char *text)
-{
-	return text == NULL || json_object_set_new(object, name, json_string_nocheck(text)) == 0;
-}
-
 bool oauth_request_encode(struct oauth_request *request, const struct oauth_credentials *client,
                           json_t *parameters, const json_t *options)
 {
@@ -161,11 +155,13 @@ bool oauth_request_encode(struct oauth_request *request, const struct oauth_cred
 	if (parameters == NULL ||
 	    (overrides != NULL && json_object_update(parameters, overrides) != 0))
 		return false;
-	if (!copy_text(request->client, "id", client->client_id) ||
-	    (has_secret && !copy_text(request->client, "secret", client->secret)))
-		return false;
-	if (has_secret)
+	/* A setting need not be UTF-8. */
+	(void)json_object_set_new(request->client, "id", json_string_nocheck(client->client_id));
+	if (has_secret) {
+		(void)json_object_set_new(request->client, "secret",
+		                          json_string_nocheck(client->secret));
 		list_methods(request, client);
+	}
 	return encode_with_method(request, client->method);
 }
 

@@ -528,8 +528,7 @@ static void index_key(struct auth_state *s, const struct table_row *row, bool ad
 		index_row(s->keys_by_user, user_identity_decode(identity).user, row, add);
 }
 
-/* A key that has been forgotten counts as wrong once it is revoked, so it is remembered again when
- * it is revoked. */
+/* A key is remembered again when it is revoked, in case it has been forgotten. */
 static void remember_key(struct auth_state *s, const struct table_row *row)
 {
 	if (json_object_size(s->issued) > api_keys_table.rows_max + REVOKED_KEYS_MAX)

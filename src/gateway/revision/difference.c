@@ -82,8 +82,7 @@ static void compare_members(struct comparison *comparison, struct version before
 	const char *key;
 	json_t *unused;
 
-	if (json_object_update(keys, after.shown) != 0)
-		comparison->out->st = ST_NOMEM;
+	(void)json_object_update(keys, after.shown);
 	json_object_foreach (keys, key, unused) {
 		if (path_len > 0)
 			buf_u8(&comparison->path, '.');

@@ -727,7 +727,6 @@ void revision_commit(struct gateway *gw, const struct revision_proposal *proposa
                      revision_done_cb done, void *arg)
 {
 	struct operation *op = start_operation(gw, done, arg);
-	bool copied = true;
 
 	if (op == NULL)
 		return;
@@ -747,9 +746,8 @@ void revision_commit(struct gateway *gw, const struct revision_proposal *proposa
 		                      ? json_null()
 		                      : json_deep_copy(document);
 		(void)set_integer(op->entry, copy_members[part], proposal->copies[part]);
-		copied = copied && (document == NULL || op->parts[part] != NULL);
 	}
-	if (!copied || op->entry == NULL)
+	if (op->entry == NULL)
 		finish(op, ST_NOMEM);
 }
 

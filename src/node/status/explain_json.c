@@ -111,13 +111,11 @@ static json_t *encode_transition(const struct explain_context *ctx)
 	if (d == NULL || !d->valid)
 		return json_null();
 	j = encode_inputs(&d->inputs);
-	if (j == NULL ||
-	    json_object_set_new(j, "from", json_string(cluster_state_name(d->from))) != 0 ||
-	    json_object_set_new(j, "boot_us", json_integer((json_int_t)d->boot_us)) != 0 ||
-	    json_object_set_new(j, "wall_ms", json_integer((json_int_t)d->wall_ms)) != 0 ||
-	    json_object_set_new(j, "age_ms", encode_duration_ms(ctx->now_us - d->boot_us)) != 0)
-		return json_null();
-	return j;
+	(void)json_object_set_new(j, "from", json_string(cluster_state_name(d->from)));
+	(void)json_object_set_new(j, "boot_us", json_integer((json_int_t)d->boot_us));
+	(void)json_object_set_new(j, "wall_ms", json_integer((json_int_t)d->wall_ms));
+	(void)json_object_set_new(j, "age_ms", encode_duration_ms(ctx->now_us - d->boot_us));
+	return j == NULL ? json_null() : j;
 }
 
 static json_t *encode_clocks(const struct explain_context *ctx, const struct cluster_status *status)

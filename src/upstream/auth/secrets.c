@@ -174,11 +174,11 @@ bool secrets_add(json_t **secrets, const char *name, const char *value, bool sub
 	return ok;
 }
 
-bool secrets_merge(json_t **secrets, json_t *more)
+void secrets_merge(json_t **secrets, json_t *more)
 {
 	if (more != NULL && *secrets == NULL)
 		*secrets = json_object();
-	return more == NULL || json_object_update(*secrets, more) == 0;
+	(void)json_object_update(*secrets, more);
 }
 
 /* --- Redacting ------------------------------------------------------------------------------- */

@@ -28,8 +28,8 @@ CHECKED bool secrets_add(json_t **secrets, const char *name, const char *value, 
  * test whether a top-level directory exists. */
 bool secrets_is_ordinary_text(const char *name, const char *value);
 
-/* Add the secrets in more, which may be NULL, to *secrets. Returns false if out of memory. */
-CHECKED bool secrets_merge(json_t **secrets, json_t *more);
+/* Add the secrets in more, which may be NULL, to *secrets. */
+void secrets_merge(json_t **secrets, json_t *more);
 
 /* Replace each secret in the NUL-terminated text with "[redacted]". The result is cut off at cap
  * bytes, including the NUL.

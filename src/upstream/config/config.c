@@ -72,10 +72,9 @@ void upstream_config_update(struct upstream_config *config, struct upstream_conf
 		config->secrets = previous.secrets;
 		update->secrets = next.secrets;
 	}
-	if (secrets_merge(&update->personal_secrets, next.personal_secrets)) {
-		config->personal_secrets = update->personal_secrets;
-		update->personal_secrets = next.personal_secrets;
-	}
+	secrets_merge(&update->personal_secrets, next.personal_secrets);
+	config->personal_secrets = update->personal_secrets;
+	update->personal_secrets = next.personal_secrets;
 }
 
 static json_t *get_nonempty_string(const json_t *entry, const char *key)

@@ -436,8 +436,8 @@ static enum status collect_credentials(struct upstream_config *config)
 	}
 	if (ok && config->policy != NULL)
 		ok = secret_text_collect_credentials(secrets, "", config->policy->url);
-	ok = ok && secrets_merge(&config->rotation.secrets, config->secrets) &&
-	     secrets_merge(&config->rotation.secrets, config->personal_secrets);
+	secrets_merge(&config->rotation.secrets, config->secrets);
+	secrets_merge(&config->rotation.secrets, config->personal_secrets);
 	return ok ? ST_OK : ST_NOMEM;
 }
 
@@ -480,7 +480,7 @@ static enum status parse_entry(const struct upstream_file *file, const char *nam
 	config->name = xstrdup(name);
 	config->entry = json_deep_copy(entry);
 	config->input_defaults = variables_input_defaults(file->json, entry);
-	st = config->entry == NULL ? ST_NOMEM : read_entry(config, reason);
+	st = read_entry(config, reason);
 	if (st == ST_OK)
 		st = collect_credentials(config);
 	/* A file that hangs must not pass for a missing one, which can select a default. */

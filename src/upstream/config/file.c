@@ -105,9 +105,10 @@ static bool add_entry(struct upstream_file *file, const char *name, json_t *entr
 		queue_push(&file->configs, &config->link);
 		return true;
 	}
-	return st != ST_NOMEM &&
-	       json_object_set_new(file->skipped, name,
-	                           json_pack("[i, o]", (int)st, json_text(cause))) == 0;
+	if (st != ST_NOMEM)
+		(void)json_object_set_new(file->skipped, name,
+		                          json_pack("[i, o]", (int)st, json_text(cause)));
+	return st != ST_NOMEM;
 }
 
 enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM_REASON_MAX])
@@ -130,7 +131,8 @@ enum status upstream_file_parse(struct upstream_file *file, char reason[UPSTREAM
 		    !add_entry(file, name, entry))
 			return ST_NOMEM;
 	}
-	return tool_sets_parse(file);
+	tool_sets_parse(file);
+	return ST_OK;
 }
 
 enum status upstream_file_require_usable(const struct upstream_file *file,

@@ -177,7 +177,7 @@ static enum status read_options(struct upstream_config *config, const json_t *oa
 	struct oauth_options_parser parser = {
 	    .use = use, .name = "\"oauth\"", .warn = log_ignored_option, .arg = config};
 	json_auto_t *expanded = json_deep_copy(oauth);
-	enum status st = expanded == NULL ? ST_NOMEM : ST_OK;
+	enum status st = ST_OK;
 	const char *name;
 	const char *key;
 	json_t *member;
@@ -266,9 +266,9 @@ static enum status read_path(struct upstream_config *config, const char *key, ch
 	if (path == NULL)
 		return st;
 	absolute = upstream_absolute_path(config->file, path);
-	*ret = absolute == NULL ? NULL : xstrdup(json_string_value(absolute));
+	*ret = xstrdup(json_string_value(absolute));
 	free(path);
-	return *ret == NULL ? ST_NOMEM : ST_OK;
+	return ST_OK;
 }
 
 static enum status read_client_certificate(struct upstream_config *config, char *reason)

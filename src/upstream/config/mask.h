@@ -8,8 +8,7 @@
 
 #include "lib/base/json.h"
 
-/* Return a copy of the entry without the values that look like secrets, or NULL if out of memory.
- */
+/* Return a copy of the entry without the values that look like secrets. */
 json_t *upstream_mask_entry(json_t *entry);
 
 #endif

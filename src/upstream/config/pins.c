@@ -179,23 +179,20 @@ json_t *pin_file_load(const char *path, char *error, size_t cap)
 	return NULL;
 }
 
-/* Returns false if out of memory. */
-static bool add_digests(json_t *pins, enum pin_kind kind, const json_t *definitions)
+static void add_digests(json_t *pins, enum pin_kind kind, const json_t *definitions)
 {
 	json_t *member = kind == PIN_INSTRUCTIONS ? json_array() : json_object();
-	bool ok = json_object_set_new(pins, pin_kind_key(kind), member) == 0;
 
-	for (size_t i = 0; ok && i < json_array_size(definitions); i++) {
+	(void)json_object_set_new(pins, pin_kind_key(kind), member);
+	for (size_t i = 0; i < json_array_size(definitions); i++) {
 		const json_t *definition = json_array_get(definitions, i);
 		const char *name = json_get_str(definition, "name");
 		const struct pin_digest digest = pin_digest_of(definition);
 
 		if (pins_find(pins, kind, name) == NULL)
 			(void)json_object_set_new(member, name, json_array());
-		ok = json_array_append_new(pins_find(pins, kind, name), json_string(digest.text)) ==
-		     0;
+		(void)json_array_append_new(pins_find(pins, kind, name), json_string(digest.text));
 	}
-	return ok;
 }
 
 static bool replace_file_with_digests(json_t *pins, const char *servers_path, char *error,
@@ -217,11 +214,10 @@ static bool replace_file_with_digests(json_t *pins, const char *servers_path, ch
 	           servers_path, written);
 	if (buf_text(&path) != NULL)
 		file = pin_file_load(buf_text(&path), error, cap);
-	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++) {
-		if (file == NULL ||
-		    !add_digests(pins, kind, json_object_get(file, pin_kind_key(kind))))
-			return false;
-	}
+	if (file == NULL)
+		return false;
+	for (enum pin_kind kind = 0; kind < PIN_KINDS; kind++)
+		add_digests(pins, kind, json_object_get(file, pin_kind_key(kind)));
 	return json_object_del(pins, "file") == 0;
 }
 

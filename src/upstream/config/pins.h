@@ -30,7 +30,7 @@ const char *pin_kind_key(enum pin_kind kind);
 
 /* Return the digest of a borrowed definition, which may have opaque parts. White space, escapes and
  * the order of members have no influence. It is empty if the definition has duplicate keys, which
- * clients could read differently, or if memory runs out. */
+ * clients could read differently, or if payload_decode() rejects it for another reason. */
 struct pin_digest pin_digest_of(const json_t *definition);
 
 /* Return the "pins" of an entry, borrowed, or NULL if it has none. */

@@ -132,8 +132,8 @@ static void take_secrets(struct upstream_config *config, const struct upstream_c
 
 	mark_replaced(config->secrets, rotation->secrets, now_ms);
 	mark_replaced(config->personal_secrets, rotation->secrets, now_ms);
-	(void)!secrets_merge(&config->secrets, next->secrets);
-	(void)!secrets_merge(&config->personal_secrets, next->personal_secrets);
+	secrets_merge(&config->secrets, next->secrets);
+	secrets_merge(&config->personal_secrets, next->personal_secrets);
 	json_decref(rotation->secrets);
 	rotation->secrets = json_incref(next->rotation.secrets);
 	if (rotation->times_ms == NULL)

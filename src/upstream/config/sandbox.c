@@ -41,8 +41,9 @@ static enum status read_paths(struct upstream_config *config, const char *key, c
 {
 	static const char expected[] = "expected an array of at most 256 paths in \"sandbox\".";
 	json_t *paths = json_array();
-	enum status st = json_object_set_new(config->sandbox, key, paths) == 0 ? ST_OK : ST_NOMEM;
+	enum status st = ST_OK;
 
+	(void)json_object_set_new(config->sandbox, key, paths);
 	if (strcmp(key, "read") != 0 && strcmp(key, "write") != 0)
 		return upstream_config_error(
 		    reason,
@@ -57,9 +58,9 @@ static enum status read_paths(struct upstream_config *config, const char *key, c
 			st = variables_expand(config, item, "sandbox", &path, reason);
 		if (st == ST_OK && (path == NULL || path[0] == '\0'))
 			st = upstream_config_error(reason, expected, key);
-		else if (st == ST_OK && json_array_append_new(
-		                            paths, upstream_absolute_path(config->file, path)) != 0)
-			st = ST_NOMEM;
+		else if (st == ST_OK)
+			(void)json_array_append_new(paths,
+			                            upstream_absolute_path(config->file, path));
 		free(path);
 	}
 	return st;
@@ -72,15 +73,14 @@ static enum status read_network(struct upstream_config *config, const json_t *li
 	    "\"default\", \"127.0.0.1:5432\", \"0.0.0.0/0:443\", \"[::1]:80\" or "
 	    "\"[fd00::/8]:8000-8999\", without host names";
 	json_t *rules = json_array();
-	enum status st =
-	    json_object_set_new(config->sandbox, "network", rules) == 0 ? ST_OK : ST_NOMEM;
+	enum status st = ST_OK;
 
+	(void)json_object_set_new(config->sandbox, "network", rules);
 	if (!json_is_false(list) &&
 	    (!json_is_array(list) || json_array_size(list) > NETWORK_RULES_MAX))
 		return upstream_config_error(reason, expected, "");
-	if (st == ST_OK && json_array_size(list) == 0)
-		return json_array_append_new(rules, json_string(NETWORK_NONE)) == 0 ? ST_OK
-		                                                                    : ST_NOMEM;
+	if (json_array_size(list) == 0)
+		(void)json_array_append_new(rules, json_string(NETWORK_NONE));
 	for (size_t i = 0; st == ST_OK && i < json_array_size(list); i++) {
 		const json_t *item = json_array_get(list, i);
 		struct network_rule rule;
@@ -159,11 +159,11 @@ const char *upstream_check_reload(const struct upstream_set *set, const char *pa
 	return cause;
 }
 
-static bool add_secret_path(json_t *paths, const struct upstream_file *file, const char *path)
+static void add_secret_path(json_t *paths, const struct upstream_file *file, const char *path)
 {
 	json_auto_t *absolute = upstream_absolute_path(file, path);
 
-	return json_object_set_new_nocheck(paths, json_string_value(absolute), json_true()) == 0;
+	(void)json_object_set_new_nocheck(paths, json_string_value(absolute), json_true());
 }
 
 static bool may_exist(const char *path)
@@ -181,16 +181,15 @@ static bool protect_path(json_t *paths, struct upstream_config *scratch, const j
 	const enum status st = json_string_length(value) == 0
 	                           ? ST_NOT_FOUND
 	                           : variables_expand(scratch, value, "path", &path, reason);
-	bool ok = st != ST_NOMEM;
 
 	if (st == ST_OK && path[0] != '\0')
-		ok = add_secret_path(paths, scratch->file, path);
+		add_secret_path(paths, scratch->file, path);
 	/* A relative "tokenFile" starts at the node's working directory. */
-	if (ok && st == ST_OK && value == json_object_get(scratch->entry, "tokenFile") &&
+	if (st == ST_OK && value == json_object_get(scratch->entry, "tokenFile") &&
 	    path[0] != '/' && may_exist(path))
-		ok = json_object_set_new_nocheck(paths, path, json_true()) == 0;
+		(void)json_object_set_new_nocheck(paths, path, json_true());
 	free(path);
-	return ok;
+	return st != ST_NOMEM;
 }
 
 /* Protect the paths of ${file:PATH} and ${user:file:PATH}, also inside defaults. */
@@ -217,8 +216,7 @@ static bool protect_references(json_t *paths, struct upstream_config *scratch, c
 static bool protect_entry(json_t *paths, struct upstream_config *scratch)
 {
 	json_auto_t *pending = json_pack("[O]", scratch->entry);
-	bool ok = pending != NULL &&
-	          protect_path(paths, scratch, json_object_get(scratch->entry, "envFile")) &&
+	bool ok = protect_path(paths, scratch, json_object_get(scratch->entry, "envFile")) &&
 	          protect_path(paths, scratch,
 	                       json_object_get(scratch->entry,
 	                                       upstream_client_key_setting(scratch->entry))) &&
@@ -232,9 +230,9 @@ static bool protect_entry(json_t *paths, struct upstream_config *scratch)
 		if (json_is_string(value))
 			ok = protect_references(paths, scratch, json_string_value(value));
 		else if (json_is_array(value))
-			ok = json_array_extend(pending, value) == 0;
+			(void)json_array_extend(pending, value);
 		json_object_foreach (value, key, member)
-			ok = ok && json_array_append(pending, member) == 0;
+			(void)json_array_append(pending, member);
 	}
 	return ok;
 }

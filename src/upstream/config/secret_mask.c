@@ -195,7 +195,7 @@ bool secret_mask_collect(const json_t *entry, json_t **secrets)
 	json_auto_t *copy = json_deep_copy(entry);
 
 	json_decref(mask_value(&masker, copy, &server_key));
-	return !masker.failed && (copy != NULL || entry == NULL);
+	return !masker.failed;
 }
 
 /* --- Restoring ------------------------------------------------------------------------------- */
@@ -217,7 +217,7 @@ static json_t *find_counterpart(const json_t *array, const json_t *element, size
 /* NOLINTNEXTLINE(misc-no-recursion): the JSON parser limits the depth */
 static json_t *restore_value(json_t *edited, const json_t *current, const json_t *masked)
 {
-	json_auto_t *restored = NULL;
+	json_t *restored;
 	const char *key;
 	json_t *value;
 	size_t i;
@@ -225,19 +225,15 @@ static json_t *restore_value(json_t *edited, const json_t *current, const json_t
 	if (json_is_string(edited) && current != NULL && json_equal(edited, masked) == 1)
 		return json_deep_copy(current);
 	restored = json_copy(edited);
-	json_object_foreach (edited, key, value) {
-		if (json_object_set_new(restored, key,
-		                        restore_value(value, json_object_get(current, key),
-		                                      json_object_get(masked, key))) != 0)
-			return NULL;
-	}
-	json_array_foreach (edited, i, value) {
-		if (json_array_set_new(restored, i,
-		                       restore_value(value, find_counterpart(current, value, i),
-		                                     find_counterpart(masked, value, i))) != 0)
-			return NULL;
-	}
-	return json_incref(restored);
+	json_object_foreach (edited, key, value)
+		(void)json_object_set_new(restored, key,
+		                          restore_value(value, json_object_get(current, key),
+		                                        json_object_get(masked, key)));
+	json_array_foreach (edited, i, value)
+		(void)json_array_set_new(restored, i,
+		                         restore_value(value, find_counterpart(current, value, i),
+		                                       find_counterpart(masked, value, i)));
+	return restored;
 }
 
 json_t *secret_mask_restore(json_t *edited, json_t *current)

@@ -21,12 +21,12 @@ json_t *secret_mask_document(json_t *document);
  * memory. */
 CHECKED bool secret_mask_collect(const json_t *entry, json_t **secrets);
 
-/* Return whether a mask occurs anywhere in value, which may be NULL. True if out of memory. */
+/* Return whether a mask occurs anywhere in value, which may be NULL. True if it is not UTF-8. */
 bool secret_mask_occurs(const json_t *value);
 
 /* Return a copy of edited in which each string that equals the masked form of the value at the same
- * place in current has that value. Other masks remain. current may be NULL. Returns NULL if out of
- * memory. The copy must pass secret_mask_check() before it is used or even displayed with masks. */
+ * place in current has that value. Other masks remain. current may be NULL. Returns NULL if edited
+ * is. The copy must pass secret_mask_check() before it is used or even displayed with masks. */
 json_t *secret_mask_restore(json_t *edited, json_t *current);
 
 /* Check that no mask remains in restored, the result of secret_mask_restore(), and that the

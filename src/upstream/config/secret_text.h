@@ -34,8 +34,8 @@ bool secret_text_has_only_references(const char *text);
 /* Return whether text is a value such as "true" or "debug", which is never a secret. */
 bool secret_text_is_common_setting(const char *text);
 
-/* Return whether wanted, such as a mask, occurs anywhere in value, which may be NULL. True if out
- * of memory. */
+/* Return whether wanted, such as a mask, occurs anywhere in value, which may be NULL. True if it is
+ * not UTF-8. */
 bool secret_text_may_occur(const json_t *value, const char *wanted);
 
 /* Add the credentials in a URL or argument to *secrets, as in secrets_add(). They are what

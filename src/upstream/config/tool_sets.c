@@ -250,7 +250,7 @@ enum status tool_set_check(const struct upstream_file *file, const char *name, j
 	return st;
 }
 
-enum status tool_sets_parse(struct upstream_file *file)
+void tool_sets_parse(struct upstream_file *file)
 {
 	json_t *definitions = json_object_get(file->json, TOOL_SETS_KEY);
 	char reason[UPSTREAM_REASON_MAX];
@@ -260,11 +260,9 @@ enum status tool_sets_parse(struct upstream_file *file)
 	json_object_foreach (definitions, name, definition) {
 		const bool valid = tool_set_check(file, name, definition, reason) == ST_OK;
 
-		if (json_object_set_new(valid ? file->tool_sets : file->invalid_tool_sets, name,
-		                        valid ? json_incref(definition) : json_text(reason)) != 0)
-			return ST_NOMEM;
+		(void)json_object_set_new(valid ? file->tool_sets : file->invalid_tool_sets, name,
+		                          valid ? json_incref(definition) : json_text(reason));
 	}
-	return ST_OK;
 }
 
 json_t *tool_set_selections(const struct upstream_file *file, const char *name)

@@ -18,9 +18,8 @@ struct upstream_file;
 CHECKED enum status tool_set_check(const struct upstream_file *file, const char *name,
                                    json_t *definition, char reason[UPSTREAM_REASON_MAX]);
 
-/* Sort the definitions of the loaded file into file->tool_sets and file->invalid_tool_sets. Returns
- * ST_OK or ST_NOMEM. */
-CHECKED enum status tool_sets_parse(struct upstream_file *file);
+/* Sort the definitions of the loaded file into file->tool_sets and file->invalid_tool_sets. */
+void tool_sets_parse(struct upstream_file *file);
 
 /* Return the selections by upstream of the valid set with this name, or NULL if there is none or
  * name is NULL. The result is borrowed until the configuration is reloaded. */

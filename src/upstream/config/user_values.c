@@ -48,12 +48,10 @@ static enum status expand_part(struct upstream_config *config, const char *text,
 	json_auto_t *part = json_stringn_nocheck(text, len);
 	char *expanded = NULL;
 	enum status st =
-	    part == NULL
-	        ? ST_NOMEM
-	        : variables_expand_credential(config, part, "a per-user value", &expanded, reason);
+	    variables_expand_credential(config, part, "a per-user value", &expanded, reason);
 
-	if (st == ST_OK && (*ret = json_string_nocheck(expanded)) == NULL)
-		st = ST_NOMEM;
+	if (st == ST_OK)
+		*ret = json_string_nocheck(expanded);
 	free(expanded);
 	return st;
 }
@@ -81,10 +79,10 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 		if (!config->needs_secret)
 			config->wanted_secrets = json_pack("{s:{}}", "fields");
 		config->needs_secret = true;
-		if (json_object_set_new(json_object_get(config->wanted_secrets, "fields"), secret,
-		                        json_object()) == 0)
-			*ret = json_pack("{s:s}", "secret", secret);
-		return *ret != NULL ? ST_OK : ST_NOMEM;
+		(void)json_object_set_new(json_object_get(config->wanted_secrets, "fields"), secret,
+		                          json_object());
+		*ret = json_pack("{s:s}", "secret", secret);
+		return ST_OK;
 	}
 	if (len <= prefix + 1 || memcmp(text, file_reference, prefix) != 0)
 		return upstream_config_error(
@@ -94,8 +92,8 @@ static enum status parse_reference(struct upstream_config *config, const char *t
 		    "letters, digits, - or _",
 		    "");
 	st = expand_part(config, text + prefix, len - prefix - 1, &dir, reason);
-	if (st == ST_OK && (*ret = json_pack("{s:o}", "dir", dir)) == NULL)
-		st = ST_NOMEM;
+	if (st == ST_OK)
+		*ret = json_pack("{s:o}", "dir", dir);
 	return st;
 }
 
@@ -182,8 +180,7 @@ enum status user_values_add(struct upstream_config *config, const char *name, co
 
 	if (config->user_templates == NULL)
 		config->user_templates = json_object();
-	if (json_object_set_new(config->user_templates, name, parts) != 0)
-		return ST_NOMEM;
+	(void)json_object_set_new(config->user_templates, name, parts);
 	while (st == ST_OK && *text != '\0') {
 		size_t len = strlen(text);
 		const char *reference = variables_find_user_reference(text, &len);
@@ -195,8 +192,8 @@ enum status user_values_add(struct upstream_config *config, const char *name, co
 			len = reference == NULL ? len : (size_t)(reference - text);
 			st = expand_part(config, text, len, &part, reason);
 		}
-		if (st == ST_OK && json_array_append_new(parts, part) != 0)
-			st = ST_NOMEM;
+		if (st == ST_OK)
+			(void)json_array_append_new(parts, part);
 		text += len;
 	}
 	if (st == ST_OK && user_values_is_signed(parts))
@@ -279,7 +276,8 @@ static enum status read_secret_labels(struct upstream_config *config, char *reas
 				             key);
 		}
 	}
-	return labels == NULL || json_object_update(fields, labels) == 0 ? ST_OK : ST_NOMEM;
+	(void)json_object_update(fields, labels);
+	return ST_OK;
 }
 
 static enum status finish_wanted_secrets(struct upstream_config *config, char *reason)
@@ -427,9 +425,10 @@ static bool append_secret(struct upstream_config *config, const char *dir, const
 		               buf_text(&path));
 		st = ST_INVALID;
 	}
-	if (st == ST_OK && (!secrets_add(secrets, "secret", buf_text(&secret), true) ||
-	                    !secrets_merge(&config->personal_secrets, *secrets)))
+	if (st == ST_OK && !secrets_add(secrets, "secret", buf_text(&secret), true))
 		st = ST_NOMEM;
+	if (st == ST_OK)
+		secrets_merge(&config->personal_secrets, *secrets);
 	if (st == ST_OK)
 		buf_bytes(b, secret.base, secret.len);
 	else if (upstream_may_log_output(config))
@@ -525,9 +524,11 @@ static json_t *compute_value(struct upstream_config *config, const char *name, c
  * secrets as well, so those that do not fit here still stay out of the log. */
 static bool remember_secret(struct upstream_config *config, const char *secret, json_t **secrets)
 {
-	return secret != NULL && secrets_add(secrets, "secret", secret, true) &&
-	       (json_object_size(config->personal_secrets) >= PERSONAL_SECRETS_MAX ||
-	        secrets_merge(&config->personal_secrets, *secrets));
+	if (secret == NULL || !secrets_add(secrets, "secret", secret, true))
+		return false;
+	if (json_object_size(config->personal_secrets) < PERSONAL_SECRETS_MAX)
+		secrets_merge(&config->personal_secrets, *secrets);
+	return true;
 }
 
 char *user_values_destination(const struct upstream_config *config)

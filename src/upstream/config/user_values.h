@@ -52,7 +52,7 @@ json_t *user_values_compute(struct upstream_config *config, const char *user, co
                             json_t **secrets, char *reason);
 
 /* Return what a user's stored credential is bound to: the upstream's URL, or its command and
- * arguments. The caller frees the result, which is NULL if out of memory. */
+ * arguments. The caller frees the result, which is NULL if they are not UTF-8. */
 char *user_values_destination(const struct upstream_config *config);
 
 /* Log a warning for each file of ${user:file:DIRECTORY} whose name is an address that is not in

@@ -51,7 +51,7 @@ CHECKED enum status variables_expand_credential(struct upstream_config *config, 
                                                 const char *what, char **ret, char *reason);
 
 /* Return a new object with the "default", by ID, of each of the file's "inputs" that the entry
- * refers to. Returns NULL if entry is NULL or memory runs out. */
+ * refers to. Returns NULL if entry is NULL or not UTF-8. */
 json_t *variables_input_defaults(const json_t *file, const json_t *entry);
 
 /* Add the NAME=VALUE lines of a dotenv file to the JSON object env. A relative path starts at the

@@ -286,7 +286,8 @@ static struct instance *replace_instance(struct instance *old)
 	swap(&inst->subscriptions, &old->subscriptions);
 	swap(&inst->subscribers, &old->subscribers);
 	instance_detach(old);
-	return secrets_merge(&inst->secrets, old->secrets) ? inst : NULL;
+	secrets_merge(&inst->secrets, old->secrets);
+	return inst;
 }
 
 struct instance *instance_update_user_values(struct instance *inst, const char *user,

@@ -76,15 +76,6 @@ bool package_recipe_read(const struct upstream *up, struct package_recipe *ret)
 	return ok && write_digest(&key, ret->id + DIGEST_DIGITS + 1);
 }
 
-/* Append item to *list, or set *list to NULL if that fails. Takes ownership of item. */
-static void append(json_t **list, json_t *item)
-{
-	if (json_array_append_new(*list, item) == 0)
-		return;
-	json_decref(*list);
-	*list = NULL;
-}
-
 /* npm is installed beside npx, and uv beside uvx. Neither keeps a cache, so an update always asks
  * the registry. Instances cannot write Python's bytecode, so uv compiles it. */
 json_t *package_recipe_arguments(const struct package_recipe *recipe, const struct upstream *up,
@@ -102,8 +93,8 @@ json_t *package_recipe_arguments(const struct package_recipe *recipe, const stru
 	                    "--compile-bytecode");
 
 	for (size_t i = 0; i < command->n_options; i++)
-		append(&list, json_string_nocheck(command->options[i]));
-	append(&list, json_string_nocheck(command->requirement));
+		(void)json_array_append_new(list, json_string_nocheck(command->options[i]));
+	(void)json_array_append_new(list, json_string_nocheck(command->requirement));
 	return list;
 }
 
@@ -124,10 +115,11 @@ json_t *package_recipe_environment(const struct upstream *up, const char *stagin
 		if (!package_variable_is_location(*variable) && !has_name(*variable, "TMPDIR") &&
 		    !has_name(*variable, "UV_TOOL_BIN_DIR") &&
 		    !has_name(*variable, "XDG_CACHE_HOME"))
-			append(&list, json_string_nocheck(*variable));
+			(void)json_array_append_new(list, json_string_nocheck(*variable));
 	}
 	/* Instances need the interpreter, if uv has to download one. */
 	if (!has_python_dir)
-		append(&list, json_sprintf("UV_PYTHON_INSTALL_DIR=%s/python", staging));
+		(void)json_array_append_new(
+		    list, json_sprintf("UV_PYTHON_INSTALL_DIR=%s/python", staging));
 	return list;
 }

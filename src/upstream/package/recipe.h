@@ -29,7 +29,7 @@ bool package_recipe_applies(const struct upstream_config *config, bool is_local,
 bool package_recipe_read(const struct upstream *up, struct package_recipe *ret);
 
 /* Return the command line that installs into the absolute path staging, as a new array of strings.
- * Returns NULL if out of memory. */
+ * Returns NULL if a path is not UTF-8. */
 json_t *package_recipe_arguments(const struct package_recipe *recipe, const struct upstream *up,
                                  const char *staging);
 /* Return its environment likewise. It has no per-user values, not even those of "discovery". */

@@ -94,7 +94,7 @@ json_t *call_context_identity(json_t *request)
 	                                    .endpoint = full.endpoint};
 	json_t *copy = json_copy(request);
 
-	if (copy != NULL && call_context_attach(copy, &stable))
+	if (call_context_attach(copy, &stable))
 		return copy;
 	json_decref(copy);
 	return NULL;

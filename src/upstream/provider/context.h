@@ -33,7 +33,7 @@ struct call_context {
 };
 
 /* Store a copy of context in the JSON-RPC request, replacing any that it has. Returns false,
- * leaving the request without a context, if memory runs out or a string is not UTF-8. */
+ * leaving the request without a context, if a string is not UTF-8. */
 CHECKED bool call_context_attach(json_t *request, const struct call_context *context);
 
 /* Return the context of a request. The result points into request, and all its fields are NULL if
@@ -48,17 +48,17 @@ struct input_source call_context_source(const struct call_context *context, cons
 struct input_source call_request_source(const json_t *request);
 
 /* Replace the trace context in the context of a request. tracestate is a JSON string, which gets
- * another reference, or NULL. Returns false if there is no context or memory runs out. */
+ * another reference, or NULL. Returns false if there is no context or traceparent is not UTF-8. */
 CHECKED bool call_context_set_trace(json_t *request, const char *traceparent, json_t *tracestate);
 
 /* Return a shallow copy of a request whose context holds only the fields that identify the call,
- * so that all attempts serialize to the same bytes. Returns a new reference, or NULL if out of
- * memory. */
+ * so that all attempts serialize to the same bytes. Returns a new reference, or NULL if the request
+ * is not an object. */
 json_t *call_context_identity(json_t *request);
 
 /* Store the capabilities of a session's client in the context of its request. They are not part of
- * the digest. Takes ownership of capabilities. Returns false if that is NULL, if the request has no
- * context, or if memory runs out. */
+ * the digest. Takes ownership of capabilities. Returns false if that is NULL or the request has no
+ * context. */
 CHECKED bool call_context_set_capabilities(json_t *request, json_t *capabilities);
 
 /* Return the capabilities that the request's client declared, borrowed: those in its _meta if it
@@ -66,7 +66,7 @@ CHECKED bool call_context_set_capabilities(json_t *request, json_t *capabilities
 json_t *call_context_capabilities(const json_t *request, bool sessionless);
 
 /* Store in the context of a request whether it may be a resend. That is not part of the digest.
- * Returns false if the request has no context, or if memory runs out. */
+ * Returns false if the request has no context. */
 CHECKED bool call_context_set_attempt(json_t *request, enum call_attempt attempt);
 
 /* Return what call_context_set_attempt() has stored, or else ATTEMPT_UNMARKED. */
@@ -81,7 +81,7 @@ struct call_route {
 };
 
 /* Store a copy of route in the request's context, or remove its route if route->upstream is NULL.
- * Does nothing if the request has no context. Returns false if out of memory. */
+ * Does nothing if the request has no context. Returns false if a string is not UTF-8. */
 CHECKED bool call_route_set(json_t *request, const struct call_route *route);
 
 /* Return the route in a request's context. The result points into request. */

@@ -167,18 +167,14 @@ static enum status reject_misspelled_keys(json_t *entry, char *error)
 }
 
 /* Build the definition that clients see: a copy of entry with its name added and the private keys
- * removed. Returns NULL if out of memory. */
+ * removed. */
 static json_t *build_definition(json_t *entry, const char *name_key, const char *name)
 {
 	json_t *definition = json_copy(entry);
 
 	for (size_t i = 0; i < PRIVATE_KEYS; i++)
 		(void)json_object_del(definition, private_keys[i]);
-	if (definition != NULL &&
-	    json_object_set_new(definition, name_key, json_string(name)) != 0) {
-		json_decref(definition);
-		definition = NULL;
-	}
+	(void)json_object_set_new(definition, name_key, json_string(name));
 	return definition;
 }
 
@@ -207,10 +203,10 @@ static enum status add_entry(struct exec_provider *p, const struct section *sect
 	o.required_capabilities = json_object_get(entry, "needs");
 	o.task_deferred = json_get_bool(entry, "later");
 	o.definition = build_definition(entry, section->name_key, name);
-	if (o.definition != NULL && section->kind != CATALOG_TOOL &&
-	    section->kind != CATALOG_PROMPT && json_object_get(o.definition, "name") == NULL)
+	if (section->kind != CATALOG_TOOL && section->kind != CATALOG_PROMPT &&
+	    json_object_get(o.definition, "name") == NULL)
 		(void)json_object_set_new(o.definition, "name", json_string(name));
-	st = o.definition == NULL ? ST_NOMEM : catalog_add(catalog, &o, error);
+	st = catalog_add(catalog, &o, error);
 	json_decref(o.definition);
 	return st;
 }

@@ -43,12 +43,11 @@ enum { LIMIT_ADVICE_SIZE = 32 };
 /* Store when to retry in ret, and return it. Many clients show only an error's message. */
 const char *limit_rejection_advice(struct limit_rejection rejection, char ret[LIMIT_ADVICE_SIZE]);
 
-/* Return the data of a rejection's error as a new reference, or NULL if out of memory. */
+/* Return the data of a rejection's error as a new reference. */
 json_t *limit_error_data(struct limit_rejection rejection);
 
-/* Return the JSON-RPC error object for a rejection as a new reference, or NULL if out of memory.
- * cause replaces the limit's usual description unless it is NULL. The message quotes request_id,
- * which may be NULL. */
+/* Return the JSON-RPC error object for a rejection as a new reference. cause replaces the limit's
+ * usual description unless it is NULL. The message quotes request_id, which may be NULL. */
 json_t *limit_error_new(struct limit_rejection rejection, enum call_effect effect,
                         const char *cause, const char *request_id);
 

@@ -90,7 +90,8 @@ enum client_presence {
  * Providers invoke them through wrappers such as call_complete(). */
 struct call_ops {
 	void (*complete)(struct call *c, struct bytes_view result);
-	/* These three take ownership of their JSON argument, which is NULL if out of memory. */
+	/* These three take ownership of their JSON argument, which is NULL if it could not be
+	 * built. */
 	void (*fail)(struct call *c, json_t *error);
 	void (*progress)(struct call *c, json_t *params);
 	void (*log)(struct call *c, json_t *params);

@@ -474,11 +474,10 @@ enum status transport_open_http(const struct upstream *up, struct instance_owner
 		    .user_secrets = json_incref(owner.secrets)};
 		buf_init(&http->headers, SIZE_MAX);
 		queue_init(&http->user.ready_link);
-		st = signed_headers_open(&http->signed_headers, up, owner);
+		signed_headers_open(&http->signed_headers, up, owner);
 		config.anonymous =
 		    is_anonymous(auth, owner) && http->signed_headers.templates == NULL;
-		if (st == ST_OK)
-			st = mcp_http_new(&config, now_ms(http), &http->protocol);
+		st = mcp_http_new(&config, now_ms(http), &http->protocol);
 	}
 	if (st == ST_OK) {
 		http->cookies = json_incref(session.cookies);

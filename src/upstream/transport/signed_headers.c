@@ -24,8 +24,8 @@ static char *audience_of(const char *url)
 	                 parts.path.at);
 }
 
-enum status signed_headers_open(struct signed_headers *headers, const struct upstream *up,
-                                struct instance_owner owner)
+void signed_headers_open(struct signed_headers *headers, const struct upstream *up,
+                         struct instance_owner owner)
 {
 	const char *name;
 	json_t *parts;
@@ -37,18 +37,16 @@ enum status signed_headers_open(struct signed_headers *headers, const struct ups
 			continue;
 		if (headers->templates == NULL)
 			headers->templates = json_object();
-		if (json_object_set(headers->templates, name, parts) != 0)
-			return ST_NOMEM;
+		(void)json_object_set(headers->templates, name, parts);
 	}
 	if (headers->templates == NULL)
-		return ST_OK;
+		return;
 	/* A client's instance must never act as the gateway, even if its user is unknown. */
 	if (owner.key != NULL)
 		headers->identity =
 		    owner.identity != NULL ? json_incref(owner.identity) : json_null();
 	headers->sign = up->set->sign_identity;
 	headers->audience = audience_of(up->config->url);
-	return ST_OK;
 }
 
 void signed_headers_close(struct signed_headers *headers)

@@ -21,10 +21,9 @@ struct signed_headers {
 	identity_token_cb sign;
 };
 
-/* Set up zeroed headers for an instance of up. Returns ST_OK or ST_NOMEM. Call
- * signed_headers_close() in either case. */
-CHECKED enum status signed_headers_open(struct signed_headers *headers, const struct upstream *up,
-                                        struct instance_owner owner);
+/* Set up zeroed headers for an instance of up. Free them with signed_headers_close(). */
+void signed_headers_open(struct signed_headers *headers, const struct upstream *up,
+                         struct instance_owner owner);
 /* Free what headers owns. */
 void signed_headers_close(struct signed_headers *headers);
 
