@@ -33,7 +33,7 @@ struct catalog_kind_names {
 	const char *list;   /* key of the array in a list result, and its stored name */
 	const char *name;   /* key that identifies an entry */
 	const char *method; /* that returns the list */
-	const char *group;  /* the capability, which also names the list_changed notification */
+	const char *group;  /* the capability; see also catalog_notified_kind() */
 	const char *home; /* stored name of list.home (upstream_lists.h); NULL unless pins apply */
 };
 

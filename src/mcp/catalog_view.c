@@ -340,22 +340,25 @@ static struct catalog_route find_name(const struct catalog_view *view, enum cata
 	return best;
 }
 
-/* A name with a prefix says which upstream it means, so no other upstream can contest it. */
+/* A name with a prefix says which upstream it means, so no other upstream can contest it. A name
+ * without one, or one that a tool set has chosen, may also be what another upstream's app calls. */
 static struct catalog_route find_tool(struct catalog_view *view, const char *name)
 {
 	struct catalog_route route = find_name(view, CATALOG_TOOL, name);
+	const bool lacks_prefix = route.name == name; /* otherwise it points past the prefix */
+	const struct catalog_source *own;
 
-	if (route.source == NULL)
+	if (route.source == NULL) {
 		(void)find_for_app(view, CATALOG_TOOL, name, &route);
-	else if (route.entry != NULL && route.name == name)
-		route.ambiguous =
-		    find_claimants(view, CATALOG_TOOL, name, route.source).allowed > 0;
-	else if (route.entry != NULL &&
-	         selection_new_name(route.source->selection, CATALOG_TOOL, route.name) != NULL)
-		route.ambiguous =
-		    find_claimants(view, CATALOG_TOOL, name,
-		                   strcmp(route.name, name) == 0 ? route.source : NULL)
-		        .allowed > 0;
+		return route;
+	}
+	if (route.entry == NULL)
+		return route;
+	if (!lacks_prefix &&
+	    selection_new_name(route.source->selection, CATALOG_TOOL, route.name) == NULL)
+		return route;
+	own = strcmp(route.name, name) == 0 ? route.source : NULL;
+	route.ambiguous = find_claimants(view, CATALOG_TOOL, name, own).allowed > 0;
 	return route;
 }
 

@@ -122,10 +122,11 @@ static enum upstream_check derive_check(struct upstream *up, struct upstream_sta
 	if (up->backoff.failures > 0)
 		return fail_check(stats, up->backoff.reason);
 	/* This holds a node back only if the upstream needs no login on another one. */
-	if (up->config->needs_login && up->set->served == NULL && login_may_be_wrong_key(up))
+	if (up->config->needs_login && !upstream_set_is_trial(up->set) &&
+	    login_may_be_wrong_key(up))
 		return fail_check(stats,
 		                  "it responds with HTTP 401: check the credentials in its entry");
-	if (up->config->needs_login && up->set->served == NULL)
+	if (up->config->needs_login && !upstream_set_is_trial(up->set))
 		return UPSTREAM_CHECK_SKIPPED;
 	if (stats->list_failing_ms > 0 && (stats->tools > 0 || !up->has_listed))
 		return fail_check(stats, stats->list_error);

@@ -103,7 +103,7 @@ static void notify_change(struct upstream *up, enum catalog_kind kind)
 {
 	const struct upstream_set_ops *ops = &up->set->ops;
 
-	if (up->set->served == NULL)
+	if (!upstream_set_is_trial(up->set))
 		ops->on_list_changed(ops->arg, &up->provider,
 		                     catalog_kind_name(catalog_notified_kind(kind)));
 }
@@ -321,7 +321,7 @@ static void publish_lists(struct upstream *up)
 {
 	json_auto_t *publication = upstream_lists_encode(&up->catalog->lists);
 
-	if (up->set->served == NULL)
+	if (!upstream_set_is_trial(up->set))
 		up->set->ops.publish_lists(up->set->ops.arg, &up->provider, publication);
 }
 

@@ -67,7 +67,7 @@ void upstream_log_trusted_hints(struct upstream *up, const struct catalog *catal
 	const struct catalog_entry *tool;
 	size_t n = 0;
 
-	if (up->config->pins != NULL || up->set->served != NULL)
+	if (up->config->pins != NULL || upstream_set_is_trial(up->set))
 		return;
 	if (up->logged_hints == NULL)
 		up->logged_hints = json_object();

@@ -225,28 +225,37 @@ static struct cached_overrides *parse_overrides(struct upstream *up, json_t *sha
 	return cached;
 }
 
+/* Unlink and return the cached form of text, or NULL. The cache is in order of last use, so the
+ * search also drops the oldest entries once it has passed CACHE_BYTES_MAX. */
+static struct cached_overrides *take_cached(struct cached_overrides **link, struct bytes_view text,
+                                            enum mcp_generation generation)
+{
+	for (size_t bytes = 0; *link != NULL; link = &(*link)->next) {
+		struct cached_overrides *cached = *link;
+
+		if (cached->generation == generation && cached->len == text.len &&
+		    memcmp(cached->text, text.at, text.len) == 0) {
+			*link = cached->next;
+			return cached;
+		}
+		bytes += cached->bytes;
+		if (bytes > CACHE_BYTES_MAX)
+			break;
+	}
+	override_cache_clear(link);
+	return NULL;
+}
+
 void override_cache_apply(struct cached_overrides **cache, struct catalog_source *source,
                           json_t *shared_tools, struct bytes_view text)
 {
 	struct upstream *up = (struct upstream *)source->provider;
-	struct cached_overrides **link = cache;
 	struct cached_overrides *cached;
-	size_t bytes = 0;
 
 	if (text.len == 0)
 		return;
-	while ((cached = *link) != NULL &&
-	       (cached->generation != source->generation || cached->len != text.len ||
-	        memcmp(cached->text, text.at, text.len) != 0)) {
-		bytes += cached->bytes;
-		if (bytes > CACHE_BYTES_MAX)
-			override_cache_clear(link);
-		else
-			link = &cached->next;
-	}
-	if (cached != NULL)
-		*link = cached->next;
-	else
+	cached = take_cached(cache, text, source->generation);
+	if (cached == NULL)
 		cached = parse_overrides(up, shared_tools, text, source->generation);
 	if (cached == NULL)
 		return;

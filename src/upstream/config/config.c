@@ -239,7 +239,7 @@ bool upstream_may_log_output(struct upstream_config *config)
 struct input_source upstream_source(const struct upstream *up)
 {
 	return (struct input_source){.upstream = up->config->name,
-	                             .is_trial = up->set->served != NULL};
+	                             .is_trial = upstream_set_is_trial(up->set)};
 }
 
 const char *upstream_refusal(const struct upstream *up)

@@ -129,20 +129,19 @@ static bool join_values(struct buf *b, const struct http_head *head, const char 
 	return true;
 }
 
+/* An unprintable value becomes null, which forward_headers_validate() rejects if it is needed. */
 static enum status collect_header(const struct http_head *head, const char *name, json_t **headers)
 {
-	enum status st = ST_OK;
 	AUTO_BUF value = buf_with_limit(SIZE_MAX);
+	json_t *member = json_null();
 
-	if (join_values(&value, head, name) && (value.len > 0 || buf_status(&value) != ST_OK)) {
-		*headers = *headers == NULL ? json_object() : *headers;
-		if (json_object_set_new(*headers, name,
-		                        is_printable((const char *)value.base, value.len)
-		                            ? json_string(buf_text(&value))
-		                            : json_null()) != 0)
-			st = ST_NOMEM;
-	}
-	return st;
+	if (!join_values(&value, head, name) || (value.len == 0 && buf_status(&value) == ST_OK))
+		return ST_OK;
+	if (is_printable((const char *)value.base, value.len))
+		member = json_string(buf_text(&value));
+	if (*headers == NULL)
+		*headers = json_object();
+	return json_object_set_new(*headers, name, member) == 0 ? ST_OK : ST_NOMEM;
 }
 
 enum status forward_headers_add(const json_t *names, const struct http_head *head, json_t **headers)

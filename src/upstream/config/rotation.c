@@ -324,26 +324,26 @@ void rotation_check_files(struct upstream_config *config, int64_t now_ms)
 	struct rotation *rotation = &config->rotation;
 	const uint64_t timeouts = path_io_history()->timeouts;
 	char problem[UPSTREAM_REASON_MAX] = "";
-	json_auto_t *contents = NULL;
-	json_auto_t *current = NULL;
+	json_auto_t *on_disk = NULL;
+	json_auto_t *in_use = NULL;
 
 	if (!rotation_has_files(config))
 		return;
-	current = json_pack("[O, O]", config->files.credentials, config->files.env_files);
-	contents = reread_files(config, problem);
+	in_use = json_pack("[O, O]", config->files.credentials, config->files.env_files);
+	on_disk = reread_files(config, problem);
 	rotation->timeouts = (unsigned)(path_io_history()->timeouts - timeouts);
-	if (json_equal(contents, rotation->rejected) == 1)
+	if (json_equal(on_disk, rotation->rejected) == 1)
 		return;
 	json_decref(rotation->rejected);
 	rotation->rejected = NULL;
-	if (json_equal(contents, current) != 1 && is_stable(config, contents)) {
+	if (json_equal(on_disk, in_use) != 1 && is_stable(config, on_disk)) {
 		char reason[UPSTREAM_REASON_MAX] = "out of memory";
-		const enum status st = rotate(config, contents, now_ms, reason);
+		const enum status st = rotate(config, on_disk, now_ms, reason);
 
 		if (st != ST_OK)
 			memcpy(problem, reason, sizeof problem);
 		if (st == ST_INVALID) {
-			rotation->rejected = json_incref(contents);
+			rotation->rejected = json_incref(on_disk);
 			rotation->has_warned = false;
 		}
 	}

@@ -237,8 +237,8 @@ static bool remember_value(struct upstream_config *config, const char *name, con
 	const bool is_own = !is_one_of(name, upstream_inherited_variables);
 
 	return secrets_add(&config->secrets,
-	                   is_own && config->file->set->served != NULL ? "secret" : name, value,
-	                   is_own);
+	                   is_own && upstream_set_is_trial(config->file->set) ? "secret" : name,
+	                   value, is_own);
 }
 
 /* Append the value of an environment variable. Returns false if it is not set. */

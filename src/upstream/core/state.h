@@ -182,6 +182,12 @@ static inline int64_t upstream_set_now_ms(const struct upstream_set *set)
 	return set->ops.now_us(set->ops.arg) / 1000;
 }
 
+/* Return whether the set tests a proposed change (upstream/trial.h), and so serves no client. */
+static inline bool upstream_set_is_trial(const struct upstream_set *set)
+{
+	return set->served != NULL;
+}
+
 /* Return whether this node has been trying to start the upstream for so long, without ever
  * succeeding, that calls are better served elsewhere. */
 static inline bool upstream_first_start_is_overdue(const struct upstream *up)

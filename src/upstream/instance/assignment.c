@@ -498,7 +498,7 @@ static void discover(struct upstream *up, int64_t now_ms)
 
 	if (up->removed)
 		return;
-	if (up->set->served == NULL)
+	if (!upstream_set_is_trial(up->set))
 		up->set->ops.poll_cluster(up->set->ops.arg, &up->provider, up->placed_here);
 	if (up->set->held || !package_is_ready(up->package) || now_ms < up->backoff.retry_at_ms)
 		return;

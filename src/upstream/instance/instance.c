@@ -1141,7 +1141,7 @@ static void handle_event(struct instance *inst, const struct mcp_client_event *e
 		queue_input_request(inst, event);
 		break;
 	case CLIENT_EV_RESOURCE_UPDATED:
-		if (inst->upstream->set->served == NULL)
+		if (!upstream_set_is_trial(inst->upstream->set))
 			instance_note_resource_update(inst, json_string_value(event->value));
 		break;
 	case CLIENT_EV_INVALID_LINE:

@@ -249,7 +249,7 @@ static void note_lists_fetched(struct instance *inst, const struct list *tools,
 
 	/* A trial ends here, and its report needs more than a dual upstream's second list. */
 	if (tools->state == LIST_PRESENT &&
-	    !(generation == MCP_GENERATION_SESSIONLESS && up->set->served != NULL))
+	    !(generation == MCP_GENERATION_SESSIONLESS && upstream_set_is_trial(up->set)))
 		up->has_listed = true;
 	if (instance_has_all_lists(inst) && inst->role != INSTANCE_COMPANION)
 		up->lists_fetched = true;

@@ -178,7 +178,8 @@ static json_t *outline_tools(const json_t *tools)
 
 static bool serves_configured_login(const struct upstream *up)
 {
-	return up->config->needs_login && up->config->login != NULL && up->set->served == NULL;
+	return up->config->needs_login && up->config->login != NULL &&
+	       !upstream_set_is_trial(up->set);
 }
 
 enum list_sharing login_filter_lists(struct instance *inst, struct list_set *lists,

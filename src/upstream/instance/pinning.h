@@ -1,6 +1,8 @@
 /* Applies an upstream's pins to the instance that executes a call. The entry node has checked the
  * lists that it knew, but this instance may have started since, with another version of the server.
- * HTTP thread only. */
+ *
+ * A definition may mention the server's home directory, which differs for each instance. Its pin
+ * must match all of them, so the comparison needs to know that path. HTTP thread only. */
 #ifndef UPSTREAM_INSTANCE_PINNING_H
 #define UPSTREAM_INSTANCE_PINNING_H
 

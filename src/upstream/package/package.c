@@ -459,7 +459,7 @@ static void adopt_version(struct package *package)
 	     pos = pos->prev) {
 		struct package *other = package_at(pos);
 
-		if (other->current == NULL || other->upstream->set->served == NULL ||
+		if (other->current == NULL || !upstream_set_is_trial(other->upstream->set) ||
 		    strcmp(other->recipe.id, package->recipe.id) != 0)
 			continue;
 		package->current = other->current;

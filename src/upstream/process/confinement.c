@@ -147,7 +147,7 @@ static void add_home(struct buf *policy, const struct upstream *up, struct insta
 {
 	const struct bytes_view nobody = {(const uint8_t *)"", 0};
 
-	if (up->set->served != NULL) { /* its predecessor is still using its own home */
+	if (upstream_set_is_trial(up->set)) { /* its predecessor is still using its own home */
 		add_home_id(policy, up, is_installer(owner) ? "trial installer" : "trial", nobody);
 		return;
 	}
@@ -267,7 +267,7 @@ static void add_paths(struct buf *policy, const struct upstream *up, struct inst
 		add_item(policy, SANDBOX_PACKAGE_EXECUTABLE, owner.package.executable);
 	exclude_paths(policy, set, SANDBOX_PROTECT, set->options.sandbox.protected_paths);
 	hide_others(policy, up, set);
-	if (set->served != NULL)
+	if (upstream_set_is_trial(set))
 		hide_others(policy, up, set->served);
 }
 
@@ -331,7 +331,7 @@ static void add_cgroup(struct buf *policy, const struct upstream *up, struct ins
 		           (struct bytes_view){owner.key->id, sizeof owner.key->id}, client);
 		buf_printf(policy, "client-%s", client);
 	} else {
-		buf_printf(policy, "%s%s-%s", up->set->served != NULL ? "trial-" : "",
+		buf_printf(policy, "%s%s-%s", upstream_set_is_trial(up->set) ? "trial-" : "",
 		           is_installer(owner) ? "installer" : "upstream", id);
 	}
 	buf_u8(policy, 0);
@@ -427,7 +427,7 @@ static enum status spawn(const struct upstream *up, struct instance_owner owner,
 		return subprocess_start(up->set->loop, config, ops,
 		                        (struct bytes_view){(const uint8_t *)"", 0}, ret, errmsg);
 	begin_policy(&policy, up->set);
-	if (up->set->served != NULL)
+	if (upstream_set_is_trial(up->set))
 		add_item(&policy, SANDBOX_TRIAL, "1");
 	add_home(&policy, up, owner);
 	add_quotas(&policy, up, owner);

@@ -110,7 +110,7 @@ static inline struct process_activity activity_of(const struct pool_process *pro
  * to be killed. Other requests disregard what it uses. up may be NULL. */
 static inline bool is_on_trial(const struct upstream *up)
 {
-	return up != NULL && up->set->served != NULL;
+	return up != NULL && upstream_set_is_trial(up->set);
 }
 
 /* Return the bytes that a new process is expected to need. The cap keeps one runaway process from
