@@ -233,10 +233,7 @@ struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *
 	up->health = health_tracker_new();
 	up->output = output_history_new();
 	up->package = package_new(up);
-	if (up->catalog != NULL)
-		return up;
-	upstream_free(up);
-	return NULL;
+	return up;
 }
 
 void upstream_free(struct upstream *up)

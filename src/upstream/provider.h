@@ -11,8 +11,7 @@ struct upstream;
 struct upstream_config;
 struct upstream_set;
 
-/* Create an upstream that is not in set->upstreams yet. It takes ownership of config, even on
- * failure. Returns NULL if out of memory. */
+/* Create an upstream that is not in set->upstreams yet. It takes ownership of config. */
 struct upstream *upstream_new(struct upstream_set *set, struct upstream_config *config);
 /* Unlink an upstream from its set and free it. It must have no instances. */
 void upstream_free(struct upstream *up);

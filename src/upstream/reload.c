@@ -173,9 +173,9 @@ static enum status parse_file(struct upstream_set *set, struct upstream_file *fi
 	return st == ST_OK ? upstream_file_parse(file, reason) : st;
 }
 
-/* Fill the empty queue upstreams with one for each usable entry. It stays empty on failure. */
-static enum status create_upstreams(struct upstream_set *set, struct upstream_file *file,
-                                    struct queue *upstreams)
+/* Fill the empty queue upstreams with one for each usable entry. */
+static void create_upstreams(struct upstream_set *set, struct upstream_file *file,
+                             struct queue *upstreams)
 {
 	struct queue *front;
 
@@ -183,17 +183,11 @@ static enum status create_upstreams(struct upstream_set *set, struct upstream_fi
 		struct upstream *up =
 		    upstream_new(set, CONTAINER_OF(front, struct upstream_config, link));
 
-		if (up == NULL) {
-			while ((front = queue_front(upstreams)) != NULL)
-				upstream_free(CONTAINER_OF(front, struct upstream, link));
-			return ST_NOMEM;
-		}
 		if (up->config->login_problem != NULL)
 			upstream_log(up->config, UPSTREAM_LOG_WARNING, "its calls will fail: %s",
 			             up->config->login_problem);
 		queue_push(upstreams, &up->link);
 	}
-	return ST_OK;
 }
 
 enum status upstream_set_parse(struct upstream_set *set, struct upstream_file *file,
@@ -201,7 +195,9 @@ enum status upstream_set_parse(struct upstream_set *set, struct upstream_file *f
 {
 	const enum status st = parse_file(set, file, reason);
 
-	return st == ST_OK ? create_upstreams(set, file, upstreams) : st;
+	if (st == ST_OK)
+		create_upstreams(set, file, upstreams);
+	return st;
 }
 
 enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REASON_MAX])
@@ -217,7 +213,8 @@ enum status upstream_set_load(struct upstream_set *set, char reason[UPSTREAM_REA
 	upstream_file_log_skipped(set->file);
 	record_definitions(set->reload, set->file);
 	catalog_conflicts_invalidate(set->conflicts);
-	return create_upstreams(set, set->file, &set->upstreams);
+	create_upstreams(set, set->file, &set->upstreams);
+	return ST_OK;
 }
 
 /* --- Reloading -------------------------------------------------------------------------------- */
@@ -486,8 +483,7 @@ static enum status apply_file(struct upstream_set *set, struct upstream_file *pa
 	serving =
 	    was_serving || set->committed || upstream_file_require_usable(parsed, reason) == ST_OK;
 	queue_init(&upstreams);
-	if (create_upstreams(set, parsed, &upstreams) != ST_OK)
-		return ST_NOMEM;
+	create_upstreams(set, parsed, &upstreams);
 	if (!was_serving) {
 		SWAP(file->workspace, parsed->workspace);
 		file->is_project = parsed->is_project;
