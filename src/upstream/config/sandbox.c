@@ -208,7 +208,7 @@ static bool protect_references(json_t *paths, struct upstream_config *scratch, c
 		if (fallback != NULL && fallback < end && fallback >= body + 5)
 			end = fallback;
 		path = json_stringn_nocheck(body + 5, (size_t)(end - body - 5));
-		ok = path != NULL && protect_path(paths, scratch, path);
+		ok = protect_path(paths, scratch, path);
 	}
 	return ok;
 }

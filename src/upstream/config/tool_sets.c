@@ -240,14 +240,11 @@ enum status tool_set_check(const struct upstream_file *file, const char *name, j
 	struct check check = {
 	    .reason = reason,
 	    .owners = {[CATALOG_TOOL] = json_object(), [CATALOG_PROMPT] = json_object()}};
-	enum status st = ST_NOMEM;
+	const bool valid = check_definition(&check, file, name, definition);
 
-	(void)snprintf(reason, UPSTREAM_REASON_MAX, "%s", status_text(ST_NOMEM));
-	if (check.owners[CATALOG_TOOL] != NULL && check.owners[CATALOG_PROMPT] != NULL)
-		st = check_definition(&check, file, name, definition) ? ST_OK : ST_INVALID;
 	json_decref(check.owners[CATALOG_TOOL]);
 	json_decref(check.owners[CATALOG_PROMPT]);
-	return st;
+	return valid ? ST_OK : ST_INVALID;
 }
 
 void tool_sets_parse(struct upstream_file *file)

@@ -13,8 +13,8 @@
 struct upstream_file;
 
 /* Validate a borrowed definition against the entries of the loaded file. Returns ST_OK, or
- * ST_INVALID or ST_NOMEM with a message in reason. Every unknown key is an error, because it may be
- * meant as a restriction. */
+ * ST_INVALID with a message in reason. Every unknown key is an error, because it may be meant as
+ * a restriction. */
 CHECKED enum status tool_set_check(const struct upstream_file *file, const char *name,
                                    json_t *definition, char reason[UPSTREAM_REASON_MAX]);
 
