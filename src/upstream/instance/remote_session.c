@@ -29,7 +29,7 @@ enum {
 	COOKIE_BYTES_MAX = 16384, /* a larger jar is not recorded */
 };
 
-/* Below the limit of client_read_own_id(), and thus of 2^53. */
+/* Below the limit of mcp_client_read_own_id(), and thus of 2^53. */
 #define LAST_ID_MAX ((json_int_t)1 << 48)
 
 /* A "shared" instance and a spare belong to this node alone. */
