@@ -1,7 +1,5 @@
 #include "gateway/revision/lockout.h"
 
-#include <stdio.h>
-
 #include "auth/authorization_server/login.h"
 #include "auth/identity/allow_list.h"
 #include "gateway/access/rules.h"

@@ -1,7 +1,6 @@
 #include "upstream/diagnostics/health.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "lib/base/alloc.h"
 #include "lib/base/principal.h"

@@ -1,6 +1,5 @@
 #include "upstream/transport/signed_headers.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
