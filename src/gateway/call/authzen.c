@@ -56,8 +56,6 @@ static json_t *decode_params(const struct call *call, char reason[AUTHZEN_REASON
 {
 	json_auto_t *params = json_copy(call->params);
 
-	if (params == NULL && call->params != NULL)
-		return NULL;
 	(void)json_object_del(params, "_meta");
 	if (call->entry->kind != CATALOG_METHOD) {
 		(void)json_object_del(params, "uri");

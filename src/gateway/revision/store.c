@@ -697,9 +697,8 @@ static enum status plan_commit(struct operation *op, json_t *head)
 		const bool kept = op->parts[part] == NULL || is_current(gw, part, op->parts[part]);
 		char name[KEY_SIZE];
 
-		if (!set_integer(op->entry, part_names[part],
-		                 kept ? current.changed[part] : number))
-			return ST_NOMEM;
+		(void)set_integer(op->entry, part_names[part],
+		                  kept ? current.changed[part] : number);
 		/* The part may outlive the history entry that introduced it. */
 		if (kept)
 			(void)set_integer(op->entry, copy_members[part],
@@ -747,8 +746,6 @@ void revision_commit(struct gateway *gw, const struct revision_proposal *proposa
 		                      : json_deep_copy(document);
 		(void)set_integer(op->entry, copy_members[part], proposal->copies[part]);
 	}
-	if (op->entry == NULL)
-		finish(op, ST_NOMEM);
 }
 
 /* --- Key rotation and garbage collection ----------------------------------------------------- */

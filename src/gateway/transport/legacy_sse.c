@@ -306,14 +306,11 @@ static bool put_allowed_entries(struct buf *ret, const struct gateway *gw,
 }
 
 /* The instructions of all upstreams are one text, so they are removed together. */
-static bool put_without_instructions(struct buf *ret, struct bytes_view message)
+static void put_without_instructions(struct buf *ret, struct bytes_view message)
 {
 	json_auto_t *patch = json_pack("{s:{s:n}}", "result", "instructions");
 
-	if (patch == NULL)
-		return false;
 	payload_patch(ret, message, patch);
-	return true;
 }
 
 /* Return whether the caller is denied any label of event, and store the first such one in *ret. */
@@ -338,7 +335,7 @@ static void deliver_plain(struct response *response, const struct sse_event_id *
 	const struct bytes_view message = message_of(event);
 	struct access_target denied;
 	AUTO_BUF text = buf_with_limit(SIZE_MAX);
-	bool filtered;
+	bool filtered = true;
 
 	if (!find_denied_label(response->gateway, caller, event, &denied)) {
 		response_send_event(response, position, -1, message);
@@ -348,9 +345,10 @@ static void deliver_plain(struct response *response, const struct sse_event_id *
 		withhold_message(response, position, &denied, message);
 		return;
 	}
-	filtered = event.at[0] == ACCESS_LABEL_ENTRY
-	               ? put_allowed_entries(&text, response->gateway, caller, event)
-	               : put_without_instructions(&text, message);
+	if (event.at[0] == ACCESS_LABEL_ENTRY)
+		filtered = put_allowed_entries(&text, response->gateway, caller, event);
+	else
+		put_without_instructions(&text, message);
 	if (filtered && buf_status(&text) == ST_OK)
 		response_send_event(response, position, -1, buf_view(&text));
 	else

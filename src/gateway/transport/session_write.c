@@ -392,7 +392,7 @@ void append_client_event(struct mcp_request *request, const struct session_id *s
                          uint32_t stream, const struct journal_event *e, const json_t *id)
 {
 	struct journal_event stamped = *e;
-	struct session_write *w = NULL;
+	struct session_write *w;
 	AUTO_BUF event = buf_with_limit(SIZE_MAX);
 	json_auto_t *result = NULL;
 
@@ -402,12 +402,11 @@ void append_client_event(struct mcp_request *request, const struct session_id *s
 		return;
 	}
 	stamped.wall_ms = frontend_wall_ms(request->gateway->frontend);
-	if (journal_event_store(request->gateway, session, &stamped, e->sealed, &event))
-		w = session_write_new(request, session, id);
-	else
+	if (!journal_event_store(request->gateway, session, &stamped, e->sealed, &event)) {
 		request_send_keyless(request, id);
-	if (w == NULL)
 		return;
+	}
+	w = session_write_new(request, session, id);
 	result = mcp_add_result_meta(json_object());
 	buf_reset(&w->result);
 	rpc_put_value(&w->result, result);
