@@ -388,8 +388,8 @@ static json_t *decode_array(struct decoder *d, const struct payload_shape *shape
 	while (decoder_ok(d) && json_scan_next_element(&d->scanner)) {
 		json_t *value = decode_value(d, &child, depth + 1);
 
-		if (value != NULL && json_array_append_new(array, value) != 0)
-			(void)decoder_fail(d, "out of memory");
+		if (value != NULL)
+			(void)json_array_append_new(array, value);
 	}
 	if (decoder_ok(d))
 		return array;

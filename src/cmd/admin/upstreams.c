@@ -699,11 +699,9 @@ static int update_all_nodes(struct cli *c, const char *name)
 
 	if (code == CLI_OK && json_object_size(by_node) == 0)
 		code = CLI_DOWN;
-	json_object_foreach (by_node, node, value) {
-		if (json_object_set_new(tickets, node,
-		                        json_integer(request_update(c, by_node, node, name))) != 0)
-			code = CLI_FAILED;
-	}
+	json_object_foreach (by_node, node, value)
+		(void)json_object_set_new(tickets, node,
+		                          json_integer(request_update(c, by_node, node, name)));
 	json_object_foreach (tickets, node, value) {
 		if (json_integer_value(value) == 0 ||
 		    !await_update(c, by_node, node, name, json_integer_value(value)))

@@ -15,8 +15,7 @@ static const char *intern_name(struct usage_sums *sums, const char *name)
 {
 	if (sums->names == NULL)
 		sums->names = json_object();
-	if (json_object_set_new_nocheck(sums->names, name, json_null()) != 0)
-		return "";
+	(void)json_object_set_new_nocheck(sums->names, name, json_null());
 	return json_object_iter_key(json_object_iter_at(sums->names, name));
 }
 
