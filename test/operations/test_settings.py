@@ -263,6 +263,27 @@ def test_restart_validates_first(host):
             assert host.run("erlmcp --dir node pid").stdout == pid
 
 
+def test_advice_about_the_quorum_size(host):
+    """the seeds decide the advice only until the node has voters, and it is never a size of 1"""
+    seeds = ",".join([host.lab.nodes[0].name, *(f"erlmcp@127.0.0.{n}" for n in (251, 252, 253))])
+    four_seeds = {"ERLMCP_SEED_NODES": seeds, "ERLMCP_QUORUM_SIZE": "3"}
+    host.write(**four_seeds)
+    assert "ERLMCP_QUORUM_SIZE to 4" in host.run("erlmcp --dir node validate").stdout
+    host.write()
+    with host.started():
+        wait_until(lambda: host.run("erlmcp --dir node status", None).returncode == 0, 60)
+        for settings, advice in (
+            (four_seeds, "serves only once it has two"),
+            ({"ERLMCP_QUORUM_SIZE": "3"}, "List all members in ERLMCP_SEED_NODES"),
+        ):
+            host.write(**settings)
+            assert "expected" not in host.run("erlmcp --dir node restart").stderr
+            assert "expected" not in host.run("erlmcp --dir node validate").stdout
+            doctor = "erlmcp-admin --dir node doctor --json"
+            wait_until(lambda advice=advice: advice in host.run(doctor, None).stdout, 60)
+            assert not re.search(r"(SIZE|it) to \d", host.run(doctor, None).stdout)
+
+
 def test_restart_of_the_previous_release(host):
     """restart also protects the settings of a node that runs the previous release"""
     paths = {"ERLMCP_DATA_DIR": "node/data", "ERLMCP_LOG_DIR": "node/log"}
