@@ -84,13 +84,7 @@ def site_fixture():
         lab.enable_audit(
             ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32", ERLMCP_MCP_RULES_FILE=rules
         ).serve(*site.entries)
-        wait_until(
-            lambda: all(
-                len(node.log.grep("each user must connect")) == len(PROTECTED) for node in lab.nodes
-            ),
-            30,
-            "every node knows which upstreams need a login",
-        )
+        lab.wait_logins_known(len(PROTECTED))
         site.alice, site.bob = Person(lab, "alice"), Person(lab, "bob")
         yield site
 

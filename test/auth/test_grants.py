@@ -50,11 +50,7 @@ def cluster_fixture():
         notes.socket.listen(2 * CALLS)
         lab.settings["ERLMCP_PRINCIPAL_CALLS_MAX"] = str(2 * CALLS)
         lab.enable_audit().serve("notes")
-        wait_until(
-            lambda: all(node.log.grep("each user must connect") for node in lab.nodes),
-            30,
-            "notes needs a login",
-        )
+        lab.wait_logins_known(1)
         key = team.create_key(lab.nodes[0], "alice")
         yield types.SimpleNamespace(
             lab=lab, notes=notes, key=key, browser=lab.sign_in("alice", key=key)

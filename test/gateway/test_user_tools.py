@@ -129,13 +129,7 @@ def site_fixture():
             Cluster(3, provider=False, public_url="https://localhost", **entries)
         )
         lab.enable_audit(ERLMCP_FETCH_ALLOWED_NETWORKS="127.0.0.1/32").serve(*entries)
-        wait_until(
-            lambda: all(
-                len(node.log.grep("each user must connect")) == len(ENTRIES) for node in lab.nodes
-            ),
-            30,
-            "every node knows which upstreams need a login",
-        )
+        lab.wait_logins_known(len(ENTRIES))
         yield types.SimpleNamespace(
             lab=lab, **servers, **{name: Person(lab, name) for name in ("alice", "bob", "guest")}
         )

@@ -9,12 +9,14 @@ lab.provider is an oauth_servers.OpenIdProvider. With provider=False, users sign
 
 import contextlib
 import os
+import re
 import secrets
 import urllib.parse
 
 import team
 from cookie_browser import CookieBrowser
 from gateway import Gateway
+from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import PORT
 from oauth_servers import OpenIdProvider, base64url
 
@@ -71,6 +73,18 @@ class SignInCluster(Gateway):
             ERLMCP_OIDC_CLIENT_ID=CLIENT_ID,
             ERLMCP_OIDC_CLIENT_SECRET=CLIENT_SECRET,
             ERLMCP_OIDC_ALLOW="domain:example.com",
+        )
+
+    def wait_logins_known(self, count):
+        """Wait until every node knows of that many upstreams that they need a login."""
+        # If a revision is adopted at the same moment, its reload makes the change and logs that.
+        pattern = r'MCP server (\S+): (?:each user must connect|"state" changed)'
+        wait_until(
+            lambda: all(
+                len(set(re.findall(pattern, node.log.text()))) >= count for node in self.nodes
+            ),
+            WAIT_TIMEOUT_S,
+            "every node knows which upstreams need a login",
         )
 
     def sign_in(self, user="alice", key=None):

@@ -317,11 +317,7 @@ def test_upgrade_keeps_accounts():
             *((node, RELEASES[CURRENT]) for node in lab.nodes),
             (lab.nodes[-1], release),
         ]:
-            wait_until(
-                lambda: all(other.log.grep("each user must connect") for other in lab.nodes),
-                WAIT_TIMEOUT_S,
-                "every node knows that the upstream needs a login",
-            )
+            lab.wait_logins_known(1)
             accounts.append(Account(lab, f"user{len(accounts)}"))
             node.stop(timeout=60)
             node.release = program
