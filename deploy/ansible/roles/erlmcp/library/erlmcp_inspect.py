@@ -5,6 +5,7 @@ import json
 import re
 import shutil
 import socket
+import time
 from pathlib import Path
 
 from ansible.module_utils.basic import AnsibleModule
@@ -23,6 +24,7 @@ from ansible.module_utils.erlmcp_host import (
 COOKIES = ("ERLANG_COOKIE", "ERLMCP_PREVIOUS_COOKIE")
 # The first lines of the erlmcp.env that this playbook and that of 0.6.0 write.
 HEADERS = ("# Written by erlmcp's Ansible playbook", "# Managed by Ansible")
+SOLE_VOTER_WAIT_SECONDS = 10
 SERVICE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -48,6 +50,16 @@ def query_status(module):
         "quorum_size": status["quorum"]["size"],
         "members": [member["name"] for member in status["members"] if member["member"]],
     }
+
+
+def query_settled_status(module):
+    """A node that has just been restored or recovered listens to its seeds before it serves."""
+    deadline = time.monotonic() + SOLE_VOTER_WAIT_SECONDS
+    status = query_status(module)
+    while status.get("voters") == 1 and not status["serving"] and time.monotonic() < deadline:
+        time.sleep(0.5)
+        status = query_status(module)
+    return status
 
 
 def lacks_seeds(settings, status):
@@ -76,7 +88,7 @@ def inspect_node(module):
     settings = parse_settings(text)
     installed = Path("/usr/bin/erlmcp-admin").exists()
     has_data = Path(settings.get("ERLMCP_DATA_DIR", "/var/lib/erlmcp"), "raft/metadata1").exists()
-    status = query_status(module) if installed else {}
+    status = query_settled_status(module) if installed else {}
     secrets = {
         "cookie": "\n".join(settings.get(name, "") for name in COOKIES),
         "ca.pem": read_named_file(settings, "ERLMCP_DIST_TLS_CA_FILE"),
