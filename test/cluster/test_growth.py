@@ -224,7 +224,11 @@ def test_new_node_waits_if_files_cannot_be_adopted():
         new.restart()
         assert_waits()
         c.wait_alarm(new, "this new node serves nothing")
-        assert f"{new.name} is new" in c.old.status()["files"]
+        wait_until(
+            lambda: f"{new.name} is new" in c.old.wait_status().get("files", ""),
+            WAIT_TIMEOUT_S,
+            "the first node names the new one",
+        )
 
         c.save(f"rules{new.host}.json", rules_for("ann"))
         wait_until(lambda: is_listed_for(ann, new), WAIT_TIMEOUT_S, "the new node serves")

@@ -209,9 +209,15 @@ class Team(BusyDeployment):
         self.wait_healthy()
         assert self.pids() == pids
         for number in self.hosts.machines:
-            self.shell(
+            check = (
                 f"openssl s_client -connect node{number}:443 </dev/null 2>/dev/null |"
                 f" openssl x509 -noout -checkend {300 * 86400}"
+            )
+            # HAProxy's old process accepts connections for another second.
+            wait_until(
+                lambda check=check: "will not expire" in self.shell(check, check=False),
+                STEP_MAX_S,
+                f"node{number} presents the new certificate",
             )
 
     def replace_first_host(self):

@@ -125,8 +125,10 @@ def listed(node, users):
 
 def logged_documents(node):
     """Yield each publication and each client's overrides in the node's Raft log, oldest first."""
-    files = sorted(path for path in pathlib.Path(node.data).rglob("*") if path.is_file())
-    log = b"".join(path.read_bytes().rstrip(b"\0") for path in files).decode("latin-1")
+    log = ""
+    for path in sorted(filter(pathlib.Path.is_file, pathlib.Path(node.data).rglob("*"))):
+        with contextlib.suppress(FileNotFoundError):  # the node has renamed it meanwhile
+            log += path.read_bytes().rstrip(b"\0").decode("latin-1")
     log, end = re.sub(r"127\.0\.0\.1:\d+", "HOST", log), 0
     for start in re.finditer(r'\{"', log):
         with contextlib.suppress(ValueError):
