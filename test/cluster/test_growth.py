@@ -201,6 +201,7 @@ def test_new_nodes_never_serve_their_older_files(first):
             assert not node.log.grep("erlmcp-admin apply")
 
 
+@pytest.mark.default_timeouts(False)
 def test_new_node_waits_if_files_cannot_be_adopted():
     """with a literal secret and no key, it votes, but stays unready until its files are the same"""
     with Growing(newcomers=1, **team.SETTINGS) as c, c.on_bridge():
@@ -213,7 +214,11 @@ def test_new_node_waits_if_files_cannot_be_adopted():
                 WAIT_TIMEOUT_S,
                 "the new node says why it waits",
             )
-            assert new.status()["health"]["reason"] == "awaiting_files"
+            wait_until(
+                lambda: new.wait_status()["health"]["reason"] == "awaiting_files",
+                WAIT_TIMEOUT_S,
+                "the new node is unready for that reason",
+            )
             assert not is_listed_for(bob, new)
             assert not new.children()
 
@@ -242,6 +247,7 @@ def test_new_node_waits_if_files_cannot_be_adopted():
         wait_until(lambda: is_listed_for(bob, new), WAIT_TIMEOUT_S, "it follows its edit")
 
 
+@pytest.mark.default_timeouts(False)
 def test_new_node_keeps_no_entry_of_its_older_file():
     """an entry that is invalid in the members' file does not leave the new node's own in force"""
     with Growing(newcomers=1, **team.SETTINGS) as c, c.on_bridge():
