@@ -247,7 +247,8 @@ enum upstream_sessions upstream_set_requires_sessions(const struct upstream_set 
 	    "clients, set the upstream's \"state\" (or --state) to \"user\" (one "
 	    "user's clients share an instance; needs API keys or OAuth on a cluster), "
 	    "\"shared\" (all clients of a node share one) or \"cluster\" (all "
-	    "clients share one).",
+	    "clients share one). Or give them an endpoint without this upstream: a tool set, or "
+	    "/mcp/NAME of another upstream.",
 	    up->config->name, unreached ? "has not responded yet and may keep" : "keeps");
 	return UPSTREAM_SESSIONS_REQUIRED;
 }

@@ -170,15 +170,35 @@ static bool check_upstream_state(struct mcp_request *request, const char *upstre
 	return sessions != UPSTREAM_SESSIONS_REQUIRED || require_session(request, reason);
 }
 
+/* A client that discovers a merged endpoint would list tools that it cannot call. An upstream that
+ * the caller may not use does not matter, and must not be named. */
+static bool check_merged_upstreams(struct mcp_request *request)
+{
+	struct gateway *gw = request->gateway;
+	const struct catalog_view view =
+	    upstream_set_view(gw->config.upstreams, gw->config.catalog, request_tool_set(request));
+	bool accepted = true;
+
+	for (size_t i = 1; accepted && i < view.n; i++) { /* the first is the node's own */
+		if (access_allows_some(gw, request->caller, view.sources[i].name))
+			accepted = check_upstream_state(request, view.sources[i].name);
+	}
+	free(view.sources);
+	return accepted;
+}
+
 /* Only discovery is declined, so a client that is already sessionless keeps working. */
 static bool check_discovery(struct mcp_request *request)
 {
-	return !request->gateway->config.prefer_sessions || !is_discovery(request) ||
-	       require_session(
-	           request,
-	           "Unsupported protocol version: use 2025-11-25 or earlier, whose calls "
-	           "survive a node failure. To accept clients that support only 2026-07-28, "
-	           "set mcp_prefer_sessions (ERLMCP_MCP_PREFER_SESSIONS) to false.");
+	if (!is_discovery(request))
+		return true;
+	if (request->gateway->config.prefer_sessions)
+		return require_session(
+		    request,
+		    "Unsupported protocol version: use 2025-11-25 or earlier, whose calls "
+		    "survive a node failure. To accept clients that support only 2026-07-28, "
+		    "set mcp_prefer_sessions (ERLMCP_MCP_PREFER_SESSIONS) to false.");
+	return request->endpoint != NULL || check_merged_upstreams(request);
 }
 
 static bool validate_request(struct mcp_request *request, const struct http_head *head)
