@@ -150,6 +150,14 @@ enum note_room note_find_room(const json_t *tool)
 	return collect_subschemas(tool, &all);
 }
 
+bool note_is_allowed(const json_t *tool)
+{
+	json_auto_t *declared = json_deep_copy(tool);
+
+	note_declare(declared);
+	return note_find_room(tool) != NOTE_ROOM_NONE && json_equal(declared, tool) == 1;
+}
+
 void note_declare(json_t *tool)
 {
 	struct subschemas all;

@@ -35,6 +35,9 @@ enum note_room note_find_room(const json_t *tool);
 /* Add NOTE_MEMBER to a tool's outputSchema, in place, if its room is NOTE_ROOM_DECLARED. */
 void note_declare(json_t *tool);
 
+/* Return whether a tool's outputSchema allows NOTE_MEMBER as it is, declared or not. */
+bool note_is_allowed(const json_t *tool);
+
 /* Return whether an opaque result has content or structuredContent, and can thus take a note. */
 bool note_fits_result(const json_t *result);
 

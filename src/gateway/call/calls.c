@@ -92,6 +92,11 @@ void gateway_call_query_status(struct gateway *gw, struct subscriber *s,
 	gateway_call_unref(call);
 }
 
+struct journal_position gateway_call_position_of(const struct subscriber *s)
+{
+	return gateway_call_position(s->call, s->event);
+}
+
 void gateway_call_on_disconnect(struct subscriber *s, bool cancels)
 {
 	struct gateway_call *call = s->call;

@@ -82,6 +82,10 @@ void gateway_call_resume(struct gateway *gw, struct subscriber *s,
 void gateway_call_query_status(struct gateway *gw, struct subscriber *s,
                                const struct mcp_session *session);
 
+/* Return how far s, which must be subscribed, has followed its call's journal. For a mutating call,
+ * the location is valid even before the journal exists. */
+struct journal_position gateway_call_position_of(const struct subscriber *s);
+
 /* Detach a disconnected client from its call, if it has one. If nobody else waits for the call, it
  * is canceled if it has no journal, or if cancels is set and it is not a task. */
 void gateway_call_on_disconnect(struct subscriber *s, bool cancels);

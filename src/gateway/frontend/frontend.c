@@ -294,6 +294,8 @@ static void on_thread_close(void *arg)
 	struct frontend *f = arg;
 	struct frontend_client *entry;
 
+	frontend_set_rejecting(f,
+	                       true); /* the clients have not hung up; the node is leaving them */
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
 		while ((entry = QUEUE_FIRST(struct frontend_client, &f->clients[i], link)) != NULL)
 			on_disconnect(f, entry->connection);

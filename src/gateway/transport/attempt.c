@@ -6,6 +6,7 @@
 #include "gateway/call/journal_index.h"
 #include "gateway/core/digest.h"
 #include "gateway/revision/store.h"
+#include "gateway/transport/reissue.h"
 #include "gateway/transport/request.h"
 #include "lib/base/json_text.h"
 
@@ -209,6 +210,10 @@ enum call_effect attempt_find_effect(const struct mcp_request *request, unsigned
 	if (is_marked_call && !request->is_read_only)
 		return EFFECT_UNKNOWN;
 	if (has_journal_in_session(request))
+		return EFFECT_UNPROVEN;
+	/* A reissue is a first attempt to the load balancer, and arrives while nodes are failing.
+	 */
+	if ((http_status == 503 || http_status == 429) && reissue_is_possible(request))
 		return EFFECT_UNPROVEN;
 	if (request->attempt == ATTEMPT_FIRST)
 		return EFFECT_NONE;

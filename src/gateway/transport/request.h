@@ -37,6 +37,7 @@ struct postponed_rejection;
 struct quota_account;
 struct response;
 struct server_span;
+struct stream_record;
 struct timer_queue;
 
 /* The phases of a request, in order. */
@@ -167,6 +168,11 @@ struct transport {
 	struct queue parked;            /* requests that wait for an upstream or a catalog */
 	struct queue sse_responses;     /* open struct response, longest idle first */
 	struct timer_queue *sse_timers; /* calls that will switch to SSE */
+
+	/* For reissue.c: */
+	struct queue stream_records;
+	int64_t tick_us;   /* the latest tick */
+	int64_t failed_us; /* the latest tick that found this node paused or not serving */
 };
 
 /* A request to an MCP endpoint, from the arrival of its headers until its response is complete or
@@ -275,6 +281,8 @@ struct mcp_request {
 	bool read;               /* a quorum has confirmed the read */
 	const struct ipc_session
 	    *stored; /* what it returned, or NULL if there is no such session */
+
+	struct stream_record *stream_record; /* see reissue.h; may be NULL */
 
 	char *target; /* name of entry, kept only if requests are logged; owned */
 };

@@ -10,6 +10,7 @@
 #include "gateway/frontend/internal.h"
 #include "gateway/telemetry/telemetry.h"
 #include "gateway/transport/attempt.h"
+#include "gateway/transport/reissue.h"
 #include "gateway/transport/rejection.h"
 #include "lib/base/alloc.h"
 
@@ -22,6 +23,8 @@ struct mcp_request *response_detach(struct response *response)
 		response->source->run(response->source);
 	queue_remove(&response->idle_link);
 	timer_queue_cancel(&response->upgrade_timer);
+	buf_close(&response->held_logs);
+	buf_close(&response->held_progress);
 	json_decref(response->id);
 	json_decref(response->progress_token);
 	json_decref(response->input_responses);
@@ -36,8 +39,10 @@ void response_leave_call(struct response *response)
 {
 	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
 	 * plain JSON response may still retry with the same input responses. */
-	gateway_call_on_disconnect(&response->subscriber,
-	                           response->version == MCP_2026_07_28 && response->streaming);
+	const bool cancels = response->version == MCP_2026_07_28 && response->streaming;
+	const bool has_record = reissue_on_disconnect(response->request, cancels);
+
+	gateway_call_on_disconnect(&response->subscriber, cancels && !has_record);
 }
 
 static void on_abandoned(struct cleanup *cleanup)
@@ -70,6 +75,8 @@ struct response *response_new(struct mcp_request *request, enum mcp_version vers
 	response->version = version;
 	response->principal =
 	    gateway_principal_digest(request->gateway, request->caller->principal);
+	buf_init(&response->held_logs, SIZE_MAX);
+	buf_init(&response->held_progress, HELD_BYTES_MAX);
 	queue_init(&response->idle_link);
 	queue_init(&response->upgrade_timer.link);
 	response->cleanup.run = on_abandoned;
@@ -90,6 +97,10 @@ void response_start_sse(struct response *response)
 		return;
 	response->streaming = true;
 	request_begin_stream(response->request);
+	if (response->held_logs.len > 0)
+		request_write_event(response->request, buf_view(&response->held_logs),
+		                    (struct bytes_view){NULL, 0});
+	buf_close(&response->held_logs);
 	note_write(response);
 }
 
@@ -140,6 +151,8 @@ void response_close(struct response *response)
 void response_send_final(struct response *response, const struct sse_event_id *position,
                          struct bytes_view text)
 {
+	if (response->held_logs.len > 0)
+		response_start_sse(response);
 	if (!response->streaming) {
 		request_send_json(response_detach(response), 200, NULL, text);
 		return;

@@ -16,7 +16,8 @@ struct sse_event_id;
 
 /* Timing of responses. */
 enum {
-	/* Delay before a silent call switches to SSE if its version has no priming events. */
+	/* Delay before a call switches to SSE if its version has no priming events, and it is
+	 * silent or its notifications are held back. */
 	SSE_UPGRADE_MS = 15000,
 	/* Reconnection delay that clients are asked to use after an SSE stream breaks. */
 	SSE_RETRY_MS = 400,
@@ -29,6 +30,12 @@ enum {
 	/* How long a sessionless client may cache a result. Changes are also announced. */
 	CACHE_TTL_MS = 5000,
 };
+
+/* Bytes of log messages, and of the latest progress, that a response holds back at most. */
+enum { HELD_BYTES_MAX = 64 << 10 };
+
+/* Whether a result gets the note for a reissued call (reissue.h), and where. */
+enum reissue_note { REISSUE_NOTE_NONE, REISSUE_NOTE_TEXT, REISSUE_NOTE_STRUCTURED };
 
 /* The operation on a task that a request performs (tasks.h, session_tasks.h). */
 enum tasks_request {
@@ -68,6 +75,10 @@ struct response {
 	json_t *progress_token;  /* owned; NULL if progress was not requested */
 	json_t *input_responses; /* sent with the request; owned; may be NULL */
 	uint32_t input_number;   /* the journaled input request that they respond to */
+	enum reissue_note note;
+	/* Notifications that wait for the stream to start (transport/subscriber.c): */
+	struct buf held_logs;     /* as SSE events */
+	struct buf held_progress; /* the latest, as a JSON-RPC message */
 
 	enum tasks_request task; /* requested task operation */
 	/* For the task methods of a session; owned, and otherwise NULL: */
@@ -79,7 +90,8 @@ struct response {
 /* Create the response to a request. It is freed when it completes or the request ends. */
 struct response *response_new(struct mcp_request *request, enum mcp_version version);
 
-/* Switch the response to SSE by sending its headers. Does nothing if it is already streaming. */
+/* Switch the response to SSE by sending its headers and any held_logs. Does nothing if it is
+ * already streaming. */
 void response_start_sse(struct response *response);
 
 /* Send one SSE event on a streaming response. position becomes the event's "id" field and retry_ms
@@ -87,8 +99,9 @@ void response_start_sse(struct response *response);
 void response_send_event(struct response *response, const struct sse_event_id *position,
                          int retry_ms, struct bytes_view data);
 
-/* Send the JSON-RPC response in text: as an SSE event if the response is streaming, otherwise as
- * the HTTP body. position is the SSE event ID, or NULL. Frees the response. */
+/* Send the JSON-RPC response in text: as an SSE event if the response is streaming or has
+ * held_logs, otherwise as the HTTP body. position is the SSE event ID, or NULL. Frees the response.
+ */
 void response_send_final(struct response *response, const struct sse_event_id *position,
                          struct bytes_view text);
 

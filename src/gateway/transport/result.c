@@ -7,6 +7,11 @@
 #include "gateway/core/state.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
+#include "mcp/note.h"
+
+#define REISSUE_NOTE                                                                              \
+	"Note: an identical call had lost its connection when a gateway node failed. It was not " \
+	"run again, and this is the outcome of that earlier call."
 
 json_t *sessionless_mark_cacheable(json_t *result, const char *scope)
 {
@@ -80,6 +85,19 @@ static unsigned status_of_error(const struct response *response, struct bytes_vi
 	return has_error_code(text, RPC_MISSING_CAPABILITY) ? 400 : 200;
 }
 
+/* Return a new copy of a result with the response's note, or NULL if it gets none. Unlike other
+ * notes, this one never turns a result into an error, which would invite a retry. */
+static json_t *add_reissue_note(const struct response *response, struct bytes_view text)
+{
+	json_auto_t *result = response->note == REISSUE_NOTE_NONE ? NULL : payload_new(text);
+
+	if (result == NULL || !note_fits_result(result))
+		return NULL;
+	if (response->note == REISSUE_NOTE_TEXT || note_needs_error(result, NOTE_ROOM_OPEN))
+		return note_add_text(result, REISSUE_NOTE);
+	return note_add(result, REISSUE_NOTE, NOTE_ROOM_OPEN);
+}
+
 void sessionless_send_response(struct response *response, struct bytes_view text)
 {
 	struct bytes_view part;
@@ -87,6 +105,10 @@ void sessionless_send_response(struct response *response, struct bytes_view text
 	unsigned status = 200;
 
 	if (rpc_extract_result(text, &part)) {
+		json_auto_t *noted = add_reissue_note(response, part);
+
+		if (noted != NULL)
+			part = payload_bytes(noted);
 		rpc_begin_result(&out, response->id);
 		if (response->cacheable)
 			put_cacheable_result(&out, response->gateway, part);

@@ -22,6 +22,7 @@
 #include "gateway/frontend/frontend.h"
 #include "gateway/transport/handshake.h"
 #include "gateway/transport/listener.h"
+#include "gateway/transport/reissue.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
@@ -32,6 +33,7 @@
 #include "lib/base/json_text.h"
 #include "lib/base/text.h"
 #include "mcp/headers.h"
+#include "mcp/note.h"
 #include "upstream/catalog.h"
 
 static const char missing_capability_message[] = "the client did not declare a required capability";
@@ -581,6 +583,25 @@ static bool join_earlier_attempt(struct mcp_request *request, struct response *r
 	return true;
 }
 
+/* The response starts at once: its record protects it, and the search has used up part of the time
+ * for which a proxy waits. */
+static bool join_lost_call(struct mcp_request *request, struct response *response)
+{
+	const struct resume_token *lost = reissue_lost_call(request);
+	struct mcp_session session = request->session;
+
+	if (lost == NULL)
+		return false;
+	session.id = sessionless_token_session(lost);
+	response->note = note_is_allowed(request->entry->definition) ? REISSUE_NOTE_STRUCTURED
+	                                                             : REISSUE_NOTE_TEXT;
+	response_start_sse(response);
+	response_resume_call(response, &session,
+	                     &(struct sse_event_id){(uint32_t)lost->stream, lost->event, -1},
+	                     request->message.id);
+	return true;
+}
+
 /* A request with a requestState resumes the call that issued it. */
 static bool prepare_call(struct mcp_request *request, struct response *response,
                          uint32_t *ret_stream)
@@ -599,7 +620,8 @@ static bool prepare_call(struct mcp_request *request, struct response *response,
 		if (entry->read_only) /* a retry may simply run again */
 			request->session.id = (struct session_id){{0}};
 		*ret_stream = (uint32_t)response->binding | MCP_STREAM_JOURNAL_BIT;
-		return !join_earlier_attempt(request, response, *ret_stream);
+		return !join_lost_call(request, response) &&
+		       !join_earlier_attempt(request, response, *ret_stream);
 	}
 	if (resume_token_parse(state, response->binding, response->gateway->digest_key, &token)) {
 		response->input_number = (uint32_t)token.input_request;

@@ -10,6 +10,7 @@
 #include "gateway/core/session.h"
 #include "gateway/core/state.h"
 #include "gateway/transport/attempt.h"
+#include "gateway/transport/reissue.h"
 #include "gateway/transport/rejection.h"
 #include "gateway/transport/request.h"
 #include "gateway/transport/response.h"
@@ -102,17 +103,6 @@ static void on_journaled(struct subscriber *s)
 		prime(response);
 }
 
-/* If the client's version has no priming events, its response switches to SSE after SSE_UPGRADE_MS,
- * so that keep-alive comments stop proxies from closing the connection. Until then, a load balancer
- * can retry a silent call, which also helps the clients that never resume. */
-static void on_upgrade_timer(struct timer_queue_entry *timer)
-{
-	struct response *response = CONTAINER_OF(timer, struct response, upgrade_timer);
-
-	if (!response->streaming)
-		prime(response);
-}
-
 /* Each sessionless request that delivers input responses has a different progress token than the
  * original request. Sends nothing if the response has no token. */
 static void send_progress_with_token(struct response *response, struct bytes_view text)
@@ -126,6 +116,51 @@ static void send_progress_with_token(struct response *response, struct bytes_vie
 		rpc_put_value(&rewritten, message);
 	if (rewritten.len > 0 && buf_status(&rewritten) == ST_OK)
 		send_event(response, buf_view(&rewritten));
+}
+
+static void start_late_stream(struct mcp_request *request)
+{
+	struct response *response = response_of_request(request);
+
+	if (response->streaming)
+		return;
+	prime(response);
+	if (response->held_progress.len > 0)
+		send_progress_with_token(response, buf_view(&response->held_progress));
+	buf_close(&response->held_progress);
+}
+
+/* If the client's version has no priming events, its response switches to SSE after SSE_UPGRADE_MS,
+ * so that keep-alive comments stop proxies from closing the connection. Until then, a load balancer
+ * can retry a silent call, which also helps the clients that never resume. A sessionless write
+ * first gets the stream record that protects it from then on. */
+static void on_upgrade_timer(struct timer_queue_entry *timer)
+{
+	struct response *response = CONTAINER_OF(timer, struct response, upgrade_timer);
+	const struct journal_position at = gateway_call_position_of(&response->subscriber);
+
+	if (!reissue_store_record(response->request, &at, start_late_stream))
+		start_late_stream(response->request);
+}
+
+/* A sessionless stream cannot be resumed, but a load balancer resends a request whose response has
+ * not started. One that does so adds an Idempotency-Key. */
+static bool holds_back(const struct response *response)
+{
+	const struct mcp_request *request = response->request;
+
+	return response->id != NULL && !response->streaming && !request->is_read_only &&
+	       request->has_idempotency_key && !request->resends_streams;
+}
+
+static void hold_back(struct response *response, struct bytes_view message, bool is_progress)
+{
+	if (is_progress) {
+		buf_reset(&response->held_progress);
+		buf_bytes(&response->held_progress, message.at, message.len);
+	} else if (response->held_logs.len + message.len <= HELD_BYTES_MAX) {
+		sse_append_event(&response->held_logs, NULL, -1, message);
+	}
 }
 
 static void send_task_message(struct response *response, struct bytes_view message, bool is_final)
@@ -144,7 +179,9 @@ static void send_message(struct subscriber *s, struct bytes_view message, bool i
 {
 	struct response *response = response_of(s);
 
-	if (is_progress && response->id != NULL)
+	if (holds_back(response))
+		hold_back(response, message, is_progress);
+	else if (is_progress && response->id != NULL)
 		send_progress_with_token(response, message);
 	else if (response->task == TASKS_RESULT)
 		send_task_message(response, message, false);
@@ -317,6 +354,9 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 	                                    .advice = errors[reason].advice};
 	struct response *response = response_of(s);
 	struct mcp_request *request = response->request;
+	const bool is_unavailable = reason == ABORT_UNAVAILABLE || reason == ABORT_NODE_UNAVAILABLE;
+	/* The client must reissue a call whose stream ends without a response. */
+	const bool awaits_reissue = is_unavailable && reissue_abandon(request);
 
 	if (response->task_request_id != NULL) {
 		abort_task_request(response, reason, message);
@@ -326,7 +366,8 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 	adopt_effect(request, is_own_cancellation(response, reason) ? EFFECT_UNSTATED : s->effect);
 	if (request->rpc_id != NULL)
 		id = request->rpc_id;
-	if (response->streaming && (id == NULL || closes_silently(response, reason)))
+	if (response->streaming &&
+	    (id == NULL || awaits_reissue || closes_silently(response, reason)))
 		close_aborted_stream(response, reason);
 	else
 		response_reject(response, id, &rejection);
