@@ -220,7 +220,10 @@ static enum status on_thread_open(void *arg, struct uv_loop_s *loop)
 	return st;
 }
 
-enum { CATCH_UP_TICKS = 10 };
+enum {
+	CATCH_UP_TICKS = 10,
+	PAUSE_US = 800000, /* no load balancer gives up on a paused node sooner */
+};
 
 static bool is_standalone(void *arg, uint64_t connection)
 {
@@ -253,10 +256,23 @@ static void watch_queues(struct frontend *f)
 	frontend_set_alarm(f, ALARM_QUEUING, queuing ? detail : NULL);
 }
 
+static bool is_paused_or_not_serving(const struct frontend *f)
+{
+	return frontend_now_us(f) - f->tick_us >= PAUSE_US || !frontend_is_serving(f);
+}
+
+bool frontend_has_just_failed(const struct frontend *f)
+{
+	return is_paused_or_not_serving(f) || frontend_now_us(f) - f->failed_us < PAUSE_US;
+}
+
 static void on_tick(void *arg)
 {
 	struct frontend *f = arg;
 
+	if (is_paused_or_not_serving(f))
+		f->failed_us = frontend_now_us(f);
+	f->tick_us = frontend_now_us(f);
 	/* Repeat this on every tick, because a stream that began earlier leaves an idle connection
 	 * when it ends. */
 	if (frontend_is_rejecting(f))
@@ -294,8 +310,8 @@ static void on_thread_close(void *arg)
 	struct frontend *f = arg;
 	struct frontend_client *entry;
 
-	frontend_set_rejecting(f,
-	                       true); /* the clients have not hung up; the node is leaving them */
+	/* The clients have not hung up; this node is leaving them. */
+	frontend_set_rejecting(f, true);
 	for (size_t i = 0; i < FRONTEND_BUCKETS; i++) {
 		while ((entry = QUEUE_FIRST(struct frontend_client, &f->clients[i], link)) != NULL)
 			on_disconnect(f, entry->connection);

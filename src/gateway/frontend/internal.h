@@ -105,6 +105,8 @@ struct frontend {
 	struct queue clients[FRONTEND_BUCKETS];  /* hashed by connection ID */
 	bool alarms[ALARM_COUNT];                /* raised with frontend_set_alarm() */
 	uint64_t stalled_ticks; /* consecutive ticks on which the replica's loop was overdue */
+	int64_t tick_us;        /* the latest tick */
+	int64_t failed_us;      /* see frontend_has_just_failed() */
 	uint64_t last_request_id;
 	uint64_t applied_index;   /* see frontend_applied_index() */
 	uint32_t state_version;   /* see frontend_state_version() */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/frontend/internal.h"
 #include "lib/base/alloc.h"
 
 enum { PAGE_BYTES_MAX = 4 * 1024 * 1024 }; /* a page for 16 members and 64 devices takes 150 KiB */
@@ -43,6 +44,8 @@ static void send_probe_response(struct frontend *f, uint64_t connection,
 	    .body = text->at,
 	    .len = text->len};
 
+	if (page == TO_NODE_READYZ && code == 503)
+		f->failed_us = frontend_now_us(f);
 	if (code != 200)
 		response.headers = retry_after;
 	else if (metrics)

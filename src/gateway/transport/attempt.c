@@ -211,9 +211,8 @@ enum call_effect attempt_find_effect(const struct mcp_request *request, unsigned
 		return EFFECT_UNKNOWN;
 	if (has_journal_in_session(request))
 		return EFFECT_UNPROVEN;
-	/* A reissue is a first attempt to the load balancer, and arrives while nodes are failing.
-	 */
-	if ((http_status == 503 || http_status == 429) && reissue_is_possible(request))
+	/* A load balancer marks a reissue as a first attempt, and it arrives while nodes fail. */
+	if (http_status == 503 && reissue_is_possible(request))
 		return EFFECT_UNPROVEN;
 	if (request->attempt == ATTEMPT_FIRST)
 		return EFFECT_NONE;

@@ -3,6 +3,7 @@
  * and its value is a struct stored_record in native byte order. */
 #include "gateway/transport/reissue.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -16,20 +17,22 @@
 
 enum {
 	RENEWAL_US = 1000000,
-	LOST_AFTER_US = 5000000, /* without a renewal; it takes two to show that a stream is open */
-	PAUSE_US = 800000,       /* no load balancer gives up on a node sooner */
+	LOST_AFTER_US = 5000000,  /* a record that stays unchanged for this long is lost */
 	SORTED_BYTES_MAX = 16384, /* larger arguments are compared as they were written */
+	SEEN_INDEX_ANSWERED = 0,
 };
 
-/* A record as it is in the store. It has no padding. */
+/* A record as it is in the store. */
 struct stored_record {
-	/* A log index that was committed before this version of the record was submitted, or 0 if
-	 * the record only remains for a resend of a reissue that has been answered. */
+	/* A log index that was committed before this version of the record was submitted. It is
+	 * SEEN_INDEX_ANSWERED if the record only remains for a resend of a reissue. */
 	uint64_t seen_index;
 	struct session_id holder; /* from identify_request() */
 	struct resume_token call; /* where a reissue continues the call's journal */
 };
+_Static_assert(sizeof(struct stored_record) == 64, "this is a stored format");
 
+/* The states of the search come first. */
 enum record_state {
 	/* The search, for which the request waits: */
 	RECORD_UNREAD,
@@ -72,9 +75,6 @@ struct stream_record {
 
 /* --- Writing --------------------------------------------------------------------------------- */
 
-/* A load balancer may resend a reissue even after this node has answered it. Unlike other calls, it
- * has no journal of its own that would stop it from running, so its record stays until it expires.
- */
 static void submit_key_write(struct stream_record *record)
 {
 	struct state *state = frontend_state(record->gateway->frontend);
@@ -87,8 +87,11 @@ static void submit_key_write(struct stream_record *record)
 		state_unset(state, &record->write, &key);
 		return;
 	}
+	/* A load balancer may resend a reissue even after this node has answered it. It has no
+	 * journal of its own that would stop it from running, so its record stays until it expires.
+	 */
 	if (record->write_state == RECORD_REMOVING)
-		record->stored.seen_index = 0;
+		record->stored.seen_index = SEEN_INDEX_ANSWERED;
 	record->write.head.lifetime = (struct lifetime){LIFETIME_RENEWABLE, JOURNAL_RETENTION_MS};
 	state_put(state, &record->write, &key, value);
 }
@@ -187,7 +190,8 @@ static void on_written(struct state_write *write, enum status st, const struct s
 
 /* --- The search ------------------------------------------------------------------------------ */
 
-/* A model that tries again may write the same arguments in another order. */
+/* A model that tries again may write the same arguments in another order. Forwarded headers can
+ * select a tenant at the upstream, so they are part of the call. */
 static uint64_t digest_call(const struct mcp_request *request)
 {
 	const json_t *arguments = json_object_get(request->message.params, "arguments");
@@ -199,11 +203,13 @@ static uint64_t digest_call(const struct mcp_request *request)
 		expanded = payload_expand(arguments, PAYLOAD_DEPTH_MAX);
 	/* This fails if a value has stayed opaque, because Jansson would alter it. */
 	sorted = json_dumps(expanded, JSON_COMPACT | JSON_SORT_KEYS);
-	identity = json_pack("[O, s?, s]", json_object_get(request->message.params, "name"),
-	                     request_endpoint_name(request), sorted);
+	identity = json_pack("[O, s?, s?, I, O?]", json_object_get(request->message.params, "name"),
+	                     request_endpoint_name(request), sorted,
+	                     (json_int_t)(sorted == NULL ? request->binding : 0),
+	                     call_context_get(request->root).headers);
+	assert(identity != NULL); /* with a wrong digest, a call could get another's result */
 	free(sorted);
-	return identity == NULL ? request->binding
-	                        : gateway_json_digest(request->gateway, identity);
+	return gateway_json_digest(request->gateway, identity);
 }
 
 /* Return what all copies of a request have in common: the session of the call that it continues, or
@@ -263,8 +269,10 @@ static bool next_record(struct ipc_session *session, struct stored_record *ret,
 {
 	struct ipc_key key;
 
-	if (!ipc_next_key(session, &key) || key.value.len != sizeof *ret)
-		return false;
+	do {
+		if (!ipc_next_key(session, &key))
+			return false;
+	} while (key.value.len != sizeof *ret);
 	memcpy(ret, key.value.at, sizeof *ret);
 	*ret_revision = key.revision;
 	return true;
@@ -316,7 +324,8 @@ static void claim_lost_record(struct stream_record *record, struct ipc_session s
 	}
 	is_overdue = frontend_now_us(f) - record->search_us >= LOST_AFTER_US;
 	while (next_record(&session, &found, &revision)) {
-		if (found.seen_index == 0 || found.seen_index > record->search_index)
+		if (found.seen_index == SEEN_INDEX_ANSWERED ||
+		    found.seen_index > record->search_index)
 			continue;
 		if (is_overdue && revision <= record->search_index) {
 			claim(record, &found.call, revision);
@@ -382,7 +391,8 @@ bool reissue_store_record(struct mcp_request *request, const struct journal_posi
 	return true;
 }
 
-/* Separate the request from its record, which reissue_tick() then frees. */
+/* Separate the request from its record, which reissue_tick() then frees. Unless removes is set, the
+ * stored record stays and is lost. */
 static void release(struct mcp_request *request, bool removes)
 {
 	struct stream_record *record = request->stream_record;
@@ -403,24 +413,16 @@ bool reissue_abandon(struct mcp_request *request)
 	return record != NULL && record->revision != 0;
 }
 
-/* A load balancer closes the streams of a node that does not serve. After a pause, the node finds
- * them closed. */
-static bool has_just_failed(const struct gateway *gw)
-{
-	const int64_t now_us = frontend_now_us(gw->frontend);
-
-	return !frontend_is_serving(gw->frontend) || now_us - gw->transport->tick_us >= PAUSE_US ||
-	       now_us - gw->transport->failed_us < PAUSE_US;
-}
-
 bool reissue_on_disconnect(struct mcp_request *request, bool cancels)
 {
 	struct stream_record *record = request->stream_record;
+	bool is_hangup;
 
 	if (record == NULL || (record->state != RECORD_HELD && record->state != RECORD_RELEASED))
 		return false;
 	record->cancels = cancels;
-	release(request, !has_just_failed(request->gateway));
+	is_hangup = !frontend_has_just_failed(request->gateway->frontend);
+	release(request, is_hangup);
 	return true;
 }
 
@@ -431,11 +433,6 @@ void reissue_on_request_end(struct mcp_request *request)
 
 void reissue_tick(struct gateway *gw)
 {
-	const int64_t now_us = frontend_now_us(gw->frontend);
-
-	if (!frontend_is_serving(gw->frontend) || now_us - gw->transport->tick_us >= PAUSE_US)
-		gw->transport->failed_us = now_us;
-	gw->transport->tick_us = now_us;
 	QUEUE_EACH (struct stream_record, record, &gw->transport->stream_records, link) {
 		if (gw->closing || (record->request == NULL && record->state == RECORD_RELEASED &&
 		                    !record->is_writing)) {

@@ -50,9 +50,9 @@ bool reissue_store_record(struct mcp_request *request, const struct journal_posi
  * it had one, so that a reissue would be recognized. */
 bool reissue_abandon(struct mcp_request *request);
 
-/* Handle the disconnect of a client that was waiting for its call. Returns false if the request has
- * no record. Otherwise the caller must not cancel the call, which a reissue may have claimed. If
- * cancels is set, the call is canceled once the record has been removed. */
+/* Handle the disconnect of a client that was waiting for its call. Returns false if the request
+ * never had a record. Otherwise the caller must not cancel the call, which a reissue may have
+ * claimed. If cancels is set, the call is canceled once the record has been removed. */
 bool reissue_on_disconnect(struct mcp_request *request, bool cancels);
 
 /* PHASE_LOG: remove the record of a request that has been answered. One that was rejected before it

@@ -168,11 +168,7 @@ struct transport {
 	struct queue parked;            /* requests that wait for an upstream or a catalog */
 	struct queue sse_responses;     /* open struct response, longest idle first */
 	struct timer_queue *sse_timers; /* calls that will switch to SSE */
-
-	/* For reissue.c: */
-	struct queue stream_records;
-	int64_t tick_us;   /* the latest tick */
-	int64_t failed_us; /* the latest tick that found this node paused or not serving */
+	struct queue stream_records;    /* see reissue.h */
 };
 
 /* A request to an MCP endpoint, from the arrival of its headers until its response is complete or

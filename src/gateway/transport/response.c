@@ -40,9 +40,9 @@ void response_leave_call(struct response *response)
 	/* In MCP 2026-07-28, closing the stream cancels the call. A client that was waiting for a
 	 * plain JSON response may still retry with the same input responses. */
 	const bool cancels = response->version == MCP_2026_07_28 && response->streaming;
-	const bool has_record = reissue_on_disconnect(response->request, cancels);
+	const bool is_handled = reissue_on_disconnect(response->request, cancels);
 
-	gateway_call_on_disconnect(&response->subscriber, cancels && !has_record);
+	gateway_call_on_disconnect(&response->subscriber, cancels && !is_handled);
 }
 
 static void on_abandoned(struct cleanup *cleanup)
