@@ -91,6 +91,15 @@ static bool is_tool_failure(const char *text)
 	       strstr(text, " The call's error: " TOOL_FAILURE) != NULL;
 }
 
+/* A node that is unavailable, or has reached a limit, cannot tell whether a sessionless write is
+ * the reissue of a lost call. It therefore warns even at the first attempt. */
+static bool may_be_taken_for_reissue(const struct outcome_request *request, unsigned status)
+{
+	const struct http_text *method = http_header(&request->conn->request.head, "mcp-method");
+
+	return method != NULL && (status == 429 || status == 503);
+}
+
 /* A tool can start after the response, and a client can request the same call several times. The
  * ledger therefore counts the requests that must never run, as well as the duplicates. */
 static void compare_with_ledger(const struct outcome_request *request, struct outcome_reply reply)
@@ -98,11 +107,18 @@ static void compare_with_ledger(const struct outcome_request *request, struct ou
 	struct world *w = request->conn->world;
 	const struct ledger_entry *entry = tools_ledger_entry(w, request->call);
 	const bool has_run = entry->runs + entry->not_run >= entry->requested;
+	const char *warning = strstr(reply.text, "An earlier attempt of this call may have");
+	AUTO_BUF plain = buf_with_limit(SIZE_MAX);
 	const char *violation;
 
 	if (entry->tool->read_only)
 		return;
 	reply.attempt = classify_attempt(request, reply.status);
+	if (reply.attempt == OUTCOME_DENIED && warning != NULL &&
+	    may_be_taken_for_reissue(request, reply.status)) {
+		buf_bytes(&plain, reply.text, (size_t)(warning - reply.text));
+		reply.text = buf_text(&plain);
+	}
 	reply.ok = reply.ok || is_tool_failure(reply.text);
 	violation = outcome_violation(&reply, has_run || (reply.ok && entry->runs > 0));
 	if (violation != NULL)
