@@ -20,6 +20,8 @@ sim_src += files('checkers/upstream.c', 'environment/delivery.c', 'environment/h
 sim_src += files('checkers/retention.c', 'environment/budget.c', 'workloads/session_task.c')
 # Responses to calls whose users lose their access.
 sim_src += files('checkers/outcome.c', 'workloads/denied_user.c')
+# Sessionless writes that their clients send again.
+sim_src += files('checkers/reissue.c', 'workloads/reissuer.c')
 # Conflicting logs after the loss of committed entries.
 sim_src += files('checkers/conflict.c')
 sim_inc = include_directories('..')

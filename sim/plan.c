@@ -630,6 +630,26 @@ static void add_growth(uint64_t seed, struct plan *plan)
 	}
 }
 
+/* In one run with MCP clients out of eight, add clients that send long writes again. Their streams
+ * start only after 15 seconds, so the run needs later faults, and time for the reissues. */
+static void add_reissues(uint64_t seed, bool may_lengthen, struct plan *plan)
+{
+	static const enum fault_kind kinds[] = {FAULT_CRASH, FAULT_POWER, FAULT_SPLIT, FAULT_PAUSE};
+	struct prng p = world_derive_prng(seed, 175);
+
+	if (seed <= MUTANT_SEEDS || plan->mcp == 0 || plan->denials || !may_lengthen ||
+	    plan_is_rolling_restart(plan) || prng_next(&p) % 8 != 0)
+		return;
+	plan->reissues = 1;
+	plan->length_us = 30 * SECOND;
+	for (int64_t n = prng_range(&p, 1, 4); n > 0; n--) {
+		struct plan_fault f = random_fault(&p, kinds[prng_next(&p) % 4], plan);
+
+		f.at_us = prng_range(&p, 17 * SECOND, 26 * SECOND);
+		append_fault(plan, f);
+	}
+}
+
 bool plan_is_rolling_restart(const struct plan *p)
 {
 	for (size_t i = 0; i < p->n; i++) {
@@ -685,6 +705,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_distance(seed, ret);
 	add_authorization(seed, ret);
 	add_growth(seed, ret);
+	add_reissues(seed, length_us == 0, ret);
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 
@@ -726,6 +747,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "revisions 1\n");
 	if (p->denials)
 		fprintf(out, "denials 1\n");
+	if (p->reissues)
+		fprintf(out, "reissues 1\n");
 	if (p->logins)
 		fprintf(out, "logins 1\n");
 	fprintf(out, "length %.6f\n", (double)p->length_us / (double)SECOND);
@@ -818,6 +841,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		         sscanf(text, "grants %u", &p.grants) == 1 ||
 		         sscanf(text, "revisions %u", &p.revisions) == 1 ||
 		         sscanf(text, "denials %u", &p.denials) == 1 ||
+		         sscanf(text, "reissues %u", &p.reissues) == 1 ||
 		         sscanf(text, "keys %u", &p.keys) == 1 ||
 		         sscanf(text, "logins %u", &p.logins) == 1)
 			;

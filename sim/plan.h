@@ -185,6 +185,7 @@ struct plan {
 	unsigned keys;      /* nonzero if users with API keys join the MCP clients */
 	unsigned revisions; /* nonzero if operators commit configuration revisions */
 	unsigned logins;    /* nonzero if clients redeem codes and refresh tokens */
+	unsigned reissues;  /* nonzero if clients send long sessionless writes again */
 	/* Nonzero if users with tight limits, who lose their access during calls, replace the MCP
 	 * clients. Needs upstreams. */
 	unsigned denials;

@@ -25,6 +25,7 @@
 #include "sim/workloads/object.h"
 #include "sim/workloads/operator.h"
 #include "sim/workloads/reader.h"
+#include "sim/workloads/reissuer.h"
 #include "sim/workloads/subscriber.h"
 #include "sim/workloads/table_user.h"
 
@@ -335,6 +336,7 @@ static void run_tick(struct world *w)
 	key_holders_tick(w);
 	appliers_tick(w);
 	denied_users_tick(w);
+	reissuers_tick(w);
 	table_users_tick(w);
 	login_clients_tick(w);
 }
@@ -436,6 +438,8 @@ bool world_run(struct world *w)
 		readers_check(w);
 	if (!w->failed)
 		callers_check(w);
+	if (!w->failed)
+		reissuers_check(w);
 	check_conflict_outcome(w);
 	if (!w->failed && w->plan.witnesses == 0)
 		check_end_of_run(w);
@@ -475,6 +479,7 @@ struct world *world_new(const struct sim_options *options, const struct plan *pl
 	w->key_holders = key_holders_new(w);
 	w->appliers = appliers_new(w);
 	w->denied_users = denied_users_new(w);
+	w->reissuers = reissuers_new(w);
 	w->table_users = table_users_new(w);
 	w->login_clients = login_clients_new(w);
 	w->operator_state = operator_new(w);
@@ -494,6 +499,7 @@ void world_free(struct world *w)
 	key_holders_free(w->key_holders);
 	appliers_free(w->appliers);
 	denied_users_free(w->denied_users);
+	reissuers_free(w->reissuers);
 	grant_users_free(w->grant_users);
 	free(w->table_users);
 	login_clients_free(w->login_clients);

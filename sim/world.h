@@ -41,6 +41,7 @@ struct grant_users;
 struct appliers;
 struct key_holders;
 struct login_clients;
+struct reissuers;
 struct sim_subscribers;
 struct table_users;
 struct uv_loop_s;
@@ -219,6 +220,8 @@ struct sim_options {
 	X(DENIED_PLAINLY, "denied at the first attempt")          \
 	X(FAILED_BUT_RAN, "ran, and got an error that admits it") \
 	X(RESENT, "resent with the same key")                     \
+	X(REISSUED, "reissues that must not run")                 \
+	X(JOINED, "given the outcome of a lost call")             \
 	X(DISCARDED, "told that the result was discarded")        \
 	X(RESULT_CUT, "delivered results cut")                    \
 	X(JOURNAL_EVICTED, "journals evicted")                    \
@@ -313,6 +316,7 @@ struct world {
 	struct appliers *appliers;           /* owned */
 	struct key_holders *key_holders;     /* owned */
 	struct denied_users *denied_users;   /* owned */
+	struct reissuers *reissuers;         /* owned */
 	struct table_users *table_users;     /* owned */
 	struct login_clients *login_clients; /* owned */
 	struct sim_subscribers *subscribers; /* owned */

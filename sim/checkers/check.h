@@ -88,6 +88,10 @@
 	X(CALL_OUTCOME, "call-outcome",                                                            \
 	  "a response denies a mutating call that runs, invites its repetition or lacks its ID, "  \
 	  "or the denial of a first attempt has a warning")                                        \
+	X(CALL_REISSUE, "call-reissue",                                                            \
+	  "a sessionless write runs again after its node lost the stream, or answers two "         \
+	  "reissues; "                                                                             \
+	  "or an identical call does not run although no fault was involved")                      \
 	X(CALL_POLICY, "call-policy",                                                              \
 	  "a call starts without a permit, a mutating call is evaluated or denied after it has "   \
 	  "started, or a blocked result is delivered")                                             \

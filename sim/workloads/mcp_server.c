@@ -116,8 +116,7 @@ static void start_call(struct sim_server *server, json_t *id, const json_t *para
 	assert(call != NULL);
 	call->server = server;
 	call->output = output;
-	call->number = (uint64_t)json_integer_value(
-	    json_object_get(json_object_get(params, "arguments"), "call"));
+	call->number = tools_call_number(params);
 	call->id = json_incref(id);
 	call->token =
 	    json_incref(json_object_get(json_object_get(params, "_meta"), "progressToken"));
@@ -189,7 +188,7 @@ static json_t *handle_resource_request(struct sim_server *server, const char *me
 
 /* --- Messages -------------------------------------------------------------------------------- */
 
-static json_t *result_of(const char *method)
+static json_t *result_of(const struct plan *plan, const char *method)
 {
 	json_t *tools;
 
@@ -201,7 +200,7 @@ static json_t *result_of(const char *method)
 		return json_object();
 	tools = json_array();
 	for (const struct tool *tool = tools_all; tool->name != NULL; tool++) {
-		if (tool->upstream)
+		if (tool->upstream && tools_is_offered(plan, tool))
 			(void)json_array_append_new(tools, tools_definition(tool));
 	}
 	return json_pack("{s:o}", "tools", tools);
@@ -224,7 +223,7 @@ static void handle_request(struct sim_server *server, json_t *id, const char *me
 	}
 	result = strncmp(method, "resources/", strlen("resources/")) == 0
 	             ? handle_resource_request(server, method, params, output)
-	             : result_of(method);
+	             : result_of(&server->world->plan, method);
 	if (server->world->plan.resources != 0 && strcmp(method, "initialize") == 0)
 		(void)json_object_set_new(json_object_get(result, "capabilities"), "resources",
 		                          json_pack("{s:b}", "subscribe", true));

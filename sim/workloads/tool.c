@@ -20,6 +20,7 @@ enum {
 	VARIANTS = 3, /* few, so that some reruns match the first run */
 	FAIL_PERCENT = 50,
 	MARATHON_STEPS = 850, /* longer than the deadline plus the retention */
+	LONG_STEPS = 36,      /* of a TOOL_LONG, in addition to its random number of steps */
 	STALL_POLL_US = 5000, /* polling interval while the node is paused or stalled */
 	OUTLIVE_PERCENT = 50, /* chance that a canceled run still takes effect */
 };
@@ -51,6 +52,8 @@ const struct tool tools_all[] = {
     {"ponder", true, 2, 2000000, 0, NULL, false, true, TOOL_SILENT},
     {"watch", false, 1, 1000000, 0, NULL, false, true, TOOL_ENDLESS},
     {"marathon", false, 1, 1000000, 0, NULL, false, false, TOOL_SLOW},
+    {"migrate", false, 30, 500000, 0, NULL, false, false, TOOL_LONG},
+    {"restore", false, 3, 500000, 0, NULL, false, true, TOOL_LONG}, /* times out after 20 s */
     {.name = NULL},
 };
 
@@ -93,6 +96,8 @@ static bool outlasts_deadline(const struct tool *tool)
 
 static unsigned plan_level(const struct tool *tool)
 {
+	if (tool->behavior == TOOL_LONG) /* only reissuer.h calls these */
+		return UINT32_MAX;
 	if (outlasts_deadline(tool))
 		return 5;
 	if (tool->behavior != TOOL_DETERMINISTIC)
@@ -114,6 +119,13 @@ bool tools_promotes_to_task(const struct plan *plan, const struct tool *tool)
 {
 	return tool->promotes_to_task || (plan->retention && tool->task_support != NULL &&
 	                                  !tool->read_only && tool->behavior == TOOL_DETERMINISTIC);
+}
+
+bool tools_is_offered(const struct plan *plan, const struct tool *tool)
+{
+	if (tool->behavior == TOOL_LONG)
+		return plan->reissues;
+	return !outlasts_deadline(tool) || plan->mcp >= 5;
 }
 
 json_t *tools_definition(const struct tool *tool)
@@ -139,6 +151,16 @@ uint64_t tools_new_call(struct world *w, const struct tool *tool, unsigned upstr
 	else
 		(void)snprintf(entry->name, sizeof entry->name, "%s", tool->name);
 	return ++t->n;
+}
+
+uint64_t tools_call_number(const json_t *params)
+{
+	json_auto_t *decoded = payload_decode(params, NULL);
+	const json_t *number = json_object_get(json_object_get(decoded, "arguments"), "call");
+
+	if (number == NULL)
+		number = json_object_get(json_object_get(decoded, "_meta"), "call");
+	return (uint64_t)json_integer_value(number);
 }
 
 static struct ledger_entry *ledger_at(const struct world *w, uint64_t call)
@@ -264,8 +286,9 @@ static void run_free(struct tool_run *run)
 static void schedule_step(struct world *w, const struct tool_run *run)
 {
 	const struct tool *tool = ledger_at(w, run->number)->tool;
+	const int64_t min_us = tool->behavior == TOOL_LONG ? tool->step_max_us - 1000 : STEP_MIN_US;
 
-	world_schedule(w, w->now_us + prng_range(&w->tools->random, STEP_MIN_US, tool->step_max_us),
+	world_schedule(w, w->now_us + prng_range(&w->tools->random, min_us, tool->step_max_us),
 	               EVENT_TOOL, run->id, 0);
 }
 
@@ -411,6 +434,8 @@ struct tool_run *tools_start_run(struct world *w, struct node *node, uint64_t ca
 	if (entry->tool->behavior == TOOL_VARIES)
 		run->variant = (unsigned)(prng_next(&w->tools->random) % VARIANTS);
 	run->steps = 1 + (unsigned)((call_random(call, 0) + run->variant) % entry->tool->steps_max);
+	if (entry->tool->behavior == TOOL_LONG)
+		run->steps += LONG_STEPS;
 	if (entry->tool->behavior == TOOL_ENDLESS)
 		run->steps = INT32_MAX;
 	if (outlasts_deadline(entry->tool))
@@ -480,11 +505,9 @@ static void builtin_start(struct provider *p, struct call *c)
 	static const struct tool_run_ops ops = {builtin_on_progress, builtin_on_elicitation,
 	                                        builtin_on_result, builtin_on_error};
 	struct node *node = CONTAINER_OF(p, struct tool_provider, provider)->node;
-	json_t *number = payload_member(json_object_get(c->params, "arguments"), "call");
 
 	c->provider_data =
-	    tools_start_run(node->world, node, (uint64_t)json_integer_value(number), &ops, c);
-	json_decref(number);
+	    tools_start_run(node->world, node, tools_call_number(c->params), &ops, c);
 }
 
 static void builtin_cancel(struct provider *p, struct call *c)
@@ -519,7 +542,7 @@ void tools_register(struct node *node, struct catalog *catalog)
 		                                  .provider = &builtin->provider};
 		enum status st;
 
-		if (t->upstream || (outlasts_deadline(t) && node->world->plan.mcp < 5))
+		if (t->upstream || !tools_is_offered(&node->world->plan, t))
 			continue;
 		spec.definition = tools_definition(t);
 		st = catalog_add(catalog, &spec, error);

@@ -21,6 +21,7 @@ enum tool_behavior {
 	TOOL_SLOW,          /* deterministic, and reports progress for longer than the timeout */
 	TOOL_SILENT,        /* reports no progress, and often exceeds the timeout */
 	TOOL_ENDLESS,       /* reports progress until it is canceled */
+	TOOL_LONG, /* reports progress for so long that its response gets a stream record */
 };
 /* The error messages of tools. The call number follows. */
 #define TOOL_FAILURE  "tool failed after executing call "
@@ -46,6 +47,8 @@ extern const struct tool tools_all[];
 unsigned tools_up_to_level(unsigned level);
 /* Return whether the tool requests promotion to a task after its first step, under this plan. */
 bool tools_promotes_to_task(const struct plan *plan, const struct tool *tool);
+/* Return whether nodes or upstreams offer the tool under this plan. */
+bool tools_is_offered(const struct plan *plan, const struct tool *tool);
 /* Return a new object with the tool's definition for tools/list. */
 json_t *tools_definition(const struct tool *tool);
 
@@ -73,6 +76,8 @@ struct ledger_entry {
  * tool arguments {"call": NUMBER}. upstream and owner are as in struct ledger_entry. */
 uint64_t tools_new_call(struct world *w, const struct tool *tool, unsigned upstream,
                         uint64_t owner);
+/* Return the number of the call with these params. It is in _meta if the arguments lack it. */
+uint64_t tools_call_number(const json_t *params);
 /* Record that a request was reported to have an unknown outcome. */
 void tools_report_unknown(struct world *w, uint64_t call);
 /* Record that a request for a mutating call was reported as not executed, and fail the run if it

@@ -43,6 +43,10 @@ test('kept revisions', sim_exe, args: ['--plan', files('kept/revisions.plan')], 
 foreach name : ['denials', 'denials-slow']
   test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan'), '--seeds', '3'], suite: kept_suite, timeout: 240)
 endforeach
+# Only some seeds have a claim that loses a race, or a resend that finds its own stream record.
+foreach name : ['reissues']
+  test('kept ' + name, sim_exe, args: ['--plan', files('kept/' + name + '.plan'), '--seeds', '6'], suite: kept_suite, timeout: 600)
+endforeach
 test('kept grants', sim_exe, args: ['--plan', files('kept/grants.plan'), '--seeds', '2'], suite: kept_suite, timeout: 120)
 test('kept rolling-restart', sim_exe, args: ['--plan', files('kept/rolling-restart.plan'), '--seeds', '2'],
   suite: kept_suite, timeout: 240)
