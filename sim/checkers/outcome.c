@@ -91,13 +91,13 @@ static bool is_tool_failure(const char *text)
 	       strstr(text, " The call's error: " TOOL_FAILURE) != NULL;
 }
 
-/* A node that is unavailable, or has reached a limit, cannot tell whether a sessionless write is
- * the reissue of a lost call. It therefore warns even at the first attempt. */
+/* A node that is unavailable cannot tell whether a sessionless write is the reissue of a lost
+ * call. It therefore warns even at the first attempt. */
 static bool may_be_taken_for_reissue(const struct outcome_request *request, unsigned status)
 {
 	const struct http_text *method = http_header(&request->conn->request.head, "mcp-method");
 
-	return method != NULL && (status == 429 || status == 503);
+	return method != NULL && status == 503;
 }
 
 /* A tool can start after the response, and a client can request the same call several times. The
