@@ -197,7 +197,7 @@ def test_other_upstreams_do_not_disturb_clients(revisions):
 
 
 def test_official_client_negotiates_a_session():
-    """the v2 client gets a session with any state, also through the bridge; if it is pinned, it needs one setting"""
+    """the v2 client gets a session with any state, also through the bridge; a pinned one needs a setting and no `session` upstream"""
     with Gateway(good=python("good", prefix=""), public=python("good", state="shared")).serve(
         "good", "public"
     ) as lab:
@@ -227,12 +227,12 @@ def test_official_client_negotiates_a_session():
         lab.settings.update(OFFER_SESSIONLESS)
         lab.serve()
         wait_until(lambda: list_status(lab.url) == 200, 30, "the node has read the catalog")
-        with contextlib.closing(Client("pinned", lab.url)) as client:
-            assert '"good" keeps state per session' in client.text(
-                client.call("remember", word="d")
-            )
-            assert client.text(client.call("public_remember", word="e")) == "e"
-        assert '"good"' in discovery_error(f"{lab.url}/good")
+        with contextlib.closing(Client("pinned", f"{lab.url}/public")) as client:
+            assert client.text(client.call("remember", word="e")) == "e"
+        with contextlib.closing(Client("negotiating", lab.url)) as client:
+            assert client.text(client.call("remember", word="d")) == "d"
+        for url in lab.url, f"{lab.url}/good":
+            assert '"good" keeps state per session' in discovery_error(url)
 
 
 def test_user_state_shares_one_instance():

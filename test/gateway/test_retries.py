@@ -253,12 +253,12 @@ def test_fenced_during_call():
         wait_until(lambda: lab.written() == ["kept"], 30, "the tool takes effect")
         assert status == 503 and "fenced" in text and "may have taken effect" in text, text
 
-        # Only a tool call with a key can be a proxy's resend of that call.
+        # A tool call may be a proxy's resend of that call or, even without a key, a reissue.
         key = ("-H", "Idempotency-Key: 1")
         listing = {**request, "method": "tools/list"}
         for headers, body, is_warned in [
             ((*WRITE_HEADERS, *key), request, True),
-            (WRITE_HEADERS, request, False),
+            (WRITE_HEADERS, request, True),
             ((WRITE_HEADERS[0], "-H", "Mcp-Method: tools/list", *key), listing, False),
         ]:
             status, _, text = curl_mcp(node, *headers, body=body)
@@ -267,25 +267,21 @@ def test_fenced_during_call():
 
 @pytest.mark.partitions
 def test_fenced_during_sessionless_stream():
-    """a stream that cannot be resumed ends with a response, except for the bridge, which resends its call"""
+    """a stream without a stream record ends with a response, except for the bridge, which resends its call"""
     request = json.loads(WRITE)
     request["params"]["arguments"].update(gate="open", steps=2)
     request["params"]["_meta"]["progressToken"] = 1
     headers = ClientState().headers_for(request) | HEADERS
 
-    def send(node, agent):
+    def send(node, added):
         connection = lab.connect(lab.fabric.address(node.host), PORT)
-        connection.request(
-            "POST",
-            "/mcp",
-            json.dumps(request),
-            headers | {"User-Agent": agent, "Idempotency-Key": agent},
-        )
+        connection.request("POST", "/mcp", json.dumps(request), headers | added)
         return connection.getresponse()
 
     with Tools(mode="bridge") as lab, lab.on_bridge():
         node = lab.nodes[0]
-        plain, bridged = send(node, "other"), send(node, "erlmcp/0.6.0")
+        plain = send(node, {})  # with a key, its stream would start only after it has a record
+        bridged = send(node, {"User-Agent": "erlmcp/0.6.0", "Idempotency-Key": "1"})
         lab.cut([node], lab.others(node))
         assert UNKNOWN in plain.read().decode()
         assert '"result"' not in bridged.read().decode()
