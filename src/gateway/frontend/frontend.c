@@ -256,21 +256,22 @@ static void watch_queues(struct frontend *f)
 	frontend_set_alarm(f, ALARM_QUEUING, queuing ? detail : NULL);
 }
 
-static bool is_paused_or_not_serving(const struct frontend *f)
+static bool is_paused_or_rejecting(const struct frontend *f)
 {
-	return frontend_now_us(f) - f->tick_us >= PAUSE_US || !frontend_is_serving(f);
+	return frontend_now_us(f) - f->tick_us >= PAUSE_US ||
+	       frontend_replica_stall_us(f) >= PAUSE_US || frontend_is_rejecting(f);
 }
 
 bool frontend_has_just_failed(const struct frontend *f)
 {
-	return is_paused_or_not_serving(f) || frontend_now_us(f) - f->failed_us < PAUSE_US;
+	return is_paused_or_rejecting(f) || frontend_now_us(f) - f->failed_us < PAUSE_US;
 }
 
 static void on_tick(void *arg)
 {
 	struct frontend *f = arg;
 
-	if (is_paused_or_not_serving(f))
+	if (is_paused_or_rejecting(f))
 		f->failed_us = frontend_now_us(f);
 	f->tick_us = frontend_now_us(f);
 	/* Repeat this on every tick, because a stream that began earlier leaves an idle connection
