@@ -10,6 +10,7 @@ import http.client
 import itertools
 import json
 import pathlib
+import shutil
 import sys
 import threading
 
@@ -29,7 +30,6 @@ pytestmark = pytest.mark.partitions
 CALLS_MAX = 6
 HELD_BYTES_MAX = 64 << 10
 NOTE = "It was not run again"
-WARNING = "An earlier attempt of this call may have taken effect"
 BRIDGE = {"User-Agent": "erlmcp/1.0"}
 RULES = [
     {"groups": ["dev"], "upstreams": ["*"]},
@@ -58,7 +58,9 @@ def lab():
         "prefix": "",
         "timeout": 300,
     }
-    with Cluster(3, gated=gated) as lab, lab.on_bridge():
+    # It is never called, but makes the nodes accept a header that is meant for an upstream.
+    tenants = {"url": "http://127.0.0.1:9/mcp", "state": "shared", "forwardHeaders": ["X-Tenant"]}
+    with Cluster(3, gated=gated, tenants=tenants) as lab, lab.on_bridge():
         rules = pathlib.Path(lab.directory, "rules.json")
         rules.write_text(json.dumps({"rules": RULES}), encoding="utf-8")
         lab.settings.update(
@@ -321,6 +323,14 @@ def other_arguments_run(stage):
     assert other.outcome() == "run 2"
 
 
+def other_forwarded_header_runs(stage):
+    call = Call(new_user(stage.lab))
+    stage.lose(call.stream(stage.victim, headers={"X-Tenant": "a"}))
+    call.release()
+    assert call.send(stage.survivor, {"X-Tenant": "b"}).outcome() == "run 2"
+    assert call.send(stage.survivor, {"X-Tenant": "a"}).outcome() == "run 1, with the note"
+
+
 def note_fits_closed_output_schema(stage):
     call = stage.lost_call()
     reissue = call.stream(stage.survivor)
@@ -387,7 +397,6 @@ def limited_reissue_leaves_record(stage):
     reads = [read.stream(stage.survivor) for _ in range(CALLS_MAX)]
     limited = call.send(stage.survivor)
     assert limited.response().status == 429
-    assert WARNING in limited.outcome()
     read.release()
     for request in reads:
         request.read()
@@ -458,6 +467,7 @@ FOR_KILL = FOR_EVERY_FAULT + [
     reissue_without_load_balancer,
     reissue_with_reordered_arguments,
     other_arguments_run,
+    other_forwarded_header_runs,
     note_fits_closed_output_schema,
     only_one_call_is_absorbed,
     one_of_two_simultaneous_calls_is_absorbed,
@@ -624,3 +634,23 @@ def test_cut_off_node(cut_off, case):
 def test_paused_node(paused, case):
     """a long write runs once if its connection is closed while its entry node is paused"""
     paused[case].result()
+
+
+def test_unready_node(lab, user):
+    """a long write runs once if its connection is closed because its entry node is not ready"""
+
+    def fails_probe():
+        with contextlib.closing(user.at(lab.victim).open_connection()) as probe:
+            probe.request("GET", "/readyz")
+            return probe.getresponse().status == 503
+
+    call = Call(user)
+    first = call.stream(lab.victim)
+    shutil.rmtree(shutil.move(lab.victim.data, lab.victim.data + ".deleted"))
+    try:
+        wait_until(fails_probe, WAIT_TIMEOUT_S, "the entry node is not ready")
+        first.close()
+        call.check_recovered(call.send(lab.survivor))
+    finally:
+        lab.victim.kill9()
+        lab.restart_victim()

@@ -154,12 +154,10 @@ def test_resend_joins_before_limits(site, version):
         assert new.record()["outcome"] == "unknown"
         for mark in "first", None:
             reply = new.send(mark)
-            # A sessionless client's reissue is also marked as a first attempt.
-            is_first = mark == "first" and version != SESSIONLESS
-            outcomes.check(reply, new.runs(), outcomes.DENIED if is_first else outcomes.UNMARKED)
+            outcomes.check(reply, new.runs(), outcomes.DENIED if mark else outcomes.UNMARKED)
             assert reply.status == 429
-            assert (WARNING in reply.text) == (not is_first)
-            assert ("did not run" in reply.text) == is_first
+            assert (WARNING in reply.text) == (mark is None)
+            assert ("did not run" in reply.text) == (mark == "first")
         assert Call(user, "log").send("again").status == 429
     assert finished.runs() == 1
     assert new.runs() == 0
