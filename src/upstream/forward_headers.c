@@ -26,3 +26,14 @@ enum status forward_headers_check_values(const struct provider *provider, const 
 	return forward_headers_validate(
 	    ((const struct upstream *)provider)->config->forward_headers, headers, reason);
 }
+
+void forward_headers_put_identity(struct buf *b, const struct provider *provider, json_t *headers)
+{
+	json_auto_t *stable = json_copy(headers);
+
+	(void)json_object_del(stable, "traceparent");
+	(void)json_object_del(stable, "tracestate");
+	(void)json_object_del(stable, "baggage");
+	forward_headers_write(b, ((const struct upstream *)provider)->config->forward_headers,
+	                      stable);
+}

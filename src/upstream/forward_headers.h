@@ -10,6 +10,7 @@
 #include "upstream/core/options.h"
 #include "upstream/upstream.h"
 
+struct buf;
 struct http_head;
 struct provider;
 struct upstream_set;
@@ -26,5 +27,9 @@ CHECKED enum status forward_headers_collect(const struct upstream_set *set,
 CHECKED enum status forward_headers_check_values(const struct provider *provider,
                                                  const json_t *headers,
                                                  char reason[UPSTREAM_REASON_MAX]);
+
+/* Append to b the collected headers that the upstream receives, as text, except for those of W3C
+ * Trace Context and Baggage, which differ between attempts of one call. headers may be NULL. */
+void forward_headers_put_identity(struct buf *b, const struct provider *provider, json_t *headers);
 
 #endif

@@ -20,7 +20,9 @@ import balancers
 import sse
 import team
 from audit import Audited
+from fabric import NET, OBSERVER
 from gateway import BridgedGateway
+from http_upstream import Handler, HttpUpstream
 from lab import WAIT_TIMEOUT_S, Log, server_path, wait_until
 from mcp_client import META
 from outcomes import Reply
@@ -35,6 +37,7 @@ RULES = [
     {"groups": ["dev"], "upstreams": ["*"]},
     {"groups": ["readers"], "upstreams": ["*"], "tools": ["read"]},
 ]
+WEB_HOST, WEB_PORT = f"{NET}{OBSERVER}", 8099
 NUMBERS = itertools.count()
 
 
@@ -49,6 +52,17 @@ class Cluster(Audited, BridgedGateway):
         self.wait_ready()
 
 
+class GatedHandler(Handler):
+    """Answers a call with its X-Tenant header, once the test has released it."""
+
+    def call(self, message):
+        if message["method"] == "tools/call":
+            tag = message["params"]["arguments"]["tag"]
+            gate = pathlib.Path(self.server.lab.directory, f"{tag}.open")
+            wait_until(gate.exists, WAIT_TIMEOUT_S, "the call is released")
+        self.answer(message, {"content": [{"type": "text", "text": self.headers["X-Tenant"]}]})
+
+
 @pytest.fixture(scope="module")
 def lab():
     gated = {
@@ -58,9 +72,15 @@ def lab():
         "prefix": "",
         "timeout": 300,
     }
-    # It is never called, but makes the nodes accept a header that is meant for an upstream.
-    tenants = {"url": "http://127.0.0.1:9/mcp", "state": "shared", "forwardHeaders": ["X-Tenant"]}
-    with Cluster(3, gated=gated, tenants=tenants) as lab, lab.on_bridge():
+    web = {
+        "url": f"http://{WEB_HOST}:{WEB_PORT}/mcp",
+        "state": "user",
+        "timeout": 300,
+        "forwardHeaders": ["X-Tenant", "traceparent"],
+    }
+    lab = Cluster(3, gated=gated, web=web)
+    with lab, lab.on_bridge(), HttpUpstream(host=WEB_HOST, port=WEB_PORT) as server:
+        server.RequestHandlerClass, server.lab = GatedHandler, lab
         rules = pathlib.Path(lab.directory, "rules.json")
         rules.write_text(json.dumps({"rules": RULES}), encoding="utf-8")
         lab.settings.update(
@@ -68,7 +88,7 @@ def lab():
             ERLMCP_MCP_RULES_FILE=str(rules),
             ERLMCP_PRINCIPAL_CALLS_MAX=str(CALLS_MAX),
         )
-        yield lab.enable_audit().serve("gated")
+        yield lab.enable_audit().serve("gated", "web")
 
 
 def new_user(lab, owner=None):
@@ -323,12 +343,23 @@ def other_arguments_run(stage):
     assert other.outcome() == "run 2"
 
 
-def other_forwarded_header_runs(stage):
-    call = Call(new_user(stage.lab))
-    stage.lose(call.stream(stage.victim, headers={"X-Tenant": "a"}))
+def other_tenant_runs(stage):
+    def headers(tenant):
+        return {"X-Tenant": tenant, "traceparent": f"00-{next(NUMBERS):032x}-{1:016x}-01"}
+
+    call = Call(new_user(stage.lab), "web_remember")
+    warm_up = Call(call.user, "web_remember")  # places the instance
+    warm_up.release()
+    assert warm_up.send(stage.owner, headers("a")).outcome() == "a"
+    stage.lose(call.stream(stage.victim, headers=headers("a")))
     call.release()
-    assert call.send(stage.survivor, {"X-Tenant": "b"}).outcome() == "run 2"
-    assert call.send(stage.survivor, {"X-Tenant": "a"}).outcome() == "run 1, with the note"
+    assert call.send(stage.survivor, headers("b")).outcome() == "b"
+    assert call.send(stage.survivor, headers("a")).outcome() == "a, with the note"
+
+
+def header_for_other_upstream_is_ignored(stage):
+    call = stage.lost_call()
+    call.check_recovered(call.stream(stage.survivor, headers={"X-Tenant": "b"}))
 
 
 def note_fits_closed_output_schema(stage):
@@ -467,7 +498,8 @@ FOR_KILL = FOR_EVERY_FAULT + [
     reissue_without_load_balancer,
     reissue_with_reordered_arguments,
     other_arguments_run,
-    other_forwarded_header_runs,
+    other_tenant_runs,
+    header_for_other_upstream_is_ignored,
     note_fits_closed_output_schema,
     only_one_call_is_absorbed,
     one_of_two_simultaneous_calls_is_absorbed,

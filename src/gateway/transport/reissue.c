@@ -1,6 +1,6 @@
 /* The records of identical calls are the keys of one internal session, whose ID is derived from the
- * principal, the tool and its arguments. A key is the ID of the session that has a call's journal,
- * and its value is a struct stored_record in native byte order. */
+ * principal and digest_call(). A key is the ID of the session that has a call's journal, and its
+ * value is a struct stored_record in native byte order. */
 #include "gateway/transport/reissue.h"
 
 #include <assert.h>
@@ -14,6 +14,8 @@
 #include "gateway/transport/sessionless.h"
 #include "lib/base/alloc.h"
 #include "lib/base/json_text.h"
+#include "upstream/catalog.h"
+#include "upstream/forward_headers.h"
 
 enum {
 	RENEWAL_US = 1000000,
@@ -197,16 +199,20 @@ static uint64_t digest_call(const struct mcp_request *request)
 	const json_t *arguments = json_object_get(request->message.params, "arguments");
 	json_auto_t *expanded = NULL;
 	json_auto_t *identity = NULL;
+	AUTO_BUF headers = buf_with_limit(SIZE_MAX);
 	char *sorted;
 
+	if (provider_is_upstream(request->entry->provider))
+		forward_headers_put_identity(&headers, request->entry->provider,
+		                             call_context_get(request->root).headers);
 	if (payload_bytes(arguments).len <= SORTED_BYTES_MAX)
 		expanded = payload_expand(arguments, PAYLOAD_DEPTH_MAX);
 	/* This fails if a value has stayed opaque, because Jansson would alter it. */
 	sorted = json_dumps(expanded, JSON_COMPACT | JSON_SORT_KEYS);
-	identity = json_pack("[O, s?, s?, I, O?]", json_object_get(request->message.params, "name"),
-	                     request_endpoint_name(request), sorted,
-	                     (json_int_t)(sorted == NULL ? request->binding : 0),
-	                     call_context_get(request->root).headers);
+	identity =
+	    json_pack("[O, s?, s?, I, s]", json_object_get(request->message.params, "name"),
+	              request_endpoint_name(request), sorted,
+	              (json_int_t)(sorted == NULL ? request->binding : 0), buf_text(&headers));
 	assert(identity != NULL); /* with a wrong digest, a call could get another's result */
 	free(sorted);
 	return gateway_json_digest(request->gateway, identity);

@@ -355,9 +355,9 @@ static void abort_response(struct subscriber *s, const json_t *id, enum abort_re
 	struct response *response = response_of(s);
 	struct mcp_request *request = response->request;
 	const bool is_unavailable = reason == ABORT_UNAVAILABLE || reason == ABORT_NODE_UNAVAILABLE;
+	const bool may_have_run = s->effect != EFFECT_NONE || attempt_may_repeat_call(request);
 	/* The client must reissue a call whose stream ends without a response. */
-	const bool awaits_reissue =
-	    is_unavailable && s->effect != EFFECT_NONE && reissue_abandon(request);
+	const bool awaits_reissue = is_unavailable && may_have_run && reissue_abandon(request);
 
 	if (response->task_request_id != NULL) {
 		abort_task_request(response, reason, message);
