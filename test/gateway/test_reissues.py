@@ -60,6 +60,10 @@ class GatedHandler(Handler):
             tag = message["params"]["arguments"]["tag"]
             gate = pathlib.Path(self.server.lab.directory, f"{tag}.open")
             wait_until(gate.exists, WAIT_TIMEOUT_S, "the call is released")
+        if "X-Tenant" not in self.headers:
+            error = {"code": -32602, "message": "no tenant"}
+            self.respond(200, {"jsonrpc": "2.0", "id": message["id"], "error": error})
+            return
         self.answer(message, {"content": [{"type": "text", "text": self.headers["X-Tenant"]}]})
 
 
@@ -343,14 +347,29 @@ def other_arguments_run(stage):
     assert other.outcome() == "run 2"
 
 
+def new_web_call(stage):
+    """Return a call of a new user whose instance of the HTTP upstream is on the owner."""
+    first = Call(new_user(stage.lab), "web_remember")
+    first.release()
+    assert first.send(stage.owner, {"X-Tenant": "a"}).outcome() == "a"
+    return Call(first.user, "web_remember")
+
+
+def error_has_note(stage):
+    call = new_web_call(stage)
+    stage.lose(call.stream(stage.victim))
+    call.release()
+    error = call.send(stage.survivor).read()["error"]
+    assert error["code"] == -32602
+    assert NOTE in error["message"]
+    assert error["message"].endswith("no tenant")
+
+
 def other_tenant_runs(stage):
     def headers(tenant):
         return {"X-Tenant": tenant, "traceparent": f"00-{next(NUMBERS):032x}-{1:016x}-01"}
 
-    call = Call(new_user(stage.lab), "web_remember")
-    warm_up = Call(call.user, "web_remember")  # places the instance
-    warm_up.release()
-    assert warm_up.send(stage.owner, headers("a")).outcome() == "a"
+    call = new_web_call(stage)
     stage.lose(call.stream(stage.victim, headers=headers("a")))
     call.release()
     assert call.send(stage.survivor, headers("b")).outcome() == "b"
@@ -498,6 +517,7 @@ FOR_KILL = FOR_EVERY_FAULT + [
     reissue_without_load_balancer,
     reissue_with_reordered_arguments,
     other_arguments_run,
+    error_has_note,
     other_tenant_runs,
     header_for_other_upstream_is_ignored,
     note_fits_closed_output_schema,

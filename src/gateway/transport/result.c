@@ -98,6 +98,23 @@ static json_t *add_reissue_note(const struct response *response, struct bytes_vi
 	return note_add(result, REISSUE_NOTE, NOTE_ROOM_OPEN);
 }
 
+/* Return a new merge patch that adapts a JSON-RPC error response to the request. */
+static json_t *patch_for_error(const struct response *response, struct bytes_view text)
+{
+	static const struct payload_shape shape = {.mode = PAYLOAD_EXACT, .levels = 2};
+	json_auto_t *message = NULL;
+	json_auto_t *noted = NULL;
+
+	if (response->note != REISSUE_NOTE_NONE) {
+		message = payload_parse(text, &shape, payload_tree_limit(), NULL);
+		noted = note_add_to_error(json_object_get(message, "error"), REISSUE_NOTE);
+	}
+	if (noted == NULL)
+		return json_pack("{s:O}", "id", response->id);
+	return json_pack("{s:O, s:{s:O}}", "id", response->id, "error", "message",
+	                 json_object_get(noted, "message"));
+}
+
 void sessionless_send_response(struct response *response, struct bytes_view text)
 {
 	struct bytes_view part;
@@ -116,7 +133,7 @@ void sessionless_send_response(struct response *response, struct bytes_view text
 			mcp_splice_result_meta(&out, part, NULL);
 		buf_u8(&out, '}');
 	} else {
-		json_auto_t *patch = json_pack("{s:O}", "id", response->id);
+		json_auto_t *patch = patch_for_error(response, text);
 
 		payload_patch(&out, text, patch);
 		status = response->streaming ? 200 : status_of_error(response, text);
