@@ -55,6 +55,15 @@ class Call:
     def result(self):
         return self.agent.results[self.index] if self.index < len(self.agent.results) else None
 
+    def try_again(self):
+        """Have the model request the same call again. The next result replaces the current one."""
+        self.index = len(self.agent.calls)
+        self.agent.start_turn([self.request()])
+
+    def request(self):
+        steps = 4 if self.progress else 1
+        return TOOLS[self.kind], {"duration": float(self.duration), "steps": steps}
+
     def reply(self):
         """An agent hides the HTTP status, and describes a broken connection in its own words."""
         return Reply(self.result() or "", self.outcome() == "Result", NO_RESPONSE)
@@ -190,6 +199,17 @@ class Deployment(Lab):
 
     # Clients
 
+    def agent_keys(self):
+        """Return the agents to run, each as the argument of new_agent() and a kind of call."""
+        return itertools.product(CLIENTS, TOOLS)
+
+    def new_agent(self, client, port=HAPROXY_PORT):
+        return client(
+            self.directory,
+            f"http://127.0.0.1:{port}/mcp",
+            {"Authorization": f"Bearer {self.key}", "Test-Client": client.__name__},
+        )
+
     def restore(self):
         """Undo all faults, and start the clients that are not running or still wait for a call."""
         self.heal()
@@ -200,20 +220,16 @@ class Deployment(Lab):
                 node.start()
         self.wait_fully_connected()
         self.wait_in_rotation("everything_echo")
-        for client, kind in itertools.product(CLIENTS, TOOLS):
+        for client, kind in self.agent_keys():
             agent = self.agents.get((client, kind))
             if agent is not None and not (agent.idle() and agent.find_tool(TOOLS[kind])):
                 self.agents.pop((client, kind)).close()
             if (client, kind) not in self.agents:
-                agent = self.agents[client, kind] = client(
-                    self.directory,
-                    f"http://127.0.0.1:{HAPROXY_PORT}/mcp",
-                    {"Authorization": f"Bearer {self.key}", "Test-Client": client.__name__},
-                ).start()
+                agent = self.agents[client, kind] = self.new_agent(client).start()
                 wait_until(
                     lambda agent=agent: agent.tools or agent.process.poll() is not None,
                     WAIT_TIMEOUT_S,
-                    f"{client.title} starts",
+                    f"{agent.title} starts",
                 )
 
     def lists(self, node, tool):
@@ -229,12 +245,7 @@ class Deployment(Lab):
                 for number in range(CALLS_PER_TURN[kind])
             ]
             self.calls.update((call.duration, call) for call in turn)
-            agent.start_turn(
-                [
-                    (TOOLS[kind], {"duration": float(call.duration), "steps": 4 if progress else 1})
-                    for call in turn
-                ]
-            )
+            agent.start_turn([call.request() for call in turn])
             calls += turn
         return calls
 
