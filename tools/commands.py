@@ -47,7 +47,7 @@ RELATED = {
     "../troubleshooting/diagnosing.md": "bug-report",
     "../troubleshooting/incidents.md": "doctor|timeline|explain",
     "../troubleshooting/incidents.md#reading-the-output-of-an-upstream": "logs",
-    "api.md": "rpc|functions",
+    "api.md#functions": "rpc|functions",
     "command-details.md": "serve|start|config",
     "command-details.md#cluster-status": "cluster status",
     "command-details.md#drain": "drain",

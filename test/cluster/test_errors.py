@@ -1,4 +1,4 @@
-"""Checks that doc/reference/erlang-api-errors.md is complete and that its examples are correct.
+"""Checks that "Errors" in doc/reference/api.md is complete and that its examples are correct.
 
 One node is enough, because store errors do not depend on the cluster size.
 """
@@ -22,7 +22,7 @@ def read(*path):
 
 def rows(columns):
     """Yield the table rows with this number of columns, with backticks removed."""
-    for line in read("doc", "reference", "erlang-api-errors.md").splitlines():
+    for line in read("doc", "reference", "api.md").splitlines():
         cells = [
             cell.strip().strip("`").replace("\\|", "|")
             for cell in re.split(r"(?<!\\)\|", line)[1:-1]

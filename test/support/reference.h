@@ -21,6 +21,8 @@ static inline void assert_doc_up_to_date(const char *env_var, void (*generate)(s
 	FILE *f = path == NULL ? NULL : fopen(path, "re");
 	struct buf expected;
 	struct buf actual;
+	const char *generated;
+	char *heading;
 	int c;
 
 	if (f == NULL)
@@ -33,8 +35,13 @@ static inline void assert_doc_up_to_date(const char *env_var, void (*generate)(s
 	(void)fclose(f);
 	assert_non_null(buf_text(&expected));
 	assert_non_null(buf_text(&actual));
-	if (strcmp(buf_text(&expected), buf_text(&actual)) != 0)
-		fail_msg("the reference file is out of date; run: %s > %s", command, path);
+	heading = strndup(buf_text(&expected), strcspn(buf_text(&expected), "\n"));
+	assert_non_null(heading);
+	generated = strstr(buf_text(&actual), heading);
+	if (generated == NULL || strcmp(buf_text(&expected), generated) != 0)
+		fail_msg("%s is out of date; replace everything from \"%s\" on with the output of `%s`",
+		         path, heading, command);
+	free(heading);
 	buf_close(&expected);
 	buf_close(&actual);
 }

@@ -1,5 +1,5 @@
 /* Help text for the API functions. Used by `help(Module)` in `erlmcp eval`, by `erlmcp functions`,
- * and to generate doc/reference/api.md. */
+ * and to generate the last section of doc/reference/api.md. */
 #ifndef API_HELP_H
 #define API_HELP_H
 
@@ -16,7 +16,7 @@ const struct api_entry *api_help_find(const char *module, const char *function);
  * does not exist. */
 bool api_help_text(const char *module, const char *function, struct buf *b);
 
-/* Append the API reference (doc/reference/api.md) to b in Markdown format. */
+/* Append the section "Functions" of doc/reference/api.md to b in Markdown format. */
 void api_help_markdown(struct buf *b);
 
 #endif
