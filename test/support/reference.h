@@ -11,9 +11,9 @@
 
 enum { REFERENCE_BYTES_MAX = 1 << 20 };
 
-/* Fail the test unless the file named by the environment variable env_var equals the output of
- * generate(). command is the shell command that the failure message suggests for regenerating the
- * file. */
+/* Fail the test unless the file named by the environment variable env_var ends with the output of
+ * generate(). That output starts with a heading, and the text before that heading is not checked.
+ * command is the shell command that the failure message suggests for regenerating the rest. */
 static inline void assert_doc_up_to_date(const char *env_var, void (*generate)(struct buf *b),
                                          const char *command)
 {
@@ -39,8 +39,9 @@ static inline void assert_doc_up_to_date(const char *env_var, void (*generate)(s
 	assert_non_null(heading);
 	generated = strstr(buf_text(&actual), heading);
 	if (generated == NULL || strcmp(buf_text(&expected), generated) != 0)
-		fail_msg("%s is out of date; replace everything from \"%s\" on with the output of `%s`",
-		         path, heading, command);
+		fail_msg(
+		    "%s is out of date; replace everything from \"%s\" on with the output of `%s`",
+		    path, heading, command);
 	free(heading);
 	buf_close(&expected);
 	buf_close(&actual);
