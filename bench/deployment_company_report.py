@@ -4,18 +4,12 @@ import collections
 import statistics
 
 import conditions
-from deployment_report import (
-    error_lines,
-    machine_text,
-    missed_lines,
-    readme_condition_lines,
-    seconds,
-)
+from deployment_report import error_lines, machine_text, missed_lines
 from gateway_report import number, replace_block, table
 from matrix_report import paragraph
 
 PARTITION_S = 30
-RECOVERY_S = 10  # after an event, until the median must be back
+RECOVERY_S = 10  # the first seconds after an event, which have a median of their own
 WINDOW_S = 10
 MEDIAN_RATIO_MAX = 2
 SIZES = {
@@ -49,12 +43,6 @@ EVENTS = {
     "partition": "Leader cut off",
     "restart": "Rolling restart",
 }
-README_EVENTS = {
-    "apply": "`apply` changes everyone's permissions",
-    "restart": "All nodes restart in turn",
-    "kill": "The leader is killed",
-    "partition": f"The leader is cut off for {PARTITION_S} seconds",
-}
 DEFAULT_EVENTS = [name for name in EVENTS if name != "upgrade"]
 
 
@@ -70,6 +58,15 @@ def medians_ms(calls, since):
         if call["due"] >= since:
             windows[min(last, (call["due"] - since) // WINDOW_S)].append(call)
     return [median_ms(window) for window in windows.values()]
+
+
+def first_calls(event):
+    """Return the calls that were due in the first RECOVERY_S of an event, or of a team's trial."""
+    return [call for call in event["calls"] if 0 <= call["due"] - event["at"] < RECOVERY_S]
+
+
+def first_ms(event):
+    return median_ms(first_calls(event))
 
 
 def recovered_ms(event):
@@ -94,8 +91,13 @@ def event_failures(event, usual_ms):
         "outcomes were unknown on healthy nodes": count_unknown_elsewhere(event),
     }
     found = [f"{count} {text}" for text, count in counts.items() if count]
-    if recovered_ms(event) > MEDIAN_RATIO_MAX * usual_ms:
-        found.append(f"the median was {recovered_ms(event) / usual_ms:.1f} times the usual one")
+    medians = {"in the first": first_ms(event), "after the first": recovered_ms(event)}
+    for period, ms in medians.items():
+        if ms > MEDIAN_RATIO_MAX * usual_ms:
+            found.append(
+                f"the median {period} {RECOVERY_S} s was {ms / usual_ms:.1f} times the usual one "
+                f"(at most {MEDIAN_RATIO_MAX})"
+            )
     if not event["settled"]:
         found.append("some sessions were not told, or did not come to rest")
     return found
@@ -164,7 +166,8 @@ def outcome_columns(event):
         "Unknown, lost node": number(len(event["unknown_on"]) - elsewhere),
         "Unknown, other nodes": number(elsewhere),
         "Sessions told": number(event["told"]),
-        "Median, ms": number(recovered_ms(event)),
+        f"Median of the first {RECOVERY_S} s, ms": number(first_ms(event)),
+        "Worst later median, ms": number(recovered_ms(event)),
         "Longest call, ms": number(max(call["ms"] for call in event["calls"])),
     }
 
@@ -183,20 +186,6 @@ def event_table(events, columns):
     return table(["Event", *columns(events[0])], rows)
 
 
-def failover_lines(events):
-    """The medians that recovered_ms() leaves out."""
-    first = {
-        event["name"]: seconds(medians_ms(event["calls"], event["calls"][0]["due"])[0])
-        for event in events
-    }
-    if not first.keys() >= {"kill", "partition"}:
-        return []
-    return paragraph(
-        f"In the first {WINDOW_S} seconds, the median call took {first['kill']} when the leader was "
-        f"killed, and {first['partition']} when it was cut off."
-    )
-
-
 def event_lines(result):
     events = result["events"]
     if not events:
@@ -207,10 +196,9 @@ def event_lines(result):
         *paragraph(
             f"{number(result['users'])} users made {result['rate']} calls per second in total, "
             f"whose usual median was {number(result['usual_ms'])} ms. The table has the median of "
-            f"the worst {WINDOW_S} s, from {RECOVERY_S} s after the event."
+            f"the first {RECOVERY_S} s from the event, and that of the worst {WINDOW_S} s after those."
         ),
         *event_table(events, outcome_columns),
-        *failover_lines(events),
         *error_lines(call for event in events for call in event["calls"]),
         *paragraph(
             "The next table shows how many processors each kind of process used on average, and "
@@ -230,35 +218,6 @@ def markdown(result):
     return "\n".join(lines + paragraph(f"{machine_text(result)} {tls_text(result)}"))
 
 
-def readme_row(event):
-    return [
-        README_EVENTS[event["name"]],
-        f"{number(count_failed(event))} of {number(len(event['calls']))}",
-        number(len(event["unknown_on"])),
-        seconds(max(call["ms"] for call in event["calls"])),
-    ]
-
-
-def readme(result):
-    """Return the summary for the README."""
-    events, size = result["events"], result["company"]
-    memory_mib = max(event["footprint"]["nodes"]["mib"] for event in events)
-    lines = [
-        *paragraph(
-            f"**A company** of {number(result['users'])} users held {number(size['sessions'])} sessions, and "
-            f"made {result['rate']} calls per second to {size['servers']} servers. {tls_text(result)} The median "
-            f"call took {number(result['usual_ms'])} ms, and no node needed more than {number(memory_mib)} MiB:"
-        ),
-        *table(
-            ["Event", "Failed calls", '"Outcome unknown"', "Slowest call"],
-            [readme_row(event) for event in events if event["name"] in README_EVENTS],
-        ),
-        *failover_lines(events),
-        *readme_condition_lines(result, failures(result)),
-    ]
-    return "\n".join(lines)
-
-
 def require_size(has_costs, event_names):
     if not has_costs or not set(event_names).issuperset(DEFAULT_EVENTS):
         conditions.refuse(
@@ -270,11 +229,10 @@ def require_clean_event(event, cpus):
     conditions.require_alone(f'"{EVENTS[event["name"]]}"', event["processors"], cpus)
 
 
-def publish(result, page, readme_path):
+def publish(result, page):
     require_size("team" in result, [event["name"] for event in result["events"]])
     conditions.require_idle(result["load_average"])
     conditions.require_no_violations(result["violations"])
     for event in result["events"]:
         require_clean_event(event, result["machine"]["cpus"])
     replace_block(page, "company", markdown(result))
-    replace_block(readme_path, "company", readme(result))

@@ -108,8 +108,16 @@ def minute_of_calls(slow=(), outcome="ok"):
 @pytest.mark.parametrize(
     "changes, failure",
     [
-        ({"calls": minute_of_calls(slow=range(10))}, None),
-        ({"calls": minute_of_calls(slow=range(20))}, "the median was 3.0 times the usual one"),
+        ({"calls": minute_of_calls(slow=range(4))}, None),
+        ({"calls": minute_of_calls(slow=range(10)), "at": 10}, None),
+        (
+            {"calls": minute_of_calls(slow=range(5, 11)), "at": 1},
+            "the median in the first 10 s was 3.0 times the usual one (at most 2)",
+        ),
+        (
+            {"calls": minute_of_calls(slow=range(10, 20))},
+            "the median after the first 10 s was 3.0 times the usual one (at most 2)",
+        ),
         ({"calls": minute_of_calls(outcome="error")}, "60 calls failed"),
         ({"ran_twice": 2}, "2 calls ran twice"),
         ({"unknown_on": ["a", None]}, None),
@@ -119,7 +127,7 @@ def minute_of_calls(slow=(), outcome="ok"):
     ],
 )
 def test_requirements_of_an_event(changes, failure):
-    """only the first ten seconds may be slow, and only the lost node may leave outcomes unknown"""
+    """no ten seconds from the event on may be slow, and only the lost node may leave outcomes unknown"""
     event = {
         "at": 0,
         "calls": minute_of_calls(),
@@ -207,13 +215,13 @@ ALONE = {"nodes": 1.0, "clients": 0.2, "idle": 0.75}
 CROWDED = {"nodes": 1.0, "clients": 0.2, "idle": 0.1}
 BLOCKS = "".join(
     f"before\n<!-- {name}:begin -->\nold\n<!-- {name}:end -->\n"
-    for name in ("deployment", "team", "company", "typical")
+    for name in ("deployment", "figures", "company", "typical")
 )
 
 
-def calls(*times_ms, outcome="ok"):
+def calls(*times_ms, outcome="ok", due=0):
     return [
-        {"tool": tool, "ms": ms, "outcome": outcome, "detail": "HTTP 503"}
+        {"tool": tool, "due": due, "ms": ms, "outcome": outcome, "detail": "HTTP 503"}
         for tool in ("read", "write")
         for ms in times_ms
     ]
@@ -229,6 +237,7 @@ def team_result(repeats=deployment_report.CALLS_MIN, trials=deployment_report.TR
     }
     result = {
         **RUN,
+        "name": "team",
         "rounds": [
             {
                 "direct": calls(150, 150.2, 151) * repeats,
@@ -240,10 +249,11 @@ def team_result(repeats=deployment_report.CALLS_MIN, trials=deployment_report.TR
         "trials": [
             {
                 "fault": fault,
+                "at": 0,
                 "processors": ALONE,
                 "calls": calls(152, 450, 650)
-                + calls(9000, outcome="unknown")
-                + calls(5, outcome="error"),
+                + calls(9000, outcome="unknown", due=-1)
+                + calls(5, outcome="error", due=10),
             }
             for fault in list(deployment_report.FAULTS) * trials
         ],
@@ -272,7 +282,7 @@ def company_result():
     event = {
         "at": 0,
         "seconds": 60,
-        "calls": minute_of_calls(slow=range(10)),
+        "calls": minute_of_calls(),
         "ran_twice": 0,
         "unknown_on": ["a"],
         "victim": "a",
@@ -281,15 +291,18 @@ def company_result():
         "processors": ALONE,
         "footprint": footprint,
     }
+    events = {name: event | {"name": name} for name in deployment_company_report.DEFAULT_EVENTS}
+    events["partition"]["calls"] = minute_of_calls(slow=range(10))
     return {
         **RUN,
+        "name": "company",
         "users": 5000,
         "rate": 30,
         "tls": True,
         "usual_ms": 150,
         "team": costs | {"footprint": footprint},
         "company": costs | {"footprint": footprint, "list": 21},
-        "events": [event | {"name": name} for name in deployment_company_report.DEFAULT_EVENTS],
+        "events": list(events.values()),
         "violations": [],
     }
 
@@ -331,40 +344,67 @@ def test_report():
     assert "ran twice: 1." in text
 
 
-def test_readme_of_the_team(pages):
-    """publishing writes the team's figures, conditions and missed targets to its block only"""
+def publish_reports(monkeypatch, pages, *results):
+    """Run the benchmark with --report and --publish. Return its exit status."""
     page, readme = pages
-    deployment_report.publish(team_result(), page, readme)
-    text = block(readme, "team")
-    assert "| Latency added to a mutating call | 1 ms | 9 ms |" in text
-    assert "raises the added median to 65 ms" in text
-    assert "| Is killed | 0.5 s | 2.0 calls | 9.0 s | 6 |" in text
-    assert "\nMeasured with erlmcp 1.2.3 on 2030-01-02" in readme.read_text()
-    assert "on 2 processors (x) at an initial load average of 0.2." in text
+    paths = [readme.parent / f"{result['name']}.json" for result in results]
+    for path, result in zip(paths, results):
+        path.write_text(json.dumps(result))
+    monkeypatch.setattr(measure_deployment, "PAGE", page)
+    monkeypatch.setattr(measure_deployment, "README", readme)
+    options = ["--publish", "--out", readme.parent, "--report", *paths]
+    monkeypatch.setattr(sys, "argv", ["bench", *map(str, options)])
+    return measure_deployment.main()
+
+
+def test_readme(monkeypatch, pages):
+    """publishing both sizes writes one table, the conditions and each missed target"""
+    page, readme = pages
+    company = company_result() | {"tls": False, "load_average": 0.4}
+    assert publish_reports(monkeypatch, pages, company, team_result()) == 1
+    text = block(readme, "figures")
+    assert "| Median call to a tool that takes 150 ms | 152 ms | 150 ms |" in text
+    assert "mutating call, median / 99th percentile | 1 ms / 9 ms | - |" in text
+    assert "first 10 s after the leader is killed | 450 ms | 150 ms |" in text
+    assert "first 10 s after the leader is cut off | 450 ms | 450 ms |" in text
+    assert "| 9.0 s | 450 ms |" in text
+    assert "| 18 / 18 of 90 calls | 0 / 0 of 300 calls |" in text
+    assert "\nMeasured with erlmcp 1.2.3 on 2030-01-02, on 2 processors (x)," in readme.read_text()
+    assert "load averages of 0.2 and 0.4." in text
+    assert "the company only to the upstreams" in text
     assert "ran twice: 0." in text
-    assert "- At twice the capacity, 50% of it was completed instead of 75%" in text
-    assert block(readme, "company") == "old"
+    assert "- Team. At twice the capacity, 50% of it was completed instead of 75%" in text
+    assert "- Company. Leader cut off: the median in the first 10 s was 3.0 times" in text
+    assert "- Company. CPU time of a list, ms: more than 2 times the team's" in text
     assert "### Added latency" in block(page, "deployment")
+    assert "| Leader cut off | 60 | 0 | 0 | 1 | 0 | 0 | 450 | 150 | 450 |" in block(page, "company")
 
 
-def test_readme_of_the_company(pages):
-    """publishing writes the company's figures, conditions and missed targets to its block only"""
+@pytest.mark.parametrize(
+    "make_result, name", [(team_result, "deployment"), (company_result, "company")]
+)
+def test_one_size_leaves_the_readme(monkeypatch, pages, make_result, name):
+    """publishing one size updates only its own tables"""
     page, readme = pages
-    deployment_company_report.publish(company_result(), page, readme)
-    text = block(readme, "company")
-    assert "The median call took 150 ms, and no node needed more than 600 MiB" in text
-    assert "| The leader is killed | 0 of 60 | 1 | 0.5 s |" in text
-    assert "the median call took 0.5 s when the leader was killed" in text
-    assert "\nMeasured with erlmcp 1.2.3 on 2030-01-02" in readme.read_text()
-    assert "- CPU time of a list, ms: more than 2 times the team's" in text
-    assert block(readme, "team") == "old"
-    assert "### Events" in block(page, "company")
+    publish_reports(monkeypatch, pages, make_result())
+    assert "with erlmcp 1.2.3" in block(page, name)
+    assert readme.read_text() == BLOCKS
 
 
-@pytest.mark.parametrize("size", measure_deployment.REPORTS)
-def test_blocks_of_the_real_readme(size):
-    """the README has a block for each size, which names the version that was measured"""
-    text = block(pathlib.Path(measure_deployment.README), size)
+@pytest.mark.parametrize(
+    "changes, cause",
+    [({"version": "1.2.2"}, "the company with 1.2.2"), ({"load_average": 0.9}, "was busy")],
+)
+def test_readme_needs_two_good_results(monkeypatch, pages, changes, cause):
+    """the README gets no figures if the versions differ, or if one size is refused"""
+    with pytest.raises(SystemExit, match=f"not published: .*{cause}"):
+        publish_reports(monkeypatch, pages, team_result(), company_result() | changes)
+    assert pages[1].read_text() == BLOCKS
+
+
+def test_block_of_the_real_readme():
+    """the README has the generated block, which names the version that was measured"""
+    text = block(pathlib.Path(measure_deployment.README), "figures")
     assert re.search(r"Measured with erlmcp \d+\.\d+\.\d+ on ", text)
 
 
@@ -374,8 +414,8 @@ def test_gateways_are_published(pages):
     assert "initial load average of 0.2" in block(pages[0], "typical")
 
 
-def publish_gateways(result, _page, readme):
-    gateway_report.Report(result).publish(readme.parent)
+def publish_gateways(result, page):
+    gateway_report.Report(result).publish(page.parent.parent)
 
 
 def be_busy(result):
@@ -441,7 +481,7 @@ def test_refusal(pages, case):
     result = make_result()
     spoil(result)
     with pytest.raises(SystemExit, match=f"not published: .*{cause}"):
-        publish(result, *pages)
+        publish(result, pages[0])
     assert [path.read_text() for path in pages] == [BLOCKS, BLOCKS]
 
 

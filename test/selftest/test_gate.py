@@ -33,11 +33,9 @@ run = echo soak >>build/ran
 ALL = ["seeds", "drill", "soak"]
 
 
-def figures(**versions):
-    return "".join(
-        f"<!-- {size}:begin -->\nMeasured with erlmcp {version} on a day.\n<!-- {size}:end -->\n"
-        for size, version in versions.items()
-    )
+def figures(version):
+    line = f"Measured with erlmcp {version} on a day."
+    return f"<!-- figures:begin -->\n{line}\n<!-- figures:end -->\n"
 
 
 class Repository:
@@ -76,7 +74,7 @@ class Repository:
     def set_version(self, version):
         self.write("CHANGELOG.md", f"## {version} (2030-01-01)\n")
         self.write("deploy/helm/erlmcp/Chart.yaml", f"version: {version}\n")
-        self.write("README.md", figures(team=version, company=version))
+        self.write("README.md", figures(version))
         self.commit("meson.build", f"  version: '{version}',\n")
 
     def call(self, *command):
@@ -271,8 +269,8 @@ def test_release_needs_every_step(repository):
 
 @pytest.mark.parametrize(
     "readme",
-    [figures(team="0.9.0", company="1.0.0"), figures(team="1.0.0", company="0.9.0"), ""],
-    ids=["team", "company", "none"],
+    [figures("0.9.0"), figures("0.9.0") + "Measured with erlmcp 1.0.0 on a day.\n", ""],
+    ids=["old", "outside the block", "none"],
 )
 def test_release_needs_its_own_figures(tested, readme):
     tested.commit("README.md", readme)
