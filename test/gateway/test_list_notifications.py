@@ -131,6 +131,14 @@ def test_without_usable_id(lab):
     assert client.count_notifications() == 0
 
 
+def test_reconnection_delay_without_priming(lab):
+    """a client that gets no priming event learns its reconnection delay from its first notification"""
+    with Client(lab, "bob", WITHOUT_PRIMING).listen() as stream:
+        event = next(event for event in sse.events(stream, WAIT_TIMEOUT_S) if "id" in event)
+    assert "list_changed" in event["data"]
+    assert int(event["retry"]) > 0
+
+
 def test_first_stream(lab):
     """a session's first stream announces only a revision that is newer than the session"""
     earlier = Client(lab, "bob")

@@ -40,6 +40,19 @@ struct listeners {
 	unsigned notifications_left; /* until the next tick */
 };
 
+/* A client without priming events learns its reconnection delay from the notification with an ID
+ * that each of its streams gets. The stream of an HTTP+SSE client also carries results, so it
+ * should reconnect at once. Returns -1 for no delay. */
+static int retry_for_notification(const struct change_listener *listener,
+                                  const struct sse_event_id *id)
+{
+	const struct response *response = listener->response;
+
+	if (id == NULL || response->names_session || mcp_supports_priming(response->version))
+		return -1;
+	return SSE_RETRY_MS + listeners_reconnect_jitter_ms(listener->gateway);
+}
+
 /* id may be NULL. Takes ownership of params, which may also be NULL. */
 static void send_notification(struct change_listener *listener, const struct sse_event_id *id,
                               const char *method, json_t *params)
@@ -55,7 +68,8 @@ static void send_notification(struct change_listener *listener, const struct sse
 	}
 	rpc_put_request(&text, NULL, method, params);
 	if (buf_status(&text) == ST_OK)
-		response_send_event(listener->response, id, -1, buf_view(&text));
+		response_send_event(listener->response, id, retry_for_notification(listener, id),
+		                    buf_view(&text));
 }
 
 /* Return whether the client may use an entry of an upstream, which is NULL for the node's own
