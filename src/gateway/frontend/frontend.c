@@ -256,24 +256,27 @@ static void watch_queues(struct frontend *f)
 	frontend_set_alarm(f, ALARM_QUEUING, queuing ? detail : NULL);
 }
 
-static bool is_paused_or_rejecting(const struct frontend *f)
+static bool is_paused_or_rejecting(const struct frontend *f, int64_t now_us)
 {
-	return frontend_now_us(f) - f->tick_us >= PAUSE_US ||
-	       frontend_replica_stall_us(f) >= PAUSE_US || frontend_is_rejecting(f);
+	return now_us - f->tick_us >= PAUSE_US || frontend_replica_stall_us(f) >= PAUSE_US ||
+	       frontend_is_rejecting(f);
 }
 
 bool frontend_has_just_failed(const struct frontend *f)
 {
-	return is_paused_or_rejecting(f) || frontend_now_us(f) - f->failed_us < PAUSE_US;
+	const int64_t now_us = frontend_now_us(f);
+
+	return is_paused_or_rejecting(f, now_us) || now_us - f->failed_us < PAUSE_US;
 }
 
 static void on_tick(void *arg)
 {
 	struct frontend *f = arg;
+	const int64_t now_us = frontend_now_us(f);
 
-	if (is_paused_or_rejecting(f))
-		f->failed_us = frontend_now_us(f);
-	f->tick_us = frontend_now_us(f);
+	if (is_paused_or_rejecting(f, now_us))
+		f->failed_us = now_us;
+	f->tick_us = now_us;
 	/* Repeat this on every tick, because a stream that began earlier leaves an idle connection
 	 * when it ends. */
 	if (frontend_is_rejecting(f))
