@@ -286,9 +286,19 @@ def identical_call_after_answer_runs(stage):
 
 
 def identical_call_after_hang_up_runs(stage):
-    call = Call(new_user(stage.lab))
-    call.stream(stage.survivor).close()
-    wait_until(call.file("canceled").exists, WAIT_TIMEOUT_S, "the call is canceled")
+    """A node takes a hang-up for a loss if the machine has just stalled, so there are several."""
+    user = new_user(stage.lab)
+    calls = [Call(user) for _ in range(3)]
+    requests = [call.send(stage.survivor) for call in calls]
+    for request in requests:
+        assert request.is_stream()
+        request.close()
+        stage.lab.pass_time(2)
+    call = wait_until(
+        lambda: next((call for call in calls if call.file("canceled").exists()), None),
+        WAIT_TIMEOUT_S,
+        "a call is canceled",
+    )
     call.release()
     assert call.send(stage.owner).outcome() == "run 2"
 
@@ -554,11 +564,21 @@ def cut_off(lab):
 
 @pytest.fixture(scope="module")
 def paused(lab):
+    def pause():
+        """Until a thread has stopped, it would see the close of a connection as a hang-up."""
+        lab.victim.pause()
+        threads = list(pathlib.Path(f"/proc/{lab.victim.process.pid}/task").glob("*/status"))
+        wait_until(
+            lambda: all("(stopped)" in thread.read_text() for thread in threads),
+            WAIT_TIMEOUT_S,
+            "all threads have stopped",
+        )
+
     def repair():
         lab.victim.cont()
         lab.wait_ready()
 
-    return run_scenario(lab, FOR_EVERY_FAULT, lambda: lab.victim.pause(), repair)
+    return run_scenario(lab, FOR_EVERY_FAULT, pause, repair)
 
 
 @pytest.fixture
