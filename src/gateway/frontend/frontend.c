@@ -222,7 +222,8 @@ static enum status on_thread_open(void *arg, struct uv_loop_s *loop)
 
 enum {
 	CATCH_UP_TICKS = 10,
-	PAUSE_US = 800000, /* no load balancer gives up on a paused node sooner */
+	PAUSE_US = 800000,  /* no load balancer gives up on a paused node sooner */
+	RESUME_US = 200000, /* to notice the connections that were closed during a pause */
 };
 
 static bool is_standalone(void *arg, uint64_t connection)
@@ -262,6 +263,13 @@ static bool is_paused_or_rejecting(const struct frontend *f, int64_t now_us)
 	       frontend_is_rejecting(f);
 }
 
+bool frontend_has_just_resumed(const struct frontend *f)
+{
+	const int64_t now_us = frontend_now_us(f);
+
+	return now_us - f->tick_us >= PAUSE_US || now_us - f->resumed_us < RESUME_US;
+}
+
 bool frontend_has_just_failed(const struct frontend *f)
 {
 	const int64_t now_us = frontend_now_us(f);
@@ -276,6 +284,8 @@ static void on_tick(void *arg)
 
 	if (is_paused_or_rejecting(f, now_us))
 		f->failed_us = now_us;
+	if (now_us - f->tick_us >= PAUSE_US)
+		f->resumed_us = now_us;
 	f->tick_us = now_us;
 	/* Repeat this on every tick, because a stream that began earlier leaves an idle connection
 	 * when it ends. */

@@ -106,6 +106,7 @@ struct frontend {
 	bool alarms[ALARM_COUNT];                /* raised with frontend_set_alarm() */
 	uint64_t stalled_ticks; /* consecutive ticks on which the replica's loop was overdue */
 	int64_t tick_us;        /* the latest tick */
+	int64_t resumed_us;     /* the latest tick that followed a pause */
 	int64_t failed_us;      /* see frontend_has_just_failed() */
 	uint64_t last_request_id;
 	uint64_t applied_index;   /* see frontend_applied_index() */

@@ -434,7 +434,9 @@ bool reissue_on_disconnect(struct mcp_request *request, bool cancels)
 
 void reissue_on_request_end(struct mcp_request *request)
 {
-	release(request, request->has_call);
+	const bool may_be_unheard = frontend_has_just_resumed(request->gateway->frontend);
+
+	release(request, request->has_call && !may_be_unheard);
 }
 
 void reissue_tick(struct gateway *gw)

@@ -55,8 +55,8 @@ bool reissue_abandon(struct mcp_request *request);
  * claimed. If cancels is set, the call is canceled once the record has been removed. */
 bool reissue_on_disconnect(struct mcp_request *request, bool cancels);
 
-/* PHASE_LOG: remove the record of a request that has been answered. One that was rejected before it
- * reached its call leaves the record lost. */
+/* PHASE_LOG: remove the record of a request that has been answered. It stays lost if the request
+ * was rejected before it reached its call, or was answered just after a pause of this node. */
 void reissue_on_request_end(struct mcp_request *request);
 
 /* Renew records and repeat failed writes. Called on every gateway tick, and once more at shutdown
