@@ -61,9 +61,9 @@ static const struct files_report *find_report(const struct agreement *a, const c
 	return found == NULL ? NULL : &found->report;
 }
 
-static bool is_newcomer(const struct files_report *report)
+static bool is_new_member(const struct files_report *report)
 {
-	return report != NULL && report->states[REVISION_RULES] == FILE_OF_NEWCOMER;
+	return report != NULL && report->states[REVISION_RULES] == FILE_OF_NEW_MEMBER;
 }
 
 static bool has_same_files(const struct files_report *report, const struct files_report *own)
@@ -81,7 +81,7 @@ bool agreement_has_match(const struct agreement *a, const struct member_names *m
 	for (size_t i = 0; i < members->n; i++) {
 		const struct files_report *report = find_report(a, members->names[i], now_us);
 
-		if (report != NULL && !is_newcomer(report) && has_same_files(report, own))
+		if (report != NULL && !is_new_member(report) && has_same_files(report, own))
 			return true;
 	}
 	return false;
@@ -91,17 +91,17 @@ bool agreement_is_first(const struct agreement *a, const struct member_names *me
                         int64_t now_us)
 {
 	for (size_t i = 0; i < members->self; i++) {
-		if (!is_newcomer(find_report(a, members->names[i], now_us)))
+		if (!is_new_member(find_report(a, members->names[i], now_us)))
 			return false;
 	}
 	return true;
 }
 
-void agreement_describe_newcomers(const struct agreement *a, const struct member_names *members,
-                                  int64_t now_us, struct buf *ret)
+void agreement_describe_new_members(const struct agreement *a, const struct member_names *members,
+                                    int64_t now_us, struct buf *ret)
 {
 	for (size_t i = 0; i < members->n; i++) {
-		if (is_newcomer(find_report(a, members->names[i], now_us)))
+		if (is_new_member(find_report(a, members->names[i], now_us)))
 			buf_printf(ret, "; %s is new and serves nothing yet", members->names[i]);
 	}
 }
@@ -131,7 +131,7 @@ bool agreement_can_adopt(const struct agreement *a, const struct member_names *m
 		const struct files_report *report =
 		    i == members->self ? own : find_report(a, node, now_us);
 
-		if (is_newcomer(report))
+		if (is_new_member(report))
 			continue;
 		if (report == NULL)
 			buf_printf(ret, "; %s has not reported its files", node);

@@ -15,7 +15,7 @@ enum file_state {
 	FILE_INVALID,
 	FILE_HAS_LITERALS,
 	FILE_LACKS_KEY,
-	FILE_OF_NEWCOMER, /* the node has joined and never served, so its files do not count */
+	FILE_OF_NEW_MEMBER, /* the node has joined and never served, so its files do not count */
 };
 
 /* What a node reports about its files. */
@@ -56,24 +56,24 @@ void agreement_compare(struct agreement_peer *peer, enum revision_part part, boo
 /* Return whether a running peer has differed in a part for longer than a rollout takes. */
 bool agreement_is_overdue(const struct agreement *a, enum revision_part part, int64_t now_us);
 
-/* Return whether a member that is no newcomer has the same files as this node, which own describes.
+/* Return whether a member that is not new has the same files as this node, which own describes.
  */
 bool agreement_has_match(const struct agreement *a, const struct member_names *members,
                          const struct files_report *own, int64_t now_us);
 
-/* Return whether all members whose names precede this node's are newcomers, so that it is this node
+/* Return whether all members whose names precede this node's are new, so that it is this node
  * that adopts the files. */
 bool agreement_is_first(const struct agreement *a, const struct member_names *members,
                         int64_t now_us);
 
-/* Return whether every member but the newcomers has the same usable files as this node.
+/* Return whether every member but the new ones has the same usable files as this node.
  * Otherwise append each obstacle to ret, preceded by "; ". */
 bool agreement_can_adopt(const struct agreement *a, const struct member_names *members,
                          const struct files_report *own, int64_t now_us, struct buf *ret);
 
-/* Append each other member that is a newcomer to ret, preceded by "; ". */
-void agreement_describe_newcomers(const struct agreement *a, const struct member_names *members,
-                                  int64_t now_us, struct buf *ret);
+/* Append each other new member to ret, preceded by "; ". */
+void agreement_describe_new_members(const struct agreement *a, const struct member_names *members,
+                                    int64_t now_us, struct buf *ret);
 
 /* Return "servers" or "rules". */
 const char *agreement_part_name(enum revision_part part);

@@ -57,7 +57,7 @@ struct revision_files {
 	struct agreement agreement;
 	bool compared; /* some member has a file, so there is something to compare */
 	bool reported; /* this process has reported its files, also to the latest peer */
-	bool is_newcomer;
+	bool is_new_member;
 
 	bool adopting;     /* waiting for the result of the adoption */
 	unsigned failures; /* of the adoption, since the last edit */
@@ -171,7 +171,7 @@ static const uint8_t *served_digest(const struct gateway *gw, enum revision_part
 static void compare_served(struct revision_files *files, enum revision_part part)
 {
 	const bool active =
-	    files->compared && !files->is_newcomer && revision_current(files->gw).number == 0;
+	    files->compared && !files->is_new_member && revision_current(files->gw).number == 0;
 	const uint8_t *digest = served_digest(files->gw, part);
 	struct frontend *f = files->gw->frontend;
 	const char *alarm = NULL;
@@ -235,7 +235,7 @@ static void receive_report(struct gateway *gw, uint64_t from, struct cursor c)
 	for (enum revision_part p = 0; p < REVISION_PARTS; p++) {
 		if (cursor_u64(&c, &report.digests[p]) != ST_OK ||
 		    cursor_u8(&c, &report.states[p]) != ST_OK ||
-		    report.states[p] > FILE_OF_NEWCOMER)
+		    report.states[p] > FILE_OF_NEW_MEMBER)
 			return;
 	}
 	(void)snprintf(report.node, sizeof report.node, "%.*s", (int)c.left, (const char *)c.at);
@@ -300,8 +300,8 @@ static enum file_state judge_file(const struct revision_files *files, enum revis
 	const struct gateway *gw = files->gw;
 	json_t *document = served_document(gw, part);
 
-	if (files->is_newcomer)
-		return FILE_OF_NEWCOMER;
+	if (files->is_new_member)
+		return FILE_OF_NEW_MEMBER;
 	if (document == NULL || files->parts[part].digest == 0)
 		return FILE_INVALID;
 	if (part == REVISION_RULES)
@@ -341,8 +341,8 @@ static void adopt_files(struct revision_files *files, struct buf *status)
 	own = report_files(files);
 	if (!agreement_can_adopt(&files->agreement, &files->members, &own, files->polled_us,
 	                         status)) {
-		agreement_describe_newcomers(&files->agreement, &files->members, files->polled_us,
-		                             status);
+		agreement_describe_new_members(&files->agreement, &files->members, files->polled_us,
+		                               status);
 		buf_printf(status, ". Correct that, or run `erlmcp-admin apply`");
 		return;
 	}
@@ -354,7 +354,7 @@ static void adopt_files(struct revision_files *files, struct buf *status)
 		buf_printf(status, "; %s", files->last_error);
 }
 
-/* --- Newcomers ------------------------------------------------------------------------------- */
+/* --- New members ----------------------------------------------------------------------------- */
 
 void revision_files_on_admitted(struct frontend_request *request)
 {
@@ -372,7 +372,7 @@ void revision_files_on_admitted(struct frontend_request *request)
 		file_edits_mark_served(files->edits, cluster_id);
 		return;
 	}
-	files->is_newcomer = true;
+	files->is_new_member = true;
 	revision_withhold_files(gw, true);
 	if (revision_withholds_files(gw))
 		access_withdraw(gw);
@@ -396,7 +396,7 @@ static void compare_with_members(struct revision_files *files, struct buf *statu
 	const struct files_report own = report_files(files);
 
 	if (agreement_has_match(&files->agreement, &files->members, &own, files->polled_us)) {
-		files->is_newcomer = false;
+		files->is_new_member = false;
 		files->reported = false;
 		drop_earlier_servers(files);
 		revision_withhold_files(files->gw, false);
@@ -461,10 +461,10 @@ static void check_edits(struct revision_files *files, struct buf *status)
 		                                     .error = file->error,
 		                                     .missing = file->missing,
 		                                     .followed = file->followed,
-		                                     .brought = files->is_newcomer};
+		                                     .brought = files->is_new_member};
 	}
 	file_edits_check(files->edits, files->members.cluster_id, contents, status);
-	files->is_newcomer = false;
+	files->is_new_member = false;
 }
 
 static void update_status(struct revision_files *files, const char *text)

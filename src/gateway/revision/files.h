@@ -4,7 +4,7 @@
  * adopts them once all agree (agreement.h). From then on, the files have no effect, and an edit
  * is only reported (edits.h).
  *
- * A newcomer is a node that was admitted to a running cluster, and has never served in it. Its
+ * A new member is a node that was admitted to a running cluster, and has never served in it. Its
  * files may be older than an edit on the other members. It therefore has no say in the adoption,
  * and it withholds its files until they equal those of another member. */
 #ifndef GATEWAY_REVISION_FILES_H
