@@ -6,7 +6,6 @@ A run of all cases ends by comparing the results with the table in doc/reference
 
 import contextlib
 import pathlib
-import re
 import signal
 
 import pytest
@@ -16,10 +15,10 @@ from agent_deployment import TOOLS, Deployment
 from agents import CLIENTS, VERSIONS
 from lab import TOP, WAIT_TIMEOUT_S, Log, wait_until
 from outcomes import check
+from result_tables import compare_or_write
 from stalls import premise
 
 DOCUMENT = pathlib.Path(TOP, "doc", "reference", "mcp.md")
-TABLE = re.compile(r"^\| Scenario \| Claude Code.*\n(\|.*\n)+", re.MULTILINE)
 HANG_S = 40  # less than Codex's timeout for a call
 OLD_S = 16.5  # the node starts the response to a silent call after 15 s
 PARTITION_S = 5
@@ -218,12 +217,4 @@ def test_table(site, pytestconfig):
             for row, results in outcomes.items()
         ),
     ]
-    lines = [f"| {' | '.join(row)} |\n" for row in rows]
-    table = "".join([lines[0], "|---" * len(rows[0]) + "|\n", *lines[1:]])
-    text = DOCUMENT.read_text(encoding="utf-8")
-    if pytestconfig.getoption("write"):
-        DOCUMENT.write_text(TABLE.sub(table, text), encoding="utf-8")
-    else:
-        assert (
-            TABLE.search(text).group() == table
-        ), f"run this file with --write; the results are:\n{table}"
+    compare_or_write(pytestconfig, DOCUMENT, rows)

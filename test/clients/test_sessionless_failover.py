@@ -5,18 +5,17 @@ A run of all cases ends by comparing the results with the table in doc/reference
 """
 
 import pathlib
-import re
 
 import pytest
 
 import real_servers
 from lab import TOP, WAIT_TIMEOUT_S, wait_until
 from outcomes import check
+from result_tables import compare_or_write
 from sessionless_deployment import CLIENTS, VERSIONS, SessionlessDeployment
 from stalls import premise
 
 DOCUMENT = pathlib.Path(TOP, "doc", "reference", "mcp.md")
-TABLE = re.compile(r"^\| Write in 2026-07-28 \|.*\n(\|.*\n)+", re.MULTILINE)
 SHORT_S = 5
 OLD_S = 16.5  # the node starts the response to a write after 15 s
 NOTE = "It was not run again"
@@ -198,12 +197,4 @@ def test_table(pytestconfig):
             for row, texts in cells.items()
         ),
     ]
-    lines = [f"| {' | '.join(row)} |\n" for row in rows]
-    table = "".join([lines[0], "|---" * len(rows[0]) + "|\n", *lines[1:]])
-    text = DOCUMENT.read_text(encoding="utf-8")
-    if pytestconfig.getoption("write"):
-        DOCUMENT.write_text(TABLE.sub(table, text), encoding="utf-8")
-    else:
-        assert (
-            TABLE.search(text).group() == table
-        ), f"run this file with --write; the results are:\n{table}"
+    compare_or_write(pytestconfig, DOCUMENT, rows)

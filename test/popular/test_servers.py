@@ -15,9 +15,9 @@ import pytest
 import popular_site
 from lab import TOP, server_path, wait_until
 from popular_site import API, POSTGRES_PORT, REGISTRY_PORT, SSH_PORT, VERSIONS, require
+from result_tables import compare_or_write
 
 REFERENCE = pathlib.Path(TOP, "doc", "reference", "sandbox.md")
-TABLE = re.compile(r"^\| Server \| Version \|.*\n(\|.*\n)+", re.M)
 OFFICIAL = "@modelcontextprotocol/server-"
 PAGE = "data:text/html,<title>found</title>"
 BROWSER_DOWNLOAD = {
@@ -309,14 +309,8 @@ def test_table(pytestconfig):
     """the reference has the table of these results"""
     if set(outcomes) != set(VERSIONS):
         pytest.skip("not all servers have passed")
-    table = "| Server | Version | Needs |\n|---|---|---|\n" + "".join(
-        f"| `{package.removeprefix('@modelcontextprotocol/')}` | {VERSIONS[package]} | {' and '.join(needed) or 'Nothing'} |\n"
-        for package, needed in outcomes.items()
-    )
-    text = REFERENCE.read_text("utf-8")
-    if pytestconfig.getoption("write"):
-        REFERENCE.write_text(TABLE.sub(table, text), "utf-8")
-    else:
-        assert (
-            TABLE.search(text).group() == table
-        ), f"run this file with --write; the results are:\n{table}"
+    rows = [["Server", "Version", "Needs"]]
+    for package, needed in outcomes.items():
+        name = package.removeprefix("@modelcontextprotocol/")
+        rows.append([f"`{name}`", VERSIONS[package], " and ".join(needed) or "Nothing"])
+    compare_or_write(pytestconfig, REFERENCE, rows)
