@@ -312,6 +312,18 @@ static bool lost_its_tool(const struct tool_call *t, const char *text)
 	return was_upstream_disrupted(t) && strstr(text, "Unknown tool") != NULL;
 }
 
+/* The simulated upstreams have so short a timeout that, on a slow link, the round trips which
+ * record a new session can use it up. Return true if the call has waited that long for them. */
+static bool timed_out_by_distance(const struct tool_call *t, const char *text)
+{
+	const struct world *w = t->caller->world;
+	const int64_t placement_us = (int64_t)PLACEMENT_ROUND_TRIPS * w->plan.rtt_ms * 1000;
+
+	return strstr(text, "timed out establishing the upstream's session") != NULL &&
+	       placement_us > SIM_UPSTREAM_TIMEOUT_US &&
+	       w->now_us - t->started_us >= SIM_UPSTREAM_TIMEOUT_US;
+}
+
 /* Check an error that the gateway generated for a call. */
 static void check_gateway_error(const struct tool_call *t, const char *text)
 {
@@ -327,7 +339,7 @@ static void check_gateway_error(const struct tool_call *t, const char *text)
 		check_timed_out(t);
 	else if (unknown && !lost_unresumable_stream(t, text) && !lost_its_tool(t, text))
 		check_outcome_unknown(t);
-	else if (was_upstream_disrupted(t))
+	else if (was_upstream_disrupted(t) || timed_out_by_distance(t, text))
 		w->stats.calls[SIM_CALL_FAILED]++;
 	else if (was_held_by_drain(t, text))
 		check_not_caused_by_drain(t, text);

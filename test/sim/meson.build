@@ -5,7 +5,7 @@ kept_suite = [sanitized ? 'area-simulator' : 'sim', 'ci-simulator']
 foreach name : [
   'answer-while-promoted', 'catalog-loads', 'claimed-and-left', 'claims-while-fenced',
   'canceled-join', 'competing-placements', 'distant-five', 'distant-leave', 'distant-one',
-  'distant-placement', 'state-after-error', 'sessionless-attempts',
+  'distant-placement', 'distant-session', 'state-after-error', 'sessionless-attempts',
   'corrupt-entry', 'corrupt-term', 'deletes-without-quorum', 'dies-after-commit', 'disk-hangs',
   'fetch-outlived', 'flood', 'flood-in-turn', 'flood-two-nodes', 'follower-cut-from-leader',
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',
