@@ -192,8 +192,8 @@ int run_validate(struct cli *c, int argc, char **argv)
 			               "with --config FILE.\n");
 		else if (code == CLI_OK && !online &&
 		         config_get_text(&c->config.values, "account_url")[0] != '\0')
-			buf_printf(&b,
-			           "To check that users can connect upstreams, add --online.\n");
+			buf_printf(&b, "To check that users can connect upstreams, add --online to "
+			               "`validate`.\n");
 	}
 	if (problems != NULL && buf_status(&b) == ST_OK) {
 		(void)fwrite(b.base, 1, b.len, stdout);
