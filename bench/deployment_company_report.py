@@ -112,7 +112,9 @@ def failures(result):
     ]
     for name, (title, ratio_max) in COSTS.items():
         if "team" in result and result["company"][name] > ratio_max * result["team"][name]:
-            found.append(f"{title}: more than {ratio_max} times the team's")
+            ratio = result["company"][name] / result["team"][name]
+            cost = title.partition(",")[0]  # without its unit
+            found.append(f"{cost}: {ratio:.1f} times the team's (at most {ratio_max})")
     return found
 
 

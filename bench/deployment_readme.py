@@ -9,7 +9,7 @@ from deployment_company_report import RECOVERY_S, first_calls, median_ms
 from gateway_report import TOOLS, number, replace_block, table
 from matrix_report import paragraph
 
-NOT_MEASURED = "-"
+NOT_MEASURED = "Not measured"
 FAILOVERS = {"killed": ("kill", "kill"), "cut off": ("cut", "partition")}  # a fault and an event
 
 

@@ -364,7 +364,7 @@ def test_readme(monkeypatch, pages):
     assert publish_reports(monkeypatch, pages, company, team_result()) == 1
     text = block(readme, "figures")
     assert "| Median call to a tool that takes 150 ms | 152 ms | 150 ms |" in text
-    assert "mutating call, median / 99th percentile | 1 ms / 9 ms | - |" in text
+    assert "mutating call, median / 99th percentile | 1 ms / 9 ms | Not measured |" in text
     assert "first 10 s after the leader is killed | 450 ms | 150 ms |" in text
     assert "first 10 s after the leader is cut off | 450 ms | 450 ms |" in text
     assert "| 9.0 s | 450 ms |" in text
@@ -373,9 +373,9 @@ def test_readme(monkeypatch, pages):
     assert "load averages of 0.2 and 0.4." in text
     assert "the company only to the upstreams" in text
     assert "ran twice: 0." in text
-    assert "- Team. At twice the capacity, 50% of it was completed instead of 75%" in text
+    assert "- Team. Under twice the load that it can handle, it kept 50% of its throughput" in text
     assert "- Company. Leader cut off: the median in the first 10 s was 3.0 times" in text
-    assert "- Company. CPU time of a list, ms: more than 2 times the team's" in text
+    assert "- Company. CPU time of a list: 2.1 times the team's (at most 2)" in text
     assert "### Added latency" in block(page, "deployment")
     assert "| Leader cut off | 60 | 0 | 0 | 1 | 0 | 0 | 450 | 150 | 450 |" in block(page, "company")
 
