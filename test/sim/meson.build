@@ -7,6 +7,7 @@ foreach name : [
   'canceled-join', 'competing-placements', 'distant-five', 'distant-leave', 'distant-one',
   'distant-placement', 'distant-session', 'state-after-error', 'sessionless-attempts',
   'corrupt-entry', 'corrupt-term', 'deletes-without-quorum', 'dies-after-commit', 'disk-hangs',
+  'disk-hangs-twice',
   'fetch-outlived', 'flood', 'flood-in-turn', 'flood-two-nodes', 'follower-cut-from-leader',
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',
   'learner-cannot-vote', 'left-behind', 'logins', 'memory-moves', 'new-owners', 'newcomer-leads',
@@ -64,7 +65,7 @@ foreach seeds : seed_ranges
 endforeach
 test('disk', executable('test_disk', 'test_disk.c', dependencies: [disk_dep, cmocka_dep], include_directories: test_inc),
   suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
-test('plan', executable('test_plan', 'test_plan.c', dependencies: [sim_dep, cmocka_dep], include_directories: test_inc),
+test('plan', executable('test_plan', 'test_plan.c', dependencies: [sim_dep, config_dep, cmocka_dep], include_directories: test_inc),
   suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
 test('outcome', executable('test_outcome', 'test_outcome.c', dependencies: [sim_dep, cmocka_dep], include_directories: test_inc),
   workdir: meson.project_source_root(), suite: ['sim', 'unit'], protocol: 'tap', env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
