@@ -12,6 +12,14 @@
 #include "gateway/transport/response.h"
 #include "gateway/transport/subscriber.h"
 
+/* Return the delay before a client tries again to open a stream that this node cannot serve. */
+static int unavailable_retry_ms(const struct mcp_request *request)
+{
+	const bool carries_results = request->legacy_sse || request->last_event.stream != 0;
+
+	return carries_results ? UNAVAILABLE_RETRY_MIN_MS : listeners_retry_ms(request->gateway);
+}
+
 static void on_stream_events(struct replica_request *follow, const struct ipc_reply *reply)
 {
 	struct change_listener *listener = CONTAINER_OF(follow, struct change_listener, follow);
@@ -34,8 +42,7 @@ static void on_stream_events(struct replica_request *follow, const struct ipc_re
 		/* An event ID and a delay make the client resume on another node. */
 		if (reply->outcome == IPC_REJECTED && mcp_supports_priming(response->version))
 			response_send_event(response, &position,
-			                    UNAVAILABLE_RETRY_MIN_MS +
-			                        listeners_reconnect_jitter_ms(response->gateway),
+			                    unavailable_retry_ms(response->request),
 			                    (struct bytes_view){NULL, 0});
 		response_close(response);
 		return;
@@ -102,8 +109,7 @@ static void open_session_stream(struct response *response, struct ipc_session st
 	if (request->legacy_sse)
 		legacy_sse_send_endpoint(response, &position);
 	else if (mcp_supports_priming(response->version))
-		response_send_event(response, &position,
-		                    SSE_RETRY_MS + listeners_reconnect_jitter_ms(response->gateway),
+		response_send_event(response, &position, listeners_retry_ms(response->gateway),
 		                    (struct bytes_view){NULL, 0});
 	listeners_send_pending(response->gateway);
 	listener->follow.on_reply = on_stream_events;
@@ -133,7 +139,7 @@ static void send_reconnect(struct mcp_request *request)
 
 	response->names_session = request->legacy_sse;
 	response_start_sse(response);
-	response_send_event(response, &request->last_event, UNAVAILABLE_RETRY_MIN_MS,
+	response_send_event(response, &request->last_event, unavailable_retry_ms(request),
 	                    (struct bytes_view){NULL, 0});
 	response_close(response);
 }

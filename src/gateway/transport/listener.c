@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/access/access.h"
 #include "gateway/access/rules.h"
@@ -25,8 +26,11 @@ enum {
 	/* A client responds to a notification by fetching its lists, which can be megabytes. */
 	NOTIFICATIONS_PER_TICK = 3,
 	REVIEWS_PER_TICK = 100,
-	RECONNECTS_PER_STEP = 50,
+	/* Each reconnection costs two TLS handshakes, which must leave time for the calls. */
+	RECONNECTS_PER_STEP = 12,
 	RECONNECT_STEP_MS = 100,
+	RETRY_MAX_MS = 30000,
+	LONG_OUTAGE_MS = 20000, /* the delay stops growing, at 10 to 25 seconds */
 };
 
 struct listeners {
@@ -34,6 +38,7 @@ struct listeners {
 	struct queue by_session[GATEWAY_BUCKETS]; /* those without a filter */
 	bool unflushed; /* a listener has yet to read or restore its subscriptions */
 	int64_t scanned_us;
+	int64_t serving_us; /* when the node last served, or its first tick */
 	size_t count;
 	struct queue review_queue;
 	struct queue notification_queue;
@@ -50,7 +55,7 @@ static int retry_for_notification(const struct change_listener *listener,
 
 	if (id == NULL || response->names_session || mcp_supports_priming(response->version))
 		return -1;
-	return SSE_RETRY_MS + listeners_reconnect_jitter_ms(listener->gateway);
+	return listeners_retry_ms(listener->gateway);
 }
 
 /* id may be NULL. Takes ownership of params, which may also be NULL. */
@@ -645,6 +650,8 @@ void listeners_tick(struct gateway *gw)
 	const int64_t now_us = frontend_now_us(gw->frontend);
 	const bool is_busy = frontend_is_busy(gw->frontend);
 
+	if (frontend_is_serving(gw->frontend) || gw->listeners->serving_us == 0)
+		gw->listeners->serving_us = now_us;
 	review_next_listeners(gw->listeners);
 	gw->listeners->notifications_left = is_busy ? 1 : NOTIFICATIONS_PER_TICK;
 	listeners_send_pending(gw);
@@ -724,11 +731,26 @@ struct change_listener *change_listener_of_session(const struct gateway *gw,
 	return NULL;
 }
 
-int listeners_reconnect_jitter_ms(const struct gateway *gw)
+/* Return for how long this node has been unable to serve, up to LONG_OUTAGE_MS. */
+static int64_t outage_length_ms(const struct gateway *gw)
 {
-	const size_t steps = 1 + gw->listeners->count / RECONNECTS_PER_STEP;
+	const int64_t serving_us = gw->listeners->serving_us;
 
-	return (int)(frontend_random(gw->frontend) % steps) * RECONNECT_STEP_MS;
+	if (frontend_is_serving(gw->frontend) || serving_us == 0)
+		return 0;
+	return MIN((frontend_now_us(gw->frontend) - serving_us) / 1000, LONG_OUTAGE_MS);
+}
+
+int listeners_retry_ms(const struct gateway *gw)
+{
+	const int64_t outage_ms = outage_length_ms(gw);
+	const int64_t shortest_ms = MAX(SSE_RETRY_MS, outage_ms / 2);
+	const int64_t pacing_ms =
+	    (int64_t)(gw->listeners->count / RECONNECTS_PER_STEP) * RECONNECT_STEP_MS;
+	const int64_t longest_ms = MAX(shortest_ms + pacing_ms, outage_ms * 5 / 4);
+	const int64_t choices = MIN(longest_ms, RETRY_MAX_MS) - shortest_ms + 1;
+
+	return (int)(shortest_ms + (int64_t)(frontend_random(gw->frontend) % (uint64_t)choices));
 }
 
 size_t listeners_count_targets(const struct gateway *gw, uint64_t principal)

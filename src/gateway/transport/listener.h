@@ -89,9 +89,13 @@ void listeners_send_pending(struct gateway *gw);
 /* Return the ID for an event at the cursor of a session's stream. */
 struct sse_event_id change_listener_event_id(const struct change_listener *listener);
 
-/* Return a random addition to a reconnection delay, in milliseconds, so that this node's listeners
- * would not all arrive at the other nodes at once. It is 0 if there are few. */
-int listeners_reconnect_jitter_ms(const struct gateway *gw);
+/* Return the delay, in milliseconds, before the client of a Streamable HTTP session reopens its
+ * idle stream (the SSE field "retry"). Streams that carry results must not use it.
+ *
+ * It is random, and its range grows with the number of this node's listeners, so that they do not
+ * all arrive at the other nodes at once. While this node cannot serve, it also grows with the
+ * length of the outage, to between 10 and 25 seconds. It is never over 30 seconds. */
+int listeners_retry_ms(const struct gateway *gw);
 
 /* Return the session's stream on this node, or NULL. */
 struct change_listener *change_listener_of_session(const struct gateway *gw,
