@@ -659,6 +659,11 @@ bool plan_is_rolling_restart(const struct plan *p)
 	return p->n > 0;
 }
 
+bool plan_has_default_timeouts(const struct plan *p)
+{
+	return p->default_timeouts || p->rtt_ms > 0;
+}
+
 void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan *ret)
 {
 	static const unsigned sizes[] = {3, 3, 3, 3, 3, 3, 5, 5, 5, 5, 4, 1, 2, 6, 7, 9};
@@ -706,6 +711,7 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 	add_authorization(seed, ret);
 	add_growth(seed, ret);
 	add_reissues(seed, length_us == 0, ret);
+	ret->default_timeouts = seed % 2 == 0;
 	qsort(ret->faults, ret->n, sizeof ret->faults[0], compare_start_time);
 }
 
@@ -718,6 +724,8 @@ void plan_print(const struct plan *p, FILE *out)
 		fprintf(out, "growth %u\n", p->growth);
 	if (p->framed)
 		fprintf(out, "framed 1\n");
+	if (p->default_timeouts)
+		fprintf(out, "default-timeouts 1\n");
 	if (p->rtt_ms > 0)
 		fprintf(out, "rtt %u\n", p->rtt_ms);
 	if (p->remote > 0)
@@ -824,6 +832,7 @@ enum status plan_read(FILE *in, struct plan *ret, unsigned *line)
 		    sscanf(text, "nodes %u", &p.nodes) == 1 ||
 		    sscanf(text, "standbys %u", &p.standbys) == 1 ||
 		    sscanf(text, "growth %u", &p.growth) == 1 ||
+		    sscanf(text, "default-timeouts %u", &p.default_timeouts) == 1 ||
 		    sscanf(text, "rtt %u", &p.rtt_ms) == 1 ||
 		    sscanf(text, "remote %u", &p.remote) == 1 ||
 		    sscanf(text, "witnesses %u", &p.witnesses) == 1 ||

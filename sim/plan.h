@@ -192,8 +192,11 @@ struct plan {
 	/* Nonzero if MCP clients start tasks in sessions, resend calls that were answered, and
 	 * abandon their sessions instead of deleting them. */
 	unsigned retention;
+	/* Nonzero if the nodes have the default timeouts. Otherwise they have shorter ones, with
+	 * which a schedule causes more elections. */
+	unsigned default_timeouts;
 	/* Round-trip time between distant nodes for the whole run, or 0 on a LAN. This is not a
-	 * fault: the nodes have the documented settings for it, and must serve. */
+	 * fault: the nodes have the default timeouts, and must serve. */
 	unsigned rtt_ms;
 	unsigned remote; /* the only distant node, or 0 if all are distant from each other */
 	/* Mask of the nodes that are left as the only holders of committed entries. Such a schedule
@@ -212,6 +215,9 @@ void plan_generate(uint64_t seed, unsigned nodes, int64_t length_us, struct plan
 /* Return whether the schedule has faults and all of them are FAULT_DRAIN. In such a run a node
  * drains only while all others are serving, and no call may fail. */
 bool plan_is_rolling_restart(const struct plan *p);
+
+/* Return whether the nodes have the timing settings that erlmcp ships with. */
+bool plan_has_default_timeouts(const struct plan *p);
 
 /* Return whether any upstream of the plan has this "state". */
 bool plan_has_state(const struct plan *p, enum plan_state state);

@@ -135,6 +135,7 @@ struct node {
 	unsigned index; /* index in world->nodes */
 	char name[NODE_NAME_MAX];
 	struct core_config config;
+	unsigned peer_idle_timeout_ms; /* the setting of that name, for environment/network.c */
 	struct node_clock clock;
 	struct prng random; /* the simulated operating system's random source */
 

@@ -653,7 +653,7 @@ static void check_idle_timeout(struct world *w, struct conn *c, unsigned node, u
 	struct conn_end *e = &c->ends[end_index(node, peer)];
 
 	if (!e->up || !is_running(w, node) || process_has_input(&w->nodes[node]) ||
-	    w->now_us - e->last_recv_us < SIM_PEER_IDLE_TIMEOUT_US)
+	    w->now_us - e->last_recv_us < INT64_C(1000) * w->nodes[node].peer_idle_timeout_ms)
 		return;
 	conn_end_down(w, c, node, peer, false);
 	conn_send_close(w, c, node, peer, false);

@@ -16,29 +16,41 @@ static void configure_extra_node(struct node *node)
 	c->join = join_modes[prng_next(&node->random) % 6];
 }
 
+static void configure_timeouts(struct node *node, unsigned short_election_ms)
+{
+	struct core_config *config = &node->config;
+
+	if (plan_has_default_timeouts(&node->world->plan)) {
+		config->election_ms = SIM_DEFAULT_ELECTION_MS;
+		config->heartbeat_ms = SIM_DEFAULT_HEARTBEAT_MS;
+		node->peer_idle_timeout_ms = SIM_DEFAULT_PEER_IDLE_TIMEOUT_MS;
+	} else {
+		config->election_ms = short_election_ms;
+		config->heartbeat_ms = short_election_ms / 10;
+		node->peer_idle_timeout_ms = SIM_SHORT_PEER_IDLE_TIMEOUT_MS;
+	}
+	config->election_max_ms = 2000;
+	config->cluster.heartbeat_interval_us = (int64_t)config->heartbeat_ms * 1000;
+	config->cluster.detection_us = (int64_t)config->election_ms * 1000;
+}
+
 static void configure_node(struct world *w, struct node *node, struct prng *p)
 {
 	static const unsigned elections[] = {250, 250, 250, 150, 400};
 	struct cluster_config *c = &node->config.cluster;
-	unsigned election = elections[prng_next(p) % 5];
+	const unsigned election = elections[prng_next(p) % 5];
 
-	if (w->plan.rtt_ms > 0) /* the rule of doc/operations/slow-links.md */
-		election = (50 + 3 * w->plan.rtt_ms + 200 + 99) / 100 * 100;
-	node->config.election_ms = election;
-	node->config.election_max_ms = 2000;
-	node->config.heartbeat_ms = election < 500 ? election / 10 : 50;
+	configure_timeouts(node, election);
 	node->config.snapshot_threshold = (unsigned)prng_range(p, 12, 200);
 	node->config.snapshot_trailing = (unsigned)prng_range(p, 1, 32);
 	(void)prng_next(p); /* so that the seeds in test/sim/kept select the same settings */
 	node->config.request_timeout_us = 5000000;
-	if (election != 250) { /* enable consistency checks in two out of five runs */
+	if (election != 250 || w->plan.rtt_ms > 0) { /* in about two out of five runs */
 		node->config.consistency_interval_us = 2000000;
 		node->config.scrub_period_us = 20000000;
 	}
 	c->n_expected = w->plan.nodes;
 	c->quorum_size = w->plan.nodes;
-	c->heartbeat_interval_us = (int64_t)node->config.heartbeat_ms * 1000;
-	c->detection_us = (int64_t)election * 1000;
 	c->shutdown_delay_us = prng_range(p, 1000000, 10000000);
 	c->force_shutdown = prng_next(p) % 3 == 0;
 	c->start_period_us = 10000000;

@@ -72,10 +72,10 @@ struct node_config {
 	uint32_t heartbeat_ms;
 	uint32_t detection_ms;
 	uint32_t peer_idle_timeout_ms;
-	uint32_t election_ms;     /* election timeout, lower bound */
-	uint32_t election_max_ms; /* Upper bound of the adaptive base election timeout. libraft
-	                             picks a timeout in [base, 2 * base), so no promise lasts longer
-	                             than twice this value. */
+	uint32_t election_ms;
+	/* Upper limit of election_ms on all members. A follower waits for up to twice its election
+	 * timeout, so no promise lasts longer than twice this value. */
+	uint32_t election_max_ms;
 	uint32_t lease_guard_ms;
 	uint32_t request_timeout_ms;
 	uint32_t damaged_log; /* enum config_damage_policy */

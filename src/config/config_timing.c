@@ -71,7 +71,8 @@ static bool has_conflict(struct config *c)
 		if (is_violated(c, &timing_rules[i]))
 			return true;
 	}
-	return false;
+	/* A node that is fenced long before it misses its peers would not know why. */
+	return !config_is_set(c, "detection_ms") && c->values.detection_ms > c->values.election_ms;
 }
 
 /* Replace a setting's default with the nearest value in its range. An explicit value stays. */
@@ -112,8 +113,8 @@ static uint32_t choose_election_ms(struct config *c)
 	return at_least(at_most(preferred, v->election_max_ms), needed);
 }
 
-/* The ratios are those of doc/concepts/partition-report.md. Defaults that are merely more cautious
- * stay. So does lease_guard_ms, the safety margin, whose default fits every election_ms. */
+/* The ratios are those of the defaults. Defaults that are merely more cautious stay.
+ * So does lease_guard_ms, the safety margin, whose default fits every election_ms. */
 static void derive_unset(struct config *c)
 {
 	const struct node_config *v = &c->values;

@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "config/config.h"
+#include "config/options.h"
 #include "sim/plan.h"
 #include "testing.h"
 
@@ -11,6 +13,7 @@ static void assert_plans_equal(const struct plan *x, const struct plan *y)
 	assert_true(x->seed == y->seed && x->nodes == y->nodes && x->standbys == y->standbys &&
 	            x->framed == y->framed && x->old_release_node == y->old_release_node &&
 	            x->length_us == y->length_us && x->n == y->n);
+	assert_int_equal(x->default_timeouts, y->default_timeouts);
 	assert_true(x->retention == y->retention && x->budget == y->budget);
 	assert_true(x->policy == y->policy && x->grants == y->grants && x->logins == y->logins);
 	for (size_t i = 0; i < x->n; i++) {
@@ -33,6 +36,29 @@ TEST(same_seed_generates_same_plan)
 		plan_generate(seed, 0, 0, &y);
 		assert_plans_equal(&x, &y);
 	}
+}
+
+static unsigned long default_of(const char *setting)
+{
+	return strtoul(config_keys[config_find_key(setting, strlen(setting))].default_value, NULL,
+	               10);
+}
+
+TEST(a_third_of_the_plans_have_the_shipped_timeouts)
+{
+	enum { SEEDS = 60 };
+	unsigned n = 0;
+	struct plan plan;
+
+	for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+		plan_generate(seed, 0, 0, &plan);
+		n += plan_has_default_timeouts(&plan);
+	}
+	assert_in_range(n, SEEDS / 3, 2 * SEEDS / 3);
+	assert_int_equal(default_of("heartbeat_ms"), SIM_DEFAULT_HEARTBEAT_MS);
+	assert_int_equal(default_of("election_ms"), SIM_DEFAULT_ELECTION_MS);
+	assert_int_equal(default_of("detection_ms"), SIM_DEFAULT_ELECTION_MS);
+	assert_int_equal(default_of("peer_idle_timeout_ms"), SIM_DEFAULT_PEER_IDLE_TIMEOUT_MS);
 }
 
 TEST(plan_round_trips_through_text)

@@ -29,6 +29,40 @@ bool links_reachable_via_peer(const struct cluster *c, const struct member *m)
 	return false;
 }
 
+/* Return the leader under which a peer last reported that it serves, or NULL. */
+static const struct member *leader_of_serving_peer(const struct cluster *c,
+                                                   const struct member *peer)
+{
+	if (peer->reported.state != CLUSTER_SERVING && peer->reported.state != CLUSTER_DEGRADED)
+		return NULL;
+	for (size_t i = 0; i < c->n_members; i++) {
+		const struct member *m = &c->members[i];
+
+		if (!is_self(c, m) && m->identified &&
+		    m->header.raft_id == peer->reported.leader_id)
+			return m;
+	}
+	return NULL;
+}
+
+bool cluster_is_cut_from_leader(const struct cluster *c)
+{
+	for (size_t i = 0; i < c->n_members; i++) {
+		const struct member *peer = &c->members[i];
+		const struct member *leader;
+
+		if (is_self(c, peer) || !view_mutually_reachable(c, peer))
+			continue;
+		leader = leader_of_serving_peer(c, peer);
+		/* The peer may not have noticed yet that its leader has exited. */
+		if (leader == NULL || view_is_dead(c, leader) || view_mutually_reachable(c, leader))
+			continue;
+		if (c->rows[i].edges[leader - c->members].up)
+			return true;
+	}
+	return false;
+}
+
 static bool is_up(const struct cluster *c, const struct raft_view *raft, const struct member *m)
 {
 	return view_is_configured(raft, m) &&

@@ -84,7 +84,7 @@ struct log_budget {
 struct consensus_config {
 	uint64_t raft_id;
 	const char *name;     /* this node's name; copied */
-	unsigned election_ms; /* lower bound of the election timeout */
+	unsigned election_ms; /* election timeout, before it is randomized */
 	/* upper bound of the randomized timeout, and so of a promise; at least 2 * election_ms */
 	unsigned election_max_ms;
 	unsigned heartbeat_ms;
@@ -242,10 +242,6 @@ void consensus_on_link_reset(struct consensus *c, const char *name);
  * longer holds a lease, so this follower may vote again, and the voter that is first in the
  * staggered election order starts an election immediately. */
 void consensus_on_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t term);
-
-/* Set the election timeout, clamped to the configured range [election_ms, election_max_ms / 2].
- * Never shortens the time for which this follower has already promised not to vote. */
-void consensus_set_election_timeout(struct consensus *c, unsigned election_ms);
 
 /* Return true if so many voters, counting this leader, are out of disk space reserved for the Raft
  * log that the rest cannot form a quorum. Proposals then fail with ST_NO_SPACE. */

@@ -94,7 +94,10 @@ enum {
 	                                      leader will send a new manifest. */
 	/* Maximum concurrent block reads for peers; further requests are dropped. */
 	SERVE_READS_MAX = 32,
-	/* After the leader dies, voters start elections 1/N of the election timeout apart. */
+	/* The delays within an election are fractions of the election timeout, or of this time if
+	 * it is shorter. */
+	CAMPAIGN_PACE_MAX_MS = 250,
+	/* After the leader dies, voters start elections 1/N of that time apart. */
 	ELECTION_STAGGER_DIVISOR = 8,
 	PRE_VOTE_RETRY_MIN_MS = 20, /* pre-votes write nothing to disk, so retry quickly */
 	/* Minimum election timeout; below it, scheduling jitter looks like leader failure. */

@@ -37,25 +37,6 @@ void consensus_on_leader_dead(struct consensus *c, uint64_t leader_id, uint64_t 
 	libraft_leave(c);
 }
 
-void consensus_set_election_timeout(struct consensus *c, unsigned election_ms)
-{
-	unsigned max = c->config.election_max_ms / 2;
-
-	assert(c->depth == 0);
-	if (election_ms > max)
-		election_ms = max;
-	if (election_ms < c->config.election_ms)
-		election_ms = c->config.election_ms;
-	/* libraft treats 150 ms with a 15 ms heartbeat as a test setting and triples it. */
-	if (election_ms == 150)
-		election_ms++;
-	if (!c->started || c->closing || election_ms == c->raft.election_timeout)
-		return;
-	libraft_enter(c);
-	raft_set_election_timeout(&c->raft, election_ms);
-	libraft_leave(c);
-}
-
 int64_t consensus_deadline_us(const struct consensus *c)
 {
 	const int64_t batch_us = batch_deadline_us(c);

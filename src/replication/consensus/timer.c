@@ -22,7 +22,17 @@
  * the followers campaign immediately, in rank order. */
 #include "replication/consensus/internal.h"
 
+#include <sys/param.h>
+
 #include "lib/base/backoff.h"
+
+/* Return the time from which the short delays within an election are derived. These only have to
+ * keep candidates apart, so a long election timeout need not slow down the failover after a crash.
+ */
+static unsigned campaign_pace_ms(const struct consensus *c)
+{
+	return MIN(c->raft.election_timeout, CAMPAIGN_PACE_MAX_MS);
+}
 
 static unsigned *randomized_timeout_field(struct raft *r)
 {
@@ -82,7 +92,7 @@ static bool leader_is_dead(const struct consensus *c)
 static unsigned failover_timeout_ms(struct consensus *c)
 {
 	const int64_t waited_ms = consensus_now_ms(c) - (int64_t)c->raft.election_timer_start;
-	const unsigned step = c->raft.election_timeout / ELECTION_STAGGER_DIVISOR;
+	const unsigned step = campaign_pace_ms(c) / ELECTION_STAGGER_DIVISOR;
 
 	return (unsigned)(waited_ms > 0 ? waited_ms : 0) + 1 +
 	       voter_rank(c, c->dead_leader_id) * step;
@@ -129,7 +139,7 @@ static unsigned leaderless_timeout_ms(struct consensus *c)
 static unsigned choose_timeout_ms(struct consensus *c)
 {
 	unsigned election = c->raft.election_timeout;
-	unsigned retry = election / 12;
+	unsigned retry = campaign_pace_ms(c) / 12;
 
 	if (leader_is_dead(c))
 		return failover_timeout_ms(c);
@@ -222,7 +232,7 @@ bool election_should_yield(struct consensus *c)
 	if (campaign->yield_term != c->raft.current_term)
 		return false;
 	if (campaign->yield_end_ms == 0)
-		campaign->yield_end_ms = consensus_now_ms(c) + c->raft.election_timeout / 4;
+		campaign->yield_end_ms = consensus_now_ms(c) + campaign_pace_ms(c) / 4;
 	return consensus_now_ms(c) < campaign->yield_end_ms;
 }
 

@@ -276,9 +276,6 @@ enum status core_new(const struct core_config *config, const struct core_ops *op
 	if (st != ST_OK)
 		goto err_peers;
 	c->origin = ops->random(ops->arg) | 1;
-	failure_detector_init(&c->failure_detector, (int64_t)config->election_ms * 1000,
-	                      (int64_t)config->election_max_ms * 500,
-	                      config->cluster.detection_us * 2);
 	requests_init(&c->requests);
 	/* Start at a random ID so that late replies to the previous process match no new
 	 * request. */
@@ -425,9 +422,6 @@ static void run_iteration(struct core *c)
 		core_housekeeping_step(c, now_us);
 		core_consistency_step(c, now_us);
 		core_sync_step(c, now_us);
-		consensus_set_election_timeout(
-		    c->consensus,
-		    (unsigned)(failure_detector_election_us(&c->failure_detector) / 1000));
 		core_send_writes(c, now_us);
 		core_send_reads(c, now_us);
 		consensus_flush_if_due(c->consensus);

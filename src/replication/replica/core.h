@@ -102,7 +102,7 @@ struct core_ops {
 struct core_config {
 	struct cluster_config cluster;
 	unsigned election_ms;
-	/* upper bound on randomized timeouts: twice the largest base */
+	/* upper bound on randomized timeouts: twice the setting of this name */
 	unsigned election_max_ms;
 	unsigned heartbeat_ms;
 	unsigned snapshot_threshold;

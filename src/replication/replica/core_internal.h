@@ -5,7 +5,6 @@
 #include "replication/replica/core.h"
 #include "replication/replica/core_consistency.h"
 #include "replication/replica/core_resync.h"
-#include "replication/replica/failure_detector.h"
 #include "replication/replica/forward.h"
 #include "replication/replica/housekeeping.h"
 #include "replication/replica/leader_pending.h"
@@ -96,7 +95,6 @@ struct core {
 	int64_t next_poll_us; /* when the next periodic request poll is due */
 	bool probing_reads;   /* a read is pending that tests whether reads still time out */
 	/* adapts the election timeout to heartbeat jitter */
-	struct failure_detector failure_detector;
 	bool sending; /* inside ops.send, possibly deep inside libraft */
 	size_t n_failed_links;
 	/* reported to the cluster module in the next iteration */

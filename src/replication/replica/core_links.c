@@ -107,13 +107,6 @@ void core_flush_nonmember(struct core *c)
 	dispatch_link_event(c, CLUSTER_UNKNOWN_PEER, name, 0);
 }
 
-static bool serves_clients(const struct core *c)
-{
-	const enum cluster_state state = cluster_state(c->cluster);
-
-	return state == CLUSTER_SERVING || state == CLUSTER_DEGRADED;
-}
-
 static void handle_cluster_message(struct core *c, const char *peer, uint64_t epoch,
                                    const uint8_t *bytes, size_t len)
 {
@@ -121,8 +114,6 @@ static void handle_cluster_message(struct core *c, const char *peer, uint64_t ep
 
 	core_refresh_view(c);
 	ev = core_cluster_event(c, CLUSTER_MESSAGE);
-	failure_detector_on_heartbeat(&c->failure_detector, peer, epoch, serves_clients(c),
-	                              ev.now_us);
 	ev.peer = peer;
 	ev.epoch = epoch;
 	ev.bytes = bytes;

@@ -109,6 +109,21 @@ bool core_has_state_version(const struct core *c)
 	return store_version(c->store) >= STATE_VERSION_OLDEST;
 }
 
+/* Return whether a fenced node can expect to have a leader soon. Requests then wait for it, and are
+ * confirmed as usual.
+ *
+ * A node that the majority has left behind must not wait. Rejecting requests also stops its
+ * cluster-wide instances, which the others take over after INSTANCE_GRACE_US. */
+static bool awaits_election(const struct core *c)
+{
+	const int64_t waited_us =
+	    c->ops.now_us(c->ops.arg) - cluster_election_possible_us(c->cluster, &c->view);
+
+	if (cluster_in_minority(c->cluster, &c->view) || cluster_is_cut_from_leader(c->cluster))
+		return false;
+	return waited_us <= LEADER_WAIT_TIMEOUTS * (int64_t)c->config.election_ms * 1000;
+}
+
 bool core_rejects_requests(const struct core *c, enum status *ret_reason)
 {
 	if (c->closing) {
@@ -121,16 +136,9 @@ bool core_rejects_requests(const struct core *c, enum status *ret_reason)
 	}
 	switch (cluster_state(c->cluster)) {
 	case CLUSTER_FENCED:
-		/* If a majority is reachable, an election is in progress: requests wait for it and
-		 * are then confirmed as usual. If it takes too long, assume that there is a leader
-		 * which this node cannot reach. */
 		/* a stalled disk cannot persist a new term */
 		*ret_reason = c->disk_stalled ? ST_DISK_STALLED : ST_FENCED;
-		return cluster_in_minority(c->cluster, &c->view) ||
-		       c->ops.now_us(c->ops.arg) -
-		               cluster_election_possible_us(c->cluster, &c->view) >
-		           LEADER_WAIT_TIMEOUTS *
-		               failure_detector_election_us(&c->failure_detector);
+		return !awaits_election(c);
 	case CLUSTER_FORMING:
 		*ret_reason = ST_NO_LEADER;
 		return true;

@@ -153,7 +153,7 @@ TEST(sources_override_in_precedence_order)
 	};
 
 	assert_int_equal(load(&s), ST_OK);
-	assert_int_equal(s.c.values.peer_idle_timeout_ms, 750);
+	assert_int_equal(s.c.values.peer_idle_timeout_ms, 3000);
 	assert_int_equal(s.c.values.heartbeat_ms, 11);
 	assert_int_equal(s.c.values.detection_ms, 120);
 	assert_int_equal(s.c.values.election_ms, 230);
@@ -599,9 +599,9 @@ static const struct {
 	int min;
 	int max;
 } timings[TIMINGS] = {{"heartbeat_ms", 25, 5, 1000},
-                      {"detection_ms", 250, 50, 30000},
-                      {"peer_idle_timeout_ms", 750, 200, 60000},
-                      {"election_ms", 250, 50, 30000},
+                      {"detection_ms", 1000, 50, 30000},
+                      {"peer_idle_timeout_ms", 3000, 200, 60000},
+                      {"election_ms", 1000, 50, 30000},
                       {"election_max_ms", 1000, 50, 60000},
                       {"lease_guard_ms", 10, 0, 1000}};
 
@@ -663,15 +663,19 @@ TEST(one_timing_setting_derives_the_others)
 		int expected[TIMINGS];
 	} cases[] = {
 	    {ELECTION, {25, 2000, 6000, 2000, 2000, 10}},
-	    {ELECTION, {10, 100, 750, 100, 1000, 10}},
-	    {ELECTION, {25, 250, 750, 1000, 1000, 10}},
+	    {ELECTION, {10, 100, 3000, 100, 1000, 10}},
+	    {ELECTION, {25, 500, 3000, 500, 1000, 10}},
 	    {DETECTION, {25, 3000, 9000, 1000, 1000, 10}},
-	    {DETECTION, {5, 50, 750, 250, 1000, 10}}, /* the lease stays as long */
+	    {DETECTION, {25, 250, 3000, 1000, 1000, 10}},
+	    {DETECTION, {5, 50, 3000, 1000, 1000, 10}}, /* the lease stays as long */
 	    {HEARTBEAT, {200, 1000, 3000, 1000, 1000, 10}},
 	    {HEARTBEAT, {500, 5000, 15000, 5000, 5000, 10}},
-	    {IDLE, {20, 200, 200, 250, 1000, 10}},
-	    {ELECTION_MAX, {10, 100, 750, 100, 100, 10}},
-	    {GUARD, {25, 800, 2400, 800, 1000, 200}},
+	    {IDLE, {20, 200, 200, 1000, 1000, 10}},
+	    {IDLE, {25, 750, 750, 1000, 1000, 10}},
+	    {ELECTION_MAX, {10, 100, 3000, 100, 100, 10}},
+	    {ELECTION_MAX,
+	     {25, 500, 3000, 500, 500, 10}}, /* an existing cluster with a low limit */
+	    {GUARD, {25, 2400, 7200, 2400, 2400, 600}},
 	};
 	static struct config_fixture s;
 
@@ -708,7 +712,10 @@ static void check_timing(const int given[TIMINGS])
 	}
 	assert_int_equal(st == ST_OK, timing_is_solvable(given));
 	assert_int_equal(st == ST_OK, timing_is_valid(got));
-	if (timing_is_valid(before))
+	if (given[DETECTION] == UNSET)
+		assert_true(got[DETECTION] <= got[ELECTION]);
+	if (timing_is_valid(before) &&
+	    (given[DETECTION] != UNSET || before[DETECTION] <= before[ELECTION]))
 		assert_memory_equal(got, before, sizeof got);
 }
 
@@ -717,12 +724,12 @@ TEST(timing_is_derived_only_if_needed_and_whenever_possible)
 {
 	enum { CHOICES = 6 };
 	static const int choices[TIMINGS][CHOICES] = {
-	    [HEARTBEAT] = {UNSET, 5, 50, 51, 201, 1000},
-	    [DETECTION] = {UNSET, 50, 75, 750, 751, 30000},
-	    [IDLE] = {UNSET, 200, 249, 250, 3000, 60000},
+	    [HEARTBEAT] = {UNSET, 5, 50, 200, 201, 1000},
+	    [DETECTION] = {UNSET, 50, 75, 3000, 3001, 30000},
+	    [IDLE] = {UNSET, 200, 999, 1000, 3000, 60000},
 	    [ELECTION] = {UNSET, 50, 124, 1000, 1001, 30000},
-	    [ELECTION_MAX] = {UNSET, 50, 249, 250, 2000, 60000},
-	    [GUARD] = {UNSET, 0, 125, 126, 501, 1000},
+	    [ELECTION_MAX] = {UNSET, 50, 999, 1000, 2000, 60000},
+	    [GUARD] = {UNSET, 0, 125, 500, 501, 1000},
 	};
 
 	for (int n = 0; n < CHOICES * CHOICES * CHOICES * CHOICES * CHOICES * CHOICES; n++) {

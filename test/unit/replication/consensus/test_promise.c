@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "raft_cluster.h"
+#include "replication/consensus/internal.h"
 #include "testing.h"
 
 enum { RUNS = 16, ROUNDS = 300 };
@@ -83,6 +84,18 @@ static void propose(void)
 		acknowledged[n_acknowledged++] = tag;
 }
 
+/* Make libraft choose a new timeout while the node's timer is running. */
+static void set_election_timeout(unsigned at, unsigned election_ms)
+{
+	struct consensus *c = rc.nodes[at].consensus;
+
+	if (!c->started)
+		return;
+	libraft_enter(c);
+	raft_set_election_timeout(&c->raft, election_ms);
+	libraft_leave(c);
+}
+
 static void run_random_action(void)
 {
 	unsigned at = (unsigned)prng_range(&rc.prng, 0, rc.n - 1);
@@ -108,8 +121,7 @@ static void run_random_action(void)
 		break;
 	case 7:
 		if (rc.nodes[at].up)
-			consensus_set_election_timeout(rc.nodes[at].consensus,
-			                               (unsigned)prng_range(&rc.prng, 100, 600));
+			set_election_timeout(at, (unsigned)prng_range(&rc.prng, 100, 600));
 		break;
 	default:
 		for (to = 0; to < 5; to++)
@@ -266,12 +278,12 @@ TEST(timeout_change_does_not_shorten_active_promise)
 	rc_start_all(&rc);
 	assert_true(rc_run_until(&rc, rc_has_leader, 0, 3000));
 	follower = ((unsigned)rc_leader(&rc) + 1) % 3;
-	consensus_set_election_timeout(rc.nodes[follower].consensus, 500);
+	set_election_timeout(follower, 500);
 	rc_run_ms(&rc, 100);
 	before = rc_view(&rc, follower);
 	assert_true(before.promise_us > 400000);
 	assert_true(before.election_us == 500000);
-	consensus_set_election_timeout(rc.nodes[follower].consensus, 100);
+	set_election_timeout(follower, 100);
 	after = rc_view(&rc, follower);
 	assert_true(after.promise_us >= before.promise_us);
 	assert_true(after.election_us == 100000);
@@ -313,4 +325,41 @@ TEST(leader_exit_triggers_immediate_election)
 	rc_run_ms(&rc, 50);
 	assert_true(rc_view(&rc, 3 - leader - (unsigned)rc_leader(&rc)).promise_us > 200000);
 	rc_close(&rc);
+}
+
+/* Return how long the followers take to elect a successor to a leader that has exited, if the
+ * first of them in the staggered order lacks an entry and cannot win. */
+static int64_t crash_failover_us(unsigned election_ms)
+{
+	struct raft_view view;
+	unsigned leader;
+	unsigned first;
+	int64_t elapsed_us;
+
+	rc_init(&rc, 3, 7);
+	rc.config.election_ms = election_ms;
+	rc.config.election_max_ms = 2 * election_ms;
+	rc_start_all(&rc);
+	assert_true(rc_run_until(&rc, rc_has_leader, 0, 10000));
+	leader = (unsigned)rc_leader(&rc);
+	first = leader == 0 ? 1 : 0;
+	rc_run_ms(&rc, 100);
+	rc.blocked[leader][first] = true;
+	propose();
+	rc_run_ms(&rc, 50);
+	view = rc_view(&rc, leader);
+	assert_true(rc_view(&rc, first).last_stored < view.last_stored);
+	rc_stop(&rc, leader);
+	elapsed_us = -rc.now_us;
+	report_leader_dead(first, view.self_id, view.term);
+	report_leader_dead(3 - leader - first, view.self_id, view.term);
+	assert_true(rc_run_until(&rc, rc_has_other_leader, leader, 10000));
+	elapsed_us += rc.now_us;
+	rc_close(&rc);
+	return elapsed_us;
+}
+
+TEST(long_election_timeout_does_not_delay_failover_after_exit)
+{
+	assert_in_range(crash_failover_us(1000), 0, crash_failover_us(250) + 10000);
 }

@@ -1,4 +1,4 @@
-foreach name : ['core_links', 'apply_history', 'forward', 'housekeeping', 'log_clock', 'failure_detector', 'peer_channel', 'report', 'requests', 'leader_pending']
+foreach name : ['core_links', 'apply_history', 'forward', 'housekeeping', 'log_clock', 'peer_channel', 'report', 'requests', 'leader_pending']
   test(name, executable('test_' + name, 'test_' + name + '.c', dependencies: [replica_dep, cmocka_dep],
     include_directories: [src_inc, test_inc]), suite: ['unit', 'replica'], protocol: 'tap',
     env: ['CMOCKA_MESSAGE_OUTPUT=TAP'])
