@@ -120,6 +120,8 @@
 	  "is reported although it was kept")                                                      \
 	X(CALL_ISOLATED, "call-isolated",                                                          \
 	  "an upstream process or session serves two sessions or users that must not share it")    \
+	X(SINGLE_PROCESS, "single-process",                                                        \
+	  "a cluster-wide upstream starts while it runs on another node whose clock is sound")     \
 	X(UPSTREAM_SESSION, "upstream-session",                                                    \
 	  "an upstream receives the ID of a request in progress; or an HTTP session is deleted "   \
 	  "or "                                                                                    \
@@ -240,6 +242,9 @@ void check_op_outcome(struct world *w, const struct op *op);
 
 /* Verify that an upstream server may serve the call with this number in the ledger. */
 void check_server_call(struct sim_server *server, uint64_t call);
+/* Verify that a node may start a process of a cluster-wide upstream while another is running on
+ * the node `other`. */
+void check_second_process(const struct node *node, const struct node *other, unsigned upstream);
 /* Verify a part of an HTTP response that reaches an MCP client or its load balancer. */
 void check_response_part(struct world *w, const struct sim_http_part *part);
 

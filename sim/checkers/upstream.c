@@ -27,6 +27,14 @@ void check_server_call(struct sim_server *server, uint64_t call)
 }
 
 /* A reminder after a large result does not count. */
+void check_second_process(const struct node *node, const struct node *other, unsigned upstream)
+{
+	if (other != node && !other->untrusted_clock && !node->untrusted_clock)
+		world_fail(node->world, CHECK_SINGLE_PROCESS,
+		           "%s starts u%u, which is still running on %s", node->name, upstream + 1,
+		           other->name);
+}
+
 static bool has_new_note(const json_t *result)
 {
 	const json_t *content = json_object_get(result, "content");

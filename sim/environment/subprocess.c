@@ -10,6 +10,7 @@
 #include "lib/os/process_monitor.h"
 #include "lib/os/subprocess_watchdog.h"
 #include "lib/os/timer_queue.h"
+#include "sim/checkers/check.h"
 #include "sim/environment/delivery.h"
 #include "sim/environment/loop.h"
 #include "sim/environment/process.h"
@@ -93,6 +94,18 @@ static void exit_child(void *arg, const char *text)
 	              child, DELIVERY_EMPTY);
 }
 
+/* Only the processes of cluster-wide upstreams are killed after a stall. */
+static void check_for_running_copy(const struct subprocess *child)
+{
+	const unsigned upstream = child->server->upstream;
+
+	QUEUE_EACH (struct subprocess, other, &child->node->world->upstreams->processes, link) {
+		if (other->kill_on_stall && other->server->upstream == upstream &&
+		    !other->server->stopped)
+			check_second_process(child->node, other->node, upstream);
+	}
+}
+
 enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_config *config,
                              const struct subprocess_ops *ops, struct bytes_view input,
                              struct subprocess **ret, char errmsg[SUBPROCESS_ERRMSG_MAX])
@@ -114,6 +127,8 @@ enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_con
 	child->to_child = (struct delivery_route){
 	    .world = w,
 	    .last_us = w->now_us + prng_range(&w->upstreams->random, 0, STARTUP_MAX_US)};
+	if (child->kill_on_stall)
+		check_for_running_copy(child);
 	queue_push(&w->upstreams->processes, &child->link);
 	*ret = child;
 	return ST_OK;

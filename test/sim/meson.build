@@ -7,7 +7,7 @@ foreach name : [
   'canceled-join', 'competing-placements', 'distant-five', 'distant-leave', 'distant-one',
   'distant-placement', 'distant-session', 'state-after-error', 'sessionless-attempts',
   'corrupt-entry', 'corrupt-term', 'deletes-without-quorum', 'dies-after-commit', 'disk-hangs',
-  'disk-hangs-twice',
+  'disk-hangs-twice', 'cluster-owner-isolated', 'cluster-owner-loses-leader',
   'fetch-outlived', 'flood', 'flood-in-turn', 'flood-two-nodes', 'follower-cut-from-leader',
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',
   'learner-cannot-vote', 'left-behind', 'logins', 'memory-moves', 'new-owners', 'newcomer-leads',

@@ -35,9 +35,11 @@ enum {
 	JOURNAL_RETENTION_MS = 300000,
 	TASK_RETENTION_MS = 3600000, /* the same for a task, whose client may poll much later */
 	/* How long an owner may be unreachable before a mutating call, or any call to a
-	 * cluster-wide upstream, moves its instance. Exceeds SUBPROCESS_WATCHDOG_STALL_MS, after
-	 * which a stalled node's cluster-wide instance is killed. */
-	INSTANCE_GRACE_US = 2000000,
+	 * cluster-wide upstream, moves its instance. By then, the old process of a cluster-wide
+	 * instance must be gone. A stalled node's is killed after SUBPROCESS_WATCHDOG_STALL_MS. A
+	 * node that is cut off is fenced within 1.5 default election timeouts, and then needs up to
+	 * twice SUBPROCESS_GRACE_MS to stop it. */
+	INSTANCE_GRACE_US = 3000000,
 	/* Idle timeout of an internal session, until it takes on the lifetime of a journal. */
 	INTERNAL_SESSION_TTL_MS = 3600000,
 	GATEWAY_BUCKETS = 1024, /* Number of buckets in each of the gateway's hash tables. */
