@@ -202,21 +202,30 @@ def test_failures(lab, name):
 def test_resumption_without_nodes(lab, name):
     """a resuming client is told to wait, because it would give up after an error"""
 
-    def resume():
+    def resume(event, **headers):
         with scene.connect() as connection:
-            connection.request("GET", "/mcp", headers={"Last-Event-ID": "80000001-1_.c7"})
+            connection.request("GET", "/mcp", headers={"Last-Event-ID": event, **headers})
             response = connection.getresponse()
             return response.status, response.read().decode()
 
+    def delay_ms(event, **headers):
+        status, text = resume(event, **headers)
+        assert status == 200
+        return int(re.fullmatch(rf"id: {re.escape(event)}\nretry: (\d+)\ndata: \n\n", text)[1])
+
+    call, idle, session = "80000001-1_.c7", "00000000-0-17_9d", {"Mcp-Session-Id": "a"}
     with behind(lab, name) as scene:
-        assert resume() == (200, scene.health)
+        assert resume(call) == (200, scene.health)
+        assert resume(idle, **session) == (200, scene.health)
         for node in scene.nodes:
             node.kill()
-        wait_until(
-            lambda: resume() == (200, "id: 80000001-1_.c7\nretry: 1000\ndata: \n\n"),
-            WAIT_TIMEOUT_S,
-            "the client must wait",
-        )
+        wait_until(lambda: "retry: " in resume(call)[1], WAIT_TIMEOUT_S, "the client must wait")
+        assert delay_ms(call, **session) == 1000
+        assert delay_ms(idle) == 1000, "a stream of HTTP+SSE carries results"
+        delays = {delay_ms(idle, **session) for _ in range(20)}
+        assert len(delays) > 1
+        assert min(delays) >= 10000
+        assert max(delays) <= 25000
 
 
 def test_request_too_large_to_resend(lab):

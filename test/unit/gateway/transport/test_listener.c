@@ -1,6 +1,8 @@
-/* How many clients a node notifies in each tick that their lists have changed, and which ones. */
+/* How many clients a node notifies in each tick that their lists have changed, and which ones;
+ * and how long they wait before they reconnect. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "auth/identity/caller.h"
 #include "gateway/access/access.h"
@@ -24,12 +26,15 @@ static struct client {
 } clients[CLIENTS];
 static unsigned notified; /* during the latest call of tick() */
 static bool is_busy;
+static bool is_serving;
+static int64_t now_us;
 
 /* --- The environment, to which the linker redirects the gateway (--wrap) --------------------- */
 
 int64_t __wrap_frontend_now_us(const struct frontend *f);
 uint64_t __wrap_frontend_random(struct frontend *f);
 bool __wrap_frontend_is_busy(const struct frontend *f);
+bool __wrap_frontend_is_serving(const struct frontend *f);
 void __wrap_frontend_log(struct frontend *f, enum log_level level, const char *format, ...);
 void __wrap_catalog_changes_tick(struct gateway *gw);
 void __wrap_response_start_sse(struct response *response);
@@ -39,7 +44,7 @@ void __wrap_response_send_event(struct response *response, const struct sse_even
 int64_t __wrap_frontend_now_us(const struct frontend *f)
 {
 	(void)f;
-	return 1;
+	return now_us;
 }
 
 uint64_t __wrap_frontend_random(struct frontend *f)
@@ -54,6 +59,12 @@ bool __wrap_frontend_is_busy(const struct frontend *f)
 {
 	(void)f;
 	return is_busy;
+}
+
+bool __wrap_frontend_is_serving(const struct frontend *f)
+{
+	(void)f;
+	return is_serving;
 }
 
 void __wrap_frontend_log(struct frontend *f, enum log_level level, const char *format, ...)
@@ -109,6 +120,8 @@ static int setup(void **state)
 {
 	(void)state;
 	is_busy = false;
+	is_serving = true;
+	now_us = 1;
 	catalog = catalog_new();
 	gateway.config.catalog = catalog;
 	assert_int_equal(access_open(&gateway), ST_OK);
@@ -127,11 +140,19 @@ static int setup(void **state)
 	return 0;
 }
 
+static void close_streams(void)
+{
+	for (size_t i = 0; i < CLIENTS; i++) {
+		if (clients[i].listener != NULL)
+			clients[i].response.source->run(clients[i].response.source);
+		clients[i].listener = NULL;
+	}
+}
+
 static int teardown(void **state)
 {
 	(void)state;
-	for (size_t i = 0; i < CLIENTS; i++)
-		clients[i].response.source->run(clients[i].response.source);
+	close_streams();
 	catalog_changes_free(gateway.changes);
 	free(gateway.listeners);
 	access_free(gateway.access);
@@ -196,13 +217,82 @@ TEST(event_id_has_no_version_until_the_client_is_notified)
 	assert_true(change_listener_event_id(listener).progress >= 0);
 }
 
+/* Require that the reconnection delays lie in this range, and reach both of its outer tenths. */
+static void assert_delays_span(int from_ms, int to_ms)
+{
+	const int tenth_ms = (to_ms - from_ms) / 10;
+	int shortest_ms = INT32_MAX;
+	int longest_ms = 0;
+
+	for (unsigned i = 0; i < 1000; i++) {
+		const int delay_ms = listeners_retry_ms(&gateway);
+
+		shortest_ms = MIN(shortest_ms, delay_ms);
+		longest_ms = MAX(longest_ms, delay_ms);
+	}
+	assert_in_range(shortest_ms, from_ms, from_ms + tenth_ms);
+	assert_in_range(longest_ms, to_ms - tenth_ms, to_ms);
+}
+
+static void pass_seconds(int64_t seconds)
+{
+	now_us += seconds * 1000000;
+	(void)tick(1);
+}
+
 TEST(reconnections_are_spread)
 {
-	unsigned immediate = 0;
+	assert_delays_span(400, 8700); /* 120 per second */
+	close_streams();
+	assert_delays_span(400, 400);
+}
 
-	for (size_t i = 0; i < CLIENTS; i++)
-		immediate += listeners_reconnect_jitter_ms(&gateway) == 0;
-	assert_in_range(immediate, 25, 75);
+TEST(delay_is_at_most_30_seconds)
+{
+	enum { MORE = 9000 };
+	struct response *responses = calloc(MORE, sizeof *responses);
+
+	for (size_t i = 0; i < MORE; i++) {
+		responses[i] = clients[0].response;
+		(void)change_listener_open(&responses[i], NULL);
+	}
+	(void)tick(1);
+	assert_delays_span(400, 30000);
+	is_serving = false;
+	now_us += 60000000;
+	assert_delays_span(10000, 30000);
+	for (size_t i = 0; i < MORE; i++)
+		responses[i].source->run(responses[i].source);
+	free(responses);
+}
+
+TEST(delay_grows_with_an_outage_and_ends_with_it)
+{
+	close_streams();
+	pass_seconds(3600);
+	is_serving = false;
+	assert_delays_span(400, 400);
+	pass_seconds(2);
+	assert_delays_span(1000, 2500);
+	pass_seconds(18);
+	assert_delays_span(10000, 25000);
+	pass_seconds(400 * 86400);
+	assert_delays_span(10000, 25000);
+	is_serving = true;
+	assert_delays_span(400, 400);
+	pass_seconds(1);
+	is_serving = false;
+	assert_delays_span(400, 400);
+}
+
+TEST(outage_of_a_node_that_never_served_counts_from_its_start)
+{
+	close_streams();
+	is_serving = false;
+	pass_seconds(3600); /* the clock of a host that has been up for long */
+	assert_delays_span(400, 400);
+	pass_seconds(20);
+	assert_delays_span(10000, 25000);
 }
 
 TEST_WITH(version_round_trips_through_an_event_id, NULL, NULL)
