@@ -15,7 +15,8 @@ from stalls import premise
 pytestmark = [pytest.mark.default_timeouts, pytest.mark.retry_on_stall]
 
 RTT_MS = 250
-DOCUMENTED = {
+SHORT = {"ERLMCP_ELECTION_MS": "250", "ERLMCP_DETECTION_MS": "250"}
+ADVISED = {
     "ERLMCP_ELECTION_MS": "1000",
     "ERLMCP_DETECTION_MS": "1000",
     "ERLMCP_PEER_IDLE_TIMEOUT_MS": "3000",
@@ -86,7 +87,7 @@ def make_leader(lab, node):
 @pytest.mark.parametrize("n_nodes", [3, 5])
 @pytest.mark.parametrize("one_remote", [False, True])
 def test_every_member_serves(n_nodes, one_remote):
-    with distant_cluster(n_nodes, one_remote=one_remote, **DOCUMENTED) as lab:
+    with distant_cluster(n_nodes, one_remote=one_remote) as lab:
         first = lab.node(1)
         call_everywhere(lab.nodes)
         make_leader(lab, first)
@@ -102,7 +103,7 @@ def test_every_member_serves(n_nodes, one_remote):
 
 def test_administration():
     """With TLS, which adds round trips to every connection."""
-    with EchoCluster(5, mode="wire", tls=True, **DOCUMENTED) as lab, lab.on_bridge():
+    with EchoCluster(5, mode="wire", tls=True) as lab, lab.on_bridge():
         lab.shape(delay_ms=RTT_MS / 2)
         lab.start()
         node, leaving = lab.others(lab.leader())[:2]
@@ -118,7 +119,7 @@ def test_administration():
 
 
 def test_members_reconnect_over_a_path_that_became_slow():
-    with distant_cluster(rtt_ms=0, **DOCUMENTED) as lab:
+    with distant_cluster(rtt_ms=0) as lab:
         node = lab.follower()
         for delay_ms in 0, 0, RTT_MS / 2:  # at first, both ends learn that connecting is fast
             lab.isolate(node)
@@ -131,7 +132,7 @@ def test_members_reconnect_over_a_path_that_became_slow():
 
 
 def test_following_doctors_advice_restores_service():
-    with distant_cluster(rtt_ms=4) as lab:
+    with distant_cluster(rtt_ms=4, **SHORT) as lab:
         node = lab.follower()
         assert not problems(node, "timing")
         lab.shape(delay_ms=45)  # enough for a warning, while the node still serves
@@ -143,13 +144,13 @@ def test_following_doctors_advice_restores_service():
         lab.shape(delay_ms=RTT_MS / 2)
         wait_until(
             lambda: any(
-                dict(re.findall(r"(ERLMCP_\w+)=(\d+)", f["remedy"])) == DOCUMENTED
+                dict(re.findall(r"(ERLMCP_\w+)=(\d+)", f["remedy"])) == ADVISED
                 for f in problems(node, "timing")
             ),
             WAIT_TIMEOUT_S,
-            "doctor prints the documented values",
+            "doctor advises longer timeouts",
         )
-        lab.settings.update(DOCUMENTED)
+        lab.settings.update(ADVISED)
         for member in lab.nodes:
             member.restart()
         wait_ready(*lab.nodes)
@@ -158,7 +159,7 @@ def test_following_doctors_advice_restores_service():
 
 
 def test_node_is_not_ready_while_its_reads_time_out():
-    with distant_cluster(rtt_ms=0, ERLMCP_REQUEST_TIMEOUT_MS="200", **DOCUMENTED) as lab:
+    with distant_cluster(rtt_ms=0, ERLMCP_REQUEST_TIMEOUT_MS="200") as lab:
         node = lab.follower()
         lab.fabric.shape(lab.between(node, lab.others(node)), delay_ms=RTT_MS / 2)
         node.eval("erlmcp_session:count().")

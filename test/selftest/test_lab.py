@@ -102,7 +102,7 @@ def test_startup_is_complete():
             assert node.wait_status()["revision"] == 1
 
 
-@pytest.mark.parametrize("expected", [3000, pytest.param(250, marks=pytest.mark.default_timeouts)])
+@pytest.mark.parametrize("expected", [3000, pytest.param(1000, marks=pytest.mark.default_timeouts)])
 def test_timeouts(lab, expected):
     """nodes tolerate a pause, unless the case asks for the product's defaults"""
     settings = lab.nodes[0].run("erlmcp", "config").stdout
