@@ -7,6 +7,7 @@ import itertools
 import json
 import math
 import random
+import re
 import uuid
 
 from lab import boottime
@@ -19,6 +20,7 @@ TOOLS = ("read", "write")
 CALL_MAX_S = 60
 RESUMPTIONS_MAX = 2
 RETRY_S = 1  # unless the server names a delay
+RETRY_FIELD = re.compile(rb"^retry: (\d+)\n", re.MULTILINE)
 OLD_VERSION = "2025-06-18"
 CONNECTIONS = 3  # that Load opens in advance for each session, for calls that overlap
 PARALLEL = 24  # enough for the nodes to batch their commits
@@ -46,7 +48,7 @@ class Stream:
         self.session = session
         self.opened = asyncio.Event()
         self.partial = b""
-        self.last_event, self.retry_s = None, RETRY_S
+        self.last_event = None
 
     def extend(self, data):
         """Receive a part of the response from Http.request()."""
@@ -56,7 +58,8 @@ class Stream:
         if b"data:" not in events:
             return
         _, event, retry_s = parse_response(events + separator)
-        self.last_event, self.retry_s = event or self.last_event, retry_s or self.retry_s
+        self.last_event = event or self.last_event
+        self.session.retry_s = retry_s or self.session.retry_s
         if b"notifications/tools/list_changed" in events:
             self.session.on_list_changed()
 
@@ -74,7 +77,20 @@ class Stream:
             session.note("reconnections")
             if failures == RESUMPTIONS_MAX:  # this one goes on, so that the load keeps its size
                 session.note("streams that an official client would give up")
-            await asyncio.sleep(self.retry_s)
+            await asyncio.sleep(session.retry_s)
+
+
+class CallContent(bytearray):
+    """The response to a call. Its reconnection delay counts from the moment that it arrives."""
+
+    def __init__(self, session):
+        super().__init__()
+        self.session = session
+
+    def extend(self, data):
+        super().extend(data)
+        if self.session.version != OLD_VERSION and (found := RETRY_FIELD.search(data)):
+            self.session.retry_s = int(found[1]) / 1000
 
 
 class Session(ClientState):
@@ -82,6 +98,9 @@ class Session(ClientState):
 
     It calls one pair of tools of one upstream. If it listens, it holds a stream, and lists the tools
     whenever it is told that they have changed.
+
+    Like the TypeScript SDK, a client of 2025-11-25 keeps only the last reconnection delay that any
+    of its streams has named. A call can thus shorten the idle stream's delay, or inherit it.
     """
 
     def __init__(self, server, key, upstream="", pair=0, version=SESSION, listens=True):
@@ -91,6 +110,7 @@ class Session(ClientState):
         self.listens = listens
         self.ignores_changes = False
         self.stream = None
+        self.retry_s = RETRY_S
         self.listening = self.listing = None  # tasks
         self.is_stale = False
         self.counts = collections.Counter()
@@ -162,9 +182,9 @@ class Session(ClientState):
         """Return the outcome of a call, its error text and its Reply."""
         name = f"{self.upstream}_{tool}{self.pair}"
         message = self.message("tools/call", name=name, arguments={"token": token, **arguments})
-        request, retry_s, failures = Attempts(self, message), 0, 0
+        request, retry_s, failures = Attempts(self, message), RETRY_S, 0
         while failures < RESUMPTIONS_MAX:
-            content, status = bytearray(), None
+            content, status = CallContent(self), None
             verb, body, headers = request.next()
             with contextlib.suppress(*BROKEN):
                 status, _ = await self.server.request(verb, "/mcp", headers, body, content)
@@ -178,7 +198,7 @@ class Session(ClientState):
             retry_s = delay_s or retry_s
             if not request.last_event:
                 break
-            await asyncio.sleep(retry_s or RETRY_S)
+            await asyncio.sleep(retry_s if self.version == OLD_VERSION else self.retry_s)
         return (
             "error",
             ("cannot resume: " if request.last_event else "")

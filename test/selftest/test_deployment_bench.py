@@ -40,7 +40,7 @@ class ScriptedServer:
     async def request(self, method, _path, _headers, _body, content):
         status, body = self.responses[len(self.methods)]
         self.methods.append(method)
-        content += body
+        content.extend(body)
         if status is None:
             raise EOFError
         return status, {}
@@ -97,6 +97,16 @@ def test_stream(version, last_event):
         asyncio.run(Stream(session).run())
     assert requests == [("GET", None), ("POST", None), ("GET", last_event)]
     assert session.counts == {"notifications": 1, "lists": 1, "reconnections": 1}
+
+
+@pytest.mark.parametrize("version, after_call_s", [(SESSION, 0.001), (OLD_VERSION, 20)])
+def test_streams_share_their_delay(version, after_call_s):
+    """only the newer version lets a call replace the delay of the idle stream"""
+    session = Session(ScriptedServer([(200, PRIMING + RESULT)]), "key", version=version)
+    Stream(session).extend(b"id: 0\nretry: 20000\ndata: \n\n")
+    assert session.retry_s == 20
+    asyncio.run(session.call("write", "a", {}))
+    assert session.retry_s == after_call_s
 
 
 def minute_of_calls(slow=(), outcome="ok"):
