@@ -40,13 +40,6 @@ TYPICAL_S = {"read": 10, "write": 30}
 HEAVY_S = 200  # spans two snapshots of the full state, which follow up to 1 GiB of log
 WARM_UP_SHARE = 0.2
 JIT_WARM_UP_S = 6
-# The nodes share their processors with the load, and a stall must not fence them. Heartbeats keep their rate.
-SLOW_DETECTION = {
-    "ERLMCP_DETECTION_MS": "3000",
-    "ERLMCP_ELECTION_MS": "3000",
-    "ERLMCP_ELECTION_MAX_MS": "3000",
-    "ERLMCP_PEER_IDLE_TIMEOUT_MS": "6000",
-}
 HAPROXY_CONFIG = """defaults
     mode http
     timeout connect 5s
@@ -206,9 +199,7 @@ class Cluster(Erlmcp):
         )
         if encrypted:
             access["ERLMCP_SECRETS_KEY_FILE"] = write_key_file(os.path.dirname(path))
-        super().__init__(
-            NODES, build, ERLMCP_MCP_SERVERS_FILE=path, no_proxy="*", **SLOW_DETECTION, **access
-        )
+        super().__init__(NODES, build, ERLMCP_MCP_SERVERS_FILE=path, no_proxy="*", **access)
         if secured:
             self.options += (
                 "--tls",

@@ -40,13 +40,13 @@ from matrix_report import (
 from matrix_systems import ErlmcpCluster, EtcdCluster
 from stalls import Stalls
 
-HOLD_S = 1.0, 1.5  # varied because TCP backoff depends on the duration
-PARTIAL_HOLD_S = 2.5  # longer than the longest election timeout of etcd's defaults
+HOLD_S = 1.5, 3.5  # on both sides of peer_idle_timeout_ms; TCP's backoff also depends on it
+PARTIAL_HOLD_S = 4  # long enough for an election, or a transfer of leadership
 EVENT_MAX_S = 30  # RB-010's target for detection
 RECOVERY_MAX_S = 60
 WARM_UP_S = 1  # new links are not considered for leadership transfers
 FLAPS = 4
-FLAP_S = 0.05, 0.45  # on both sides of the detection timeout
+FLAP_S = 0.2, 1.8  # on both sides of the detection timeout
 SERVING_WINDOW_S = 0.5
 
 
@@ -196,7 +196,6 @@ class Trial:
             )
 
         cluster = self.cluster
-        election_ms = cluster.election_ms
         await getattr(self, shape)()
         recovered = await until(self.recovered, RECOVERY_MAX_S)
         if not (recovered and await settle(cluster, self.healed)):
@@ -210,7 +209,6 @@ class Trial:
             "hosts": self.hosts,
             "cut_at": self.cut,
             "duration": ms(self.healed, self.start),
-            "election_ms": election_ms,
             "detect": ms(during(cluster.detected(self.cut)), self.cut),
             "fence": ms(
                 max(fences.get(host, 0) for host in self.minority)
@@ -310,7 +308,7 @@ def run_cell(cell, options, load_average):
     trials, audit, violations = [], collections.Counter(), []
     for batch in [[number] for number in numbers] if separate else [numbers]:
         with contextlib.closing(
-            kind(cell.nodes, options.build, options.seed, system.settings, options.keep)
+            kind(cell.nodes, options.build, options.seed, options.keep)
         ) as cluster:
             with cluster.fabric.as_observer():
                 measured, counts = asyncio.run(run_trials(cluster, cell, batch, options))

@@ -14,7 +14,6 @@ from plot import legend_entry, svg_header
 
 DELAY_MS = 30  # in each direction, between nodes in different zones
 LOSS = 0.05
-TCP_RTO_MIN_MS = 200  # Linux adds this to the round-trip time
 LONG_HOLD_S = 12  # longer than mcp_partition_grace in Lab.short_waits
 TRIALS_MIN = 10  # for publication
 
@@ -36,45 +35,17 @@ PARTIAL = ["bridge", "one_way_link", "loss"]
 TIMES = {"detect": "Detect", "fence": "Fence", "failover": "Fail over", "recover": "Recover"}
 
 
-def multi_zone_settings(round_trip_ms):
-    """Timeouts that outlast a TCP retransmission timeout. The report explains the derivation."""
-    heartbeat = 50
-    election = 100 * math.ceil((heartbeat + 3 * round_trip_ms + TCP_RTO_MIN_MS) / 100)
-    return {
-        "heartbeat_ms": heartbeat,
-        "election_ms": election,
-        "detection_ms": election,
-        "election_max_ms": 2 * election,
-        "peer_idle_timeout_ms": 3 * election,
-    }
-
-
 System = collections.namedtuple(
-    "System", "label color shapes settings is_etcd delayed", defaults=({}, False, False)
+    "System", "label color shapes is_etcd delayed", defaults=(False, False)
 )
 SYSTEMS = {
     "erlmcp": System("erlmcp", "#0072b2", PARTITIONS),
     "etcd": System("etcd, default", "#d55e00", ["leader", "bridge"], is_etcd=True),
-    "etcd_tuned": System(
-        "etcd, tuned",
-        "#e69f00",
-        ["leader", "bridge"],
-        {"heartbeat-interval": 25, "election-timeout": 250, "pre-vote": "true"},
-        is_etcd=True,
-    ),
     "zones": System(f"{DELAY_MS} ms, default", "#009e73", ["leader", "loss"], delayed=True),
-    "zones_tuned": System(
-        f"{DELAY_MS} ms, multi-zone",
-        "#cc79a7",
-        ["leader", "loss"],
-        multi_zone_settings(2 * DELAY_MS),
-        delayed=True,
-    ),
 }
 NETWORKS = {
     "erlmcp": "Local, default",
     "zones": f"{2 * DELAY_MS} ms round trip, default",
-    "zones_tuned": f"{2 * DELAY_MS} ms round trip, multi-zone",
 }
 
 
@@ -405,11 +376,6 @@ class Report:
             f"or the disk stall in {len(stalled)} of {len(loads)} trials"
             + (f", for up to {number(max(map(max, stalled)))} ms." if stalled else ".")
         )
-        if timeouts := values(self.select(lambda cell: cell.system == "erlmcp"), "election_ms"):
-            text += (
-                f" With default settings, the adaptive election timeout was {extent(timeouts)} ms at the start of a "
-                f"trial (median {number(statistics.median(timeouts))})."
-            )
         return ["### Conditions", ""] + paragraph(
             text + " The tool never repeats or discards a trial."
         )

@@ -45,7 +45,7 @@ ETCD_WRITE_MAX_S = 0.5
 class ErlmcpCluster:
     """erlmcp with the drill's store clients, and a read-only and a mutating MCP client per node."""
 
-    def __init__(self, n_nodes, build, seed, settings, keep):
+    def __init__(self, n_nodes, build, seed, keep):
         self.lab = Lab(
             n_nodes,
             mode="wire",
@@ -53,7 +53,6 @@ class ErlmcpCluster:
             seed=seed,
             keep=keep,
             ERLMCP_MCP_ALLOW_ANONYMOUS="true",
-            **{f"ERLMCP_{name.upper()}": str(value) for name, value in settings.items()},
         )
         self.fabric = self.lab.fabric
         self.directory = self.lab.directory
@@ -82,7 +81,6 @@ class ErlmcpCluster:
             LoopingClient(addresses, host, tool) for host in addresses for tool in ("read", "write")
         ]
         self.tasks = []
-        self.election_ms = None
 
     def close(self):
         self.lab.close()
@@ -132,7 +130,6 @@ class ErlmcpCluster:
 
     async def leader(self, hosts):
         statuses = [await self.controls[host].status() for host in hosts]
-        self.election_ms = max(status.get("raft", {}).get("election_ms", 0) for status in statuses)
         names = {status.get("leader") for status in statuses}
         return self.lab.node(names.pop()).host if len(names) == 1 and None not in names else None
 
@@ -248,14 +245,12 @@ class EtcdCluster:
     one, so that the result is etcd's failover time and not a client timeout.
     """
 
-    election_ms = None
-
-    def __init__(self, n_nodes, build, seed, settings, _keep):
+    def __init__(self, n_nodes, build, seed, _keep):
         wire = os.path.join(build, "test", "lab", "wire")
         self.etcd = Etcd(
             n_nodes,
             lambda n: fabric.Wire(n, wire, seed),
-            ["--logger=zap", *(f"--{name}={value}" for name, value in settings.items())],
+            ["--logger=zap"],
         )
         self.fabric = self.etcd.fabric
         self.directory = self.etcd.directory

@@ -31,7 +31,6 @@ def trial(number, **changes):
         "fenced": 1,
         "writable": 2,
         "elections": 1,
-        "election_ms": 250,
         "stalls": [],
         "load": 1.0,
         "problems": [],
@@ -87,7 +86,7 @@ def test_totals():
     text = Report(
         [
             result([trial(1), trial(2)]),
-            result([trial(4, recover=905)], system="zones_tuned"),
+            result([trial(4, recover=905)], system="zones"),
             result([trial(7)], system="etcd"),
             result([trial(8)], system="zones", shape="loss"),
         ]
@@ -95,7 +94,7 @@ def test_totals():
     assert "400 ms at most" in text and "905 ms at most" in text, text
     assert "| Local, default | 200 | 280 | 350 | 90 | 2 of 2 | 5 | 0 | 0 |" in text, text
     assert (
-        "| 60 ms round trip, multi-zone | 400 | 280 | 350 | 905 | 1 of 1 | 5 | 0 | 0 |" in text
+        "| 60 ms round trip, default | 400 | 280 | 350 | 905 | 1 of 1 | 5 | 0 | 0 |" in text
     ), text
     assert "| **All partitions** | 400 | 280 | 350 | 905 | 3 of 3 | 10 | 0 | 0 |" in text, text
 
