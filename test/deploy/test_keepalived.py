@@ -1,4 +1,7 @@
-"""Runs the keepalived example of doc/operations/hosts.md on two hosts."""
+"""Runs the keepalived example of doc/operations/hosts.md under systemd, on Debian 12 and 13.
+
+HAProxy answers the check itself. load/test_floating_address.py has real nodes behind it.
+"""
 
 import shlex
 
@@ -12,11 +15,14 @@ from systemd_hosts import SystemdHosts
 ADDRESS = "192.0.2.10"
 INSTALL = """
 apt-get -qq update
-apt-get -qq install --no-install-recommends haproxy keepalived </dev/null
+apt-get -qq install --no-install-recommends haproxy keepalived curl openssl </dev/null
+openssl req -x509 -newkey rsa:2048 -noenc -subj /CN=mcp.example.com \\
+    -out /etc/haproxy/mcp.pem -keyout /etc/haproxy/mcp.pem.key
 printf %s {example} >/etc/keepalived/keepalived.conf
 cat >>/etc/haproxy/haproxy.cfg <<END
 frontend number
     bind :80
+    bind :443 ssl crt /etc/haproxy/mcp.pem
     http-request return content-type text/plain string {number}
 END
 systemctl restart haproxy keepalived
