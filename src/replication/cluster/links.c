@@ -45,6 +45,15 @@ static const struct member *leader_of_serving_peer(const struct cluster *c,
 	return NULL;
 }
 
+/* Return whether m has been silent for so long that, if it had failed, the peers would have
+ * reported its loss too. They may not have noticed yet that it has exited. */
+static bool is_lost_to_this_node(const struct cluster *c, const struct member *m)
+{
+	const int64_t silence_us = c->now_us - m->last_contact_us;
+
+	return !view_is_dead(c, m) && silence_us >= c->config.detection_us * 3 / 2;
+}
+
 bool cluster_is_cut_from_leader(const struct cluster *c)
 {
 	for (size_t i = 0; i < c->n_members; i++) {
@@ -54,8 +63,7 @@ bool cluster_is_cut_from_leader(const struct cluster *c)
 		if (is_self(c, peer) || !view_mutually_reachable(c, peer))
 			continue;
 		leader = leader_of_serving_peer(c, peer);
-		/* The peer may not have noticed yet that its leader has exited. */
-		if (leader == NULL || view_is_dead(c, leader) || view_mutually_reachable(c, leader))
+		if (leader == NULL || !is_lost_to_this_node(c, leader))
 			continue;
 		if (c->rows[i].edges[leader - c->members].up)
 			return true;

@@ -233,6 +233,39 @@ TEST(partial_partition_from_leader_fences_only_that_follower)
 	sim_free(s);
 }
 
+/* Run for ms milliseconds and return whether the node was ever cut off from only its leader. */
+static bool is_ever_cut_from_leader(struct sim *s, char node, int ms)
+{
+	bool was_cut = false;
+
+	for (int i = 0; i < ms; i++) {
+		sim_run_ms(s, 1);
+		was_cut |= cluster_is_cut_from_leader(sim_node(s, node)->cluster);
+	}
+	return was_cut;
+}
+
+TEST(follower_knows_that_no_election_will_help)
+{
+	struct sim *s = sim_new_serving(3, NULL);
+
+	sim_block_pair(s, 'b', 'c');
+	assert_true(is_ever_cut_from_leader(s, 'c', 400));
+	assert_false(is_ever_cut_from_leader(s, 'a', 400));
+	sim_free(s);
+}
+
+TEST(lost_leader_is_no_cut_although_a_peer_notices_later)
+{
+	struct sim *s = sim_new_serving(3, NULL);
+
+	sim_block_pair(s, 'b', 'c');
+	sim_run_ms(s, 50);
+	sim_block_pair(s, 'b', 'a');
+	assert_false(is_ever_cut_from_leader(s, 'c', 2000));
+	sim_free(s);
+}
+
 /* Run for ms milliseconds and return the number of leadership transfers in that time. */
 static unsigned run_and_count_transfers(struct sim *s, int ms)
 {
