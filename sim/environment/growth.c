@@ -107,6 +107,26 @@ static void handle_old_copy(struct node *copy)
 	process_start_in(copy, RESTART_US);
 }
 
+/* If the first node has been replaced before the others could join, none of their seeds is a
+ * member. They are then rejected, and an alarm tells the operator to correct the seeds. */
+static void correct_stale_seeds(struct world *w)
+{
+	for (unsigned i = 0; i < w->plan.nodes; i++) {
+		if (member_is_current(w, i))
+			return;
+	}
+	for (unsigned i = 1; i < w->plan.nodes; i++) {
+		struct node *node = &w->nodes[i];
+
+		if (node->state != PROCESS_UP || node->config.cluster.n_expected == w->n)
+			continue;
+		process_kill(node, true, false);
+		world_trace(w, node, "operator", "corrects the seeds");
+		process_seed_with_all_nodes(node);
+		process_start_in(node, RESTART_US);
+	}
+}
+
 void sim_growth_tick(struct world *w)
 {
 	struct node *first = &w->nodes[0];
@@ -122,6 +142,8 @@ void sim_growth_tick(struct world *w)
 		restart_with_seeds(first);
 	if (sim_growth_is_old_copy(first))
 		handle_old_copy(first);
+	if (w->healed)
+		correct_stale_seeds(w);
 }
 
 unsigned sim_growth_quorum_size(const struct world *w, size_t n_voters)

@@ -42,6 +42,8 @@ struct subprocess {
 	struct delivery_route to_parent;
 };
 
+static const struct world *current_world; /* of the latest process, for lookups by ID */
+
 /* --- lib/os/subprocess.h ---------------------------------------------------------------------- */
 
 static void deliver_line(void *arg, const char *line)
@@ -115,6 +117,7 @@ enum status subprocess_start(struct uv_loop_s *loop, const struct subprocess_con
 
 	assert(child != NULL && input.len == 0);
 	errmsg[0] = '\0';
+	current_world = w;
 	child->node = loop->node;
 	child->server = sim_server_new(loop->node, (unsigned)strtoul(config->argv[1], NULL, 10));
 	child->output.write = write_stdout;
@@ -156,6 +159,11 @@ void subprocess_set_buffer_group(struct subprocess *c, uint8_t group)
 pid_t subprocess_pid(const struct subprocess *c)
 {
 	return FIRST_PID + (pid_t)c->server->id;
+}
+
+bool subprocess_exists(pid_t pid)
+{
+	return !sim_server_find(current_world, (uint64_t)(pid - FIRST_PID))->stopped;
 }
 
 void subprocess_pause_output(struct subprocess *c, bool pause)

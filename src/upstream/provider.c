@@ -1,10 +1,10 @@
 #include "upstream/provider.h"
 
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "lib/base/alloc.h"
+#include "lib/os/subprocess.h"
 #include "mcp/catalog.h"
 #include "upstream/catalog/catalog.h"
 #include "upstream/config/config.h"
@@ -45,7 +45,7 @@ static bool is_exiting(struct provider *provider)
 {
 	struct upstream *up = (struct upstream *)provider;
 
-	if (up->exiting_pid > 0 && kill(up->exiting_pid, 0) != 0)
+	if (up->exiting_pid > 0 && !subprocess_exists(up->exiting_pid))
 		up->exiting_pid = 0;
 	return up->exiting_pid > 0;
 }

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "config/config.h"
-#include "config/options.h"
+#include "config/config_internal.h"
 #include "sim/plan.h"
 #include "testing.h"
 

@@ -492,6 +492,11 @@ pid_t subprocess_pid(const struct subprocess *c)
 	return c->pid;
 }
 
+bool subprocess_exists(pid_t pid)
+{
+	return kill(pid, 0) == 0;
+}
+
 void subprocess_pause_output(struct subprocess *c, bool pause)
 {
 	uv_stream_t *stream = (uv_stream_t *)&c->pipes[STDOUT_FILENO];

@@ -114,6 +114,9 @@ size_t subprocess_input_queued(const struct subprocess *c);
 void subprocess_set_buffer_group(struct subprocess *c, uint8_t group);
 /* Return the child's process ID, which is also its process group ID. */
 pid_t subprocess_pid(const struct subprocess *c);
+/* Return whether the child with this ID has yet to exit and be reaped, even after
+ * subprocess_stop(). */
+bool subprocess_exists(pid_t pid);
 /* Pause or resume reading the child's stdout. While reading is paused, the child blocks once the
  * pipe is full. */
 void subprocess_pause_output(struct subprocess *c, bool pause);

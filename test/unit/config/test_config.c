@@ -555,7 +555,7 @@ TEST(conflicting_settings_are_reported)
 	                mutable_copy("--election-ms=250"), mutable_copy("--election-max-ms=100")},
 	};
 	struct config_fixture indirect = {
-	    .options = {mutable_copy("--heartbeat-ms=200"), mutable_copy("--election-max-ms=100")},
+	    .options = {mutable_copy("--heartbeat-ms=300"), mutable_copy("--election-max-ms=100")},
 	};
 
 	assert_int_equal(load(&s), ST_INVALID);
@@ -565,7 +565,7 @@ TEST(conflicting_settings_are_reported)
 	teardown(&s);
 	assert_int_equal(load(&indirect), ST_INVALID);
 	assert_diagnostic(&indirect,
-	                  "election_ms is 1000 (derived from heartbeat_ms, election_max_ms)");
+	                  "election_ms is 1500 (derived from heartbeat_ms, election_max_ms)");
 	teardown(&indirect);
 }
 
@@ -665,7 +665,7 @@ TEST(one_timing_setting_derives_the_others)
 	    {ELECTION, {25, 2000, 6000, 2000, 2000, 10}},
 	    {ELECTION, {10, 100, 3000, 100, 1000, 10}},
 	    {ELECTION, {25, 500, 3000, 500, 1000, 10}},
-	    {DETECTION, {25, 3000, 9000, 1000, 1000, 10}},
+	    {DETECTION, {25, 4000, 12000, 1000, 1000, 10}},
 	    {DETECTION, {25, 250, 3000, 1000, 1000, 10}},
 	    {DETECTION, {5, 50, 3000, 1000, 1000, 10}}, /* the lease stays as long */
 	    {HEARTBEAT, {200, 1000, 3000, 1000, 1000, 10}},
