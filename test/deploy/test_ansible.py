@@ -18,7 +18,7 @@ FIRST_PROXY = ("--resolve", "mcp.example.com:443:192.0.2.1")
 VERBOSE = ("-vvv", "--diff")
 OPERATORS = {"groups": ["sre"], "upstreams": ["*"], "operator": True}
 
-pytestmark = pytest.mark.needs("third-party program")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from lab import wait_until
 from playbook import ANSIBLE, changes, skip_reason
 from systemd_hosts import SystemdHosts, name
 
-pytestmark = pytest.mark.needs("third-party program")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
 
 def previous_package(directory):

@@ -19,7 +19,7 @@ from systemd_hosts import SystemdHosts
 NAME = "mcp.example.com"
 OUTDATED = "Your files are outdated"
 
-pytestmark = pytest.mark.needs("third-party program")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
 
 @pytest.fixture(scope="module")

@@ -299,7 +299,7 @@ EXPECTED = (
     ": at /var/cache/erlmcp/homes/",
 )
 
-pytestmark = pytest.mark.needs("third-party program")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
 
 def write(path, text):

@@ -24,7 +24,7 @@ from official_clients import OfficialClients
 from playbook import URL, skip_reason
 from systemd_hosts import SystemdHosts
 
-pytestmark = pytest.mark.needs("third-party program")
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.needs("third-party program")]
 
 GUIDE = "guides/deploy-for-a-team.md"
 INSTALL_FILES = "sudo /opt/erlmcp/scripts/install-files.sh"

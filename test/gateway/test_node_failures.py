@@ -4,7 +4,7 @@ import pytest
 
 import sse
 from curl import curl_mcp, open_session
-from lab import wait_until
+from lab import WAIT_TIMEOUT_S, wait_until
 from mcp import Client, Tools
 
 
@@ -64,6 +64,23 @@ def test_elicitation_survives_rolling_restart():
         again = client.text(client.call("slow", steps=1))
         client.close()
     assert text == "Hello, Ada" and again == "done", (text, again)
+
+
+def test_idle_streams_slow_down_without_quorum():
+    """the delay of an idle stream grows with the outage, but not that of a call's stream"""
+
+    def delay_ms(last_event):
+        status, _, text = curl_mcp(node, *session, "-H", f"Last-Event-ID: {last_event}")
+        assert status == 200, text
+        return int(next(sse.events(text))["retry"])
+
+    with Tools() as lab:
+        node = lab.nodes[0]
+        session = open_session(node)
+        for other in lab.others(node):
+            other.kill9()
+        wait_until(lambda: delay_ms("00000000-0") > 2000, WAIT_TIMEOUT_S, "the delay has grown")
+        assert delay_ms("80000001-1") == 200
 
 
 @pytest.mark.partitions

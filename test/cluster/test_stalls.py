@@ -1,0 +1,93 @@
+"""What the default timeouts make of short stalls and of cuts, for a server that must run only once."""
+
+import contextlib
+import os
+import pathlib
+import signal
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import balancers
+from lab import THOROUGH, WAIT_TIMEOUT_S, wait_until
+from roaming_client import RoamingClient
+from rolling import Cluster
+from stalls import premise
+
+pytestmark = [pytest.mark.default_timeouts, pytest.mark.retry_on_stall]
+
+STALL_S = 0.7
+ROUNDS = 20 if THOROUGH else 1
+
+
+def with_descendants(pid):
+    listed = subprocess.run(["pgrep", "-P", str(pid)], stdout=subprocess.PIPE, check=False)
+    return [pid] + [p for child in listed.stdout.split() for p in with_descendants(int(child))]
+
+
+def stall(lab, nodes):
+    pids = [pid for node in nodes for pid in with_descendants(node.pid())]
+    for number in signal.SIGSTOP, signal.SIGCONT:
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+        lab.pass_time(STALL_S)
+
+
+def owner_of(lab, line):
+    pid = wait_until(lambda: dict(lab.written()).get(line), WAIT_TIMEOUT_S, f"{line} is written")
+    return next(node for node in lab.nodes if node.pid() == pid)
+
+
+def test_short_stall_has_no_effect():
+    """a stall of any node, or of all, fences nobody, restarts no server and breaks no stream"""
+    with ThreadPoolExecutor() as pool, Cluster(state="cluster").up() as lab, balancers.balanced(
+        lab
+    ):
+        client = RoamingClient(lab)
+        calls = []
+        for entry in range(3):
+            calls.append(pool.submit(client.texts, entry, "write", line=f"at{entry}", gate="open"))
+            owner = owner_of(lab, f"at{entry}")
+        servers = owner.children()
+        lab.pass_time(1)  # until a node has passed a check, one failure marks it down
+        logs = [node.log for node in lab.nodes] + [balancers.log(lab)]
+        marks = [log.mark() for log in logs]
+        try:
+            for nodes in ROUNDS * ([[node] for node in lab.nodes] + [lab.nodes]):
+                stall(lab, nodes)
+        finally:
+            pathlib.Path(lab.directory, "open").touch()
+        for log, mark in zip(logs, marks):
+            effects = log.grep("-> fenced|MINORITY|restarting|Server nodes/.* is DOWN", mark)
+            premise(not effects, effects)
+        assert [call.result() for call in calls] == [["done"]] * 3
+        assert owner.children() == servers
+
+
+@pytest.mark.partitions
+@pytest.mark.parametrize("is_leader", [False, True])
+def test_cut_off_owner_stops_its_server_first(is_leader):
+    """even a process that has to be killed is gone before the majority starts its replacement"""
+    with Cluster(
+        state="cluster", mode="bridge", ERLMCP_MCP_ALLOW_ANONYMOUS="true"
+    ) as lab, lab.on_bridge():
+        client = RoamingClient(lab.up())
+        client.texts(0, "write", line="first")
+        owner = owner_of(lab, "first")
+        other = lab.others(owner)[0]
+        leader = owner if is_leader else other
+        if lab.leader() is not leader:
+            leader.admin("cluster", "transfer-leader", leader.name)
+        lab.wait_ready()
+        linger = pathlib.Path(lab.directory, "linger")
+        linger.touch()
+        lab.isolate(owner)
+        wait_until(
+            lambda: client.texts(lab.nodes.index(other), "read")[0] == "done",
+            WAIT_TIMEOUT_S,
+            "the majority runs the server",
+        )
+        linger.unlink()
+        premise(not os.path.exists(f"{lab.directory}/overlap"), "two processes ran at once")
