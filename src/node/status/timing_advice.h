@@ -1,5 +1,5 @@
 /* Compares the timing settings with the measured round-trip time, for `erlmcp-admin doctor` and
- * `explain`. Performs no I/O. The rule is explained in doc/operations/slow-links.md. */
+ * `explain`. Performs no I/O. */
 #ifndef NODE_STATUS_TIMING_ADVICE_H
 #define NODE_STATUS_TIMING_ADVICE_H
 

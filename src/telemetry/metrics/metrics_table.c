@@ -230,7 +230,7 @@ static const struct metric core_metrics[] = {
 		   "Highest Raft log index known to be stored by the member. Reported only by the leader.",
 		   raft_match_index),
 	GAUGE(RAFT, "erlmcp_raft_election_timeout_seconds", "seconds",
-	      "Lower bound of the current election timeout, which adapts to network conditions.",
+	      "Election timeout before it is randomized (election_ms).",
 	      raft_election_timeout_seconds),
 	GAUGE(RAFT, "erlmcp_log_bytes", "bytes",
 	      "Disk space used by the Raft log and its snapshots. Sampled every 10 s.",
