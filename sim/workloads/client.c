@@ -265,6 +265,7 @@ static void send_write(struct attempt *a, struct op *op)
 	}
 	encode_command(w, op, &header);
 	a->write.done = on_write_done;
+	check_on_attempt(w, op);
 	state_submit(a->node->clients, &a->write, w->clients->command.base,
 	             w->clients->command.len);
 }
@@ -287,13 +288,13 @@ static void send_attempt(struct world *w, struct op *op, unsigned index)
 	assert(a != NULL);
 	op->node = index;
 	op->attempts++;
-	check_on_attempt(w, op);
 	*a = (struct attempt){.world = w, .node = node, .op = op->id, .number = op->attempts};
 	world_hash_event(w, 400, op->id, index);
 	world_trace(w, node, "ask", "%s %s (operation %" PRIu64 ", client %u, attempt %u)",
 	            op_name(op->kind), format_target(op, text), op->id, op->client, op->attempts);
 	if (op_is_read(op->kind)) {
 		a->read = (struct state_query){.on_read = on_read, .done = on_read_done};
+		check_on_attempt(w, op);
 		state_read(node->clients, &a->read);
 	} else {
 		send_write(a, op);

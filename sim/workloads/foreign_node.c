@@ -5,10 +5,13 @@
 
 #include "sim/environment/process.h"
 
-enum {
-	START_DELAY_MIN_US = 500000, /* long enough for peers to detect the old node's failure */
-	START_DELAY_MAX_US = 2000000,
-};
+/* The delay is long enough for the peers to detect the old node's failure. */
+static int64_t choose_start_delay_us(struct node *node)
+{
+	const int64_t min_us = plan_has_default_timeouts(&node->world->plan) ? 1250000 : 500000;
+
+	return prng_range(&node->random, min_us, 2000000);
+}
 
 void foreign_node_start(struct node *node, const struct node *other)
 {
@@ -31,7 +34,7 @@ void foreign_node_start(struct node *node, const struct node *other)
 	(void)snprintf(c->expected[2], NODE_NAME_MAX, "erlmcp@x2");
 	c->n_expected = 3;
 	c->join = prng_next(&node->random) & 1 ? JOIN_VOTER : JOIN_NONE;
-	process_start_in(node, prng_range(&node->random, START_DELAY_MIN_US, START_DELAY_MAX_US));
+	process_start_in(node, choose_start_delay_us(node));
 }
 
 void foreign_node_stop(struct node *node)
