@@ -224,15 +224,29 @@ def test_git_stages_nothing(tmp_path):
     assert staged == "mcp.json\n"
 
 
-def test_directory_of_previous_release(tmp_path):
-    """its URL, secrets and CA stay, and its nodes learn to watch the balancer's certificate"""
-    tree = previous_tree(installable=True)
+def init_with_release(tmp_path, version=""):
+    tree = previous_tree(installable=True, version=version)
     subprocess.run(
         [tree / "scripts/init-deployment.sh", tree / "build/src/cmd", "team", "192.0.2.1"],
         input=b'{"mcpServers": {"a": {"command": "cat"}}}',
         cwd=tmp_path,
         check=True,
     )
+
+
+def test_directory_of_previous_release(tmp_path):
+    """its files stay as they are, and it can grow"""
+    init_with_release(tmp_path)
+    before = contents(tmp_path / "team")
+    assert not commands(init(tmp_path, "team"))
+    assert before == contents(tmp_path / "team")
+    assert "systemctl" in init(tmp_path, "team", "192.0.2.2", "192.0.2.3").stdout
+
+
+@pytest.mark.old_formats
+def test_directory_from_before_systemd(tmp_path):
+    """its URL, secrets and CA stay, and its nodes learn to watch the balancer's certificate"""
+    init_with_release(tmp_path, "0.8.0")
     before = contents(tmp_path / "team")
     done = init(tmp_path, "team")
     settings = tmp_path / "team/192.0.2.1/erlmcp.env"
