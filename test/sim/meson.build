@@ -8,7 +8,7 @@ foreach name : [
   'distant-placement', 'distant-session', 'state-after-error', 'sessionless-attempts',
   'corrupt-entry', 'corrupt-term', 'deletes-without-quorum', 'dies-after-commit', 'disk-hangs',
   'disk-hangs-twice', 'cluster-owner-isolated', 'cluster-owner-loses-leader',
-  'cluster-owner-drains', 'growth-first-node-replaced', 'abandoned-uploads',
+  'cluster-owner-cut-as-node-rejoins', 'cluster-owner-drains', 'growth-first-node-replaced', 'abandoned-uploads',
   'fetch-outlived', 'flood', 'flood-in-turn', 'flood-two-nodes', 'follower-cut-from-leader',
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',
   'learner-cannot-vote', 'left-behind', 'logins', 'memory-moves', 'new-owners', 'newcomer-leads',

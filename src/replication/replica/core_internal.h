@@ -90,12 +90,12 @@ struct core {
 	uint64_t reported_vote; /* vote and term in the last CORE_EV_VOTE event */
 	uint64_t reported_vote_term;
 	bool rejecting;         /* the last core_poll_requests() rejected requests */
+	int64_t rejecting_us;   /* when one last did, or 0 */
 	uint64_t polled_leader; /* leader and term at the last request poll */
 	uint64_t polled_term;
 	int64_t next_poll_us; /* when the next periodic request poll is due */
 	bool probing_reads;   /* a read is pending that tests whether reads still time out */
-	/* adapts the election timeout to heartbeat jitter */
-	bool sending; /* inside ops.send, possibly deep inside libraft */
+	bool sending;         /* inside ops.send, possibly deep inside libraft */
 	size_t n_failed_links;
 	/* reported to the cluster module in the next iteration */
 	struct deferred_link_down failed_links[MEMBERS_MAX];

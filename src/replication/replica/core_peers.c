@@ -2,6 +2,7 @@
  * and its view of the cluster. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "replication/replica/core_internal.h"
 #include "replication/replica/peer_channel.h"
@@ -9,7 +10,8 @@
 enum {
 	/* The leader sends its directory when it changes, and this often in case it was lost. */
 	DIRECTORY_INTERVAL_US = 500000,
-	DIRECTORY_BYTES_MAX = 512, /* fits MEMBERS_MAX entries */
+	REJOIN_GRACE_MAX_US = 3000000, /* as long as an owner needs to stop its instances */
+	DIRECTORY_BYTES_MAX = 512,     /* fits MEMBERS_MAX entries */
 };
 
 struct core_peers {
@@ -122,10 +124,20 @@ struct peer_channel *core_peer_channel(struct core *c)
 	return c->peers->channel;
 }
 
+/* While this node was cut off, a process that it could not hear may have served with the others
+ * until a moment ago. Its grace period therefore does not end just after this node has rejoined. */
+static int64_t effective_grace_us(const struct core *c, int64_t grace_us, int64_t now_us)
+{
+	if (c->rejecting_us != 0 && now_us - c->rejecting_us < MIN(grace_us, REJOIN_GRACE_MAX_US))
+		return INT64_MAX;
+	return grace_us;
+}
+
 enum run_liveness core_process_liveness(const struct core *c, uint64_t process, int64_t grace_us)
 {
-	const enum run_liveness direct =
-	    cluster_run_liveness(c->cluster, process, c->ops.now_us(c->ops.arg), grace_us);
+	const int64_t now_us = c->ops.now_us(c->ops.arg);
+	const enum run_liveness direct = cluster_run_liveness(
+	    c->cluster, process, now_us, effective_grace_us(c, grace_us, now_us));
 	const enum run_liveness relayed = peer_routes_relayed_liveness(&c->peers->routes, process);
 
 	return direct < relayed ? direct : relayed;
