@@ -40,6 +40,26 @@ def owner_of(lab, line):
     return next(node for node in lab.nodes if node.pid() == pid)
 
 
+@contextlib.contextmanager
+def partitionable_cluster():
+    with Cluster(state="cluster", mode="bridge", ERLMCP_MCP_ALLOW_ANONYMOUS="true") as lab:
+        with lab.on_bridge():
+            yield lab.up()
+
+
+def place_server(lab):
+    """Return a client, and the node that runs the server."""
+    client = RoamingClient(lab)
+    client.texts(0, "write", line="first")
+    return client, owner_of(lab, "first")
+
+
+def make_leader(lab, node):
+    if lab.leader() is not node:
+        node.admin("cluster", "transfer-leader", node.name)
+    lab.wait_ready()
+
+
 def test_short_stall_has_no_effect():
     """a stall of any node, or of all, fences nobody, restarts no server and breaks no stream"""
     with ThreadPoolExecutor() as pool, Cluster(state="cluster").up() as lab, balancers.balanced(
@@ -70,17 +90,10 @@ def test_short_stall_has_no_effect():
 @pytest.mark.parametrize("is_leader", [False, True])
 def test_cut_off_owner_stops_its_server_first(is_leader):
     """even a process that has to be killed is gone before the majority starts its replacement"""
-    with Cluster(
-        state="cluster", mode="bridge", ERLMCP_MCP_ALLOW_ANONYMOUS="true"
-    ) as lab, lab.on_bridge():
-        client = RoamingClient(lab.up())
-        client.texts(0, "write", line="first")
-        owner = owner_of(lab, "first")
+    with partitionable_cluster() as lab:
+        client, owner = place_server(lab)
         other = lab.others(owner)[0]
-        leader = owner if is_leader else other
-        if lab.leader() is not leader:
-            leader.admin("cluster", "transfer-leader", leader.name)
-        lab.wait_ready()
+        make_leader(lab, owner if is_leader else other)
         linger = pathlib.Path(lab.directory, "linger")
         linger.touch()
         lab.isolate(owner)
@@ -91,3 +104,24 @@ def test_cut_off_owner_stops_its_server_first(is_leader):
         )
         linger.unlink()
         premise(not os.path.exists(f"{lab.directory}/overlap"), "two processes ran at once")
+
+
+@pytest.mark.partitions
+def test_cut_link_to_the_leader_keeps_the_server():
+    """the leader hands over to the third node before the owner gives up"""
+    with ThreadPoolExecutor() as pool, partitionable_cluster() as lab:
+        client, owner = place_server(lab)
+        leader, third = lab.others(owner)
+        make_leader(lab, leader)
+        lab.pass_time(1)  # newer links do not count for a transfer
+        servers = owner.children()
+        call = pool.submit(client.texts, lab.nodes.index(third), "write", line="cut", gate="open")
+        owner_of(lab, "cut")
+        try:
+            lab.cut(owner, leader)
+            wait_until(lambda: lab.leader(among=[third, owner]) is third, WAIT_TIMEOUT_S)
+            lab.wait_serving()
+        finally:
+            pathlib.Path(lab.directory, "open").touch()
+        premise(owner.children() == servers, "the server was restarted")
+        assert call.result() == ["done"]

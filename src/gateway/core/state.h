@@ -37,7 +37,7 @@ enum {
 	/* How long an owner may be unreachable before a mutating call, or any call to a
 	 * cluster-wide upstream, moves its instance. By then, the old process of a cluster-wide
 	 * instance must be gone. A stalled node's is killed after SUBPROCESS_WATCHDOG_STALL_MS. A
-	 * node that is cut off is fenced within 1.5 default election timeouts, and then needs up to
+	 * node that is cut off gives up within 1.6 default election timeouts, and then needs up to
 	 * twice SUBPROCESS_GRACE_MS to stop it. */
 	INSTANCE_GRACE_US = 3000000,
 	/* Idle timeout of an internal session, until it takes on the lifetime of a journal. */

@@ -1,5 +1,7 @@
 #include "replication/cluster/detectors.h"
 
+#include <sys/param.h>
+
 #include "replication/cluster/alarm.h"
 #include "replication/cluster/internal.h"
 #include "replication/cluster/lease.h"
@@ -11,7 +13,8 @@ enum {
 	/* After a restart or a healed partition, a member's links come up one at a time. A link
 	 * that is younger than this does not show that its ends are better connected. */
 	LINK_SETTLED_US = 1000000,
-	LINK_SETUP_ROUND_TRIPS = 8, /* if longer: EPMD, TCP, TLS, handshake and heartbeat */
+	LINK_SETUP_ROUND_TRIPS = 8,     /* if longer: EPMD, TCP, TLS, handshake and heartbeat */
+	DETECTION_SKEW_MAX_US = 250000, /* between the nodes that notice the same failure */
 	/* Each recent leader change during a partial partition multiplies the transfer delay. */
 	DAMPING_FACTOR = 4,
 	/* Those leader changes are forgotten once no link has gone up or down for this long. */
@@ -217,13 +220,16 @@ static void update_damping(struct cluster *c)
 
 /* Return how long a follower must stay better connected before it is made leader.
  *
- * The reachability matrix can show a member that has failed as connected to a follower for up to
- * one detection timeout, so the shortest delay is longer than that. A transfer briefly fences every
- * node, so the delay grows if earlier transfers did not end the trouble, as with a member whose
- * links all lose packets. */
+ * Nodes notice a failed member at about the same time, but their reports take a moment to arrive,
+ * so the shortest delay is longer than that. It must end before a follower that has lost this
+ * leader gives up (cluster_is_cut_from_leader()), which would stop its cluster-wide instances. A
+ * transfer briefly fences every node, so the delay grows if earlier transfers did not end the
+ * trouble, as with a member whose links all lose packets. */
 static int64_t transfer_delay_us(const struct cluster *c)
 {
-	int64_t delay = c->config.detection_us + LATE_HEARTBEATS * c->config.heartbeat_interval_us;
+	const int64_t report_us =
+	    LATE_HEARTBEATS * c->config.heartbeat_interval_us + cluster_longest_rtt_us(c);
+	int64_t delay = MIN(c->config.detection_us, DETECTION_SKEW_MAX_US) + report_us;
 
 	for (unsigned i = 0; i < c->partial_leader_changes && delay < TRANSFER_DELAY_US; i++)
 		delay *= DAMPING_FACTOR;

@@ -45,13 +45,14 @@ static const struct member *leader_of_serving_peer(const struct cluster *c,
 	return NULL;
 }
 
-/* Return whether m has been silent for so long that, if it had failed, the peers would have
- * reported its loss too. They may not have noticed yet that it has exited. */
+/* Return whether m has been silent for too long to hope for a new leader. Had m failed, the peers
+ * would have reported that by now, and otherwise m would have transferred its leadership. If m has
+ * exited, they may not have noticed yet. */
 static bool is_lost_to_this_node(const struct cluster *c, const struct member *m)
 {
 	const int64_t silence_us = c->now_us - m->last_contact_us;
 
-	return !view_is_dead(c, m) && silence_us >= c->config.detection_us * 3 / 2;
+	return !view_is_dead(c, m) && silence_us >= c->config.detection_us * 8 / 5;
 }
 
 bool cluster_is_cut_from_leader(const struct cluster *c)

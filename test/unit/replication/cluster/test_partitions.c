@@ -250,8 +250,8 @@ TEST(follower_knows_that_no_election_will_help)
 	struct sim *s = sim_new_serving(3, NULL);
 
 	sim_block_pair(s, 'b', 'c');
-	assert_true(is_ever_cut_from_leader(s, 'c', 400));
-	assert_false(is_ever_cut_from_leader(s, 'a', 400));
+	assert_true(is_ever_cut_from_leader(s, 'c', 450));
+	assert_false(is_ever_cut_from_leader(s, 'a', 450));
 	sim_free(s);
 }
 
@@ -289,16 +289,16 @@ TEST(lasting_partial_partition_transfers_leadership)
 	assert_int_equal(sim_leader(s), 'b');
 	sim_trace_clear(s);
 	sim_run_ms(s, 120);
-	assert_trace(s, "[ 1353] b: yields to a\n"
-	                "[ 1354] a: serving -> fenced\n"
-	                "[ 1354] b: degraded -> fenced\n"
-	                "[ 1356] a: leads term 3\n"
+	assert_trace(s, "[ 1355] b: yields to a\n"
+	                "[ 1356] b: degraded -> fenced\n"
+	                "[ 1356] a: serving -> fenced\n"
+	                "[ 1358] a: leads term 3\n"
 	                "[ 1380] a: fenced -> syncing\n"
 	                "[ 1380] a: syncing -> serving\n"
 	                "[ 1381] b: fenced -> syncing\n"
 	                "[ 1381] c: fenced -> syncing\n"
-	                "[ 1382] b: syncing -> degraded\n"
-	                "[ 1382] c: syncing -> degraded\n");
+	                "[ 1384] b: syncing -> degraded\n"
+	                "[ 1384] c: syncing -> degraded\n");
 	assert_int_equal(run_and_count_transfers(s, 3000), 0);
 	sim_heal(s);
 	sim_trace_clear(s);
