@@ -27,7 +27,6 @@ void check_server_call(struct sim_server *server, uint64_t call)
 	server->owner = entry->owner;
 }
 
-/* A reminder after a large result does not count. */
 void check_second_process(const struct node *node, const struct node *other, unsigned upstream)
 {
 	/* A node that has just started may never have heard from the owner, and then does not wait
@@ -40,6 +39,7 @@ void check_second_process(const struct node *node, const struct node *other, uns
 		           other->name);
 }
 
+/* A reminder after a large result does not count. */
 static bool has_new_note(const json_t *result)
 {
 	const json_t *content = json_object_get(result, "content");

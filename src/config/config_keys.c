@@ -180,7 +180,7 @@ static const struct config_key core_keys[] = {
 	  .help = "Time without incoming data after which the connection to a member is closed and reestablished." },
 	{ .name = "election_ms", .type = CONFIG_INT, .offset = FIELD(election_ms), .min = 50,
 	  .max = 30000, .default_value = "1000", .env = "ERLMCP_ELECTION_MS", .unit = "milliseconds",
-	  .help = "Election timeout. A follower starts an election if it has no contact with a leader for a random time between this value and twice this value. A shorter pause of a node or of the network has no effect, and a leader's crash is detected at once. If a timing setting (heartbeat_ms to lease_guard_ms) conflicts with the default of another, those that are not set are derived from it; `erlmcp config` shows them. An existing cluster cannot exceed the election_max_ms of its bootstrap." },
+	  .help = "Election timeout. A follower starts an election if it has no contact with a leader for a random time between this value and twice this value. A shorter pause of a node or of the network causes no election, and a leader's crash is detected at once. If a timing setting (heartbeat_ms to lease_guard_ms) conflicts with the default of another, those that are not set are derived from it; `erlmcp config` shows them. An existing cluster cannot exceed the election_max_ms of its bootstrap." },
 	{ .name = "election_max_ms", .type = CONFIG_INT, .offset = FIELD(election_max_ms), .min = 50,
 	  .max = 60000, .default_value = "1000", .env = "ERLMCP_ELECTION_MAX_MS", .unit = "milliseconds",
 	  .help = "Upper limit of election_ms. Twice this value is the longest a member promises not to vote for another candidate, and how long a restarted member abstains from voting. Fixed at bootstrap; must be the same on all members." },

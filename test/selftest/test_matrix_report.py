@@ -194,7 +194,7 @@ def test_rare_stalls_are_published(tmp_path):
 
 @pytest.mark.parametrize(
     "stalled_trials, load, cause",
-    [(0, 0.9, "load average of 0.90"), (2, 0.2, "stalled in 72 of 360")],
+    [(0, 0.9, "load average of 0.90"), (2, 0.2, "stalled in 56 of 280")],
 )
 def test_busy_machine_is_not_published(tmp_path, stalled_trials, load, cause):
     """a matrix is refused if the machine was busy at the start, or stalled in many trials"""
