@@ -127,6 +127,31 @@ static void correct_stale_seeds(struct world *w)
 	}
 }
 
+/* A sole voter that has restarted cannot tell a removed member from one that has joined after its
+ * data was copied. It does not serve, and tells the operator to stop any removed member. */
+static void stop_removed_members(struct world *w)
+{
+	const struct node *voter = member_leader(w);
+
+	if (voter == NULL || voter->is_foreign || sim_growth_is_old_copy(voter))
+		return;
+	if (core_raft_view(voter->core)->n_voters != 1)
+		return;
+	if (core_state(voter->core) != CLUSTER_SYNCING && core_state(voter->core) != CLUSTER_FENCED)
+		return;
+	for (unsigned i = 0; i < w->n; i++) {
+		struct node *node = &w->nodes[i];
+
+		if (node->state != PROCESS_UP || node->is_foreign)
+			continue;
+		if (is_empty(node) || member_is_current(w, i))
+			continue;
+		process_kill(node, true, false);
+		world_trace(w, node, "operator", "stops the removed member");
+		node->removed = true;
+	}
+}
+
 void sim_growth_tick(struct world *w)
 {
 	struct node *first = &w->nodes[0];
@@ -142,6 +167,7 @@ void sim_growth_tick(struct world *w)
 		restart_with_seeds(first);
 	if (sim_growth_is_old_copy(first))
 		handle_old_copy(first);
+	stop_removed_members(w);
 	if (w->healed)
 		correct_stale_seeds(w);
 }
