@@ -19,7 +19,7 @@ LANDLOCK_CREATE_RULESET = 444
 HAS_LANDLOCK = ctypes.CDLL(None).syscall(LANDLOCK_CREATE_RULESET, None, ctypes.c_size_t(0), 1) > 0
 # The SDKs abandon a call after 60 s. A call that takes nearly as long also counts as hung.
 HANG_MS = 55000
-# With the default timing, a member that gets no processor for a quarter of a second is fenced.
+# With the default timing, a member that gets no processor for a second is fenced.
 RELAXED_TIMING = {
     "ERLMCP_HEARTBEAT_MS": "100",
     "ERLMCP_DETECTION_MS": "1500",
