@@ -659,9 +659,10 @@ def test_short_write_needs_no_further_commit(lab, user):
             assert call.send(lab.owner, headers).outcome() == f"run {number}"
         return lab.owner.wait_status()["raft"]["applied"] - before
 
-    control = commits(BRIDGE)
+    # The cluster also commits in the background, at times in bursts, which only adds to a count.
+    control = min(commits(BRIDGE) for _ in range(3))
     assert control >= count
-    assert commits({}) < control + count / 2  # the cluster also commits in the background
+    assert min(commits({}) for _ in range(3)) < control + count / 2
 
 
 @pytest.mark.parametrize("name", ["haproxy", "nginx"])
