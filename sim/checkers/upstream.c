@@ -2,7 +2,6 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "gateway/core/state.h"
 #include "lib/base/json_text.h"
 #include "sim/environment/upstreams.h"
 #include "sim/workloads/mcp_client.h"
@@ -29,11 +28,7 @@ void check_server_call(struct sim_server *server, uint64_t call)
 
 void check_second_process(const struct node *node, const struct node *other, unsigned upstream)
 {
-	/* A node that has just started may never have heard from the owner, and then does not wait
-	 * for it (doc/concepts/limitations.md). */
-	const bool has_just_started = node->world->now_us - node->start_us < INSTANCE_GRACE_US;
-
-	if (other != node && !other->untrusted_clock && !node->untrusted_clock && !has_just_started)
+	if (other != node && !other->untrusted_clock && !node->untrusted_clock)
 		world_fail(node->world, CHECK_SINGLE_PROCESS,
 		           "%s starts u%u, which is still running on %s", node->name, upstream + 1,
 		           other->name);

@@ -9,7 +9,7 @@ foreach name : [
   'corrupt-entry', 'corrupt-term', 'deletes-without-quorum', 'dies-after-commit', 'disk-hangs',
   'disk-hangs-twice', 'cluster-owner-isolated', 'cluster-owner-loses-leader',
   'cluster-owner-cut-as-node-rejoins', 'cluster-owner-drains', 'abandoned-uploads',
-  'growth-first-node-replaced', 'growth-removed-member-runs',
+  'cluster-owner-cut-as-node-joins', 'growth-first-node-replaced', 'growth-removed-member-runs',
   'fetch-outlived', 'flood', 'flood-in-turn', 'flood-two-nodes', 'follower-cut-from-leader',
   'forwarded-twice', 'forwarding-flaps', 'lagging-successor', 'late-results',
   'learner-cannot-vote', 'left-behind', 'logins', 'memory-moves', 'new-owners', 'newcomer-leads',

@@ -526,26 +526,42 @@ uint64_t cluster_run_id(const struct cluster *c)
 	return c->run;
 }
 
-enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id, int64_t now_us,
-                                       int64_t grace_us)
+static const struct member *find_run(const struct cluster *c, uint64_t run_id)
 {
-	if (run_id == c->run)
-		return RUN_ALIVE;
 	for (size_t i = 0; i < c->n_members; i++) {
 		const struct member *m = &c->members[i];
 
-		if (!m->identified || m->header.run_id != run_id)
-			continue;
-		if (m->alive && m->conflict.fenced)
-			return now_us - m->conflict_us >= grace_us ? RUN_DEAD : RUN_SUSPECT;
-		if (m->alive && stalled_disk_blocks_apply(m, now_us - PROCESS_TIMEOUT_US))
-			return RUN_DEAD;
-		if (m->alive)
-			return stalled_disk_blocks_apply(m, now_us) ? RUN_SUSPECT : RUN_ALIVE;
-		return view_is_dead(c, m) || now_us - m->last_contact_us >= grace_us ? RUN_DEAD
-		                                                                     : RUN_SUSPECT;
+		if (m->identified && m->header.run_id == run_id)
+			return m;
 	}
-	return RUN_DEAD;
+	return NULL;
+}
+
+enum run_liveness cluster_run_liveness(const struct cluster *c, uint64_t run_id, int64_t now_us,
+                                       int64_t grace_us)
+{
+	const struct member *m = find_run(c, run_id);
+
+	if (run_id == c->run)
+		return RUN_ALIVE;
+	if (m == NULL)
+		return RUN_DEAD;
+	if (m->alive && m->conflict.fenced)
+		return now_us - m->conflict_us >= grace_us ? RUN_DEAD : RUN_SUSPECT;
+	if (m->alive && stalled_disk_blocks_apply(m, now_us - PROCESS_TIMEOUT_US))
+		return RUN_DEAD;
+	if (m->alive)
+		return stalled_disk_blocks_apply(m, now_us) ? RUN_SUSPECT : RUN_ALIVE;
+	return view_is_dead(c, m) || now_us - m->last_contact_us >= grace_us ? RUN_DEAD
+	                                                                     : RUN_SUSPECT;
+}
+
+bool cluster_run_may_be_unheard(const struct cluster *c, const struct raft_view *raft,
+                                uint64_t run_id)
+{
+	if (run_id == 0 || run_id == c->run || find_run(c, run_id) != NULL)
+		return false;
+	return !view_all_reachable(c, raft);
 }
 
 const struct identity *cluster_identity(const struct cluster *c)

@@ -276,6 +276,7 @@ enum status core_new(const struct core_config *config, const struct core_ops *op
 	if (st != ST_OK)
 		goto err_peers;
 	c->origin = ops->random(ops->arg) | 1;
+	c->absent_us = ops->now_us(ops->arg);
 	requests_init(&c->requests);
 	/* Start at a random ID so that late replies to the previous process match no new
 	 * request. */

@@ -124,20 +124,24 @@ struct peer_channel *core_peer_channel(struct core *c)
 	return c->peers->channel;
 }
 
-/* While this node was cut off, a process that it could not hear may have served with the others
- * until a moment ago. Its grace period therefore does not end just after this node has rejoined. */
-static int64_t effective_grace_us(const struct core *c, int64_t grace_us, int64_t now_us)
+/* While this node was down or cut off, a process that it could not hear may have served with the
+ * others until a moment ago. No grace period therefore ends just after this node has rejoined, not
+ * even that of a process which it has never heard. */
+static enum run_liveness direct_liveness(const struct core *c, uint64_t process, int64_t grace_us)
 {
-	if (c->rejecting_us != 0 && now_us - c->rejecting_us < MIN(grace_us, REJOIN_GRACE_MAX_US))
-		return INT64_MAX;
-	return grace_us;
+	const int64_t now_us = c->ops.now_us(c->ops.arg);
+	const bool has_just_rejoined = now_us - c->absent_us < MIN(grace_us, REJOIN_GRACE_MAX_US);
+
+	if (!has_just_rejoined)
+		return cluster_run_liveness(c->cluster, process, now_us, grace_us);
+	if (cluster_run_may_be_unheard(c->cluster, &c->view, process))
+		return RUN_SUSPECT;
+	return cluster_run_liveness(c->cluster, process, now_us, INT64_MAX);
 }
 
 enum run_liveness core_process_liveness(const struct core *c, uint64_t process, int64_t grace_us)
 {
-	const int64_t now_us = c->ops.now_us(c->ops.arg);
-	const enum run_liveness direct = cluster_run_liveness(
-	    c->cluster, process, now_us, effective_grace_us(c, grace_us, now_us));
+	const enum run_liveness direct = direct_liveness(c, process, grace_us);
 	const enum run_liveness relayed = peer_routes_relayed_liveness(&c->peers->routes, process);
 
 	return direct < relayed ? direct : relayed;

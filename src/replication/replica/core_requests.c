@@ -188,7 +188,7 @@ void core_poll_requests(struct core *c, int64_t now_us)
 		watch_table_mark_changed(c->watches, NULL);
 	c->rejecting = rejecting;
 	if (rejecting) {
-		c->rejecting_us = now_us;
+		c->absent_us = now_us;
 		requests_fail_all(&c->requests, reason);
 		return;
 	}
