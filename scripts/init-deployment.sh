@@ -420,29 +420,21 @@ update_members() {
 
 # --- The load balancer ----------------------------------------------------------------------------
 
-# The changes for nodes that use HTTPS are those of the playbook, whose filter_plugins/erlmcp.py gives
-# the reasons.
 write_balancer() {
-	template=$scripts/lib/haproxy-tls.cfg
-	[ -e "$template" ] || template=$scripts/../deploy/balancers/haproxy-tls.cfg
+	template=$scripts/lib/haproxy-hosts.cfg.in
+	[ -e "$template" ] || template=$scripts/../deploy/balancers/haproxy-hosts.cfg.in
 	if uses_systemd; then
-		placement='s|bind :8443|bind :443|; s|^global$|&\n\tuser haproxy\n\tgroup haproxy|'
+		placement='s|@ACCOUNT@|user haproxy\n\tgroup haproxy|; s|@ADDRESS@||; s|@PORT@|443|'
 	else
-		placement="s|bind :|bind $(address_of "$first"):|"
+		placement="/@ACCOUNT@/d; s|@ADDRESS@|$(address_of "$first")|; s|@PORT@|8443|"
 	fi
 	rm -rf .new
 	mkdir .new
 	issue_certificate "haproxy,$public_name" .new/mcp.pem .new/mcp.pem.key
 	cp ca/ca.pem .new/
-	sed -e '1i# See doc/guides/load-balancers.md. Relative paths start at this directory.' -e '/^#/d' \
-		-e "$placement" -e 's|^global|&\n\tdefault-path config\n\thard-stop-after 10m|' \
-		-e 's|^\tgrace .*|&\n\ttune.maxaccept 1\n\ttune.runqueue-depth 2\n\ttune.pool-low-fd-ratio 90\n\ttune.pool-high-fd-ratio 95|' \
-		-e 's|^defaults$|&\n\toption idle-close-on-response\n\tdefault-server ssl verify required ca-file ca.pem|' \
-		-e 's| inter 300ms | inter 1s check-alpn erlmcp-check,http/1.1 |' \
-		-e 's|^backend nodes$|&\n\ttimeout connect 10s|' \
-		-e 's|/etc/haproxy/||' \
-		-e 's|^\tserver node1 .*|\t# erlmcp init adds servers above this line.|; /^\tserver node[0-9]/d' \
-		"$template" >.new/haproxy.cfg
+	sed -e '1i# See doc/guides/load-balancers.md. Relative paths start at this directory.' -e '/^##/d' \
+		-e "$placement" -e 's|@CERTIFICATE@|mcp.pem|; s|@CA_FILE@|ca.pem|' \
+		-e 's|@SERVERS@|# erlmcp init adds servers above this line.|' "$template" >.new/haproxy.cfg
 	mv -T .new haproxy
 	echo "Wrote $dir/haproxy"
 }
@@ -534,9 +526,10 @@ done
 [ ! -e haproxy/haproxy.cfg ] || warn_about_new_addresses
 
 status=0
-validate "$(find_model)" >&2 || status=$?
-for host in $(hosts_of "$new_nodes"); do
-	# It lacks any further files that the settings name.
+# After the first day, warnings would be about servers and rules that `apply` may have replaced.
+[ -n "$old_nodes" ] || validate "$(find_model)" >&2 || status=$?
+for host in $(find_model) $(hosts_of "$new_nodes"); do
+	# A new node lacks any further files that the settings name.
 	[ "$status" != 0 ] || validate "$host" >/dev/null 2>&1 || validate "$host" >&2 || status=$?
 done
 [ "$status" = 0 ] || warn "fix these errors in each node's directory before you continue"

@@ -97,7 +97,7 @@ def playbook_configuration(addresses, node_port, public_port):
             os.path.join(TOP, "deploy/ansible/roles/erlmcp/filter_plugins/erlmcp.py")
         )["haproxy"]
     return adapt(
-        pathlib.Path(FOLDER, "haproxy-tls.cfg").read_text(),
+        pathlib.Path(FOLDER, "haproxy-hosts.cfg.in").read_text(),
         dict(zip(addresses, addresses)),
         node_port,
         public_port,

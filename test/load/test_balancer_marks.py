@@ -446,12 +446,21 @@ def directives(text, ignored):
 
 
 def test_haproxy_configurations_agree():
-    """the three sources of HAProxy configurations differ only in addresses, sizes and timing"""
+    """the sources of HAProxy configurations differ only in addresses, TLS, sizes and timing"""
     plain, tls = (
         pathlib.Path(balancers.FOLDER, name).read_text()
         for name in ("haproxy.cfg", "haproxy-tls.cfg")
     )
     assert directives(tls, "bind :(8080|8443)") == directives(plain, "bind :(8080|8443)")
+
+    hosts = pathlib.Path(balancers.FOLDER, "haproxy-hosts.cfg.in").read_text()
+    hosts = hosts.replace("inter 1s check-alpn erlmcp-check,http/1.1", "inter 300ms")
+    placement = r"bind [:@]|server \S+ \S+:8080|@[A-Z]+@"
+    additions = (
+        r"default-path|hard-stop-after|tune\.(maxaccept|runqueue|pool)|option idle-close|"
+        r"default-server ssl|timeout connect 10s|http-after-response set-header Erlmcp-Proxy-"
+    )
+    assert directives(hosts, f"{placement}|{additions}") == directives(plain, placement)
 
     chart = re.sub(
         r"(?m)^(resolvers cluster|frontend probes)\n(  .*\n)+", "", balancers.render_chart()

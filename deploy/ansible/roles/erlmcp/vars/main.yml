@@ -50,12 +50,21 @@ erlmcp_join_settings:
   # The playbook of 0.6.0 cannot tell that its files are outdated, but stops at an unknown variable.
   NEEDS_PLAYBOOK_0_7_0_OR_LATER: true
 
-erlmcp_drop_in: "{{ role_path }}/../../../systemd/erlmcp-mcp-servers.conf"
+# After a downgrade to 0.9.0, the unit lacks what the servers need.
+erlmcp_drop_in: |
+  {{ lookup('file', role_path ~ '/../../../systemd/erlmcp-mcp-servers.conf') }}
+  {% if erlmcp_plan.package.version.startswith('0.9.') %}
+  MemoryDenyWriteExecute=no
+  SystemCallFilter=capset
+  CacheDirectory=erlmcp
+  CacheDirectoryMode=0750
+  OOMScoreAdjust=0
+  {% endif %}
 
 # Covers everything that needs a restart. A host stores it once its node is ready, so the next run
 # continues an interrupted one.
 erlmcp_checksum: >-
-  {{ [erlmcp_node_settings, erlmcp_trusted_cas, erlmcp_plan.package.checksum, erlmcp_plan.extra_checksum, lookup('file', erlmcp_drop_in)]
+  {{ [erlmcp_node_settings, erlmcp_trusted_cas, erlmcp_plan.package.checksum, erlmcp_plan.extra_checksum, erlmcp_drop_in]
      | to_json(sort_keys=true) | hash('sha256') }}
 
 # While a restart is pending, these change only with the node stopped. The files on a host therefore
@@ -64,7 +73,7 @@ erlmcp_startup_files: "{{ erlmcp_own_startup_files + erlmcp_plan.extra_files }}"
 erlmcp_own_startup_files:
   - {dest: /etc/erlmcp/erlmcp.env, content: "{{ erlmcp_join_settings | combine(erlmcp_node_settings) | erlmcp_environment }}"}
   - {dest: /etc/erlmcp/tls/ca.pem, content: "{{ erlmcp_trusted_cas }}", mode: "0644"}
-  - {dest: /etc/systemd/system/erlmcp.service.d/mcp-servers.conf, src: "{{ erlmcp_drop_in }}", mode: "0644"}
+  - {dest: /etc/systemd/system/erlmcp.service.d/mcp-servers.conf, content: "{{ erlmcp_drop_in }}", mode: "0644"}
 
 erlmcp_reloaded_files: >-
   {{ erlmcp_key_files
@@ -82,7 +91,7 @@ erlmcp_haproxy_files:
   - "{{ erlmcp_plan.public_key | combine({'dest': '/etc/haproxy/mcp.pem.key', 'mode': '0600'}) }}"
   - dest: /etc/haproxy/haproxy.cfg
     content: >-
-      {{ lookup('file', role_path ~ '/../../../balancers/haproxy-tls.cfg')
+      {{ lookup('file', role_path ~ '/../../../balancers/haproxy-hosts.cfg.in')
          | erlmcp_haproxy(erlmcp_found.addresses, erlmcp_settings.ERLMCP_HTTP_PORT | default(8080), erlmcp_public_port) }}
   # Tells the hook which certificate to install, and turns it off along with erlmcp_certbot.
   - {dest: /var/lib/erlmcp-ansible/certbot, content: "{{ erlmcp_certbot_dir if erlmcp_certbot | bool else 'off' }}"}
